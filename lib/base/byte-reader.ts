@@ -4,7 +4,15 @@
  * `CodecError` that names the structure being decoded.
  */
 import { assert } from './assert.ts';
-import { byteAt, copied, readStamp, readU48, stampBytes, u48Max, viewOf } from './bytes.ts';
+import {
+  arrayBufferView,
+  byteAt,
+  maxU48,
+  pooledCopy,
+  readTimestamp,
+  readU48,
+  timestampBytes,
+} from './bytes.ts';
 
 const u48Bytes = 6;
 
@@ -17,7 +25,7 @@ export class CodecError extends Error {
 }
 
 export class ByteReader {
-  readonly #noun: string;
+  readonly #subject: string;
   readonly #source: Buffer;
   /** The source's underlying `ArrayBuffer`, cached when the first view is created. */
   #memory: ArrayBufferLike | undefined;
@@ -25,12 +33,12 @@ export class ByteReader {
   at: number;
 
   /** `subject` describes the input in error messages, for example "a record". */
-  constructor(noun: string, source: Buffer, start = 0, end: number = source.length) {
+  constructor(subject: string, source: Buffer, start = 0, end: number = source.length) {
     assert(
       start >= 0 && start <= end && end <= source.length,
-      `the range of ${noun} must lie within its buffer`,
+      `the range of ${subject} must lie within its buffer`,
     );
-    this.#noun = noun;
+    this.#subject = subject;
     this.#source = source;
     this.#end = end;
     this.at = start;
@@ -41,16 +49,16 @@ export class ByteReader {
   }
 
   /** Number of unread bytes. */
-  get left(): number {
+  get remaining(): number {
     return this.#end - this.at;
   }
 
-  need(count: number): void {
+  ensureAvailable(count: number): void {
     if (count > this.#end - this.at) throw this.error('is truncated');
   }
 
   byte(): number {
-    this.need(1);
+    this.ensureAvailable(1);
     this.at += 1;
     return byteAt(this.#source, this.at - 1);
   }
@@ -68,17 +76,17 @@ export class ByteReader {
   }
 
   u48(): number {
-    this.need(u48Bytes);
+    this.ensureAvailable(u48Bytes);
     this.at += u48Bytes;
     return readU48(this.#source, this.at - u48Bytes);
   }
 
   /** Reads a timestamp: a safe integer stored in seven bytes. */
-  stamp(): number {
-    this.need(stampBytes);
-    const value = readStamp(this.#source, this.at);
+  timestamp(): number {
+    this.ensureAvailable(timestampBytes);
+    const value = readTimestamp(this.#source, this.at);
     if (!Number.isSafeInteger(value)) throw this.error('has an out-of-range timestamp');
-    this.at += stampBytes;
+    this.at += timestampBytes;
     return value;
   }
 
@@ -86,32 +94,32 @@ export class ByteReader {
    * Reads a seven-byte wall-clock time in ms. Values above 2^48-1 are rejected because the cleanup
    * index cannot store them.
    */
-  instant(): number {
-    const atMs = this.stamp();
-    if (atMs > u48Max) throw this.error('has an out-of-range time');
+  timeMs(): number {
+    const atMs = this.timestamp();
+    if (atMs > maxU48) throw this.error('has an out-of-range time');
     return atMs;
   }
 
   int64(): bigint {
-    this.need(8);
+    this.ensureAvailable(8);
     this.at += 8;
     return this.#source.readBigInt64BE(this.at - 8);
   }
 
   /** Returns a view of the next `length` bytes. */
   bytes(length: number): Buffer {
-    this.need(length);
+    this.ensureAvailable(length);
     this.#memory ??= this.#source.buffer;
     const offset = this.#source.byteOffset + this.at;
     this.at += length;
-    return viewOf(this.#memory, offset, length);
+    return arrayBufferView(this.#memory, offset, length);
   }
 
   /** Returns a short-lived copy of the next `length` bytes (see `pooledCopy`). */
   copy(length: number): Buffer {
-    this.need(length);
+    this.ensureAvailable(length);
     this.at += length;
-    return copied(this.#source, this.at - length, this.at);
+    return pooledCopy(this.#source, this.at - length, this.at);
   }
 
   /** Returns a view of the bytes from `start` to the current offset. */
@@ -130,7 +138,7 @@ export class ByteReader {
     return this.bytes(this.#end - this.at);
   }
 
-  finish(): void {
+  expectEnd(): void {
     if (this.at !== this.#end) throw this.error('has trailing bytes');
   }
 
@@ -139,6 +147,6 @@ export class ByteReader {
   }
 
   error(text: string): CodecError {
-    return new CodecError(`${this.#noun} ${text}`);
+    return new CodecError(`${this.#subject} ${text}`);
   }
 }

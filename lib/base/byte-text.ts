@@ -5,7 +5,7 @@
  * returns the original bytes.
  */
 const replacement = '\ufffd';
-const surrogates = 0xdc00;
+const surrogateBase = 0xdc00;
 
 /** In a latin1 string, matches a run of ASCII, one valid UTF-8 sequence or one invalid byte. */
 const sequence = new RegExp(
@@ -23,28 +23,28 @@ const sequence = new RegExp(
   'g',
 );
 
-export function textOf(bytes: Buffer): string {
+export function decodeLossless(bytes: Buffer): string {
   const text = bytes.toString();
   if (!text.includes(replacement)) return text;
-  return bytes.toString('latin1').replaceAll(sequence, (found) => {
-    const code = found.charCodeAt(0);
-    return found.length === 1 && code >= 0x80
-      ? String.fromCharCode(surrogates + code)
-      : Buffer.from(found, 'latin1').toString();
+  return bytes.toString('latin1').replaceAll(sequence, (match) => {
+    const code = match.charCodeAt(0);
+    return match.length === 1 && code >= 0x80
+      ? String.fromCharCode(surrogateBase + code)
+      : Buffer.from(match, 'latin1').toString();
   });
 }
 
-export function bytesOf(text: string): Buffer {
-  if (isPlain(text)) return Buffer.from(text);
+export function encodeLossless(text: string): Buffer {
+  if (isValidUtf8Text(text)) return Buffer.from(text);
   const parts = text.split(/([\udc80-\udcff])/u);
   return Buffer.concat(
     parts.map((part, at) =>
-      at % 2 === 1 ? Buffer.from([part.charCodeAt(0) - surrogates]) : Buffer.from(part),
+      at % 2 === 1 ? Buffer.from([part.charCodeAt(0) - surrogateBase]) : Buffer.from(part),
     ),
   );
 }
 
 /** True if the string contains no escaped bytes, so other programs can read it as UTF-8. */
-export function isPlain(text: string): boolean {
+export function isValidUtf8Text(text: string): boolean {
   return !/[\udc80-\udcff]/u.test(text);
 }

@@ -1,11 +1,11 @@
 /** Builds a binary message field by field in a buffer that grows as needed. */
 import {
+  allocPooled,
   copyInto,
-  room,
-  stampBytes,
+  timestampBytes,
   varintBytes,
   view,
-  writeStamp,
+  writeTimestamp,
   writeU48,
   writeVarint,
 } from './bytes.ts';
@@ -17,8 +17,8 @@ export class ByteWriter {
   #length = 0;
 
   /** `initialCapacity` is an estimate of the message size in bytes. */
-  constructor(roomBytes: number) {
-    this.#target = room(roomBytes);
+  constructor(initialCapacity: number) {
+    this.#target = allocPooled(initialCapacity);
   }
 
   /** Bytes written so far. */
@@ -27,57 +27,57 @@ export class ByteWriter {
   }
 
   byte(value: number): this {
-    const at = this.#take(1);
+    const at = this.#reserve(1);
     this.#target[at] = value;
     return this;
   }
 
   varint(value: number): this {
-    const at = this.#take(varintBytes(value));
+    const at = this.#reserve(varintBytes(value));
     writeVarint(this.#target, value, at);
     return this;
   }
 
   u48(value: number): this {
-    const at = this.#take(u48Bytes);
+    const at = this.#reserve(u48Bytes);
     writeU48(this.#target, value, at);
     return this;
   }
 
-  stamp(value: number): this {
-    const at = this.#take(stampBytes);
-    writeStamp(this.#target, value, at);
+  timestamp(value: number): this {
+    const at = this.#reserve(timestampBytes);
+    writeTimestamp(this.#target, value, at);
     return this;
   }
 
   bytes(value: Buffer): this {
-    const at = this.#take(value.length);
+    const at = this.#reserve(value.length);
     copyInto(this.#target, at, value);
     return this;
   }
 
   /** Writes the length of the value, then the value. */
-  text(value: Buffer): this {
+  lengthPrefixed(value: Buffer): this {
     return this.varint(value.length).bytes(value);
   }
 
   /** Reserves `length` bytes and calls `write` to fill them in. */
   fill(length: number, write: (target: Buffer, offset: number) => void): this {
-    const at = this.#take(length);
+    const at = this.#reserve(length);
     write(this.#target, at);
     return this;
   }
 
   /** Returns the encoded message. The writer must not be used afterwards. */
-  done(): Buffer {
+  finish(): Buffer {
     return view(this.#target, 0, this.#length);
   }
 
-  #take(count: number): number {
+  #reserve(count: number): number {
     const at = this.#length;
     this.#length += count;
     if (this.#length > this.#target.length) {
-      const grown = room(Math.max(this.#length, this.#target.length * 2));
+      const grown = allocPooled(Math.max(this.#length, this.#target.length * 2));
       copyInto(grown, 0, view(this.#target, 0, at));
       this.#target = grown;
     }

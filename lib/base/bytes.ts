@@ -21,7 +21,7 @@ export function isBytes(value: unknown): value is Buffer {
  * Buffers longer than this are never borrowed, because socket reads (64 KB) and rows in cache slabs
  * are shorter. They have their own memory, so large values need not be copied repeatedly.
  */
-export const borrowedBytesMax: number = 256 * 1024;
+export const maxBorrowedBytes: number = 256 * 1024;
 
 /** A typed array that inherits the methods of `Buffer` but avoids the cost of its constructor. */
 class View extends Uint8Array<ArrayBufferLike> {}
@@ -32,14 +32,14 @@ Object.setPrototypeOf(View.prototype, Buffer.prototype);
  * operation creates 5 to 30 views. Both bounds must lie within `bytes`.
  */
 export function view(bytes: Buffer, start: number, end: number): Buffer {
-  return viewOf(bytes.buffer, bytes.byteOffset + start, end - start);
+  return arrayBufferView(bytes.buffer, bytes.byteOffset + start, end - start);
 }
 
 /**
  * Like `view`, for creating many views of one `Buffer`. The caller caches `.buffer`, since reading
  * that property is more than half the cost of a view.
  */
-export function viewOf(memory: ArrayBufferLike, offset: number, length: number): Buffer {
+export function arrayBufferView(memory: ArrayBufferLike, offset: number, length: number): Buffer {
   return new View(memory, offset, length) as Buffer;
 }
 
@@ -51,31 +51,31 @@ let pageUsed = 0;
  * Allocates uninitialized memory at half the cost of `Buffer.allocUnsafe`. Keep it only for the
  * duration of an operation: small buffers share a page, so retaining one pins the whole page.
  */
-export function room(length: number): Buffer {
+export function allocPooled(length: number): Buffer {
   if (length > pageBytes / 8) return Buffer.allocUnsafeSlow(length);
   if (pageUsed + length > pageBytes) {
     page = Buffer.allocUnsafeSlow(pageBytes).buffer;
     pageUsed = 0;
   }
-  const piece = viewOf(page, pageUsed, length);
+  const buffer = arrayBufferView(page, pageUsed, length);
   pageUsed += length;
-  return piece;
+  return buffer;
 }
 
 /** Returns a copy with its own memory, which is safe to keep indefinitely. */
-export function own(bytes: Uint8Array): Buffer {
+export function ownedCopy(bytes: Uint8Array): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length);
   copy.set(bytes);
   return copy;
 }
 
 /** Up to this length a loop is faster than a method of Buffer. */
-const loopBytesMax = 32;
+const maxLoopBytes = 32;
 
 /** Returns a short-lived copy, allocated with `allocPooled`. */
-export function copied(bytes: Buffer, start = 0, end: number = bytes.length): Buffer {
-  const copy = room(end - start);
-  if (copy.length > loopBytesMax) copyInto(copy, 0, view(bytes, start, end));
+export function pooledCopy(bytes: Buffer, start = 0, end: number = bytes.length): Buffer {
+  const copy = allocPooled(end - start);
+  if (copy.length > maxLoopBytes) copyInto(copy, 0, view(bytes, start, end));
   else for (let at = start; at < end; at += 1) copy[at - start] = bytes[at] as number;
   return copy;
 }
@@ -84,20 +84,22 @@ export function copied(bytes: Buffer, start = 0, end: number = bytes.length): Bu
  * Returns a buffer that stays valid for the whole operation. Copies the input unless it is too
  * large to be borrowed.
  */
-export function unborrowed(bytes: Buffer): Buffer {
-  return bytes.length > borrowedBytesMax ? bytes : copied(bytes);
+export function copyIfBorrowed(bytes: Buffer): Buffer {
+  return bytes.length > maxBorrowedBytes ? bytes : pooledCopy(bytes);
 }
 
 /** Cached because the method lookup accounts for a third of the cost of a call. */
 const { set } = Uint8Array.prototype;
 /** Up to this length a loop is faster than `set`. */
-const loopCopyBytesMax = 12;
+const maxLoopCopyBytes = 12;
 
 /** Equivalent to `target.set(source, offset)`, but faster for short buffers. */
-export function copyInto(target: Buffer, at: number, source: Buffer): void {
+export function copyInto(target: Buffer, offset: number, source: Buffer): void {
   const { length } = source;
-  if (length > loopCopyBytesMax) set.call(target, source, at);
-  else for (let index = 0; index < length; index += 1) target[at + index] = source[index] as number;
+  if (length > maxLoopCopyBytes) set.call(target, source, offset);
+  else
+    for (let index = 0; index < length; index += 1)
+      target[offset + index] = source[index] as number;
 }
 
 /** Equivalent to `a.equals(b)`, but faster for short buffers. */
@@ -105,27 +107,27 @@ export function sameBytes(a: Buffer, b: Buffer): boolean {
   if (a === b) return true;
   const { length } = a;
   if (length !== b.length) return false;
-  if (length > loopBytesMax) return a.equals(b);
+  if (length > maxLoopBytes) return a.equals(b);
   for (let at = 0; at < length; at += 1) if (a[at] !== b[at]) return false;
   return true;
 }
 
 /** V8's maximum string length. */
-const textBytesMax = 2 ** 29 - 24;
+const maxStringLength = 2 ** 29 - 24;
 
 /**
  * Converts bytes losslessly to a latin1 string for use as a `Map` key. Throws if they exceed the
  * maximum string length.
  */
 export function mapKey(bytes: Buffer): string {
-  if (bytes.length > textBytesMax) {
+  if (bytes.length > maxStringLength) {
     throw new RedisError('ERR a key, element name or element value may be 512 MB at most');
   }
-  return textIn(bytes, 0, bytes.length);
+  return readLatin1(bytes, 0, bytes.length);
 }
 
 /** Decodes a range of bytes as one character per byte. */
-export function textIn(bytes: Uint8Array, start: number, end: number): string {
+export function readLatin1(bytes: Uint8Array, start: number, end: number): string {
   return latin1Slice.call(bytes, start, end);
 }
 
@@ -139,18 +141,18 @@ export function fromMapKey(text: string): Buffer {
 }
 
 /** Like `fromMapKey`, but returns a short-lived buffer from `allocPooled`. */
-export function brieflyFrom(text: string): Buffer {
-  const bytes = room(text.length);
-  copyText(bytes, 0, text);
+export function fromMapKeyPooled(text: string): Buffer {
+  const bytes = allocPooled(text.length);
+  writeLatin1(bytes, 0, text);
   return bytes;
 }
 
 /** Writes a string produced by `mapKey` as bytes. Returns the end offset. */
-export function copyText(target: Buffer, at: number, text: string): number {
+export function writeLatin1(target: Buffer, offset: number, text: string): number {
   const { length } = text;
-  if (length > loopBytesMax) return at + latin1Write.call(target, text, at, length);
-  for (let index = 0; index < length; index += 1) target[at + index] = text.charCodeAt(index);
-  return at + length;
+  if (length > maxLoopBytes) return offset + latin1Write.call(target, text, offset, length);
+  for (let index = 0; index < length; index += 1) target[offset + index] = text.charCodeAt(index);
+  return offset + length;
 }
 
 /** Cached to avoid a method lookup on every call. */
@@ -158,8 +160,8 @@ const { latin1Write } = Buffer.prototype as unknown as {
   latin1Write(this: Buffer, text: string, offset: number, length: number): number;
 };
 
-export const u48Max = 2 ** 48 - 1;
-export const stampBytes = 7;
+export const maxU48 = 2 ** 48 - 1;
+export const timestampBytes = 7;
 
 /**
  * Writes byte by byte, without bounds checks. The methods of `Buffer` validate their arguments on
@@ -191,15 +193,15 @@ export function readU48(source: Buffer, offset: number): number {
 }
 
 /** Writes a safe integer (0..2^53-1) as 7 bytes. Returns the end offset. */
-export function writeStamp(target: Buffer, stamp: number, offset: number): number {
-  const high = Math.floor(stamp / 2 ** 32);
+export function writeTimestamp(target: Buffer, timestamp: number, offset: number): number {
+  const high = Math.floor(timestamp / 2 ** 32);
   target[offset] = high >>> 16;
   target[offset + 1] = high >>> 8;
   target[offset + 2] = high;
-  return writeU32(target, stamp, offset + 3);
+  return writeU32(target, timestamp, offset + 3);
 }
 
-export function readStamp(source: Buffer, offset: number): number {
+export function readTimestamp(source: Buffer, offset: number): number {
   const high =
     (byteAt(source, offset) << 16) | (byteAt(source, offset + 1) << 8) | byteAt(source, offset + 2);
   return high * 2 ** 32 + readU32(source, offset + 3);

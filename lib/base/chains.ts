@@ -7,22 +7,22 @@
  *
  * This table uses a single bucket array, which never references removed items.
  */
-export interface Chained<T> {
+export interface HashTableItem<T> {
   /** A 32-bit hash. Collisions are allowed. */
   readonly hash32: number;
   /** The next item in the bucket. Only the table may use this field. */
   next: T | undefined;
 }
 
-const firstLength = 64;
+const initialBuckets = 64;
 /**
  * An empty table shrinks to this many buckets after a burst, because iteration visits every bucket.
  */
-const idleLengthMax = 4096;
+const maxIdleBuckets = 4096;
 
-export class Chains<T extends Chained<T>> {
+export class ChainedHashTable<T extends HashTableItem<T>> {
   /** The number of buckets is a power of two. */
-  #places = new Array<T | undefined>(firstLength).fill(undefined);
+  #buckets = new Array<T | undefined>(initialBuckets).fill(undefined);
   #size = 0;
 
   get size(): number {
@@ -30,66 +30,66 @@ export class Chains<T extends Chained<T>> {
   }
 
   /** Returns the first item in the bucket that has this hash and satisfies `matches`. */
-  find<W>(hash32: number, isWanted: (item: T, wanted: W) => boolean, wanted: W): T | undefined {
-    let item = this.#places[this.#placeOf(hash32)];
-    while (item !== undefined && !(item.hash32 === hash32 && isWanted(item, wanted))) {
+  find<W>(hash32: number, matches: (item: T, key: W) => boolean, key: W): T | undefined {
+    let item = this.#buckets[this.#bucketOf(hash32)];
+    while (item !== undefined && !(item.hash32 === hash32 && matches(item, key))) {
       item = item.next;
     }
     return item;
   }
 
   add(item: T): void {
-    if (this.#size >= this.#places.length) this.#resize(this.#places.length * 2);
+    if (this.#size >= this.#buckets.length) this.#resize(this.#buckets.length * 2);
     this.#size += 1;
-    this.#enter(item);
+    this.#link(item);
   }
 
   /** Returns false if the item is not in the table. */
   remove(item: T): boolean {
-    const place = this.#placeOf(item.hash32);
-    let before: T | undefined;
-    let at = this.#places[place];
-    while (at !== undefined && at !== item) {
-      before = at;
-      at = at.next;
+    const bucket = this.#bucketOf(item.hash32);
+    let previous: T | undefined;
+    let current = this.#buckets[bucket];
+    while (current !== undefined && current !== item) {
+      previous = current;
+      current = current.next;
     }
-    if (at === undefined) return false;
-    if (before === undefined) this.#places[place] = item.next;
-    else before.next = item.next;
+    if (current === undefined) return false;
+    if (previous === undefined) this.#buckets[bucket] = item.next;
+    else previous.next = item.next;
     item.next = undefined;
     this.#size -= 1;
-    if (this.#size === 0 && this.#places.length > idleLengthMax) this.#resize(idleLengthMax);
+    if (this.#size === 0 && this.#buckets.length > maxIdleBuckets) this.#resize(maxIdleBuckets);
     return true;
   }
 
   /** Removes all items and returns them in any order. */
   clear(): T[] {
     const items = [...this];
-    this.#places.fill(undefined);
+    this.#buckets.fill(undefined);
     this.#size = 0;
     for (const item of items) item.next = undefined;
     return items;
   }
 
   *[Symbol.iterator](): Generator<T> {
-    for (const first of this.#places) {
+    for (const first of this.#buckets) {
       for (let item = first; item !== undefined; item = item.next) yield item;
     }
   }
 
-  #placeOf(hash32: number): number {
-    return hash32 & (this.#places.length - 1);
+  #bucketOf(hash32: number): number {
+    return hash32 & (this.#buckets.length - 1);
   }
 
-  #enter(item: T): void {
-    const place = this.#placeOf(item.hash32);
-    item.next = this.#places[place];
-    this.#places[place] = item;
+  #link(item: T): void {
+    const bucket = this.#bucketOf(item.hash32);
+    item.next = this.#buckets[bucket];
+    this.#buckets[bucket] = item;
   }
 
   #resize(length: number): void {
     const items = this.#size === 0 ? [] : [...this];
-    this.#places = new Array<T | undefined>(length).fill(undefined);
-    for (const item of items) this.#enter(item);
+    this.#buckets = new Array<T | undefined>(length).fill(undefined);
+    for (const item of items) this.#link(item);
   }
 }

@@ -10,7 +10,7 @@
 const stepBytes = 8;
 
 /** Builds the lookup table for a bit-reversed polynomial. */
-function tableOf(polynomial: number): Uint32Array {
+function buildTable(polynomial: number): Uint32Array {
   const table = new Uint32Array(256 * stepBytes);
   for (let byte = 0; byte < 256; byte += 1) {
     let crc = byte;
@@ -18,26 +18,26 @@ function tableOf(polynomial: number): Uint32Array {
     table[byte] = crc;
   }
   for (let at = 256; at < table.length; at += 1) {
-    const before = table[at - 256] as number;
-    table[at] = (before >>> 8) ^ (table[before & 0xff] as number);
+    const previous = table[at - 256] as number;
+    table[at] = (previous >>> 8) ^ (table[previous & 0xff] as number);
   }
   return table;
 }
 
-const ieee = tableOf(0xedb88320);
-const castagnoli = tableOf(0x82f63b78);
+const ieee = buildTable(0xedb88320);
+const castagnoli = buildTable(0x82f63b78);
 
 /** Returns the unsigned CRC-32 of bytes[start .. end), continuing from `seed`. */
-export function crc32Of(bytes: Buffer, start: number, end: number, seed: number): number {
-  return ~registerAfter(bytes, start, end, ~seed, ieee) >>> 0;
+export function computeCrc32(bytes: Buffer, start: number, end: number, seed: number): number {
+  return ~updateCrc(bytes, start, end, ~seed, ieee) >>> 0;
 }
 
 /** CRC-32C, with Castagnoli's polynomial. */
-export function crc32cOf(bytes: Buffer, start: number, end: number, seed: number): number {
-  return ~registerAfter(bytes, start, end, ~seed, castagnoli) >>> 0;
+export function computeCrc32c(bytes: Buffer, start: number, end: number, seed: number): number {
+  return ~updateCrc(bytes, start, end, ~seed, castagnoli) >>> 0;
 }
 
-function registerAfter(
+function updateCrc(
   bytes: Buffer,
   start: number,
   end: number,

@@ -21,12 +21,12 @@ export function globMatches(pattern: Buffer, text: Buffer, ignoreCase = false): 
   if (text.length === 0) return pattern.length === 0;
   let at = 0;
   let textAt = 0;
-  let behindStar = mismatch;
+  let afterStar = mismatch;
   let starTextAt = 0;
   while (textAt < text.length) {
     if (pattern[at] === star) {
       at += 1;
-      behindStar = at;
+      afterStar = at;
       starTextAt = textAt;
       continue;
     }
@@ -34,9 +34,9 @@ export function globMatches(pattern: Buffer, text: Buffer, ignoreCase = false): 
     if (next !== mismatch) {
       at = next;
       textAt += 1;
-    } else if (behindStar !== mismatch) {
+    } else if (afterStar !== mismatch) {
       starTextAt += 1;
-      at = behindStar;
+      at = afterStar;
       textAt = starTextAt;
     } else return false;
   }
@@ -45,7 +45,7 @@ export function globMatches(pattern: Buffer, text: Buffer, ignoreCase = false): 
 }
 
 /** Matches like KEYS and SCAN, where a lone `*` also matches the empty name. */
-export function findsName(pattern: Buffer, name: Buffer): boolean {
+export function matchesScanPattern(pattern: Buffer, name: Buffer): boolean {
   return (pattern.length === 1 && pattern[0] === star) || globMatches(pattern, name);
 }
 
@@ -59,7 +59,7 @@ function matchByte(pattern: Buffer, at: number, byte: number, ignoreCase: boolea
   if (first === question) return at + 1;
   if (first === open) return matchSet(pattern, at + 1, byte, ignoreCase);
   const escaped = first === backslash ? pattern[at + 1] : undefined;
-  if (fold(escaped ?? first, ignoreCase) !== fold(byte, ignoreCase)) return mismatch;
+  if (foldCase(escaped ?? first, ignoreCase) !== foldCase(byte, ignoreCase)) return mismatch;
   return escaped === undefined ? at + 1 : at + 2;
 }
 
@@ -69,7 +69,7 @@ function matchByte(pattern: Buffer, at: number, byte: number, ignoreCase: boolea
  */
 function matchSet(pattern: Buffer, from: number, byte: number, ignoreCase: boolean): number {
   const negated = pattern[from] === caret;
-  const folded = fold(byte, ignoreCase);
+  const folded = foldCase(byte, ignoreCase);
   let at = negated ? from + 1 : from;
   let found = false;
   while (at < pattern.length && pattern[at] !== close) {
@@ -80,10 +80,10 @@ function matchSet(pattern: Buffer, from: number, byte: number, ignoreCase: boole
       found ||= next === byte;
       at += 2;
     } else if (next === hyphen && high !== undefined) {
-      found ||= isBetween(fold(low, ignoreCase), fold(high, ignoreCase), folded);
+      found ||= isBetween(foldCase(low, ignoreCase), foldCase(high, ignoreCase), folded);
       at += 3;
     } else {
-      found ||= fold(low, ignoreCase) === folded;
+      found ||= foldCase(low, ignoreCase) === folded;
       at += 1;
     }
   }
@@ -91,10 +91,10 @@ function matchSet(pattern: Buffer, from: number, byte: number, ignoreCase: boole
   return Math.min(at + 1, pattern.length);
 }
 
-function isBetween(one: number, other: number, byte: number): boolean {
-  return one < other ? one <= byte && byte <= other : other <= byte && byte <= one;
+function isBetween(a: number, b: number, byte: number): boolean {
+  return a < b ? a <= byte && byte <= b : b <= byte && byte <= a;
 }
 
-function fold(byte: number, ignoreCase: boolean): number {
+function foldCase(byte: number, ignoreCase: boolean): number {
   return ignoreCase && byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte;
 }

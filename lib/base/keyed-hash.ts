@@ -33,7 +33,7 @@ export interface Hash64 {
   high: number;
 }
 
-export function isSame(a: Hash64, b: Hash64): boolean {
+export function hash64Equals(a: Hash64, b: Hash64): boolean {
   return a.low === b.low && a.high === b.high;
 }
 

@@ -4,9 +4,9 @@
  * batch). A native promise would cost up to three allocations and a microtask for each. Functions
  * therefore return `MaybePromise<T>`: a plain value or a thenable. `await` accepts both.
  */
-export type Later<T> = T | PromiseLike<T>;
+export type MaybePromise<T> = T | PromiseLike<T>;
 
-export function isLater<T>(value: Later<T>): value is PromiseLike<T> {
+export function isPromise<T>(value: MaybePromise<T>): value is PromiseLike<T> {
   return typeof value === 'object' && (value instanceof Deferred || value instanceof Promise);
 }
 
@@ -14,8 +14,11 @@ export function isLater<T>(value: Later<T>): value is PromiseLike<T> {
  * Applies `next` to a plain value immediately, or to a promise when it resolves. An exception from
  * `next` is thrown to the caller in the first case and rejects the result in the second.
  */
-export function after<T, U>(value: Later<T>, next: (value: T) => Later<U>): Later<U> {
-  return isLater(value) ? value.then(next) : next(value);
+export function andThen<T, U>(
+  value: MaybePromise<T>,
+  next: (value: T) => MaybePromise<U>,
+): MaybePromise<U> {
+  return isPromise(value) ? value.then(next) : next(value);
 }
 
 /** True if the result is already known and only awaits confirmation (see `Deferred`). */
@@ -27,7 +30,7 @@ export function isExpected<T>(value: PromiseLike<T>): boolean {
  * Returns the value of a resolved `Deferred` and throws the error of a rejected one. Anything else
  * is returned unchanged.
  */
-export function unwrapped<T>(value: Later<T>): Later<T> {
+export function unwrapIfSettled<T>(value: MaybePromise<T>): MaybePromise<T> {
   return value instanceof Deferred ? value.unwrapped : value;
 }
 
@@ -36,32 +39,32 @@ export function unwrapped<T>(value: Later<T>): Later<T> {
  * (see `Deferred`) is converted immediately. `onError` converts a rejection. Neither callback may
  * throw.
  */
-export function shaped<T, U>(
-  value: Later<T>,
+export function mapResult<T, U>(
+  value: MaybePromise<T>,
   next: (value: T) => U,
   onError?: (error: unknown) => U,
-): Later<U> {
-  if (!isLater(value)) return next(value);
-  return value instanceof Deferred ? value.shape(next, onError) : value.then(next, onError);
+): MaybePromise<U> {
+  if (!isPromise(value)) return next(value);
+  return value instanceof Deferred ? value.map(next, onError) : value.then(next, onError);
 }
 
 /**
  * Calls `start` and passes its result to `onValue` or its error to `onError`, whether it completes
  * synchronously or asynchronously.
  */
-export function outcomeOf<T>(
-  start: () => Later<T>,
+export function runWithCallbacks<T>(
+  start: () => MaybePromise<T>,
   onValue: (value: T) => void,
   onError: (error: unknown) => void,
 ): void {
-  let value: Later<T>;
+  let value: MaybePromise<T>;
   try {
     value = start();
   } catch (error) {
     onError(error);
     return;
   }
-  if (!isLater(value)) onValue(value);
+  if (!isPromise(value)) onValue(value);
   else if (value instanceof Deferred) value.listen(onValue, onError);
   else value.then(onValue, onError);
 }
@@ -69,20 +72,23 @@ export function outcomeOf<T>(
 /**
  * Calls `start` for each item. Resolves when all calls complete, or rejects with the first error.
  */
-export function allOf<T>(items: readonly T[], start: (item: T) => Later<unknown>): Deferred<void> {
+export function awaitAll<T>(
+  items: readonly T[],
+  start: (item: T) => MaybePromise<unknown>,
+): Deferred<void> {
   const done = new Deferred<void>();
-  let left = items.length;
-  const end = (): void => {
-    left -= 1;
-    if (left === 0) done.settle();
+  let remaining = items.length;
+  const onItemDone = (): void => {
+    remaining -= 1;
+    if (remaining === 0) done.resolve();
   };
-  const fail = (error: unknown): void => done.fail(error);
-  if (left === 0) done.settle();
-  for (const item of items) outcomeOf(() => start(item), end, fail);
+  const reject = (error: unknown): void => done.fail(error);
+  if (remaining === 0) done.resolve();
+  for (const item of items) runWithCallbacks(() => start(item), onItemDone, reject);
   return done;
 }
 
-export function nothing(): void {}
+export function noop(): void {}
 
 /** See `Deferred`. */
 type State = 'pending' | 'expecting' | 'settled' | 'failed';
@@ -94,8 +100,8 @@ export interface Listener<T> {
 }
 
 /** Notifies the listener when the promise settles. */
-export function tell<T>(value: PromiseLike<T>, listener: Listener<T>): void {
-  if (value instanceof Deferred) value.tell(listener);
+export function addListener<T>(value: PromiseLike<T>, listener: Listener<T>): void {
+  if (value instanceof Deferred) value.addListener(listener);
   else {
     value.then(
       (outcome) => listener.onValue(outcome),
@@ -131,8 +137,8 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
   #second: Listener<T> | undefined;
   #more: Listener<T>[] | undefined;
   /** The callbacks passed to `then` or `map`, held until the result arrives. */
-  #withValue: ((value: never) => unknown) | null | undefined;
-  #withError: ((error: unknown) => unknown) | null | undefined;
+  #valueCallback: ((value: never) => unknown) | null | undefined;
+  #errorCallback: ((error: unknown) => unknown) | null | undefined;
 
   get pending(): boolean {
     return this.#state === 'pending' || this.#state === 'expecting';
@@ -143,16 +149,16 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
   }
 
   /** Returns the value if resolved, throws if rejected, and returns `this` while pending. */
-  get unwrapped(): Later<T> {
+  get unwrapped(): MaybePromise<T> {
     if (this.#state === 'failed') throw this.#outcome;
     return this.#state === 'settled' ? (this.#outcome as T) : this;
   }
 
-  settle(value: T): void {
+  resolve(value: T): void {
     if (this.#state !== 'pending') return;
     this.#state = 'settled';
     this.#outcome = value;
-    this.#tellAll();
+    this.#notifyListeners();
   }
 
   /** Sets the value that `confirm` will resolve with. Until then, only `map` may change it. */
@@ -166,7 +172,7 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
   confirm(): void {
     if (this.#state !== 'expecting') return;
     this.#state = 'settled';
-    this.#tellAll();
+    this.#notifyListeners();
   }
 
   /**
@@ -174,28 +180,28 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
    * is converted immediately and in place, so a write awaiting its commit needs one `Deferred`
    * however many layers transform its result. The callbacks must not throw.
    */
-  shape<U, E = never>(onValue: (value: T) => U, onError?: (error: unknown) => E): Deferred<U | E> {
-    const mayChange = this.#state === 'expecting' && this.#first === undefined;
-    if (!mayChange || this.#withError) return this.then(onValue, onError);
+  map<U, E = never>(onValue: (value: T) => U, onError?: (error: unknown) => E): Deferred<U | E> {
+    const canMapInPlace = this.#state === 'expecting' && this.#first === undefined;
+    if (!canMapInPlace || this.#errorCallback) return this.then(onValue, onError);
     this.#outcome = onValue(this.#outcome as T);
-    this.#withError = onError;
+    this.#errorCallback = onError;
     return this as Deferred<unknown> as Deferred<U | E>;
   }
 
   fail(error: unknown): void {
     if (!this.pending) return;
-    if (this.#withError) {
+    if (this.#errorCallback) {
       this.#state = 'pending';
       this.onError(error);
       return;
     }
     this.#state = 'failed';
     this.#outcome = error;
-    this.#tellAll();
+    this.#notifyListeners();
   }
 
   /** Registers a listener object, which is cheaper than passing callbacks to `then`. */
-  tell(listener: Listener<T>): void {
+  addListener(listener: Listener<T>): void {
     if (this.#state === 'settled') listener.onValue(this.#outcome as T);
     else if (this.#state === 'failed') listener.onError(this.#outcome);
     else if (this.#first === undefined) this.#first = listener;
@@ -211,17 +217,17 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
 
   // biome-ignore lint/suspicious/noThenProperty: being awaitable is what this class is for.
   then<U = T, E = never>(
-    onValue?: ((value: T) => Later<U>) | null,
-    onError?: ((error: unknown) => Later<E>) | null,
+    onValue?: ((value: T) => MaybePromise<U>) | null,
+    onError?: ((error: unknown) => MaybePromise<E>) | null,
   ): Deferred<U | E> {
     const listener = new Deferred<U | E>();
-    listener.#withValue = onValue;
-    listener.#withError = onError;
-    this.tell(listener);
+    listener.#valueCallback = onValue;
+    listener.#errorCallback = onError;
+    this.addListener(listener);
     return listener;
   }
 
-  #tellAll(): void {
+  #notifyListeners(): void {
     const first = this.#first;
     const second = this.#second;
     const more = this.#more;
@@ -229,45 +235,51 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
     this.#first = undefined;
     this.#second = undefined;
     this.#more = undefined;
-    this.tell(first);
-    if (second !== undefined) this.tell(second);
-    if (more !== undefined) for (const other of more) this.tell(other);
+    this.addListener(first);
+    if (second !== undefined) this.addListener(second);
+    if (more !== undefined) for (const other of more) this.addListener(other);
   }
 
   /** Resolves with the result of `start`, or rejects with its error. */
-  follow(start: () => Later<T>): void {
-    outcomeOf(
+  resolveWith(start: () => MaybePromise<T>): void {
+    runWithCallbacks(
       start,
-      (value) => this.settle(value),
+      (value) => this.resolve(value),
       (error) => this.fail(error),
     );
   }
 
   /** Called when the upstream `Deferred` resolves. */
   onValue(value: never): void {
-    const step = this.#withValue as ((value: unknown) => Later<T>) | null | undefined;
-    this.#forgetSteps();
-    if (step) this.#take(step, value);
-    else this.settle(value);
+    const callback = this.#valueCallback as
+      | ((value: unknown) => MaybePromise<T>)
+      | null
+      | undefined;
+    this.#clearCallbacks();
+    if (callback) this.#runCallback(callback, value);
+    else this.resolve(value);
   }
 
   onError(error: unknown): void {
-    const step = this.#withError as ((error: unknown) => Later<T>) | null | undefined;
-    this.#forgetSteps();
-    if (step) this.#take(step, error);
+    const callback = this.#errorCallback as
+      | ((error: unknown) => MaybePromise<T>)
+      | null
+      | undefined;
+    this.#clearCallbacks();
+    if (callback) this.#runCallback(callback, error);
     else this.fail(error);
   }
 
-  #forgetSteps(): void {
-    this.#withValue = undefined;
-    this.#withError = undefined;
+  #clearCallbacks(): void {
+    this.#valueCallback = undefined;
+    this.#errorCallback = undefined;
   }
 
-  #take(step: (outcome: unknown) => Later<T>, outcome: unknown): void {
+  #runCallback(callback: (outcome: unknown) => MaybePromise<T>, outcome: unknown): void {
     try {
-      const next = step(outcome);
-      if (isLater(next)) tell(next, this as Listener<unknown>);
-      else this.settle(next);
+      const next = callback(outcome);
+      if (isPromise(next)) addListener(next, this as Listener<unknown>);
+      else this.resolve(next);
     } catch (error) {
       this.fail(error);
     }

@@ -4,7 +4,7 @@
  */
 
 /** The threshold as a number of elements, records or reply items. */
-export const longMin = 1000;
+export const heartbeatMinItems = 1000;
 
 /** Size of a message that may contain `heartbeatMinItems` items. */
-export const longBytesMin: number = 100 * longMin;
+export const minHeartbeatBytes: number = 100 * heartbeatMinItems;

@@ -7,9 +7,9 @@
  *     if (hasKey(index.offsetAt(cell), key)) return cell;
  *   }
  */
-import { fetched } from './prefetch.ts';
+import { consumePrefetched } from './prefetch.ts';
 
-export class PlaceIndex {
+export class OffsetIndex {
   /**
    * Pairs of offset + 1 (0 means free) and hash. They are adjacent so that a probe costs one cache
    * miss.
@@ -32,7 +32,7 @@ export class PlaceIndex {
 
   /** Returns the first cell with this unsigned 32-bit hash, or -1. */
   first(hash: number): number {
-    return this.#from((hash << 1) & (this.#pairs.length - 1), hash);
+    return this.#probe((hash << 1) & (this.#pairs.length - 1), hash);
   }
 
   /**
@@ -40,19 +40,19 @@ export class PlaceIndex {
    * returns the number written. Call it before a batch of lookups so that the CPU fetches their
    * cells in parallel (see prefetch.ts). `offsets` may be the same array as `hashes`.
    */
-  firstPlaces(hashes: Uint32Array, count: number, places: Uint32Array): number {
+  firstOffsets(hashes: Uint32Array, count: number, offsets: Uint32Array): number {
     const pairs = this.#pairs;
     const mask = pairs.length - 1;
     let sum = 0;
     for (let at = 0; at < count; at += 1) {
       sum ^= pairs[((hashes[at] as number) << 1) & mask] as number;
     }
-    fetched(sum);
+    consumePrefetched(sum);
     let found = 0;
     for (let at = 0; at < count; at += 1) {
       const cell = this.first(hashes[at] as number);
       if (cell < 0) continue;
-      places[found] = this.placeAt(cell);
+      offsets[found] = this.offsetAt(cell);
       found += 1;
     }
     return found;
@@ -60,39 +60,39 @@ export class PlaceIndex {
 
   /** Returns the next cell with this hash, or -1. */
   next(cell: number, hash: number): number {
-    return this.#from((cell + 2) & (this.#pairs.length - 1), hash);
+    return this.#probe((cell + 2) & (this.#pairs.length - 1), hash);
   }
 
   /** Yields the offsets whose hashes lie in [from, to). */
-  *within(from: number, to: number): Generator<number> {
+  *inHashRange(from: number, to: number): Generator<number> {
     const pairs = this.#pairs;
     for (let cell = 0; cell < pairs.length; cell += 2) {
       const hash = pairs[cell + 1] as number;
-      if (pairs[cell] !== 0 && hash >= from && hash < to) yield this.placeAt(cell);
+      if (pairs[cell] !== 0 && hash >= from && hash < to) yield this.offsetAt(cell);
     }
   }
 
   /** Returns the offset stored in a cell, or -1 if the cell is free. */
-  placeAt(cell: number): number {
+  offsetAt(cell: number): number {
     return (this.#pairs[cell] as number) - 1;
   }
 
   /** Returns the cell that holds exactly this offset, or -1. */
-  cellOf(hash: number, place: number): number {
+  cellOf(hash: number, offset: number): number {
     let cell = this.first(hash);
-    while (cell >= 0 && this.placeAt(cell) !== place) cell = this.next(cell, hash);
+    while (cell >= 0 && this.offsetAt(cell) !== offset) cell = this.next(cell, hash);
     return cell;
   }
 
   /** Replaces the offset stored in a cell. */
-  move(cell: number, place: number): void {
-    this.#pairs[cell] = place + 1;
+  move(cell: number, offset: number): void {
+    this.#pairs[cell] = offset + 1;
   }
 
   /** Adds an offset that is not yet in the index. Invalidates previously returned cells. */
-  insert(hash: number, place: number): void {
+  insert(hash: number, offset: number): void {
     if ((this.#count + 1) * 4 > this.#pairs.length) this.#grow();
-    this.#enter(hash, place + 1);
+    this.#store(hash, offset + 1);
     this.#count += 1;
   }
 
@@ -116,7 +116,7 @@ export class PlaceIndex {
     this.#count -= 1;
   }
 
-  #from(start: number, hash: number): number {
+  #probe(start: number, hash: number): number {
     const pairs = this.#pairs;
     const mask = pairs.length - 1;
     for (let cell = start; ; cell = (cell + 2) & mask) {
@@ -125,11 +125,11 @@ export class PlaceIndex {
     }
   }
 
-  #enter(hash: number, held: number): void {
+  #store(hash: number, stored: number): void {
     const mask = this.#pairs.length - 1;
     let cell = (hash << 1) & mask;
     while (this.#pairs[cell] !== 0) cell = (cell + 2) & mask;
-    this.#pairs[cell] = held;
+    this.#pairs[cell] = stored;
     this.#pairs[cell + 1] = hash;
   }
 
@@ -137,8 +137,8 @@ export class PlaceIndex {
     const pairs = this.#pairs;
     this.#pairs = new Uint32Array(pairs.length * 2);
     for (let cell = 0; cell < pairs.length; cell += 2) {
-      const held = pairs[cell] as number;
-      if (held !== 0) this.#enter(pairs[cell + 1] as number, held);
+      const stored = pairs[cell] as number;
+      if (stored !== 0) this.#store(pairs[cell + 1] as number, stored);
     }
   }
 }

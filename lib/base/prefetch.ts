@@ -8,6 +8,6 @@
 const sink = new Uint32Array(1);
 
 /** Consumes the sum of the prefetched words so that V8 does not optimize the reads away. */
-export function fetched(sum: number): void {
+export function consumePrefetched(sum: number): void {
   sink[0] = sum;
 }

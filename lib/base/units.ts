@@ -29,7 +29,7 @@ export function parseInteger(text: string): number | undefined {
 }
 
 /** Formats a size like `used_memory_human` in INFO, for example `1.50G`. */
-export function humanSize(bytes: number): string {
+export function formatHumanSize(bytes: number): string {
   const units = ['B', 'K', 'M', 'G', 'T'];
   let value = bytes;
   let unit = 0;

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { copyInto, mapKey, room } from '../../lib/base/bytes.ts';
+import { allocPooled, copyInto, mapKey } from '../../lib/base/bytes.ts';
 import { RedisError } from '../../lib/base/errors.ts';
 
 describe('bytes', () => {
@@ -13,7 +13,7 @@ describe('bytes', () => {
     const length = fc.oneof(fc.nat(64), fc.nat(10_000));
     fc.assert(
       fc.property(fc.array(length, { maxLength: 300 }), (lengths) => {
-        const pieces = lengths.map((bytes, index) => room(bytes).fill(index));
+        const pieces = lengths.map((bytes, index) => allocPooled(bytes).fill(index));
         pieces.forEach((piece, index) => {
           expect(piece.length).to.equal(lengths[index]);
           expect(piece.every((byte) => byte === index % 256)).to.equal(true);

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { type Chained, Chains } from '../../lib/base/chains.ts';
+import { ChainedHashTable, type HashTableItem } from '../../lib/base/chains.ts';
 
-class Item implements Chained<Item> {
+class Item implements HashTableItem<Item> {
   readonly hash32: number;
   readonly name: string;
   next: Item | undefined;
@@ -23,7 +23,7 @@ describe('ChainedHashTable', () => {
     });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 600 }), (steps) => {
-        const chains = new Chains<Item>();
+        const chains = new ChainedHashTable<Item>();
         const model = new Map<string, Item>();
         for (const { name, does } of steps) {
           const [text, hash] = [String(name), (name % 90) * 0x1000_0040];
@@ -44,7 +44,7 @@ describe('ChainedHashTable', () => {
   });
 
   it('clears the next pointer of removed items', () => {
-    const chains = new Chains<Item>();
+    const chains = new ChainedHashTable<Item>();
     const items = Array.from({ length: 10 }, (_, at) => new Item(64 * at, 'same place'));
     for (const item of items) chains.add(item);
     for (const item of items.slice(0, 5)) expect(chains.remove(item)).to.equal(true);

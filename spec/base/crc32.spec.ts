@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { crc32cOf, crc32Of } from '../../lib/base/crc32.ts';
+import { computeCrc32, computeCrc32c } from '../../lib/base/crc32.ts';
 
 describe('crc32', () => {
   it('matches zlib for any input, range and seed', () => {
@@ -14,7 +14,7 @@ describe('crc32', () => {
           const bytes = Buffer.from(raw);
           const start = Math.min(cut, Math.max(0, bytes.length - 1));
           if (bytes.length === 0) return;
-          expect(crc32Of(bytes, start, bytes.length, seed)).to.equal(
+          expect(computeCrc32(bytes, start, bytes.length, seed)).to.equal(
             crc32(bytes.subarray(start), seed),
           );
         },
@@ -24,7 +24,7 @@ describe('crc32', () => {
 
   it('computes the CRC-32C check value in one call or incrementally', () => {
     const bytes = Buffer.from('123456789');
-    expect(crc32cOf(bytes, 0, 9, 0)).to.equal(0xe3069283);
-    expect(crc32cOf(bytes, 2, 9, crc32cOf(bytes, 0, 2, 0))).to.equal(0xe3069283);
+    expect(computeCrc32c(bytes, 0, 9, 0)).to.equal(0xe3069283);
+    expect(computeCrc32c(bytes, 2, 9, computeCrc32c(bytes, 0, 2, 0))).to.equal(0xe3069283);
   });
 });

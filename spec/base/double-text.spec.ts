@@ -1,12 +1,19 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { decimalText, doubleText, fixed, parseDouble } from '../../lib/base/double-text.ts';
+import {
+  formatDecimal,
+  formatDouble,
+  formatFixed,
+  parseDouble,
+} from '../../lib/base/double-text.ts';
 
 describe('double formatting and parsing', () => {
   it('round-trips every double', () => {
     fc.assert(
       fc.property(fc.double({ noNaN: true }), (value) => {
-        expect(Object.is(parseDouble(doubleText(value)), value), doubleText(value)).to.equal(true);
+        expect(Object.is(parseDouble(formatDouble(value)), value), formatDouble(value)).to.equal(
+          true,
+        );
       }),
     );
   });
@@ -28,16 +35,16 @@ describe('double formatting and parsing', () => {
   ];
   for (const [value, text] of texts) {
     it(`formats ${text} like C's printf`, () => {
-      expect(doubleText(value)).to.equal(text);
+      expect(formatDouble(value)).to.equal(text);
     });
   }
 
   it('never uses an exponent in decimal format', () => {
-    const texts = [13.361389338970184, 1e-9, 1e22, -0.5, 3, Infinity].map(decimalText);
+    const texts = [13.361389338970184, 1e-9, 1e22, -0.5, 3, Infinity].map(formatDecimal);
     expect(texts).to.deep.equal([
       ...['13.36138933897018433', '0.000000001', '10000000000000000000000', '-0.5', '3', 'inf'],
     ]);
-    expect(fixed(Number.NEGATIVE_INFINITY, 6)).to.equal('-inf');
+    expect(formatFixed(Number.NEGATIVE_INFINITY, 6)).to.equal('-inf');
   });
 
   it('parses every strtod format and rejects partial matches', () => {

@@ -1,6 +1,12 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { allOf, Deferred, isLater, after as onceHere, tell } from '../../lib/base/later.ts';
+import {
+  addListener,
+  awaitAll,
+  Deferred,
+  isPromise,
+  andThen as onceHere,
+} from '../../lib/base/later.ts';
 
 describe('MaybePromise and Deferred', () => {
   it('runs the callback synchronously for a plain value', () => {
@@ -14,22 +20,22 @@ describe('MaybePromise and Deferred', () => {
 
   it('waits for all results but rejects on the first error', () => {
     const cells = [new Deferred<void>(), new Deferred<void>(), new Deferred<void>()];
-    const both = allOf([undefined, ...cells.slice(0, 2)], (cell) => cell);
-    const all = allOf(cells, (cell) => cell);
-    cells[0]?.settle();
+    const both = awaitAll([undefined, ...cells.slice(0, 2)], (cell) => cell);
+    const all = awaitAll(cells, (cell) => cell);
+    cells[0]?.resolve();
     cells[2]?.fail(new Error('the third'));
     expect(() => all.unwrapped).to.throw('the third');
     expect(both.pending).to.equal(true);
-    cells[1]?.settle();
-    expect([both.pending, allOf([], () => 1).pending]).to.deep.equal([false, false]);
+    cells[1]?.resolve();
+    expect([both.pending, awaitAll([], () => 1).pending]).to.deep.equal([false, false]);
   });
 
   it('does not treat a plain object with a `then` property as a promise', () => {
     // biome-ignore lint/suspicious/noThenProperty: this is the case under test.
-    expect(isLater<unknown>({ then: () => 1 })).to.equal(false);
-    expect(isLater<unknown>(null)).to.equal(false);
-    expect(isLater(new Deferred())).to.equal(true);
-    expect(isLater(Promise.resolve(1))).to.equal(true);
+    expect(isPromise<unknown>({ then: () => 1 })).to.equal(false);
+    expect(isPromise<unknown>(null)).to.equal(false);
+    expect(isPromise(new Deferred())).to.equal(true);
+    expect(isPromise(Promise.resolve(1))).to.equal(true);
   });
 
   it('calls listeners synchronously on resolution, in registration order', () => {
@@ -42,7 +48,7 @@ describe('MaybePromise and Deferred', () => {
       );
     }
     expect(cell.pending).to.equal(true);
-    cell.settle(5);
+    cell.resolve(5);
     expect(heard).to.deep.equal(['first 5', 'second 5', 'third 5']);
     expect(cell.pending).to.equal(false);
     void cell.then((value) => heard.push(`late ${value}`));
@@ -57,28 +63,28 @@ describe('MaybePromise and Deferred', () => {
       onError: (error: unknown) => void heard.push(`object: ${error}`),
     };
     void cell.then((value) => heard.push(`callback ${value}`));
-    tell(cell, listener);
-    cell.settle(5);
+    addListener(cell, listener);
+    cell.resolve(5);
     expect(heard).to.deep.equal(['callback 5', 'object 5']);
     const failed = new Deferred<number>();
     failed.fail('late');
-    tell(failed, listener);
+    addListener(failed, listener);
     expect(heard.at(-1)).to.equal('object: late');
-    tell(Promise.resolve(7), listener);
-    tell(Promise.reject('broken'), listener);
+    addListener(Promise.resolve(7), listener);
+    addListener(Promise.reject('broken'), listener);
     await new Promise(setImmediate);
     expect(heard.slice(-2)).to.deep.equal(['object 7', 'object: broken']);
   });
 
   it('ignores resolve and reject once it has settled', async () => {
     const settled = new Deferred<number>();
-    settled.settle(1);
-    settled.settle(2);
+    settled.resolve(1);
+    settled.resolve(2);
     settled.fail(new Error('too late'));
     expect(await settled).to.equal(1);
     const failed = new Deferred<number>();
     failed.fail(new Error('first'));
-    failed.settle(1);
+    failed.resolve(1);
     expect(await failed.then(undefined, String)).to.equal('Error: first');
   });
 
@@ -90,9 +96,9 @@ describe('MaybePromise and Deferred', () => {
     const thrown = onceHere(cell, () => {
       throw new Error('of the listener');
     });
-    cell.settle(1);
-    expect(isLater(chained) && (chained as Deferred<number>).pending).to.equal(true);
-    inner.settle(7);
+    cell.resolve(1);
+    expect(isPromise(chained) && (chained as Deferred<number>).pending).to.equal(true);
+    inner.resolve(7);
     expect(await chained).to.equal(7);
     expect(await promised).to.equal(2);
     const failure = (error: unknown): string => String(error);
@@ -144,7 +150,7 @@ describe('MaybePromise and Deferred', () => {
       const act = {
         expect: () => cell.expect('value'),
         confirm: () => cell.confirm(),
-        settle: () => cell.settle('value'),
+        settle: () => cell.resolve('value'),
         fail: () => cell.fail('error'),
         shape: () => (formed = formed[shapes]((value) => `(${value})`)),
         'shape with an error': () =>

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { humanSize, parseInteger, parseSize } from '../../lib/base/units.ts';
+import { formatHumanSize, parseInteger, parseSize } from '../../lib/base/units.ts';
 
 describe('size and integer parsing', () => {
   it('parses redis.conf sizes case-insensitively', () => {
@@ -39,6 +39,6 @@ describe('size and integer parsing', () => {
       [3 * 1024 ** 3, '3.00G'],
       [2048 * 1024 ** 4, '2048.00T'],
     ];
-    for (const [bytes, text] of shown) expect(humanSize(bytes)).to.equal(text);
+    for (const [bytes, text] of shown) expect(formatHumanSize(bytes)).to.equal(text);
   });
 });

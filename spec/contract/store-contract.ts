@@ -1,6 +1,6 @@
 /** Contract tests for `Store` on top of any undamaged `Storage` implementation. */
 import { expect } from 'chai';
-import { after, type Deferred } from '../../lib/base/later.ts';
+import { andThen, type Deferred } from '../../lib/base/later.ts';
 import type { System } from '../../lib/base/runtime/ports.ts';
 import type { Change } from '../../lib/storage/engine/batch-row.ts';
 import { agendaKey, dataKey, metaKey } from '../../lib/storage/engine/keys.ts';
@@ -170,7 +170,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
 
     it('acknowledges a write only once it is readable', async () => {
       await rig.run(store.open());
-      const seen = writer.write('k', 'v').then(() => after(store.get(keyOf('k')), textOf));
+      const seen = writer.write('k', 'v').then(() => andThen(store.get(keyOf('k')), textOf));
       expect(await rig.run(seen)).to.equal('v');
     });
 

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { Deferred } from '../../lib/base/later.ts';
-import { pause, type System } from '../../lib/base/runtime/ports.ts';
+import { type System, sleepFor } from '../../lib/base/runtime/ports.ts';
 import {
   AcceptorHandshake,
   DiallerHandshake,
@@ -79,9 +79,9 @@ export class Node {
     isSo: () => boolean,
   ): PromiseLike<void> {
     const done = new Deferred<void>();
-    if (isSo()) done.settle();
+    if (isSo()) done.resolve();
     this.transport[name]((peer) => {
-      if (peer === other.peerId) done.settle();
+      if (peer === other.peerId) done.resolve();
     });
     return done;
   }
@@ -124,7 +124,7 @@ export function stranger(
   const socket = from.sockets.connect(address, {
     onOpen: () => socket.write(says),
     onBytes: (bytes) => void heard.push(Buffer.from(bytes)),
-    onClose: () => done.settle(Buffer.concat(heard)),
+    onClose: () => done.resolve(Buffer.concat(heard)),
   });
   return done;
 }
@@ -173,13 +173,13 @@ class HandMade {
         if (!this.ready.pending) this.#read(bytes);
         else {
           const step = handshake.receive(bytes);
-          if (step.kind === 'done') this.ready.settle(socket);
+          if (step.kind === 'done') this.ready.resolve(socket);
           else socket.write([step.send]);
         }
       },
       onClose: (reason) => {
         this.ready.fail(new Error(reason));
-        this.closed.settle(reason);
+        this.closed.resolve(reason);
       },
     });
   }
@@ -283,8 +283,8 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const late = [a.ask(b, '', 2), a.ask(b, '', 2)];
       expect(await rig.run(a.ask(b, 'now'))).to.equal('now');
       expect(await rig.run(a.ask(b, 'me', 3))).to.equal('promised me');
-      waiting[1]?.settle(Buffer.from('second'));
-      waiting[0]?.settle(Buffer.from('first'));
+      waiting[1]?.resolve(Buffer.from('second'));
+      waiting[0]?.resolve(Buffer.from('first'));
       expect(await rig.run(Promise.all(late))).to.deep.equal(['first', 'second']);
     });
 
@@ -348,7 +348,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const beganAtMs = clock.monotonicMs();
       expect(await rig.run(a.failure(b, 2, 60))).to.equal('timeout');
       expect(clock.monotonicMs() - beganAtMs).to.be.at.least(59);
-      late.settle(Buffer.from('too late'));
+      late.resolve(Buffer.from('too late'));
       expect(await rig.run(a.ask(b, 'next'))).to.equal('next');
     });
 
@@ -368,7 +368,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const before = a.transport.heard(b.peerId);
       a.transport.call(b.peerId, 2, emptyBytes, 5000).listen(fail, () => undefined);
       while (a.transport.heard(b.peerId) === before) {
-        await rig.run(pause(a.machine.system.timers, 1));
+        await rig.run(sleepFor(a.machine.system.timers, 1));
       }
     });
 
@@ -378,7 +378,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const ends: string[] = [];
       b.transport.handle(2, () => new Deferred<Buffer>());
       b.transport.handle(3, () => {
-        handled.settle();
+        handled.resolve();
         return new Deferred<Buffer>();
       });
       for (const kind of [2, 2, 2, 3]) {
@@ -474,7 +474,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
     it('detects its own address and stops dialling it', async () => {
       const a = await start(0);
       const noticed = new Deferred<PeerAddress>();
-      a.transport.onOwnAddress((address) => noticed.settle(address));
+      a.transport.onOwnAddress((address) => noticed.resolve(address));
       a.transport.dial(a.address);
       expect(await rig.run(noticed)).to.deep.equal(a.address);
       expect(a.transport.isConnected(a.peerId)).to.equal(false);
@@ -640,7 +640,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
               if (!asked) socket.write([Buffer.concat([wrongProof, behind])]);
               asked = true;
             },
-            onClose: () => done.settle(),
+            onClose: () => done.resolve(),
           });
           await rig.run(done);
         }

@@ -1,5 +1,5 @@
 /** Generates fuzz inputs by applying a few mutations to valid samples. */
-import { own } from '../../lib/base/bytes.ts';
+import { ownedCopy } from '../../lib/base/bytes.ts';
 import type { SeededRandom } from '../sim/seeded-random.ts';
 import type { Target } from './target.ts';
 
@@ -86,7 +86,7 @@ export function cut(bytes: Buffer, random: SeededRandom): readonly Buffer[] {
   const longest = random.pick([1, 8, 64, 4096]);
   const pieces: Buffer[] = [];
   for (let at = 0; at < bytes.length; at += pieces.at(-1)?.length ?? 0) {
-    pieces.push(own(bytes.subarray(at, at + random.between(1, longest))));
+    pieces.push(ownedCopy(bytes.subarray(at, at + random.between(1, longest))));
   }
   return pieces;
 }

@@ -5,7 +5,7 @@
  */
 import { CodecError } from '../../lib/base/byte-reader.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
-import { outcomeOf } from '../../lib/base/later.ts';
+import { runWithCallbacks } from '../../lib/base/later.ts';
 import type { Handler } from '../../lib/cluster/transport/transport.ts';
 import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { idOf, SmallWorld } from '../replication/coordinator/small-world.ts';
@@ -60,7 +60,7 @@ export async function judgeNode(seed: number): Promise<Failure | undefined> {
 function errorOf(handler: Handler, body: Buffer): Promise<unknown> {
   const request = { from: idOf('b'), fromHost: 'b', body, ageMs: 0 };
   return new Promise((resolve) => {
-    outcomeOf(
+    runWithCallbacks(
       () => handler(request),
       () => resolve(undefined),
       resolve,

@@ -208,7 +208,7 @@ function replicateRequest(): ReplicateRequest {
 function bundleOf(requests: readonly ReplicateRequest[]): Buffer {
   const body = new ByteWriter(100);
   for (const request of requests) addReplicate(body, request, request.flags, request.bytes);
-  return body.done();
+  return body.finish();
 }
 
 export const peerTargets: readonly Target[] = [
@@ -274,7 +274,7 @@ export const peerTargets: readonly Target[] = [
     write: (all) => {
       const body = new ByteWriter(100);
       for (const { layout, place, version } of all) writeComparison(body, layout, place, version);
-      return body.done();
+      return body.finish();
     },
     read: decodeComparisons,
     errors: keyed,
@@ -370,7 +370,7 @@ export const peerTargets: readonly Target[] = [
         if (offer === undefined) addLarge(writer);
         else addOffer(writer, offer);
       }
-      return writer.done();
+      return writer.finish();
     },
     read: decodeOffers,
     errors: keyed,

@@ -1,6 +1,6 @@
 /** Sample values from which the fuzz corpora are built. */
 import fc from 'fast-check';
-import { realSystem } from '../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import type { Member } from '../../lib/cluster/gossip/member.ts';
 import type { MemberFacts } from '../../lib/cluster/gossip/member-facts.ts';
 import type { Record } from '../../lib/model/causal/record.ts';
@@ -14,7 +14,7 @@ import { anyRecord, anyVector } from '../model/causal/arbitraries.ts';
 import { alike, memberId } from '../model/ring/arbitraries.ts';
 import { silentLog } from '../support/logs.ts';
 
-export const { clock, hashes } = realSystem(silentLog);
+export const { clock, hashes } = createRealSystem(silentLog);
 export const ringKey = Buffer.alloc(32, 7);
 const locator = new Locator(ringKey);
 

@@ -203,7 +203,7 @@ export class ChaosTransport implements Transport {
 
 function follow(from: Deferred<Buffer>, to: Deferred<Buffer>): void {
   from.listen(
-    (body) => to.settle(body),
+    (body) => to.resolve(body),
     (error) => to.fail(error),
   );
 }

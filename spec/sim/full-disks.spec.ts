@@ -1,6 +1,6 @@
 /** Owners whose disks are full, either intermittently or all at once. */
 import { expect } from 'chai';
-import { nothing } from '../../lib/base/later.ts';
+import { noop } from '../../lib/base/later.ts';
 import { SimRing } from './sim-ring.ts';
 
 const full = 0;
@@ -36,7 +36,7 @@ describe('full disks', () => {
     await ring.run(0, 'HSET', 'hash', 'field', 'value');
     for (const node of ring.present) ring.at(node).disk.setRoom(full);
     for (const node of ring.present) {
-      ring.begin(node, ring.session(node), 'SET', `k${node}`, 'x').listen(nothing, nothing);
+      ring.begin(node, ring.session(node), 'SET', `k${node}`, 'x').listen(noop, noop);
     }
     await ring.time.advance(6000);
     for (const node of ring.present) {

@@ -1,6 +1,6 @@
 /** A coordinator that crashes while it appends a write to its commit log. */
 import { expect } from 'chai';
-import { nothing } from '../../lib/base/later.ts';
+import { noop } from '../../lib/base/later.ts';
 import { SimRing } from './sim-ring.ts';
 
 describe('a write whose coordinator crashes while logging it', () => {
@@ -20,7 +20,7 @@ describe('a write whose coordinator crashes while logging it', () => {
       return batch(changes, sync);
     };
     const move = ['LMOVE', '{q}wait', '{q}active', 'LEFT', 'RIGHT'];
-    ring.begin(other, ring.session(other), ...move).listen(nothing, nothing);
+    ring.begin(other, ring.session(other), ...move).listen(noop, noop);
     await ring.time.advance(50);
     ring.crash(first, 'process');
     await ring.time.advance(2000);

@@ -201,7 +201,7 @@ class Link implements Connection {
       this.#connection.send(...words).listen(
         (reply) => {
           this.#waiting.delete(answer);
-          answer.settle(replyOf(reply));
+          answer.resolve(replyOf(reply));
         },
         (error) => answer.fail(error),
       );

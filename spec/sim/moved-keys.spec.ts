@@ -2,7 +2,7 @@
  * Commands on keys whose coordinator changes, while nodes learn of each step at different times.
  */
 import { expect } from 'chai';
-import { nothing } from '../../lib/base/later.ts';
+import { noop } from '../../lib/base/later.ts';
 import { SimRing } from './sim-ring.ts';
 
 /** Commands whose reply equals the number of times that they have run on the key. */
@@ -78,7 +78,7 @@ describe('commands during a change of coordinator', () => {
     const send = (node: number, pair: number): void => {
       const session = ring.session(node);
       for (const words of [['MULTI'], ['DECR', `from${pair}`], ['INCR', `to${pair}`]]) {
-        ring.begin(node, session, ...words).then(nothing, nothing);
+        ring.begin(node, session, ...words).then(noop, noop);
       }
       ring.begin(node, session, 'EXEC').then(note, note);
     };
@@ -126,7 +126,7 @@ describe('commands during a change of coordinator', () => {
       const keys = Array.from({ length: 60 }, (_, at) => `key${at}`);
       for (const key of keys) {
         const session = ring.session(0);
-        for (const words of pipeline(key)) ring.begin(0, session, ...words).then(nothing, nothing);
+        for (const words of pipeline(key)) ring.begin(0, session, ...words).then(noop, noop);
       }
       await ring.time.advance(everyMs);
       ring.pause(0);
@@ -204,7 +204,7 @@ describe('commands during a change of coordinator', () => {
       const [from, to] = [sent, sent + 1 + (sent % 4)].map((one) => one % keysOfEach);
       const session = ring.session(node);
       for (const words of [['MULTI'], ['DECR', `acc${from}`], ['INCR', `acc${to}`]]) {
-        ring.begin(node, session, ...words).then(nothing, nothing);
+        ring.begin(node, session, ...words).then(noop, noop);
       }
       ring.begin(node, session, 'EXEC').then(note, note);
       if (node === 2) await ring.time.advance(15);
@@ -239,7 +239,7 @@ describe('commands during a change of coordinator', () => {
         const session = ring.session(1);
         for (let sent = 1; sent <= 1000; sent += 1) {
           for (const key of ['a', 'b', 'c']) {
-            ring.begin(1, session, command, key, `${sent},`).then(nothing, nothing);
+            ring.begin(1, session, command, key, `${sent},`).then(noop, noop);
           }
           if (sent % 10 === 0) await ring.time.advance(1);
           if (sent === 300) void ring.stop(0).then(() => ring.start(0));

@@ -132,7 +132,7 @@ export const mutants: readonly Mutant[] = [
       },
       {
         file: 'lib/storage/replica/rows/rows.ts',
-        find: 'return isLater(fetched) ? this.#queue.run(place.id, () => fetched) : fetched;',
+        find: 'return isPromise(fetched) ? this.#queue.run(place.id, () => fetched) : fetched;',
         replace: 'return fetched;',
       },
     ],

@@ -1,6 +1,6 @@
 /** Delivery of popped elements when the coordinator or the client's node fails before the reply. */
 import { expect } from 'chai';
-import { nothing } from '../../lib/base/later.ts';
+import { noop } from '../../lib/base/later.ts';
 import { unitKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -51,7 +51,7 @@ describe('unacknowledged pops', () => {
         const answer = ring.begin(at, ring.session(at), 'BLPOP', 'queue', 1);
         answer.listen((value) => {
           got = value;
-        }, nothing);
+        }, noop);
         await ring.time.advance(delayMs);
         ring.crash(dies, 'process');
         await ring.time.advance(downMs);
@@ -80,7 +80,7 @@ describe('unacknowledged pops', () => {
       let got: unknown;
       ring.begin(first, ring.session(first), 'LPOP', 'queue').listen((value) => {
         got = value;
-      }, nothing);
+      }, noop);
       await ring.time.advance(delayMs);
       ring.crash(first, 'power');
       await ring.time.advance(700);
@@ -102,7 +102,7 @@ describe('unacknowledged pops', () => {
       let got: unknown;
       ring.begin(first, ring.session(first), 'LPOP', 'queue').listen((value) => {
         got = value;
-      }, nothing);
+      }, noop);
       await ring.time.advance(delayMs);
       for (const other of others) ring.cut(first, other);
       await ring.time.advance(20);
@@ -125,7 +125,7 @@ describe('unacknowledged pops', () => {
       const answer = ring.begin(other, ring.session(other), 'LPOP', 'queue');
       answer.listen(() => {
         ring.time.timers().after(tenths / 10, () => ring.crash(first, 'process'));
-      }, nothing);
+      }, noop);
       await ring.time.advance(downMs);
       expect(await answer).to.equal('job');
       await ring.time.run(ring.start(first));
@@ -139,7 +139,7 @@ describe('unacknowledged pops', () => {
       await ring.run(0, 'RPUSH', 'queue', 'job');
       const session = ring.session(0);
       session.parcels = [];
-      ring.begin(0, session, 'LPOP', 'queue').listen(nothing, nothing);
+      ring.begin(0, session, 'LPOP', 'queue').listen(noop, noop);
       await ring.time.advance(10 + delayMs);
       for (const node of ring.present) ring.crash(node, 'process');
       await ring.time.run(Promise.all([0, 1, 2].map((node) => ring.start(node))));
@@ -203,9 +203,7 @@ describe('unacknowledged pops', () => {
         const [from, to] = [(restarted + 1) % 3, (restarted + 2) % 3];
         const key = `jobs${count % 20}`;
         await ring.begin(from, ring.session(from), 'RPUSH', key, `job${count}`);
-        ring
-          .begin(to, ring.session(to), 'LPOP', key)
-          .listen((job) => got.push(String(job)), nothing);
+        ring.begin(to, ring.session(to), 'LPOP', key).listen((job) => got.push(String(job)), noop);
         await new Promise<void>((settle) => ring.time.timers().after(2, settle));
       }
     };
@@ -271,7 +269,7 @@ describe('unacknowledged pops', () => {
         for (const _ of jobs) {
           ring
             .begin(at, ring.session(at), 'LPOP', 'queue')
-            .listen((job) => got.push(String(job)), nothing);
+            .listen((job) => got.push(String(job)), noop);
         }
         await ring.time.advance(4);
         const end = begin(away);
@@ -329,7 +327,7 @@ describe('unacknowledged pops', () => {
         await among.run(node, 'ZADD', 'places', 1, 'a', 2, 'b');
         const session = among.session(node);
         session.parcels = [];
-        among.begin(node, session, 'BZPOPMIN', 'places', 0).listen(nothing, nothing);
+        among.begin(node, session, 'BZPOPMIN', 'places', 0).listen(noop, noop);
         session.leave();
         await among.time.advance(backMs);
         expect(await among.run(node, 'ZRANGE', 'places', 0, -1)).to.deep.equal(['a', 'b']);
@@ -368,7 +366,7 @@ describe('unacknowledged pops', () => {
       if (!stays) session.parcels = [];
       growing
         .begin(node, session, 'BLPOP', key, 1)
-        .listen((answer) => stays && had.push(...String(answer).split(',')), nothing);
+        .listen((answer) => stays && had.push(...String(answer).split(',')), noop);
       if (!stays) session.leave();
       await growing.time.advance(5);
     }
@@ -387,7 +385,7 @@ describe('unacknowledged pops', () => {
     for (const key of keys) {
       two.begin(1, two.session(1), 'BLPOP', key, 0).listen((answer) => {
         if (Array.isArray(answer)) had.push(answer[1]);
-      }, nothing);
+      }, noop);
     }
     await two.run(0, 'DYN.RING', 'LEAVE', 'n2');
     const isOver = async () => (await two.info(0)).get('ring_transition') === '0';

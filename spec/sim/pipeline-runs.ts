@@ -3,8 +3,8 @@
  * while other nodes pause, restart, join or leave. The same commands are then run sequentially on a
  * single node and the replies are compared.
  */
-import { nothing } from '../../lib/base/later.ts';
-import { pause, type Random } from '../../lib/base/runtime/ports.ts';
+import { noop } from '../../lib/base/later.ts';
+import { type Random, sleepFor } from '../../lib/base/runtime/ports.ts';
 import { type SeededRandom, stream } from './seeded-random.ts';
 import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
@@ -35,7 +35,7 @@ function standStill(ring: SimRing, node: number): void {
 
 /** Disturbances that are mild enough for no node to be marked down. */
 const events: Readonly<Record<string, (ring: SimRing) => unknown>> = {
-  nothing,
+  nothing: noop,
   'one node pauses': (ring) => standStill(ring, 1),
   'two nodes pause': (ring) => [1, 2].map((node) => standStill(ring, node)),
   'a node restarts': (ring) => ring.stop(1).then(() => ring.start(1)),
@@ -66,7 +66,7 @@ async function send(ring: SimRing, random: SeededRandom, name: string): Promise<
         .map((word) => filled[word] ?? word);
       sent.push({ words, reply: connection.send(...words) });
     }
-    await pause(ring.time.timers(), everyMs);
+    await sleepFor(ring.time.timers(), everyMs);
   }
   return sent;
 }
@@ -82,7 +82,7 @@ export async function differencesOf(seed: number): Promise<readonly string[]> {
   // Raise the latency gradually, because a sudden jump would look like an unresponsive peer.
   for (; mostMs < wayMs; mostMs += 4) await ring.time.advance(100);
   const all = Object.entries(events);
-  const [what, happen] = all[seed % all.length] ?? ['nothing', nothing];
+  const [what, happen] = all[seed % all.length] ?? ['nothing', noop];
   ring.time.timers().after(random.between(100, 400), () => happen(ring));
   const names = Array.from({ length: connections }, (_, at) => `c${at}-`);
   const histories = await ring.time.run(Promise.all(names.map((name) => send(ring, random, name))));

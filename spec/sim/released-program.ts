@@ -44,7 +44,7 @@ export async function releasedNode(): Promise<Program | undefined> {
         if (typeof reply?.then !== 'function') return translated(reply);
         const answer = new Deferred<Reply>();
         reply.then(
-          (value: unknown) => answer.settle(translated(value)),
+          (value: unknown) => answer.resolve(translated(value)),
           (error: unknown) => answer.fail(error),
         );
         return answer;

@@ -5,7 +5,7 @@
  * a layout change, which then waits for the dead node.
  */
 import { fromMapKey } from '../../lib/base/bytes.ts';
-import { realSystem } from '../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { siblingKind } from '../../lib/model/causal/record.ts';
 import { sealStored } from '../../lib/storage/records/stored-record.ts';
 import { silentLog } from '../support/logs.ts';
@@ -15,7 +15,7 @@ import { isError } from './requests.ts';
 import type { RingChange } from './ring-changes.ts';
 import type { Referee } from './running.ts';
 
-const { hashes } = realSystem(silentLog);
+const { hashes } = createRealSystem(silentLog);
 
 const lookMs = 200;
 const askAgainMs = 500;

@@ -1,6 +1,6 @@
 /** Scenario tests for the ring's guarantees, with real nodes on a simulated network and disks. */
 import { expect } from 'chai';
-import { nothing } from '../../lib/base/later.ts';
+import { noop } from '../../lib/base/later.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { type RingOptions, SimRing } from './sim-ring.ts';
 
@@ -237,7 +237,7 @@ describe('a simulated ring', () => {
         for (const node of ring.machines.keys()) {
           if (!ring.at(node).isUp) continue;
           const answer = ring.connect(node).send('INCR', key);
-          answer.listen((number) => told.push(number), nothing);
+          answer.listen((number) => told.push(number), noop);
         }
       });
       await ring.time.advance(1200);
@@ -259,7 +259,7 @@ describe('a simulated ring', () => {
       for (const node of ring.machines.keys()) {
         for (const key of ['a', 'b', 'c']) {
           const answer = ring.connect(node).send('INCR', key);
-          answer.listen((number) => told.push(`${key} ${number}`), nothing);
+          answer.listen((number) => told.push(`${key} ${number}`), noop);
         }
       }
     });
@@ -343,7 +343,7 @@ describe('a simulated ring', () => {
     for (let afterMs = 0.5; afterMs < 6; afterMs += 0.25) {
       const key = `after ${afterMs}`;
       const [first = 0, second = 0, client = 0] = await ownersOf(ring, key);
-      ring.begin(client, ring.session(client), 'INCR', key).listen(nothing, nothing);
+      ring.begin(client, ring.session(client), 'INCR', key).listen(noop, noop);
       await ring.time.advance(afterMs);
       ring.pause(first);
       await ring.time.advance(2000);
@@ -368,7 +368,7 @@ describe('a simulated ring', () => {
       const connection = ring.connect(0);
       void connection.send('MULTI');
       for (const key of keys) void connection.send('APPEND', key, 'half ');
-      connection.send('EXEC').listen(nothing, nothing);
+      connection.send('EXEC').listen(noop, noop);
       await ring.time.advance(afterMs);
       for (const node of ring.machines.keys()) ring.crash(node, 'power');
       await ring.startAll();
@@ -570,9 +570,7 @@ describe('a simulated ring', () => {
       const allUp = async (): Promise<boolean> => {
         for (const node of ring.present.filter((one) => ring.at(one).isUp)) {
           count += 1;
-          ring
-            .begin(node, ring.session(node), 'INCR', `count${count % 50}`)
-            .listen(nothing, nothing);
+          ring.begin(node, ring.session(node), 'INCR', `count${count % 50}`).listen(noop, noop);
         }
         return ring.present.every((node) => ring.at(node).isUp);
       };

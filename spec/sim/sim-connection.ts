@@ -81,7 +81,7 @@ export class SimConnection {
   #leave(): void {
     for (let first = this.#places[0]; first?.reply !== undefined; first = this.#places[0]) {
       this.#places.shift();
-      if ('value' in first.reply) first.answer.settle(first.reply.value);
+      if ('value' in first.reply) first.answer.resolve(first.reply.value);
       else first.answer.fail(first.reply.error);
     }
     if (this.#held.length > 0) this.#later(() => this.#start());

@@ -2,7 +2,7 @@
  * The auxiliary files of a simulated disk. An unsynced write survives a process crash; after a
  * power failure the file has either its new or its old contents.
  */
-import { own } from '../../lib/base/bytes.ts';
+import { ownedCopy } from '../../lib/base/bytes.ts';
 import type { Random } from '../../lib/base/runtime/ports.ts';
 import type { LogFile, SmallFiles } from '../../lib/storage/engine/storage.ts';
 
@@ -53,12 +53,12 @@ export class SimFiles implements SmallFiles {
   async read(name: string): Promise<Buffer | undefined> {
     await this.#disk.wait();
     const file = this.#files.get(name);
-    return file === undefined ? undefined : own(file.bytes);
+    return file === undefined ? undefined : ownedCopy(file.bytes);
   }
 
   async write(name: string, bytes: Buffer, sync: boolean): Promise<void> {
     this.#disk.takeRoom(bytes.length);
-    const file = { bytes: own(bytes), reservedBytes: 0 };
+    const file = { bytes: ownedCopy(bytes), reservedBytes: 0 };
     await this.#disk.wait();
     if (sync) this.#durable.delete(name);
     else if (!this.#durable.has(name)) this.#durable.set(name, this.#files.get(name));
@@ -109,7 +109,7 @@ export class SimFiles implements SmallFiles {
     return {
       append: async (bytes) => {
         this.#disk.takeRoom(bytes.length);
-        log.inFlight = own(bytes);
+        log.inFlight = ownedCopy(bytes);
         await this.#disk.wait();
         this.#append(name, log, log.inFlight);
       },
@@ -144,7 +144,7 @@ export class SimFiles implements SmallFiles {
     this.#files.clear();
     this.#durable.clear();
     for (const [name, file] of other.#files)
-      this.#files.set(name, { ...file, bytes: own(file.bytes) });
+      this.#files.set(name, { ...file, bytes: ownedCopy(file.bytes) });
   }
 
   crash(kind: 'process' | 'power'): void {

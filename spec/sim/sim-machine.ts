@@ -3,10 +3,10 @@
  * that each run the real node (`createNode`). A process can be killed, lose power, stop cleanly or
  * be paused. While it is paused, its events are queued.
  */
-import { own } from '../../lib/base/bytes.ts';
-import { Deferred, isLater } from '../../lib/base/later.ts';
+import { ownedCopy } from '../../lib/base/bytes.ts';
+import { Deferred, isPromise } from '../../lib/base/later.ts';
 import type { Clock, Log, System } from '../../lib/base/runtime/ports.ts';
-import { realSystem } from '../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
 import type { Sockets } from '../../lib/cluster/transport/sockets.ts';
 import type { Transport } from '../../lib/cluster/transport/transport.ts';
@@ -21,7 +21,7 @@ import { silentLog } from '../support/logs.ts';
 import { SimStorage } from './sim-storage.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
-const { hashes } = realSystem(silentLog);
+const { hashes } = createRealSystem(silentLog);
 
 const idle = { fd: -1, queryBytes: 0, outputBytes: 0, pendingReplies: 0, idleMs: 0 };
 
@@ -198,10 +198,10 @@ export class SimMachine {
     const answer = new Deferred<Reply>();
     const reply = this.running.dispatch.execute(session, args);
     // Copy the reply, which may be borrowed because the real server writes it in the same tick.
-    if (!isLater(reply)) answer.settle(kept(reply));
+    if (!isPromise(reply)) answer.resolve(kept(reply));
     else {
       reply.then(
-        (value) => answer.settle(kept(value)),
+        (value) => answer.resolve(kept(value)),
         (error: unknown) => answer.fail(error),
       );
     }
@@ -232,7 +232,7 @@ export class SimMachine {
     const clock: Clock = {
       wallMs: () => Math.floor(this.#time.wallMs + this.#driftedMs + this.offsetMs),
       monotonicMs: () => this.#time.nowMs + this.#driftedMs,
-      processorMs: () => 0,
+      cpuMs: () => 0,
     };
     const timers = this.#time.timersOf({
       speed: this.#speed,
@@ -259,5 +259,5 @@ export class SimMachine {
 }
 
 function kept(reply: Reply): Reply {
-  return reply instanceof Uint8Array ? own(reply) : reply;
+  return reply instanceof Uint8Array ? ownedCopy(reply) : reply;
 }

@@ -2,9 +2,9 @@
  * A single real node (`createNode`) on a simulated disk and virtual time. Tests can send it
  * commands, crash it and restart it on the same disk.
  */
-import { Deferred, isLater, type Later } from '../../lib/base/later.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../lib/base/later.ts';
 import type { System } from '../../lib/base/runtime/ports.ts';
-import { realSystem } from '../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { PeerTransport } from '../../lib/cluster/transport/peer-transport.ts';
 import { Session } from '../../lib/commands/session/session.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
@@ -19,7 +19,7 @@ import { VirtualTime } from './virtual-time.ts';
 type Word = string | number | Buffer;
 
 const host = 'n1';
-const { hashes } = realSystem(silentLog);
+const { hashes } = createRealSystem(silentLog);
 
 export class SimNode {
   readonly time: VirtualTime;
@@ -83,13 +83,13 @@ export class SimNode {
     const args = words.map((word) => (Buffer.isBuffer(word) ? word : Buffer.from(String(word))));
     const answer = new Deferred<unknown>();
     const reply = this.execute(session, args);
-    if (isLater(reply)) reply.then((value) => answer.settle(plain(value)));
-    else answer.settle(plain(reply));
+    if (isPromise(reply)) reply.then((value) => answer.resolve(plain(value)));
+    else answer.resolve(plain(reply));
     return answer;
   }
 
   /** Dispatches a request as the server would. `args` is borrowed. */
-  execute(session: Session, args: readonly Buffer[]): Later<Reply> {
+  execute(session: Session, args: readonly Buffer[]): MaybePromise<Reply> {
     return this.#running.dispatch.execute(session, args);
   }
 

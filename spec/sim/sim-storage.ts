@@ -8,9 +8,9 @@
  * batches stay in the log even when synced, so that they can be damaged. The running process's view
  * (`#view`) can differ from the result of recovery, which is how LevelDB silently loses data.
  */
-import { emptyBytes, fromMapKey, mapKey, own } from '../../lib/base/bytes.ts';
+import { emptyBytes, fromMapKey, mapKey, ownedCopy } from '../../lib/base/bytes.ts';
 import { StoreError } from '../../lib/base/errors.ts';
-import type { Later } from '../../lib/base/later.ts';
+import type { MaybePromise } from '../../lib/base/later.ts';
 import type { Random, Timers } from '../../lib/base/runtime/ports.ts';
 import type {
   Cursor,
@@ -130,17 +130,17 @@ export class SimStorage implements Engine {
     if (!this.#isOpen || this.#random.below(2) === 0) return undefined;
     const row = this.#view.get(mapKey(key));
     if (row !== undefined && this.#flipped.has(row)) return undefined;
-    return row === undefined ? 'deleted' : own(row);
+    return row === undefined ? 'deleted' : ownedCopy(row);
   }
 
-  get(key: Buffer): Later<Buffer | undefined> {
+  get(key: Buffer): MaybePromise<Buffer | undefined> {
     this.#assertOpen();
     if (this.failReads > 0) {
       this.failReads -= 1;
       throw new StoreError('io', 'simulated read error');
     }
     const row = this.#view.get(mapKey(key));
-    const copy = row === undefined ? undefined : own(row);
+    const copy = row === undefined ? undefined : ownedCopy(row);
     return this.#random.below(2) === 0 ? copy : this.#wait().then(() => copy);
   }
 
@@ -195,7 +195,7 @@ export class SimStorage implements Engine {
         await this.#wait();
         this.#assertAlive(life);
         const row = view.get(mapKey(key));
-        return row === undefined ? undefined : own(row);
+        return row === undefined ? undefined : ownedCopy(row);
       },
       cursor: (range) => this.#cursorOf(view, range),
       close: async () => undefined,
@@ -297,7 +297,7 @@ export class SimStorage implements Engine {
     const name = names[this.#random.below(Math.max(1, names.length))];
     const row = name === undefined ? undefined : this.#view.get(name);
     if (name === undefined || row === undefined || row.length === 0) return undefined;
-    const flipped = own(row);
+    const flipped = ownedCopy(row);
     const at = this.#random.below(flipped.length);
     flipped[at] = (flipped[at] ?? 0) ^ (1 << this.#random.below(8));
     this.#flipped.add(flipped);
@@ -426,7 +426,8 @@ export class SimStorage implements Engine {
           if (page.length > 0) break;
           throw new StoreError('corrupt', 'simulated bad block');
         }
-        const value = range.keysOnly === true ? emptyBytes : own(view.get(name) ?? emptyBytes);
+        const value =
+          range.keysOnly === true ? emptyBytes : ownedCopy(view.get(name) ?? emptyBytes);
         page.push({ key, value });
       }
       return page;
@@ -466,7 +467,7 @@ function logged(changes: readonly RowChange[]): LoggedBatch {
   let bytes = 0;
   const copies = changes.map(({ key, row }) => {
     bytes += key.length + (row?.length ?? 0);
-    return [mapKey(key), row === undefined ? undefined : own(row)] as const;
+    return [mapKey(key), row === undefined ? undefined : ownedCopy(row)] as const;
   });
   return { changes: copies, bytes, synced: false, doomed: false };
 }

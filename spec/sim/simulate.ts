@@ -4,7 +4,7 @@
  * the owners must converge.
  */
 
-import { realSystem } from '../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import type { Layout } from '../../lib/model/ring/layout.ts';
 import { silentLog } from '../support/logs.ts';
 import { noChaos } from './chaos-transport.ts';
@@ -24,7 +24,7 @@ import { SimRing } from './sim-ring.ts';
 import { hasPromptTables, Transitions } from './transitions.ts';
 import { checkTrees } from './tree-check.ts';
 
-const { hashes } = realSystem(silentLog);
+const { hashes } = createRealSystem(silentLog);
 const livenessMsMax = 120_000;
 /** Maximum time between all owners confirming a record and a former owner deleting its copy. */
 const saidMs = 500;

@@ -4,7 +4,7 @@
  */
 
 import { fromMapKey, mapKey } from '../../lib/base/bytes.ts';
-import { realSystem } from '../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { decodeIdentity } from '../../lib/cluster/membership/identity.ts';
 import { HashTrees } from '../../lib/replication/antientropy/hash-trees.ts';
 import { leafCount } from '../../lib/replication/antientropy/leaves.ts';
@@ -17,7 +17,7 @@ import { placeOfStorageKey } from '../../lib/storage/records/place.ts';
 import { silentLog } from '../support/logs.ts';
 import type { Referee } from './running.ts';
 
-const { hashes } = realSystem(silentLog);
+const { hashes } = createRealSystem(silentLog);
 const { crc32 } = hashes;
 
 /** Stops the node, which saves its Merkle trees, and verifies them. */

@@ -95,7 +95,7 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/leadership/succession.ts',
-        find: 'await tellAll(this.#ports, successionKinds.farewell, this.#term, farewellMsMax, nothing);',
+        find: 'await tellAll(this.#ports, successionKinds.farewell, this.#term, farewellMsMax, noop);',
         replace: '',
       },
     ],

@@ -30,7 +30,7 @@ class Counters {
   async restart(node: number): Promise<void> {
     const ring = this.#ring;
     await ring.time.run(ring.stop(node));
-    this.#ends[node]?.settle('-UNCERTAIN');
+    this.#ends[node]?.resolve('-UNCERTAIN');
     this.#ends[node] = new Deferred();
     await ring.time.advance(200);
     await ring.time.run(ring.start(node));

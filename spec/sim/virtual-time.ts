@@ -5,7 +5,7 @@
  * million.
  */
 import type { Clock, Random, System, Timer, Timers } from '../../lib/base/runtime/ports.ts';
-import { realSystem } from '../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { silentLog } from '../support/logs.ts';
 import { type Event, EventHeap } from './event-heap.ts';
 import { SeededRandom, stream } from './seeded-random.ts';
@@ -118,7 +118,7 @@ export class VirtualTime {
     const clock: Clock = {
       wallMs: () => this.#wallOffsetMs + Math.floor(this.#nowMs),
       monotonicMs: () => this.#nowMs,
-      processorMs: () => 0,
+      cpuMs: () => 0,
     };
     const random: Random = this.random;
     return { clock, timers: this.timers(alive), random, log: silentLog, hashes };
@@ -217,4 +217,4 @@ function runNow(run: () => void): void {
   run();
 }
 
-const { hashes } = realSystem(silentLog);
+const { hashes } = createRealSystem(silentLog);

@@ -3,7 +3,7 @@
  * coordinator.
  */
 import { expect } from 'chai';
-import { pause } from '../../lib/base/runtime/ports.ts';
+import { sleepFor } from '../../lib/base/runtime/ports.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -103,7 +103,7 @@ describe('equal numbers of pushes and blocking reads racing on random nodes', ()
       for (let round = 0; round < 150; round += 1) {
         const answers = [take, take, take, give, give, give].map(async (line, at) => {
           const node = random.below(3);
-          await pause(ring.time.timers(), random.below(40));
+          await sleepFor(ring.time.timers(), random.below(40));
           await ring.begin(node, ring.session(node), ...line.replace('#', `${at}`).split(' '));
         });
         const beganMs = ring.time.nowMs;

@@ -5,8 +5,8 @@
  */
 
 import { emptyBytes } from '../../lib/base/bytes.ts';
-import { isLater, type Later, nothing } from '../../lib/base/later.ts';
-import { LongWaits } from '../../lib/base/runtime/long-waits.ts';
+import { isPromise, type MaybePromise, noop } from '../../lib/base/later.ts';
+import { WaitTracker } from '../../lib/base/runtime/long-waits.ts';
 import { HoldBack } from '../../lib/cluster/leadership/hold-back.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
 import type { Command } from '../../lib/commands/core/command.ts';
@@ -125,7 +125,7 @@ export function processPorts(clients = new ClientRegistry()) {
 export class Frame {
   readonly time = new ManualTime();
   readonly settings = new Config();
-  readonly longWaits = new LongWaits(this.time);
+  readonly longWaits = new WaitTracker(this.time);
   readonly coordinator: MemoryCoordinator;
   readonly units: MemoryUnits;
   readonly dispatcher: Dispatcher;
@@ -197,7 +197,11 @@ export class Frame {
   /**
    * Starts a request. Without `args`, `line` is split on spaces; otherwise it is the command name.
    */
-  start(session: Session, line: string, ...args: readonly (string | Buffer)[]): Later<Reply> {
+  start(
+    session: Session,
+    line: string,
+    ...args: readonly (string | Buffer)[]
+  ): MaybePromise<Reply> {
     const words = args.length === 0 ? line.split(' ') : [line, ...args];
     return this.dispatcher.execute(
       session,
@@ -216,7 +220,7 @@ export class Frame {
   /** Like `run`, but throws unless the reply is synchronous. */
   now(session: Session, line: string, ...args: readonly string[]): unknown {
     const reply = this.start(session, line, ...args);
-    if (isLater(reply)) throw new Error(`${line} did not reply synchronously`);
+    if (isPromise(reply)) throw new Error(`${line} did not reply synchronously`);
     return plain(reply);
   }
 
@@ -230,7 +234,7 @@ export class Frame {
     const files = new SimFiles(system.random, {
       wait: async () => {},
       freeBytes: () => 0,
-      takeRoom: nothing,
+      takeRoom: noop,
     });
     return {
       system,
@@ -240,14 +244,14 @@ export class Frame {
         coordinator: this.coordinator,
         storedBytes: () => undefined,
         parcels: {
-          received: () => ({ label: emptyBytes, confirm: nothing, giveBack: nothing }),
+          received: () => ({ label: emptyBytes, confirm: noop, giveBack: noop }),
         },
         waits: {
           begin: () => ({
-            goOn: nothing,
-            standAside: nothing,
+            goOn: noop,
+            standAside: noop,
             retry: (again) => system.timers.after(200, again),
-            end: nothing,
+            end: noop,
           }),
           count: 0,
         },
@@ -258,9 +262,9 @@ export class Frame {
       },
       cluster: {
         otherScripts: {
-          share: nothing,
-          flush: nothing,
-          functionsChanged: nothing,
+          share: noop,
+          flush: noop,
+          functionsChanged: noop,
           find: async () => undefined,
         },
         ring: () => this.ring,
@@ -290,7 +294,7 @@ export class Frame {
       connections: {
         users: usersOf(this.settings),
         clients: {
-          numberAbove: nothing,
+          numberAbove: noop,
           all: () => clients,
           byId: (id) => clients.find(({ session }) => session.id === id),
           get count() {
@@ -303,7 +307,7 @@ export class Frame {
       disk: {
         files,
         saves: new Saves(files, system),
-        libraryNames: { atStart: [], keep: nothing },
+        libraryNames: { atStart: [], keep: noop },
       },
       metrics: {
         longWaits: this.longWaits,

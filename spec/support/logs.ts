@@ -41,6 +41,6 @@ export class LogBook implements Log {
   #add(level: string, message: string, fields: object = {}): void {
     const line = `${level} ${message} ${JSON.stringify(fields)}`;
     this.lines.push(line);
-    for (const { pattern, done } of this.#waiting) if (pattern.test(line)) done.settle(line);
+    for (const { pattern, done } of this.#waiting) if (pattern.test(line)) done.resolve(line);
   }
 }

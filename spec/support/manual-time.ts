@@ -3,7 +3,7 @@
  * promises. Simulations of whole rings use `sim/virtual-time.ts` instead.
  */
 import type { Clock, Log, System, Timer, Timers } from '../../lib/base/runtime/ports.ts';
-import { realSystem } from '../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { silentLog } from './logs.ts';
 
 interface Entry {
@@ -26,7 +26,7 @@ export class ManualTime implements Clock, Timers {
     return this.#nowMs;
   }
 
-  processorMs(): number {
+  cpuMs(): number {
     return 0;
   }
 
@@ -81,6 +81,6 @@ export class ManualTime implements Clock, Timers {
 
   /** Returns a `System` with this clock and the real random and hash functions. */
   system(log: Log = silentLog): System {
-    return { ...realSystem(log), clock: this, timers: this };
+    return { ...createRealSystem(log), clock: this, timers: this };
   }
 }

@@ -4,8 +4,8 @@
  * as well, and `keyErrors` makes operations on a key fail.
  */
 import { expect } from 'chai';
-import { mapKey, own } from '../../lib/base/bytes.ts';
-import { after, Deferred, type Later } from '../../lib/base/later.ts';
+import { mapKey, ownedCopy } from '../../lib/base/bytes.ts';
+import { andThen, Deferred, type MaybePromise } from '../../lib/base/later.ts';
 import type { AccessPath } from '../../lib/commands/metadata/command-metadata.ts';
 import { emptyRecord, type Record } from '../../lib/model/causal/record.ts';
 import { StampClock } from '../../lib/model/causal/stamp-clock.ts';
@@ -71,31 +71,36 @@ export class MemoryCoordinator implements Coordinator {
     return { n: this.#n, r: majority, w: majority };
   }
 
-  read(db: number, key: Buffer, options?: ReadOptions): Later<Visible | undefined> {
-    return after(this.readRecord(db, key, options), (record) => visible(record, this.#wallMs()));
+  read(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Visible | undefined> {
+    return andThen(this.readRecord(db, key, options), (record) => visible(record, this.#wallMs()));
   }
 
-  readRecord(db: number, key: Buffer, options: ReadOptions = {}): Later<Record> {
+  readRecord(db: number, key: Buffer, options: ReadOptions = {}): MaybePromise<Record> {
     this.asked.push(options);
-    const kept = own(key);
+    const kept = ownedCopy(key);
     return this.#answer(kept, 'read', () => this.#record(db, kept));
   }
 
-  update(db: number, key: Buffer, update: Update, options: WriteOptions = {}): Later<UpdateResult> {
+  update(
+    db: number,
+    key: Buffer,
+    update: Update,
+    options: WriteOptions = {},
+  ): MaybePromise<UpdateResult> {
     this.asked.push(options);
-    const owned = 'bytes' in update ? { ...update, bytes: own(update.bytes) } : update;
+    const owned = 'bytes' in update ? { ...update, bytes: ownedCopy(update.bytes) } : update;
     const limits = { stringBytesMax: 512 * 1024 * 1024, siblingLimit: 100 };
-    const kept = own(key);
+    const kept = ownedCopy(key);
     return this.#answer(kept, readsNothing(update) ? 'overwrite' : 'change', () => {
       const decision = decideUpdate(this.#current(db, kept), owned, limits, options.context);
       return this.#store(db, kept, decision);
     });
   }
 
-  put(db: number, key: Buffer, request: PutRequest): Later<VersionVector> {
+  put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector> {
     this.asked.push(request);
-    const value = request.value && own(request.value);
-    const kept = own(key);
+    const value = request.value && ownedCopy(request.value);
+    const kept = ownedCopy(key);
     return this.#answer(kept, 'context', () => {
       const decision = decidePut(this.#current(db, kept), { ...request, value }, 100);
       return this.#store(db, kept, decision).vv;
@@ -105,13 +110,13 @@ export class MemoryCoordinator implements Coordinator {
   exclusive<T>(
     _db: number,
     _keys: readonly Buffer[],
-    body: (inside: Coordinator) => Later<T>,
-  ): Later<T> {
+    body: (inside: Coordinator) => MaybePromise<T>,
+  ): MaybePromise<T> {
     return body(this);
   }
 
   /** Asserts that the caller requests no more keys per page than a busy ring can return in time. */
-  scan(db: number, cursor: bigint, count: number): Later<Page> {
+  scan(db: number, cursor: bigint, count: number): MaybePromise<Page> {
     expect(count).to.be.at.most(pageKeysMax);
     const keys = this.#visibleKeys(db);
     const start = Number(cursor) / positionStep;
@@ -120,15 +125,15 @@ export class MemoryCoordinator implements Coordinator {
     return this.#later(() => ({ cursor: next, keys: keys.slice(start, end) }));
   }
 
-  randomKey(db: number): Later<Buffer | undefined> {
+  randomKey(db: number): MaybePromise<Buffer | undefined> {
     return this.#later(() => this.#visibleKeys(db)[0]);
   }
 
-  counts(db: number): Later<DatabaseCounts> {
+  counts(db: number): MaybePromise<DatabaseCounts> {
     return this.#later(() => ({ keys: this.#visibleKeys(db).length, expires: 0 }));
   }
 
-  flush(dbs: readonly number[]): Later<void> {
+  flush(dbs: readonly number[]): MaybePromise<void> {
     for (const db of dbs) this.#records.delete(db);
     return this.#later(() => undefined);
   }
@@ -139,7 +144,7 @@ export class MemoryCoordinator implements Coordinator {
     return first === undefined ? 'here' : { peer: first };
   }
 
-  holders(_db: number, key: Buffer): Later<number> {
+  holders(_db: number, key: Buffer): MaybePromise<number> {
     return this.#answer(key, 'read', () => this.held.get(mapKey(key)) ?? this.#n);
   }
 
@@ -158,7 +163,7 @@ export class MemoryCoordinator implements Coordinator {
     return ['n1'];
   }
 
-  explain(db: number, key: Buffer): Later<Explanation> {
+  explain(db: number, key: Buffer): MaybePromise<Explanation> {
     const slot = slotOf(key);
     const siblings = this.#record(db, key).siblings.length;
     const owner = { node: 'n1', state: 'up', version: undefined, siblings } as const;
@@ -180,12 +185,12 @@ export class MemoryCoordinator implements Coordinator {
       if (error !== undefined) throw error;
     }
     for (const { db, key, record } of records) {
-      const siblings = record.siblings.map((one) => ({ ...one, bytes: own(one.bytes) }));
-      this.#store(db, own(key), { record: { vv: record.vv, siblings }, result: undefined });
+      const siblings = record.siblings.map((one) => ({ ...one, bytes: ownedCopy(one.bytes) }));
+      this.#store(db, ownedCopy(key), { record: { vv: record.vv, siblings }, result: undefined });
     }
   }
 
-  committed(): Later<void> {
+  committed(): MaybePromise<void> {
     return this.#later(() => undefined);
   }
 
@@ -221,7 +226,7 @@ export class MemoryCoordinator implements Coordinator {
       .sort(Buffer.compare);
   }
 
-  #answer<T>(key: Buffer, path: AccessPath, run: () => T): Later<T> {
+  #answer<T>(key: Buffer, path: AccessPath, run: () => T): MaybePromise<T> {
     const error = this.refuse.get(mapKey(key));
     const runOrFail = () => {
       if (error !== undefined) throw error;
@@ -235,12 +240,12 @@ export class MemoryCoordinator implements Coordinator {
   /**
    * Executes `run` immediately. With `asyncReplies`, the result is delayed as if by a disk write.
    */
-  #later<T>(run: () => T): Later<T> {
+  #later<T>(run: () => T): MaybePromise<T> {
     if (!this.late) return run();
     const answer = new Deferred<T>();
     try {
       const value = run();
-      setImmediate(() => answer.settle(value));
+      setImmediate(() => answer.resolve(value));
     } catch (error) {
       setImmediate(() => answer.fail(error));
     }

@@ -1,5 +1,5 @@
 /** Runs the real transaction logic on a `MemoryCoordinator`, without a disk, cache or queue. */
-import type { Later } from '../../lib/base/later.ts';
+import type { MaybePromise } from '../../lib/base/later.ts';
 import type { KeysCoordinator } from '../../lib/replication/coordinator/common/coordinator.ts';
 import type { Unit, UnitNeeds, Units } from '../../lib/replication/transactions/unit.ts';
 import { UnitRun } from '../../lib/replication/transactions/unit-run.ts';
@@ -41,7 +41,11 @@ export class MemoryUnits implements Units {
     return !this.isOff;
   }
 
-  run<T>({ keys, r, w }: UnitNeeds, body: (unit: Unit) => T, elsewhere?: () => Later<T>): Later<T> {
+  run<T>(
+    { keys, r, w }: UnitNeeds,
+    body: (unit: Unit) => T,
+    elsewhere?: () => MaybePromise<T>,
+  ): MaybePromise<T> {
     const { ownersChange } = this;
     if (ownersChange !== undefined && elsewhere !== undefined) {
       this.ownersChange = undefined;

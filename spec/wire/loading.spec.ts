@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
-import { u48Max } from '../../lib/base/bytes.ts';
+import { maxU48 } from '../../lib/base/bytes.ts';
 import { sealed } from '../../lib/redis/rdb/dump.ts';
 import { RdbWriter } from '../../lib/redis/rdb/rdb-writer.ts';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
@@ -108,7 +108,7 @@ describe('DYN.LOAD', () => {
     const times = [0n, -1n, -2n, -(2n ** 63n), 2n ** 63n - 1n];
     write('dump.rdb', rdb(...times.map((ms, at) => expiresAt(ms) + stringKey(`k${at}`, 'v'))));
     expect(await ask('DYN.LOAD')).to.equal(2);
-    expect([await ask('PEXPIRETIME k1'), await ask('PEXPIRETIME k4')]).to.deep.equal([-1, u48Max]);
+    expect([await ask('PEXPIRETIME k1'), await ask('PEXPIRETIME k4')]).to.deep.equal([-1, maxU48]);
   });
 
   it('skips empty collections, auxiliary module data and key metadata', async () => {

@@ -17,10 +17,10 @@
  * cause, and the baseline adapts to the new latency.
  */
 import { Fifo } from '../fifo.ts';
-import { outcomeOf } from '../later.ts';
+import { runWithCallbacks } from '../later.ts';
 import type { System, Timer } from './ports.ts';
 
-export interface Background {
+export interface BackgroundThrottle {
   /** Resolves when the next slice of background work may start. */
   slice(): Promise<void>;
 }
@@ -29,16 +29,16 @@ const tickMs = 50;
 /** For this many ticks after a client request, the pause is at least `servingPauseMs`. */
 const servingTicks = 20;
 const servingPauseMs = 10;
-const pauseMsMax = 100;
+const maxPauseMs = 100;
 /** With pauses this long, background work has a negligible effect on clients. */
-const pauseMsStill = 50;
+const throttledPauseMs = 50;
 /**
  * Consecutive slices run without a pause for this long, so that tiny slices do not each pay for
  * one.
  */
-const turnMs = 2;
+const burstMs = 2;
 /** A shorter pause is not worth a timer. */
-const pauseMsMin = 1;
+const minPauseMs = 1;
 /**
  * Decay outweighs growth, so the pause shrinks even if noise puts half of all ticks above the
  * baseline.
@@ -49,21 +49,21 @@ const decay = 0.5;
  * Background work counts as idle this long after its last slice. Until then it may still affect
  * clients, on this node or another.
  */
-const quietAfterMs = 2000;
+const idleAfterMs = 2000;
 /** Fraction by which one tick moves the baseline while background work is idle or busy. */
-const quietStep = 0.01;
+const idleStep = 0.01;
 const busyStep = 0.0001;
 /** Lower bound of the baseline. Shorter times cannot be measured. */
-const usualMsMin = 0.1;
+const minBaselineMs = 0.1;
 /** Latency is elevated if it exceeds baseline * `tolerance` + `toleratedMs`. */
 const tolerance = 1.1;
 const toleratedMs = 0.3;
 
 /** Compares each tick's mean latency with a running median of ticks without background work. */
-class Feeling {
+class LatencyBaseline {
   #sumMs = 0;
   #count = 0;
-  #usualMs: number | undefined;
+  #baselineMs: number | undefined;
 
   add(ms: number): void {
     this.#sumMs += ms;
@@ -75,33 +75,33 @@ class Feeling {
    * `adaptQuickly` lets the baseline follow this tick at the idle rate; pass true when background
    * work cannot be the cause.
    */
-  judge(isQuiet: boolean, isBlameless = isQuiet): boolean {
+  endTick(backgroundIdle: boolean, adaptQuickly = backgroundIdle): boolean {
     if (this.#count === 0) return false;
     const meanMs = this.#sumMs / this.#count;
     this.#sumMs = 0;
     this.#count = 0;
-    const usualMs = this.#usualMs ?? Math.max(usualMsMin, meanMs);
-    const step = usualMs * (isBlameless ? quietStep : busyStep);
-    this.#usualMs = Math.max(usualMsMin, usualMs + Math.sign(meanMs - usualMs) * step);
-    return !isQuiet && meanMs > usualMs * tolerance + toleratedMs;
+    const baselineMs = this.#baselineMs ?? Math.max(minBaselineMs, meanMs);
+    const step = baselineMs * (adaptQuickly ? idleStep : busyStep);
+    this.#baselineMs = Math.max(minBaselineMs, baselineMs + Math.sign(meanMs - baselineMs) * step);
+    return !backgroundIdle && meanMs > baselineMs * tolerance + toleratedMs;
   }
 }
 
-export class AdmissionController implements Background {
+export class AdmissionController implements BackgroundThrottle {
   readonly #system: System;
   readonly #waiting = new Fifo<() => void>();
-  readonly #operations = new Feeling();
-  readonly #loop = new Feeling();
+  readonly #operationLatency = new LatencyBaseline();
+  readonly #loopDelay = new LatencyBaseline();
   #pauseMs = 0;
   #grantedAtMs = Number.NEGATIVE_INFINITY;
   /** When the last pause ended. */
-  #turnAtMs = Number.NEGATIVE_INFINITY;
+  #burstStartMs = Number.NEGATIVE_INFINITY;
   #isGranting = false;
   #ticksWithoutClients = Number.POSITIVE_INFINITY;
   /** When the pause reached `throttledPauseMs`, or Infinity if it is currently shorter. */
-  #stillSinceMs = Number.POSITIVE_INFINITY;
+  #throttledSinceMs = Number.POSITIVE_INFINITY;
   /** Number of long-running tasks that clients are waiting for. */
-  #urgent = 0;
+  #urgentTasks = 0;
   #isStopped = false;
   #tickedAtMs = 0;
   #timer: Timer | undefined;
@@ -130,24 +130,24 @@ export class AdmissionController implements Background {
   /** Records the latency of a client operation. */
   observe(ms: number): void {
     this.#ticksWithoutClients = 0;
-    this.#operations.add(ms);
+    this.#operationLatency.add(ms);
   }
 
   /**
    * Throttles background work to its minimum rate until `work`, which clients are waiting for,
    * completes.
    */
-  giveWayTo(work: PromiseLike<unknown>): void {
-    this.#urgent += 1;
+  yieldTo(work: PromiseLike<unknown>): void {
+    this.#urgentTasks += 1;
     const end = (): void => {
-      this.#urgent -= 1;
+      this.#urgentTasks -= 1;
     };
-    outcomeOf(() => work, end, end);
+    runWithCallbacks(() => work, end, end);
   }
 
   slice(): Promise<void> {
-    return new Promise((begin) => {
-      this.#waiting.push(begin);
+    return new Promise((resolve) => {
+      this.#waiting.push(resolve);
       this.#grantNext();
     });
   }
@@ -166,32 +166,35 @@ export class AdmissionController implements Background {
       this.#grantNext();
     };
     const nowMs = clock.monotonicMs();
-    const isOver = nowMs >= this.#turnAtMs + turnMs;
-    const pauseMs = this.#isStopped ? 0 : this.#dueMs();
-    const leftMs = this.#grantedAtMs + pauseMs - nowMs;
-    if (isOver) this.#turnAtMs = nowMs + Math.max(0, leftMs);
-    if (isOver && leftMs > 0) timers.after(leftMs, grant);
+    const isBurstOver = nowMs >= this.#burstStartMs + burstMs;
+    const pauseMs = this.#isStopped ? 0 : this.#requiredPauseMs();
+    const remainingMs = this.#grantedAtMs + pauseMs - nowMs;
+    if (isBurstOver) this.#burstStartMs = nowMs + Math.max(0, remainingMs);
+    if (isBurstOver && remainingMs > 0) timers.after(remainingMs, grant);
     else timers.soon(grant);
   }
 
-  #dueMs(): number {
-    if (this.#urgent > 0) return pauseMsMax;
+  #requiredPauseMs(): number {
+    if (this.#urgentTasks > 0) return maxPauseMs;
     const isServing = this.#ticksWithoutClients < servingTicks;
     return Math.max(this.#pauseMs, isServing ? servingPauseMs : 0);
   }
 
   #tick(): void {
     const nowMs = this.#system.clock.monotonicMs();
-    this.#loop.add(Math.max(0, nowMs - this.#tickedAtMs - tickMs));
+    this.#loopDelay.add(Math.max(0, nowMs - this.#tickedAtMs - tickMs));
     this.#tickedAtMs = nowMs;
     this.#ticksWithoutClients += 1;
-    const isQuiet = nowMs - this.#grantedAtMs > quietAfterMs;
-    const isBlameless = isQuiet || nowMs - this.#stillSinceMs > quietAfterMs;
-    const feelings = [this.#operations, this.#loop];
-    const isFelt = feelings.map((one) => one.judge(isQuiet, isBlameless)).includes(true);
-    if (isFelt) this.#pauseMs = Math.min(pauseMsMax, Math.max(pauseMsMin, this.#pauseMs * growth));
-    else this.#pauseMs = this.#pauseMs < pauseMsMin ? 0 : this.#pauseMs * decay;
-    if (this.#pauseMs < pauseMsStill) this.#stillSinceMs = Number.POSITIVE_INFINITY;
-    else this.#stillSinceMs = Math.min(this.#stillSinceMs, nowMs);
+    const backgroundIdle = nowMs - this.#grantedAtMs > idleAfterMs;
+    const adaptQuickly = backgroundIdle || nowMs - this.#throttledSinceMs > idleAfterMs;
+    const baselines = [this.#operationLatency, this.#loopDelay];
+    const isElevated = baselines
+      .map((baseline) => baseline.endTick(backgroundIdle, adaptQuickly))
+      .includes(true);
+    if (isElevated)
+      this.#pauseMs = Math.min(maxPauseMs, Math.max(minPauseMs, this.#pauseMs * growth));
+    else this.#pauseMs = this.#pauseMs < minPauseMs ? 0 : this.#pauseMs * decay;
+    if (this.#pauseMs < throttledPauseMs) this.#throttledSinceMs = Number.POSITIVE_INFINITY;
+    else this.#throttledSinceMs = Math.min(this.#throttledSinceMs, nowMs);
   }
 }

@@ -4,7 +4,7 @@
  */
 import { mkdirSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { bytesOf } from '../byte-text.ts';
+import { encodeLossless } from '../byte-text.ts';
 import { isError } from '../errors.ts';
 
 /**
@@ -12,16 +12,16 @@ import { isError } from '../errors.ts';
  * arbitrary bytes (see byte-text.ts).
  */
 export function makeDirectories(path: string, mode = 0o777): void {
-  const name = bytesOf(resolve(path));
+  const name = encodeLossless(resolve(path));
   if (statSync(name, { throwIfNoEntry: false })?.isDirectory() === true) return;
-  const above = dirname(resolve(path));
-  if (above !== resolve(path)) makeDirectories(above, mode);
+  const parent = dirname(resolve(path));
+  if (parent !== resolve(path)) makeDirectories(parent, mode);
   try {
     mkdirSync(name, { mode });
   } catch (error) {
     if (!(isError(error) && 'code' in error && error.code === 'EEXIST')) throw error;
     // Another process may have just created it. This throws if the path is a file or a dangling
     // symlink.
-    statSync(bytesOf(`${resolve(path)}/`));
+    statSync(encodeLossless(`${resolve(path)}/`));
   }
 }

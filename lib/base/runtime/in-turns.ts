@@ -3,23 +3,23 @@ import { Deferred } from '../later.ts';
 import type { System, Timers } from './ports.ts';
 
 /** How long a task runs before it yields. */
-const turnMs = 5;
+const sliceMs = 5;
 
-export async function inTurns(
+export async function runTimeSliced(
   steps: Iterable<void>,
   { clock, timers }: Pick<System, 'clock' | 'timers'>,
 ): Promise<void> {
-  let endAtMs = clock.monotonicMs() + turnMs;
+  let endAtMs = clock.monotonicMs() + sliceMs;
   for (const _ of steps) {
     if (clock.monotonicMs() < endAtMs) continue;
-    await nextTurn(timers);
-    endAtMs = clock.monotonicMs() + turnMs;
+    await yieldToEventLoop(timers);
+    endAtMs = clock.monotonicMs() + sliceMs;
   }
 }
 
 /** Resolves on the next iteration of the event loop. */
-export function nextTurn(timers: Timers): Deferred<void> {
-  const turn = new Deferred<void>();
-  timers.soon(() => turn.settle());
-  return turn;
+export function yieldToEventLoop(timers: Timers): Deferred<void> {
+  const resumed = new Deferred<void>();
+  timers.soon(() => resumed.resolve());
+  return resumed;
 }

@@ -17,7 +17,7 @@ const reasons: ReadonlyMap<string, string> = new Map([
  * Options for every listening socket: no dual-stack binding and no port sharing. Otherwise
  * `node:cluster` workers would share the port and each receive some of the clients.
  */
-export const ownPort = { ipv6Only: true, exclusive: true } as const;
+export const exclusiveListenOptions = { ipv6Only: true, exclusive: true } as const;
 
 /**
  * Errors that are ignored for an optional (`-`) address. A port that is in use is still an error.
@@ -37,15 +37,15 @@ export class ListenError extends Error {
    * `address` is host:port or a socket path. `reason` is used for a code that is missing from
    * `reasons`. `directive` identifies the port, which the operator may never have set explicitly.
    */
-  constructor(place: string, code: string, reason: string = code, directive = '') {
-    const where = place + (directive && ` (${directive})`);
+  constructor(address: string, code: string, reason: string = code, directive = '') {
+    const where = address + (directive && ` (${directive})`);
     super(`cannot listen on ${where}: ${reasons.get(code) ?? reason}`);
     this.name = 'ListenError';
     this.code = code;
   }
 }
 
-interface Listening {
+interface BoundListener {
   readonly port: number;
   close(): unknown;
 }
@@ -54,7 +54,7 @@ interface Listening {
  * Listens on every address in `binds`. Port 0 picks one free port for all of them. On failure,
  * closes all listeners and rejects with a `ListenError`.
  */
-export async function listenOnAll<T extends Listening>(
+export async function listenOnAll<T extends BoundListener>(
   binds: readonly string[],
   port: number,
   listen: (host: string, port: number) => Promise<T>,

@@ -8,11 +8,11 @@
  */
 import { closeSync, constants, fstatSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { bytesOf } from '../byte-text.ts';
+import { encodeLossless } from '../byte-text.ts';
 import { isError } from '../errors.ts';
 import { makeDirectories } from './directories.ts';
 
-const waitingBytesMax = 1024 * 1024;
+const maxBufferedBytes = 1024 * 1024;
 const retryMs = 1000;
 /**
  * Non-blocking append, so that a named pipe that is full or has no reader fails instead of
@@ -32,10 +32,10 @@ export class LogFile {
   readonly #path: string | undefined;
   readonly #onRecovered: (linesLost: number) => void;
   #file: OpenFile | undefined;
-  #waiting: Buffer[] = [];
-  #waitingBytes = 0;
+  #buffered: Buffer[] = [];
+  #bufferedBytes = 0;
   #linesLost = 0;
-  #fault: Error | undefined;
+  #writeError: Error | undefined;
   #retry: NodeJS.Timeout | undefined;
   #isClosed = false;
 
@@ -51,17 +51,17 @@ export class LogFile {
   }
 
   /** The error that currently prevents writing, if any. */
-  get fault(): Error | undefined {
-    return this.#fault;
+  get writeError(): Error | undefined {
+    return this.#writeError;
   }
 
   write(line: string): void {
     if (this.#isClosed) return;
     const bytes = Buffer.from(line);
-    if (this.#waitingBytes + bytes.length > waitingBytesMax) this.#linesLost += 1;
+    if (this.#bufferedBytes + bytes.length > maxBufferedBytes) this.#linesLost += 1;
     else {
-      this.#waiting.push(bytes);
-      this.#waitingBytes += bytes.length;
+      this.#buffered.push(bytes);
+      this.#bufferedBytes += bytes.length;
     }
     this.#flush();
   }
@@ -75,10 +75,10 @@ export class LogFile {
 
   #flush(): void {
     try {
-      this.#writeWaiting(this.#currentFile().descriptor);
-      this.#fault = undefined;
+      this.#writeBuffered(this.#currentFile().descriptor);
+      this.#writeError = undefined;
     } catch (error) {
-      this.#fault = isError(error) ? error : new Error(String(error));
+      this.#writeError = isError(error) ? error : new Error(String(error));
       this.#retry ??= setTimeout(() => {
         this.#retry = undefined;
         this.#flush();
@@ -91,12 +91,12 @@ export class LogFile {
   }
 
   /** After a partial write, the remainder of the line stays at the front of the buffer. */
-  #writeWaiting(descriptor: number): void {
-    for (let first = this.#waiting[0]; first !== undefined; first = this.#waiting[0]) {
+  #writeBuffered(descriptor: number): void {
+    for (let first = this.#buffered[0]; first !== undefined; first = this.#buffered[0]) {
       const written = writeSync(descriptor, first);
-      this.#waitingBytes -= written;
-      if (written < first.length) this.#waiting[0] = first.subarray(written);
-      else this.#waiting.shift();
+      this.#bufferedBytes -= written;
+      if (written < first.length) this.#buffered[0] = first.subarray(written);
+      else this.#buffered.shift();
     }
   }
 
@@ -104,7 +104,7 @@ export class LogFile {
   #currentFile(): OpenFile {
     if (this.#path === undefined && this.#file !== undefined) return this.#file;
     try {
-      this.#file = fileAt(this.#path ?? '', this.#file);
+      this.#file = reopenIfRotated(this.#path ?? '', this.#file);
     } catch (error) {
       if (this.#file === undefined) throw error;
     }
@@ -113,10 +113,10 @@ export class LogFile {
 }
 
 /** Returns `current` if `path` still refers to it. Otherwise opens `path` and closes `current`. */
-function fileAt(path: string, current: OpenFile | undefined): OpenFile {
-  const name = bytesOf(path);
-  const found = statSync(name, { throwIfNoEntry: false });
-  if (current !== undefined && found?.ino === current.inode && found.dev === current.device) {
+function reopenIfRotated(path: string, current: OpenFile | undefined): OpenFile {
+  const name = encodeLossless(path);
+  const stats = statSync(name, { throwIfNoEntry: false });
+  if (current !== undefined && stats?.ino === current.inode && stats.dev === current.device) {
     return current;
   }
   makeDirectories(dirname(path));

@@ -14,37 +14,37 @@ import type { Clock } from './ports.ts';
 const waitReasons = ['queue', 'quorum', 'disk'] as const;
 export type WaitReason = (typeof waitReasons)[number];
 
-export interface Span {
+export interface TimeSpan {
   readonly sinceMs: number;
   readonly untilMs: number;
 }
 
-interface Wait extends Span {
+interface Wait extends TimeSpan {
   readonly reason: WaitReason;
 }
 
-interface LongWait extends Wait {
+interface SlotWait extends Wait {
   readonly slot: number;
 }
 
 /** The disk wait of one batch of writes. */
-interface LongWrite extends Wait {
+interface BatchWait extends Wait {
   readonly slots: ReadonlySet<number>;
 }
 
 /** Slots share a fixed number of lists, which bounds memory use. */
-const listsCount = 256;
-const listLengthMax = 32;
+const listCount = 256;
+const maxListLength = 32;
 
-export class LongWaits {
+export class WaitTracker {
   /** Waits shorter than this are ignored. */
-  shortestMs = Number.POSITIVE_INFINITY;
+  thresholdMs = Number.POSITIVE_INFINITY;
   readonly #clock: Clock;
   /** The most recent waits for each group of slots, oldest first. */
-  readonly #lists: LongWait[][] = Array.from({ length: listsCount }, () => []);
+  readonly #lists: SlotWait[][] = Array.from({ length: listCount }, () => []);
 
   /** The most recent slow batches, oldest first. */
-  readonly #writes: LongWrite[] = [];
+  readonly #writes: BatchWait[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -55,33 +55,33 @@ export class LongWaits {
   }
 
   /** Records that a request on this slot had to wait. */
-  note(reason: WaitReason, slot: number, sinceMs: number, untilMs = this.nowMs): void {
-    if (untilMs - sinceMs < this.shortestMs) return;
+  record(reason: WaitReason, slot: number, sinceMs: number, untilMs = this.nowMs): void {
+    if (untilMs - sinceMs < this.thresholdMs) return;
     const list = this.#listOf(slot);
     list.push({ reason, slot, sinceMs, untilMs });
-    if (list.length > listLengthMax) list.shift();
+    if (list.length > maxListLength) list.shift();
   }
 
   /** Records a wait that has just ended for each of a request's slots. */
-  noteAll(reason: WaitReason, sinceMs: number, slots: () => readonly number[]): void {
+  recordAll(reason: WaitReason, sinceMs: number, slots: () => readonly number[]): void {
     const { nowMs } = this;
-    if (nowMs - sinceMs < this.shortestMs) return;
-    for (const slot of new Set(slots())) this.note(reason, slot, sinceMs, nowMs);
+    if (nowMs - sinceMs < this.thresholdMs) return;
+    for (const slot of new Set(slots())) this.record(reason, slot, sinceMs, nowMs);
   }
 
   /**
    * Records the disk wait of a batch that has just committed. One entry covers all its writes, of
    * which there are often hundreds.
    */
-  noteWrites(sinceMs: number, slots: () => ReadonlySet<number>): void {
+  recordBatch(sinceMs: number, slots: () => ReadonlySet<number>): void {
     const untilMs = this.nowMs;
-    if (untilMs - sinceMs < this.shortestMs) return;
+    if (untilMs - sinceMs < this.thresholdMs) return;
     this.#writes.push({ reason: 'disk', sinceMs, untilMs, slots: slots() });
-    if (this.#writes.length > listLengthMax) this.#writes.shift();
+    if (this.#writes.length > maxListLength) this.#writes.shift();
   }
 
   /** Returns the milliseconds, by reason, that a request on these slots waited during `time`. */
-  during(time: Span, slots: readonly number[]): ReadonlyMap<WaitReason, number> {
+  during(time: TimeSpan, slots: readonly number[]): ReadonlyMap<WaitReason, number> {
     const waits: Wait[] = [];
     for (const slot of slots) {
       for (const wait of this.#listOf(slot)) if (wait.slot === slot) waits.push(wait);
@@ -91,31 +91,31 @@ export class LongWaits {
     }
     const queue = spanOf('queue', waits, time);
     // A request contacts other nodes only after it leaves the queue.
-    const inTurn = { ...time, sinceMs: queue?.untilMs ?? time.sinceMs };
+    const afterQueue = { ...time, sinceMs: queue?.untilMs ?? time.sinceMs };
     const spans = {
       queue,
-      quorum: spanOf('quorum', waits, inTurn),
+      quorum: spanOf('quorum', waits, afterQueue),
       disk: spanOf('disk', waits, time),
     };
-    const named = new Map<WaitReason, number>();
+    const durations = new Map<WaitReason, number>();
     for (const reason of waitReasons) {
       const span = spans[reason];
-      if (span !== undefined) named.set(reason, span.untilMs - span.sinceMs);
+      if (span !== undefined) durations.set(reason, span.untilMs - span.sinceMs);
     }
-    return named;
+    return durations;
   }
 
-  #listOf(slot: number): LongWait[] {
-    return this.#lists[slot % listsCount] as LongWait[];
+  #listOf(slot: number): SlotWait[] {
+    return this.#lists[slot % listCount] as SlotWait[];
   }
 }
 
-function overlap(a: Span, b: Span): boolean {
+function overlap(a: TimeSpan, b: TimeSpan): boolean {
   return a.untilMs > b.sinceMs && a.sinceMs < b.untilMs;
 }
 
 /** Returns the span from the first to the last wait with this reason, clipped to `time`. */
-function spanOf(reason: WaitReason, waits: readonly Wait[], time: Span): Span | undefined {
+function spanOf(reason: WaitReason, waits: readonly Wait[], time: TimeSpan): TimeSpan | undefined {
   let sinceMs = Number.POSITIVE_INFINITY;
   let untilMs = Number.NEGATIVE_INFINITY;
   for (const wait of waits) {

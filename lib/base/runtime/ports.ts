@@ -12,7 +12,7 @@ export interface Clock {
   /** Monotonic time in fractional milliseconds from an arbitrary origin. Use it for durations. */
   monotonicMs(): number;
   /** CPU time used since the process started. */
-  processorMs(): number;
+  cpuMs(): number;
 }
 
 /** A handle for cancelling a scheduled callback. */
@@ -29,17 +29,21 @@ export interface Timers {
   soon(run: () => void): void;
 }
 
-export function pause(timers: Timers, delayMs: number): Promise<void> {
-  return new Promise((settle) => timers.after(delayMs, settle));
+export function sleepFor(timers: Timers, delayMs: number): Promise<void> {
+  return new Promise((resolve) => timers.after(delayMs, resolve));
 }
 
 /** Waits for `work`, but resolves after `delayMs` at the latest. */
-export async function atMost(timers: Timers, delayMs: number, work: Promise<void>): Promise<void> {
+export async function waitAtMost(
+  timers: Timers,
+  delayMs: number,
+  work: Promise<void>,
+): Promise<void> {
   let timer: Timer | undefined;
-  const late = new Promise<void>((settle) => {
-    timer = timers.after(delayMs, settle);
+  const timeout = new Promise<void>((resolve) => {
+    timer = timers.after(delayMs, resolve);
   });
-  await Promise.race([work, late]);
+  await Promise.race([work, timeout]);
   timer?.cancel();
 }
 
@@ -70,7 +74,7 @@ export interface Hashes {
 }
 
 /** Process statistics for INFO. */
-export interface ProcessFacts {
+export interface ProcessStats {
   readonly processId: number;
   readonly uptimeMs: number;
   readonly os: string;

@@ -1,7 +1,7 @@
 /** Process statistics and resource limits. They are shared by all nodes running in the process. */
 import { totalmem } from 'node:os';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import type { ProcessFacts } from './ports.ts';
+import type { ProcessStats } from './ports.ts';
 
 const nanosecondsPerMs = 1e6;
 const resolutionMs = 10;
@@ -12,11 +12,11 @@ let memory = process.memoryUsage();
 /**
  * Starts monitoring event-loop delay and returns a function that samples the process statistics.
  */
-export function processFacts(): () => ProcessFacts {
+export function createProcessSampler(): () => ProcessStats {
   delay.enable();
   return () => {
     const { heapUsed, external, rss } = memoryUsage();
-    const use = process.resourceUsage();
+    const usage = process.resourceUsage();
     return {
       processId: process.pid,
       uptimeMs: Math.floor(process.uptime() * 1000),
@@ -25,10 +25,10 @@ export function processFacts(): () => ProcessFacts {
       executable: process.argv[1] ?? process.execPath,
       usedMemoryBytes: heapUsed + external,
       residentBytes: rss,
-      peakMemoryBytes: use.maxRSS * 1024,
+      peakMemoryBytes: usage.maxRSS * 1024,
       totalSystemMemoryBytes: totalmem(),
-      userCpuSeconds: use.userCPUTime / 1e6,
-      systemCpuSeconds: use.systemCPUTime / 1e6,
+      userCpuSeconds: usage.userCPUTime / 1e6,
+      systemCpuSeconds: usage.systemCPUTime / 1e6,
       eventLoopDelayP99Ms: Math.max(0, delay.percentile(99) / nanosecondsPerMs - resolutionMs),
     };
   };
@@ -46,12 +46,12 @@ function memoryUsage(): NodeJS.MemoryUsage {
 }
 
 /** Returns the machine's memory, or the container's limit if that is lower. */
-export function memoryMaxBytes(): number {
+export function systemMemoryLimit(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
 }
 
 /** Returns the soft limit on file descriptors, or Infinity if there is none. */
-export function openFilesMax(): number {
+export function maxOpenFiles(): number {
   const { report } = process;
   // Otherwise the report does a reverse DNS lookup for every socket address.
   const excludesNetwork: unknown = Reflect.get(report, 'excludeNetwork');

@@ -4,16 +4,16 @@
  * second.
  */
 export const linesPerPeriod = 60;
-export const periodMs = 60_000;
+export const rateLimitPeriodMs = 60_000;
 
-export interface HeldBack {
+export interface SuppressedLines {
   readonly text: string;
   readonly lines: number;
 }
 
-export class Repetitions {
+export class LogRateLimiter {
   #counts = new Map<string, number>();
-  #periodBeganAtMs = Number.NEGATIVE_INFINITY;
+  #periodStartMs = Number.NEGATIVE_INFINITY;
 
   /** Counts one occurrence of the message and returns true if it may be logged. */
   admit(text: string): boolean {
@@ -26,13 +26,13 @@ export class Repetitions {
    * If the current period has ended, starts a new one and returns the messages that were
    * suppressed.
    */
-  turn(nowMs: number): readonly HeldBack[] {
-    if (nowMs - this.#periodBeganAtMs < periodMs) return [];
-    const held = [...this.#counts]
+  rollPeriod(nowMs: number): readonly SuppressedLines[] {
+    if (nowMs - this.#periodStartMs < rateLimitPeriodMs) return [];
+    const suppressed = [...this.#counts]
       .filter(([, count]) => count > linesPerPeriod)
       .map(([text, count]) => ({ text, lines: count - linesPerPeriod }));
     this.#counts = new Map();
-    this.#periodBeganAtMs = nowMs;
-    return held;
+    this.#periodStartMs = nowMs;
+    return suppressed;
   }
 }

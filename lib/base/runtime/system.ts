@@ -12,7 +12,7 @@ const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = r
 const clock: Clock = {
   wallMs: Date.now,
   monotonicMs: performance.now.bind(performance),
-  processorMs: () => {
+  cpuMs: () => {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1000;
   },
@@ -34,7 +34,7 @@ function timer<T>(handle: T, clear: (handle: T) => void): Timer {
 class SystemRandom implements Random {
   readonly #pageBytes = 4096;
   #page = Buffer.alloc(0);
-  #at = 0;
+  #offset = 0;
 
   u48(): number {
     const at = this.#take(6);
@@ -42,7 +42,7 @@ class SystemRandom implements Random {
   }
 
   bytes(count: number): Buffer {
-    return count > this.#pageBytes / 4 ? randomBytes(count) : this.#piece(count);
+    return count > this.#pageBytes / 4 ? randomBytes(count) : this.#copyFromPage(count);
   }
 
   /** Reducing 48 random bits to at most 31 keeps the modulo bias below 2^-17. */
@@ -50,19 +50,19 @@ class SystemRandom implements Random {
     return this.u48() % below;
   }
 
-  #piece(count: number): Buffer {
+  #copyFromPage(count: number): Buffer {
     const at = this.#take(count);
     return Buffer.from(this.#page.subarray(at, at + count));
   }
 
   /** Consumes `count` bytes of the page, refilling it if necessary, and returns their offset. */
   #take(count: number): number {
-    if (this.#at + count > this.#page.length) {
+    if (this.#offset + count > this.#page.length) {
       this.#page = randomBytes(this.#pageBytes);
-      this.#at = 0;
+      this.#offset = 0;
     }
-    this.#at += count;
-    return this.#at - count;
+    this.#offset += count;
+    return this.#offset - count;
   }
 }
 
@@ -77,6 +77,6 @@ const hashes: Hashes = {
   equal: (a, b) => a.length === b.length && timingSafeEqual(a, b),
 };
 
-export function realSystem(log: Log): System {
+export function createRealSystem(log: Log): System {
   return { clock, timers, random: new SystemRandom(), log, hashes };
 }

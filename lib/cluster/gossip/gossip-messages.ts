@@ -47,10 +47,10 @@ const noun = 'a gossip message';
 export function encodeRumour({ entry, accusers }: Rumour): Buffer {
   const bytes = encodeEntry(entry);
   const writer = new ByteWriter(bytes.length + 2 + accusers.length * idBytes)
-    .text(bytes)
+    .lengthPrefixed(bytes)
     .byte(accusers.length);
   for (const accuser of accusers) writer.bytes(Buffer.from(accuser, 'hex'));
-  return writer.done();
+  return writer.finish();
 }
 
 /** `rumours` must already be encoded. */
@@ -64,11 +64,15 @@ export function encodeNews(
     .byte(kinds.news)
     .bytes(digest)
     .bytes(fingerprint);
-  return writeRumours(writer, rumours).done();
+  return writeRumours(writer, rumours).finish();
 }
 
 export function encodeBuckets(digests: Buffer): Buffer {
-  return new ByteWriter(2 + digests.length).byte(format).byte(kinds.buckets).bytes(digests).done();
+  return new ByteWriter(2 + digests.length)
+    .byte(format)
+    .byte(kinds.buckets)
+    .bytes(digests)
+    .finish();
 }
 
 export function encodeEntries(buckets: readonly number[], rumours: readonly Buffer[]): Buffer {
@@ -77,7 +81,7 @@ export function encodeEntries(buckets: readonly number[], rumours: readonly Buff
     .byte(kinds.entries)
     .varint(buckets.length);
   for (const bucket of buckets) writer.byte(bucket);
-  return writeRumours(writer, rumours).done();
+  return writeRumours(writer, rumours).finish();
 }
 
 /** Throws a `CodecError` if the message is malformed. */
@@ -92,7 +96,7 @@ export function decodeMessage(bytes: Buffer): Message {
     }
     case kinds.buckets: {
       const digests = reader.bytes(bucketsCount * digestBytes);
-      reader.finish();
+      reader.expectEnd();
       return { kind: 'buckets', digests };
     }
     case kinds.entries: {
@@ -122,7 +126,7 @@ function readRumours(reader: ByteReader): readonly Rumour[] {
     const accusers = Array.from({ length: count }, () => reader.bytes(idBytes).toString('hex'));
     rumours.push({ entry, accusers });
   }
-  reader.finish();
+  reader.expectEnd();
   return rumours;
 }
 

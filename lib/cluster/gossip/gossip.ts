@@ -18,7 +18,7 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { Deferred, nothing } from '../../base/later.ts';
+import { Deferred, noop } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { PeerId, Request, Transport } from '../transport/transport.ts';
 import { Awareness, graceMs } from './awareness-core.ts';
@@ -183,13 +183,13 @@ export class Gossip {
     const heard = new Deferred<void>();
     const peers = this.#probes.pick(farewellPeers);
     let unheard = peers.length;
-    if (unheard === 0) heard.settle();
+    if (unheard === 0) heard.resolve();
     for (const peer of peers) {
       this.#transport.call(peer, gossipKinds.gossip, news, farewellMs).listen(
-        () => heard.settle(),
+        () => heard.resolve(),
         () => {
           unheard -= 1;
-          if (unheard === 0) heard.settle();
+          if (unheard === 0) heard.resolve();
         },
       );
     }
@@ -354,7 +354,7 @@ export class Gossip {
   #send(peer: PeerId, timeoutMs: number): void {
     this.#transport
       .call(peer, gossipKinds.gossip, this.#news(peer), timeoutMs)
-      .listen((answer) => void this.#heard(peer, answer), nothing);
+      .listen((answer) => void this.#heard(peer, answer), noop);
   }
 
   /**

@@ -71,13 +71,13 @@ export function encodeEntry({ id, incarnation, state, facts, nonce, twins }: Ent
   const writer = new ByteWriter(roomBytes)
     .byte(format)
     .bytes(Buffer.from(id, 'hex'))
-    .stamp(incarnation)
+    .timestamp(incarnation)
     .byte(rankOf(state))
     .u48(nonce)
     .varint(twins.length);
   for (const twin of twins) writer.u48(twin);
   writeFacts(writer, facts);
-  return writer.done();
+  return writer.finish();
 }
 
 /** Throws a `CodecError` if the entry is malformed. The result does not reference `bytes`. */
@@ -86,13 +86,13 @@ export function decodeEntry(bytes: Buffer): Entry {
   const found = reader.byte();
   if (found !== format) throw reader.error(`has unknown format ${found}`);
   const id = reader.bytes(idBytes).toString('hex');
-  const incarnation = reader.stamp();
+  const incarnation = reader.timestamp();
   const state = entryStates[reader.byte()];
   if (state === undefined) throw reader.error('has an unknown state');
   const nonce = reader.u48();
   const twins = readTwins(reader);
   const facts = readFacts(reader);
-  reader.finish();
+  reader.expectEnd();
   return { id, incarnation, state, facts, nonce, twins };
 }
 
@@ -124,5 +124,5 @@ function isGreaterProcess(a: Entry, b: Entry): boolean {
 function factsBytes(facts: MemberFacts): Buffer {
   const writer = new ByteWriter(roomBytes);
   writeFacts(writer, facts);
-  return writer.done();
+  return writer.finish();
 }

@@ -23,7 +23,7 @@ export const noFacts: MemberFacts = {
 const portMax = 65_535;
 
 export function writeFacts(writer: ByteWriter, facts: MemberFacts): void {
-  for (const text of [facts.name, facts.host, facts.zone]) writer.text(Buffer.from(text));
+  for (const text of [facts.name, facts.host, facts.zone]) writer.lengthPrefixed(Buffer.from(text));
   writer.varint(facts.port).varint(facts.peerPort).varint(facts.weight);
 }
 

@@ -147,10 +147,10 @@ export class Probes {
     this.#transport.call(peer, gossipKinds.gossip, news(peer), timeoutMs).listen(
       (answer) => {
         hear(peer, answer);
-        outcome.settle();
+        outcome.resolve();
       },
       (error) => {
-        if (error instanceof PeerError && error.code === 'refused') outcome.settle();
+        if (error instanceof PeerError && error.code === 'refused') outcome.resolve();
         else outcome.fail(error);
       },
     );

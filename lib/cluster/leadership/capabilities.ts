@@ -17,7 +17,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { metaKey } from '../../storage/engine/keys.ts';
 import { sealMeta } from '../../storage/engine/meta.ts';
@@ -125,6 +125,6 @@ export async function readCommon(store: Store): Promise<Abilities> {
 }
 
 export function rememberCommon(store: Store, { hashes }: System, common: Abilities): void {
-  const bytes = new ByteWriter(8).varint(common).done();
-  store.write([sealMeta(rowName, bytes, hashes.crc32)]).listen(nothing, nothing);
+  const bytes = new ByteWriter(8).varint(common).finish();
+  store.write([sealMeta(rowName, bytes, hashes.crc32)]).listen(noop, noop);
 }

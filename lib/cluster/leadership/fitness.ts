@@ -30,7 +30,7 @@ export class Fitness {
   constructor(ports: FitnessPorts) {
     this.#ports = ports;
     const { clock } = ports.system;
-    this.#starvation = new Starvation(clock.monotonicMs(), clock.processorMs());
+    this.#starvation = new Starvation(clock.monotonicMs(), clock.cpuMs());
   }
 
   get isRelieved(): boolean {
@@ -52,7 +52,7 @@ export class Fitness {
     const { clock, random } = this.#ports.system;
     const isRemote = this.#ports.isRemote();
     this.#catchesUp &&= this.#ports.isBehind();
-    this.#starvation.look(clock.monotonicMs(), clock.processorMs());
+    this.#starvation.look(clock.monotonicMs(), clock.cpuMs());
     const isSlow = this.#starvation.lasts || isRemote || this.#catchesUp;
     if (!isSlow || !this.#ports.isSpare()) this.#looksLeft = undefined;
     else if (this.#looksLeft === undefined) {

@@ -4,8 +4,8 @@
  * finished.
  */
 import { RedisError } from '../../base/errors.ts';
-import type { Later } from '../../base/later.ts';
-import { atMost, type System } from '../../base/runtime/ports.ts';
+import type { MaybePromise } from '../../base/later.ts';
+import { type System, waitAtMost } from '../../base/runtime/ports.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { firstTerm, type MemberTerm, type Term, type Terms } from './terms.ts';
 import type { UnderWay } from './under-way.ts';
@@ -84,11 +84,11 @@ export class GivingWay {
    * Yields to a member of release 5394cea, which coordinates its keys as soon as it sees its peers.
    * Resolves once this node forwards those keys to it and has stopped coordinating them.
    */
-  welcome(id: PeerId): Later<void> {
+  welcome(id: PeerId): MaybePromise<void> {
     const { isOlder, system } = this.#ports;
     if (!isOlder(id)) return undefined;
     const known = this.enter(id, firstTerm);
-    known.way ??= atMost(system.timers, finishMs, this.#turnTo(id));
+    known.way ??= waitAtMost(system.timers, finishMs, this.#turnTo(id));
     return known.way;
   }
 

@@ -10,7 +10,7 @@
  * flight, the waiting requests are released in arrival order.
  */
 import { NotCoordinator } from '../../base/errors.ts';
-import { Deferred, isLater, type Later, tell } from '../../base/later.ts';
+import { addListener, Deferred, isPromise, type MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 
 const lookMs = 10;
@@ -93,13 +93,13 @@ export class HoldBack {
   }
 
   /** Counts a request sent in this tick as in flight until its reply arrives. */
-  watch({ slots }: Ticket, answer: Later<unknown>): void {
-    if (!isLater(answer)) return;
+  watch({ slots }: Ticket, answer: MaybePromise<unknown>): void {
+    if (!isPromise(answer)) return;
     for (const slot of slots) this.#count(slot, 1);
     const end = (): void => {
       for (const slot of slots) this.#count(slot, -1);
     };
-    tell(answer, { onValue: end, onError: end });
+    addListener(answer, { onValue: end, onError: end });
   }
 
   /**
@@ -149,7 +149,7 @@ export class HoldBack {
     if (this.#waiting.length > 0) this.#lookSoon();
     for (const { ticket, turn } of leaving) {
       if (ticket.sinceMs < lateMs) turn.fail(new NotCoordinator());
-      else turn.settle();
+      else turn.resolve();
     }
   }
 

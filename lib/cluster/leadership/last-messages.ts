@@ -8,7 +8,7 @@
  * wait.
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import { Deferred, type Later, nothing } from '../../base/later.ts';
+import { Deferred, type MaybePromise, noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { nodeIdBytes } from '../membership/identity.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
@@ -50,7 +50,7 @@ export class LastMessages {
     const { transport } = this.#ports;
     transport.onDisconnected((id) => this.#begin(id));
     transport.onConnected((id) => {
-      this.#losses.get(id)?.isOver.settle();
+      this.#losses.get(id)?.isOver.resolve();
       this.#losses.delete(id);
     });
     transport.handle(successionKinds.lost, async ({ body }) => {
@@ -73,33 +73,33 @@ export class LastMessages {
   }
 
   /** Resolves once the last messages of all disconnected members have arrived on every node. */
-  get arrived(): Later<void> {
+  get arrived(): MaybePromise<void> {
     if (this.#losses.size === 0) return undefined;
     const open = [...this.#losses.values()].filter(({ isOver }) => isOver.pending);
     if (open.length === 0) return undefined;
-    return Promise.all(open.map(({ isOver }) => isOver)).then(nothing);
+    return Promise.all(open.map(({ isOver }) => isOver)).then(noop);
   }
 
   #begin(id: PeerId): void {
     const { system, transport, others } = this.#ports;
     const isOver = new Deferred<void>();
-    this.#losses.get(id)?.isOver.settle();
+    this.#losses.get(id)?.isOver.resolve();
     this.#losses.set(id, { sinceMs: system.clock.monotonicMs(), isOver });
     const body = Buffer.from(id, 'hex');
     const everywhere = others()
       .filter((other) => other !== id)
       .map((other) => transport.call(other, successionKinds.lost, body, 2 * waitMsMax))
-      .map((answer) => answer.then(nothing, nothing));
-    const end = (): void => isOver.settle();
+      .map((answer) => answer.then(noop, noop));
+    const end = (): void => isOver.resolve();
     Promise.all([this.#allArrived(id), ...everywhere]).then(end, end);
   }
 
   /** Resolves once no more messages from the member can arrive at this node. */
-  #allArrived(id: PeerId): Later<void> {
+  #allArrived(id: PeerId): MaybePromise<void> {
     const { system, transport } = this.#ports;
     const hasArrived = transport.hungUp(id);
     const isOver = new Deferred<void>();
-    const end = (): void => isOver.settle();
+    const end = (): void => isOver.resolve();
     hasArrived.listen(end, end);
     const step = (leftMs: number): void => {
       if (leftMs <= 0) end();

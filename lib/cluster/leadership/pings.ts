@@ -96,8 +96,8 @@ export class Pings {
       this.#encodedStamps = flushed;
       this.#encodedDatabases = databases;
       const writer = new ByteWriter(8 * databases).varint(databases);
-      for (let db = 0; db < databases; db += 1) writer.stamp(flushed.of(db));
-      this.#encoded = writer.done();
+      for (let db = 0; db < databases; db += 1) writer.timestamp(flushed.of(db));
+      this.#encoded = writer.finish();
     }
     const { adopted, complete, reading, oldest } = this.#options.trackers();
     const { opened, synced, isEmptied } = this.#options.disk();
@@ -122,7 +122,7 @@ export class Pings {
       .byte(isEmptied ? 1 : 0)
       .byte(this.#options.isDiskFull?.() === true ? 1 : 0)
       .bytes(endpoint)
-      .done();
+      .finish();
   }
 
   hear(member: number, body: Buffer, sentAfterMs: number): void {
@@ -135,7 +135,7 @@ export class Pings {
     const trackers = { adopted, complete, reading: reader.varint(), oldest: reader.varint() };
     const disk = { nonce, opened: reader.u48(), synced: reader.u48() };
     const flushStamps: Stamp[] = [];
-    for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.stamp());
+    for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.timestamp());
     if (flushStamps.length > databasesMax) throw reader.error('has too many databases');
     const { abilities, term } = readAbilities(reader);
     // Older members send no ring time and use their wall clocks.

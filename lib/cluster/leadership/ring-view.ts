@@ -334,7 +334,7 @@ export class RingView {
     this.changes += 1;
     const next = this.#next;
     this.#next = undefined;
-    next?.settle();
+    next?.resolve();
     for (const tell of this.#listeners) tell();
   }
 

@@ -4,7 +4,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { pause, type System } from '../../base/runtime/ports.ts';
+import { type System, sleepFor } from '../../base/runtime/ports.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { nodeIdBytes } from '../membership/identity.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
@@ -39,7 +39,7 @@ export async function tellAll(
   hear: Hear,
 ): Promise<void> {
   const endAtMs = members.system.clock.monotonicMs() + withinMs;
-  const body = new ByteWriter(8).varint(term).done();
+  const body = new ByteWriter(8).varint(term).finish();
   const tell = (id: PeerId) => tellOne(members, id, kind, body, endAtMs, hear);
   await Promise.all(members.others().map(tell));
 }
@@ -65,7 +65,7 @@ async function tellOne(
         return;
       }
     }
-    await pause(system.timers, askAgainMs);
+    await sleepFor(system.timers, askAgainMs);
   }
 }
 
@@ -82,14 +82,14 @@ export interface Way {
 }
 
 export function encodeWay({ newest, term, there }: Way): Buffer {
-  const writer = new ByteWriter(64).stamp(newest).varint(term).varint(there.length);
+  const writer = new ByteWriter(64).timestamp(newest).varint(term).varint(there.length);
   for (const id of there) writer.bytes(Buffer.from(id, 'hex'));
-  return writer.done();
+  return writer.finish();
 }
 
 export function decodeWay(answer: Buffer): Way {
   const reader = new ByteReader('a reply to a leadership request', answer);
-  const [newest, term, count] = [reader.stamp(), reader.varint(), reader.varint()];
+  const [newest, term, count] = [reader.timestamp(), reader.varint(), reader.varint()];
   const there = Array.from({ length: count }, () => reader.bytes(nodeIdBytes).toString('hex'));
   return { newest, term, there };
 }

@@ -28,8 +28,8 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { NotCoordinator } from '../../base/errors.ts';
-import { Deferred, type Later, nothing } from '../../base/later.ts';
-import { atMost, pause, type Timer } from '../../base/runtime/ports.ts';
+import { Deferred, type MaybePromise, noop } from '../../base/later.ts';
+import { sleepFor, type Timer, waitAtMost } from '../../base/runtime/ports.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { Fitness, type FitnessPorts } from './fitness.ts';
@@ -244,7 +244,7 @@ export class Succession {
    * Runs an operation that a peer forwarded, now or once this node is coordinating. Pass `slot` for
    * a forwarded write, so that a deadlock with another node acquiring leadership can be detected.
    */
-  run<T>(operation: () => Later<T>, slot?: number): Later<T> {
+  run<T>(operation: () => MaybePromise<T>, slot?: number): MaybePromise<T> {
     if (slot !== undefined) this.#attempt?.keeps(slot);
     return this.#turn === undefined ? operation() : this.#turn.then(operation);
   }
@@ -271,7 +271,7 @@ export class Succession {
   }
 
   /** See `LeadershipYield.yieldToLegacy`. */
-  welcome(id: PeerId): Later<void> {
+  welcome(id: PeerId): MaybePromise<void> {
     return this.#givingWay.welcome(id);
   }
 
@@ -385,7 +385,7 @@ export class Succession {
       this.#term = this.#told;
       const turn = this.#turn;
       this.#turn = undefined;
-      turn?.settle();
+      turn?.resolve();
     }
     this.#endChange(change);
     if (!this.#isStopping && isInVain) await this.#beginAgain(true);
@@ -411,16 +411,16 @@ export class Succession {
     this.#ceasedAtMs = this.#ports.system.clock.monotonicMs();
     this.#told += this.#told % 2;
     this.#term = this.#told;
-    const told = tellAll(this.#ports, successionKinds.handOver, this.#term, handOverMsMax, nothing);
+    const told = tellAll(this.#ports, successionKinds.handOver, this.#term, handOverMsMax, noop);
     // Peers must learn of the step-down before they receive the rejections or rerouted writes.
     // Otherwise they would send those writes back here, and later writes would overtake them at the
     // next owner.
-    await atMost(this.#ports.system.timers, strayMs, told);
+    await waitAtMost(this.#ports.system.timers, strayMs, told);
     turn.fail(new NotCoordinator());
     this.isWaking = false;
     this.#endChange(change);
     await told;
-    await tellAll(this.#ports, successionKinds.farewell, this.#term, farewellMsMax, nothing);
+    await tellAll(this.#ports, successionKinds.farewell, this.#term, farewellMsMax, noop);
   }
 
   /**
@@ -429,7 +429,7 @@ export class Succession {
   async #finished(): Promise<void> {
     const { sentUnits, underWay, system } = this.#ports;
     const onlySent = Promise.all([this.#decided(underWay), this.#decided(sentUnits)]);
-    await atMost(system.timers, sentMsMax, this.#allAnswered());
+    await waitAtMost(system.timers, sentMsMax, this.#allAnswered());
     await onlySent;
     this.#isNeeded = false;
     await this.#decided(underWay);
@@ -450,7 +450,7 @@ export class Succession {
   }
 
   #inTime(finished: Promise<void>): Promise<void> {
-    return atMost(this.#ports.system.timers, finishMs, finished);
+    return waitAtMost(this.#ports.system.timers, finishMs, finished);
   }
 
   #beginChange(): number {
@@ -465,6 +465,6 @@ export class Succession {
   }
 
   #pause(ms: number): Promise<void> {
-    return pause(this.#ports.system.timers, ms);
+    return sleepFor(this.#ports.system.timers, ms);
   }
 }

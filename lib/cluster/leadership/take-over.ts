@@ -7,7 +7,7 @@
  * (wait-die: Rosenkrantz, Stearns and Lewis, 1978).
  */
 import { Deferred } from '../../base/later.ts';
-import { atMost, pause } from '../../base/runtime/ports.ts';
+import { sleepFor, waitAtMost } from '../../base/runtime/ports.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { finishMs, type GivingWay, type GivingWayPorts } from './giving-way.ts';
@@ -62,25 +62,25 @@ export class TakeOver {
   }
 
   withdraw(): void {
-    this.#withdrawn.settle();
+    this.#withdrawn.resolve();
   }
 
   async #untilAllGaveWay(tell: () => Term): Promise<void> {
     const { isSeenBy, standsIn, system, underWay } = this.#ports;
     const { timers } = system;
     const sent = underWay.settledBut((member, slot) => !standsIn(member, slot), timers);
-    const answered = atMost(timers, finishMs, sent);
+    const answered = waitAtMost(timers, finishMs, sent);
     // Members running release 5394cea route writes to this node as soon as they see it.
-    while (this.#leftMs() > 0 && !this.#older().every(isSeenBy)) await pause(timers, askAgainMs);
+    while (this.#leftMs() > 0 && !this.#older().every(isSeenBy)) await sleepFor(timers, askAgainMs);
     if (!this.#withdrawn.pending) return;
     const term = tell();
-    while (this.#leftMs() > 0 && !(await this.#askAll(term))) await pause(timers, askAgainMs);
+    while (this.#leftMs() > 0 && !(await this.#askAll(term))) await sleepFor(timers, askAgainMs);
     await answered;
     if (this.#older().length === 0) return;
     // Legacy members do not report when their writes as substitutes have finished, so wait a fixed
     // time.
     this.isAlmostOver = true;
-    await pause(timers, strayMs);
+    await sleepFor(timers, strayMs);
   }
 
   /**

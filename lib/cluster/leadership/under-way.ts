@@ -3,8 +3,8 @@
  * start later. Forwarded writes are also counted by destination, so that they can be excluded to
  * avoid a deadlock between two nodes (see `giving-way.ts`).
  */
-import { Deferred, isLater, type Later, outcomeOf } from '../../base/later.ts';
-import { atMost, type Timers } from '../../base/runtime/ports.ts';
+import { Deferred, isPromise, type MaybePromise, runWithCallbacks } from '../../base/later.ts';
+import { type Timers, waitAtMost } from '../../base/runtime/ports.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 
 /** Selects forwarded writes by destination member and slot. */
@@ -41,7 +41,7 @@ export class Cohort {
 
   end(): void {
     this.open -= 1;
-    if (this.isClosed && this.open === 0) this.over.settle();
+    if (this.isClosed && this.open === 0) this.over.resolve();
   }
 }
 
@@ -61,16 +61,16 @@ export class UnderWay {
   }
 
   /** Counts an operation as in flight until its result settles. */
-  watch<T>(answer: Later<T>): Later<T> {
-    if (!isLater(answer)) return answer;
+  watch<T>(answer: MaybePromise<T>): MaybePromise<T> {
+    if (!isPromise(answer)) return answer;
     const cohort = this.begin();
     const end = (): void => cohort.end();
-    outcomeOf(() => answer, end, end);
+    runWithCallbacks(() => answer, end, end);
     return answer;
   }
 
   /** Like `track`, for an operation that runs on another member and has no particular slot. */
-  watchSent<T>(answer: Deferred<T>): Later<T> {
+  watchSent<T>(answer: Deferred<T>): MaybePromise<T> {
     const cohort = this.#cohort;
     const end = (): void => cohort.countForward(0, 0, -1);
     cohort.countForward(0, 0, 1);
@@ -86,7 +86,7 @@ export class UnderWay {
     const settled = this.settled();
     const begun = [...this.#earlier];
     while (!begun.every((cohort) => cohort.hasOnlyForwards(isOfKind))) {
-      await atMost(timers, lookMs, settled);
+      await waitAtMost(timers, lookMs, settled);
     }
   }
 
@@ -96,7 +96,7 @@ export class UnderWay {
     this.#cohort = new Cohort();
     cohort.isClosed = true;
     this.#earlier.add(cohort);
-    if (cohort.open === 0) cohort.over.settle();
+    if (cohort.open === 0) cohort.over.resolve();
     for (const one of [...this.#earlier]) {
       await one.over;
       this.#earlier.delete(one);

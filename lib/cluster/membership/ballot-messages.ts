@@ -15,7 +15,7 @@
 import { assert } from '../../base/assert.ts';
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { decodeLayout, encodeLayout, type Layout } from '../../model/ring/layout.ts';
 import type { Member } from '../gossip/member.ts';
 import { readFacts, writeFacts } from '../gossip/member-facts.ts';
@@ -63,7 +63,7 @@ export function encodeRequest(request: BallotRequest): Buffer {
   if (request.kind === 'prepare') writeBallot(writer, request.ballot);
   else if (request.kind === 'accept') writeVote(writer, request.vote);
   else writeProposal(writer, request.proposal);
-  return writer.done();
+  return writer.finish();
 }
 
 /**
@@ -75,7 +75,7 @@ export function decodeRequest(bytes: Buffer): BallotRequest {
   const kind = reader.byte();
   const version = reader.varint();
   const request = readRequest(reader, kind, version);
-  reader.finish();
+  reader.expectEnd();
   return request;
 }
 
@@ -97,13 +97,13 @@ export function encodeAnswer(answer: BallotAnswer): Buffer {
   const writer = new ByteWriter(64).byte(format).byte(answerKinds[answer.kind]);
   if (answer.kind === 'yes') writeOptionalVote(writer, answer.accepted);
   else if (answer.kind === 'no') writer.varint(answer.round);
-  return writer.done();
+  return writer.finish();
 }
 
 export function decodeAnswer(bytes: Buffer): BallotAnswer {
   const reader = readerOf('a Paxos reply', bytes);
   const answer = readAnswer(reader, reader.byte());
-  reader.finish();
+  reader.expectEnd();
   return answer;
 }
 
@@ -119,14 +119,14 @@ export function encodeState({ version, promised, accepted }: BallotState): Buffe
   const writer = new ByteWriter(64).byte(format).varint(version);
   writeBallot(writer, promised);
   writeOptionalVote(writer, accepted);
-  return writer.done();
+  return writer.finish();
 }
 
 export function decodeState(bytes: Buffer): BallotState {
   const reader = readerOf('a ballot', bytes);
   const version = reader.varint();
   const state = { version, promised: readBallot(reader), accepted: readOptionalVote(reader) };
-  reader.finish();
+  reader.expectEnd();
   return state;
 }
 
@@ -175,7 +175,7 @@ function writeProposal(writer: ByteWriter, { id, layout, members }: Proposal): v
     members.length === layout.members.length,
     'a proposal must describe every member of its layout',
   );
-  writer.bytes(id).text(encodeLayout(layout));
+  writer.bytes(id).lengthPrefixed(encodeLayout(layout));
   for (const [index, member] of members.entries()) {
     assert(member.id === layout.members[index], 'members must be in layout order');
     writeFacts(writer, member);
@@ -183,7 +183,7 @@ function writeProposal(writer: ByteWriter, { id, layout, members }: Proposal): v
 }
 
 function readProposal(reader: ByteReader): Proposal {
-  const id = own(reader.bytes(proposalIdBytes));
+  const id = ownedCopy(reader.bytes(proposalIdBytes));
   const layout = decodeLayout(reader.bytes(reader.varint()));
   const members = layout.members.map((member) => ({ id: member, ...readFacts(reader) }));
   return { id, layout, members };

@@ -10,7 +10,7 @@
 import { assert } from '../../base/assert.ts';
 import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, Deferred, type Later, nothing } from '../../base/later.ts';
+import { andThen, Deferred, type MaybePromise, noop } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { encodeLayout, type Layout } from '../../model/ring/layout.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -40,7 +40,7 @@ export interface BallotsOptions {
    * Called when a proposal is chosen as the next layout. Resolves once it is persisted. Must be
    * idempotent.
    */
-  decided(proposal: Proposal): Later<void>;
+  decided(proposal: Proposal): MaybePromise<void>;
   /** Called when a peer has a newer layout than this node. */
   behind(peer: PeerId): void;
   /** Called when a peer lacks this node's newest layout. */
@@ -106,7 +106,7 @@ export class Ballots {
     } else if (!layout.members.includes(this.#options.self)) {
       outcome.fail(new RedisError('ERR this node is not a member of the ring'));
     } else {
-      outcome.follow(() => this.#agree(proposal, layout.members));
+      outcome.resolveWith(() => this.#agree(proposal, layout.members));
     }
     return outcome;
   }
@@ -142,20 +142,18 @@ export class Ballots {
     const body = encodeRequest({ kind: 'decided', version, proposal: decided });
     for (const peer of new Set([...before, ...members])) {
       if (peer === this.#options.self) continue;
-      this.#transport
-        .call(peer, membershipKinds.ballot, body, answerTimeoutMs)
-        .listen(nothing, nothing);
+      this.#transport.call(peer, membershipKinds.ballot, body, answerTimeoutMs).listen(noop, noop);
     }
   }
 
-  #hear(from: PeerId, body: Buffer): Later<Buffer> {
+  #hear(from: PeerId, body: Buffer): MaybePromise<Buffer> {
     const { layout } = this.#options.current();
     if (!layout.members.includes(from)) throw new RedisError(wireText.notMember);
     if (!this.#isRunning) throw new RedisError('ERR this node is not voting on layout changes');
     const request = decodeRequest(body);
-    if (request.kind !== 'decided') return after(this.#vote(from, request), encodeAnswer);
+    if (request.kind !== 'decided') return andThen(this.#vote(from, request), encodeAnswer);
     if (request.version > layout.version + 1) this.#options.behind(from);
-    return after(this.#adopt(request.proposal), () =>
+    return andThen(this.#adopt(request.proposal), () =>
       encodeAnswer({ kind: 'yes', accepted: undefined }),
     );
   }
@@ -164,14 +162,14 @@ export class Ballots {
    * Adopts the decision only if it is for the next version. An older one is already adopted, and a
    * newer one needs the intervening layouts first.
    */
-  #adopt(decided: Proposal): Later<void> {
+  #adopt(decided: Proposal): MaybePromise<void> {
     if (decided.layout.version !== this.#options.current().layout.version + 1) return undefined;
     this.#decided = decided;
     return this.#options.decided(decided);
   }
 
   /** Handles a prepare or accept request in the acceptor role. */
-  #vote(from: PeerId, request: BallotRequest): Later<BallotAnswer> {
+  #vote(from: PeerId, request: BallotRequest): MaybePromise<BallotAnswer> {
     const { version } = request;
     const { layout, busy } = this.#options.current();
     if (version > layout.version + 1) {
@@ -186,7 +184,7 @@ export class Ballots {
     return this.#answer(request);
   }
 
-  #answer(request: BallotRequest): Later<BallotAnswer> {
+  #answer(request: BallotRequest): MaybePromise<BallotAnswer> {
     assert(request.kind !== 'decided', 'a decision must not be voted on');
     const { version } = request;
     const acceptor = this.#acceptorOf(version);

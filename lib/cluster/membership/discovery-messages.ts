@@ -35,23 +35,23 @@ export const unavailable: DiscoveryReply = { isAvailable: false, contacts: [] };
 const format = 1;
 
 export function encodeDiscoveryRequest({ isProposal, address }: DiscoveryRequest): Buffer {
-  return writeAddress(new ByteWriter(64).byte(format).byte(Number(isProposal)), address).done();
+  return writeAddress(new ByteWriter(64).byte(format).byte(Number(isProposal)), address).finish();
 }
 
 /** Throws a `CodecError` if the request is malformed. */
 export function decodeDiscoveryRequest(bytes: Buffer): DiscoveryRequest {
   const reader = readerOf('a discovery request', bytes);
   const request = { isProposal: reader.byte() !== 0, address: readAddress(reader) };
-  reader.finish();
+  reader.expectEnd();
   return request;
 }
 
 export function encodeDiscoveryReply({ isAvailable, contacts }: DiscoveryReply): Buffer {
   const writer = new ByteWriter(256).byte(format).byte(Number(isAvailable)).varint(contacts.length);
   for (const { id, address, isRequired } of contacts) {
-    writeAddress(writer.byte(Number(isRequired)).text(Buffer.from(id, 'hex')), address);
+    writeAddress(writer.byte(Number(isRequired)).lengthPrefixed(Buffer.from(id, 'hex')), address);
   }
-  return writer.done();
+  return writer.finish();
 }
 
 /** Throws a `CodecError` if the reply is malformed. */
@@ -64,7 +64,7 @@ export function decodeDiscoveryReply(bytes: Buffer): DiscoveryReply {
     const id = reader.bytes(reader.varint()).toString('hex');
     contacts.push({ id, address: readAddress(reader), isRequired });
   }
-  reader.finish();
+  reader.expectEnd();
   return { isAvailable, contacts };
 }
 
@@ -76,7 +76,7 @@ function readerOf(what: string, bytes: Buffer): ByteReader {
 }
 
 function writeAddress(writer: ByteWriter, { host, port }: PeerAddress): ByteWriter {
-  return writer.text(Buffer.from(host)).varint(port);
+  return writer.lengthPrefixed(Buffer.from(host)).varint(port);
 }
 
 function readAddress(reader: ByteReader): PeerAddress {

@@ -8,8 +8,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
-import { type Deferred, nothing } from '../../base/later.ts';
-import { pause, type System, type Timer } from '../../base/runtime/ports.ts';
+import { type Deferred, noop } from '../../base/later.ts';
+import { type System, sleepFor, type Timer } from '../../base/runtime/ports.ts';
 import { firstLayout } from '../../model/ring/claim.ts';
 import type { OpenReport } from '../../storage/engine/first-open.ts';
 import type { SmallFiles } from '../../storage/engine/storage.ts';
@@ -146,7 +146,7 @@ export class Founding {
     const { settings, isGiven } = this.#options;
     // Sync the store's initial batch immediately. If a power failure lost it, an empty node could
     // not tell whether it had also lost data.
-    this.#store.sync().listen(nothing, nothing);
+    this.#store.sync().listen(noop, noop);
     const memory = await this.#remember();
     const { identity, ring } = memory;
     if (identity !== undefined) {
@@ -258,7 +258,7 @@ export class Founding {
     const ring = await this.#upgrade(identity);
     log.notice('founded a ring', { ...settings, nodeId: nodeId.toString('hex') });
     const belonging = await this.#rejoin({ identity, ring });
-    if (this.#options.listenMs > 0) await pause(timers, this.#options.listenMs);
+    if (this.#options.listenMs > 0) await sleepFor(timers, this.#options.listenMs);
     return belonging;
   }
 
@@ -320,7 +320,7 @@ export class Founding {
 
   async #rejoin(membership: RingMembership): Promise<Belonging> {
     const belonging = this.#belong(membership);
-    rememberWhetherAlone(this.#store, membership, this.#ports.system).listen(nothing, nothing);
+    rememberWhetherAlone(this.#store, membership, this.#ports.system).listen(noop, noop);
     this.#introductions.enter(belonging.keeper);
     await this.#open(membership.identity.nodeId);
     return this.#start(belonging);
@@ -401,7 +401,7 @@ async function emptied(store: Store, system: System, databases: number): Promise
         `ERR node is not empty yet: wait for deleted keys to be purged, ${whatElse}`,
       );
     }
-    await pause(timers, pollMs);
+    await sleepFor(timers, pollMs);
   }
 }
 

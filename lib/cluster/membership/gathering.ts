@@ -19,7 +19,7 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { withoutPrefix } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { Deferred, type Later } from '../../base/later.ts';
+import { Deferred, type MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { firstLayout } from '../../model/ring/claim.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -134,7 +134,7 @@ export class Gathering implements Phase {
 
   /** Resolves to false if the peer cannot currently be an initial member of a new ring. */
   #poll(peer: PeerId, isProposal: boolean): Deferred<boolean> {
-    return this.#options.ask(peer).then((): Later<boolean> => {
+    return this.#options.ask(peer).then((): MaybePromise<boolean> => {
       if (!this.#seeds.needsDiscovery) return true;
       const { host, peerPort: port } = this.#options.facts();
       return this.#options.discover(peer, { isProposal, address: { host, port } }).then((reply) => {
@@ -145,7 +145,7 @@ export class Gathering implements Phase {
     });
   }
 
-  discover(from: PeerId, { isProposal, address }: DiscoveryRequest): Later<DiscoveryReply> {
+  discover(from: PeerId, { isProposal, address }: DiscoveryRequest): MaybePromise<DiscoveryReply> {
     if (this.#chosen !== undefined) return unavailable;
     const sender = { id: from, address, isRequired: false };
     this.#seeds.learn(sender);
@@ -217,7 +217,7 @@ export class Gathering implements Phase {
     if (this.#mayFound()) this.refresh();
   }
 
-  offered(from: PeerId, offer: RingMembership): Later<Buffer> {
+  offered(from: PeerId, offer: RingMembership): MaybePromise<Buffer> {
     const tag = ringTagOf(offer.identity.ringKey, this.#system.hashes);
     if (this.#chosen !== undefined && !this.#chosen.tag.equals(tag)) {
       throw new RedisError('ERR this node belongs to another ring');
@@ -226,7 +226,7 @@ export class Gathering implements Phase {
     return this.#choose(offer, tag).then(() => emptyBytes);
   }
 
-  joins(): Later<Buffer> {
+  joins(): MaybePromise<Buffer> {
     throw new RedisError('BUSY this node has no ring yet');
   }
 
@@ -316,7 +316,7 @@ export class Gathering implements Phase {
     if (this.#chosen !== undefined) return this.#chosen.written;
     const written = rememberRing(this.#store, offer, this.#system).then(() => offer);
     this.#chosen = { tag, members: newestOf(offer.ring).members, written };
-    this.done.follow(() => written);
+    this.done.resolveWith(() => written);
     return written;
   }
 }

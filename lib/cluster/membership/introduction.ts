@@ -85,7 +85,7 @@ export function encodeIntroduction(said: Introduction): Buffer {
     );
   writeFacts(writer, facts);
   if (ring !== undefined) writer.bytes(ring.tag);
-  return writer.text(Buffer.from(foundAt)).text(Buffer.from(yourHost)).done();
+  return writer.lengthPrefixed(Buffer.from(foundAt)).lengthPrefixed(Buffer.from(yourHost)).finish();
 }
 
 /** Throws a `CodecError` on malformed input. The result does not reference `bytes`. */
@@ -104,13 +104,17 @@ export function decodeIntroduction(bytes: Buffer): Introduction {
     : undefined;
   const foundAt = reader.bytes(reader.varint()).toString();
   const yourHost = reader.bytes(reader.varint()).toString();
-  reader.finish();
+  reader.expectEnd();
   return { facts, bootstrap: (said & flags.bootstrap) !== 0, ring, foundAt, yourHost };
 }
 
 export function encodeOffer({ identity, ring }: RingMembership): Buffer {
   const [who, what] = [encodeIdentity(identity), encodeRing(ring)];
-  return new ByteWriter(who.length + what.length + 8).byte(format).text(who).bytes(what).done();
+  return new ByteWriter(who.length + what.length + 8)
+    .byte(format)
+    .lengthPrefixed(who)
+    .bytes(what)
+    .finish();
 }
 
 /**
@@ -131,13 +135,13 @@ export function encodeJoin(request: JoinRequest): Buffer {
   const writer = new ByteWriter(128).byte(format).bytes(Buffer.from(id, 'hex'));
   writeFacts(writer, facts);
   return writer
-    .text(Buffer.from(clusterName))
+    .lengthPrefixed(Buffer.from(clusterName))
     .varint(partitions)
     .varint(databases)
     .varint(n)
     .byte(bits.reduce((mask, bit) => mask | bit, knowsCollections ? collectionsBit : 0))
-    .text(Buffer.from(replace))
-    .done();
+    .lengthPrefixed(Buffer.from(replace))
+    .finish();
 }
 
 /** Throws a `CodecError` on malformed input. */
@@ -151,7 +155,7 @@ export function decodeJoin(bytes: Buffer): JoinRequest {
   const [partitions, databases, n] = [reader.varint(), reader.varint(), reader.varint()];
   const mask = reader.byte();
   const replace = text();
-  reader.finish();
+  reader.expectEnd();
   const given = ringDirectives.filter((_, at) => (mask & (1 << at)) !== 0);
   const settings = { clusterName, partitions, databases, n };
   return { id, facts, settings, given, replace, knowsCollections: (mask & collectionsBit) !== 0 };

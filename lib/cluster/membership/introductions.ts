@@ -5,8 +5,8 @@
 import { assert } from '../../base/assert.ts';
 import { CodecError } from '../../base/byte-reader.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, type Deferred, type Later, nothing } from '../../base/later.ts';
-import { pause, type System } from '../../base/runtime/ports.ts';
+import { andThen, type Deferred, type MaybePromise, noop } from '../../base/later.ts';
+import { type System, sleepFor } from '../../base/runtime/ports.ts';
 import {
   type PeerAddress,
   PeerError,
@@ -47,15 +47,15 @@ export interface Phase {
   connected?(peer: PeerId, address: PeerAddress): void;
   /** Called when a peer that listens at `address` introduces itself over an inbound link. */
   contacted?(peer: PeerId, introduction: Introduction, address: PeerAddress): void;
-  discover?(from: PeerId, request: DiscoveryRequest): Later<DiscoveryReply>;
+  discover?(from: PeerId, request: DiscoveryRequest): MaybePromise<DiscoveryReply>;
   gone(peer: PeerId): void;
   ownAddress(address: PeerAddress): void;
-  offered(from: PeerId, offer: RingMembership): Later<Buffer>;
+  offered(from: PeerId, offer: RingMembership): MaybePromise<Buffer>;
   /**
    * Handles a join request. `fromHost` is the host of the sender: the joining node, or a member
    * that forwarded its request.
    */
-  joins(request: JoinRequest, from: PeerId, fromHost: string): Later<Buffer>;
+  joins(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer>;
 }
 
 const whoTimeoutMs = 1000;
@@ -77,7 +77,7 @@ export class Introductions {
   /** Starts a phase, and asks all connected peers to introduce themselves again. */
   enter(phase: Phase): void {
     this.#phase = phase;
-    for (const peer of this.#connected.keys()) this.ask(peer).listen(nothing, nothing);
+    for (const peer of this.#connected.keys()) this.ask(peer).listen(noop, noop);
   }
 
   /**
@@ -88,7 +88,7 @@ export class Introductions {
     this.#transport.handle(membershipKinds.discover, ({ from, fromHost, body }) => {
       const { isProposal, address } = readOrRefuse(() => decodeDiscoveryRequest(body));
       const request = { isProposal, address: senderAddress(address, fromHost) };
-      return after(this.#current.discover?.(from, request) ?? unavailable, encodeDiscoveryReply);
+      return andThen(this.#current.discover?.(from, request) ?? unavailable, encodeDiscoveryReply);
     });
     this.#transport.handle(membershipKinds.who, ({ from, fromHost, body }) => {
       const said = readOrRefuse(() => decodeIntroduction(body));
@@ -124,7 +124,7 @@ export class Introductions {
 
   /** Retries the introduction until the peer replies or disconnects. */
   #introduce(peer: PeerId): void {
-    this.ask(peer).listen(nothing, (error) => {
+    this.ask(peer).listen(noop, (error) => {
       const isLost = error instanceof PeerError && error.code === 'timeout';
       if (isLost && this.#connected.has(peer)) this.#introduce(peer);
     });
@@ -167,7 +167,7 @@ export class Introductions {
         this.#transport.forget(address);
         return undefined;
       }
-      await pause(timers, findPeriodMs);
+      await sleepFor(timers, findPeriodMs);
     }
   }
 

@@ -10,7 +10,7 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { Deferred, Later } from '../../base/later.ts';
+import type { Deferred, MaybePromise } from '../../base/later.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
 import type { Change } from '../../model/ring/changes.ts';
 import type { Member } from '../gossip/member.ts';
@@ -80,7 +80,7 @@ export class Joining {
    * other error means that the node should retry. `fromHost` is used if the node does not know its
    * own host.
    */
-  joins(request: JoinRequest, from: PeerId, fromHost: string): Later<Buffer> {
+  joins(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer> {
     const { topology, transport, changes } = this.#ports;
     if (topology.isActive(request.id)) return emptyBytes;
     this.#refuseStranger(request);

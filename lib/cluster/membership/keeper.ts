@@ -12,7 +12,7 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, type Deferred, type Later, nothing } from '../../base/later.ts';
+import { andThen, type Deferred, type MaybePromise, noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { partitionsOwned } from '../../model/ring/preference-list.ts';
 import type { Member } from '../gossip/member.ts';
@@ -40,7 +40,7 @@ export interface KeeperOptions {
 
 /** Callbacks for join requests and for problems with this node's own membership. */
 export interface KeeperEvents {
-  joins(request: JoinRequest, from: PeerId, fromHost: string): Later<Buffer>;
+  joins(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer>;
   /** Called when this node learns that it was removed from the ring. */
   removed(): void;
   /**
@@ -117,7 +117,7 @@ export class Keeper implements Phase {
   /** Offers the ring again to members that do not have it yet. */
   refresh(): void {
     for (const peer of this.#behind) {
-      if (this.#transport.isConnected(peer)) this.#options.ask(peer).listen(nothing, nothing);
+      if (this.#transport.isConnected(peer)) this.#options.ask(peer).listen(noop, noop);
     }
   }
 
@@ -160,16 +160,16 @@ export class Keeper implements Phase {
    * single-node ring without that node's vote, so if the offer contains members that this node has
    * never seen, it is running on an old copy of its disk.
    */
-  offered(_from: PeerId, { identity, ring }: RingMembership): Later<Buffer> {
+  offered(_from: PeerId, { identity, ring }: RingMembership): MaybePromise<Buffer> {
     if (!ringTagOf(identity.ringKey, this.#system.hashes).equals(this.#tag)) {
       throw new RedisError('ERR this node belongs to another ring');
     }
     if (!this.#isAlone || ring.layouts.every(({ version }) => version === 1)) return emptyBytes;
     this.#tell((events) => events.diskWentBack());
-    return after(this.#topology.take(ring), () => emptyBytes);
+    return andThen(this.#topology.take(ring), () => emptyBytes);
   }
 
-  joins(request: JoinRequest, from: PeerId, fromHost: string): Later<Buffer> {
+  joins(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer> {
     if (this.#events === undefined) throw new RedisError('BUSY this node is still starting');
     // Two nodes that admitted each other would both wait for a ring forever.
     if (this.#options.isJoining()) throw new RedisError('BUSY this node is joining a ring itself');

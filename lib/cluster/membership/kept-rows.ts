@@ -5,7 +5,7 @@
  */
 import { CodecError } from '../../base/byte-reader.ts';
 import { StoreError } from '../../base/errors.ts';
-import { type Deferred, nothing } from '../../base/later.ts';
+import { type Deferred, noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Change } from '../../storage/engine/batch-row.ts';
 import { metaKey } from '../../storage/engine/keys.ts';
@@ -52,7 +52,7 @@ export async function readKept<T>(
   }
   if (sound !== undefined && second?.bytes.equals(sound.bytes) !== true) {
     // If the disk is full, the repair is retried on the next start.
-    await store.write(sealKept(name, sound.bytes, system)).then(nothing, nothing);
+    await store.write(sealKept(name, sound.bytes, system)).then(noop, noop);
   }
   return sound?.fact;
 }
@@ -82,6 +82,6 @@ export function damageOf(what: string): LostFact {
  * batch refuses to start.
  */
 export function writeSynced(store: Store, changes: readonly Change[]): Deferred<void> {
-  store.write(changes).listen(nothing, nothing);
+  store.write(changes).listen(noop, noop);
   return store.sync();
 }

@@ -7,7 +7,7 @@
 
 import { decodeErrorCode, type ErrorCode, wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { type Later, nothing } from '../../base/later.ts';
+import { type MaybePromise, noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { Gossip } from '../gossip/gossip.ts';
@@ -43,7 +43,7 @@ export interface MembershipOptions {
   /** Called for each incoming ping. The callback must decode it and call `applyPing`. */
   onPing(member: number, body: Buffer, sentAfterMs: number): void;
   /** Delays the reply to a member's ping (see `PeerHealthOptions`). */
-  welcome(id: PeerId): Later<void>;
+  welcome(id: PeerId): MaybePromise<void>;
   numberOf(id: PeerId): number | undefined;
   /** Called when peers report that this node's disk has been rolled back. */
   diskWentBack(): void;
@@ -253,7 +253,7 @@ export class Membership {
 
   /** Fetches the peer's layouts and adopts any newer ones. */
   #lookAt(peer: PeerId): void {
-    this.exchange.catchUp(peer).listen(nothing, nothing);
+    this.exchange.catchUp(peer).listen(noop, noop);
   }
 
   /** True if a peer has rejected this node as a non-member. */
@@ -265,7 +265,7 @@ export class Membership {
    * Call once this node has left the ring and no member needs its data. Resolves when a peer has
    * been notified.
    */
-  left(): Later<void> {
+  left(): MaybePromise<void> {
     if (this.standing.refusal !== undefined) return undefined;
     this.standing.left();
     return this.gossip.leave();
@@ -327,6 +327,6 @@ export class Membership {
     if (bootEpoch <= this.#bootEpoch) return;
     this.#bootEpoch = bootEpoch;
     const { store, system } = this.#ports;
-    rememberBootEpoch(store, bootEpoch, system).listen(nothing, nothing);
+    rememberBootEpoch(store, bootEpoch, system).listen(noop, noop);
   }
 }

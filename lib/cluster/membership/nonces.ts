@@ -6,7 +6,7 @@
  *
  *   recall  u48 sender's nonce -> u48 its previous nonce, or 0
  */
-import { readU48, room, writeU48 } from '../../base/bytes.ts';
+import { allocPooled, readU48, writeU48 } from '../../base/bytes.ts';
 import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/later.ts';
@@ -65,7 +65,7 @@ export class Nonces {
       this.#transport.call(peer, membershipKinds.recall, body, recallTimeoutMs).listen(
         (answer) => {
           const isOurs = answer.length === nonceBytes && readU48(answer, 0) === nonce;
-          if (isOurs && nonce !== 0) remembered.settle();
+          if (isOurs && nonce !== 0) remembered.resolve();
         },
         () => undefined,
       );
@@ -83,7 +83,7 @@ export class Nonces {
 }
 
 function nonceBody(nonce: number): Buffer {
-  const body = room(nonceBytes);
+  const body = allocPooled(nonceBytes);
   writeU48(body, nonce, 0);
   return body;
 }

@@ -7,7 +7,7 @@
 
 import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, isLater, type Later } from '../../base/later.ts';
+import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { Verdict } from '../gossip/member.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
@@ -29,7 +29,7 @@ export interface PeerHealthOptions {
    * The reply to this member's ping, which makes it see this node as up, waits until the result
    * resolves.
    */
-  welcome(id: PeerId): Later<void>;
+  welcome(id: PeerId): MaybePromise<void>;
   /** Called when a member rejects this node's ping. */
   onRefused(reason: string): void;
 }
@@ -119,11 +119,11 @@ export class PeerHealth {
       peer.hasPinged = true;
       this.#options.onPing(peer.member, body, this.#system.clock.monotonicMs() - ageMs);
       const welcomed = this.#options.welcome(from);
-      if (isLater(welcomed) && peer.core.verdict === 'down') {
+      if (isPromise(welcomed) && peer.core.verdict === 'down') {
         this.#transport.redial(from);
         this.#ping(peer);
       }
-      return after(welcomed, () => this.#options.ping());
+      return andThen(welcomed, () => this.#options.ping());
     });
     this.#transport.onConnected((id) => {
       const peer = this.#byId.get(id);

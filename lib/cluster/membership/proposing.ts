@@ -17,7 +17,7 @@
 import { assert } from '../../base/assert.ts';
 import { decodeErrorCode } from '../../base/error-codes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
-import { Deferred, type Later, outcomeOf } from '../../base/later.ts';
+import { Deferred, type MaybePromise, runWithCallbacks } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import { majorityOf, ProposerCore } from './ballot-core.ts';
@@ -41,7 +41,7 @@ export interface ProposingOptions {
   /** The highest round that this node has promised. */
   promisedRound(): number;
   /** Casts this node's own vote. Resolves once it is persisted. */
-  vote(request: BallotRequest): Later<BallotAnswer>;
+  vote(request: BallotRequest): MaybePromise<BallotAnswer>;
   behind(peer: PeerId): void;
   ahead(peer: PeerId): void;
 }
@@ -104,7 +104,7 @@ export class Proposing {
   stop(): void {
     this.#isStopped = true;
     this.#pause?.timer.cancel();
-    this.#pause?.over.settle();
+    this.#pause?.over.resolve();
   }
 
   get #majority(): number {
@@ -152,20 +152,20 @@ export class Proposing {
       }
       isUnanimous &&= answer?.kind === 'yes';
       const hasMajority = core.phase !== phase && core.phase !== 'failed';
-      if (hasMajority || left === 0) done.settle(isUnanimous);
+      if (hasMajority || left === 0) done.resolve(isUnanimous);
     };
     for (const acceptor of acceptors) {
-      outcomeOf(
+      runWithCallbacks(
         () => this.#request(acceptor, request, body),
         (answer) => hear(acceptor, this.#note(acceptor, answer, tally)),
         (error) => hear(acceptor, this.#noteError(acceptor, error, tally)),
       );
     }
-    if (left === 0) done.settle(isUnanimous);
+    if (left === 0) done.resolve(isUnanimous);
     return done;
   }
 
-  #request(acceptor: PeerId, request: BallotRequest, body: Buffer): Later<BallotAnswer> {
+  #request(acceptor: PeerId, request: BallotRequest, body: Buffer): MaybePromise<BallotAnswer> {
     if (acceptor === this.#options.self) return this.#options.vote(request);
     return this.#transport
       .call(acceptor, membershipKinds.ballot, body, answerTimeoutMs)
@@ -199,7 +199,7 @@ export class Proposing {
     const { timers, random } = this.#system;
     const over = new Deferred<void>();
     const rangeMs = Math.min(pauseMaxMs, pauseMinMs * 2 ** ballots);
-    const timer = timers.after(pauseMinMs + random.below(rangeMs), () => over.settle());
+    const timer = timers.after(pauseMinMs + random.below(rangeMs), () => over.resolve());
     this.#pause = { over, timer };
     return over.then(() => {
       this.#pause = undefined;

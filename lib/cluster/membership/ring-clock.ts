@@ -63,8 +63,8 @@ export class RingClock implements Clock {
     return this.own.monotonicMs();
   }
 
-  processorMs(): number {
-    return this.own.processorMs();
+  cpuMs(): number {
+    return this.own.cpuMs();
   }
 
   /** Returns ring time in milliseconds. */

@@ -20,7 +20,7 @@ import { assert } from '../../base/assert.ts';
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { StoreError } from '../../base/errors.ts';
-import { type Deferred, nothing } from '../../base/later.ts';
+import { type Deferred, noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Change } from '../../storage/engine/batch-row.ts';
 import { aloneKey, metaKey } from '../../storage/engine/keys.ts';
@@ -112,7 +112,7 @@ async function readRows(store: Store, system: System): Promise<Memory> {
   if (node === damaged) {
     if (nodeId === undefined) throw damageOf('identity');
     // Repair this row, because it is the only copy of the node ID if the node later switches rings.
-    await store.write([sealNode(nodeId, system)]).then(nothing, nothing);
+    await store.write([sealNode(nodeId, system)]).then(noop, noop);
   }
   const newest = await readGenerations(store, system);
   if (identity !== undefined && nodeId !== undefined && newest === undefined) {
@@ -135,7 +135,7 @@ async function readGenerations(store: Store, system: System): Promise<Generation
   if (newest === undefined) throw damageOf('ring');
   const fields = { row: bad, kept: newest.generation };
   system.log.warning('one of the two copies of the ring table is damaged', fields);
-  await store.write(sealRing(store, tableOf(newest), system)).then(nothing, nothing);
+  await store.write(sealRing(store, tableOf(newest), system)).then(noop, noop);
   return newest;
 }
 
@@ -234,7 +234,7 @@ export async function nextBootEpoch(store: Store, system: System): Promise<numbe
 }
 
 export function rememberBootEpoch(store: Store, epoch: number, system: System): Deferred<void> {
-  const row = new ByteWriter(8).varint(epoch).done();
+  const row = new ByteWriter(8).varint(epoch).finish();
   return writeSynced(store, sealKept(names.incarnation, row, system));
 }
 
@@ -251,7 +251,7 @@ function sealRing(store: Store, ring: RingTable, { hashes }: System): readonly C
   generations.set(store, news.at(-1) ?? last);
   return news.map((generation) => {
     const row = new ByteWriter(table.length + 8).byte(ringFormat).varint(generation).bytes(table);
-    return sealMeta(ringNames[generation % 2 === 0 ? 0 : 1], row.done(), hashes.crc32);
+    return sealMeta(ringNames[generation % 2 === 0 ? 0 : 1], row.finish(), hashes.crc32);
   });
 }
 
@@ -275,14 +275,14 @@ function decodeNodeId(bytes: Buffer): Buffer {
   const reader = new ByteReader('the node id', bytes);
   if (reader.byte() !== nodeFormat) throw reader.error('has an unknown format');
   const nodeId = reader.bytes(nodeIdBytes);
-  reader.finish();
+  reader.expectEnd();
   return nodeId;
 }
 
 function decodeEpoch(bytes: Buffer): number {
   const reader = new ByteReader('an incarnation', bytes);
   const epoch = reader.varint();
-  reader.finish();
+  reader.expectEnd();
   return epoch;
 }
 

@@ -46,7 +46,7 @@ export function encodeRing(table: RingTable): Buffer {
   const writer = new ByteWriter(roomBytes + table.members.length * memberRoomBytes).varint(
     layouts.length,
   );
-  for (const layout of layouts) writer.text(layout);
+  for (const layout of layouts) writer.lengthPrefixed(layout);
   writer.varint(table.reading).varint(table.pending.length);
   let last = 0;
   for (const partition of table.pending) {
@@ -58,7 +58,7 @@ export function encodeRing(table: RingTable): Buffer {
     writer.bytes(Buffer.from(member.id, 'hex'));
     writeFacts(writer, member);
   }
-  return writer.done();
+  return writer.finish();
 }
 
 /** Throws a `CodecError` on malformed input. The result does not reference `bytes`. */
@@ -75,7 +75,7 @@ export function decodeRing(bytes: Buffer): RingTable {
     id: reader.bytes(nodeIdBytes).toString('hex'),
     ...readFacts(reader),
   }));
-  reader.finish();
+  reader.expectEnd();
   const table = { layouts, reading, pending, members };
   const fault = faultOfTable(table);
   if (fault !== undefined) throw reader.error(`is invalid: ${fault}`);

@@ -1,5 +1,5 @@
 /** Keeps the addresses of the configured seeds up to date. A DNS name may list many nodes. */
-import { outcomeOf } from '../../base/later.ts';
+import { runWithCallbacks } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { PeerAddress, Transport } from '../transport/transport.ts';
 
@@ -83,7 +83,7 @@ export class SeedResolver {
       if (entry.isResolving || !isName(entry)) continue;
       const { host } = entry.seed;
       entry.isResolving = true;
-      outcomeOf(
+      runWithCallbacks(
         () => this.#transport.resolve(host),
         (hosts) => this.#update(entry, hosts),
         (error) => {

@@ -16,7 +16,7 @@
  *
  * Invariant: an adopted layout is on disk before anything depends on it.
  */
-import { after, type Deferred, type Later, nothing } from '../../base/later.ts';
+import { andThen, type Deferred, type MaybePromise, noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { partitionsOwned } from '../../model/ring/preference-list.ts';
@@ -197,7 +197,7 @@ export class Topology {
    * active layouts. A node that has missed layouts may skip versions. `isOnly` means that peers
    * have retired all earlier layouts, whose owners may be gone.
    */
-  adopt(layout: Layout, members: readonly Member[], isOnly = false): Later<void> {
+  adopt(layout: Layout, members: readonly Member[], isOnly = false): MaybePromise<void> {
     if (layout.version <= this.newest.version) return undefined;
     if (this.#adopting !== undefined) {
       return this.#adopting.then(() => this.adopt(layout, members, isOnly));
@@ -238,11 +238,11 @@ export class Topology {
    * has retired is retired here too, because nobody should still read from it. If this node does,
    * its disk was rolled back: it switches reads to the next layout and fetches the missing data.
    */
-  take({ layouts, members }: Pick<RingTable, 'layouts' | 'members'>): Later<void> {
+  take({ layouts, members }: Pick<RingTable, 'layouts' | 'members'>): MaybePromise<void> {
     const next = layouts.find(({ version }) => version > this.newest.version);
     if (next !== undefined) {
       const adopted = this.adopt(next, members, next === layouts[0]);
-      return after(adopted, () => this.take({ layouts, members }));
+      return andThen(adopted, () => this.take({ layouts, members }));
     }
     const theirOldest = layouts[0]?.version ?? 0;
     if (theirOldest > this.oldest.version) {
@@ -256,7 +256,7 @@ export class Topology {
    * Marks all of this node's partitions for rebuilding after it has lost their data. Resolves once
    * that is persisted.
    */
-  refill(): Later<void> {
+  refill(): MaybePromise<void> {
     return this.#saveFirst(
       (table) => ({ ...table, pending: partitionsOwned(this.newest, this.selfId) }),
       () => {
@@ -289,7 +289,7 @@ export class Topology {
   /**
    * Records that these partitions have been bootstrapped. Their records must already be durable.
    */
-  filled(partitions: readonly number[]): Later<void> {
+  filled(partitions: readonly number[]): MaybePromise<void> {
     const { version } = this.newest;
     const isStill = (table: RingTable): boolean => table.layouts.at(-1)?.version === version;
     return this.#saveFirst((table) => {
@@ -319,7 +319,7 @@ export class Topology {
   setDatabases(databases: number): void {
     this.#identity = { ...this.#identity, databases };
     const membership = { identity: this.#identity, ring: this.#ahead };
-    rememberRing(this.#store, membership, this.#system).listen(nothing, nothing);
+    rememberRing(this.#store, membership, this.#system).listen(noop, noop);
   }
 
   /** Stores a member's new address or name. */
@@ -375,7 +375,7 @@ export class Topology {
   #save(change: (table: RingTable) => RingTable): void {
     this.#table = change(this.#table);
     this.#ahead = change(this.#ahead);
-    rememberMembers(this.#store, this.#ahead, this.#system).listen(nothing, nothing);
+    rememberMembers(this.#store, this.#ahead, this.#system).listen(noop, noop);
   }
 
   /**
@@ -384,7 +384,7 @@ export class Topology {
    */
   #saveFirst(
     change: (table: RingTable) => RingTable,
-    inForce: (before: Trackers) => void = nothing,
+    inForce: (before: Trackers) => void = noop,
   ): Deferred<void> {
     this.#ahead = change(this.#ahead);
     const membership = { identity: this.identity, ring: this.#ahead };

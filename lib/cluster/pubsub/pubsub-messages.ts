@@ -37,9 +37,9 @@ const usualBytes = 256;
 export function encodeSubscriptions({ place, begins, wanted }: Subscriptions): Buffer {
   const writer = beginMessage(place).byte(begins ? 1 : 0);
   for (const { kind, name, clients } of wanted) {
-    writer.byte(1).byte(channelKinds.indexOf(kind)).varint(clients).text(name);
+    writer.byte(1).byte(channelKinds.indexOf(kind)).varint(clients).lengthPrefixed(name);
   }
-  return writer.byte(0).done();
+  return writer.byte(0).finish();
 }
 
 /** Throws a `CodecError` on malformed input. The returned names are views of `body`. */
@@ -53,7 +53,7 @@ export function decodeSubscriptions(body: Buffer): Subscriptions {
     const clients = reader.varint();
     wanted.push({ kind, name: reader.bytes(reader.varint()), clients });
   }
-  reader.finish();
+  reader.expectEnd();
   return { place, begins, wanted };
 }
 
@@ -71,11 +71,11 @@ export function addMessage(
   channel: Buffer,
   message: Buffer,
 ): void {
-  writer.byte(1).byte(channelKinds.indexOf(kind)).text(channel).text(message);
+  writer.byte(1).byte(channelKinds.indexOf(kind)).lengthPrefixed(channel).lengthPrefixed(message);
 }
 
 export function endMessages(writer: ByteWriter): Buffer {
-  return writer.byte(0).done();
+  return writer.byte(0).finish();
 }
 
 /**
@@ -95,7 +95,7 @@ export function decodeMessages(body: Buffer): {
     const channel = reader.bytes(reader.varint());
     messages.push([kind, channel, reader.bytes(reader.varint())]);
   }
-  reader.finish();
+  reader.expectEnd();
   return { place, messages };
 }
 

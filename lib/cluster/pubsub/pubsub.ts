@@ -5,7 +5,7 @@
  *
  * Delivery is at most once, as in Redis: messages lost to a broken link or a crash are not resent.
  */
-import { after, isLater, type Later } from '../../base/later.ts';
+import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
 import type { ChannelKind, TargetKind } from './channels.ts';
 import { deliver, type Subscriber, type Topic, Topics } from './topics.ts';
 
@@ -15,11 +15,11 @@ export interface Peers {
    * Announces this node's subscriber counts for the topics. Resolves once all live members have
    * them.
    */
-  tell(topics: readonly Topic[]): Later<void>;
+  tell(topics: readonly Topic[]): MaybePromise<void>;
   /** True if the member is currently connected. */
   reaches(member: string): boolean;
   /** Resolves once every message sent so far has been delivered or has failed. */
-  settled(): Later<void>;
+  settled(): MaybePromise<void>;
   /** Sends a message to a member. `channel` and `message` are valid only during this tick. */
   send(member: string, kind: TargetKind, channel: Buffer, message: Buffer): void;
 }
@@ -54,11 +54,11 @@ export class PubSub {
     names: readonly Buffer[],
     subscriber: Subscriber,
     isGone: () => boolean,
-  ): Later<void> {
+  ): MaybePromise<void> {
     const wanted = names.map((name) => this.topics.want(kind, name, 1));
     const told = this.#peers.tell(wanted);
-    for (const name of names) this.topics.add(kind, name, subscriber, isLater(told));
-    return after(told, () => {
+    for (const name of names) this.topics.add(kind, name, subscriber, isPromise(told));
+    return andThen(told, () => {
       if (isGone()) this.unsubscribe(kind, names, subscriber);
       else for (const name of names) this.topics.confirm(kind, name, subscriber);
     });
@@ -111,7 +111,7 @@ export class PubSub {
    * Resolves once everything published so far has been sent to its subscribers. Waiting for this
    * before and after forwarding a client's command keeps that client's messages in order.
    */
-  settled(): Later<void> {
+  settled(): MaybePromise<void> {
     return this.#peers.settled();
   }
 

@@ -10,7 +10,7 @@
 import type { ByteWriter } from '../../base/byte-writer.ts';
 import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { type Deferred, isLater, type Later, nothing } from '../../base/later.ts';
+import { type Deferred, isPromise, type MaybePromise, noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { PeerId, Request, Transport } from '../transport/transport.ts';
 import { allChanged, changesTopic, type TargetKind } from './channels.ts';
@@ -114,13 +114,13 @@ export class RingPeers implements Peers {
     }
   }
 
-  tell(topics: readonly Topic[]): Later<void> {
+  tell(topics: readonly Topic[]): MaybePromise<void> {
     const told: PromiseLike<void>[] = [];
     for (const [peer, feed] of this.#feeds) {
       const taken = feed.tell(topics);
-      if (isLater(taken) && this.#members.isUp(peer)) told.push(taken);
+      if (isPromise(taken) && this.#members.isUp(peer)) told.push(taken);
     }
-    return told.length === 0 ? undefined : Promise.all(told).then(nothing);
+    return told.length === 0 ? undefined : Promise.all(told).then(noop);
   }
 
   reaches(member: PeerId): boolean {
@@ -141,10 +141,10 @@ export class RingPeers implements Peers {
     }
   }
 
-  settled(): Later<void> {
+  settled(): MaybePromise<void> {
     for (const [peer, open] of this.#bundles) this.#leave(peer, open);
     if (this.#sent.size === 0) return undefined;
-    return Promise.all([...this.#sent].map((one) => one.then(nothing, nothing))).then(nothing);
+    return Promise.all([...this.#sent].map((one) => one.then(noop, noop))).then(noop);
   }
 
   #leave(member: PeerId, bundle: ByteWriter): void {

@@ -4,7 +4,7 @@
  *
  * After a failure the member's state is unknown, so all subscriptions are resent.
  */
-import { Deferred, type Later } from '../../base/later.ts';
+import { Deferred, type MaybePromise } from '../../base/later.ts';
 import type { Timer, Timers } from '../../base/runtime/ports.ts';
 import { PeerError } from '../transport/transport.ts';
 import type { Wanted } from './pubsub-messages.ts';
@@ -64,7 +64,7 @@ export class SubscriptionFeed {
 
   /** Resolves all waiters, because the member is disconnected or down. */
   release(): void {
-    for (const told of [...this.#answering.splice(0), ...this.#waiting.splice(0)]) told.settle();
+    for (const told of [...this.#answering.splice(0), ...this.#waiting.splice(0)]) told.resolve();
   }
 
   /** Suspends the feed until the next `resync`, because the link is gone. */
@@ -76,7 +76,7 @@ export class SubscriptionFeed {
   }
 
   /** Queues the topics for sending. Resolves when the member has acknowledged them. */
-  tell(topics: readonly Topic[]): Later<void> {
+  tell(topics: readonly Topic[]): MaybePromise<void> {
     if (this.#state === 'lost' || topics.length === 0) return undefined;
     for (const topic of topics) this.#changed.add(topic);
     const told = new Deferred<void>();
@@ -112,7 +112,7 @@ export class SubscriptionFeed {
   #taken(count: number): void {
     if (this.#untold > 0 && this.#untold <= count) this.#options.onKnown();
     this.#untold = Math.max(0, this.#untold - count);
-    for (const told of this.#answering.splice(0)) told.settle();
+    for (const told of this.#answering.splice(0)) told.resolve();
     this.#state = 'idle';
     this.#send();
   }

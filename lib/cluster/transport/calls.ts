@@ -2,11 +2,11 @@
  * The calls on one link that are awaiting a reply, each with its deadline. A reply resolves its
  * call synchronously. A reply to a call that has already ended is dropped.
  */
-import { type Chained, Chains } from '../../base/chains.ts';
+import { ChainedHashTable, type HashTableItem } from '../../base/chains.ts';
 import { Deferred } from '../../base/later.ts';
 import { PeerError } from './transport.ts';
 
-class Call implements Chained<Call> {
+class Call implements HashTableItem<Call> {
   /** The request ID, which also serves as the hash table key. */
   readonly hash32: number;
   readonly deadlineAtMs: number;
@@ -23,7 +23,7 @@ class Call implements Chained<Call> {
 const idMax = 2 ** 30;
 
 export class Calls {
-  readonly #unanswered = new Chains<Call>();
+  readonly #unanswered = new ChainedHashTable<Call>();
   #lastId = 0;
 
   get count(): number {
@@ -43,7 +43,7 @@ export class Calls {
   }
 
   settle(id: number, body: Buffer): void {
-    this.#take(id)?.settle(body);
+    this.#take(id)?.resolve(body);
   }
 
   refuse(id: number, text: string): void {

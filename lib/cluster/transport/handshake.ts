@@ -15,7 +15,7 @@
  * strictly alternate, so any bytes beyond the expected message are a protocol violation.
  */
 import { assert } from '../../base/assert.ts';
-import { bytesOf } from '../../base/byte-text.ts';
+import { encodeLossless } from '../../base/byte-text.ts';
 import { emptyBytes, readU48, writeU48 } from '../../base/bytes.ts';
 import type { Hashes } from '../../base/runtime/ports.ts';
 
@@ -98,7 +98,7 @@ interface Session {
 
 function proofOf(role: 'D' | 'A', party: Party, session: Session): Buffer {
   return party.hashes.hmacSha256(
-    bytesOf(party.secret),
+    encodeLossless(party.secret),
     Buffer.from([role.charCodeAt(0), handshakeVersion]),
     session.diallerNonce,
     session.acceptorNonce,

@@ -15,9 +15,9 @@ import { assert } from '../../base/assert.ts';
 import {
   copyInto,
   emptyBytes,
+  maxU48,
   readU32,
   readU48,
-  u48Max,
   view,
   writeU32,
   writeU48,
@@ -176,7 +176,7 @@ export class FrameWriter {
 
   /** A long body is not copied, so the caller must not change it afterwards. */
   write(kind: number, requestId: number, token: number, body: Buffer): void {
-    assert(token >= 0 && token <= u48Max, 'a token must fit in 48 bits');
+    assert(token >= 0 && token <= maxU48, 'a token must fit in 48 bits');
     const copied = body.length <= copiedBodyBytesMax;
     const bytes = frameHeaderBytes + (copied ? body.length : 0);
     if (this.#end + bytes > this.#page.length) this.#turnPage();

@@ -8,7 +8,7 @@
  * is never closed in favour of another, because it may have requests in flight.
  */
 import { assert } from '../../base/assert.ts';
-import { Deferred, type Later } from '../../base/later.ts';
+import { Deferred, type MaybePromise } from '../../base/later.ts';
 import { listenOnAll } from '../../base/runtime/listening.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { Complaints } from './complaints.ts';
@@ -160,7 +160,7 @@ export class PeerTransport implements Transport {
     if (this.#nodeId !== undefined) dialler.start();
   }
 
-  resolve(host: string): Later<readonly string[]> {
+  resolve(host: string): MaybePromise<readonly string[]> {
     return this.#sockets.resolve(host);
   }
 
@@ -208,7 +208,7 @@ export class PeerTransport implements Transport {
     const isOver = this.#hungUp.get(peer);
     if (isOver === undefined || [...this.#served].some(({ peerId }) => peerId === peer)) return;
     this.#hungUp.delete(peer);
-    isOver.settle();
+    isOver.resolve();
   }
 
   showLife(): void {

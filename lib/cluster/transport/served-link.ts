@@ -4,7 +4,7 @@
  * must have been sent after it.
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import { outcomeOf } from '../../base/later.ts';
+import { runWithCallbacks } from '../../base/later.ts';
 import { handledRequestsMax, heldMsMin, requestAgeMsMax, unsentBytesMax } from './limits.ts';
 import {
   answerKinds,
@@ -116,7 +116,7 @@ export class ServedLink implements LinkOwner {
     const { ms, endedAtMs } = this.#silence;
     const heldMs = token < endedAtMs ? ms : undefined;
     this.#handledCount += 1;
-    outcomeOf(
+    runWithCallbacks(
       () => handler({ from, fromHost, body, ageMs, heldMs }),
       (answer) => {
         this.#handledCount -= 1;

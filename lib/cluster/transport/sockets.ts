@@ -2,7 +2,7 @@
  * The byte-stream interface under the peer transport. TCP and the simulated network both implement
  * it, so they share the code for handshakes, framing, deadlines and reconnecting.
  */
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { PeerAddress } from './transport.ts';
 
 /**
@@ -41,6 +41,6 @@ export interface Sockets {
    */
   listen(address: PeerAddress, accept: (socket: Socket) => SocketEvents): Promise<Listener>;
   /** All IP addresses of a host. An IP address resolves to itself, synchronously. */
-  resolve(host: string): Later<readonly string[]>;
+  resolve(host: string): MaybePromise<readonly string[]>;
   connect(address: PeerAddress, events: SocketEvents): Socket;
 }

@@ -4,8 +4,8 @@
  */
 import dns from 'node:dns';
 import { createServer, isIP, type Socket as NetSocket, connect as netConnect } from 'node:net';
-import type { Later } from '../../base/later.ts';
-import { ListenError, ownPort } from '../../base/runtime/listening.ts';
+import type { MaybePromise } from '../../base/later.ts';
+import { exclusiveListenOptions, ListenError } from '../../base/runtime/listening.ts';
 import type { Log } from '../../base/runtime/ports.ts';
 import { sharedReads, withSharedReads } from '../../base/runtime/shared-reads.ts';
 import type { Listener, Socket, SocketEvents, Sockets } from './sockets.ts';
@@ -28,7 +28,7 @@ export class TcpSockets implements Sockets {
         const socket = new TcpSocket(withSharedReads(raw));
         socket.listen(accept(socket));
       });
-      server.listen({ host, port, ...ownPort }, () => {
+      server.listen({ host, port, ...exclusiveListenOptions }, () => {
         server.off('error', failed);
         server.on('error', ({ message }) => this.#log.warning(`cannot accept peers: ${message}`));
         const bound = server.address();
@@ -40,7 +40,7 @@ export class TcpSockets implements Sockets {
     });
   }
 
-  resolve(host: string): Later<readonly string[]> {
+  resolve(host: string): MaybePromise<readonly string[]> {
     if (isIP(host) !== 0) return [host];
     return new Promise<readonly string[]>((resolve, reject) => {
       dns.lookup(host, { all: true }, (error, found) => {

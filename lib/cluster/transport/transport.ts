@@ -23,7 +23,7 @@ import {
   StoreError,
   type StoreErrorCode,
 } from '../../base/errors.ts';
-import type { Deferred, Later } from '../../base/later.ts';
+import type { Deferred, MaybePromise } from '../../base/later.ts';
 
 export type PeerId = string;
 
@@ -117,7 +117,7 @@ export interface Request {
  * Handles a peer request and returns the reply body. A thrown `RedisError` reaches the caller as a
  * `refused` error with the same text.
  */
-export type Handler = (request: Request) => Later<Buffer>;
+export type Handler = (request: Request) => MaybePromise<Buffer>;
 
 export interface Transport {
   /** The listening port, or 0 before `start`. */
@@ -140,7 +140,7 @@ export interface Transport {
   dial(address: PeerAddress): void;
   forget(address: PeerAddress): void;
   /** All IP addresses of a host. An IP address resolves to itself, synchronously. */
-  resolve(host: string): Later<readonly string[]>;
+  resolve(host: string): MaybePromise<readonly string[]>;
 
   /** Sends a request and resolves with the reply body. Rejects with a `PeerError`. */
   call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer>;

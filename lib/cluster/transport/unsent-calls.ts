@@ -38,7 +38,7 @@ export class UnsentCalls {
   /** Sends all queued calls through `call`, which behaves like `Dialler.call`. */
   send(call: (kind: number, body: Buffer, deadlineAtMs: number) => Deferred<Buffer>): void {
     for (const { kind, body, deadlineAtMs, answer } of this.#take()) {
-      answer.follow(() => call(kind, body, deadlineAtMs));
+      answer.resolveWith(() => call(kind, body, deadlineAtMs));
     }
   }
 

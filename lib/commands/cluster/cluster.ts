@@ -5,7 +5,7 @@
  * supported, because the ring handles it automatically.
  */
 import { RedisError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
@@ -67,7 +67,7 @@ const meet: Handler = ({ ports }, args) => {
   if (host === '' || !isPort(port) || !isPort(peerPort)) {
     throw new RedisError(`ERR Invalid node address specified: ${host}:${port}`);
   }
-  return after(ports.cluster.changes.join(host, peerPort), () => ok);
+  return andThen(ports.cluster.changes.join(host, peerPort), () => ok);
 };
 
 /** Redis' default offset from the client port to the cluster bus port. */
@@ -105,7 +105,7 @@ function known({ ports }: Call, args: readonly Buffer[]): { id: string; isSelf: 
 }
 
 function aboutMember(answer: Reply): Handler {
-  return (call, args): Later<Reply> => {
+  return (call, args): MaybePromise<Reply> => {
     known(call, args);
     return answer;
   };

@@ -7,7 +7,7 @@
 
 import type { ErrorCode } from '../../base/error-codes.ts';
 import { hasCode, isUnavailable, RedisError } from '../../base/errors.ts';
-import { Deferred, isLater, type Later } from '../../base/later.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../base/later.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { Call, Handler } from '../core/command.ts';
 import { countedKeys } from '../metadata/command-metadata.ts';
@@ -69,13 +69,13 @@ export function blocking(command: Blocking): Handler {
     const endAtMs = timeoutMs === 0 ? 0 : call.ports.system.clock.monotonicMs() + timeoutMs;
     const owned = ownAll(args);
     const first = command.attempt(call, owned);
-    const waitOn = (reply: Reply, ended?: Reply): Later<Reply> => {
+    const waitOn = (reply: Reply, ended?: Reply): MaybePromise<Reply> => {
       if (!isNothing(reply)) return reply;
       if (ended !== undefined) return ended;
       if (!call.session.mayWait) return call.session.giveUp();
       return waitFor(call, command, command.whileWaiting?.(owned) ?? owned, endAtMs);
     };
-    if (!isLater(first)) return waitOn(first);
+    if (!isPromise(first)) return waitOn(first);
     const tried = first.then(undefined, (error: unknown) => {
       if (isPassing(call, command, error)) return null;
       throw error;
@@ -92,7 +92,7 @@ export function blocking(command: Blocking): Handler {
 export async function beforeWait<T>(
   session: Session,
   step: PromiseLike<T>,
-  next: (value: T, ended: Reply | undefined) => Later<Reply>,
+  next: (value: T, ended: Reply | undefined) => MaybePromise<Reply>,
 ): Promise<Reply> {
   let ended: Reply | undefined;
   const end = (reply: Reply): void => {
@@ -122,7 +122,7 @@ async function waitFor(
   let callingKey: number | undefined;
   const end = (reply: Reply): void => {
     ended ??= reply;
-    next.settle();
+    next.resolve();
   };
   const wait = ports.keyspace.waits.begin(
     session.db,
@@ -131,7 +131,7 @@ async function waitFor(
     (at) => {
       wasCalled = true;
       callingKey ??= at;
-      next.settle();
+      next.resolve();
     },
   );
   const cancelTimer = atInstant(call, endAtMs, () => end(command.nothing));
@@ -158,7 +158,7 @@ async function waitFor(
       if (reply !== undefined || command.keysOf(args).length > 1) wait.goOn(wasCalled);
       else if (wasCalled) wait.standAside();
       wasCalled = false;
-      const soon = reply === undefined && wait.retry(() => next.settle());
+      const soon = reply === undefined && wait.retry(() => next.resolve());
       if (ended === undefined) await next;
       if (soon) soon.cancel();
     }

@@ -3,10 +3,10 @@
  * transaction: it operates on its key's elements in memory and computes its reply within one
  * event-loop tick.
  */
-import { fromMapKey, mapKey, own } from '../../base/bytes.ts';
+import { fromMapKey, mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { findsName } from '../../base/glob.ts';
-import { after, type Later } from '../../base/later.ts';
+import { matchesScanPattern } from '../../base/glob.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
@@ -210,7 +210,7 @@ export function replaceElements(
   kind: ElementKind,
   elements: Pairs,
   event: KeyEvent,
-): Later<number> {
+): MaybePromise<number> {
   return replaceBy(call, key, kind, event, (stored) => {
     putAll(call, { db: call.session.db, key }, stored, elements);
     return elements.length;
@@ -226,7 +226,7 @@ export function replaceByFill(
   key: Buffer,
   { kind, dot, elements }: Fill,
   event: KeyEvent,
-): Later<number> {
+): MaybePromise<number> {
   return replaceBy(call, key, kind, event, (stored) => {
     if (!stored.fill(dot, elements)) copyNow(call, { db: call.session.db, key }, stored, elements);
     return elements.size;
@@ -240,9 +240,9 @@ function replaceBy(
   kind: ElementKind,
   event: KeyEvent,
   put: (stored: KeyElements) => number,
-): Later<number> {
+): MaybePromise<number> {
   const removed = unitOf(call).coordinator.update(call.session.db, key, { kind: 'delete' });
-  return after(removed, ({ applied: wasThere }) => {
+  return andThen(removed, ({ applied: wasThere }) => {
     const count = put(elementsToChange(call, key, kind));
     if (count > 0) tell(call, key, wasThere ? [event] : [keyEvents.new, event]);
     else if (wasThere) tell(call, key, [keyEvents.del]);
@@ -251,7 +251,7 @@ function replaceBy(
 }
 
 function tell(call: Call, key: Buffer, events: readonly KeyEvent[]): void {
-  if (call.notifier.isOn) notify(call, call.session.db, own(key), events);
+  if (call.notifier.isOn) notify(call, call.session.db, ownedCopy(key), events);
 }
 
 /** Converts the arguments from index `at` onwards to element names. */
@@ -312,7 +312,7 @@ function scanElements(
   const { next, page } =
     all === undefined ? elements.page(from, count) : { next: 0, page: [...all] };
   const matching = page.filter(
-    ({ name }) => pattern === undefined || findsName(pattern, fromMapKey(name)),
+    ({ name }) => pattern === undefined || matchesScanPattern(pattern, fromMapKey(name)),
   );
   return [String(next), matching.flatMap(shown)];
 }

@@ -4,7 +4,7 @@
  * previous value with the snapshot.
  */
 
-import { inTurns } from '../../base/runtime/in-turns.ts';
+import { runTimeSliced } from '../../base/runtime/in-turns.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
 import { crated } from '../../model/collections/copying.ts';
 import type { CrateWriter } from '../../model/collections/crates.ts';
@@ -88,7 +88,7 @@ export async function storeAhead(
     }
   }
   while (!isDone) {
-    await inTurns(untilFull(), system);
+    await runTimeSliced(untilFull(), system);
     const crates = writer.take();
     await units.run({ keys: [], w }, (unit) => unit.store(db, key, { fill, first, crates }));
     first += crates.length;

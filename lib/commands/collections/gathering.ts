@@ -7,8 +7,8 @@
 import { assert } from '../../base/assert.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { hasCode } from '../../base/errors.ts';
-import type { Later } from '../../base/later.ts';
-import { sideBySide } from '../../base/runtime/side-by-side.ts';
+import type { MaybePromise } from '../../base/later.ts';
+import { forEachConcurrently } from '../../base/runtime/side-by-side.ts';
 import { Elements } from '../../model/collections/elements.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { valueOfScore } from '../../model/collections/scores.ts';
@@ -66,9 +66,12 @@ export async function gathered(
   });
 }
 
-async function ofEach<T, A>(all: readonly T[], get: (one: T) => Later<A>): Promise<readonly A[]> {
+async function ofEach<T, A>(
+  all: readonly T[],
+  get: (one: T) => MaybePromise<A>,
+): Promise<readonly A[]> {
   const found = new Array<A>(all.length);
-  await sideBySide([...all.entries()], sourcesAtOnce, async ([at, one]) => {
+  await forEachConcurrently([...all.entries()], sourcesAtOnce, async ([at, one]) => {
     found[at] = await get(one);
   });
   return found;

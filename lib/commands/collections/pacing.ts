@@ -2,7 +2,7 @@
  * Loop helpers for commands on very large collections. They send heartbeats (`HealthPort.goesOn`)
  * while they run, so that other ring members do not mark this node as down.
  */
-import { longMin } from '../../base/long-turns.ts';
+import { heartbeatMinItems } from '../../base/long-turns.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import type { Ranked } from '../../model/collections/ranked.ts';
 import type { Call } from '../core/command.ts';
@@ -10,7 +10,7 @@ import type { Call } from '../core/command.ts';
 /** Like `Array.from`, but sends heartbeats during long loops. */
 export function mapPaced<T, U>({ ports }: Call, items: Iterable<T>, make: (item: T) => U): U[] {
   const made: U[] = [];
-  for (const item of items) if (made.push(make(item)) >= longMin) ports.health.goesOn();
+  for (const item of items) if (made.push(make(item)) >= heartbeatMinItems) ports.health.goesOn();
   return made;
 }
 
@@ -25,7 +25,7 @@ export function slicePaced(
   [from, to]: readonly [from: number, to: number],
   reverse = false,
 ): readonly Element[] {
-  if (to - from < longMin) return ranked.slice(from, to, reverse);
+  if (to - from < heartbeatMinItems) return ranked.slice(from, to, reverse);
   return listPaced(call, ranked.range(from, to, reverse));
 }
 
@@ -41,7 +41,7 @@ export function sortedPaced<T>(
   items: readonly T[],
   compare: (a: T, b: T) => number,
 ): T[] {
-  if (items.length < longMin) return items.toSorted(compare);
+  if (items.length < heartbeatMinItems) return items.toSorted(compare);
   let count = 0;
   return items.toSorted((a, b) => {
     count += 1;

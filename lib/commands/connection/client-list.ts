@@ -1,6 +1,6 @@
 /** CLIENT LIST, CLIENT INFO and CLIENT KILL. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { after } from '../../base/later.ts';
+import { andThen } from '../../base/later.ts';
 import { ok, type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import { clientLine } from '../core/client-line.ts';
 import type { Call, Handler } from '../core/command.ts';
@@ -77,7 +77,7 @@ const killFilters: { readonly [option: string]: (value: Buffer, ports: Ports) =>
 export const kill: Handler = (call, args) => {
   if (args.length > 3) return killFiltered(call, args);
   const filtered = [...args.slice(0, 2), addr, ...args.slice(2), ...skipNone];
-  return after(killFiltered(call, filtered), (killed) => {
+  return andThen(killFiltered(call, filtered), (killed) => {
     if (killed === 0) throw new RedisError('ERR No such client');
     return ok;
   });

@@ -2,9 +2,9 @@
  * Client-side caching commands: CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR. Error messages
  * and the order of validation match Redis 7.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import { MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import type { Call } from '../core/command.ts';
 import { clampedInteger, isWord, Options } from '../protocol/arguments.ts';
@@ -35,7 +35,7 @@ function readOptions(call: Call, args: readonly Buffer[]): Wanted {
     else if (options.take('optin')) wanted.optin = true;
     else if (options.take('optout')) wanted.optout = true;
     else if (options.take('noloop')) wanted.noLoop = true;
-    else if (options.take('prefix')) wanted.prefixes.push(own(options.value()));
+    else if (options.take('prefix')) wanted.prefixes.push(ownedCopy(options.value()));
     else options.refuse();
   }
   return wanted;
@@ -106,7 +106,7 @@ function withEveryKey(before: readonly Buffer[]): readonly Buffer[] {
   return [Buffer.alloc(0), ...before.filter(({ length }) => length > 0)];
 }
 
-export function tracking(call: Call, args: readonly Buffer[]): Later<Reply> {
+export function tracking(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   const { session, ports, notifier } = call;
   const client = ports.connections.clients.byId(session.id);
   const wanted = readOptions(call, args);
@@ -126,7 +126,7 @@ export function tracking(call: Call, args: readonly Buffer[]): Later<Reply> {
   const { noLoop, redirect } = wanted;
   const next = before?.mode === mode ? before.next : undefined;
   const caching = { mode, prefixes, noLoop, redirect, next };
-  return after(notifier.caches.begin(client, caching), () => ok);
+  return andThen(notifier.caches.begin(client, caching), () => ok);
 }
 
 export function caching({ session }: Call, args: readonly Buffer[]): Reply {

@@ -6,7 +6,7 @@
  */
 import { CodecError } from '../../base/byte-reader.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { decodeReply } from '../../redis/resp/reply-codec.ts';
 import type { Call, Handler } from '../core/command.ts';
@@ -49,7 +49,7 @@ export function atAllMembers(
  */
 async function answerOf(ports: Ports, peer: string, body: Buffer): Promise<readonly Reply[]> {
   try {
-    const reply: Later<Reply> = after(ports.cluster.delegate(peer, body), decodeReply);
+    const reply: MaybePromise<Reply> = andThen(ports.cluster.delegate(peer, body), decodeReply);
     const replies = await reply;
     return Array.isArray(replies) ? replies : [];
   } catch (error) {

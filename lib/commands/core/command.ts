@@ -4,8 +4,8 @@
  * parses its arguments, calls the coordinator and returns a reply. It never touches a socket.
  */
 
-import type { Later } from '../../base/later.ts';
-import { shaped } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
+import { mapResult } from '../../base/later.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { ErrorReply } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
@@ -90,11 +90,11 @@ export function drawn<T>(
  * `args[0]` is the command name as the client spelled it. The arguments are borrowed: copy them
  * with `own()` to keep them beyond the current tick.
  */
-export type Handler = (call: Call, args: readonly Buffer[]) => Later<Reply>;
+export type Handler = (call: Call, args: readonly Buffer[]) => MaybePromise<Reply>;
 
 /** Batches concurrent edits of one string; see `edit-lines.ts`. */
 export interface EditScheduler {
-  run(call: Call, args: readonly Buffer[], handler: Handler): Later<Reply>;
+  run(call: Call, args: readonly Buffer[], handler: Handler): MaybePromise<Reply>;
 }
 
 /** A queued request together with the means to execute it. */
@@ -229,7 +229,7 @@ export class CommandEntry implements CommandMetadata {
    * Runs the command and updates its statistics. Failures become an `ErrorReply`; only internal
    * bugs throw.
    */
-  run(call: Call, args: readonly Buffer[]): Later<Reply> {
+  run(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
     const { session } = call;
     if (session.isCountedElsewhere) return this.runUncounted(call, args);
     const { clock } = call.ports.system;
@@ -252,7 +252,7 @@ export class CommandEntry implements CommandMetadata {
     const endedAtMs = clock.monotonicMs();
     this.counters.busyMs += endedAtMs - startedAtMs;
     if (session.turnAtMs !== 0) session.turnAtMs = endedAtMs;
-    const answer = shaped(reply, this.#answered, this.#failed);
+    const answer = mapResult(reply, this.#answered, this.#failed);
     if (!isRepeated) diagnostics.took(this, session, args, startedAtMs, endedAtMs, answer);
     return isExec ? this.#shownBehind(call, ownAll(args), answer) : answer;
   }
@@ -261,22 +261,26 @@ export class CommandEntry implements CommandMetadata {
    * Like `run`, but records only the execution time. The node that the client is connected to
    * records the other statistics.
    */
-  runUncounted(call: Call, args: readonly Buffer[]): Later<Reply> {
+  runUncounted(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
     const { clock } = call.ports.system;
     const startedAtMs = clock.monotonicMs();
     const reply = this.#begin(call, args);
     this.counters.busyMs += clock.monotonicMs() - startedAtMs;
-    return shaped(reply, (answer) => answer, errorReply);
+    return mapResult(reply, (answer) => answer, errorReply);
   }
 
-  #shownBehind(call: Call, args: readonly Buffer[], answer: Later<Reply>): Later<Reply> {
-    return shaped(answer, (reply) => {
+  #shownBehind(
+    call: Call,
+    args: readonly Buffer[],
+    answer: MaybePromise<Reply>,
+  ): MaybePromise<Reply> {
+    return mapResult(answer, (reply) => {
       call.diagnostics.show(this, call, args);
       return reply;
     });
   }
 
-  #begin(call: Call, args: readonly Buffer[]): Later<Reply> {
+  #begin(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
     try {
       return this.#handler(call, args);
     } catch (error) {

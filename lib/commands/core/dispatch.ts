@@ -3,7 +3,7 @@
  * returns replies. Connections know nothing else about the lower layers, and the simulator's
  * clients call the same methods.
  */
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { Overlap } from '../metadata/command-metadata.ts';
 import type { Session } from '../session/session.ts';
@@ -25,7 +25,7 @@ export interface Dispatch {
    * Starts one request. Failures are returned as an `ErrorReply`, not thrown. The exception is an
    * internal bug (`AssertionFailure`), which propagates and stops the node.
    */
-  execute(session: Session, args: readonly Buffer[], command?: CommandEntry): Later<Reply>;
+  execute(session: Session, args: readonly Buffer[], command?: CommandEntry): MaybePromise<Reply>;
   /** Sends heartbeats while a large reply is being encoded; see `HealthPort.goesOn`. */
   goesOn(): void;
 }

@@ -3,9 +3,9 @@
  * implementations.
  */
 
-import type { Later } from '../../base/later.ts';
-import type { LongWaits } from '../../base/runtime/long-waits.ts';
-import type { ProcessFacts, System } from '../../base/runtime/ports.ts';
+import type { MaybePromise } from '../../base/later.ts';
+import type { WaitTracker } from '../../base/runtime/long-waits.ts';
+import type { ProcessStats, System } from '../../base/runtime/ports.ts';
 import type { Member } from '../../cluster/gossip/member.ts';
 import type { FullDisks } from '../../cluster/leadership/full-disks.ts';
 import type { HoldBack } from '../../cluster/leadership/hold-back.ts';
@@ -51,17 +51,17 @@ export interface Ring {
  */
 export interface RingChanges {
   /** Adds this node, which must be empty, to the ring of the member at the given address. */
-  join(host: string, peerPort: number): Later<void>;
+  join(host: string, peerPort: number): MaybePromise<void>;
   /** `node` is a member name or id. */
-  leave(node: string): Later<void>;
-  weight(node: string, weight: number): Later<void>;
+  leave(node: string): MaybePromise<void>;
+  weight(node: string, weight: number): MaybePromise<void>;
   /** With `force`, the member is removed even without a majority. */
-  remove(node: string, force: boolean): Later<void>;
+  remove(node: string, force: boolean): MaybePromise<void>;
   plan(change: PlannedChange): Plan;
 }
 
 /** A snapshot of the process for INFO. */
-export interface ProcessView extends ProcessFacts {
+export interface ProcessView extends ProcessStats {
   /** Absolute path, or empty. */
   readonly configFile: string;
 }
@@ -84,7 +84,7 @@ export interface KeyspacePort {
   readonly parcels: Pick<Parcels, 'received'>;
   readonly contexts: ContextCodec;
   /** Returns the number of keys that this node stores in a slot of database 0. */
-  keysInSlot(slot: number): Later<number>;
+  keysInSlot(slot: number): MaybePromise<number>;
   /**
    * Returns the last timestamp of a deleted key whose tombstone was purged immediately, as on a
    * single node. Otherwise returns 0.
@@ -120,7 +120,7 @@ export interface ClusterPort {
    * valid only during the current tick. Fails with `CLUSTERDOWN` if nothing was sent, and with
    * `UNCERTAIN` otherwise.
    */
-  delegate(peer: string, body: Buffer): Later<Buffer>;
+  delegate(peer: string, body: Buffer): MaybePromise<Buffer>;
   /** Shares cached scripts and function changes with other members. */
   readonly otherScripts: Pick<ScriptExchange, 'share' | 'find' | 'flush' | 'functionsChanged'>;
 }
@@ -170,7 +170,7 @@ export interface DiskPort {
 /** Measurements that INFO and SLOWLOG report. */
 export interface MetricsPort {
   /** Recent long waits and their causes. */
-  readonly longWaits: LongWaits;
+  readonly longWaits: WaitTracker;
   /** These two methods return the fields of the `persistence` and `dynamo` INFO sections. */
   persistence(): InfoFields;
   dynamo(): InfoFields;

@@ -1,6 +1,6 @@
 /** Feeds executed commands to MONITOR, and slow commands to SLOWLOG and LATENCY. */
-import { isLater, type Later, type Listener, tell } from '../../base/later.ts';
-import type { LongWaits, Span, WaitReason } from '../../base/runtime/long-waits.ts';
+import { addListener, isPromise, type Listener, type MaybePromise } from '../../base/later.ts';
+import type { TimeSpan, WaitReason, WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { Clock, System } from '../../base/runtime/ports.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import { Prepared, type Reply, SimpleString } from '../../redis/resp/reply.ts';
@@ -35,14 +35,14 @@ interface Origin {
 interface DiagnosticsDependencies {
   readonly settings: Settings;
   readonly system: System;
-  readonly longWaits: LongWaits;
+  readonly longWaits: WaitTracker;
 }
 
 export class Diagnostics {
   readonly latency: LatencyMonitor;
   readonly clock: Clock;
   readonly #slowLog: SlowLog;
-  readonly #longWaits: LongWaits;
+  readonly #longWaits: WaitTracker;
   #notes = new RequestNotes();
   #tracksLatency = true;
   /** Maps each MONITOR client to the function that removes its `onLeave` listener. */
@@ -157,10 +157,10 @@ export class Diagnostics {
     args: readonly Buffer[],
     startedAtMs: number,
     endedAtMs: number,
-    answer: Later<Reply>,
+    answer: MaybePromise<Reply>,
   ): void {
     // Time spent blocked on a key does not count as latency.
-    if (!isLater(answer) || entry.row.flags.includes('blocking')) {
+    if (!isPromise(answer) || entry.row.flags.includes('blocking')) {
       const tookMs = endedAtMs - startedAtMs;
       if (this.#tracksLatency) entry.counters.durations.add(tookMs);
       this.#countSpike(entry, tookMs);
@@ -173,11 +173,11 @@ export class Diagnostics {
     }
     const page = this.#slowLog.isOn ? this.#notes.page : undefined;
     const noteAt = page === undefined ? 0 : page.add(args);
-    tell(answer, new Waiting(this, entry, session, startedAtMs, page, noteAt));
+    addListener(answer, new Waiting(this, entry, session, startedAtMs, page, noteAt));
   }
 
   /** Adds a command to the slow log. `args` are retained, so they must not be borrowed buffers. */
-  log(entry: MeasuredCommand, session: Session, args: readonly Buffer[], time: Span): void {
+  log(entry: MeasuredCommand, session: Session, args: readonly Buffer[], time: TimeSpan): void {
     const waits = this.#longWaits.during(time, entry.keysOf(args).map(slotOf));
     const shown = [...withoutPasswords(entry, args), ...shownWaits(waits)];
     const agoMs = this.clock.monotonicMs() - time.untilMs;

@@ -3,7 +3,7 @@
  * disk and for other nodes. Arguments are truncated as in Redis (request-notes.ts), which bounds
  * the size of the log.
  */
-import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { Session } from '../session/session.ts';
 import type { Settings } from '../settings/settings.ts';
 
@@ -30,13 +30,13 @@ export class SlowLog {
   #thresholdMs = 0;
   #entriesMax = 0;
 
-  constructor(settings: Settings, longWaits: LongWaits) {
+  constructor(settings: Settings, longWaits: WaitTracker) {
     const read = (): void => {
       const thresholdUs = settings.number('slowlog-log-slower-than');
       this.#thresholdMs = thresholdUs < 0 ? Number.POSITIVE_INFINITY : thresholdUs / 1000;
       this.#entriesMax = settings.number('slowlog-max-len');
       this.#entries = this.#entries.slice(0, this.#entriesMax);
-      longWaits.shortestMs = this.isOn
+      longWaits.thresholdMs = this.isOn
         ? Math.max(namedMinMs, this.#thresholdMs * shareNamed)
         : Number.POSITIVE_INFINITY;
     };

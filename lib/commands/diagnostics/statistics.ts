@@ -4,7 +4,7 @@
  */
 
 import { errorPrefix } from '../../base/error-codes.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { ErrorReply } from '../../redis/resp/reply.ts';
 import { errorPrefixes } from '../protocol/error-prefixes.ts';
 import { Durations } from './durations.ts';
@@ -60,7 +60,7 @@ export class Statistics {
   blockedClients = 0;
   errors = 0;
   /** Called for each `UNCERTAIN` error reply. */
-  onUncertain: () => void = nothing;
+  onUncertain: () => void = noop;
   readonly #errorsByCode = new Map<string, number>();
   readonly #buckets: number[] = new Array<number>(bucketCount).fill(0);
   #tick = 0;

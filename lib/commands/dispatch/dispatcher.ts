@@ -8,7 +8,7 @@
  */
 
 import { NotCoordinator } from '../../base/errors.ts';
-import { after, isLater, type Later } from '../../base/later.ts';
+import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
 import {
   ErrorReply,
   noReply,
@@ -157,7 +157,7 @@ export class Dispatcher implements Dispatch {
     return isOpen && isScript && args.length <= largeRequestArguments;
   }
 
-  execute(session: Session, args: readonly Buffer[], entry = this.find(args)): Later<Reply> {
+  execute(session: Session, args: readonly Buffer[], entry = this.find(args)): MaybePromise<Reply> {
     return this.#ports.cluster.severalMembers && entry?.overlaps(args) === true
       ? this.#inOrder(session, entry, args)
       : this.#answer(session, entry, args);
@@ -167,13 +167,13 @@ export class Dispatcher implements Dispatch {
    * Runs a batch forwarded by a peer (`ClusterPort.delegate`) and returns the encoded reply. Throws
    * a `RedisError` if the batch cannot be decoded.
    */
-  runDelegated(body: Buffer): Later<Buffer> {
+  runDelegated(body: Buffer): MaybePromise<Buffer> {
     const session = sessionOfPeer(this.#ports);
     return runDelegated(this.#newCall(session, true), body);
   }
 
   /** Collects the values for the metrics endpoint. */
-  measure(): Later<Measures> {
+  measure(): MaybePromise<Measures> {
     const session = new Session(0, 'metrics', 'metrics', this.#ports.system.clock.monotonicMs());
     return measure(this.#newCall(session));
   }
@@ -183,21 +183,21 @@ export class Dispatcher implements Dispatch {
     entry: CommandEntry | undefined,
     args: readonly Buffer[],
     sinceMs?: number,
-  ): Later<Reply> {
+  ): MaybePromise<Reply> {
     if (session.replies === 'on') return this.#admit(session, entry, args, sinceMs);
     if (session.replies === 'skip') session.replies = 'skipping';
     const reply = this.#admit(session, entry, args, sinceMs);
     // The paused command may be CLIENT REPLY ON, so decide whether to suppress its reply only after
     // it has run.
     const isHeld = session.isPaused && session.replies === 'off';
-    return isHeld ? after(reply, (late) => quieted(session, late)) : quieted(session, reply);
+    return isHeld ? andThen(reply, (late) => quieted(session, late)) : quieted(session, reply);
   }
 
   /**
    * In a multi-node ring, delays the request until it can no longer overtake an earlier command of
    * the same connection on any of its keys.
    */
-  #inOrder(session: Session, entry: CommandEntry, args: readonly Buffer[]): Later<Reply> {
+  #inOrder(session: Session, entry: CommandEntry, args: readonly Buffer[]): MaybePromise<Reply> {
     const way = { path: entry.pathOf(args), changes: this.#ports.cluster.wayChanges() };
     const keys = entry.keysOf(args);
     session.inFlight ??= new KeysInFlight();
@@ -207,7 +207,7 @@ export class Dispatcher implements Dispatch {
       turn === undefined
         ? this.#answer(session, entry, args)
         : this.#answerThen(turn, session, entry, args);
-    if (isLater(reply)) {
+    if (isPromise(reply)) {
       inFlight.add(way, keys, reply, turn);
       inFlight.weigh(way.path, args.length, reply);
     }
@@ -240,7 +240,7 @@ export class Dispatcher implements Dispatch {
     entry: CommandEntry | undefined,
     given: readonly Buffer[],
     sinceMs?: number,
-  ): Later<Reply> {
+  ): MaybePromise<Reply> {
     session.lastCommand = entry?.fullName ?? '';
     const refusal =
       entry === undefined ? this.#unknown(given) : this.#refusalOf(session, entry, given, sinceMs);
@@ -388,10 +388,10 @@ function mayWrite(session: Session, entry: CommandEntry, by: 'writes' | 'mayRepl
  * Suppresses the reply to a request that started with replies off, unless the request turned them
  * back on (CLIENT REPLY ON or RESET).
  */
-function quieted(session: Session, reply: Later<Reply>): Later<Reply> {
+function quieted(session: Session, reply: MaybePromise<Reply>): MaybePromise<Reply> {
   if (session.replies === 'on') return reply;
   if (session.replies === 'skipping') session.replies = 'on';
-  return after(reply, silence);
+  return andThen(reply, silence);
 }
 
 /** Push replies, such as SUBSCRIBE confirmations, are never suppressed. */

@@ -2,7 +2,7 @@
  * A dispatcher whose underlying node can be replaced. When an empty node joins a ring, it restarts
  * in-process with that ring's key and settings while its clients stay connected.
  */
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { CommandEntry } from '../core/command.ts';
 import type { Dispatch } from '../core/dispatch.ts';
@@ -54,7 +54,7 @@ export class SwitchingDispatch implements Dispatch {
     this.#current?.goesOn();
   }
 
-  execute(session: Session, args: readonly Buffer[], command?: CommandEntry): Later<Reply> {
+  execute(session: Session, args: readonly Buffer[], command?: CommandEntry): MaybePromise<Reply> {
     const current = this.#current;
     return current === undefined
       ? new ErrorReply(loading)

@@ -1,6 +1,6 @@
 /** Runs one save at a time, and tracks the results for LASTSAVE, INFO and metrics. */
 import { RedisError } from '../../base/errors.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { Clock, System } from '../../base/runtime/ports.ts';
 import type { SmallFiles } from '../../storage/engine/storage.ts';
 import { DumpDirectory, type DumpSource } from './dump-directory.ts';
@@ -45,7 +45,7 @@ export class Saves {
   async run(name: string, source: DumpSource): Promise<void> {
     while (this.#beganAtMs !== undefined) await this.#finished;
     const save = this.#write(name, source);
-    this.#finished = save.catch(nothing);
+    this.#finished = save.catch(noop);
     await save;
   }
 

@@ -8,7 +8,7 @@
 
 import { errorPrefix } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { DumpPart } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { Call, CommandEntry } from '../core/command.ts';
@@ -71,7 +71,7 @@ export function replayAof<T>(
 }
 
 interface InFlight {
-  readonly reply: Later<Reply>;
+  readonly reply: MaybePromise<Reply>;
   /** Undefined for the final SAVE. */
   readonly origin: SourcePart | undefined;
 }

@@ -3,9 +3,9 @@
  * between servers.
  */
 import { CodecError } from '../../base/byte-reader.ts';
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import { unconditionally } from '../../model/strings/update.ts';
 import { dumped, isDump, restored } from '../../redis/rdb/dump.ts';
 import { UnsupportedValue } from '../../redis/rdb/extensions.ts';
@@ -52,7 +52,7 @@ function requireUnit(call: Call, key: Buffer, what: string): void {
 
 const dump: Handler = (call, args) => {
   const key = argument(args, 1);
-  return after(lookUpAny(call, key), (shown) => {
+  return andThen(lookUpAny(call, key), (shown) => {
     if (shown === undefined) return null;
     if (elementsIn(shown) !== undefined) requireUnit(call, key, 'DUMP');
     const elements = call.unit && anyElementsOf(call, key);
@@ -93,7 +93,7 @@ function termsOf(args: readonly Buffer[]): Terms {
 const restore: Handler = (call, args) => {
   const { replace, isAbsolute } = termsOf(args);
   const key = argument(args, 1);
-  return after(call.coordinator.read(call.session.db, key), (shown) => {
+  return andThen(call.coordinator.read(call.session.db, key), (shown) => {
     if (shown !== undefined && !replace) throw new RedisError(busyKey);
     const expireAtMs = expiryOf(call, argument(args, 2), isAbsolute);
     const payload = argument(args, 3);
@@ -101,7 +101,7 @@ const restore: Handler = (call, args) => {
     const value =
       isLong && call.unit ? readAhead(call, call.unit, key, payload) : valueIn(call, payload);
     if (expireAtMs !== 0 && expireAtMs <= wallMsOf(call)) {
-      return after(update(call, key, { kind: 'delete' }), () => ok);
+      return andThen(update(call, key, { kind: 'delete' }), () => ok);
     }
     return write(call, key, value, { expireAtMs, replace });
   });
@@ -139,11 +139,12 @@ const checksumBytes = 8;
  * payload, that payload is decoded synchronously.
  */
 function readAhead(call: Call, unit: Unit, key: Buffer, payload: Buffer): RdbValue | Fill {
-  const target = { db: call.session.db, key: own(key) };
+  const target = { db: call.session.db, key: ownedCopy(key) };
   const checksum = payload.toString('hex', payload.length - checksumBytes);
   const ahead = unit.keep(`dump for ${keyText(target.db, target.key)}`, async () => {
     const value = valueIn(call, payload);
-    if (value.type === 'string') return { checksum, value: { ...value, bytes: own(value.bytes) } };
+    if (value.type === 'string')
+      return { checksum, value: { ...value, bytes: ownedCopy(value.bytes) } };
     const { kind, elements } = elementsFor(call, value);
     void unit.coordinator.update(target.db, target.key, { kind: 'delete' });
     const stored = unit.elements(target.db, target.key, kind);
@@ -157,25 +158,29 @@ function write(
   key: Buffer,
   value: RdbValue | Fill,
   { expireAtMs, replace }: { readonly expireAtMs: number; readonly replace: boolean },
-): Later<Reply> {
+): MaybePromise<Reply> {
   if ('type' in value && value.type === 'string') {
-    const plain = { kind: 'set', bytes: own(value.bytes), expireAtMs } as const;
+    const plain = { kind: 'set', bytes: ownedCopy(value.bytes), expireAtMs } as const;
     const change = replace ? plain : ({ ...plain, condition: 'nx' } as const);
     const told = [keyEvents.new, restoreEvent];
-    return after(update(call, key, change, call.session.db, told), ({ applied }) => {
+    return andThen(update(call, key, change, call.session.db, told), ({ applied }) => {
       if (!applied) throw new RedisError(busyKey);
       return ok;
     });
   }
   requireUnit(call, key, 'RESTORE');
-  return after(restoreElements(call, key, value), () => {
+  return andThen(restoreElements(call, key, value), () => {
     if (expireAtMs === 0) return ok;
     const change = { kind: 'expire', expireAtMs, condition: unconditionally } as const;
-    return after(update(call, key, change, call.session.db, []), () => ok);
+    return andThen(update(call, key, change, call.session.db, []), () => ok);
   });
 }
 
-function restoreElements(call: Call, key: Buffer, value: RdbCollection | Fill): Later<number> {
+function restoreElements(
+  call: Call,
+  key: Buffer,
+  value: RdbCollection | Fill,
+): MaybePromise<number> {
   // Delete first so that, as in Redis, a `new` event is published even when an existing key is
   // replaced.
   void unitOf(call).coordinator.update(call.session.db, key, { kind: 'delete' });

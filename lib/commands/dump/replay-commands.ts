@@ -4,9 +4,9 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { hashable } from '../../base/hashable.ts';
-import { after } from '../../base/later.ts';
-import { highestOf } from '../../base/lists.ts';
+import { toHashableString } from '../../base/hashable.ts';
+import { andThen } from '../../base/later.ts';
+import { maxValueOf } from '../../base/lists.ts';
 import { valueOfScore } from '../../model/collections/scores.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
@@ -60,16 +60,16 @@ function cachingCount(pfcount: Handler, setrange: Handler): Handler {
   return together(
     (args) => args.slice(1),
     (call, args) =>
-      after(pfcount(call, args), (count) => {
+      andThen(pfcount(call, args), (count) => {
         const key = argument(args, 1);
         const isCount = typeof count === 'number' || typeof count === 'bigint';
         if (args.length > 2 || !isCount) return count;
         const cache = Buffer.alloc(8);
         cache.writeBigUInt64LE(BigInt.asUintN(64, BigInt(count)));
-        return after(lookUp(call, key), (value) =>
+        return andThen(lookUp(call, key), (value) =>
           value === undefined
             ? count
-            : after(setrange(call, request('setrange', key, 8, cache)), () => count),
+            : andThen(setrange(call, request('setrange', key, 8, cache)), () => count),
         );
       }),
   );
@@ -89,7 +89,7 @@ function bitop(operator: BitOperator): Handler {
   return together(
     (args) => args.slice(2),
     (call, args) =>
-      after(
+      andThen(
         readEach(call, args.slice(3), (key) => lookUp(call, key)),
         (found) => {
           const bytes = combineBits(
@@ -100,7 +100,7 @@ function bitop(operator: BitOperator): Handler {
             bytes.length === 0
               ? ({ kind: 'delete' } as const)
               : ({ kind: 'set', bytes, expireAtMs: 0 } as const);
-          return after(update(call, argument(args, 2), change), () => ok);
+          return andThen(update(call, argument(args, 2), change), () => ok);
         },
       ),
   );
@@ -108,7 +108,7 @@ function bitop(operator: BitOperator): Handler {
 
 function combineBits(operator: BitOperator, sources: Args): Buffer {
   const [first = emptyBytes, ...others] = sources;
-  const result = Buffer.alloc(highestOf(sources, ({ length }) => length));
+  const result = Buffer.alloc(maxValueOf(sources, ({ length }) => length));
   for (let at = 0; at < result.length; at += 1) {
     let any = 0;
     let several = 0;
@@ -135,8 +135,12 @@ const storeCounts = together(
         weightsAt === 0 ? 1 : Number(options[weightsAt + at]?.replace(/inf.*/, 'Infinity'));
       if (Number.isNaN(weight)) throw new RedisError(syntaxError);
       for (const { name: member } of anyElementsOf(call, key) ?? []) {
-        const { score = 0, sets = 0 } = totals.get(hashable(member)) ?? {};
-        totals.set(hashable(member), { member, score: score + weight || 0, sets: sets + 1 });
+        const { score = 0, sets = 0 } = totals.get(toHashableString(member)) ?? {};
+        totals.set(toHashableString(member), {
+          member,
+          score: score + weight || 0,
+          sets: sets + 1,
+        });
       }
     }
     const members = [...totals.values()]

@@ -9,9 +9,9 @@
  */
 
 import { CodecError } from '../../base/byte-reader.ts';
-import { u48Max } from '../../base/bytes.ts';
+import { maxU48 } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after } from '../../base/later.ts';
+import { andThen } from '../../base/later.ts';
 import { dumped, isDump, restored } from '../../redis/rdb/dump.ts';
 import type { DumpedKey, UnsupportedKey } from '../../redis/rdb/dump-file.ts';
 import { hashWithFieldExpiry, UnsupportedValue } from '../../redis/rdb/extensions.ts';
@@ -65,7 +65,7 @@ export class ReplayKeyspace {
 
   /** Converts a key of the scratch node into the key that the log describes. */
   decode({ db, key, expireAtMs, dump }: DumpedKey): DumpedKey | UnsupportedKey {
-    const isPostponed = expireAtMs !== 0 && expireAtMs !== u48Max;
+    const isPostponed = expireAtMs !== 0 && expireAtMs !== maxU48;
     const decoded = {
       db: this.#scratchDbs[db] === db ? db : this.#scratchDbs.indexOf(db),
       key,
@@ -94,7 +94,7 @@ export class ReplayKeyspace {
       table.wrap(
         name,
         (original) => (call, args) =>
-          after(original(call, args), (ttl) =>
+          andThen(original(call, args), (ttl) =>
             typeof ttl === 'number' && ttl > 0
               ? Math.max(0, ttl - this.#postponementMs / unitMs)
               : ttl,
@@ -131,7 +131,7 @@ export class ReplayKeyspace {
   }
 
   #postpone(args: Args, at: number, unitMs: number): Args {
-    const time = Math.min(Math.max(clampedInteger(argument(args, at)), 0), u48Max);
+    const time = Math.min(Math.max(clampedInteger(argument(args, at)), 0), maxU48);
     return args.toSpliced(at, 1, ...request(time + this.#postponementMs / unitMs));
   }
 

@@ -1,6 +1,6 @@
 /** Replays the stream commands that appear in an AOF but that clients cannot send here. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { after } from '../../base/later.ts';
+import { andThen } from '../../base/later.ts';
 import { releasedConsumer } from '../../redis/rdb/value.ts';
 import { ok } from '../../redis/resp/reply.ts';
 import { together } from '../collections/elements.ts';
@@ -42,7 +42,7 @@ export function addStreamCommands(table: ReplayTable): void {
 function thenTrim(handler: Handler): Handler {
   return together(firstKey, (call, args) => {
     const { rest, trimming, policy } = readTrimming(args);
-    return after(handler(call, rest), (reply) => {
+    return andThen(handler(call, rest), (reply) => {
       if (trimming === undefined) return reply;
       const stream = streamAt(call, argument(args, 1));
       const count =

@@ -5,8 +5,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after } from '../../base/later.ts';
-import { nextTurn } from '../../base/runtime/in-turns.ts';
+import { andThen } from '../../base/later.ts';
+import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
 import { type DumpedKey, DumpFileWriter } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, ok, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
@@ -28,7 +28,7 @@ const isMissing = -2;
 
 const save: Handler = (call) => {
   call.ports.disk.saves.requireIdle();
-  return after(write(call), () => ok);
+  return andThen(write(call), () => ok);
 };
 
 const bgsave: Handler = (call, args) => {
@@ -117,7 +117,7 @@ async function* keysIn(call: Call, db: number, writer: DumpFileWriter): AsyncGen
       const bytes = pieces.reduce((sum, { length }) => sum + length, 1);
       from += keys.length;
       count = Math.ceil(Math.min(togetherMax, 2 * count, (togetherBytes * keys.length) / bytes));
-      await nextTurn(call.ports.system.timers);
+      await yieldToEventLoop(call.ports.system.timers);
     }
     cursor = page.cursor;
   } while (cursor !== 0n);

@@ -3,13 +3,13 @@
  * Redis, the node keeps running if that dump fails, unless FORCE is given.
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import { noReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Call, Command } from '../core/command.ts';
 import { Options } from '../protocol/arguments.ts';
 import { saveAndLog } from './saving.ts';
 
-function shutdown(call: Call, args: readonly Buffer[]): Later<Reply> {
+function shutdown(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   const words = { nosave: false, save: false, now: false, force: false, abort: false };
   const options = new Options(args, 1);
   while (!options.done) {

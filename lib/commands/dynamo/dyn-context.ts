@@ -3,9 +3,9 @@
  * clients, so these subcommands fetch, merge, compare and describe contexts without reading or
  * writing a value.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after } from '../../base/later.ts';
+import { andThen } from '../../base/later.ts';
 import type { OpenedContext } from '../../model/causal/context.ts';
 import {
   compareVersions,
@@ -25,8 +25,8 @@ const otherKeys = 'BADCONTEXT the contexts belong to different keys';
 const get: Handler = (call, args) => {
   const { session, coordinator, ports } = call;
   const { db, r } = session;
-  const key = own(argument(args, 2));
-  return after(coordinator.readRecord(db, key, r === undefined ? {} : { r }), (record) =>
+  const key = ownedCopy(argument(args, 2));
+  return andThen(coordinator.readRecord(db, key, r === undefined ? {} : { r }), (record) =>
     ports.keyspace.contexts.seal(db, key, record?.vv ?? nothingSeen),
   );
 };

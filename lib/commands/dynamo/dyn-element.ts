@@ -2,9 +2,9 @@
  * The `key FIELD name` form of DYN.GET and DYN.EXPLAIN, which inspects one element of a collection.
  * No context is returned, because a write to an element always supersedes all its siblings.
  */
-import { fromMapKey, mapKey, own } from '../../base/bytes.ts';
+import { fromMapKey, mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import type { Explanation } from '../../replication/coordinator/common/coordinator.ts';
@@ -72,7 +72,7 @@ function onceAllCan<T>(run: (call: Call, args: readonly Buffer[]) => T): typeof 
 export const getElement: Handler = onceAllCan(
   onFirstKey((call, args) => {
     const key = argument(args, 1);
-    return after(call.coordinator.read(call.session.db, key), (shown) => {
+    return andThen(call.coordinator.read(call.session.db, key), (shown) => {
       const elements = elementsToRead(call, key, kindOf(shown));
       const { nameOf, show } = forms[elements.kind];
       const name = nameOf(argument(args, 3), elements);
@@ -83,10 +83,10 @@ export const getElement: Handler = onceAllCan(
 );
 
 /** Reads the key's type with R = 1, so that the command works while other owners are down. */
-export const explainElement: (call: Call, args: readonly Buffer[]) => Later<Explanation> =
+export const explainElement: (call: Call, args: readonly Buffer[]) => MaybePromise<Explanation> =
   onceAllCan(({ coordinator, session: { db } }, args) => {
-    const [key, word] = [own(argument(args, 1)), own(argument(args, 3))];
-    return after(coordinator.read(db, key, { r: 1 }), (shown) => {
+    const [key, word] = [ownedCopy(argument(args, 1)), ownedCopy(argument(args, 3))];
+    return andThen(coordinator.read(db, key, { r: 1 }), (shown) => {
       const kind = kindOf(shown);
       const name = fromMapKey(forms[kind].nameOf(word) ?? '');
       return coordinator.explain(db, key, { kind, name });

@@ -1,6 +1,6 @@
 /** DYN.RING: reports the ring's members and a key's owners, and changes membership and weights. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Call, Command, Handler } from '../core/command.ts';
@@ -41,7 +41,7 @@ const owners: Handler = ({ coordinator, session }, args) =>
 const nodeOf = ({ ports }: Call, args: readonly Buffer[], at: number): string =>
   args.length > at ? argument(args, at).toString() : ports.cluster.ring().selfId;
 
-const agreed = (changed: Later<void>): Later<Reply> => after(changed, () => ok);
+const agreed = (changed: MaybePromise<void>): MaybePromise<Reply> => andThen(changed, () => ok);
 
 const join: Handler = ({ ports }, args) => {
   const port = Number(argument(args, 3).toString());

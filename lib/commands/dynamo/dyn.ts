@@ -3,9 +3,9 @@
  * causal context, writing with a context to resolve conflicts, per-connection quorums, and key
  * placement.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { liveSiblings } from '../../model/causal/visible.ts';
@@ -54,7 +54,7 @@ const dynGet: Handler = (call, args) => {
     else options.refuse();
   }
   const readOptions: ReadOptions = { local, ...(r !== undefined && { r }) };
-  return after(coordinator.readRecord(session.db, key, readOptions), (record) =>
+  return andThen(coordinator.readRecord(session.db, key, readOptions), (record) =>
     record === undefined ? null : shownRecord(call, record, seal),
   );
 };
@@ -76,7 +76,7 @@ function shownRecord(call: Call, record: Record, seal: (vv: VersionVector) => st
  */
 function sealerOf(call: Call, key: Buffer): (vv: VersionVector) => string {
   const { db } = call.session;
-  const kept = own(key);
+  const kept = ownedCopy(key);
   return (vv) => call.ports.keyspace.contexts.seal(db, kept, vv);
 }
 
@@ -113,11 +113,11 @@ function putWithContext(
   call: Call,
   args: readonly Buffer[],
   request: Omit<PutRequest, 'context'>,
-): Later<Reply> {
+): MaybePromise<Reply> {
   const { db } = call.session;
   const key = argument(args, 1);
   const context = call.ports.keyspace.contexts.openFor(db, key, argument(args, 2));
-  return after(put(call, { db, key }, { ...request, context }), sealerOf(call, key));
+  return andThen(put(call, { db, key }, { ...request, context }), sealerOf(call, key));
 }
 
 const dynQuorum: Handler = (call, args) => {
@@ -140,9 +140,9 @@ const dynQuorum: Handler = (call, args) => {
 };
 
 const dynExplain: Handler = (call, args) => {
-  if (namesElement(args)) return after(explainElement(call, args), explained);
+  if (namesElement(args)) return andThen(explainElement(call, args), explained);
   if (args.length > 2) throw new RedisError(syntaxError);
-  return after(call.coordinator.explain(call.session.db, argument(args, 1)), explained);
+  return andThen(call.coordinator.explain(call.session.db, argument(args, 1)), explained);
 };
 
 function explained({ slot, partition, layout, owners, hints }: Explanation): Reply {

@@ -24,10 +24,10 @@
 import { assert } from '../../base/assert.ts';
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { copied, fromMapKey } from '../../base/bytes.ts';
+import { fromMapKey, pooledCopy } from '../../base/bytes.ts';
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
-import { after, isLater, type Later } from '../../base/later.ts';
-import { flatOf } from '../../base/lists.ts';
+import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
+import { fastFlatMap } from '../../base/lists.ts';
 import type { Ticket } from '../../cluster/leadership/hold-back.ts';
 import { timesAnew } from '../../cluster/leadership/succession.ts';
 import { slotOf } from '../../model/ring/slots.ts';
@@ -78,7 +78,7 @@ interface DelegatedBatch extends Batch {
  * Forwards the batch to a peer and returns its EXEC reply. The batch is rerouted to the current
  * coordinator if the peer never started it, or if it is read-only and the peer did not reply.
  */
-export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Reply> {
+export function delegate(call: Call, { peer }: PeerRef, batch: Batch): MaybePromise<Reply> {
   const { db, r, w } = call.session;
   const rules = rulesForScripts(call, batch);
   // Older members do not understand this flag.
@@ -97,21 +97,21 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): Later<Rep
     rules,
     reportsReads,
   });
-  const slots = flatOf(commands, (args) => keysOf(call, args).map(slotOf));
+  const slots = fastFlatMap(commands, (args) => keysOf(call, args).map(slotOf));
   const { holdBack } = call.ports.cluster;
   const { longWaits } = call.ports.metrics;
   const { pubsub } = call.ports.connections;
   const ticket = holdBack.ticket(slots, 'batch');
   for (const args of commands) keepSource(call, args);
   const sending = { call, body, ticket };
-  const answer = after(pubsub.settled(), () =>
+  const answer = andThen(pubsub.settled(), () =>
     holdBack.admits(ticket)
       ? orAnew(sending, call.ports.cluster.delegate(peer, body), timesAnew)
       : sendLater(sending, new NotCoordinator(), timesAnew, { peer }),
   );
   const watch = reportsReads ? call.notifier.caches.watch(call.session, answer) : undefined;
-  return after(answer, (bytes) => {
-    longWaits.noteAll('quorum', ticket.sinceMs, () => slots);
+  return andThen(answer, (bytes) => {
+    longWaits.recordAll('quorum', ticket.sinceMs, () => slots);
     return replyOf(call, bytes, ticket.sinceMs, watch);
   });
 }
@@ -152,9 +152,13 @@ interface Sending {
 /**
  * Reroutes the batch if the attempt fails with a retryable error, at most `retriesLeft` more times.
  */
-function orAnew(sending: Sending, answer: Later<Buffer>, times: number): Later<Buffer> {
+function orAnew(
+  sending: Sending,
+  answer: MaybePromise<Buffer>,
+  times: number,
+): MaybePromise<Buffer> {
   sending.call.ports.cluster.holdBack.watch(sending.ticket, answer);
-  if (!isLater(answer) || times === 0) return answer;
+  if (!isPromise(answer) || times === 0) return answer;
   return answer.then(undefined, (error: unknown) => {
     if (!(error instanceof RedisError && mayRepeat(sending, error))) throw error;
     return sendLater(sending, error, times - 1);
@@ -180,16 +184,16 @@ function sendLater(
   error: RedisError,
   times: number,
   apart?: PeerRef,
-): Later<Buffer> {
+): MaybePromise<Buffer> {
   const { call, body, ticket } = sending;
   const { ports } = call;
   const fail = (): never => {
     throw error;
   };
-  const send = (): Later<Buffer> => {
+  const send = (): MaybePromise<Buffer> => {
     if (ports.health.stoodStillSince(ticket.sinceMs) && !onlyReads(sending)) fail();
     const { db, watched, commands } = decodeBatch(body);
-    const used = flatOf(commands, (args) => keysOf(call, args));
+    const used = fastFlatMap(commands, (args) => keysOf(call, args));
     const best = ports.keyspace.units.nodeFor(db, [...watched.map(({ key }) => key), ...used]);
     const node = best === 'several' ? (apart ?? fail()) : best;
     if (node !== 'here') return ports.cluster.delegate(node.peer, body);
@@ -213,7 +217,7 @@ function keysOf({ ownNames }: Call, args: readonly Buffer[]): readonly Buffer[] 
 function replyOf(call: Call, body: Buffer, askedAtMs: number, watch?: ChangeWatch): Reply {
   const { notifier, ports, session } = call;
   try {
-    const reader = new ByteReader('a reply', copied(body));
+    const reader = new ByteReader('a reply', pooledCopy(body));
     const reply = readReply(reader, ports.health.goesOn);
     if (watch !== undefined) {
       const keys = listOf(reader, () => reader.bytes(reader.varint()));
@@ -236,9 +240,9 @@ function replyOf(call: Call, body: Buffer, askedAtMs: number, watch?: ChangeWatc
  * Executes a forwarded batch by loading it into the new session of `call` and running EXEC. `body`
  * is valid only during this tick.
  */
-export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
+export function runDelegated(call: Call, body: Buffer): MaybePromise<Buffer> {
   const { session, ownNames } = call;
-  const batch = decodeBatch(copied(body));
+  const batch = decodeBatch(pooledCopy(body));
   session.db = batch.db;
   session.r = batch.r;
   session.w = batch.w;
@@ -253,9 +257,9 @@ export function runDelegated(call: Call, body: Buffer): Later<Buffer> {
   }
   const exec = ownNames.find(execRequest);
   assert(exec !== undefined, 'the command table must contain EXEC');
-  return after(exec.runUncounted(call, []), (reply) => {
+  return andThen(exec.runUncounted(call, []), (reply) => {
     if (reply instanceof ErrorReply && reply.code === 'not-coordinator') throw new NotCoordinator();
-    return after(call.ports.connections.pubsub.settled(), () => encodeAnswer(call, reply));
+    return andThen(call.ports.connections.pubsub.settled(), () => encodeAnswer(call, reply));
   });
 }
 
@@ -270,8 +274,8 @@ function encodeAnswer({ ports, session }: Call, reply: Reply): Buffer {
   if (parcels.length === 0 && readKeys === undefined) return encoded;
   const writer = new ByteWriter(encoded.length + usualBytes).bytes(encoded);
   if (readKeys !== undefined) writeReadKeys(writer, readKeys);
-  for (const { label } of parcels) writer.text(label);
-  return writer.done();
+  for (const { label } of parcels) writer.lengthPrefixed(label);
+  return writer.finish();
 }
 
 /**
@@ -314,18 +318,18 @@ export function encodeBatch(batch: DelegatedBatch): Buffer {
   const writer = new ByteWriter(usualBytes).byte(db).varint(r).varint(w);
   writer.varint(watched.length);
   for (const { db: watchedDb, key, version } of watched) {
-    writer.byte(watchedDb).text(key).text(Buffer.from(version));
+    writer.byte(watchedDb).lengthPrefixed(key).lengthPrefixed(Buffer.from(version));
   }
   writer.varint(commands.length);
   for (const args of commands) {
     writer.varint(args.length);
-    for (const argument of args) writer.text(argument);
+    for (const argument of args) writer.lengthPrefixed(argument);
   }
   const sign = mayStop === true ? signs.mayStop : isCounted === true ? signs.isCounted : 0;
   const flags = batch.reportsReads === true ? sign | reportsReadsFlag : sign;
   if (flags > 0 || rules !== undefined) writer.byte(flags);
-  if (rules !== undefined) writer.text(Buffer.from(rules, 'latin1'));
-  return writer.done();
+  if (rules !== undefined) writer.lengthPrefixed(Buffer.from(rules, 'latin1'));
+  return writer.finish();
 }
 
 /** The returned keys and arguments share memory with `source`. */
@@ -345,7 +349,7 @@ export function decodeBatch(source: Buffer): DelegatedBatch {
     const flags = reader.isAtEnd ? 0 : reader.byte();
     const sign = flags & ~reportsReadsFlag;
     const rules = reader.isAtEnd ? undefined : text().toString('latin1');
-    reader.finish();
+    reader.expectEnd();
     const mayStop = sign === signs.mayStop;
     const batch = { db, r, w, watched, commands, mayStop, isCounted: sign > 0, rules };
     return flags === sign ? batch : { ...batch, reportsReads: true };
@@ -357,7 +361,7 @@ export function decodeBatch(source: Buffer): DelegatedBatch {
 
 function listOf<T>(reader: ByteReader, readOne: () => T): T[] {
   const count = reader.varint();
-  reader.need(count);
+  reader.ensureAvailable(count);
   const items: T[] = [];
   for (let index = 0; index < count; index += 1) items.push(readOne());
   return items;
@@ -395,5 +399,5 @@ function collectingReads(): Caching {
 
 function writeReadKeys(writer: ByteWriter, keys: ReadonlySet<string>): void {
   writer.varint(keys.size);
-  for (const key of keys) writer.text(fromMapKey(key));
+  for (const key of keys) writer.lengthPrefixed(fromMapKey(key));
 }

@@ -2,7 +2,7 @@
  * Copies a collection to another key for COPY, RENAME and MOVE. Large collections are written as a
  * snapshot ahead of the commit (commands/collections/filling.ts).
  */
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { unconditionally } from '../../model/strings/update.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
@@ -30,12 +30,12 @@ export interface Copying {
 }
 
 /** Returns false if `onlyIfAbsent` is set and the target exists. */
-export function copyElements(call: Call, copying: Copying): Later<boolean> {
+export function copyElements(call: Call, copying: Copying): MaybePromise<boolean> {
   const { unit } = call;
   if (unit === undefined) return refuseApart(call, [copying.from, copying.to], apart);
   const { from, to, kind, expireAtMs, onlyIfFree, events } = copying;
   const { coordinator } = unit;
-  return after(coordinator.read(to.db, to.key), (shown) => {
+  return andThen(coordinator.read(to.db, to.key), (shown) => {
     if (onlyIfFree && shown !== undefined) return false;
     const source = unit.anyElements(from.db, from.key);
     noteWrite(call, to.db, to.key);

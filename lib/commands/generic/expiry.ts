@@ -2,7 +2,7 @@
  * Expiry and TTL commands. A TTL is converted to an absolute time once, using this node's wall
  * clock, and a time in the past deletes the key. The key's coordinator evaluates NX, XX, GT and LT.
  */
-import { after, shaped } from '../../base/later.ts';
+import { andThen, mapResult } from '../../base/later.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import { type Command, type Handler, wallMsOf } from '../core/command.ts';
 import { lookUpAny, update } from '../keyspace/access.ts';
@@ -23,7 +23,7 @@ function expireBy(form: ExpiryForm, command: string): Handler {
     const option = { form, text: argument(args, 2) };
     const expireAtMs = expiryInstantOrPast(option, nowMs, command);
     const change = { kind: 'expire', expireAtMs, condition } as const;
-    return shaped(update(call, argument(args, 1), change), ({ applied }) => (applied ? 1 : 0));
+    return mapResult(update(call, argument(args, 1), change), ({ applied }) => (applied ? 1 : 0));
   };
 }
 
@@ -47,7 +47,9 @@ function expireCondition(args: readonly Buffer[]) {
 }
 
 const persist: Handler = (call, args) =>
-  shaped(update(call, argument(args, 1), { kind: 'persist' }), ({ applied }) => (applied ? 1 : 0));
+  mapResult(update(call, argument(args, 1), { kind: 'persist' }), ({ applied }) =>
+    applied ? 1 : 0,
+  );
 
 const missing = -2;
 const withoutExpiry = -1;
@@ -62,7 +64,7 @@ function toldExpiry(told: (expireAtMs: number, nowMs: number) => number): Handle
       if (shown === undefined) return missing;
       return shown.expireAtMs === 0 ? withoutExpiry : told(shown.expireAtMs, wallMsOf(call));
     };
-    return after(lookUpAny(call, argument(args, 1), true), shape);
+    return andThen(lookUpAny(call, argument(args, 1), true), shape);
   };
 }
 

@@ -4,7 +4,7 @@
  * for the current value and an idle time of 0.
  */
 import { RedisError } from '../../base/errors.ts';
-import { after } from '../../base/later.ts';
+import { andThen } from '../../base/later.ts';
 import { recordBytes } from '../../model/causal/record-codec.ts';
 import { visible } from '../../model/causal/visible.ts';
 import { parseInt64 } from '../../model/strings/integers.ts';
@@ -41,7 +41,7 @@ const neverCounted =
 function factOf(ofString: (bytes: Buffer) => Reply, ofElements: Handler): Handler {
   return (call, args) => {
     const owned = ownAll(args);
-    return after(glance(call, argument(owned, 2)), (shown) => {
+    return andThen(glance(call, argument(owned, 2)), (shown) => {
       if (shown === undefined) return null;
       return isCollection(shown) ? ofElements(call, owned) : ofString(shown.bytes);
     });
@@ -71,7 +71,7 @@ function references(bytes: Buffer): Reply {
 }
 
 const frequency: Handler = (call, args) =>
-  after(glance(call, argument(args, 2)), (shown) => {
+  andThen(glance(call, argument(args, 2)), (shown) => {
     if (shown === undefined) return null;
     const policy = call.ports.settings.text('maxmemory-policy');
     throw new RedisError(policy.endsWith('-lfu') ? neverCounted : noFrequency);
@@ -101,12 +101,12 @@ const usage: Handler = (call, args) => {
   samplesOf(args);
   const owned = ownAll(args);
   const key = argument(owned, 2);
-  return after(call.coordinator.readRecord(call.session.db, key), (record) => {
+  return andThen(call.coordinator.readRecord(call.session.db, key), (record) => {
     const shown = record && visible(record, wallMsOf(call));
     if (record === undefined || shown === undefined) return null;
     const keyBytes = storedKeyOverheadBytes + key.length + recordBytes(record);
     if (!isCollection(shown)) return keyBytes;
-    return after(elementsUsage(call, owned), (bytes) => keyBytes + Number(bytes));
+    return andThen(elementsUsage(call, owned), (bytes) => keyBytes + Number(bytes));
   });
 };
 

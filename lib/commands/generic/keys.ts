@@ -1,5 +1,5 @@
 /** DEL, UNLINK, EXISTS, TOUCH and TYPE. Each key in a request is a separate operation. */
-import { after } from '../../base/later.ts';
+import { andThen } from '../../base/later.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import { SimpleString } from '../../redis/resp/reply.ts';
 import type { Command, Handler } from '../core/command.ts';
@@ -19,18 +19,18 @@ function sum(counts: readonly number[]): number {
 
 /** DEL and UNLINK. Returns the number of keys that existed. */
 const del: Handler = (call, args) => {
-  if (args.length === 2) return after(remove(call, argument(args, 1)), oneIfShown);
-  return after(
-    writeEach(call, args.slice(1), (key) => after(remove(call, key), oneIfShown)),
+  if (args.length === 2) return andThen(remove(call, argument(args, 1)), oneIfShown);
+  return andThen(
+    writeEach(call, args.slice(1), (key) => andThen(remove(call, key), oneIfShown)),
     sum,
   );
 };
 
 /** EXISTS and TOUCH. Returns the number of keys that exist, counting a repeated key each time. */
 const exists: Handler = (call, args) => {
-  if (args.length === 2) return after(lookUpAny(call, argument(args, 1)), oneIfShown);
-  return after(
-    readEach(call, args.slice(1), (key) => after(lookUpAny(call, key, true), oneIfShown)),
+  if (args.length === 2) return andThen(lookUpAny(call, argument(args, 1)), oneIfShown);
+  return andThen(
+    readEach(call, args.slice(1), (key) => andThen(lookUpAny(call, key, true), oneIfShown)),
     sum,
   );
 };
@@ -40,7 +40,7 @@ function oneIfShown(shown: Visible | undefined): number {
 }
 
 const type: Handler = (call, args) =>
-  after(lookUpAny(call, argument(args, 1)), (shown) => new SimpleString(typeNameOf(shown)));
+  andThen(lookUpAny(call, argument(args, 1)), (shown) => new SimpleString(typeNameOf(shown)));
 
 const onKeys = { group: 'generic', arity: -2, keys: everyArgument, overlaps: true } as const;
 

@@ -4,9 +4,9 @@
  * that it read. A crash between the steps may duplicate the value but cannot lose it, and a
  * concurrent write to the source survives.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { hasCode, RedisError, StoreError } from '../../base/errors.ts';
-import { after, Deferred, type Later, outcomeOf } from '../../base/later.ts';
+import { andThen, Deferred, type MaybePromise, runWithCallbacks } from '../../base/later.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { visible } from '../../model/causal/visible.ts';
 import type { Update, Visible } from '../../model/strings/update.ts';
@@ -42,11 +42,11 @@ interface Source {
  * Reads the source's current value and context, or returns undefined if it is missing. The result
  * holds no borrowed buffers.
  */
-function readSource(call: Call, key: Buffer): Later<Source | undefined> {
+function readSource(call: Call, key: Buffer): MaybePromise<Source | undefined> {
   const { session, coordinator } = call;
-  const from = { db: session.db, key: own(key) };
+  const from = { db: session.db, key: ownedCopy(key) };
   const options = session.r === undefined ? {} : { r: session.r };
-  return after(coordinator.readRecord(from.db, from.key, options), (record) => {
+  return andThen(coordinator.readRecord(from.db, from.key, options), (record) => {
     const shown = record && visible(record, wallMsOf(call));
     return record && shown && { from, shown, seen: record.vv };
   });
@@ -59,7 +59,7 @@ function writeTarget(
   { from, shown }: Source,
   onlyIfFree: boolean,
   events: readonly KeyEvent[],
-): Later<boolean> {
+): MaybePromise<boolean> {
   const { bytes, expireAtMs } = shown;
   const kind = elementsIn(shown);
   if (kind !== undefined) {
@@ -70,7 +70,7 @@ function writeTarget(
   // An existing target counts as deleted first, so the `new` event is always published.
   const told = [keyEvents.new, ...events];
   const written = update(call, target.key, conditional, target.db, told);
-  return after(written, ({ applied }) => applied);
+  return andThen(written, ({ applied }) => applied);
 }
 
 /** Writes the target, then deletes the source. Returns false if the target was not written. */
@@ -80,24 +80,28 @@ function transfer(
   target: Key,
   onlyIfFree: boolean,
   [from, to]: readonly [KeyEvent, KeyEvent],
-): Later<boolean> {
-  return after(writeTarget(call, target, source, onlyIfFree, []), (written) => {
+): MaybePromise<boolean> {
+  return andThen(writeTarget(call, target, source, onlyIfFree, []), (written) => {
     if (!written) return false;
-    return after(removeSource(call, source, from), () => {
+    return andThen(removeSource(call, source, from), () => {
       notify(call, target.db, target.key, [to]);
       return true;
     });
   });
 }
 
-function removeSource(call: Call, { from, shown, seen }: Source, event: KeyEvent): Later<true> {
+function removeSource(
+  call: Call,
+  { from, shown, seen }: Source,
+  event: KeyEvent,
+): MaybePromise<true> {
   if (elementsIn(shown) !== undefined) {
-    return after(update(call, from.key, { kind: 'delete' }, from.db, [event]), () => true);
+    return andThen(update(call, from.key, { kind: 'delete' }, from.db, [event]), () => true);
   }
   const removed = new Deferred<true>();
-  outcomeOf(
+  runWithCallbacks(
     () => removeCovered(call, from, seen, [event]),
-    () => removed.settle(true),
+    () => removed.resolve(true),
     (error) => removed.fail(withTargetWritten(error)),
   );
   return removed;
@@ -119,11 +123,11 @@ function withTargetWritten(error: unknown): unknown {
  */
 function renameBy(onlyIfFree: boolean, told: (changed: boolean) => Reply): Handler {
   return (call, args) => {
-    const target = { db: call.session.db, key: own(argument(args, 2)) };
-    return after(readSource(call, argument(args, 1)), (source) => {
+    const target = { db: call.session.db, key: ownedCopy(argument(args, 2)) };
+    return andThen(readSource(call, argument(args, 1)), (source) => {
       if (source === undefined) throw new RedisError('ERR no such key');
       if (source.from.key.equals(target.key)) return told(false);
-      return after(transfer(call, source, target, onlyIfFree, renameEvents), told);
+      return andThen(transfer(call, source, target, onlyIfFree, renameEvents), told);
     });
   };
 }
@@ -132,9 +136,12 @@ const move: Handler = (call, args) => {
   if (isCluster(call.ports)) throw new RedisError(notInCluster('MOVE'));
   const db = databaseIndex(argument(args, 2), call.ports.settings.number('databases'));
   if (db === call.session.db) throw new RedisError(sameObject);
-  return after(readSource(call, argument(args, 1)), (source) => {
+  return andThen(readSource(call, argument(args, 1)), (source) => {
     if (source === undefined) return 0;
-    return after(transfer(call, source, { db, key: source.from.key }, true, moveEvents), oneIfDone);
+    return andThen(
+      transfer(call, source, { db, key: source.from.key }, true, moveEvents),
+      oneIfDone,
+    );
   });
 };
 
@@ -149,15 +156,15 @@ const copy: Handler = (call, args) => {
     else options.refuse();
   }
   if (db > 0 && isCluster(call.ports)) throw new RedisError(copyNotInCluster);
-  const target = { db, key: own(argument(args, 2)) };
+  const target = { db, key: ownedCopy(argument(args, 2)) };
   if (db === call.session.db && target.key.equals(argument(args, 1))) {
     throw new RedisError(sameObject);
   }
-  const from = own(argument(args, 1));
-  return after(readSource(call, from), (source) => {
+  const from = ownedCopy(argument(args, 1));
+  return andThen(readSource(call, from), (source) => {
     countLook(call, from, source !== undefined);
     if (source === undefined) return 0;
-    return after(writeTarget(call, target, source, !replace, [keyEvents.copyTo]), oneIfDone);
+    return andThen(writeTarget(call, target, source, !replace, [keyEvents.copyTo]), oneIfDone);
   });
 };
 

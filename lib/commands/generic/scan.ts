@@ -3,10 +3,10 @@
  * position in the storage order of keys, so a key that exists throughout a scan is never skipped.
  * SCAN and KEYS read in pages and yield to other clients between pages.
  */
-import { mapKey, own } from '../../base/bytes.ts';
-import { findsName } from '../../base/glob.ts';
-import { after, type Later } from '../../base/later.ts';
-import { nextTurn } from '../../base/runtime/in-turns.ts';
+import { mapKey, ownedCopy } from '../../base/bytes.ts';
+import { matchesScanPattern } from '../../base/glob.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
+import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { type Page, pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
@@ -42,7 +42,7 @@ const scan: Handler = (call, args) => {
   let count = pageKeysDefault;
   let type: string | undefined;
   while (!options.done) {
-    if (options.take('match')) pattern = own(options.value());
+    if (options.take('match')) pattern = ownedCopy(options.value());
     else if (options.take('count')) count = clampedInteger(options.value());
     else if (options.take('type')) type = mapKey(options.value()).toLowerCase();
     else options.refuse();
@@ -51,10 +51,10 @@ const scan: Handler = (call, args) => {
   if (position >= positionEnd) return ['0', []];
   const { unit } = call;
   const size = unit === undefined ? count : nextSize(unit, count);
-  const start = (): Later<Page> => matchingFrom(call, position, size, pattern);
-  return after(unit === undefined ? start() : unit.once(start), ({ cursor: next, keys }) => {
+  const start = (): MaybePromise<Page> => matchingFrom(call, position, size, pattern);
+  return andThen(unit === undefined ? start() : unit.once(start), ({ cursor: next, keys }) => {
     const shown = type === undefined ? keys : ofType(call, keys, type);
-    return after(shown, (chosen) => [cursorOf(call, next).toString(), chosen]);
+    return andThen(shown, (chosen) => [cursorOf(call, next).toString(), chosen]);
   });
 };
 
@@ -93,7 +93,7 @@ async function matchingFrom(
   const { db } = call.session;
   const found: Buffer[] = [];
   let cursor = from;
-  for (let lookedAt = 0; ; await nextTurn(call.ports.system.timers)) {
+  for (let lookedAt = 0; ; await yieldToEventLoop(call.ports.system.timers)) {
     const wanted = lookedAt < count ? count - lookedAt : lookedAt;
     const size = Math.min(wanted, pageKeysMax);
     const page = await call.coordinator.scan(db, cursor, size);
@@ -110,41 +110,45 @@ async function matchingFrom(
  * transaction, because this node may not own them all. Keys that the transaction has opened reflect
  * its uncommitted writes.
  */
-function ofType(call: Call, keys: readonly Buffer[], type: string): Later<readonly Buffer[]> {
+function ofType(
+  call: Call,
+  keys: readonly Buffer[],
+  type: string,
+): MaybePromise<readonly Buffer[]> {
   const { unit, coordinator, ports, session } = call;
   const { db } = session;
   const types = readEach(call, keys, (key) => {
     const isOutside = unit !== undefined && !unit.hasOpened(db, key);
     const shown = (isOutside ? ports.keyspace.coordinator : coordinator).read(db, key, borrowing);
-    return after(shown, typeNameOf);
+    return andThen(shown, typeNameOf);
   });
-  return after(types, (found) => keys.filter((_, at) => found[at] === type));
+  return andThen(types, (found) => keys.filter((_, at) => found[at] === type));
 }
 
 function matching(keys: readonly Buffer[], pattern: Buffer): readonly Buffer[] {
-  return pattern.equals(everything) ? keys : keys.filter((key) => findsName(pattern, key));
+  return pattern.equals(everything) ? keys : keys.filter((key) => matchesScanPattern(pattern, key));
 }
 
 const keys: Handler = (call, args) => {
-  const all = matchingFrom(call, 0n, Number.POSITIVE_INFINITY, own(argument(args, 1)));
-  return after(all, ({ keys }) => keys);
+  const all = matchingFrom(call, 0n, Number.POSITIVE_INFINITY, ownedCopy(argument(args, 1)));
+  return andThen(all, ({ keys }) => keys);
 };
 
 const randomkey: Handler = (call) =>
-  after(call.coordinator.randomKey(call.session.db), (key) => key ?? null);
+  andThen(call.coordinator.randomKey(call.session.db), (key) => key ?? null);
 
 const dbsize: Handler = (call) =>
-  after(call.coordinator.counts(call.session.db), (counts) => counts.keys);
+  andThen(call.coordinator.counts(call.session.db), (counts) => counts.keys);
 
 /**
  * ASYNC and SYNC are equivalent, because a flush only stores a timestamp, whatever the size of the
  * database.
  */
-function flush(call: Call, args: readonly Buffer[], dbs: readonly number[]): Later<Reply> {
+function flush(call: Call, args: readonly Buffer[], dbs: readonly number[]): MaybePromise<Reply> {
   const options = new Options(args, 1);
   if (!options.done && !options.take('async') && !options.take('sync')) options.refuse();
   if (!options.done) options.refuse();
-  return after(call.coordinator.flush(dbs), () => {
+  return andThen(call.coordinator.flush(dbs), () => {
     if (call.notifier.caches.isOn) call.notifier.caches.flushed();
     return ok;
   });

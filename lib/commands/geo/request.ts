@@ -3,7 +3,7 @@
  * Each command has a table that maps its option keywords to functions that update the request.
  */
 import { mapKey } from '../../base/bytes.ts';
-import { fixed } from '../../base/double-text.ts';
+import { formatFixed } from '../../base/double-text.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { scoreOfValue } from '../../model/collections/scores.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
@@ -180,6 +180,6 @@ export function readPosition(givenLongitude: Buffer, givenLatitude: Buffer): Pos
     latitude >= limits.south &&
     latitude <= limits.north;
   if (isOnMap) return { longitude, latitude };
-  const pair = `${fixed(longitude, 6)},${fixed(latitude, 6)}`;
+  const pair = `${formatFixed(longitude, 6)},${formatFixed(latitude, 6)}`;
   throw new RedisError(`ERR invalid longitude,latitude pair ${pair}`);
 }

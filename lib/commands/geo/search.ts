@@ -3,9 +3,9 @@
  * that cover the circle or box, and keeps the members that lie inside it.
  */
 import { fromMapKey } from '../../base/bytes.ts';
-import { fixed } from '../../base/double-text.ts';
+import { formatFixed } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';
-import { longMin } from '../../base/long-turns.ts';
+import { heartbeatMinItems } from '../../base/long-turns.ts';
 import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
 import { DecimalReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
@@ -56,7 +56,7 @@ function membersWithin(
     if (searched.has(from)) continue;
     searched.add(from);
     for (const { name, value } of ranked.range(rankOf(from), rankOf(to))) {
-      if (members.size >= longMin) ports.health.goesOn();
+      if (members.size >= heartbeatMinItems) ports.health.goesOn();
       const score = scoreOfValue(value);
       const distance = distanceWithin(shape, positionOfScore(score));
       if (distance === undefined) continue;
@@ -89,7 +89,7 @@ export function positionReply({ longitude, latitude }: Position): Reply {
 
 /** Formats a distance with four decimals (`%.4f`), as Redis does. */
 export function distanceReply(distance: number): Reply {
-  return fixed(distance, 4);
+  return formatFixed(distance, 4);
 }
 
 function memberReply({ name, score, distance }: Found, request: Request): Reply {

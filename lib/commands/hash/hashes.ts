@@ -1,7 +1,7 @@
 /** Hash commands. Each field is stored as one element of the collection. */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { hashable } from '../../base/hashable.ts';
+import { toHashableString } from '../../base/hashable.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { fitsInt64, numberIfExact, parseInt64 } from '../../model/strings/integers.ts';
 import {
@@ -75,10 +75,10 @@ const sharedValueBytesMin = 256;
 const hmget: OnElements = (fields, _, args) => {
   let shared: Map<string, string> | undefined;
   return namesFrom(args, 2).map((name) => {
-    const value = shared?.get(hashable(name)) ?? fields.get(name);
+    const value = shared?.get(toHashableString(name)) ?? fields.get(name);
     if (value !== undefined && value.length >= sharedValueBytesMin) {
       shared ??= new Map();
-      shared.set(hashable(name), value);
+      shared.set(toHashableString(name), value);
     }
     return bulkOf(value);
   });

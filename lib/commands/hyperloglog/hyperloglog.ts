@@ -4,7 +4,7 @@
  * through other nodes.
  */
 import { byteAt } from '../../base/bytes.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Call, Command, Handler } from '../core/command.ts';
 import { lookUp, lookUpToWrite, update } from '../keyspace/access.ts';
@@ -23,15 +23,15 @@ function sketchOf(call: Call, bytes: Buffer | undefined): Sketch {
   return new Sketch(bytes, call.ports.settings.number('hll-sparse-max-bytes'));
 }
 
-function store(call: Call, key: Buffer, sketch: Sketch, reply: Reply): Later<Reply> {
+function store(call: Call, key: Buffer, sketch: Sketch, reply: Reply): MaybePromise<Reply> {
   sketch.forgetCount();
   const change = { kind: 'set', bytes: sketch.bytes, expireAtMs: 'keep' } as const;
-  return after(update(call, key, change, call.session.db, [addEvent]), () => reply);
+  return andThen(update(call, key, change, call.session.db, [addEvent]), () => reply);
 }
 
 const pfadd: Handler = (call, args) => {
   const key = argument(args, 1);
-  return after(lookUpToWrite(call, key), (shown) => {
+  return andThen(lookUpToWrite(call, key), (shown) => {
     const sketch = sketchOf(call, shown?.bytes);
     let isChanged = shown === undefined;
     for (const element of args.slice(2)) if (sketch.add(element)) isChanged = true;
@@ -40,10 +40,10 @@ const pfadd: Handler = (call, args) => {
 };
 
 /** Reads the sketches in key order, skipping missing keys. */
-function sketchesAt(call: Call, keys: readonly Buffer[]): Later<readonly Sketch[]> {
-  const sketchAt = (key: Buffer): Later<readonly Sketch[]> =>
-    after(lookUp(call, key), (shown) => (shown ? [sketchOf(call, shown.bytes)] : []));
-  return after(readEach(call, keys, sketchAt), (found) => found.flat());
+function sketchesAt(call: Call, keys: readonly Buffer[]): MaybePromise<readonly Sketch[]> {
+  const sketchAt = (key: Buffer): MaybePromise<readonly Sketch[]> =>
+    andThen(lookUp(call, key), (shown) => (shown ? [sketchOf(call, shown.bytes)] : []));
+  return andThen(readEach(call, keys, sketchAt), (found) => found.flat());
 }
 
 /** Returns the union of the sketches: the maximum of each register. */
@@ -54,16 +54,16 @@ function merged(sketches: readonly Sketch[]): Uint8Array {
 }
 
 const pfcount: Handler = (call, args) =>
-  after(sketchesAt(call, args.slice(1)), (sketches) => {
+  andThen(sketchesAt(call, args.slice(1)), (sketches) => {
     if (args.length === 2) return sketches[0]?.count ?? 0;
     return sketches.length === 0 ? 0 : estimated(merged(sketches));
   });
 
 const pfmerge: Handler = (call, args) => {
   const key = argument(args, 1);
-  return after(sketchesAt(call, args.slice(1)), (sketches) => {
+  return andThen(sketchesAt(call, args.slice(1)), (sketches) => {
     const registers = merged(sketches);
-    return after(lookUpToWrite(call, key), (shown) => {
+    return andThen(lookUpToWrite(call, key), (shown) => {
       const target = sketchOf(call, shown?.bytes);
       if (sketches.some(({ isDense }) => isDense)) target.makeDense();
       for (let at = 0; at < registerCount; at += 1) {

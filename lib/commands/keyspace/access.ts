@@ -3,9 +3,9 @@
  * (DYN.QUORUM) and its tracked contexts (DYN.CONTEXT TRACK). A connection that uses neither feature
  * pays only two comparisons.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
-import { after, isLater, type Later } from '../../base/later.ts';
+import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
 import { siblingKind } from '../../model/causal/record.ts';
 import type { Update, Visible } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -30,8 +30,12 @@ const borrowing = { borrows: true } as const;
  * Reads a string value and counts a keyspace hit or miss. Throws WRONGTYPE for other types. Set
  * `borrows` if the value is used only in the tick in which it is returned.
  */
-export function lookUp(call: Call, key: Buffer, borrows = false): Later<Visible | undefined> {
-  return after(lookUpAny(call, key, borrows), onlyString);
+export function lookUp(
+  call: Call,
+  key: Buffer,
+  borrows = false,
+): MaybePromise<Visible | undefined> {
+  return andThen(lookUpAny(call, key, borrows), onlyString);
 }
 
 /** True if the key holds a collection, whose elements are stored as separate records. */
@@ -50,7 +54,11 @@ function onlyString(shown: Visible | undefined): Visible | undefined {
 }
 
 /** Like `lookUpString`, but accepts a key of any type. */
-export function lookUpAny(call: Call, key: Buffer, borrows = false): Later<Visible | undefined> {
+export function lookUpAny(
+  call: Call,
+  key: Buffer,
+  borrows = false,
+): MaybePromise<Visible | undefined> {
   return orTellMiss(call, key, counted(call.statistics, glance(call, key, borrows)));
 }
 
@@ -59,12 +67,16 @@ export function lookUpToWrite(
   call: Call,
   key: Buffer,
   borrows = false,
-): Later<Visible | undefined> {
-  return after(glance(call, key, borrows), onlyString);
+): MaybePromise<Visible | undefined> {
+  return andThen(glance(call, key, borrows), onlyString);
 }
 
 /** Reads a key of any type without updating statistics or publishing events. */
-export function glance(call: Call, key: Buffer, borrows = false): Later<Visible | undefined> {
+export function glance(
+  call: Call,
+  key: Buffer,
+  borrows = false,
+): MaybePromise<Visible | undefined> {
   const { db, r } = call.session;
   return call.coordinator.read(
     db,
@@ -77,16 +89,20 @@ export function glance(call: Call, key: Buffer, borrows = false): Later<Visible 
  * Like `lookUpString`, for commands that return the value to the client. Under DYN.CONTEXT TRACK,
  * it also records the key's context.
  */
-export function readValue(call: Call, key: Buffer, borrows = false): Later<Visible | undefined> {
-  return after(readAny(call, key, borrows), onlyString);
+export function readValue(
+  call: Call,
+  key: Buffer,
+  borrows = false,
+): MaybePromise<Visible | undefined> {
+  return andThen(readAny(call, key, borrows), onlyString);
 }
 
 /** Like `readValue`, but treats keys of other types as missing, as MGET does. */
-export function readString(call: Call, key: Buffer): Later<Visible | undefined> {
-  return after(readAny(call, key, false), (shown) => (isCollection(shown) ? undefined : shown));
+export function readString(call: Call, key: Buffer): MaybePromise<Visible | undefined> {
+  return andThen(readAny(call, key, false), (shown) => (isCollection(shown) ? undefined : shown));
 }
 
-function readAny(call: Call, key: Buffer, borrows: boolean): Later<Visible | undefined> {
+function readAny(call: Call, key: Buffer, borrows: boolean): MaybePromise<Visible | undefined> {
   const { contexts } = call.session;
   if (contexts === undefined) return lookUpAny(call, key, borrows);
   return orTellMiss(call, key, counted(call.statistics, trackedRead(call, key, contexts)));
@@ -96,12 +112,12 @@ function readAny(call: Call, key: Buffer, borrows: boolean): Later<Visible | und
 export function orTellMiss(
   call: Call,
   key: Buffer,
-  found: Later<Visible | undefined>,
-): Later<Visible | undefined> {
+  found: MaybePromise<Visible | undefined>,
+): MaybePromise<Visible | undefined> {
   if (!call.notifier.isOn) return found;
-  const owned = own(key);
+  const owned = ownedCopy(key);
   const { db } = call.session;
-  return after(found, (shown) => {
+  return andThen(found, (shown) => {
     if (shown === undefined) tellMiss(call, owned, db);
     return shown;
   });
@@ -123,19 +139,19 @@ export function update(
   change: Update,
   db: number = call.session.db,
   events?: readonly KeyEvent[],
-): Later<UpdateResult> {
+): MaybePromise<UpdateResult> {
   if (!call.notifier.isOn) return changeKey(call, key, change, db);
-  const owned = own(key);
+  const owned = ownedCopy(key);
   if (!call.notifier.tells(keyEvents.new)) return toldUpdate(call, owned, change, db, events);
   const kept = ownUpdate(change);
   // Lock the key so that it cannot be created or deleted between the existence check and the write.
   const begun = call.coordinator.exclusive(db, [owned], (inside) =>
-    after(inside.read(db, owned, borrowing), (shown) => {
+    andThen(inside.read(db, owned, borrowing), (shown) => {
       const isNew = shown === undefined;
       return { done: toldUpdate({ ...call, coordinator: inside }, owned, kept, db, events, isNew) };
     }),
   );
-  return after(begun, ({ done }) => done);
+  return andThen(begun, ({ done }) => done);
 }
 
 function toldUpdate(
@@ -145,9 +161,9 @@ function toldUpdate(
   db: number,
   events: readonly KeyEvent[] | undefined,
   isNew = false,
-): Later<UpdateResult> {
+): MaybePromise<UpdateResult> {
   const shows = change.kind === 'set' && change.readsOld === true;
-  return after(changeKey(call, key, change, db), (result) => {
+  return andThen(changeKey(call, key, change, db), (result) => {
     if (shows && result.before === undefined) tellMiss(call, key, db);
     if (!result.applied) return result;
     const done = events ?? eventsOfUpdate(change, result);
@@ -157,11 +173,16 @@ function toldUpdate(
   });
 }
 
-function changeKey(call: Call, key: Buffer, change: Update, db: number): Later<UpdateResult> {
+function changeKey(
+  call: Call,
+  key: Buffer,
+  change: Update,
+  db: number,
+): MaybePromise<UpdateResult> {
   noteWrite(call, db, key);
   const { contexts, w } = call.session;
   if (contexts !== undefined) {
-    const target = { db, key: own(key) };
+    const target = { db, key: ownedCopy(key) };
     const kept = ownUpdate(change);
     return contexts.inOrder(() => trackedUpdate(call, target, kept, contexts));
   }
@@ -178,10 +199,10 @@ export function remove(
   call: Call,
   key: Buffer,
   deletion: Deletion = plainDeletion,
-): Later<Visible | undefined> {
+): MaybePromise<Visible | undefined> {
   const { contexts } = call.session;
   return contexts === undefined
-    ? after(update(call, key, deletion), shownBefore)
+    ? andThen(update(call, key, deletion), shownBefore)
     : trackedRemove(call, key, deletion, contexts);
 }
 
@@ -199,9 +220,9 @@ export function stringsOnly({ ports }: Call): { readonly onlyString?: true } {
 /** Counts a read result as a keyspace hit or miss, and returns it unchanged. */
 export function counted(
   statistics: Statistics,
-  found: Later<Visible | undefined>,
-): Later<Visible | undefined> {
-  if (isLater(found)) return countedLater(statistics, found);
+  found: MaybePromise<Visible | undefined>,
+): MaybePromise<Visible | undefined> {
+  if (isPromise(found)) return countedLater(statistics, found);
   if (found === undefined) statistics.miss();
   else statistics.hit();
   return found;

@@ -10,7 +10,7 @@
  * was written (rule: write outcomes), so it fails with UNCERTAIN.
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
-import { Deferred, isLater, type Later } from '../../base/later.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../base/later.ts';
 import { NotHere, type Unit } from '../../replication/transactions/unit.ts';
 import type { Call } from '../core/command.ts';
 import type { Ports } from '../core/ports.ts';
@@ -20,14 +20,14 @@ import { errorReply } from '../protocol/errors.ts';
 /** Number of per-key operations started in each slice. */
 const sliceKeys = largeRequestArguments;
 
-type Start<T> = (key: Buffer, index: number) => Later<T>;
+type Start<T> = (key: Buffer, index: number) => MaybePromise<T>;
 
 /** Returns the results in key order, or fails with the first error. */
 export function readEach<T>(
   call: Call,
   keys: readonly Buffer[],
   start: Start<T>,
-): Later<readonly T[]> {
+): MaybePromise<readonly T[]> {
   if (keys.length === 0) return [];
   if (call.unit !== undefined) return inTurn(call.unit, keys, start);
   return new FanOut<T>(keys, start, firstOf, call.ports).run();
@@ -38,7 +38,7 @@ export function writeEach<T>(
   call: Call,
   keys: readonly Buffer[],
   start: Start<T>,
-): Later<readonly T[]> {
+): MaybePromise<readonly T[]> {
   if (call.unit !== undefined) return inTurn(call.unit, keys, start);
   return new FanOut<T>(keys, start, uncertainIfPartial, call.ports).run();
 }
@@ -108,7 +108,7 @@ class FanOut<T> {
     this.#ports = ports;
   }
 
-  run(): Later<readonly T[]> {
+  run(): MaybePromise<readonly T[]> {
     this.#startSlice();
     return this.#whole;
   }
@@ -124,7 +124,7 @@ class FanOut<T> {
   #begin(key: Buffer, index: number): void {
     try {
       const answer = this.#start(key, index);
-      if (isLater(answer)) {
+      if (isPromise(answer)) {
         answer.then(
           (value) => this.#answered(value, index),
           (error: unknown) => this.#failed(error),
@@ -154,7 +154,7 @@ class FanOut<T> {
   }
 
   #end(): void {
-    if (this.#failures.length === 0) this.#whole.settle(this.#answers);
+    if (this.#failures.length === 0) this.#whole.resolve(this.#answers);
     else this.#whole.fail(this.#judge(this.#failures, this.#keys.length));
   }
 }

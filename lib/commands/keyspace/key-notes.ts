@@ -2,7 +2,7 @@
  * Side effects of reads and writes: notifying subscribers, blocked clients and client-side caches,
  * and recording written keys for WAIT.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import type { Call } from '../core/command.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import { WrittenKeys } from '../session/written-keys.ts';
@@ -24,7 +24,7 @@ export function notify(call: Call, db: number, key: Buffer, events: readonly Key
 export function tellMiss(call: Call, key: Buffer, db = call.session.db): void {
   const { notifier, unit } = call;
   if (!notifier.isOn) return;
-  const owned = own(key);
+  const owned = ownedCopy(key);
   const tell = (): void => notifier.tell(db, owned, [keyEvents.keymiss]);
   if (unit === undefined) tell();
   else unit.onCommit(tell);

@@ -2,8 +2,8 @@
  * Reads and writes that use causal contexts, either supplied by the client (DYN.PUT, DYN.DEL) or
  * tracked by its connection (DYN.CONTEXT TRACK).
  */
-import { own } from '../../base/bytes.ts';
-import { after, type Later } from '../../base/later.ts';
+import { ownedCopy } from '../../base/bytes.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import { emptyRecord, type Record } from '../../model/causal/record.ts';
 import { covered, nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
 import { holdsCollection, visible } from '../../model/causal/visible.ts';
@@ -21,7 +21,7 @@ export function removeCovered(
   target: Key,
   context: VersionVector,
   events?: readonly KeyEvent[],
-): Later<VersionVector> {
+): MaybePromise<VersionVector> {
   const { w } = call.session;
   const request = { context, value: undefined, expireAtMs: 0 };
   return put(call, target, w === undefined ? request : { ...request, w }, events);
@@ -35,12 +35,12 @@ export function put(
   { db, key }: Key,
   request: PutRequest,
   events: readonly KeyEvent[] = [request.value === undefined ? keyEvents.del : keyEvents.set],
-): Later<VersionVector> {
+): MaybePromise<VersionVector> {
   noteWrite(call, db, key, request.w);
   const done = call.coordinator.put(db, key, request);
   if (!call.notifier.isOn) return done;
-  const owned = own(key);
-  return after(done, (seen) => {
+  const owned = ownedCopy(key);
+  return andThen(done, (seen) => {
     notify(call, db, owned, events);
     return seen;
   });
@@ -50,14 +50,14 @@ export function trackedRead(
   call: Call,
   key: Buffer,
   contexts: SeenContexts,
-): Later<Visible | undefined> {
+): MaybePromise<Visible | undefined> {
   const { session, coordinator } = call;
   const { db, r } = session;
-  const target = { db, key: own(key) };
+  const target = { db, key: ownedCopy(key) };
   return contexts.inOrder(() => {
     contexts.admit(target);
     const record = coordinator.readRecord(db, target.key, r === undefined ? {} : { r });
-    return after(record, (found) => {
+    return andThen(record, (found) => {
       contexts.remember(target, found?.vv ?? nothingSeen);
       return found && visible(found, wallMsOf(call));
     });
@@ -73,14 +73,14 @@ export function trackedUpdate(
   target: Key,
   change: Update,
   contexts: SeenContexts,
-): Later<UpdateResult> {
+): MaybePromise<UpdateResult> {
   const { w } = call.session;
   const readsOld = change.kind === 'set' && change.readsOld === true;
   const plainSet = change.kind === 'set' && change.condition === undefined && !readsOld;
   contexts.admit(target);
   const context = plainSet ? contexts.recall(target) : undefined;
   const options = { ...(w !== undefined && { w }), ...(context !== undefined && { context }) };
-  return after(call.coordinator.update(target.db, target.key, change, options), (result) => {
+  return andThen(call.coordinator.update(target.db, target.key, change, options), (result) => {
     if (result.applied || readsOld) contexts.remember(target, result.vv);
     return result;
   });
@@ -95,10 +95,10 @@ export function trackedRemove(
   key: Buffer,
   deletion: Deletion,
   contexts: SeenContexts,
-): Later<Visible | undefined> {
+): MaybePromise<Visible | undefined> {
   const { db } = call.session;
   noteWrite(call, db, key);
-  const target = { db, key: own(key) };
+  const target = { db, key: ownedCopy(key) };
   return contexts.inOrder(() => {
     const context = contexts.recall(target);
     return context === undefined
@@ -112,8 +112,8 @@ function deleteWholeKey(
   target: Key,
   deletion: Deletion,
   contexts: SeenContexts,
-): Later<Visible | undefined> {
-  return after(trackedUpdate(call, target, deletion, contexts), (result) => {
+): MaybePromise<Visible | undefined> {
+  return andThen(trackedUpdate(call, target, deletion, contexts), (result) => {
     const events = result.applied && call.notifier.isOn ? eventsOfUpdate(deletion, result) : [];
     if (events.length > 0) notify(call, target.db, target.key, events);
     return result.before;
@@ -137,14 +137,14 @@ interface Removal {
  * Deletes the siblings that the connection has seen, locking the key between the read and the
  * delete.
  */
-function removeSeen(call: Call, target: Key, removal: Removal): Later<Visible | undefined> {
+function removeSeen(call: Call, target: Key, removal: Removal): MaybePromise<Visible | undefined> {
   const { db, key } = target;
   const removed = call.coordinator.exclusive(db, [key], (inside) =>
-    after(inside.readRecord(db, key), (record = emptyRecord) => ({
+    andThen(inside.readRecord(db, key), (record = emptyRecord) => ({
       done: removeFrom(record, { ...call, coordinator: inside }, target, removal),
     })),
   );
-  return after(removed, ({ done }) => done);
+  return andThen(removed, ({ done }) => done);
 }
 
 /** Contexts do not cover elements, so a collection gets an ordinary delete. */
@@ -153,13 +153,13 @@ function removeFrom(
   call: Call,
   target: Key,
   { deletion, context, contexts }: Removal,
-): Later<Visible | undefined> {
+): MaybePromise<Visible | undefined> {
   if (holdsCollection(record)) {
     return deleteWholeKey(call, target, deletion, contexts);
   }
   const siblings = record.siblings.filter(({ dot }) => covered(context, dot));
   const shown = visible({ vv: context, siblings }, wallMsOf(call));
-  return after(removeCovered(call, target, context), (seen) => {
+  return andThen(removeCovered(call, target, context), (seen) => {
     contexts.remember(target, seen);
     return shown;
   });

@@ -1,5 +1,5 @@
 /** List commands. Each item is stored as a collection element, ordered by its position. */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { nullArray } from '../../redis/resp/reply.ts';
 import {
@@ -64,7 +64,7 @@ const lmpop = popsFromFirst(
   keysOfPop,
   (call, args) => {
     const popped = popFirst(call, popRequest(args, 1, ends));
-    return popped === undefined ? nullArray : [own(popped.key), bulksOf(popped.items)];
+    return popped === undefined ? nullArray : [ownedCopy(popped.key), bulksOf(popped.items)];
   },
   aloneOfCounted(1),
 );

@@ -13,7 +13,13 @@
  * so a client never caches a stale value indefinitely.
  */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
-import { after, isExpected, isLater, type Later, outcomeOf } from '../../base/later.ts';
+import {
+  andThen,
+  isExpected,
+  isPromise,
+  type MaybePromise,
+  runWithCallbacks,
+} from '../../base/later.ts';
 import { LinkedMap } from '../../base/linked-map.ts';
 import type { System, Timers } from '../../base/runtime/ports.ts';
 import { allChanged, changesTopic } from '../../cluster/pubsub/channels.ts';
@@ -71,7 +77,7 @@ export class ClientCaches implements Subscriber {
    * confirmed.
    */
   #isListening = false;
-  #heard: Later<void> = undefined;
+  #heard: MaybePromise<void> = undefined;
   /** Clients in broadcast mode. */
   readonly #broadcast = new Set<Client>();
   /** Changes to send to the broadcast clients at the end of the current tick. */
@@ -116,7 +122,7 @@ export class ClientCaches implements Subscriber {
   /**
    * Enables tracking for a client. Resolves once every live peer is sending its key changes here.
    */
-  begin(client: Client, caching: Caching): Later<void> {
+  begin(client: Client, caching: Caching): MaybePromise<void> {
     const { session } = client;
     if (session.caching === undefined) {
       const stays = session.onLeave(() => this.end(client));
@@ -141,7 +147,7 @@ export class ClientCaches implements Subscriber {
     if (!this.#tracking.delete(session.id) || this.#tracking.size > 0) return;
     this.#clearReaders();
     // Another client may enable tracking while the subscription is still propagating to the peers.
-    void after(this.#heard, () => {
+    void andThen(this.#heard, () => {
       if (this.#tracking.size > 0 || !this.#isListening) return;
       this.#isListening = false;
       this.#pubsub.unsubscribe('changes', [changesTopic], this);
@@ -164,11 +170,11 @@ export class ClientCaches implements Subscriber {
   }
 
   /** Records key changes until `reply` resolves or rejects. */
-  watch({ id }: Session, answer: Later<unknown>): ChangeWatch {
+  watch({ id }: Session, answer: MaybePromise<unknown>): ChangeWatch {
     const watch = { clientId: id, changed: new Map<string, boolean>() };
     this.#watches.add(watch);
     const end = (): void => void this.#watches.delete(watch);
-    outcomeOf(() => answer, end, end);
+    runWithCallbacks(() => answer, end, end);
     return watch;
   }
 
@@ -337,13 +343,13 @@ export function tracksReads({ caching }: Session): boolean {
 export function resetCachingAfter(
   session: Session,
   { fullName, isScript }: { readonly fullName: string; readonly isScript: boolean },
-  reply: Later<Reply>,
+  reply: MaybePromise<Reply>,
 ): void {
   if (session.queue !== undefined || fullName.startsWith('client|')) return;
   const reset = (): void => {
     if (session.caching !== undefined) session.caching.next = undefined;
   };
-  const readsLater = (isScript || fullName === 'exec') && isLater(reply) && !isExpected(reply);
+  const readsLater = (isScript || fullName === 'exec') && isPromise(reply) && !isExpected(reply);
   if (readsLater) reply.then(reset, reset);
   else reset();
 }

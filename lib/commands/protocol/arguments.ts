@@ -7,7 +7,7 @@
  * with options is a hot path.
  */
 import { assert } from '../../base/assert.ts';
-import { copied, copyInto, u48Max, viewOf } from '../../base/bytes.ts';
+import { arrayBufferView, copyInto, maxU48, pooledCopy } from '../../base/bytes.ts';
 import { parseDouble } from '../../base/double-text.ts';
 import { notAnInteger, RedisError, syntaxError } from '../../base/errors.ts';
 import { fitsInt64, parseInt64, parseInteger } from '../../model/strings/integers.ts';
@@ -43,13 +43,13 @@ export function ownAll(args: readonly Buffer[]): Buffer[] {
     const start = end;
     end += argument.length;
     copyInto(copy, start, argument);
-    return viewOf(buffer, byteOffset + start, end - start);
+    return arrayBufferView(buffer, byteOffset + start, end - start);
   });
 }
 
 /** Copies the arguments so that they stay valid for the duration of an operation. */
 export function copiedAll(args: readonly Buffer[]): readonly Buffer[] {
-  return args.map((argument) => copied(argument));
+  return args.map((argument) => pooledCopy(argument));
 }
 
 /** Parses a signed 64-bit integer, or throws a RedisError with `text`. */
@@ -187,10 +187,10 @@ export function expiryInstantOrPast(option: ExpiryOption, nowMs: number, command
   const { text, form } = option;
   const fromMs = form.relative ? nowMs : 0;
   const at = clampedInteger(text) * form.unitMs + fromMs;
-  if (at >= 1 && at <= u48Max) return at;
+  if (at >= 1 && at <= maxU48) return at;
   const duration = integer64(text) * BigInt(form.unitMs);
   if (!fitsInt64(duration) || !fitsInt64(duration + BigInt(fromMs))) throw invalidExpiry(command);
-  return at < 1 ? 1 : u48Max;
+  return at < 1 ? 1 : maxU48;
 }
 
 function invalidExpiry(command: string): RedisError {

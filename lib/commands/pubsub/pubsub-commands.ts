@@ -2,7 +2,7 @@
  * PUBLISH, the SUBSCRIBE family and PUBSUB. PUBSUB normally reports on the whole ring. In cluster
  * mode it reports on this node only, because cluster clients query every node and sum the results.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import type { ClientKind } from '../../cluster/pubsub/channels.ts';
@@ -21,7 +21,7 @@ function publishTo(kind: Exclude<ClientKind, 'pattern'>): Handler {
   return ({ ports, unit }, args) => {
     const [channel, message] = [argument(args, 1), argument(args, 2)];
     if (unit === undefined) return ports.connections.pubsub.publish(kind, channel, message);
-    const [ownChannel, ownMessage] = [own(channel), own(message)];
+    const [ownChannel, ownMessage] = [ownedCopy(channel), ownedCopy(message)];
     unit.onCommit(() => ports.connections.pubsub.publish(kind, ownChannel, ownMessage));
     return ports.connections.pubsub.receivers(kind, channel);
   };

@@ -2,7 +2,7 @@
  * Creates and cleans up a client's subscription state. A subscribed RESP2 client may run only a few
  * commands.
  */
-import { Deferred, type Later } from '../../base/later.ts';
+import { Deferred, type MaybePromise } from '../../base/later.ts';
 import {
   type ClientKind,
   ClientSubscriptions,
@@ -33,7 +33,7 @@ export function subscriptionsOf(
 /**
  * Runs a transaction that may subscribe, and holds back incoming messages until after its reply.
  */
-export function beforeMessages(call: Call, run: () => Later<Reply>): Later<Reply> {
+export function beforeMessages(call: Call, run: () => MaybePromise<Reply>): MaybePromise<Reply> {
   const client = call.ports.connections.clients.byId(call.session.id);
   if (client === undefined) return run();
   const held = subscriptionsOf(call, client);
@@ -41,7 +41,7 @@ export function beforeMessages(call: Call, run: () => Later<Reply>): Later<Reply
   const opened = (): void => held.opened();
   held.opens();
   reply.listen(opened, opened);
-  reply.follow(run);
+  reply.resolveWith(run);
   return reply;
 }
 

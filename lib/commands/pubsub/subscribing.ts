@@ -3,9 +3,9 @@
  * includes the client's subscription count. Channels and patterns are counted together, and shard
  * channels separately.
  */
-import { mapKey, own } from '../../base/bytes.ts';
+import { mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after } from '../../base/later.ts';
+import { andThen } from '../../base/later.ts';
 import type { ClientKind, ClientSubscriptions } from '../../cluster/pubsub/channels.ts';
 import { PushReply, Replies, type Reply } from '../../redis/resp/reply.ts';
 import type { Handler } from '../core/command.ts';
@@ -24,7 +24,7 @@ export function subscribeTo(kind: ClientKind): Handler {
     if (kind === 'shard' && batched) {
       throw new RedisError("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
     }
-    const names = args.slice(1).map(own);
+    const names = args.slice(1).map(ownedCopy);
     const client = ports.connections.clients.byId(session.id);
     if (client === undefined) return new Replies([]);
     const held = subscriptionsOf(call, client);
@@ -32,7 +32,7 @@ export function subscribeTo(kind: ClientKind): Handler {
     const fresh = [...unique].filter((name) => !held.has(kind, name));
     held.opens();
     const heard = ports.connections.pubsub.subscribe(kind, fresh, client, () => session.isGone);
-    return after(heard, () => {
+    return andThen(heard, () => {
       held.opened();
       return confirmed(session, kind, names, held);
     });
@@ -57,7 +57,7 @@ function confirmed(
 export function unsubscribeFrom(kind: ClientKind): Handler {
   return (call, args) => {
     const held = call.session.subscriptions;
-    const named = args.slice(1).map(own);
+    const named = args.slice(1).map(ownedCopy);
     const names = named.length > 0 ? named : (held?.names(kind) ?? []);
     const verb = verbs[kind][1];
     if (names.length === 0) return new PushReply([verb, null, countOf(held, kind)]);

@@ -9,7 +9,7 @@
  * comparison if its function is in a known library.
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import { loadLibrary } from '../../redis/lua/function-library.ts';
@@ -83,7 +83,7 @@ export class FunctionCache {
   /** Runs a read-modify-write of the libraries after this node's earlier ones have finished. */
   inTurn<T>(change: () => Promise<T>): Promise<T> {
     const done = this.#lastChange.then(change);
-    this.#lastChange = done.then(nothing, nothing);
+    this.#lastChange = done.then(noop, noop);
     return done;
   }
 
@@ -152,7 +152,7 @@ export class FunctionCache {
       const isSame = same?.source.equals(source) === true;
       // No time limit applies: the library met it in FUNCTION LOAD, and must also load on a busy
       // node.
-      found.set(name, isSame ? same : { source, library: loadLibrary(source, nothing) });
+      found.set(name, isSame ? same : { source, library: loadLibrary(source, noop) });
     }
     return found;
   }

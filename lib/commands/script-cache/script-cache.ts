@@ -4,7 +4,7 @@
  * source create a new script with every call. Scripts forwarded to another member are cached too:
  * the client will follow up with EVALSHA, and that member may be down by then.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Script } from '../../redis/lua/host.ts';
 import { compileScript } from '../../redis/lua/script.ts';
@@ -54,7 +54,7 @@ export class ScriptCache implements ScriptSources {
   keepSource(source: Buffer): void {
     const name = sha1(source);
     if (this.#loaded.has(name) || this.#evaluated.has(name)) return;
-    keepLast(this.#sent, name, this.#sent.get(name) ?? own(source));
+    keepLast(this.#sent, name, this.#sent.get(name) ?? ownedCopy(source));
   }
 
   *loaded(): Iterable<Buffer> {
@@ -75,7 +75,7 @@ export class ScriptCache implements ScriptSources {
    */
   take(source: Buffer, how: 'loaded' | 'evaluated'): Script {
     const name = sha1(source);
-    const known = this.find(name) ?? { script: compileScript(source), source: own(source) };
+    const known = this.find(name) ?? { script: compileScript(source), source: ownedCopy(source) };
     if (how === 'loaded') {
       this.#evaluated.delete(name);
       this.#loaded.set(name, known);

@@ -1,8 +1,8 @@
 /** FUNCTION, FCALL and FCALL_RO. */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import { MapReply, ok, type Reply, SetReply, SimpleString } from '../../redis/resp/reply.ts';
 import type { Call, Command, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
@@ -27,7 +27,7 @@ import { inLine } from './script-line.ts';
 function load(call: Call, args: readonly Buffer[]): Promise<Reply> {
   const options = new Options(args, 2);
   const replaces = args.length > 3 && options.take('replace');
-  const source = own(options.value());
+  const source = ownedCopy(options.value());
   if (!options.done)
     throw new RedisError(`ERR Unknown option given: ${argument(args, replaces ? 3 : 2)}`);
   const known = libraryFrom(call, source);
@@ -65,7 +65,7 @@ async function flush(call: Call, args: readonly Buffer[]): Promise<Reply> {
   return ok;
 }
 
-function list(call: Call, args: readonly Buffer[]): Later<Reply> {
+function list(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   const options = new Options(args, 2);
   let hasCode = false;
   let pattern: Buffer | undefined;
@@ -73,10 +73,10 @@ function list(call: Call, args: readonly Buffer[]): Later<Reply> {
     if (!hasCode && options.take('withcode')) hasCode = true;
     else if (pattern === undefined && options.take('libraryname')) {
       if (options.done) throw new RedisError('ERR library name argument was not given');
-      pattern = own(options.value());
+      pattern = ownedCopy(options.value());
     } else throw new RedisError(`ERR Unknown argument ${options.value()}`);
   }
-  return after(librariesOf(call), (libraries) =>
+  return andThen(librariesOf(call), (libraries) =>
     [...libraries]
       .filter(([name]) => pattern === undefined || globMatches(pattern, Buffer.from(name), true))
       .map(([name, { source, library }]) => {
@@ -98,7 +98,7 @@ function list(call: Call, args: readonly Buffer[]): Later<Reply> {
 }
 
 const stats: Handler = (call) =>
-  after(librariesOf(call), (libraries) => {
+  andThen(librariesOf(call), (libraries) => {
     const functions = [...libraries.values()].map(({ library }) => library.functions.size);
     const counts = new MapReply([
       ['libraries_count', libraries.size],

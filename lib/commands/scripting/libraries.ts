@@ -1,6 +1,6 @@
 /** Reads and writes the ring's function libraries for the FUNCTION subcommands. */
 import { RedisError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import type { Call } from '../core/command.ts';
 import {
@@ -20,7 +20,7 @@ function storeOf({ unit, coordinator, ports }: Call): Coordinator {
  * Returns the compiled libraries, reloading them if the cache is stale. Pass `functionName` if only
  * one function is needed.
  */
-export function librariesOf(call: Call, wanted?: string): Later<Libraries> {
+export function librariesOf(call: Call, wanted?: string): MaybePromise<Libraries> {
   const { functions, ports } = call;
   if (!hasFunctionStorage(call)) return new Map();
   const { clock } = ports.system;
@@ -99,7 +99,7 @@ function keyOf(name: string): Buffer {
 }
 
 /** Makes every live member reload the libraries before it next runs a function. */
-function changed({ functions, ports }: Call, names: readonly string[]): Later<void> {
+function changed({ functions, ports }: Call, names: readonly string[]): MaybePromise<void> {
   functions.changed(names);
-  return after(ports.cluster.otherScripts.functionsChanged(names), () => undefined);
+  return andThen(ports.cluster.otherScripts.functionsChanged(names), () => undefined);
 }

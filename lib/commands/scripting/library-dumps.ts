@@ -1,8 +1,8 @@
 /** FUNCTION DUMP and FUNCTION RESTORE, using the Redis payload format. */
 import { CodecError } from '../../base/byte-reader.ts';
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after } from '../../base/later.ts';
+import { andThen } from '../../base/later.ts';
 import { dumpedLibraries, isDump, restoredLibraries } from '../../redis/rdb/dump.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Call, Handler } from '../core/command.ts';
@@ -20,7 +20,7 @@ import {
 } from './libraries.ts';
 
 export const dumpLibraries: Handler = (call) =>
-  after(librariesOf(call), (libraries) =>
+  andThen(librariesOf(call), (libraries) =>
     dumpedLibraries(Array.from(libraries.values(), ({ source }) => source)),
   );
 
@@ -36,8 +36,8 @@ export function restoreLibraries(call: Call, args: readonly Buffer[]): Promise<R
     );
   }
   const brought = new Map<string, KnownLibrary>();
-  for (const source of sourcesIn(own(argument(args, 2)))) {
-    const known = libraryFrom(call, own(source));
+  for (const source of sourcesIn(ownedCopy(argument(args, 2)))) {
+    const known = libraryFrom(call, ownedCopy(source));
     const { name } = known.library;
     if (brought.has(name))
       throw new RedisError(`ERR Library '${name}' already exists`, 'already-exists');

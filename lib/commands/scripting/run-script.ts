@@ -7,7 +7,7 @@
 import { isBytes, mapKey } from '../../base/bytes.ts';
 import { wireText } from '../../base/error-codes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
-import { hashable } from '../../base/hashable.ts';
+import { toHashableString } from '../../base/hashable.ts';
 import type { CommandReply, ScriptFlag, ScriptReply, ScriptRun } from '../../redis/lua/host.ts';
 import { MemoryWatch } from '../../redis/lua/memory-watch.ts';
 import {
@@ -377,7 +377,8 @@ class ScriptWaits {
 
   add(request: readonly Buffer[]): void {
     this.#count += 1;
-    if (this.#count <= waitsMax) this.#requests.add(hashable(request.map(mapKey).join(' ')));
+    if (this.#count <= waitsMax)
+      this.#requests.add(toHashableString(request.map(mapKey).join(' ')));
   }
 
   get seemEndless(): boolean {

@@ -4,7 +4,13 @@
  * single transaction.
  */
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
-import { after, Deferred, isLater, type Later, outcomeOf } from '../../base/later.ts';
+import {
+  andThen,
+  Deferred,
+  isPromise,
+  type MaybePromise,
+  runWithCallbacks,
+} from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { Call, Handler } from '../core/command.ts';
 import { delegate } from '../forwarding/delegated.ts';
@@ -74,15 +80,15 @@ class ScriptLine {
     return this.isRunning && this.#waitingBytes < waitingBytesMax;
   }
 
-  begin(call: Call, reply: Later<Reply>): Later<Reply> {
-    if (!isLater(reply)) return reply;
+  begin(call: Call, reply: MaybePromise<Reply>): MaybePromise<Reply> {
+    if (!isPromise(reply)) return reply;
     this.isRunning = true;
     const goOn = (): void => this.#goOn(call);
     reply.then(goOn, goOn);
     return reply;
   }
 
-  join(script: Waiting): Later<Reply> {
+  join(script: Waiting): MaybePromise<Reply> {
     this.#waiting.push(script);
     this.#waitingBytes += bytesOf(script);
     return script.answer;
@@ -113,9 +119,9 @@ class ScriptLine {
       end(heldUp.length, (answer) => answer.fail(new NotCoordinator()));
       return;
     }
-    outcomeOf(
+    runWithCallbacks(
       () => runFirst(call, scripts),
-      (replies) => end(replies.length, (answer, at) => answer.settle(replies[at] ?? null)),
+      (replies) => end(replies.length, (answer, at) => answer.resolve(replies[at] ?? null)),
       failed,
     );
   }
@@ -125,11 +131,11 @@ class ScriptLine {
  * Runs as many scripts from the head of the queue as fit into one time slice, and returns their
  * replies.
  */
-function runFirst(call: Call, scripts: readonly Waiting[]): Later<readonly Reply[]> {
+function runFirst(call: Call, scripts: readonly Waiting[]): MaybePromise<readonly Reply[]> {
   const { session, ports } = call;
   const { db, r, w } = session;
-  const alone = (): Later<readonly Reply[]> =>
-    after(answerOf(call, scripts[0], 'alone'), (reply) => [reply]);
+  const alone = (): MaybePromise<readonly Reply[]> =>
+    andThen(answerOf(call, scripts[0], 'alone'), (reply) => [reply]);
   if (scripts.length === 1 || !ports.cluster.members.allCan('script-lines')) return alone();
   const keys = scripts.flatMap((script) => script.keys);
   const node = ports.keyspace.units.nodeFor(db, keys);
@@ -137,7 +143,7 @@ function runFirst(call: Call, scripts: readonly Waiting[]): Later<readonly Reply
   if (node !== 'here') {
     for (const key of keys) noteWrite(call, db, key);
     const commands = scripts.map(({ args }) => args);
-    return after(delegate(call, node, { watched: [], commands, mayStop: true }), (reply) => {
+    return andThen(delegate(call, node, { watched: [], commands, mayStop: true }), (reply) => {
       if (reply instanceof ErrorReply) throw new RelayedError(reply);
       return Array.isArray(reply) ? reply : scripts.map(() => reply);
     });
@@ -157,7 +163,7 @@ function runFirst(call: Call, scripts: readonly Waiting[]): Later<readonly Reply
   );
 }
 
-function answerOf(call: Call, script: Waiting | undefined, how: keyof Kind): Later<Reply> {
+function answerOf(call: Call, script: Waiting | undefined, how: keyof Kind): MaybePromise<Reply> {
   return script === undefined ? null : replyOf(script.kind[how], call, script.args);
 }
 

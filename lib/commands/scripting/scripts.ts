@@ -1,7 +1,7 @@
 /** The EVAL family and SCRIPT. See `run-script.ts` for script execution. */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Script } from '../../redis/lua/host.ts';
 import { sha1 as sha1Of } from '../../redis/lua/sha1.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
@@ -32,10 +32,10 @@ function bySource(isReadOnly: boolean): Handler {
 }
 
 /** Looks a script up in the local cache, and then on the other members. */
-function find({ ports, scripts }: Call, sha1: string): Later<KnownScript | undefined> {
+function find({ ports, scripts }: Call, sha1: string): MaybePromise<KnownScript | undefined> {
   const known = scripts.find(sha1);
   if (known !== undefined || !/^[0-9a-f]{40}$/.test(sha1)) return known;
-  return after(ports.cluster.otherScripts.find(sha1), (source) => {
+  return andThen(ports.cluster.otherScripts.find(sha1), (source) => {
     if (source !== undefined) scripts.learn(source);
     return scripts.find(sha1);
   });
@@ -50,10 +50,10 @@ function bySha1(isReadOnly: boolean): Handler {
   };
 }
 
-function load(call: Call, args: readonly Buffer[]): Later<Reply> {
+function load(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   const source = argument(args, 2);
   const { sha1 } = call.scripts.take(source, 'loaded');
-  return after(call.ports.cluster.otherScripts.share(source), () => sha1);
+  return andThen(call.ports.cluster.otherScripts.share(source), () => sha1);
 }
 
 async function exists(call: Call, args: readonly Buffer[]): Promise<Reply> {
@@ -62,13 +62,13 @@ async function exists(call: Call, args: readonly Buffer[]): Promise<Reply> {
   return found.map((script) => (script === undefined ? 0 : 1));
 }
 
-function flush({ scripts, ports }: Call, args: readonly Buffer[]): Later<Reply> {
+function flush({ scripts, ports }: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   const [, , mode] = args;
   if (args.length > 3 || (mode !== undefined && !isWord(mode, 'async') && !isWord(mode, 'sync'))) {
     throw new RedisError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
   }
   scripts.flush();
-  return after(ports.cluster.otherScripts.flush(), () => ok);
+  return andThen(ports.cluster.otherScripts.flush(), () => ok);
 }
 
 const debug: Handler = (_call, args) => {

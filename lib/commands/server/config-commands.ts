@@ -2,7 +2,7 @@
  * CONFIG subcommands. They cover Redynamo's own directives and the Redis directives that clients
  * query.
  */
-import { bytesOf, textOf } from '../../base/byte-text.ts';
+import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
@@ -17,7 +17,7 @@ function get({ ports }: Call, args: readonly Buffer[]): Reply {
     const text = Buffer.from(name);
     return patterns.some((pattern) => globMatches(pattern, text, true));
   });
-  return new MapReply(named.map(([name, value]) => [name, bytesOf(value)]));
+  return new MapReply(named.map(([name, value]) => [name, encodeLossless(value)]));
 }
 
 function set({ ports, session }: Call, args: readonly Buffer[]): Reply {
@@ -25,7 +25,7 @@ function set({ ports, session }: Call, args: readonly Buffer[]): Reply {
   const pairs: (readonly [string, string])[] = [];
   for (let at = 2; at + 1 < args.length; at += 2) {
     const [name = emptyBytes, value = emptyBytes] = args.slice(at, at + 2);
-    pairs.push([textOf(name).toLowerCase(), textOf(value)]);
+    pairs.push([decodeLossless(name).toLowerCase(), decodeLossless(value)]);
   }
   const isProtected = pairs.some(([name]) => name === 'dbfilename');
   if (isProtected && !isEnabledFor({ ports, session }, 'enable-protected-configs')) {

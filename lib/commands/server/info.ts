@@ -4,8 +4,8 @@
  * Fields of unsupported features (replicas, eviction, child processes, ...) are reported as
  * constants if monitoring tools expect them.
  */
-import { after, type Later } from '../../base/later.ts';
-import { humanSize } from '../../base/units.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
+import { formatHumanSize } from '../../base/units.ts';
 import { type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import type { Call } from '../core/command.ts';
 import type { InfoFields } from '../core/ports.ts';
@@ -16,7 +16,7 @@ interface Section {
   readonly title: string;
   /** True for sections that a plain INFO leaves out. */
   readonly onlyOnDemand?: true;
-  readonly fields: (call: Call) => Later<InfoFields>;
+  readonly fields: (call: Call) => MaybePromise<InfoFields>;
 }
 
 /** The sections by lower-case name, in the order of INFO. */
@@ -40,12 +40,12 @@ const sections: { readonly [name: string]: Section } = {
   dynamo: { title: 'Dynamo', fields: ({ ports }) => ports.metrics.dynamo() },
 };
 
-export function info(call: Call, args: readonly Buffer[]): Later<Reply> {
+export function info(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   const chosen = chosenSections(args.slice(1).map((name) => name.toString().toLowerCase()));
   const texts = chosen.map(({ title, fields }) =>
-    after(fields(call), (lines) => `# ${title}\r\n${lines.map(line).join('')}`),
+    andThen(fields(call), (lines) => `# ${title}\r\n${lines.map(line).join('')}`),
   );
-  return after(Promise.all(texts), (ready) => new Verbatim(ready.join('\r\n')));
+  return andThen(Promise.all(texts), (ready) => new Verbatim(ready.join('\r\n')));
 }
 
 /** The fields of a plain INFO that this node can report without querying its peers. */
@@ -105,17 +105,17 @@ function memoryFields({ ports, scripts }: Call): InfoFields {
   const facts = ports.server.process();
   return [
     ['used_memory', facts.usedMemoryBytes],
-    ['used_memory_human', humanSize(facts.usedMemoryBytes)],
+    ['used_memory_human', formatHumanSize(facts.usedMemoryBytes)],
     ['used_memory_rss', facts.residentBytes],
-    ['used_memory_rss_human', humanSize(facts.residentBytes)],
+    ['used_memory_rss_human', formatHumanSize(facts.residentBytes)],
     ['used_memory_peak', facts.peakMemoryBytes],
-    ['used_memory_peak_human', humanSize(facts.peakMemoryBytes)],
+    ['used_memory_peak_human', formatHumanSize(facts.peakMemoryBytes)],
     // Lua scripts do not have a separate heap.
     ['used_memory_lua', 0],
-    ['used_memory_lua_human', humanSize(0)],
+    ['used_memory_lua_human', formatHumanSize(0)],
     ['number_of_cached_scripts', scripts.count],
     ['total_system_memory', facts.totalSystemMemoryBytes],
-    ['total_system_memory_human', humanSize(facts.totalSystemMemoryBytes)],
+    ['total_system_memory_human', formatHumanSize(facts.totalSystemMemoryBytes)],
     ['maxmemory', 0],
     ['maxmemory_human', '0B'],
     ['maxmemory_policy', 'noeviction'],

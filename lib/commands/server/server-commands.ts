@@ -1,6 +1,6 @@
 /** Server commands: INFO, TIME, ROLE, DEBUG SLEEP and REPLICAOF NO ONE. */
 import { RedisError } from '../../base/errors.ts';
-import { Deferred, type Later } from '../../base/later.ts';
+import { Deferred, type MaybePromise } from '../../base/later.ts';
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import { type Call, type Command, drawn } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
@@ -24,7 +24,7 @@ const debugNotAllowed =
   'file, and then restart the server.';
 
 /** DEBUG SLEEP blocks only the calling connection. Other clients are still served. */
-function debug({ session, ports }: Call, args: readonly Buffer[]): Later<Reply> {
+function debug({ session, ports }: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   if (!isEnabledFor({ ports, session }, 'enable-debug-command')) {
     throw new RedisError(debugNotAllowed);
   }
@@ -35,7 +35,7 @@ function debug({ session, ports }: Call, args: readonly Buffer[]): Later<Reply> 
   const seconds = Number(duration.toString());
   const slept = new Deferred<Reply>();
   ports.system.timers.after(Math.min(Math.max(seconds || 0, 0), sleepSecondsMax) * 1000, () =>
-    slept.settle(new SimpleString('OK')),
+    slept.resolve(new SimpleString('OK')),
   );
   return slept;
 }

@@ -37,7 +37,7 @@ async function wait(call: Call, args: readonly Buffer[]): Promise<Reply> {
   const end = (reply?: Reply) => {
     if (reply instanceof ErrorReply) refusal = reply;
     isOver = true;
-    next.settle(undefined);
+    next.resolve(undefined);
   };
   session.wait = { on: 'members', end };
   const stays = session.onLeave(end);
@@ -45,13 +45,13 @@ async function wait(call: Call, args: readonly Buffer[]): Promise<Reply> {
   try {
     for (let stepMs = firstStepMs; ; stepMs = Math.min(stepMs * stepGrowth, stepMsMax)) {
       next = new Deferred();
-      next.follow(ask);
+      next.resolveWith(ask);
       await next;
       if (isOver || replicasCount() >= wanted) break;
       // A client that has half-closed its connection gets a reply only if the wait has a timeout.
       if (!session.mayWait && timeoutMs === 0) return session.giveUp();
       next = new Deferred();
-      const step = isHopeless ? undefined : timers.after(stepMs, () => next.settle(undefined));
+      const step = isHopeless ? undefined : timers.after(stepMs, () => next.resolve(undefined));
       await next;
       step?.cancel();
     }

@@ -10,8 +10,8 @@
  *
  * Keys are compared by hash. A collision only causes unnecessary waiting.
  */
-import { type Chained, Chains } from '../../base/chains.ts';
-import { Deferred, type Listener, tell } from '../../base/later.ts';
+import { ChainedHashTable, type HashTableItem } from '../../base/chains.ts';
+import { addListener, Deferred, type Listener } from '../../base/later.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
 
 /** Commands with the same access path and routing version cannot overtake each other. */
@@ -44,17 +44,17 @@ const unitArguments = 12;
  * A group of concurrent commands with the same key and route. The next group starts once all of
  * them have completed.
  */
-class Flight implements Chained<Flight>, Listener<unknown> {
+class Flight implements HashTableItem<Flight>, Listener<unknown> {
   readonly hash32: number;
   readonly way: Way;
   next: Flight | undefined;
-  readonly #all: Chains<Flight>;
+  readonly #all: ChainedHashTable<Flight>;
   /** The barrier of the most recent command that had to wait. Cleared when that command starts. */
   #turn: Deferred<void> | undefined;
   #over: Deferred<void> | undefined;
   #open = 0;
 
-  constructor(hash32: number, way: Way, all: Chains<Flight>) {
+  constructor(hash32: number, way: Way, all: ChainedHashTable<Flight>) {
     this.hash32 = hash32;
     this.way = way;
     this.#all = all;
@@ -76,7 +76,7 @@ class Flight implements Chained<Flight>, Listener<unknown> {
 
   join(reply: PromiseLike<unknown>, turn: Deferred<void> | undefined): void {
     this.#open += 1;
-    tell(reply, this);
+    addListener(reply, this);
     if (turn === undefined || turn === this.#turn) return;
     this.#turn = turn;
     void turn.then(() => {
@@ -90,7 +90,7 @@ class Flight implements Chained<Flight>, Listener<unknown> {
     this.#all.remove(this);
     const over = this.#over;
     // Resolve in a microtask, so that a long chain of waiting commands does not overflow the stack.
-    if (over !== undefined) void Promise.resolve().then(() => over.settle());
+    if (over !== undefined) void Promise.resolve().then(() => over.resolve());
   }
 
   onError(): void {
@@ -100,7 +100,7 @@ class Flight implements Chained<Flight>, Listener<unknown> {
 
 export class KeysInFlight {
   /** The most recent command group of each key. */
-  readonly #flights = new Chains<Flight>();
+  readonly #flights = new ChainedHashTable<Flight>();
   /** Total size of the commands that are waiting for earlier ones. */
   waitingBytes = 0;
   /** Total argument count of the expensive commands in flight. */
@@ -132,7 +132,7 @@ export class KeysInFlight {
     }
     if (others === undefined) return first;
     const all = new Deferred<void>();
-    void Promise.all([first, ...others]).then(() => all.settle());
+    void Promise.all([first, ...others]).then(() => all.resolve());
     return all;
   }
 
@@ -160,7 +160,7 @@ export class KeysInFlight {
     const end = (): void => {
       this.#argumentCount -= weight;
     };
-    tell(reply, { onValue: end, onError: end });
+    addListener(reply, { onValue: end, onError: end });
   }
 
   #latest(hash32: number): Flight | undefined {

@@ -74,6 +74,6 @@ export class Pause {
     this.#waiting.clear();
     const ended = this.#over;
     this.#over = new Deferred<void>();
-    ended.settle();
+    ended.resolve();
   }
 }

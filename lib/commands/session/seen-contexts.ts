@@ -7,7 +7,7 @@
  * runs its commands one at a time (dispatcher.ts), and also the steps within a command (`inOrder`).
  */
 import { RedisError } from '../../base/errors.ts';
-import { isLater, type Later } from '../../base/later.ts';
+import { isPromise, type MaybePromise } from '../../base/later.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { type Key, keyText } from '../../replication/transactions/unit.ts';
 
@@ -21,7 +21,7 @@ const tooManyKeys =
 export class SeenContexts {
   readonly #seen = new Map<string, VersionVector>();
   readonly #before: SeenContexts | undefined;
-  #last: Later<unknown> = undefined;
+  #last: MaybePromise<unknown> = undefined;
 
   constructor(before?: SeenContexts) {
     this.#before = before;
@@ -37,9 +37,9 @@ export class SeenContexts {
   }
 
   /** Starts an operation once the previous one has succeeded or failed. */
-  inOrder<T>(start: () => Later<T>): Later<T> {
-    const started = isLater(this.#last) ? this.#last.then(start, start) : start();
-    this.#last = isLater(started) ? started : undefined;
+  inOrder<T>(start: () => MaybePromise<T>): MaybePromise<T> {
+    const started = isPromise(this.#last) ? this.#last.then(start, start) : start();
+    this.#last = isPromise(started) ? started : undefined;
     return started;
   }
 

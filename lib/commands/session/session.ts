@@ -1,4 +1,4 @@
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { ClientSubscriptions } from '../../cluster/pubsub/channels.ts';
 import { Replies, type Reply } from '../../redis/resp/reply.ts';
 import type { Parcel, Recipient } from '../../replication/transactions/unit.ts';
@@ -38,7 +38,7 @@ export interface ReplyStream {
    * Settles when the client has taken the part or has disconnected. The command returns the last
    * part as its reply. If it fails instead, the connection is closed.
    */
-  sendPart(part: Reply): Later<void>;
+  sendPart(part: Reply): MaybePromise<void>;
 }
 
 /**

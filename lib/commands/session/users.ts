@@ -5,9 +5,9 @@
  * A `User` is updated in place, so permission changes apply to its existing connections. Names are
  * latin1 strings with one character per byte.
  */
-import { bytesOf, textOf } from '../../base/byte-text.ts';
+import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { Hashes, Log, System } from '../../base/runtime/ports.ts';
 import type { Catalogue } from '../../redis/acl/catalogue.ts';
 import { DenialLog } from '../../redis/acl/denial-log.ts';
@@ -108,7 +108,7 @@ const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 
 /** Formats the user as the arguments of a `user` directive. */
 function lineOf({ name, description }: User): string {
-  return textOf(latin1(`${name} ${description}`));
+  return decodeLossless(latin1(`${name} ${description}`));
 }
 
 export class Users {
@@ -125,7 +125,7 @@ export class Users {
   /** Caches the last result of `remoteUser`. */
   #visitor: { readonly permissions: string; readonly user: User } | undefined;
   /** Called when the default user is set to be enabled without a password. */
-  onOpen: () => void = nothing;
+  onOpen: () => void = noop;
 
   /** Throws a RedisError if the ACL file or a `user` directive is invalid. */
   constructor(
@@ -162,7 +162,7 @@ export class Users {
   }
 
   #passwordRules(): readonly string[] {
-    const password = bytesOf(this.#settings.text('requirepass')).toString('latin1');
+    const password = encodeLossless(this.#settings.text('requirepass')).toString('latin1');
     return [password === '' ? 'nopass' : `>${password}`];
   }
 
@@ -173,7 +173,7 @@ export class Users {
   }
 
   #add(line: string): void {
-    const [name = '', ...words] = bytesOf(line).toString('latin1').split(' ');
+    const [name = '', ...words] = encodeLossless(line).toString('latin1').split(' ');
     const { rules } = joinSelectors(words);
     this.set(name, this.#ruled(newRights(this.#terms), rules), rules);
   }
@@ -196,7 +196,7 @@ export class Users {
    * RedisError if the file is invalid.
    */
   load(file: UsersFile): readonly User[] {
-    const path = bytesOf(file.path).toString('latin1');
+    const path = encodeLossless(file.path).toString('latin1');
     const { users, faults } = readUsers(file.read().toString('latin1'), path, this.#terms);
     if (faults.length > 0) {
       throw new RedisError(

@@ -1,7 +1,7 @@
 /** Set intersection, union and difference: SINTER, SUNION, SDIFF and their variants. */
 
 import { RedisError } from '../../base/errors.ts';
-import { hashable } from '../../base/hashable.ts';
+import { toHashableString } from '../../base/hashable.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { type Reply, SetReply } from '../../redis/resp/reply.ts';
 import { bulksOfNames, elementsToRead, storeElements, together } from '../collections/elements.ts';
@@ -26,7 +26,8 @@ function* intersection(sets: readonly Members[]): Iterable<Element> {
 
 function union(sets: readonly Members[]): Iterable<Element> {
   const members = new Map<string, Element>();
-  for (const set of sets) for (const member of set) members.set(hashable(member.name), member);
+  for (const set of sets)
+    for (const member of set) members.set(toHashableString(member.name), member);
   return members.values();
 }
 

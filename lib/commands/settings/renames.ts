@@ -2,7 +2,7 @@
  * Parses `rename-command`, which renames or disables commands. The directive's value is a list of
  * pairs, such as `flushall "" config admin-config`, where `""` disables the command.
  */
-import { bytesOf } from '../../base/byte-text.ts';
+import { encodeLossless } from '../../base/byte-text.ts';
 
 export const noName = '""';
 
@@ -11,7 +11,7 @@ export const noName = '""';
  */
 export function renamesIn(text: string): ReadonlyMap<string, string> {
   // Requests are matched byte by byte, so decode the names as latin1.
-  const words = bytesOf(text).toString('latin1').split(' ');
+  const words = encodeLossless(text).toString('latin1').split(' ');
   const renames = new Map<string, string>();
   for (let at = 0; at + 1 < words.length; at += 2) {
     const [from = '', to = ''] = words.slice(at, at + 2);

@@ -5,7 +5,7 @@
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { collatorOf } from '../../base/collation.ts';
 import { notAnInteger, RedisError, wrongType } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { itemsFrom } from '../../model/collections/positions.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -105,7 +105,7 @@ function chosen(call: Call, request: Request, elements?: KeyElements): readonly 
 function sortBy(mayStore: boolean): Handler {
   return (call, args) => {
     const request = requestOf(call, args, mayStore);
-    return after(lookUpAny(call, argument(args, 1)), (shown) => {
+    return andThen(lookUpAny(call, argument(args, 1)), (shown) => {
       const elements = anyElementsOf(call, argument(args, 1));
       if (shown !== undefined && elements === undefined) throw new RedisError(wrongType);
       const rows = outputOf(call, request, chosen(call, request, elements));
@@ -237,7 +237,11 @@ function valueAt(call: Call, pattern: Pattern, element: string): string | undefi
   return elementsIn(shown) !== undefined ? undefined : mapKey(shown.bytes);
 }
 
-function store(call: Call, key: Buffer, rows: readonly (string | undefined)[]): Later<Reply> {
+function store(
+  call: Call,
+  key: Buffer,
+  rows: readonly (string | undefined)[],
+): MaybePromise<Reply> {
   const { random } = call.ports.system;
   const values = rows.map((row) => row ?? '');
   const items = listPaced(

@@ -4,7 +4,7 @@
  */
 
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { hashable } from '../../base/hashable.ts';
+import { toHashableString } from '../../base/hashable.ts';
 import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
@@ -50,7 +50,7 @@ function union(sources: readonly Source[], aggregate: Aggregate): Iterable<Score
   for (const { members, weight } of smallestFirst(sources)) {
     for (const { name, value } of members) {
       const score = weighted(value, weight);
-      const id = hashable(name);
+      const id = toHashableString(name);
       const before = scores.get(id)?.[1];
       scores.set(id, [name, before === undefined ? score : aggregate(before, score)]);
     }

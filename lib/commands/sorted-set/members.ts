@@ -1,6 +1,6 @@
 /** ZREM, ZSCORE, ZMSCORE, ZRANK, ZRANDMEMBER and ZSCAN. */
 import { mapKey } from '../../base/bytes.ts';
-import { doubleText } from '../../base/double-text.ts';
+import { formatDouble } from '../../base/double-text.ts';
 import { scoreOfValue } from '../../model/collections/scores.ts';
 import { Bulk } from '../../redis/resp/reply.ts';
 import { bulkOf, changed, namesFrom, type OnElements, scans } from '../collections/elements.ts';
@@ -54,5 +54,5 @@ export const zscan: Handler = scans(
 /** Formats a ZSCAN score. Large integers have no exponent, matching small sorted sets in Redis. */
 function scannedScore(score: number): string {
   const isInteger = Number.isInteger(score) && Math.abs(score) <= 2 ** 62;
-  return isInteger ? BigInt(score).toString() : doubleText(score);
+  return isInteger ? BigInt(score).toString() : formatDouble(score);
 }

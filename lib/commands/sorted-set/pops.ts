@@ -1,7 +1,7 @@
 /**
  * ZPOPMIN, ZPOPMAX and ZMPOP. The blocking variants reuse `popMembers` and `popFromFirstSortedSet`.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
@@ -51,7 +51,7 @@ export function popFrom(call: Call, key: Buffer, end: PopEnd, count: number): re
 export function popFirst(call: Call, { keys, end, count }: PopRequest<PopEnd>): Reply {
   for (const key of keys) {
     const popped = popFrom(call, key, end, count);
-    if (popped.length > 0) return [own(key), popped.map(memberWithScore)];
+    if (popped.length > 0) return [ownedCopy(key), popped.map(memberWithScore)];
   }
   return nullArray;
 }

@@ -3,7 +3,7 @@
  * With BLOCK, the client waits until entries are available (`blocking.ts`).
  */
 
-import { mapKey, own } from '../../base/bytes.ts';
+import { mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { GroupedReply, nullArray, type Reply } from '../../redis/resp/reply.ts';
 import { lineOfGroup } from '../../replication/transactions/waiting-room.ts';
@@ -104,7 +104,7 @@ function readStreams(call: Call, reading: Reading): Reply {
   const found: (readonly [Buffer, Reply])[] = [];
   for (const source of sources) {
     const entries = entriesOf(call, source, reading);
-    if (entries !== undefined) found.push([own(source.key), entries]);
+    if (entries !== undefined) found.push([ownedCopy(source.key), entries]);
   }
   return found.length === 0 ? nullArray : new GroupedReply(found);
 }

@@ -178,8 +178,8 @@ export function entryValue(id: StreamId, fields: readonly Buffer[]): string {
   let bytes = 0;
   for (const field of fields) bytes += field.length + 2;
   const writer = new ByteWriter(bytes);
-  for (const field of fields) writer.text(field);
-  return letters.entry + id.slice(2, 8) + mapKey(writer.done());
+  for (const field of fields) writer.lengthPrefixed(field);
+  return letters.entry + id.slice(2, 8) + mapKey(writer.finish());
 }
 
 export function readEntry(value: string): readonly Buffer[] {

@@ -1,8 +1,8 @@
 /** BITFIELD and BITFIELD_RO, which access several integers within a string atomically. */
-import { copied, emptyBytes } from '../../base/bytes.ts';
+import { emptyBytes, pooledCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
-import { highestOf } from '../../base/lists.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
+import { maxValueOf } from '../../base/lists.ts';
 import { ringStringBytesMax } from '../../model/strings/apply.ts';
 import { numberIfExact, parseInt64 } from '../../model/strings/integers.ts';
 import type { Visible } from '../../model/strings/update.ts';
@@ -98,8 +98,12 @@ export function setBitInUnit(call: Call, key: Buffer, offset: number, bit: 0 | 1
   return changeFields(call, key, [set])[0] ?? null;
 }
 
-function readFields(call: Call, key: Buffer, operations: readonly Operation[]): Later<Reply> {
-  return after(lookUp(call, key, true), (shown) =>
+function readFields(
+  call: Call,
+  key: Buffer,
+  operations: readonly Operation[],
+): MaybePromise<Reply> {
+  return andThen(lookUp(call, key, true), (shown) =>
     operations.map(({ offset, type }) =>
       numberIfExact(readField(shown?.bytes ?? emptyBytes, offset, type)),
     ),
@@ -118,7 +122,7 @@ function changeFields(call: Call, key: Buffer, operations: readonly Operation[])
     const result = update(call, key, change, call.session.db, told) as UpdateResult;
     bytes = result.after?.bytes ?? bytes;
   };
-  const length = highestOf(operations, ({ kind, offset, type }) =>
+  const length = maxValueOf(operations, ({ kind, offset, type }) =>
     kind === 'get' ? 0 : Math.ceil((offset + type.bits) / 8),
   );
   const grows = length > bytes.length;
@@ -134,7 +138,7 @@ function changeFields(call: Call, key: Buffer, operations: readonly Operation[])
     if (next === undefined) return null;
     if (grows || next !== old) {
       const start = Math.floor(offset / 8);
-      const part = copied(bytes, start, Math.ceil((offset + type.bits) / 8));
+      const part = pooledCopy(bytes, start, Math.ceil((offset + type.bits) / 8));
       writeField(part, offset % 8, type.bits, next);
       write(start, part, events);
       events = [];

@@ -1,8 +1,8 @@
 /** BITOP combines strings bitwise. Shorter inputs are padded with zeros. */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { after } from '../../base/later.ts';
-import { highestOf } from '../../base/lists.ts';
+import { andThen } from '../../base/later.ts';
+import { maxValueOf } from '../../base/lists.ts';
 import type { Command, Handler } from '../core/command.ts';
 import { lookUp, update } from '../keyspace/access.ts';
 import { readEach } from '../keyspace/fan-out.ts';
@@ -41,7 +41,7 @@ const operators: ReadonlyMap<string, Combine | 'not'> = new Map<string, Combine 
 
 function combined(combine: Combine | 'not', sources: readonly Buffer[]): Buffer {
   const [first = emptyBytes, ...others] = sources;
-  const result = Buffer.alloc(highestOf(sources, ({ length }) => length));
+  const result = Buffer.alloc(maxValueOf(sources, ({ length }) => length));
   result.set(first);
   if (combine !== 'not') for (const source of others) combine(result, source);
   else for (let at = 0; at < result.length; at += 1) result[at] = ~(result[at] as number);
@@ -55,7 +55,7 @@ const bitop: Handler = (call, args) => {
     throw new RedisError('ERR BITOP NOT must be called with a single source key.');
   }
   const target = argument(args, 2);
-  return after(
+  return andThen(
     readEach(call, args.slice(3), (key) => lookUp(call, key)),
     (found) => {
       const bytes = combined(
@@ -67,7 +67,7 @@ const bitop: Handler = (call, args) => {
         bytes.length === 0
           ? update(call, target, { kind: 'delete' })
           : update(call, target, { kind: 'set', bytes, expireAtMs: 0 }, db, [keyEvents.set]);
-      return after(done, () => bytes.length);
+      return andThen(done, () => bytes.length);
     },
   );
 };

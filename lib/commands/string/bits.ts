@@ -3,7 +3,7 @@
  * zeros.
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { after, shaped } from '../../base/later.ts';
+import { andThen, mapResult } from '../../base/later.ts';
 import type { Command, Handler } from '../core/command.ts';
 import { lookUp, update } from '../keyspace/access.ts';
 import { firstArgument } from '../metadata/command-metadata.ts';
@@ -21,14 +21,14 @@ const setbit: Handler = (call, args) => {
   const bit = integerWithin(argument(args, 3), 0, 1, noBit) === 1 ? 1 : 0;
   if (call.unit !== undefined) return setBitInUnit(call, argument(args, 1), offset, bit);
   const change = { kind: 'set-bit', offset, bit } as const;
-  return shaped(update(call, argument(args, 1), change), ({ before }) =>
+  return mapResult(update(call, argument(args, 1), change), ({ before }) =>
     before === undefined ? 0 : bitAt(before.bytes, offset),
   );
 };
 
 const getbit: Handler = (call, args) => {
   const offset = bitOffset(call, argument(args, 2));
-  return after(lookUp(call, argument(args, 1), true), (shown) =>
+  return andThen(lookUp(call, argument(args, 1), true), (shown) =>
     shown === undefined ? 0 : bitAt(shown.bytes, offset),
   );
 };
@@ -66,7 +66,7 @@ const bitcount: Handler = (call, args) => {
   const range = { first, last, inBits: isInBits(args[4]) };
   // Compare negative indexes before clamping, which could map both to the start of the string.
   const empty = first < 0 && last !== undefined && last < 0 && first > last;
-  return after(lookUp(call, argument(args, 1), true), (shown) =>
+  return andThen(lookUp(call, argument(args, 1), true), (shown) =>
     shown === undefined || empty ? 0 : countBits(shown.bytes, ...bitsOf(range, shown.bytes)),
   );
 };
@@ -79,7 +79,7 @@ const bitpos: Handler = (call, args) => {
   const first = placeOf(args[3]) ?? 0;
   const inBits = isInBits(args[5]);
   const range = { first, last: placeOf(args[4]), inBits };
-  return after(lookUp(call, argument(args, 1), true), (shown) => {
+  return andThen(lookUp(call, argument(args, 1), true), (shown) => {
     if (shown === undefined) return bit === 0 ? 0 : -1;
     const [first, last] = bitsOf(range, shown.bytes);
     if (first > last) return -1;

@@ -4,7 +4,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
-import { type Later, shaped } from '../../base/later.ts';
+import { type MaybePromise, mapResult } from '../../base/later.ts';
 import { int64Min, parseInteger } from '../../model/strings/integers.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
@@ -13,8 +13,8 @@ import { update } from '../keyspace/access.ts';
 import { firstArgument } from '../metadata/command-metadata.ts';
 import { argument, integer64 } from '../protocol/arguments.ts';
 
-function increment(call: Call, key: Buffer, by: bigint): Later<Reply> {
-  return shaped(update(call, key, { kind: 'increment', by }), sum);
+function increment(call: Call, key: Buffer, by: bigint): MaybePromise<Reply> {
+  return mapResult(update(call, key, { kind: 'increment', by }), sum);
 }
 
 function sum(result: UpdateResult): Reply {
@@ -23,15 +23,15 @@ function sum(result: UpdateResult): Reply {
   return value;
 }
 
-function decrementBy(call: Call, args: readonly Buffer[]): Later<Reply> {
+function decrementBy(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   const by = integer64(argument(args, 2));
   if (by === int64Min) throw new RedisError('ERR decrement would overflow');
   return increment(call, argument(args, 1), -by);
 }
 
-function incrementByFloat(call: Call, args: readonly Buffer[]): Later<Reply> {
+function incrementByFloat(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   const by = argument(args, 2).toString('latin1');
-  return shaped(update(call, argument(args, 1), { kind: 'increment-float', by }), (result) => {
+  return mapResult(update(call, argument(args, 1), { kind: 'increment-float', by }), (result) => {
     assert(result.after !== undefined, 'a float increment must produce a value');
     return result.after.bytes;
   });

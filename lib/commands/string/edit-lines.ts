@@ -10,7 +10,13 @@
  * `request-timeout-ms`.
  */
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
-import { after, Deferred, isLater, type Later, outcomeOf } from '../../base/later.ts';
+import {
+  andThen,
+  Deferred,
+  isPromise,
+  type MaybePromise,
+  runWithCallbacks,
+} from '../../base/later.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
 import { timesAnew } from '../../cluster/leadership/succession.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -69,7 +75,7 @@ export class EditLines implements EditScheduler {
     this.#storedBytes = storedBytes;
   }
 
-  run(call: Call, args: readonly Buffer[], handler: Handler): Later<Reply> {
+  run(call: Call, args: readonly Buffer[], handler: Handler): MaybePromise<Reply> {
     const { session, ports } = call;
     const key = argument(args, 1);
     const needsNone = !ports.cluster.severalMembers && this.#isShort(session.db, key);
@@ -78,7 +84,7 @@ export class EditLines implements EditScheduler {
     const line = this.#lines.get(name);
     if (line !== undefined) return join(line, call, args, handler);
     const reply = handler(call, args);
-    if (needsNone || !isLater(reply)) return reply;
+    if (needsNone || !isPromise(reply)) return reply;
     const behind: Waiting[] = [];
     const goOn = (): void => void this.#serve(name, behind);
     this.#lines.set(name, behind);
@@ -154,30 +160,30 @@ function answer(first: Waiting, all: readonly Waiting[]): Deferred<void> {
   const done = new Deferred<void>();
   const end = (tell: (answer: Deferred<Reply> | undefined, at: number) => void): void => {
     for (const [at, waiting] of all.entries()) tell(release(waiting), at);
-    done.settle();
+    done.resolve();
   };
-  outcomeOf(
+  runWithCallbacks(
     () => runTogether(first, all),
-    (replies) => end((answer, at) => answer?.settle(replies[at] ?? null)),
+    (replies) => end((answer, at) => answer?.resolve(replies[at] ?? null)),
     (error) => end((answer) => answer?.fail(error)),
   );
   return done;
 }
 
-function runTogether(first: Waiting, all: readonly Waiting[]): Later<readonly Reply[]> {
+function runTogether(first: Waiting, all: readonly Waiting[]): MaybePromise<readonly Reply[]> {
   const { call, handler, args, sinceMs } = first;
   const { session, ports } = call;
   const { db, r, w } = session;
   if (ports.health.stoodStillSince(sinceMs)) throw new NotCoordinator();
-  if (all.length === 1) return after(handler(call, args), (reply) => [reply]);
+  if (all.length === 1) return andThen(handler(call, args), (reply) => [reply]);
   const key = argument(args, 1);
-  const attempt = (movesLeft: number): Later<readonly Reply[]> => {
+  const attempt = (movesLeft: number): MaybePromise<readonly Reply[]> => {
     const node = ports.keyspace.units.nodeFor(db, [key]);
     if (node === 'several') throw new NotCoordinator();
     if (node !== 'here') {
       for (const one of all) noteWrite(one.call, db, key);
       const batch = { watched: [], commands: all.map((one) => one.args), isCounted: true };
-      return after(delegate(call, node, batch), (reply) =>
+      return andThen(delegate(call, node, batch), (reply) =>
         Array.isArray(reply) ? reply : all.map(() => reply),
       );
     }

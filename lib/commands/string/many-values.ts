@@ -2,7 +2,7 @@
 
 import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Call, Command, Handler } from '../core/command.ts';
 import { glance, update } from '../keyspace/access.ts';
@@ -18,8 +18,8 @@ import { noOwnerOfAll, refuseApart } from '../transactions/apart.ts';
 import { asUnit, delegateOne } from '../transactions/together.ts';
 import { mget } from './mget.ts';
 
-function exists(call: Call, key: Buffer): Later<boolean> {
-  return after(glance(call, key, true), (shown) => shown !== undefined);
+function exists(call: Call, key: Buffer): MaybePromise<boolean> {
+  return andThen(glance(call, key, true), (shown) => shown !== undefined);
 }
 
 /** Parses the key-value pairs of MSET and MSETNX. If a key is repeated, its last value wins. */
@@ -34,7 +34,11 @@ function pairsOf(args: readonly Buffer[], command: string): { keys: Buffer[]; va
   };
 }
 
-function setEach(call: Call, keys: readonly Buffer[], values: readonly Buffer[]): Later<unknown> {
+function setEach(
+  call: Call,
+  keys: readonly Buffer[],
+  values: readonly Buffer[],
+): MaybePromise<unknown> {
   return writeEach(call, keys, (key, index) =>
     update(call, key, { kind: 'set', bytes: argument(values, index), expireAtMs: 0 }),
   );
@@ -42,17 +46,17 @@ function setEach(call: Call, keys: readonly Buffer[], values: readonly Buffer[])
 
 const mset: Handler = (call, args) => {
   const { keys, values } = pairsOf(args, 'mset');
-  return after(setEach(call, keys, values), () => ok);
+  return andThen(setEach(call, keys, values), () => ok);
 };
 
 /** Sets all keys if none of them exists. */
 const msetnx: Handler = (call, args) => {
   const { keys, values } = pairsOf(args, 'msetnx');
-  return after(
+  return andThen(
     readEach(call, keys, (key) => exists(call, key)),
     (found) => {
       if (found.includes(true)) return 0;
-      return after(setEach(call, keys, values), () => 1);
+      return andThen(setEach(call, keys, values), () => 1);
     },
   );
 };
@@ -81,20 +85,20 @@ const msetnxOfOneCoordinator: Handler = (call, args) => {
  * without waiting for the disk. A large request starts its writes in slices, so it holds the locks
  * until they are committed.
  */
-function setNewTogether(call: Call, args: readonly Buffer[]): Later<Reply> {
+function setNewTogether(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   const { keys, values } = pairsOf(args, 'msetnx');
   const started = call.coordinator.exclusive(call.session.db, keys, (inside) => {
     const within = { ...call, coordinator: inside };
-    return after(
+    return andThen(
       readEach(within, keys, (key) => exists(within, key)),
       (found) => {
         const free = !found.includes(true);
         const outcome = { free, done: free ? setEach(within, keys, values) : undefined };
-        return args.length > largeRequestArguments ? after(outcome.done, () => outcome) : outcome;
+        return args.length > largeRequestArguments ? andThen(outcome.done, () => outcome) : outcome;
       },
     );
   });
-  return after(started, ({ free, done }) => after(done, () => (free ? 1 : 0)));
+  return andThen(started, ({ free, done }) => andThen(done, () => (free ? 1 : 0)));
 }
 
 const onKeys = { group: 'string', overlaps: true } as const;

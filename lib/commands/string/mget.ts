@@ -7,8 +7,8 @@
  * values are. A ring has no such guarantee, and sizes its slices by bytes.
  */
 import { hashableKey } from '../../base/hashable.ts';
-import { after, type Later } from '../../base/later.ts';
-import { nextTurn } from '../../base/runtime/in-turns.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
+import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
 import { AggregateHeader, noReply, Replies, type Reply } from '../../redis/resp/reply.ts';
 import { replyBytes } from '../../redis/resp/reply-size.ts';
 import type { Call, Handler } from '../core/command.ts';
@@ -31,14 +31,14 @@ export const mget: Handler = (call, args) => {
   return mayStream && stream ? streamValues(call, keys, stream) : readValues(call, keys);
 };
 
-function readValues(call: Call, keys: readonly Buffer[]): Later<Reply> {
+function readValues(call: Call, keys: readonly Buffer[]): MaybePromise<Reply> {
   const budget = new ReplyBudget(call);
   const values = readEach(call, keys, (key) =>
     budget.isExceeded
       ? null
-      : after(readString(call, key), (shown) => budget.admit(bytesOrNull(shown))),
+      : andThen(readString(call, key), (shown) => budget.admit(bytesOrNull(shown))),
   );
-  return after(values, (all) => budget.finish(all));
+  return andThen(values, (all) => budget.finish(all));
 }
 
 /** Like `readValues`, but holds the value of a repeated key only once. */
@@ -53,8 +53,8 @@ async function readSlice(call: Call, keys: readonly Buffer[]): Promise<Reply> {
   const values = await readEach<Reply>(call, keys, (key, index) => {
     if (budget.isExceeded) return null;
     // A repeated key still counts as a keyspace hit or miss.
-    if (sources[index] !== index) return after(lookUpAny(call, key, true), () => null);
-    return after(readString(call, key), (shown) => budget.admit(bytesOrNull(shown)));
+    if (sources[index] !== index) return andThen(lookUpAny(call, key, true), () => null);
+    return andThen(readString(call, key), (shown) => budget.admit(bytesOrNull(shown)));
   });
   return budget.finish(sources.map((index) => values[index] ?? null));
 }
@@ -84,7 +84,7 @@ async function streamValues(
     at += values.length;
     if (at === keys.length) return new Replies(part);
     if (severalMembers) sliceKeys = nextSliceKeys(values);
-    await nextTurn(call.ports.system.timers);
+    await yieldToEventLoop(call.ports.system.timers);
   }
   return noReply;
 }

@@ -3,7 +3,7 @@
  * (`model/strings/`), which the key's coordinator applies. A handler only parses the arguments,
  * submits the update and builds the reply from the old and new state.
  */
-import { after, shaped } from '../../base/later.ts';
+import { andThen, mapResult } from '../../base/later.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { unconditionally } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
@@ -57,16 +57,16 @@ function oneIfApplied(result: UpdateResult): Reply {
  * so it needs a copy.
  */
 const get: Handler = (call, args) =>
-  after(readValue(call, argument(args, 1), !call.batched), bytesOrNull);
+  andThen(readValue(call, argument(args, 1), !call.batched), bytesOrNull);
 
 const set: Handler = (call, args) => {
   const key = argument(args, 1);
   const bytes = argument(args, 2);
   if (args.length === 3) {
-    return shaped(update(call, key, { kind: 'set', bytes, expireAtMs: 0 }), okIfApplied);
+    return mapResult(update(call, key, { kind: 'set', bytes, expireAtMs: 0 }), okIfApplied);
   }
   const change = setUpdate(call, args);
-  return shaped(update(call, key, change), change.readsOld ? bytesBefore(call) : okIfApplied);
+  return mapResult(update(call, key, change), change.readsOld ? bytesBefore(call) : okIfApplied);
 };
 
 /**
@@ -130,7 +130,7 @@ function instantOf(call: Call, expiry: ExpiryOption | undefined, command: string
 }
 
 const setnx: Handler = (call, args) =>
-  shaped(
+  mapResult(
     update(call, argument(args, 1), {
       kind: 'set',
       bytes: argument(args, 2),
@@ -145,12 +145,12 @@ function setWithExpiry(form: ExpiryForm, command: string): Handler {
   return (call, args) => {
     const expireAtMs = instantOf(call, { form, text: argument(args, 2) }, command);
     const change: Update = { kind: 'set', bytes: argument(args, 3), expireAtMs };
-    return shaped(update(call, argument(args, 1), change), okIfApplied);
+    return mapResult(update(call, argument(args, 1), change), okIfApplied);
   };
 }
 
 const getset: Handler = (call, args) =>
-  shaped(
+  mapResult(
     update(call, argument(args, 1), {
       kind: 'set',
       bytes: argument(args, 2),
@@ -164,7 +164,7 @@ const getdel: Handler = (call, args) => {
   const deletion = { kind: 'delete', ...stringsOnly(call) } as const;
   const key = argument(args, 1);
   const removed = counted(call.statistics, remove(call, key, deletion));
-  return after(orTellMiss(call, key, removed), bytesOrNull);
+  return andThen(orTellMiss(call, key, removed), bytesOrNull);
 };
 
 const getex: Handler = (call, args) => {
@@ -172,7 +172,7 @@ const getex: Handler = (call, args) => {
   const options = new Options(args, 2);
   let expiry: ExpiryOption | 'persist' | undefined;
   while (!options.done) expiry = nextExpiry(options, expiry, 'persist', 'persist');
-  if (expiry === undefined) return after(readValue(call, key), bytesOrNull);
+  if (expiry === undefined) return andThen(readValue(call, key), bytesOrNull);
   const only = stringsOnly(call);
   const change: Update =
     expiry === 'persist'
@@ -184,12 +184,12 @@ const getex: Handler = (call, args) => {
           ...only,
         };
   const done = update(call, key, change);
-  if (!call.notifier.isOn) return shaped(done, bytesBefore(call));
+  if (!call.notifier.isOn) return mapResult(done, bytesBefore(call));
   const found = counted(
     call.statistics,
-    after(done, ({ before }) => before),
+    andThen(done, ({ before }) => before),
   );
-  return after(orTellMiss(call, key, found), bytesOrNull);
+  return andThen(orTellMiss(call, key, found), bytesOrNull);
 };
 
 function pathOfGetex(args: readonly Buffer[]): AccessPath {

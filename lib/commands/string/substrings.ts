@@ -1,7 +1,7 @@
 /** Substring commands: APPEND, STRLEN, GETRANGE, SETRANGE and LCS. */
-import { copied, emptyBytes } from '../../base/bytes.ts';
+import { emptyBytes, pooledCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, shaped } from '../../base/later.ts';
+import { andThen, mapResult } from '../../base/later.ts';
 import type { Visible } from '../../model/strings/update.ts';
 import { MapReply, type Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
@@ -14,7 +14,7 @@ import { edits } from './edit-lines.ts';
 import { lcsTableBytes, longestCommonSubsequence } from './lcs.ts';
 
 const append: Handler = (call, args) =>
-  shaped(
+  mapResult(
     update(call, argument(args, 1), { kind: 'append', bytes: argument(args, 2) }),
     lengthAfter,
   );
@@ -23,7 +23,7 @@ const setrange: Handler = (call, args) => {
   const offset = clampedInteger(argument(args, 2));
   if (offset < 0) throw new RedisError('ERR offset is out of range');
   const change = { kind: 'set-range', offset, bytes: argument(args, 3) } as const;
-  return shaped(update(call, argument(args, 1), change), lengthAfter);
+  return mapResult(update(call, argument(args, 1), change), lengthAfter);
 };
 
 function lengthAfter(result: UpdateResult): Reply {
@@ -34,14 +34,14 @@ function lengthOf(shown: Visible | undefined): number {
   return shown === undefined ? 0 : shown.bytes.length;
 }
 
-const strlen: Handler = (call, args) => after(lookUp(call, argument(args, 1), true), lengthOf);
+const strlen: Handler = (call, args) => andThen(lookUp(call, argument(args, 1), true), lengthOf);
 
 /** GETRANGE and SUBSTR. Both indexes are inclusive, and negative indexes count from the end. */
 const getrange: Handler = (call, args) => {
   const first = clampedInteger(argument(args, 2));
   const last = clampedInteger(argument(args, 3));
-  return after(lookUp(call, argument(args, 1), true), (shown) =>
-    shown === undefined ? emptyBytes : copied(slice(shown.bytes, first, last)),
+  return andThen(lookUp(call, argument(args, 1), true), (shown) =>
+    shown === undefined ? emptyBytes : pooledCopy(slice(shown.bytes, first, last)),
   );
 };
 
@@ -62,7 +62,7 @@ interface LcsOptions {
 const lcs: Handler = (call, args) => {
   const options = lcsOptions(args);
   const tableBytesMax = call.ports.settings.number('proto-max-bulk-len');
-  return after(
+  return andThen(
     readEach(call, args.slice(1, 3), (key) => lookUpAny(call, key)),
     ([a, b]) => {
       if (isCollection(a) || isCollection(b)) {

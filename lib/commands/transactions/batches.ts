@@ -2,7 +2,7 @@
  * Routes an EXEC. Its commands are forwarded to a node that owns all their keys and run there as
  * one transaction. If there is no such node, they run sequentially without atomicity (in-order.ts).
  */
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
 import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
 import type { Unit } from '../../replication/transactions/unit.ts';
@@ -21,7 +21,7 @@ import { haveChanged } from './versions.ts';
 /**
  * `reroutesLeft` limits how often the batch may be rerouted to a new coordinator before it starts.
  */
-export function execWhere(call: Call, batch: Batch, movesLeft: number): Later<Reply> {
+export function execWhere(call: Call, batch: Batch, movesLeft: number): MaybePromise<Reply> {
   const { session, ports } = call;
   const { db, watched, queue, used } = batch;
   const keys = watched.length === 0 ? used : [...watched.map(({ key }) => key), ...used];
@@ -74,10 +74,10 @@ function delegateAll(
   peer: PeerRef,
   watched: readonly Watched[],
   queue: readonly QueuedCommand[],
-): Later<Reply> {
+): MaybePromise<Reply> {
   const reply = send(call, peer, watched, queue);
   if (!call.diagnostics.isMonitored) return reply;
-  return after(reply, (answers) => {
+  return andThen(reply, (answers) => {
     const hasRun = Array.isArray(answers);
     if (hasRun) for (const { entry, args } of queue) call.diagnostics.show(entry, call, args);
     return answers;
@@ -100,8 +100,8 @@ function lookUpOf({ entry }: QueuedCommand): LookUp | undefined {
 function execTogether(
   call: Call,
   { db, watched, queue, used }: Batch,
-  elsewhere: (() => Later<Reply>) | undefined,
-): Later<Reply> {
+  elsewhere: (() => MaybePromise<Reply>) | undefined,
+): MaybePromise<Reply> {
   const { session, ports } = call;
   const { r, w, user } = session;
   const keys = used.map((key) => ({ db, key }));
@@ -141,7 +141,7 @@ function execApart(
   watched: readonly Watched[],
   queue: readonly QueuedCommand[],
   keys: readonly Buffer[],
-): Later<Reply> {
+): MaybePromise<Reply> {
   const { session, coordinator } = call;
   const { db } = session;
   if (keys.length === 0) return answerOf(runBatch(call, watched, queue));
@@ -169,7 +169,7 @@ function send(
   peer: PeerRef,
   watched: readonly Watched[],
   queue: readonly QueuedCommand[],
-): Later<Reply> {
+): MaybePromise<Reply> {
   for (const { entry, args } of queue) {
     if (!entry.mayWrite) continue;
     for (const key of entry.keysOf(args)) noteWrite(call, call.session.db, key);

@@ -2,8 +2,8 @@
  * Runs the commands of an EXEC that cannot be atomic. Its writes are started together, so that they
  * share a commit.
  */
-import { after, isLater, type Later } from '../../base/later.ts';
-import { nextTurn } from '../../base/runtime/in-turns.ts';
+import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
+import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
 import {
   ErrorReply,
   NoReply,
@@ -28,9 +28,9 @@ export function runBatch(
   call: Call,
   watched: readonly Watched[],
   queue: readonly QueuedCommand[],
-): Later<Later<Reply>[] | undefined> {
+): MaybePromise<MaybePromise<Reply>[] | undefined> {
   const batch = { ...call, batched: true };
-  return after(haveChanged(batch, watched), (differs) =>
+  return andThen(haveChanged(batch, watched), (differs) =>
     differs ? undefined : start(batch, queue),
   );
 }
@@ -39,15 +39,16 @@ export function runBatch(
  * Starts the commands with the same ordering rules as a pipeline. Replies that only await the disk
  * are returned unresolved, so that other clients need not wait for them.
  */
-async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later<Reply>[]> {
+async function start(call: Call, queue: readonly QueuedCommand[]): Promise<MaybePromise<Reply>[]> {
   const { ports } = call;
   const { timers } = ports.system;
   const inFlight = ports.cluster.severalMembers ? new KeysInFlight() : undefined;
-  const replies: Later<Reply>[] = [];
+  const replies: MaybePromise<Reply>[] = [];
   const budget = new ReplyBudget(call);
   let open: PromiseLike<Reply>[] = [];
   for (const { entry, args } of queue) {
-    if (replies.length > 0 && replies.length % commandsPerSlice === 0) await nextTurn(timers);
+    if (replies.length > 0 && replies.length % commandsPerSlice === 0)
+      await yieldToEventLoop(timers);
     if (budget.skips(entry)) continue;
     const overlaps = entry.overlaps(args);
     if (open.length > 0 && (!overlaps || inFlight?.isCrowded === true)) {
@@ -59,10 +60,10 @@ async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later
     const turn = overlaps ? inFlight?.turnOf(way, keys) : undefined;
     // Wait here, so that nothing after the batch starts until all of its commands have started.
     if (turn !== undefined) await turn;
-    const reply = after(entry.run(call, args), (answer) =>
+    const reply = andThen(entry.run(call, args), (answer) =>
       budget.finish(budget.admitReplyOf(entry, answer)),
     );
-    if (overlaps && isLater(reply)) {
+    if (overlaps && isPromise(reply)) {
       open.push(reply);
       inFlight?.add(way, keys, reply, undefined);
       inFlight?.weigh(way.path, args.length, reply);
@@ -73,7 +74,9 @@ async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Later
 }
 
 /** Waits for the commands' replies and combines them into the reply to EXEC. */
-export async function answerOf(batch: Later<Later<Reply>[] | undefined>): Promise<Reply> {
+export async function answerOf(
+  batch: MaybePromise<MaybePromise<Reply>[] | undefined>,
+): Promise<Reply> {
   const replies = await batch;
   if (replies === undefined) return nullArray;
   const answers = await Promise.all(replies);

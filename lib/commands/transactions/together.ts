@@ -4,7 +4,7 @@
  * no such node, the `crossShard` fallback runs instead.
  */
 import { assert } from '../../base/assert.ts';
-import { after, isExpected, isLater, type Later, shaped } from '../../base/later.ts';
+import { andThen, isExpected, isPromise, type MaybePromise, mapResult } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { timesAnew } from '../../cluster/leadership/succession.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
@@ -97,9 +97,13 @@ export function runInside(call: Call, entry: CommandEntry, args: readonly Buffer
 }
 
 /** Runs a handler and converts a failure to an error reply. */
-export function replyOf(handler: Handler, call: Call, args: readonly Buffer[]): Later<Reply> {
+export function replyOf(
+  handler: Handler,
+  call: Call,
+  args: readonly Buffer[],
+): MaybePromise<Reply> {
   try {
-    return shaped(handler(call, args), (reply) => reply, errorReply);
+    return mapResult(handler(call, args), (reply) => reply, errorReply);
   } catch (error) {
     return errorReply(error);
   }
@@ -152,7 +156,7 @@ export function asUnit(
   apart: Handler = handler,
   { looksUp, targetOf, travels }: UnitTerms = {},
 ): Handler {
-  const run = (call: Call, args: readonly Buffer[], movesLeft: number): Later<Reply> => {
+  const run = (call: Call, args: readonly Buffer[], movesLeft: number): MaybePromise<Reply> => {
     if (call.unit !== undefined) return handler(call, args);
     const { session, ports } = call;
     const { db, contexts } = session;
@@ -177,7 +181,7 @@ export function asUnit(
       movesLeft > 0 && !call.settledHere ? () => run(call, kept, movesLeft - 1) : undefined,
     );
     // Until it has executed, the transaction may restart after the request buffer has been reused.
-    if (isLater(answer) && !isExpected(answer)) kept = copiedAll(args);
+    if (isPromise(answer) && !isExpected(answer)) kept = copiedAll(args);
     return answer;
   };
   return (call, args) => run(call, args, timesAnew);
@@ -205,10 +209,13 @@ export function delegateOne(
   peer: PeerRef,
   args: readonly Buffer[],
   keys: readonly Buffer[],
-): Later<Reply> {
+): MaybePromise<Reply> {
   const onlyReads = call.ownNames.find(args)?.mayWrite === false;
   if (!onlyReads) for (const key of keys) noteWrite(call, call.session.db, key);
-  return after(delegate(call, peer, { watched: [], commands: [args], isCounted: true }), onlyReply);
+  return andThen(
+    delegate(call, peer, { watched: [], commands: [args], isCounted: true }),
+    onlyReply,
+  );
 }
 
 /** Unwraps the reply of a single-command batch. Throws if the batch or the command failed. */

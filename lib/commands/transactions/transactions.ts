@@ -5,10 +5,10 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
-import { flatOf } from '../../base/lists.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
+import { fastFlatMap } from '../../base/lists.ts';
 import { timesAnew } from '../../cluster/leadership/succession.ts';
 import { ErrorReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import { keyText } from '../../replication/transactions/unit.ts';
@@ -48,7 +48,7 @@ export function leaveTransaction(session: Session): void {
   if (session.watched.size > 0) session.watched.clear();
 }
 
-function watch(call: Call, args: readonly Buffer[]): Later<Reply> {
+function watch(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   const { session } = call;
   const { db } = session;
   if (session.queue !== undefined) throw new RedisError('ERR WATCH inside MULTI is not allowed');
@@ -59,8 +59,8 @@ function watch(call: Call, args: readonly Buffer[]): Later<Reply> {
       `ERR a connection may watch at most ${watchedKeysMax} keys; use UNWATCH to release them`,
     );
   }
-  const owned = keys.map(own);
-  return after(
+  const owned = keys.map(ownedCopy);
+  return andThen(
     readEach(call, owned, (key) => versionNow(call, db, key)),
     (versions) => {
       for (const [index, key] of owned.entries()) {
@@ -76,7 +76,7 @@ function unwatch({ session }: Call): Reply {
   return ok;
 }
 
-function exec(call: Call): Later<Reply> {
+function exec(call: Call): MaybePromise<Reply> {
   const { session } = call;
   const { db, queue, queueFailed } = session;
   if (queue === undefined) throw new RedisError('ERR EXEC without MULTI');
@@ -87,8 +87,8 @@ function exec(call: Call): Later<Reply> {
   // Skip the capability check for a single forwarded command, because no other command depends on
   // it.
   if (!call.settledHere || queue.length > 1) refuseUnknownToMembers(call.ports.cluster, queue);
-  const run = (allowed: readonly QueuedCommand[]): Later<Reply> => {
-    const used = flatOf(allowed, ({ entry, args }) => entry.keysOf(args));
+  const run = (allowed: readonly QueuedCommand[]): MaybePromise<Reply> => {
+    const used = fastFlatMap(allowed, ({ entry, args }) => entry.keysOf(args));
     const batch = { db, watched, queue: allowed, used };
     const moves = call.settledHere ? 0 : timesAnew;
     if (!allowed.some(changesSubscriptions)) return execWhere(call, batch, moves);
@@ -109,8 +109,8 @@ function changesSubscriptions({ entry }: QueuedCommand): boolean {
 function runAllowed(
   call: Call,
   queue: readonly QueuedCommand[],
-  run: (allowed: readonly QueuedCommand[]) => Later<Reply>,
-): Later<Reply> {
+  run: (allowed: readonly QueuedCommand[]) => MaybePromise<Reply>,
+): MaybePromise<Reply> {
   const denials = denialsInExec(call, queue);
   const refusals = queue.map(({ entry }, at) => {
     const denial = denials[at];
@@ -118,7 +118,7 @@ function runAllowed(
     noteDenial(call, entry, denial, 'multi');
     return new ErrorReply(refusalInExec(denial));
   });
-  return after(run(queue.filter((_, at) => refusals[at] === undefined)), (reply) => {
+  return andThen(run(queue.filter((_, at) => refusals[at] === undefined)), (reply) => {
     if (!Array.isArray(reply)) return reply;
     const replies: IterableIterator<Reply> = reply.values();
     return refusals.map((refusal) => refusal ?? replies.next().value ?? null);

@@ -2,9 +2,9 @@
  * Key versions for WATCH and for caching clients. A version is a string token that changes whenever
  * the key or one of its elements is written or expires.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { covered, type VersionVector } from '../../model/causal/version-vector.ts';
@@ -20,9 +20,9 @@ const nothingLives = 'nothing ';
 const isGone = `${nothingLives}:`;
 const commandName = Buffer.from('DYN.VERSION');
 
-export function versionNow(call: Call, db: number, key: Buffer): Later<string> {
-  const owned = own(key);
-  return after(call.coordinator.readRecord(db, owned), (record) => {
+export function versionNow(call: Call, db: number, key: Buffer): MaybePromise<string> {
+  const owned = ownedCopy(key);
+  return andThen(call.coordinator.readRecord(db, owned), (record) => {
     if (record === undefined) return '';
     const lastLife = record.vv.length === 0 ? call.ports.keyspace.lastLife(db, owned) : 0;
     if (lastLife > 0) return isGone + lastLife;
@@ -31,7 +31,7 @@ export function versionNow(call: Call, db: number, key: Buffer): Later<string> {
       return versionText(record, nowMs);
     }
     const { unit } = call;
-    if (unit === undefined) return after(version(apart(call, db), [commandName, owned]), String);
+    if (unit === undefined) return andThen(version(apart(call, db), [commandName, owned]), String);
     const elements = unit.anyElements(db, owned);
     // Ignore writes to earlier generations of the key, which only some owners may still remember.
     const writes = elements?.seen.filter((dot) => !covered(record.vv, dot)) ?? [];
@@ -71,7 +71,7 @@ function newestIn(version: string): Stamp {
 
 /** DYN.VERSION. It runs as a transaction, on a node that has the key's elements. */
 export const version: Handler = asUnit(
-  (call, args): Later<Reply> => versionNow(call, call.session.db, argument(args, 1)),
+  (call, args): MaybePromise<Reply> => versionNow(call, call.session.db, argument(args, 1)),
   firstKey,
   () => {
     throw new RedisError('CLUSTERDOWN no node is available to read the elements of this key');
@@ -102,13 +102,13 @@ function textOf(dots: VersionVector): string {
 }
 
 /** True if any of the keys has changed since WATCH. */
-export function haveChanged(call: Call, watched: readonly Watched[]): Later<boolean> {
+export function haveChanged(call: Call, watched: readonly Watched[]): MaybePromise<boolean> {
   if (watched.length === 0) return false;
   const keys = watched.map(({ key }) => key);
   const versions = readEach(call, keys, (key, index) =>
     versionNow(call, watched[index]?.db ?? 0, key),
   );
-  return after(versions, (now) =>
+  return andThen(versions, (now) =>
     watched.some(({ version }, index) => differ(version, now[index])),
   );
 }

@@ -11,7 +11,7 @@ import { type Dot, isDot, makeVersionVector, type VersionVector } from './versio
 
 export function addVersionVector(writer: ByteWriter, vv: VersionVector): ByteWriter {
   writer.varint(vv.length);
-  for (const { actor, stamp } of vv) writer.u48(actor).stamp(stamp);
+  for (const { actor, stamp } of vv) writer.u48(actor).timestamp(stamp);
   return writer;
 }
 
@@ -20,13 +20,13 @@ export function addVersionVector(writer: ByteWriter, vv: VersionVector): ByteWri
  */
 export function readVersionVector(reader: ByteReader): VersionVector {
   const count = reader.varint();
-  reader.need(count * dotBytes);
+  reader.ensureAvailable(count * dotBytes);
   if (count === 1) return [readDot(reader)];
   return makeVersionVector(Array.from({ length: count }, () => readDot(reader)));
 }
 
 function readDot(reader: ByteReader): Dot {
-  const dot = { actor: reader.u48(), stamp: reader.stamp() };
+  const dot = { actor: reader.u48(), stamp: reader.timestamp() };
   if (!isDot(dot)) throw new CodecError('version vector has an invalid dot');
   return dot;
 }

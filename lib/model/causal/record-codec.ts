@@ -15,14 +15,14 @@
  */
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import {
+  allocPooled,
   byteAt,
   copyInto,
-  readStamp,
+  readTimestamp,
   readU48,
-  room,
-  stampBytes,
+  timestampBytes,
   varintBytes,
-  writeStamp,
+  writeTimestamp,
   writeU48,
   writeVarint,
 } from '../../base/bytes.ts';
@@ -32,11 +32,11 @@ import type { Dot, VersionVector } from './version-vector.ts';
 
 export const recordFormat = 1;
 export const actorBytes = 6;
-export const dotBytes = actorBytes + stampBytes;
+export const dotBytes = actorBytes + timestampBytes;
 /**
  * Encoded size of a sibling with an empty value: actor index, timestamp, kind and flags, length.
  */
-const siblingBytesMin = 1 + stampBytes + 1 + 1;
+const siblingBytesMin = 1 + timestampBytes + 1 + 1;
 
 /** Sibling kinds, indexed by their stored code. */
 const kinds: readonly (SiblingKind | undefined)[] = Array.from({ length: 64 }, (_, code) =>
@@ -53,15 +53,16 @@ export function recordBytes({ vv, siblings }: Record): number {
   let total = 1 + varintBytes(vv.length) + varintBytes(siblings.length) + vv.length * dotBytes;
   for (const sibling of siblings) {
     const length = sibling.bytes.length;
-    total += varintBytes(placeOf(vv, sibling.dot)) + stampBytes + 1 + varintBytes(length) + length;
-    if (sibling.order !== sibling.dot.stamp) total += stampBytes;
-    if (sibling.expireAtMs !== 0) total += stampBytes;
+    total +=
+      varintBytes(placeOf(vv, sibling.dot)) + timestampBytes + 1 + varintBytes(length) + length;
+    if (sibling.order !== sibling.dot.stamp) total += timestampBytes;
+    if (sibling.expireAtMs !== 0) total += timestampBytes;
   }
   return total;
 }
 
 export function encodeRecord(record: Record): Buffer {
-  const bytes = room(recordBytes(record));
+  const bytes = allocPooled(recordBytes(record));
   writeRecord(bytes, 0, record);
   return bytes;
 }
@@ -79,7 +80,7 @@ export function writeRecord(target: Buffer, offset: number, { vv, siblings }: Re
 export function writeDots(target: Buffer, vv: VersionVector, offset: number): number {
   let at = offset;
   for (const { actor, stamp } of vv) {
-    at = writeStamp(target, stamp, writeU48(target, actor, at));
+    at = writeTimestamp(target, stamp, writeU48(target, actor, at));
   }
   return at;
 }
@@ -88,7 +89,7 @@ export function writeDots(target: Buffer, vv: VersionVector, offset: number): nu
 export function readDot(source: Buffer, offset: number): Dot {
   return {
     actor: readU48(source, offset),
-    stamp: readStamp(source, offset + actorBytes),
+    stamp: readTimestamp(source, offset + actorBytes),
   };
 }
 
@@ -102,11 +103,11 @@ export function decodeRecord(source: Buffer, start = 0, end: number = source.len
   checkFormat(reader.byte());
   const actors = reader.varint();
   const count = reader.varint();
-  reader.need(actors * dotBytes + count * siblingBytesMin);
+  reader.ensureAvailable(actors * dotBytes + count * siblingBytesMin);
   const vv = readDots(reader, actors);
   const siblings = new Array<Sibling>(count);
   for (let at = 0; at < count; at += 1) siblings[at] = readSibling(reader, vv);
-  reader.finish();
+  reader.expectEnd();
   const record = { vv, siblings };
   const fault = faultOf(record);
   if (fault !== undefined) throw new CodecError(fault);
@@ -173,13 +174,13 @@ export function peekWinner(source: Buffer, start: number, into: WinnerView): Win
     const place = varintAt(source, at);
     at += varintBytes(place);
     const actor = readU48(source, vvAt + place * dotBytes);
-    const stamp = readStamp(source, at);
-    const flags = byteAt(source, at + stampBytes);
-    at += stampBytes + 1;
-    const order = (flags & hasOrder) === 0 ? stamp : readStamp(source, at);
-    if ((flags & hasOrder) !== 0) at += stampBytes;
-    const expireAtMs = (flags & hasExpiry) === 0 ? 0 : readStamp(source, at);
-    if ((flags & hasExpiry) !== 0) at += stampBytes;
+    const stamp = readTimestamp(source, at);
+    const flags = byteAt(source, at + timestampBytes);
+    at += timestampBytes + 1;
+    const order = (flags & hasOrder) === 0 ? stamp : readTimestamp(source, at);
+    if ((flags & hasOrder) !== 0) at += timestampBytes;
+    const expireAtMs = (flags & hasExpiry) === 0 ? 0 : readTimestamp(source, at);
+    if ((flags & hasExpiry) !== 0) at += timestampBytes;
     const length = varintAt(source, at);
     at += varintBytes(length);
     const kind = flags & kindMask;
@@ -203,11 +204,11 @@ export function peekWinner(source: Buffer, start: number, into: WinnerView): Win
  */
 export function stateOf({ vv, siblings }: Record): Buffer {
   let total = varintBytes(vv.length) + vv.length * dotBytes;
-  for (const { dot } of siblings) total += varintBytes(placeOf(vv, dot)) + stampBytes;
-  const bytes = room(total);
+  for (const { dot } of siblings) total += varintBytes(placeOf(vv, dot)) + timestampBytes;
+  const bytes = allocPooled(total);
   let at = writeDots(bytes, vv, writeVarint(bytes, vv.length, 0));
   for (const { dot } of siblings) {
-    at = writeStamp(bytes, dot.stamp, writeVarint(bytes, placeOf(vv, dot), at));
+    at = writeTimestamp(bytes, dot.stamp, writeVarint(bytes, placeOf(vv, dot), at));
   }
   return bytes;
 }
@@ -217,7 +218,7 @@ export function stateBytes(source: Buffer, start: number): number {
   const actors = varintAt(source, start + 1);
   const siblings = varintAt(source, start + 1 + varintBytes(actors));
   const placeBytes = varintBytes(actors);
-  return placeBytes + actors * dotBytes + siblings * (placeBytes + stampBytes);
+  return placeBytes + actors * dotBytes + siblings * (placeBytes + timestampBytes);
 }
 
 /**
@@ -247,13 +248,13 @@ export function peekState(
   let at = vvEnd;
   for (let index = 0; index < siblings; index += 1) {
     const placeAt = at;
-    at += varintBytes(varintAt(source, at)) + stampBytes;
+    at += varintBytes(varintAt(source, at)) + timestampBytes;
     const dotEnd = at;
     const flags = byteAt(source, at);
     at += 1;
-    const orderAt = (flags & hasOrder) === 0 ? dotEnd - stampBytes : at;
-    if ((flags & hasOrder) !== 0) at += stampBytes;
-    if ((flags & hasExpiry) !== 0) at += stampBytes;
+    const orderAt = (flags & hasOrder) === 0 ? dotEnd - timestampBytes : at;
+    if ((flags & hasOrder) !== 0) at += timestampBytes;
+    if ((flags & hasExpiry) !== 0) at += timestampBytes;
     const length = varintAt(source, at);
     at += varintBytes(length) + length;
     if (isFlushed(source, orderAt, flushStamp)) continue;
@@ -268,7 +269,7 @@ export function peekState(
  * case that the database was never flushed.
  */
 function isFlushed(source: Buffer, stampAt: number, flushStamp: Stamp): boolean {
-  return flushStamp !== 0 && readStamp(source, stampAt) <= flushStamp;
+  return flushStamp !== 0 && readTimestamp(source, stampAt) <= flushStamp;
 }
 
 /** For short ranges, this loop is faster than the Buffer methods. */
@@ -310,30 +311,30 @@ function writeSibling(target: Buffer, offset: number, vv: VersionVector, sibling
   const { dot, order, kind, expireAtMs, bytes } = sibling;
   const ordered = order === dot.stamp ? 0 : hasOrder;
   const expiring = expireAtMs === 0 ? 0 : hasExpiry;
-  let at = writeStamp(target, dot.stamp, writeVarint(target, placeOf(vv, dot), offset));
+  let at = writeTimestamp(target, dot.stamp, writeVarint(target, placeOf(vv, dot), offset));
   target[at] = kind | ordered | expiring;
   at += 1;
-  if (ordered !== 0) at = writeStamp(target, order, at);
-  if (expiring !== 0) at = writeStamp(target, expireAtMs, at);
+  if (ordered !== 0) at = writeTimestamp(target, order, at);
+  if (expiring !== 0) at = writeTimestamp(target, expireAtMs, at);
   at = writeVarint(target, bytes.length, at);
   copyInto(target, at, bytes);
   return at + bytes.length;
 }
 
 function dotFrom(reader: ByteReader): Dot {
-  return { actor: reader.u48(), stamp: reader.stamp() };
+  return { actor: reader.u48(), stamp: reader.timestamp() };
 }
 
 function readSibling(reader: ByteReader, vv: VersionVector): Sibling {
   const entry = vv[reader.varint()];
   if (entry === undefined)
     throw new CodecError('sibling refers to an actor that is not in the version vector');
-  const stamp = reader.stamp();
+  const stamp = reader.timestamp();
   const flags = reader.byte();
   const kind = kindOf(flags & kindMask);
-  const order = (flags & hasOrder) === 0 ? stamp : reader.stamp();
+  const order = (flags & hasOrder) === 0 ? stamp : reader.timestamp();
   if ((flags & hasOrder) !== 0 && order === stamp) throw reader.notCanonical();
-  const expireAtMs = (flags & hasExpiry) === 0 ? 0 : reader.stamp();
+  const expireAtMs = (flags & hasExpiry) === 0 ? 0 : reader.timestamp();
   if ((flags & hasExpiry) !== 0 && expireAtMs === 0) throw reader.notCanonical();
   const bytes = reader.bytes(reader.varint());
   // An actor's latest write reuses the vector's dot object, which saves an allocation.

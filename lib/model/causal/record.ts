@@ -17,7 +17,7 @@
  * Preguica et al. (arXiv 1011.5808), dvvset.erl, riak_object.erl.
  */
 import { assert } from '../../base/assert.ts';
-import { u48Max } from '../../base/bytes.ts';
+import { maxU48 } from '../../base/bytes.ts';
 import type { Stamp } from './stamp-clock.ts';
 import {
   compareDots,
@@ -203,7 +203,7 @@ export function faultOf({ vv, siblings }: Record): string | undefined {
 }
 
 function isExpiry(expireAtMs: number): boolean {
-  return Number.isInteger(expireAtMs) && expireAtMs >= 0 && expireAtMs <= u48Max;
+  return Number.isInteger(expireAtMs) && expireAtMs >= 0 && expireAtMs <= maxU48;
 }
 
 function checked(record: Record): Record {

@@ -7,12 +7,12 @@
  */
 import {
   copyInto,
-  readStamp,
+  maxU48,
+  readTimestamp,
   readU48,
-  stampBytes,
-  u48Max,
+  timestampBytes,
   varintBytes,
-  writeStamp,
+  writeTimestamp,
   writeVarint,
 } from '../../base/bytes.ts';
 import { siblingKind } from './record.ts';
@@ -43,19 +43,19 @@ export function successorStamp(incoming: Buffer, held: Buffer | undefined, start
   // The vector starts at `vectorAt` only if the sibling count fits in one byte.
   if (heldActors > actors || (held?.[start + 2] ?? 0) > 127) return 0;
   const place = incoming[siblingAt] ?? 0;
-  const stamp = readStamp(incoming, siblingAt + 1);
+  const stamp = readTimestamp(incoming, siblingAt + 1);
   let heldAt = start + vectorAt;
   const heldEnd = heldAt + heldActors * dotBytes;
   let previous = -1;
   for (let index = 0; index < actors; index += 1) {
     const at = vectorAt + index * dotBytes;
     const actor = readU48(incoming, at);
-    const seen = readStamp(incoming, at + actorBytes);
+    const seen = readTimestamp(incoming, at + actorBytes);
     if (actor <= previous || seen < 1 || seen > Number.MAX_SAFE_INTEGER) return 0;
     previous = actor;
     let known = 0;
     if (held !== undefined && heldAt < heldEnd && readU48(held, heldAt) === actor) {
-      known = readStamp(held, heldAt + actorBytes);
+      known = readTimestamp(held, heldAt + actorBytes);
       heldAt += dotBytes;
     }
     if (known > seen) return 0;
@@ -69,12 +69,12 @@ export function successorStamp(incoming: Buffer, held: Buffer | undefined, start
  * the buffer.
  */
 function endsInValue(bytes: Buffer, siblingAt: number): boolean {
-  const kindAt = siblingAt + 1 + stampBytes;
+  const kindAt = siblingAt + 1 + timestampBytes;
   let at = kindAt + 1;
   if (bytes[kindAt] === expiringValue) {
-    const expireAtMs = readStamp(bytes, at);
-    if (!(expireAtMs > 0 && expireAtMs <= u48Max)) return false;
-    at += stampBytes;
+    const expireAtMs = readTimestamp(bytes, at);
+    if (!(expireAtMs > 0 && expireAtMs <= maxU48)) return false;
+    at += timestampBytes;
   } else if (bytes[kindAt] !== siblingKind.value) return false;
   let length = 0;
   for (let scale = 1; ; scale *= 128) {
@@ -88,8 +88,8 @@ function endsInValue(bytes: Buffer, siblingAt: number): boolean {
 
 /** Returns the expiry time of an encoded single-value record, or 0 if it has none. */
 export function expiryIn(record: Buffer): number {
-  const kindAt = vectorAt + (record[1] ?? 0) * dotBytes + 1 + stampBytes;
-  return record[kindAt] === expiringValue ? readStamp(record, kindAt + 1) : 0;
+  const kindAt = vectorAt + (record[1] ?? 0) * dotBytes + 1 + timestampBytes;
+  return record[kindAt] === expiringValue ? readTimestamp(record, kindAt + 1) : 0;
 }
 
 /**
@@ -114,7 +114,7 @@ export function newestSeen(record: Buffer): Stamp {
   const end = vectorAt + (record[1] ?? 0) * dotBytes;
   let newest = 0;
   for (let at = vectorAt + actorBytes; at < end; at += dotBytes) {
-    newest = Math.max(newest, readStamp(record, at));
+    newest = Math.max(newest, readTimestamp(record, at));
   }
   return newest;
 }
@@ -139,7 +139,8 @@ export function placeOfActor(held: Buffer, start: number, actor: Actor, last: St
   if (actors > actorsMost || (held[start + 2] ?? 0) > 127) return -1;
   for (let place = 0; place < actors; place += 1) {
     const at = start + vectorAt + place * dotBytes;
-    if (readU48(held, at) === actor) return readStamp(held, at + actorBytes) <= last ? place : -1;
+    if (readU48(held, at) === actor)
+      return readTimestamp(held, at + actorBytes) <= last ? place : -1;
   }
   return -1;
 }
@@ -148,8 +149,10 @@ export function placeOfActor(held: Buffer, start: number, actor: Actor, last: St
 export function successorBytes(held: Buffer, start: number, write: PlainWrite): number {
   const { expireAtMs, bytes } = write;
   const vectorEnd = vectorAt + (held[start + 1] ?? 0) * dotBytes;
-  const expiryBytes = expireAtMs === 0 ? 0 : stampBytes;
-  return vectorEnd + 1 + stampBytes + 1 + expiryBytes + varintBytes(bytes.length) + bytes.length;
+  const expiryBytes = expireAtMs === 0 ? 0 : timestampBytes;
+  return (
+    vectorEnd + 1 + timestampBytes + 1 + expiryBytes + varintBytes(bytes.length) + bytes.length
+  );
 }
 
 /** Encodes a record in which the new value replaces all stored siblings. */
@@ -163,10 +166,10 @@ export function writeSuccessor(
   const vectorEnd = vectorAt + (held[start + 1] ?? 0) * dotBytes;
   for (let at = 0; at < vectorEnd; at += 1) target[offset + at] = held[start + at] as number;
   target[offset + 2] = 1;
-  writeStamp(target, stamp, offset + vectorAt + place * dotBytes + actorBytes);
+  writeTimestamp(target, stamp, offset + vectorAt + place * dotBytes + actorBytes);
   target[offset + vectorEnd] = place;
-  const kindAt = writeStamp(target, stamp, offset + vectorEnd + 1);
+  const kindAt = writeTimestamp(target, stamp, offset + vectorEnd + 1);
   target[kindAt] = expireAtMs === 0 ? siblingKind.value : expiringValue;
-  const lengthAt = expireAtMs === 0 ? kindAt + 1 : writeStamp(target, expireAtMs, kindAt + 1);
+  const lengthAt = expireAtMs === 0 ? kindAt + 1 : writeTimestamp(target, expireAtMs, kindAt + 1);
   copyInto(target, writeVarint(target, bytes.length, lengthAt), bytes);
 }

@@ -11,7 +11,7 @@
  *   covers(join(a, b), dot) = covers(a, dot) or covers(b, dot)
  */
 import { assert } from '../../base/assert.ts';
-import { u48Max } from '../../base/bytes.ts';
+import { maxU48 } from '../../base/bytes.ts';
 import { type Stamp, wallMsOf } from './stamp-clock.ts';
 
 /** The 48-bit ID under which a node writes a key. Assigned in storage/records/actor-rule.ts. */
@@ -140,7 +140,7 @@ export function makeVersionVector(dots: readonly Dot[]): VersionVector {
 }
 
 export function isDot({ actor, stamp }: Dot): boolean {
-  return Number.isInteger(actor) && actor >= 0 && actor <= u48Max && isStamp(stamp);
+  return Number.isInteger(actor) && actor >= 0 && actor <= maxU48 && isStamp(stamp);
 }
 
 export function isStamp(stamp: number): boolean {

@@ -5,7 +5,7 @@
  *
  *   chunk = kind u8 | (name length varint | value length varint | name | value) each
  */
-import { textIn } from '../../base/bytes.ts';
+import { readLatin1 } from '../../base/bytes.ts';
 import type { Element } from './ordering.ts';
 
 /** A chunk of this size takes a few milliseconds to decode. */
@@ -71,9 +71,9 @@ export function* elementsIn(crate: Buffer): Generator<Pick<Element, 'name' | 'va
     const nameBytes = length();
     const valueBytes = length();
     const middle = at + nameBytes;
-    const name = textIn(crate, at, middle);
+    const name = readLatin1(crate, at, middle);
     at = middle + valueBytes;
-    yield { name, value: textIn(crate, middle, at) };
+    yield { name, value: readLatin1(crate, middle, at) };
   }
 }
 

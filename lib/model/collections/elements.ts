@@ -5,7 +5,7 @@
  * Iteration follows insertion order, as in small Redis collections. A sorted index is built on
  * first use and maintained from then on.
  */
-import { hashedCharsMax } from '../../base/hashable.ts';
+import { maxHashedChars } from '../../base/hashable.ts';
 import { hashOf } from './element-hash.ts';
 import type { ElementStore } from './element-store.ts';
 import { MapStore } from './map-store.ts';
@@ -102,7 +102,7 @@ export class Elements {
    */
   add(name: string, value: string, serial: number = this.#serials++): void {
     if (this.#watching.length > 0) this.#note(name);
-    if (name.length > hashedCharsMax) this.#mapMax = Math.min(this.#mapMax, unhashedMapMax);
+    if (name.length > maxHashedChars) this.#mapMax = Math.min(this.#mapMax, unhashedMapMax);
     if (!this.#isInSlabs && this.size >= this.#mapMax) this.#changeStore(true);
     const element = { name, value, hash: hashOf(name, this.#seed), serial };
     const item = this.#store.add(element);

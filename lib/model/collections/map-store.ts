@@ -1,5 +1,5 @@
 /** Element storage for small collections: one object per element, in a map keyed by name. */
-import { fetched } from '../../base/prefetch.ts';
+import { consumePrefetched } from '../../base/prefetch.ts';
 import type { ElementStore } from './element-store.ts';
 import { compareTexts, type Element, type Order, type Ordering, prefixes } from './ordering.ts';
 import { Sampler } from './sampler.ts';
@@ -25,7 +25,7 @@ const hasValue = (element: Element, value: string): boolean => element.value ===
 function fetch(elements: readonly Element[]): void {
   let sum = 0;
   for (const { name } of elements) sum += name.length;
-  fetched(sum);
+  consumePrefetched(sum);
 }
 
 const orderings = Object.fromEntries(

@@ -13,9 +13,9 @@
  * extends the left position by a segment. Numbers are spaced out so that repeated inserts at the
  * same point need no more segments.
  */
-import { mapKey, room, stampBytes, writeStamp, writeU48 } from '../../base/bytes.ts';
+import { allocPooled, mapKey, timestampBytes, writeTimestamp, writeU48 } from '../../base/bytes.ts';
 
-const stepBytes = stampBytes + 6;
+const stepBytes = timestampBytes + 6;
 /** Upper bound on the absolute value of a segment number. */
 const numberMax = 2 ** 52;
 /** Positions run ahead of the clock only if a node pushes more than 256 items per millisecond. */
@@ -66,14 +66,14 @@ export function positionBetween(left: string, right: string, mark: number): stri
 }
 
 function step(number: number, mark: number): string {
-  const bytes = room(stepBytes);
-  writeU48(bytes, mark, writeStamp(bytes, number + numberMax, 0));
+  const bytes = allocPooled(stepBytes);
+  writeU48(bytes, mark, writeTimestamp(bytes, number + numberMax, 0));
   return mapKey(bytes);
 }
 
 function numberAt(position: string, at: number): number {
   let number = 0;
-  for (let next = at; next < at + stampBytes; next += 1) {
+  for (let next = at; next < at + timestampBytes; next += 1) {
     number = number * 256 + position.charCodeAt(next);
   }
   return number - numberMax;

@@ -5,7 +5,7 @@
  * contiguous numeric prefixes (ordering.ts).
  */
 import { assert } from '../../base/assert.ts';
-import { fetched } from '../../base/prefetch.ts';
+import { consumePrefetched } from '../../base/prefetch.ts';
 import type { Element, Ordering } from './ordering.ts';
 import { RunningTotals } from './running-totals.ts';
 import { type Sorted, sorted } from './sorting.ts';
@@ -264,7 +264,7 @@ export class Ranked<T = unknown> {
     // Prefetch the whole run, so that the binary search does not miss the cache at every step.
     let sum = 0;
     for (let at = from; at < to; at += lineNumbers) sum += prefixes[at] as number;
-    fetched(sum);
+    consumePrefetched(sum);
     return firstFrom(prefixes, from, to, prefix, (at) => {
       return this.#ordering.compare(this.#items[at] as T, element) < 0;
     });

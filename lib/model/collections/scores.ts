@@ -6,7 +6,7 @@
  *   -inf  00 0f ff ff ff ff ff ff       0    80 00 00 00 00 00 00 00
  *   -1    40 0f ff ff ff ff ff ff       1    bf f0 00 00 00 00 00 00
  */
-import { textIn } from '../../base/bytes.ts';
+import { readLatin1 } from '../../base/bytes.ts';
 
 const bytes = Buffer.alloc(8);
 const signBit = 0x80;
@@ -15,7 +15,7 @@ const signBit = 0x80;
 export function valueOfScore(score: number): string {
   bytes.writeDoubleBE(score + 0);
   turn(byteAt(0) >= signBit);
-  return textIn(bytes, 0, bytes.length);
+  return readLatin1(bytes, 0, bytes.length);
 }
 
 export function scoreOfValue(value: string): number {

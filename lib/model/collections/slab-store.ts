@@ -3,8 +3,8 @@
  * garbage collection work and use less than half the memory, and a lookup costs two cache misses.
  * Each element has a stable integer ID, which sorted indexes use as its handle.
  */
-import { PlaceIndex } from '../../base/place-index.ts';
-import { fetched } from '../../base/prefetch.ts';
+import { OffsetIndex } from '../../base/place-index.ts';
+import { consumePrefetched } from '../../base/prefetch.ts';
 import { hashOf } from './element-hash.ts';
 import type { ElementStore } from './element-store.ts';
 import { type Element, firstBitsIn, type Order, type Ordering, prefixes } from './ordering.ts';
@@ -24,7 +24,7 @@ const lastBytesMax = 4096;
 export class SlabStore implements ElementStore<number> {
   readonly #seed: number;
   readonly #slabs: Slabs;
-  readonly #indexes = Array.from({ length: indexCount }, () => new PlaceIndex(firstPairs));
+  readonly #indexes = Array.from({ length: indexCount }, () => new OffsetIndex(firstPairs));
   /** Slab address of each element, indexed by ID. */
   #places = new Uint32Array(firstNumbers);
   /** Number of IDs allocated so far, including freed ones. */
@@ -143,7 +143,7 @@ export class SlabStore implements ElementStore<number> {
   within(from: number, to: number): readonly Element[] {
     const found: Element[] = [];
     for (let at = from >>> indexShift; at < indexCount && at * indexHashes < to; at += 1) {
-      for (const place of (this.#indexes[at] as PlaceIndex).within(from, to)) {
+      for (const place of (this.#indexes[at] as OffsetIndex).inHashRange(from, to)) {
         found.push(this.#slabs.read(place));
       }
     }
@@ -173,14 +173,14 @@ export class SlabStore implements ElementStore<number> {
     const hash = hashOf(name, this.#seed);
     const index = this.#indexOf(hash);
     for (let cell = index.first(hash); cell >= 0; cell = index.next(cell, hash)) {
-      const place = index.placeAt(cell);
+      const place = index.offsetAt(cell);
       if (this.#slabs.isNamed(place, name)) return place;
     }
     return -1;
   }
 
-  #indexOf(hash: number): PlaceIndex {
-    return this.#indexes[hash >>> indexShift] as PlaceIndex;
+  #indexOf(hash: number): OffsetIndex {
+    return this.#indexes[hash >>> indexShift] as OffsetIndex;
   }
 
   #move(number: number, hash: number, from: number, to: number): void {
@@ -193,9 +193,9 @@ export class SlabStore implements ElementStore<number> {
   #fetch(numbers: readonly number[]): void {
     let sum = 0;
     for (const number of numbers) sum ^= this.#places[number] as number;
-    fetched(sum);
+    consumePrefetched(sum);
     for (const number of numbers) sum ^= this.#slabs.hashAt(this.#places[number] as number);
-    fetched(sum);
+    consumePrefetched(sum);
   }
 }
 

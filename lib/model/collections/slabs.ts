@@ -7,7 +7,7 @@
  * half of a slab is live, its entries move to the newest slab and its memory is released.
  * Compaction is therefore quick regardless of the collection's size.
  */
-import { textIn } from '../../base/bytes.ts';
+import { readLatin1 } from '../../base/bytes.ts';
 import type { Element } from './ordering.ts';
 
 const headerBytes = 16;
@@ -66,7 +66,7 @@ export class Slabs {
     const { bytes, words } = this.#slabOf(place);
     const word = wordOf(place);
     const start = word * 4 + headerBytes + (words[word + 2] as number);
-    return textIn(bytes, start, start + (words[word + 3] as number));
+    return readLatin1(bytes, start, start + (words[word + 3] as number));
   }
 
   read(place: number): Element {
@@ -75,8 +75,8 @@ export class Slabs {
     const start = word * 4 + headerBytes;
     const middle = start + (words[word + 2] as number);
     return {
-      name: textIn(bytes, start, middle),
-      value: textIn(bytes, middle, middle + (words[word + 3] as number)),
+      name: readLatin1(bytes, start, middle),
+      value: readLatin1(bytes, middle, middle + (words[word + 3] as number)),
       hash: words[word + 1] as number,
     };
   }

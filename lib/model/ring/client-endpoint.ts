@@ -22,8 +22,8 @@ export interface ClientEndpoint {
 export function encodeEndpoint(endpoint: ClientEndpoint): Buffer {
   const { hostname, host, ipv4, ipv6, port, tlsPort, busPort } = endpoint;
   const writer = new ByteWriter(64);
-  for (const text of [hostname, host, ipv4, ipv6]) writer.text(Buffer.from(text));
-  return writer.varint(port).varint(tlsPort).varint(busPort).done();
+  for (const text of [hostname, host, ipv4, ipv6]) writer.lengthPrefixed(Buffer.from(text));
+  return writer.varint(port).varint(tlsPort).varint(busPort).finish();
 }
 
 /** Throws a CodecError on malformed input. */

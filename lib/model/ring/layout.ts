@@ -52,7 +52,7 @@ export function encodeLayout(layout: Layout): Buffer {
     .varint(layout.partitions);
   writeIds(writer, members);
   for (const weight of weights) writer.varint(weight);
-  for (const zone of zones) writer.text(Buffer.from(zone));
+  for (const zone of zones) writer.lengthPrefixed(Buffer.from(zone));
   writeIds(writer, removed);
   return writer
     .fill(owners.length * 2, (target, offset) => {
@@ -62,7 +62,7 @@ export function encodeLayout(layout: Layout): Buffer {
         target[at++] = owner;
       }
     })
-    .done();
+    .finish();
 }
 
 /** Throws a CodecError if the bytes are malformed or the layout is invalid. */
@@ -78,7 +78,7 @@ export function decodeLayout(bytes: Buffer): Layout {
   const zones = members.map(() => readZone(reader));
   const removed = readIds(reader);
   const table = reader.bytes(partitions * n * 2);
-  reader.finish();
+  reader.expectEnd();
   const owners = new Uint16Array(partitions * n);
   for (let at = 0; at < owners.length; at += 1) {
     owners[at] = ((table[at * 2] ?? 0) << 8) | (table[at * 2 + 1] ?? 0);

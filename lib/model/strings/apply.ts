@@ -7,7 +7,7 @@
  * and `persist` change only the expiry. For GT and LT, a value without an expiry has an infinite
  * TTL.
  */
-import { brieflyFrom, emptyBytes } from '../../base/bytes.ts';
+import { emptyBytes, fromMapKeyPooled } from '../../base/bytes.ts';
 import { notAnInteger } from '../../base/errors.ts';
 import { fitsInt64, parseInt64 } from './integers.ts';
 import { addLongDoubles, formatLongDouble, parseLongDouble } from './long-double.ts';
@@ -86,7 +86,7 @@ const rules: Rules = {
     const value = parseInt64(current?.bytes ?? zeroText);
     if (value === undefined) return noInteger;
     const sum = value + by;
-    return fitsInt64(sum) ? changed(current, brieflyFrom(sum.toString())) : overflow;
+    return fitsInt64(sum) ? changed(current, fromMapKeyPooled(sum.toString())) : overflow;
   },
 
   'increment-float'({ by }, { current }) {

@@ -17,7 +17,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
-import { stampBytes, writeStamp } from '../../base/bytes.ts';
+import { timestampBytes, writeTimestamp } from '../../base/bytes.ts';
 import type { ExpireCondition, Update, UpdateKind } from './update.ts';
 
 type UpdateOf = { readonly [U in Update as U['kind']]: U };
@@ -51,10 +51,11 @@ const onlyStringForm = {
 const forms: { readonly [K in UpdateKind]: Form<UpdateOf[K]> } = {
   set: {
     code: 1,
-    bytes: ({ bytes, expireAtMs }) => 1 + (hasInstant(expireAtMs) ? stampBytes : 0) + bytes.length,
+    bytes: ({ bytes, expireAtMs }) =>
+      1 + (hasInstant(expireAtMs) ? timestampBytes : 0) + bytes.length,
     write(target, offset, update) {
       let at = target.writeUInt8(flagsOf(update), offset);
-      if (hasInstant(update.expireAtMs)) at = writeStamp(target, update.expireAtMs, at);
+      if (hasInstant(update.expireAtMs)) at = writeTimestamp(target, update.expireAtMs, at);
       return writeBytes(target, update.bytes, at);
     },
     read: readSet,
@@ -69,17 +70,18 @@ const forms: { readonly [K in UpdateKind]: Form<UpdateOf[K]> } = {
 
   'set-range': {
     code: 3,
-    bytes: ({ bytes }) => stampBytes + bytes.length,
+    bytes: ({ bytes }) => timestampBytes + bytes.length,
     write: (target, at, { offset, bytes }) =>
-      writeBytes(target, bytes, writeStamp(target, offset, at)),
-    read: (reader) => ({ kind: 'set-range', offset: reader.stamp(), bytes: reader.rest() }),
+      writeBytes(target, bytes, writeTimestamp(target, offset, at)),
+    read: (reader) => ({ kind: 'set-range', offset: reader.timestamp(), bytes: reader.rest() }),
   },
 
   'set-bit': {
     code: 4,
-    bytes: () => stampBytes + 1,
-    write: (target, at, { offset, bit }) => target.writeUInt8(bit, writeStamp(target, offset, at)),
-    read: (reader) => ({ kind: 'set-bit', offset: reader.stamp(), bit: readBit(reader) }),
+    bytes: () => timestampBytes + 1,
+    write: (target, at, { offset, bit }) =>
+      target.writeUInt8(bit, writeTimestamp(target, offset, at)),
+    read: (reader) => ({ kind: 'set-bit', offset: reader.timestamp(), bit: readBit(reader) }),
   },
 
   increment: {
@@ -98,11 +100,11 @@ const forms: { readonly [K in UpdateKind]: Form<UpdateOf[K]> } = {
 
   expire: {
     code: 7,
-    bytes: () => stampBytes + 1,
+    bytes: () => timestampBytes + 1,
     write: (target, offset, { expireAtMs, condition, onlyString }) =>
       target.writeUInt8(
         conditionBits(condition) | (onlyString === true ? conditionFlags.onlyString : 0),
-        writeStamp(target, expireAtMs, offset),
+        writeTimestamp(target, expireAtMs, offset),
       ),
     read: readExpire,
   },
@@ -151,7 +153,7 @@ export function decodeUpdate(source: Buffer, start = 0, end: number = source.len
   if (form === undefined)
     throw new CodecError(`update kind ${code} is not supported by this version`);
   const update = form.read(reader);
-  reader.finish();
+  reader.expectEnd();
   return update;
 }
 
@@ -167,7 +169,7 @@ function readOnlyString(reader: ByteReader): OnlyString {
 }
 
 function readExpire(reader: ByteReader): UpdateOf['expire'] {
-  const expireAtMs = reader.instant();
+  const expireAtMs = reader.timeMs();
   const bits = reader.byte();
   const condition = conditionOf(reader, bits & ~conditionFlags.onlyString);
   const isOnly = (bits & conditionFlags.onlyString) !== 0;
@@ -193,7 +195,7 @@ function readSet(reader: ByteReader): UpdateOf['set'] {
   const xx = (flags & setFlags.xx) !== 0;
   const expiry = flags & setFlags.expiry;
   if (flags > setFlags.all || (nx && xx) || expiry === setFlags.expiry) throw reader.notCanonical();
-  const instant = expiry === setFlags.expiresAt ? reader.instant() : 0;
+  const instant = expiry === setFlags.expiresAt ? reader.timeMs() : 0;
   if (expiry === setFlags.expiresAt && instant === 0) throw reader.notCanonical();
   const bytes = reader.rest();
   // Use the same object shape as other plain SETs, so that V8 keeps their call sites monomorphic.

@@ -1,5 +1,5 @@
 /** The `redis` library that scripts use to call commands. */
-import { doubleText } from '../../base/double-text.ts';
+import { formatDouble } from '../../base/double-text.ts';
 import { single } from './compiler/constants.ts';
 import type { CommandReply } from './host.ts';
 import { stringArgument } from './library/arguments.ts';
@@ -27,7 +27,7 @@ function argumentText(value: Value): string {
   if (typeof value !== 'number') {
     return refuse('Lua redis lib command arguments must be strings or integers');
   }
-  return doubleText(value);
+  return formatDouble(value);
 }
 
 function commandArguments(args: readonly Value[]): Buffer[] {

@@ -1,6 +1,6 @@
 /** Converts command replies to Lua values, and Lua values to script replies. */
 import { isBytes } from '../../base/bytes.ts';
-import { decimalText, doubleText } from '../../base/double-text.ts';
+import { formatDecimal, formatDouble } from '../../base/double-text.ts';
 import type { CommandReply, ScriptReply } from './host.ts';
 import { untilZero } from './library/patterns.ts';
 import { replacedAll } from './library/replacing.ts';
@@ -63,11 +63,11 @@ function kindToValue(reply: Tagged, protocol: 2 | 3): Value {
       if (protocol === 2) return bytesOf(reply.text);
       return tagged('verbatim_string', verbatim(reply.text));
     case 'decimal': {
-      const text = decimalText(reply.value);
+      const text = formatDecimal(reply.value);
       return protocol === 2 ? text : tagged('double', Number(text));
     }
     case 'double':
-      return protocol === 2 ? doubleText(reply.value) : tagged('double', reply.value);
+      return protocol === 2 ? formatDouble(reply.value) : tagged('double', reply.value);
     case 'map':
       return mapToValue(reply.entries, protocol);
     case 'pairs':

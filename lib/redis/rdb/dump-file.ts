@@ -14,7 +14,7 @@
  * Files are written in the Redis 7.0 format. See dump.ts for the versions that can be read.
  */
 import { CodecError } from '../../base/byte-reader.ts';
-import { emptyBytes, u48Max } from '../../base/bytes.ts';
+import { emptyBytes, maxU48 } from '../../base/bytes.ts';
 import { Crc64 } from './crc64.ts';
 import {
   dumped,
@@ -99,7 +99,7 @@ export class DumpFileWriter {
     for (const [name = '', value = ''] of facts) {
       writer.byte(codes.fact).string(Buffer.from(name)).string(Buffer.from(value));
     }
-    return this.#summed(writer.done());
+    return this.#summed(writer.finish());
   }
 
   /** Encodes all function libraries, given their FUNCTION DUMP payload. */
@@ -114,7 +114,7 @@ export class DumpFileWriter {
     if (expireAtMs !== 0) writer.byte(codes.expiryMs).instantMs(expireAtMs);
     writer.bytes(dump.subarray(0, 1)).string(key);
     writer.bytes(dump.subarray(1, dump.length - footerBytes));
-    return this.#summed(writer.done());
+    return this.#summed(writer.finish());
   }
 
   end(): Buffer {
@@ -212,7 +212,7 @@ function readPart(reader: RdbReader, next: Coming, rdbVersion: number): Step {
 
 /** In a file only -1 means "never"; zero and other negative times are in the past. */
 function storableExpiry(atMs: number): number {
-  return atMs === -1 ? 0 : Math.min(Math.max(atMs, 1), u48Max);
+  return atMs === -1 ? 0 : Math.min(Math.max(atMs, 1), maxU48);
 }
 
 /** Release candidates of Redis 7.0 stored the name and engine outside the source. */
@@ -273,8 +273,8 @@ const partBytesMax = 2 ** 30;
 class Short extends Error {}
 
 class PartReader extends RdbReader {
-  override need(count: number): void {
-    if (count > this.left) throw new Short();
+  override ensureAvailable(count: number): void {
+    if (count > this.remaining) throw new Short();
   }
 }
 

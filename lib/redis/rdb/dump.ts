@@ -11,7 +11,7 @@
  */
 import { type ByteReader, CodecError } from '../../base/byte-reader.ts';
 import { mapKey } from '../../base/bytes.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import { crc64Of } from './crc64.ts';
 import {
   readExpiringListpack,
@@ -45,7 +45,7 @@ export const keyMetadataCode = 243;
 export class EmptyValue extends CodecError {}
 
 /** Encodes a value as a DUMP payload, calling `heartbeat` regularly. */
-export function dumped(value: RdbValue, goesOn: () => void = nothing): Buffer {
+export function dumped(value: RdbValue, goesOn: () => void = noop): Buffer {
   const writer = new RdbWriter().byte(codes[value.type]);
   writer.goesOn = goesOn;
   writeValue(writer, value);
@@ -61,7 +61,7 @@ export function dumpedLibraries(sources: readonly Buffer[]): Buffer {
 /** Completes a DUMP payload by appending the version and checksum. */
 export function sealed(writer: RdbWriter): Buffer {
   writer.fill(2, (target, at) => target.writeUInt16LE(version, at));
-  const body = writer.done();
+  const body = writer.finish();
   return Buffer.concat([body, crc64Of(body)]);
 }
 
@@ -107,7 +107,7 @@ export function isDump(bytes: Buffer): boolean {
  * Decodes a DUMP payload, calling `heartbeat` regularly. Strings in the result may be views into
  * `bytes`.
  */
-export function restored(bytes: Buffer, goesOn: () => void = nothing): RdbValue {
+export function restored(bytes: Buffer, goesOn: () => void = noop): RdbValue {
   const reader = new RdbReader(bytes, bytes.length - footerBytes);
   reader.goesOn = goesOn;
   let code = reader.byte();
@@ -116,7 +116,7 @@ export function restored(bytes: Buffer, goesOn: () => void = nothing): RdbValue 
     code = reader.byte();
   }
   const value = readValue(reader, code, bytes.readUInt16LE(bytes.length - footerBytes));
-  reader.finish();
+  reader.expectEnd();
   return value;
 }
 
@@ -191,7 +191,7 @@ function afterEarliestExpiry(reader: RdbReader): RdbReader {
 }
 
 function texts(reader: RdbReader, count: number): readonly string[] {
-  reader.need(count);
+  reader.ensureAvailable(count);
   return Array.from({ length: count }, () => reader.text());
 }
 

@@ -40,7 +40,7 @@ export class ListpackWriter {
   }
 
   done(): Buffer {
-    const bytes = this.#writer.byte(0xff).done();
+    const bytes = this.#writer.byte(0xff).finish();
     bytes.writeUInt32LE(bytes.length, 0);
     bytes.writeUInt16LE(Math.min(this.#count, countMax), 4);
     return bytes;

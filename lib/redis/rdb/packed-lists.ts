@@ -24,7 +24,7 @@ export function readListpack(bytes: Buffer): readonly Buffer[] {
     elements.push(listpackElement(reader, first));
     skipBackLength(reader, reader.at - start);
   }
-  reader.finish();
+  reader.expectEnd();
   return elements;
 }
 
@@ -83,7 +83,7 @@ export function readZiplist(bytes: Buffer): readonly Buffer[] {
     if (before === 0xfe) reader.bytes(4);
     elements.push(ziplistElement(reader, reader.byte()));
   }
-  reader.finish();
+  reader.expectEnd();
   return elements;
 }
 
@@ -126,7 +126,7 @@ export function readZipmap(bytes: Buffer): readonly Buffer[] {
     elements.push(reader.bytes(length));
     reader.bytes(unused);
   }
-  reader.finish();
+  reader.expectEnd();
   return elements;
 }
 
@@ -136,9 +136,9 @@ export function readIntset(bytes: Buffer): readonly string[] {
   const size = littleEndian(reader, 4);
   const count = littleEndian(reader, 4);
   if (size !== 2 && size !== 4 && size !== 8) throw reader.error('has an invalid integer width');
-  reader.need(size * count);
+  reader.ensureAvailable(size * count);
   const members = Array.from({ length: count }, () => mapKey(integer(reader, size)));
-  reader.finish();
+  reader.expectEnd();
   return members;
 }
 

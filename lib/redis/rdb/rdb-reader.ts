@@ -9,7 +9,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { mapKey } from '../../base/bytes.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import { lzfExpanded } from './lzf.ts';
 import { integer } from './packed-lists.ts';
 
@@ -21,7 +21,7 @@ export class RdbReader extends ByteReader {
    * Called for each string, so that the node keeps sending heartbeats while it decodes a large
    * value.
    */
-  goesOn: () => void = nothing;
+  goesOn: () => void = noop;
 
   /** `source` is borrowed. Returned strings are views into it unless they were compressed. */
   constructor(source: Buffer, end: number, start = 0) {
@@ -37,7 +37,7 @@ export class RdbReader extends ByteReader {
   /** Reads an item count and checks that at least one byte per item remains. */
   count(): number {
     const count = this.length();
-    this.need(count);
+    this.ensureAvailable(count);
     return count;
   }
 

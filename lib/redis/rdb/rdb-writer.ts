@@ -1,7 +1,7 @@
 /** Writes the RDB primitives that `RdbReader` reads. Strings are never compressed. */
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey } from '../../base/bytes.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 
 const usualBytes = 256;
 /** Maximum length of a 32-bit integer in decimal. */
@@ -13,7 +13,7 @@ export class RdbWriter extends ByteWriter {
    * Called for each string, so that the node keeps sending heartbeats while it encodes a large
    * value.
    */
-  goesOn: () => void = nothing;
+  goesOn: () => void = noop;
 
   constructor() {
     super(usualBytes);

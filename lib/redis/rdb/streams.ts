@@ -7,7 +7,7 @@
  *              | (name, unless shared, value) ... | element count of this entry
  */
 import { CodecError } from '../../base/byte-reader.ts';
-import { fromMapKey, mapKey, own } from '../../base/bytes.ts';
+import { fromMapKey, mapKey, ownedCopy } from '../../base/bytes.ts';
 import { ListpackWriter } from './listpack-writer.ts';
 import { readListpack } from './packed-lists.ts';
 import type { RdbReader } from './rdb-reader.ts';
@@ -116,7 +116,7 @@ function* entriesOf(first: Buffer, pack: Buffer): Generator<Entry> {
         ? fieldsFor(number() * 2n)
         : shared.flatMap((name) => [name, next()]);
     number();
-    if ((marks & flags.deleted) === 0) yield { id, fields: fields.map(own) };
+    if ((marks & flags.deleted) === 0) yield { id, fields: fields.map(ownedCopy) };
   }
 }
 

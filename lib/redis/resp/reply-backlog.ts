@@ -5,7 +5,7 @@
  *
  * Invariant: nothing in the backlog refers to borrowed bytes.
  */
-import { borrowedBytesMax, copied, isBytes } from '../../base/bytes.ts';
+import { isBytes, maxBorrowedBytes, pooledCopy } from '../../base/bytes.ts';
 import { Fifo } from '../../base/fifo.ts';
 import { AggregateHeader, Bulk, noReply, type Reply } from './reply.ts';
 import { replyBytes } from './reply-size.ts';
@@ -94,9 +94,9 @@ export class BackloggedReply {
   }
 
   #retain(bytes: Buffer): Buffer {
-    if (bytes.length < sharedBytesMin) return copied(bytes);
+    if (bytes.length < sharedBytesMin) return pooledCopy(bytes);
     if (isOwned(bytes)) return bytes;
-    const copy = this.#copies.get(bytes) ?? copied(bytes);
+    const copy = this.#copies.get(bytes) ?? pooledCopy(bytes);
     this.#copies.set(bytes, copy);
     return copy;
   }
@@ -104,5 +104,5 @@ export class BackloggedReply {
 
 /** Borrowed bytes are always a short view into a larger read buffer or cache slab. */
 function isOwned(bytes: Buffer): boolean {
-  return bytes.length > borrowedBytesMax || bytes.length === bytes.buffer.byteLength;
+  return bytes.length > maxBorrowedBytes || bytes.length === bytes.buffer.byteLength;
 }

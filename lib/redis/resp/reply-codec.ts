@@ -20,11 +20,11 @@
 import { AssertionFailure } from '../../base/assert.ts';
 import { ByteReader, CodecError } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { brieflyFrom } from '../../base/bytes.ts';
+import { fromMapKeyPooled } from '../../base/bytes.ts';
 import { decodeErrorCode } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { nothing } from '../../base/later.ts';
-import { longMin } from '../../base/long-turns.ts';
+import { noop } from '../../base/later.ts';
+import { heartbeatMinItems } from '../../base/long-turns.ts';
 import { RepeatedValues, repeatedBytesMin } from './repeated-values.ts';
 import {
   DecimalReply,
@@ -126,28 +126,24 @@ const searchedBytesMin = 1024 * 1024;
 const reservedBytesMax = 1024 ** 3;
 
 /** `sharesValues` requires a receiver that knows the codes `indexed` and `repeated`. */
-export function encodeReply(
-  reply: Reply,
-  goesOn: () => void = nothing,
-  sharesValues = false,
-): Buffer {
+export function encodeReply(reply: Reply, goesOn: () => void = noop, sharesValues = false): Buffer {
   const bytes = replyBytes(reply);
   const writer = new ByteWriter(usualBytes + Math.min(bytes, reservedBytesMax));
   const repeats = sharesValues && bytes >= searchedBytesMin ? new RepeatedValues() : undefined;
   write(writer, reply, { depth: 0, goesOn, repeats, indexed: [] });
-  return writer.done();
+  return writer.finish();
 }
 
 /** Buffers in the decoded reply are views into `source`. Throws a CodecError on malformed input. */
 export function decodeReply(source: Buffer): Reply {
   const reader = new ByteReader('a reply', source);
   const reply = readReply(reader);
-  reader.finish();
+  reader.expectEnd();
   return reply;
 }
 
 /** Like `decodeReply`, but allows more data after the reply. */
-export function readReply(reader: ByteReader, goesOn: () => void = nothing): Reply {
+export function readReply(reader: ByteReader, goesOn: () => void = noop): Reply {
   return read(reader, { depth: 0, goesOn, repeats: undefined, indexed: [] });
 }
 
@@ -215,7 +211,7 @@ function writeBulk(writer: ByteWriter, value: Buffer | string, { repeats }: Leve
   if (index !== undefined) writer.byte(codes.repeated).varint(index);
   else {
     writer.byte(isIndexed ? codes.indexed : codes.bytes);
-    writer.text(typeof value === 'string' ? brieflyFrom(value) : value);
+    writer.lengthPrefixed(typeof value === 'string' ? fromMapKeyPooled(value) : value);
   }
 }
 
@@ -224,14 +220,14 @@ function writeDouble(writer: ByteWriter, value: number): void {
 }
 
 function writeText(writer: ByteWriter, text: string): void {
-  writer.text(Buffer.from(text));
+  writer.lengthPrefixed(Buffer.from(text));
 }
 
 function writeReplies(writer: ByteWriter, replies: readonly Reply[], level: Level): void {
   writer.varint(replies.length);
   const inner = below(level);
   for (const reply of replies) {
-    if (replies.length >= longMin) level.goesOn();
+    if (replies.length >= heartbeatMinItems) level.goesOn();
     write(writer, reply, inner);
   }
 }
@@ -240,7 +236,7 @@ function writeEntries(writer: ByteWriter, entries: MapReply['entries'], level: L
   writer.varint(entries.length);
   const inner = below(level);
   for (const [key, value] of entries) {
-    if (entries.length >= longMin) level.goesOn();
+    if (entries.length >= heartbeatMinItems) level.goesOn();
     write(writer, key, inner);
     write(writer, value, inner);
   }
@@ -280,11 +276,11 @@ function readText(reader: ByteReader): string {
 
 function readReplies(reader: ByteReader, level: Level): Reply[] {
   const count = reader.varint();
-  reader.need(count);
+  reader.ensureAvailable(count);
   const replies: Reply[] = [];
   const inner = below(level);
   for (let index = 0; index < count; index += 1) {
-    if (count >= longMin) level.goesOn();
+    if (count >= heartbeatMinItems) level.goesOn();
     replies.push(read(reader, inner));
   }
   return replies;
@@ -292,11 +288,11 @@ function readReplies(reader: ByteReader, level: Level): Reply[] {
 
 function readEntries(reader: ByteReader, level: Level): [Reply, Reply][] {
   const count = reader.varint();
-  reader.need(count * 2);
+  reader.ensureAvailable(count * 2);
   const entries: [Reply, Reply][] = [];
   const inner = below(level);
   for (let index = 0; index < count; index += 1) {
-    if (count >= longMin) level.goesOn();
+    if (count >= heartbeatMinItems) level.goesOn();
     entries.push([read(reader, inner), read(reader, inner)]);
   }
   return entries;

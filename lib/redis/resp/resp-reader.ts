@@ -16,7 +16,7 @@
  * Parsing rules and error texts follow Redis 7.0 (processMultibulkBuffer, processInlineBuffer): a
  * header ends with CR plus any one byte, and a bulk string is followed by any two bytes.
  */
-import { byteAt, emptyBytes, own, viewOf } from '../../base/bytes.ts';
+import { arrayBufferView, byteAt, emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { splitInline } from './inline.ts';
 
 /**
@@ -142,7 +142,7 @@ export class RequestReader {
     if (!this.#isBorrowed) return;
     this.#isBorrowed = false;
     if (this.isAhead) {
-      this.#ahead = this.#ahead.slice(this.#aheadAt).map((request) => request.map(own));
+      this.#ahead = this.#ahead.slice(this.#aheadAt).map((request) => request.map(ownedCopy));
       this.#aheadAt = 0;
     }
     if (this.#argumentsMissing > 0) this.#restart();
@@ -249,7 +249,9 @@ export class RequestReader {
 
   #view(stop: number): Buffer {
     const start = this.#at;
-    return stop > start ? viewOf(this.#memory, this.#memoryAt + start, stop - start) : emptyBytes;
+    return stop > start
+      ? arrayBufferView(this.#memory, this.#memoryAt + start, stop - start)
+      : emptyBytes;
   }
 
   /**
@@ -266,7 +268,7 @@ export class RequestReader {
     const name = lastNames[place] as Buffer;
     let same = length === name.length;
     for (let at = 0; same && at < length; at += 1) same = buffer[start + at] === name[at];
-    if (!same) lastNames[place] = own(this.#view(stop));
+    if (!same) lastNames[place] = ownedCopy(this.#view(stop));
     return lastNames[place] as Buffer;
   }
 

@@ -12,18 +12,18 @@
  * modified.
  */
 import {
-  borrowedBytesMax,
   copyInto,
-  copyText,
   emptyBytes,
   fromMapKey,
   isBytes,
-  own,
+  maxBorrowedBytes,
+  ownedCopy,
   view,
+  writeLatin1,
 } from '../../base/bytes.ts';
-import { decimalText, doubleText } from '../../base/double-text.ts';
-import { nothing } from '../../base/later.ts';
-import { longMin } from '../../base/long-turns.ts';
+import { formatDecimal, formatDouble } from '../../base/double-text.ts';
+import { noop } from '../../base/later.ts';
+import { heartbeatMinItems } from '../../base/long-turns.ts';
 import { type AggregateHeader, Bulk, type MapReply, ok, queued, type Reply } from './reply.ts';
 import { Backlog, BackloggedReply } from './reply-backlog.ts';
 import { decodeReply } from './reply-codec.ts';
@@ -81,7 +81,7 @@ export class OutputPages {
   readonly goesOn: () => void;
 
   /** `heartbeat` is called for each item of a long reply. */
-  constructor(goesOn: () => void = nothing) {
+  constructor(goesOn: () => void = noop) {
     this.goesOn = goesOn;
   }
 
@@ -269,10 +269,10 @@ export class ReplyWriter {
         else this.#bulk(Buffer.from(reply.text));
         break;
       case 'double':
-        this.#double(Number.isNaN(reply.value) ? 'nan' : doubleText(reply.value), protocol);
+        this.#double(Number.isNaN(reply.value) ? 'nan' : formatDouble(reply.value), protocol);
         break;
       case 'decimal':
-        this.#double(decimalText(reply.value), protocol);
+        this.#double(formatDecimal(reply.value), protocol);
         break;
       case 'header':
         this.#aggregateHeader(reply.type, reply.count, protocol);
@@ -310,7 +310,7 @@ export class ReplyWriter {
 
   #items(type: AggregateHeader['type'], items: readonly Reply[], protocol: Protocol): void {
     this.#aggregateHeader(type, items.length, protocol);
-    const isLong = items.length >= longMin;
+    const isLong = items.length >= heartbeatMinItems;
     for (const item of items) {
       if (isLong) this.#pages.goesOn();
       this.#encode(item, protocol);
@@ -321,7 +321,7 @@ export class ReplyWriter {
     const count = entries.length;
     this.#aggregateHeader('map', count, protocol);
     for (const [key, value] of entries) {
-      if (count >= longMin) this.#pages.goesOn();
+      if (count >= heartbeatMinItems) this.#pages.goesOn();
       this.#encode(key, protocol);
       this.#encode(value, protocol);
     }
@@ -332,7 +332,7 @@ export class ReplyWriter {
     this.#header(mark, length);
     if (length > pagedBulkBytesMax) {
       this.#leavePage();
-      this.#pushChunk(length > borrowedBytesMax ? bytes : own(bytes));
+      this.#pushChunk(length > maxBorrowedBytes ? bytes : ownedCopy(bytes));
       this.#room(crlf.length);
     } else {
       this.#room(length + crlf.length);
@@ -350,7 +350,7 @@ export class ReplyWriter {
     }
     this.#room(headerBytesMax + length + crlf.length);
     this.#header(bulkMark, length);
-    this.#pages.at = copyText(this.#pages.page, this.#pages.at, text);
+    this.#pages.at = writeLatin1(this.#pages.page, this.#pages.at, text);
     this.#endLine();
   }
 

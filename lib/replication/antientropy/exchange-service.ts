@@ -6,8 +6,8 @@
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { isSame } from '../../base/keyed-hash.ts';
-import type { Later } from '../../base/later.ts';
+import { hash64Equals } from '../../base/keyed-hash.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { Handler, PeerId } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { differing, leavesAtOnce, partitionsAtOnce, slotsAtOnce } from './exchange.ts';
@@ -60,7 +60,8 @@ export class ExchangeService {
       const other = items.filter(({ at, hashes }) => {
         const [root] = hashes;
         return (
-          root !== undefined && !isSame(root, trees.root(at * slotsEach, (at + 1) * slotsEach))
+          root !== undefined &&
+          !hash64Equals(root, trees.root(at * slotsEach, (at + 1) * slotsEach))
         );
       });
       return encodeDiffering(
@@ -105,20 +106,20 @@ export class ExchangeService {
       else addOffer(writer, offerOf(records));
       if (writer.length > answerBytes) break;
     }
-    return writer.done();
+    return writer.finish();
   }
 
   async #offerStretch({ from, to, hash }: StretchRequest): Promise<Buffer> {
     const { background, reader, mend } = this.#ports;
     await background.slice();
     const own = await reader.sum({ from, to });
-    if (own.end.equals(to) && isSame(own.hash, hash)) return emptyBytes;
+    if (own.end.equals(to) && hash64Equals(own.hash, hash)) return emptyBytes;
     const records = await reader.stretch({ from, to });
     for (const place of records.corrupt) void mend(place);
     return encodeStretch(records.end, offerOf(records));
   }
 
-  #handle(kind: number, handler: (body: Buffer, from: PeerId) => Later<Buffer>): void {
+  #handle(kind: number, handler: (body: Buffer, from: PeerId) => MaybePromise<Buffer>): void {
     const { transport, refuse } = this.#ports;
     const handle: Handler = ({ from, body }) => {
       refuse(from);

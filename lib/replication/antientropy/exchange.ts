@@ -10,7 +10,7 @@
  */
 import { CodecError } from '../../base/byte-reader.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
-import { isSame } from '../../base/keyed-hash.ts';
+import { hash64Equals } from '../../base/keyed-hash.ts';
 import { mayPass, PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Place } from '../../storage/records/place.ts';
@@ -232,7 +232,7 @@ export class Exchange {
     theirs: OfferedRecord | undefined,
     before: ReadonlyMap<string, string>,
   ): boolean {
-    if (ours !== undefined && theirs !== undefined && isSame(ours, theirs)) return false;
+    if (ours !== undefined && theirs !== undefined && hash64Equals(ours, theirs)) return false;
     // A node repairs its own corrupt records.
     if (theirs?.isCorrupt === true) return false;
     if (ours?.isFresh === true || theirs?.isFresh === true) {
@@ -260,7 +260,7 @@ export class Exchange {
 export function differing(hashes: readonly Hash64[], other: (at: number) => Hash64): number[] {
   return [...hashes.keys()].filter((at) => {
     const hash = hashes[at];
-    return hash !== undefined && !isSame(hash, other(at));
+    return hash !== undefined && !hash64Equals(hash, other(at));
   });
 }
 

@@ -4,7 +4,7 @@
  * after a corrupt record is replaced, because its old hash was unknown.
  */
 import type { Hash64 } from '../../base/keyed-hash.ts';
-import { isSame } from '../../base/keyed-hash.ts';
+import { hash64Equals } from '../../base/keyed-hash.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
 import { wallMsOf } from '../../model/causal/stamp-clock.ts';
 import {
@@ -110,8 +110,8 @@ export class LeafReader {
    * include those writes.
    */
   async confirm(leaf: number, before: Hash64, sum: Hash64): Promise<void> {
-    const isQuiet = isSame(before, this.#trees.leaf(leaf));
-    if (isQuiet && !isSame(before, sum)) await this.check(Math.floor(leaf / leavesPerSlot));
+    const isQuiet = hash64Equals(before, this.#trees.leaf(leaf));
+    if (isQuiet && !hash64Equals(before, sum)) await this.check(Math.floor(leaf / leavesPerSlot));
   }
 
   /**

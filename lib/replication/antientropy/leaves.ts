@@ -1,6 +1,6 @@
 /** The leaf arrays of the Merkle trees (hash-trees.ts), and a buffer for updates to them. */
 import type { Hash64 } from '../../base/keyed-hash.ts';
-import { fetched } from '../../base/prefetch.ts';
+import { consumePrefetched } from '../../base/prefetch.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 
 export const leavesPerSlot = 16;
@@ -50,7 +50,7 @@ export class LateChanges {
     for (let at = 0; at < this.#count; at += 1) {
       sum ^= leaves[(this.#leaves[at] as number) * 2] as number;
     }
-    fetched(sum);
+    consumePrefetched(sum);
     for (let at = 0; at < this.#count; at += 1) {
       const word = (this.#leaves[at] as number) * 2;
       leaves[word] = (leaves[word] as number) ^ (this.#changes[at * 2] as number);

@@ -1,6 +1,6 @@
 /** The dependencies of the tombstone reaper. They are assembled in `healing.ts`. */
-import type { Later } from '../../base/later.ts';
-import type { Background } from '../../base/runtime/admission-controller.ts';
+import type { MaybePromise } from '../../base/later.ts';
+import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
@@ -30,7 +30,7 @@ export interface ReaperRing {
 export interface ReaperPorts {
   readonly system: System;
   readonly transport: Transport;
-  readonly background: Background;
+  readonly background: BackgroundThrottle;
   readonly store: Store;
   readonly replica: Replica;
   readonly trees: HashTrees;
@@ -41,7 +41,7 @@ export interface ReaperPorts {
    */
   readonly waitMs: number;
   /** Removes the elements superseded by a dead key. Returns false if other elements remain. */
-  isEmpty(place: Place): Later<boolean>;
+  isEmpty(place: Place): MaybePromise<boolean>;
   /**
    * Returns the joined version vectors of a key's local elements, live or dead, excluding elements
    * stored in chunks.

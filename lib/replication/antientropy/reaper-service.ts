@@ -2,8 +2,8 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
-import { isSame } from '../../base/keyed-hash.ts';
-import { nothing } from '../../base/later.ts';
+import { hash64Equals } from '../../base/keyed-hash.ts';
+import { noop } from '../../base/later.ts';
 import type { Handler } from '../../cluster/transport/transport.ts';
 import { pastOf } from '../../model/causal/record.ts';
 import {
@@ -124,7 +124,7 @@ export class ReaperService {
   /** Returns one byte per leaf: 1 if the local hash matches. Syncs to disk before resolving. */
   async confirmLeaves(leaves: readonly LeafHash[]): Promise<Buffer> {
     const { trees, store } = this.#ports;
-    const isSo = (hash: LeafHash): boolean => isSame(trees.leaf(hash.leaf), hash);
+    const isSo = (hash: LeafHash): boolean => hash64Equals(trees.leaf(hash.leaf), hash);
     const answer = Buffer.from(leaves.map((hash) => (trees.complete && isSo(hash) ? 1 : 0)));
     await store.sync();
     return answer;
@@ -136,7 +136,7 @@ export class ReaperService {
     const forgetOne = async (entry: Condemned): Promise<void> => {
       const { place, deed, seen } = entry;
       const isStill = (row: Buffer): boolean =>
-        isSame(this.hashRow(place, row), entry) && this.#mayGo(deed, row);
+        hash64Equals(this.hashRow(place, row), entry) && this.#mayGo(deed, row);
       if (deed === 'trim') await replica.upkeep.forgetPast(place, seen ?? nothingSeen, waitMs);
       else if (deed === 'prune') await replica.upkeep.prune(place, isStill);
       else if (deed === 'end') await replica.upkeep.cover(place, seen ?? nothingSeen, isStill);
@@ -175,7 +175,7 @@ export class ReaperService {
       this.#latest = next.begins;
       next.begins.then(() => {
         if (this.#next === next) this.#next = undefined;
-      }, nothing);
+      }, noop);
     }
     this.#next.messages += 1;
     return this.#next.begins;
@@ -232,7 +232,7 @@ export class ReaperService {
     const past = seen ?? nothingSeen;
     const holds = await this.#read(place, (row) => {
       if (deed === 'trim') return common(pastOf(readRecord(row)), past).length === past.length;
-      if (isSame(this.hashRow(place, row), entry)) return this.#mayGo(deed, row);
+      if (hash64Equals(this.hashRow(place, row), entry)) return this.#mayGo(deed, row);
       return deed === 'leave' && supersedes(readRecord(row), past);
     });
     if (holds !== true) return false;

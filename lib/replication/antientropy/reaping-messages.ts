@@ -72,10 +72,10 @@ export function encodeCondemned(version: number, entries: readonly Condemned[]):
   writer.varint(entries.length);
   for (const entry of entries) {
     writer.byte(deeds.indexOf(entry.deed));
-    addHash(writer, entry).text(entry.place.storageKey);
+    addHash(writer, entry).lengthPrefixed(entry.place.storageKey);
     if (deedsWithVector.includes(entry.deed)) addVersionVector(writer, entry.seen ?? nothingSeen);
   }
-  return writer.done();
+  return writer.finish();
 }
 
 export function decodeCondemned(body: Buffer): Entries<Condemned> {
@@ -93,7 +93,7 @@ export function encodeLeafHashes(version: number, leaves: readonly LeafHash[]): 
   const writer = new ByteWriter(16 + leaves.length * leafBytes).varint(version);
   writer.varint(leaves.length);
   for (const hash of leaves) addHash(writer.varint(hash.leaf), hash);
-  return writer.done();
+  return writer.finish();
 }
 
 export function decodeLeafHashes(body: Buffer): Entries<LeafHash> {
@@ -110,6 +110,6 @@ function decodeEntries<T>(what: string, body: Buffer, read: (reader: ByteReader)
   const count = reader.varint();
   if (count > entriesMax) throw reader.error('has too many entries');
   const entries = Array.from({ length: count }, () => read(reader));
-  reader.finish();
+  reader.expectEnd();
   return { version, entries };
 }

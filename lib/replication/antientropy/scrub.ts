@@ -4,7 +4,7 @@
  * the other owners.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { Background } from '../../base/runtime/admission-controller.ts';
+import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Place } from '../../storage/records/place.ts';
@@ -13,7 +13,7 @@ import type { LeafReader } from './leaf-reader.ts';
 
 export interface ScrubPorts {
   readonly system: System;
-  readonly background: Background;
+  readonly background: BackgroundThrottle;
   readonly trees: HashTrees;
   readonly reader: LeafReader;
   /** Repairs a corrupt record from the other owners. Returns false if too few were reachable. */

@@ -18,7 +18,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { room } from '../../base/bytes.ts';
+import { allocPooled } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Range } from '../../storage/engine/storage.ts';
@@ -59,30 +59,30 @@ const flags = { fresh: 1, dead: 2, corrupt: 4 } as const;
 
 export function encodeHashes({ version, items }: HashRequest): Buffer {
   const writer = new ByteWriter(16 + items.length * (4 + leavesPerSlot * hashBytes));
-  return addHashes(writer.varint(version), items).done();
+  return addHashes(writer.varint(version), items).finish();
 }
 
 export function decodeHashes(body: Buffer, each: number, itemsMax: number): HashRequest {
   const reader = new ByteReader('a Merkle tree request', body);
   const version = reader.varint();
   const items = readHashes(reader, each, itemsMax);
-  reader.finish();
+  reader.expectEnd();
   return { version, items };
 }
 
 export function encodeDiffering(items: readonly Hashed[]): Buffer {
-  return addHashes(new ByteWriter(64), items).done();
+  return addHashes(new ByteWriter(64), items).finish();
 }
 
 export function decodeDiffering(body: Buffer, each: number): readonly Hashed[] {
   const reader = new ByteReader('a Merkle tree response', body);
   const items = readHashes(reader, each, slotCount);
-  reader.finish();
+  reader.expectEnd();
   return items;
 }
 
 export function encodeMasks(masks: readonly number[]): Buffer {
-  const body = room(masks.length * 2);
+  const body = allocPooled(masks.length * 2);
   for (const [at, mask] of masks.entries()) body.writeUInt16BE(mask, at * 2);
   return body;
 }
@@ -90,14 +90,14 @@ export function encodeMasks(masks: readonly number[]): Buffer {
 export function decodeMasks(body: Buffer, count: number): readonly number[] {
   const reader = new ByteReader('a leaf comparison response', body);
   const masks = Array.from({ length: count }, () => reader.byte() * 256 + reader.byte());
-  reader.finish();
+  reader.expectEnd();
   return masks;
 }
 
 export function encodeLeaves(version: number, leaves: readonly number[]): Buffer {
   const writer = new ByteWriter(16 + leaves.length * 3).varint(version).varint(leaves.length);
   for (const leaf of leaves) writer.varint(leaf);
-  return writer.done();
+  return writer.finish();
 }
 
 export function decodeLeaves(
@@ -109,7 +109,7 @@ export function decodeLeaves(
   const count = reader.varint();
   if (count > leavesMax) throw reader.error('has too many leaves');
   const leaves = Array.from({ length: count }, () => reader.varint());
-  reader.finish();
+  reader.expectEnd();
   if (leaves.some((leaf) => leaf >= leafCount)) throw reader.error('has an invalid leaf index');
   return { version, leaves };
 }
@@ -122,7 +122,7 @@ export function addOffer(writer: ByteWriter, records: readonly OfferedRecord[]):
         (record.isDead ? flags.dead : 0) |
         (record.isCorrupt ? flags.corrupt : 0),
     );
-    addHash(writer, record).text(record.place.storageKey);
+    addHash(writer, record).lengthPrefixed(record.place.storageKey);
   }
 }
 
@@ -161,8 +161,11 @@ function readOffer(reader: ByteReader, count: number): readonly OfferedRecord[] 
 }
 
 export function encodeStretchRequest({ version, from, to, hash }: StretchRequest): Buffer {
-  const writer = new ByteWriter(64 + from.length + to.length).varint(version).text(from).text(to);
-  return addHash(writer, hash).done();
+  const writer = new ByteWriter(64 + from.length + to.length)
+    .varint(version)
+    .lengthPrefixed(from)
+    .lengthPrefixed(to);
+  return addHash(writer, hash).finish();
 }
 
 export function decodeStretchRequest(body: Buffer): StretchRequest {
@@ -171,15 +174,15 @@ export function decodeStretchRequest(body: Buffer): StretchRequest {
   const from = reader.copy(reader.varint());
   const to = reader.copy(reader.varint());
   const hash = readHash(reader);
-  reader.finish();
+  reader.expectEnd();
   return { version, from, to, hash };
 }
 
 /** `end` is the exclusive upper bound of the key range that `records` covers. */
 export function encodeStretch(end: Buffer, records: readonly OfferedRecord[]): Buffer {
-  const writer = new ByteWriter(4096).text(end);
+  const writer = new ByteWriter(4096).lengthPrefixed(end);
   addOffer(writer, records);
-  return writer.done();
+  return writer.finish();
 }
 
 /** Returns undefined if the segment is identical on both nodes. */
@@ -190,7 +193,7 @@ export function decodeStretch(
   const reader = new ByteReader('a leaf segment response', body);
   const end = reader.copy(reader.varint());
   const offer = readOffer(reader, reader.varint());
-  reader.finish();
+  reader.expectEnd();
   return { end, offer };
 }
 
@@ -206,7 +209,7 @@ function addHashes(writer: ByteWriter, items: readonly Hashed[]): ByteWriter {
 function readHashes(reader: ByteReader, each: number, itemsMax: number): readonly Hashed[] {
   const count = reader.varint();
   if (count > itemsMax) throw reader.error('has too many items');
-  reader.need(count * (1 + each * hashBytes));
+  reader.ensureAvailable(count * (1 + each * hashBytes));
   return Array.from({ length: count }, () => {
     const at = reader.varint();
     if (at >= slotCount) throw reader.error('has an invalid slot or partition number');

@@ -1,6 +1,6 @@
 /** The dependencies of anti-entropy. They are assembled in `healing.ts`. */
 
-import type { Background } from '../../base/runtime/admission-controller.ts';
+import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import type { Place } from '../../storage/records/place.ts';
@@ -32,7 +32,7 @@ export interface SyncRing {
 export interface SyncPorts {
   readonly system: System;
   readonly transport: Transport;
-  readonly background: Background;
+  readonly background: BackgroundThrottle;
   readonly trees: HashTrees;
   readonly reader: LeafReader;
   readonly counts: SyncCounts;

@@ -3,8 +3,8 @@
  * operations on the same slots wait. The locks are held until the body's operations have executed,
  * which takes one tick if their records are cached and includes the reads otherwise.
  */
-import { own } from '../../base/bytes.ts';
-import type { Later } from '../../base/later.ts';
+import { ownedCopy } from '../../base/bytes.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { slotOf } from '../../model/ring/slots.ts';
@@ -31,7 +31,7 @@ export interface Gated {
   /** The coordinator that `exclusive` passes to its body. */
   readonly batched: Coordinator;
   /** Resolves once every started operation on these keys has read its record. */
-  settled(db: number, keys: readonly Buffer[]): Later<void>;
+  settled(db: number, keys: readonly Buffer[]): MaybePromise<void>;
 }
 
 export class GatedCoordinator implements Coordinator {
@@ -55,8 +55,8 @@ export class GatedCoordinator implements Coordinator {
   exclusive<T>(
     db: number,
     keys: readonly Buffer[],
-    body: (inside: Coordinator) => Later<T>,
-  ): Later<T> {
+    body: (inside: Coordinator) => MaybePromise<T>,
+  ): MaybePromise<T> {
     return this.#gates.hold(keys.map(slotOf), async () => {
       const { batched, settled } = this.#gated;
       await settled(db, keys);
@@ -70,45 +70,50 @@ export class GatedCoordinator implements Coordinator {
     return this.#inside.quorum(db);
   }
 
-  read(db: number, key: Buffer, options?: PlainReadOptions): Later<Visible | undefined> {
+  read(db: number, key: Buffer, options?: PlainReadOptions): MaybePromise<Visible | undefined> {
     if (this.#gates.areOpen) return this.#inside.read(db, key, options);
-    const kept = own(key);
+    const kept = ownedCopy(key);
     return this.#gates.pass(slotOf(kept), () => this.#inside.read(db, kept, options));
   }
 
-  readRecord(db: number, key: Buffer, options?: ReadOptions): Later<Record | undefined> {
+  readRecord(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Record | undefined> {
     if (this.#gates.areOpen) return this.#inside.readRecord(db, key, options);
-    const kept = own(key);
+    const kept = ownedCopy(key);
     return this.#gates.pass(slotOf(kept), () => this.#inside.readRecord(db, kept, options));
   }
 
-  update(db: number, key: Buffer, update: Update, options?: WriteOptions): Later<UpdateResult> {
+  update(
+    db: number,
+    key: Buffer,
+    update: Update,
+    options?: WriteOptions,
+  ): MaybePromise<UpdateResult> {
     if (this.#gates.areOpen) return this.#inside.update(db, key, update, options);
-    const kept = own(key);
+    const kept = ownedCopy(key);
     const change = ownUpdate(update);
     return this.#gates.pass(slotOf(kept), () => this.#inside.update(db, kept, change, options));
   }
 
-  put(db: number, key: Buffer, request: PutRequest): Later<VersionVector> {
+  put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector> {
     if (this.#gates.areOpen) return this.#inside.put(db, key, request);
-    const kept = own(key);
+    const kept = ownedCopy(key);
     const asked = ownRequest(request);
     return this.#gates.pass(slotOf(kept), () => this.#inside.put(db, kept, asked));
   }
 
-  scan(db: number, cursor: bigint, count: number, extent?: Extent): Later<Page> {
+  scan(db: number, cursor: bigint, count: number, extent?: Extent): MaybePromise<Page> {
     return this.#gates.passAll(() => this.#inside.scan(db, cursor, count, extent));
   }
 
-  randomKey(db: number): Later<Buffer | undefined> {
+  randomKey(db: number): MaybePromise<Buffer | undefined> {
     return this.#gates.passAll(() => this.#inside.randomKey(db));
   }
 
-  counts(db: number, extent?: Extent): Later<DatabaseCounts> {
+  counts(db: number, extent?: Extent): MaybePromise<DatabaseCounts> {
     return this.#inside.counts(db, extent);
   }
 
-  flush(dbs: readonly number[]): Later<void> {
+  flush(dbs: readonly number[]): MaybePromise<void> {
     return this.#gates.passAll(() => this.#inside.flush(dbs));
   }
 
@@ -116,11 +121,11 @@ export class GatedCoordinator implements Coordinator {
     return this.#inside.coordinatorOf(db, keys);
   }
 
-  holders(db: number, key: Buffer, w: number): Later<number> {
+  holders(db: number, key: Buffer, w: number): MaybePromise<number> {
     return this.#inside.holders(db, key, w);
   }
 
-  holdersOfSlots(slots: readonly number[], w: number): Later<readonly number[]> {
+  holdersOfSlots(slots: readonly number[], w: number): MaybePromise<readonly number[]> {
     return this.#inside.holdersOfSlots(slots, w);
   }
 
@@ -132,7 +137,7 @@ export class GatedCoordinator implements Coordinator {
     return this.#inside.ownPlace(db, key);
   }
 
-  explain(db: number, key: Buffer, element?: Element): Later<Explanation> {
+  explain(db: number, key: Buffer, element?: Element): MaybePromise<Explanation> {
     return this.#inside.explain(db, key, element);
   }
 }

@@ -1,6 +1,6 @@
 /** Implements WAIT for one key: computes a lower bound on the number of up-to-date replicas. */
 import { RedisError } from '../../base/errors.ts';
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import { emptyRecord, merge, type Record } from '../../model/causal/record.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { covered } from '../../model/causal/version-vector.ts';
@@ -24,7 +24,7 @@ export async function holders(parts: HolderParts, place: Place, w: number): Prom
   const owners = ring.ownersOf(place.slot);
   const targets = owners.map((owner) => ring.idBytesOf(owner));
   const answers = await askAll(parts, peerKinds.read, requestFor(parts, place), {
-    here: (): Later<Record | undefined> =>
+    here: (): MaybePromise<Record | undefined> =>
       ring.isOwner(place.slot) ? replica.readRecord(place) : hints.read(targets, place),
     decode: (body): Record | undefined => {
       const answer = decodeReadAnswer(body);

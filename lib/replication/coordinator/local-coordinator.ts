@@ -4,7 +4,7 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
-import { after, isLater, type Later, nothing, outcomeOf } from '../../base/later.ts';
+import { andThen, isPromise, type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { partitionOf } from '../../model/ring/slots.ts';
@@ -50,7 +50,7 @@ export interface LocalCoordinatorOptions {
    * Resolves once all executed writes are visible in storage. A client may pipeline a script that
    * scans the keyspace after writes that are not acknowledged yet.
    */
-  readonly readable: () => Later<void>;
+  readonly readable: () => MaybePromise<void>;
   readonly limits: () => UpdateLimits;
   /** True while this node is the only member of the ring. */
   readonly isAlone: () => boolean;
@@ -83,19 +83,24 @@ export class LocalCoordinator implements Coordinator {
     return alone;
   }
 
-  read(db: number, key: Buffer, options?: PlainReadOptions): Later<Visible | undefined> {
+  read(db: number, key: Buffer, options?: PlainReadOptions): MaybePromise<Visible | undefined> {
     this.#counts.reads += 1;
     const row = this.#replica.cached(this.#locator.hashOf(key), db, key);
     if (row !== undefined) return this.#replica.plainReader.visibleIn(db, row, options?.borrows);
     return this.#replica.readVisible(this.#locator.locate(db, key));
   }
 
-  readRecord(db: number, key: Buffer): Later<Record | undefined> {
+  readRecord(db: number, key: Buffer): MaybePromise<Record | undefined> {
     this.#counts.reads += 1;
     return this.#replica.readRecord(this.#locator.locate(db, key));
   }
 
-  update(db: number, key: Buffer, update: Update, options?: WriteOptions): Later<UpdateResult> {
+  update(
+    db: number,
+    key: Buffer,
+    update: Update,
+    options?: WriteOptions,
+  ): MaybePromise<UpdateResult> {
     this.#counts.writes += 1;
     const place = this.#locator.locate(db, key);
     if (readsNothing(update) && options?.context === undefined) {
@@ -104,7 +109,7 @@ export class LocalCoordinator implements Coordinator {
       if (written !== undefined) return written.answer(new Overwritten(written.row));
     }
     const limits = this.#options.limits();
-    const mutate = (change: Update): Later<UpdateResult> =>
+    const mutate = (change: Update): MaybePromise<UpdateResult> =>
       this.#replica.mutate(
         place,
         (current) => {
@@ -115,22 +120,22 @@ export class LocalCoordinator implements Coordinator {
         readsNothing(change) ? 'overwrite' : 'change',
       );
     if (update.kind !== 'delete') return mutate(ownUpdate(update));
-    const afterFailure = (error: unknown): Later<UpdateResult> => {
+    const afterFailure = (error: unknown): MaybePromise<UpdateResult> => {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
       // Overwrite the corrupt record first, so that the delete supersedes its history as a SET
       // would.
-      outcomeOf(() => mutate(emptyValue), nothing, nothing);
+      runWithCallbacks(() => mutate(emptyValue), noop, noop);
       return mutate(update);
     };
     try {
       const removed = mutate(update);
-      return isLater(removed) ? removed.then(undefined, afterFailure) : removed;
+      return isPromise(removed) ? removed.then(undefined, afterFailure) : removed;
     } catch (error) {
       return afterFailure(error);
     }
   }
 
-  put(db: number, key: Buffer, request: PutRequest): Later<VersionVector> {
+  put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector> {
     this.#counts.writes += 1;
     const { siblingLimit } = this.#options.limits();
     const asked = ownRequest(request);
@@ -138,7 +143,7 @@ export class LocalCoordinator implements Coordinator {
       this.#refuseUnlessAlone();
       return decidePut(current, asked, siblingLimit);
     });
-    return after(written, ({ vv }) => vv);
+    return andThen(written, ({ vv }) => vv);
   }
 
   /**
@@ -155,8 +160,8 @@ export class LocalCoordinator implements Coordinator {
   exclusive<T>(
     _db: number,
     _keys: readonly Buffer[],
-    body: (inside: Coordinator) => Later<T>,
-  ): Later<T> {
+    body: (inside: Coordinator) => MaybePromise<T>,
+  ): MaybePromise<T> {
     return body(this);
   }
 
@@ -166,19 +171,19 @@ export class LocalCoordinator implements Coordinator {
     return { cursor: BigInt(page.next ?? 0), keys: page.keys };
   }
 
-  randomKey(db: number): Later<Buffer | undefined> {
-    return after(this.#options.readable(), () => this.#scanner.randomKey(db));
+  randomKey(db: number): MaybePromise<Buffer | undefined> {
+    return andThen(this.#options.readable(), () => this.#scanner.randomKey(db));
   }
 
-  counts(db: number): Later<DatabaseCounts> {
+  counts(db: number): MaybePromise<DatabaseCounts> {
     const { tally, readable } = this.#options;
-    return after(readable(), () => ({
+    return andThen(readable(), () => ({
       keys: tally(tallyLive(db)),
       expires: tally(tallyExpiring(db)),
     }));
   }
 
-  flush(dbs: readonly number[]): Later<void> {
+  flush(dbs: readonly number[]): MaybePromise<void> {
     return this.#replica.flush(dbs);
   }
 
@@ -202,9 +207,9 @@ export class LocalCoordinator implements Coordinator {
     return 0;
   }
 
-  explain(db: number, key: Buffer, element?: Element): Later<Explanation> {
+  explain(db: number, key: Buffer, element?: Element): MaybePromise<Explanation> {
     const place = this.#locator.locateIn(db, key, element);
-    return after(holdingOf(this.#replica, this.#options.mac, place), (holding) => ({
+    return andThen(holdingOf(this.#replica, this.#options.mac, place), (holding) => ({
       slot: place.slot,
       partition: partitionOf(place.slot, this.#options.partitions),
       layout: this.#options.layout(),

@@ -4,7 +4,7 @@
  * Scans still read a quorum of owners. Counts are local, and exact once this node has received all
  * its hints.
  */
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { SlotMaps } from '../../cluster/leadership/slot-maps.ts';
 import { SlotSet } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
@@ -18,7 +18,11 @@ import type { Page } from './common/coordinator.ts';
 import { type ScanParts, scanRing } from './ring-scan.ts';
 
 /** Returns the number of local keys in a slot, even if another node is its master. */
-export function keysInSlot(counts: SlotCounts, scanner: Scanner, slot: number): Later<number> {
+export function keysInSlot(
+  counts: SlotCounts,
+  scanner: Scanner,
+  slot: number,
+): MaybePromise<number> {
   if (counts.complete) return counts.of(slot).keys;
   return scanner
     .count(clusterDatabase, SlotSet.of([{ start: slot, end: slot }]))
@@ -40,7 +44,7 @@ export class OwnSlots {
   }
 
   /** Falls back to scanning the slots while the per-slot counters are being rebuilt. */
-  count({ scanner }: { readonly scanner: Scanner }): Later<SlotCount> {
+  count({ scanner }: { readonly scanner: Scanner }): MaybePromise<SlotCount> {
     const slots = this.#maps.ofSelf();
     return this.#counts.complete ? this.#counts.sum(slots) : scanner.count(clusterDatabase, slots);
   }

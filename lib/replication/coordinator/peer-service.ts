@@ -4,7 +4,7 @@
  * (rule: flush by timestamp).
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import { after } from '../../base/later.ts';
+import { andThen } from '../../base/later.ts';
 import type { Handler, PeerId } from '../../cluster/transport/transport.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { Gates } from './common/gates.ts';
@@ -97,7 +97,7 @@ export class PeerService {
     this.#handle(peerKinds.newestStamp, 'read', () => encodeStamp(this.#parts.newestStamp()));
     this.#handle(peerKinds.flush, 'keep', ({ body }) => {
       const { dbs, stamp } = decodeFlush(body);
-      return after(replica.flush(dbs, stamp), () => emptyBytes);
+      return andThen(replica.flush(dbs, stamp), () => emptyBytes);
     });
     this.#handle(peerKinds.slotHashes, 'read', ({ body }) => ownSlotHashes(this.#parts, body));
     this.#handle(peerKinds.explain, 'read', ({ body }) => {

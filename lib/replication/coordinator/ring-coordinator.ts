@@ -5,9 +5,9 @@
  */
 import type { RedisError } from '../../base/errors.ts';
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
-import { after, type Deferred, isLater, type Later } from '../../base/later.ts';
+import { andThen, type Deferred, isPromise, type MaybePromise } from '../../base/later.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { HoldBack, Ticket } from '../../cluster/leadership/hold-back.ts';
 import type { LastMessages } from '../../cluster/leadership/last-messages.ts';
@@ -85,12 +85,12 @@ export interface RingCoordinatorDeps {
   /** Returns the highest timestamp that this node has seen. */
   readonly newestStamp: () => Stamp;
   /** Fetches and adopts the layouts of a member that has a newer one. */
-  readonly catchUp: (member: number) => Later<void>;
+  readonly catchUp: (member: number) => MaybePromise<void>;
   readonly settings: () => OperationSettings;
   /** Paces background work. */
   readonly background: AdmissionController;
   readonly expiries: Expiries;
-  readonly longWaits: LongWaits;
+  readonly longWaits: WaitTracker;
   /** Limits the concurrent operations of this node's clients. */
   readonly throttle: Throttle;
   /** All operations in flight on this node, for clients and for peers. */
@@ -137,7 +137,7 @@ interface Attempt {
   readonly cohort?: Cohort | undefined;
 }
 
-type StartWrite<T> = (attempt: Attempt) => Later<T>;
+type StartWrite<T> = (attempt: Attempt) => MaybePromise<T>;
 
 /** The state of a client write across its attempts. */
 interface Write<T> {
@@ -177,7 +177,7 @@ export class RingCoordinator implements Coordinator {
     return this.#parts.settings().quorum(db);
   }
 
-  read(db: number, key: Buffer, options?: PlainReadOptions): Later<Visible | undefined> {
+  read(db: number, key: Buffer, options?: PlainReadOptions): MaybePromise<Visible | undefined> {
     const { counts, locator, throttle } = this.#parts;
     counts.reads += 1;
     const place = locator.locate(db, key);
@@ -185,18 +185,18 @@ export class RingCoordinator implements Coordinator {
     if (!this.#options.isBatched) return throttle.run(place.slot, () => this.#reads.read(place, r));
     return throttle.watch(
       place.slot,
-      after(this.#recordOf(place, r), (record) => shownOf(this.#parts, record)),
+      andThen(this.#recordOf(place, r), (record) => shownOf(this.#parts, record)),
     );
   }
 
-  readRecord(db: number, key: Buffer, options?: ReadOptions): Later<Record | undefined> {
-    return after(this.#readRecord(db, key, options), (record) => {
+  readRecord(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Record | undefined> {
+    return andThen(this.#readRecord(db, key, options), (record) => {
       if (record !== undefined) countSiblings(this.#parts, record);
       return record;
     });
   }
 
-  #readRecord(db: number, key: Buffer, options?: ReadOptions): Later<Record | undefined> {
+  #readRecord(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Record | undefined> {
     const { counts, locator, ring, replica } = this.#parts;
     counts.reads += 1;
     const place = locator.locate(db, key);
@@ -211,12 +211,12 @@ export class RingCoordinator implements Coordinator {
    * Operations inside EXEC bypass the throttle. EXEC holds slot locks, so queuing behind operations
    * that wait for those locks would deadlock.
    */
-  #run<T>({ slot }: Place, start: () => Later<T>): Later<T> {
+  #run<T>({ slot }: Place, start: () => MaybePromise<T>): MaybePromise<T> {
     const { throttle } = this.#parts;
     return this.#options.isBatched ? throttle.watch(slot, start()) : throttle.run(slot, start);
   }
 
-  #runWrite<T>(place: Place, start: StartWrite<T>): Later<T> {
+  #runWrite<T>(place: Place, start: StartWrite<T>): MaybePromise<T> {
     const { holdBack, system } = this.#parts;
     if (this.#options.isBatched) {
       const sinceMs = system.clock.monotonicMs();
@@ -230,7 +230,7 @@ export class RingCoordinator implements Coordinator {
    * Starts the write once ordering and the throttle allow it, and retries it if the coordinator has
    * changed.
    */
-  #try<T>(write: Write<T>): Later<T> {
+  #try<T>(write: Write<T>): MaybePromise<T> {
     const { holdBack, throttle, underWay } = this.#parts;
     const { ticket, place, timesLeft } = write;
     if (!holdBack.admits(ticket)) return this.#tryAfter(holdBack.turnOf(ticket), write);
@@ -244,7 +244,7 @@ export class RingCoordinator implements Coordinator {
     const attempt = { sinceMs: ticket.sinceMs, mayBeginAnew, cohort: underWay.current };
     const written = throttle.runNow(place.slot, () => write.start(attempt));
     if (!isHere) holdBack.watch(ticket, written);
-    if (timesLeft === 0 || !isLater(written)) return written;
+    if (timesLeft === 0 || !isPromise(written)) return written;
     return written.then(undefined, (error: unknown) => {
       if (!hasNotBegun(error)) throw error;
       write.timesLeft -= 1;
@@ -265,13 +265,18 @@ export class RingCoordinator implements Coordinator {
     });
   }
 
-  #recordOf(place: Place, r: number): Later<Record> {
+  #recordOf(place: Place, r: number): MaybePromise<Record> {
     return this.#options.isBatched
       ? new QuorumRead(this.#parts, place, r).start()
       : this.#reads.readRecord(place, r);
   }
 
-  update(db: number, key: Buffer, update: Update, options?: WriteOptions): Later<UpdateResult> {
+  update(
+    db: number,
+    key: Buffer,
+    update: Update,
+    options?: WriteOptions,
+  ): MaybePromise<UpdateResult> {
     const { throttle, locator, succession } = this.#parts;
     const place = locator.locate(db, key);
     const isHeldUp = throttle.isFull || succession.isChanging;
@@ -282,7 +287,7 @@ export class RingCoordinator implements Coordinator {
     return this.#runWrite(place, (attempt) => this.#update(place, change, options, attempt));
   }
 
-  put(db: number, key: Buffer, request: PutRequest): Later<VersionVector> {
+  put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector> {
     const place = this.#parts.locator.locate(db, key);
     const asked = ownRequest(request);
     return this.#runWrite(place, (attempt) => this.#put(place, asked, attempt));
@@ -292,23 +297,23 @@ export class RingCoordinator implements Coordinator {
   exclusive<T>(
     _db: number,
     _keys: readonly Buffer[],
-    body: (inside: Coordinator) => Later<T>,
-  ): Later<T> {
+    body: (inside: Coordinator) => MaybePromise<T>,
+  ): MaybePromise<T> {
     return body(this);
   }
 
-  scan(db: number, cursor: bigint, count: number, extent?: Extent): Later<Page> {
+  scan(db: number, cursor: bigint, count: number, extent?: Extent): MaybePromise<Page> {
     const from = Number(cursor);
     const slots = this.#ownSlots(db, extent);
     if (slots !== undefined) return slots.scan(this.#parts, from, count);
     return scanRing(this.#parts, { db, from, count });
   }
 
-  randomKey(db: number): Later<Buffer | undefined> {
+  randomKey(db: number): MaybePromise<Buffer | undefined> {
     return this.#ownSlots(db)?.randomKey(this.#parts) ?? randomKeyOfRing(this.#parts, db);
   }
 
-  counts(db: number, extent?: Extent): Later<DatabaseCounts> {
+  counts(db: number, extent?: Extent): MaybePromise<DatabaseCounts> {
     return this.#ownSlots(db, extent)?.count(this.#parts) ?? countRing(this.#parts, db);
   }
 
@@ -321,7 +326,7 @@ export class RingCoordinator implements Coordinator {
     return isShown ? this.#options.ownSlots : undefined;
   }
 
-  flush(dbs: readonly number[]): Later<void> {
+  flush(dbs: readonly number[]): MaybePromise<void> {
     return flushRing(this.#parts, dbs);
   }
 
@@ -335,11 +340,11 @@ export class RingCoordinator implements Coordinator {
     return first === undefined || first === ring.self ? 'here' : { peer: ring.idOf(first) };
   }
 
-  holders(db: number, key: Buffer, w: number): Later<number> {
+  holders(db: number, key: Buffer, w: number): MaybePromise<number> {
     return holders(this.#parts, this.#parts.locator.locate(db, key), w);
   }
 
-  holdersOfSlots(slots: readonly number[], w: number): Later<readonly number[]> {
+  holdersOfSlots(slots: readonly number[], w: number): MaybePromise<readonly number[]> {
     return holdersOfSlots(this.#parts, slots, w);
   }
 
@@ -355,7 +360,7 @@ export class RingCoordinator implements Coordinator {
     return place < 0 ? owners.length : place;
   }
 
-  explain(db: number, key: Buffer, element?: Element): Later<Explanation> {
+  explain(db: number, key: Buffer, element?: Element): MaybePromise<Explanation> {
     return explain(this.#parts, this.#parts.locator.locateIn(db, key, element));
   }
 
@@ -367,7 +372,7 @@ export class RingCoordinator implements Coordinator {
     place: Place,
     update: Update,
     options: WriteOptions | undefined,
-  ): Later<UpdateResult> | undefined {
+  ): MaybePromise<UpdateResult> | undefined {
     if (options?.context !== undefined || !readsNothing(update)) return undefined;
     if (!isCoordinatedHere(this.#parts, place)) return undefined;
     const { w } = this.#needs(place.db, options?.w);
@@ -381,7 +386,7 @@ export class RingCoordinator implements Coordinator {
     update: Update,
     options: WriteOptions | undefined,
     attempt: Attempt,
-  ): Later<UpdateResult> {
+  ): MaybePromise<UpdateResult> {
     const needs = this.#needs(place.db, options?.w);
     const context = options?.context;
     const plain = context === undefined && readsNothing(update);
@@ -400,7 +405,7 @@ export class RingCoordinator implements Coordinator {
     });
   }
 
-  #put(place: Place, request: PutRequest, attempt: Attempt): Later<VersionVector> {
+  #put(place: Place, request: PutRequest, attempt: Attempt): MaybePromise<VersionVector> {
     const needs = this.#needs(place.db, request.w);
     return this.#write(place, {
       routes: () => allRoutes(this.#parts, place),
@@ -418,7 +423,7 @@ export class RingCoordinator implements Coordinator {
     return { r: usual.r, w: w ?? usual.wanted };
   }
 
-  #write<T>(place: Place, plan: ForwardPlan<T>): Later<T> {
+  #write<T>(place: Place, plan: ForwardPlan<T>): MaybePromise<T> {
     const { counts, ring } = this.#parts;
     counts.writes += 1;
     const first = ring.coordinatorOf(place.slot) ?? plan.routes()[0];

@@ -89,21 +89,21 @@ function countAsked({ ring }: FlushParts): number {
 }
 
 export function encodeFlush({ stamp, dbs }: FlushRequest): Buffer {
-  const writer = new ByteWriter(16 + dbs.length).stamp(stamp).varint(dbs.length);
+  const writer = new ByteWriter(16 + dbs.length).timestamp(stamp).varint(dbs.length);
   for (const db of dbs) writer.byte(db);
-  return writer.done();
+  return writer.finish();
 }
 
 export function decodeFlush(body: Buffer): FlushRequest {
   const reader = new ByteReader('a flush request', body);
-  const stamp = reader.stamp();
+  const stamp = reader.timestamp();
   return { stamp, dbs: [...reader.bytes(reader.varint())] };
 }
 
 export function encodeStamp(stamp: Stamp): Buffer {
-  return new ByteWriter(8).stamp(stamp).done();
+  return new ByteWriter(8).timestamp(stamp).finish();
 }
 
 function decodeStamp(body: Buffer): Stamp {
-  return new ByteReader('a timestamp', body).stamp();
+  return new ByteReader('a timestamp', body).timestamp();
 }

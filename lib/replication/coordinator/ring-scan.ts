@@ -14,7 +14,7 @@
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Layout } from '../../model/ring/layout.ts';
@@ -169,7 +169,7 @@ export async function randomKeyOfRing(parts: ScanParts, db: number): Promise<Buf
         : await transport
             .call(ring.idOf(member), peerKinds.randomKey, Buffer.of(db), timeoutMs)
             .then(
-              (body) => (body[0] === 1 ? own(body.subarray(1)) : undefined),
+              (body) => (body[0] === 1 ? ownedCopy(body.subarray(1)) : undefined),
               () => undefined,
             );
     if (found !== undefined && ring.ownersOf(slotOf(found)).includes(member)) return found;
@@ -178,43 +178,43 @@ export async function randomKeyOfRing(parts: ScanParts, db: number): Promise<Buf
 }
 
 export function encodeScan({ db, from, count, slots }: ScanRequest): Buffer {
-  const writer = new ByteWriter(16).byte(db).stamp(from).varint(count);
+  const writer = new ByteWriter(16).byte(db).timestamp(from).varint(count);
   if (slots !== undefined) writer.bytes(slots.bytes);
-  return writer.done();
+  return writer.finish();
 }
 
 export function decodeScan(body: Buffer): ScanRequest {
   const reader = new ByteReader('a scan request', body);
-  const request = { db: reader.byte(), from: reader.stamp(), count: reader.varint() };
+  const request = { db: reader.byte(), from: reader.timestamp(), count: reader.varint() };
   const rest = reader.rest();
   if (rest.length === 0) return request;
   if (rest.length !== slotSetBytes) throw reader.error('has a slot bitmap of the wrong length');
-  return { ...request, slots: new SlotSet(own(rest)) };
+  return { ...request, slots: new SlotSet(ownedCopy(rest)) };
 }
 
 export function encodePage({ next, entries }: RingPage): Buffer {
   const writer = new ByteWriter(64 * (1 + entries.length));
-  writer.stamp(next ?? positionEnd).varint(entries.length);
+  writer.timestamp(next ?? positionEnd).varint(entries.length);
   for (const { position, order, stamp, visible, key } of entries) {
     writer
-      .stamp(position)
-      .stamp(order)
-      .stamp(stamp)
+      .timestamp(position)
+      .timestamp(order)
+      .timestamp(stamp)
       .byte(visible ? 1 : 0)
-      .text(key);
+      .lengthPrefixed(key);
   }
-  return writer.done();
+  return writer.finish();
 }
 
 export function decodePage(body: Buffer): RingPage {
-  const reader = new ByteReader('a scan response', own(body));
-  const next = reader.stamp();
+  const reader = new ByteReader('a scan response', ownedCopy(body));
+  const next = reader.timestamp();
   const count = reader.varint();
   const entries: RingEntry[] = [];
   for (let index = 0; index < count; index += 1) {
-    const position = reader.stamp();
-    const order = reader.stamp();
-    const stamp = reader.stamp();
+    const position = reader.timestamp();
+    const order = reader.timestamp();
+    const stamp = reader.timestamp();
     const visible = reader.byte() === 1;
     entries.push({ position, order, stamp, visible, key: reader.bytes(reader.varint()) });
   }
@@ -227,10 +227,10 @@ export function decodeDatabase(body: Buffer): number {
 }
 
 export function encodeCounts({ keys, expires }: DatabaseCounts): Buffer {
-  return new ByteWriter(16).stamp(keys).stamp(expires).done();
+  return new ByteWriter(16).timestamp(keys).timestamp(expires).finish();
 }
 
 function decodeCounts(body: Buffer): DatabaseCounts {
   const reader = new ByteReader('a key count response', body);
-  return { keys: reader.stamp(), expires: reader.stamp() };
+  return { keys: reader.timestamp(), expires: reader.timestamp() };
 }

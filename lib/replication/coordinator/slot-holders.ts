@@ -5,7 +5,7 @@
  *   request   a slot bitmap (`SlotSet`)
  *   response  u8 flags | each slot's hash as two i32, omitted while the trees are rebuilding
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
@@ -82,7 +82,7 @@ async function askFor(
   const { bytes } = SlotSet.of(slots.map((slot) => ({ start: slot, end: slot })));
   const answers = await askAll(parts, peerKinds.slotHashes, bytes, {
     here: () => ownSlotHashes(parts, bytes),
-    decode: own,
+    decode: ownedCopy,
   });
   return new Map(answers.map(({ member, answer }) => [member, answer]));
 }

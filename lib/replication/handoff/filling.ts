@@ -11,9 +11,9 @@
  * - W + 1 suffice.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import { sideBySide } from '../../base/runtime/side-by-side.ts';
+import { forEachConcurrently } from '../../base/runtime/side-by-side.ts';
 import { mayPass } from '../../cluster/transport/transport.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import { slotCount } from '../../model/ring/slots.ts';
@@ -33,7 +33,7 @@ export interface FillingOptions {
    */
   pending(): readonly number[];
   /** Marks the partitions as bootstrapped. Resolves once that is on disk. */
-  filled(partitions: readonly number[]): Later<void>;
+  filled(partitions: readonly number[]): MaybePromise<void>;
   /** The old owners of a partition. */
   sourcesOf(partition: number): readonly number[];
   /** Returns the number of sources required: N - W + 1 in the old layout. */
@@ -121,7 +121,7 @@ export class Filling {
     const { version } = ring;
     const partitions: number[] = [];
     try {
-      await sideBySide(runs, runsAtOnce, async (run) => {
+      await forEachConcurrently(runs, runsAtOnce, async (run) => {
         if (!this.#stopped && (await this.#fill(run))) partitions.push(...run.partitions);
       });
       if (this.#stopped || partitions.length === 0 || ring.version !== version) return false;

@@ -3,7 +3,7 @@
  * changes. A new owner bootstraps from the old owners (`filling.ts`, `transfers.ts`). An old owner
  * drops its records once all new owners have them (`offload.ts`).
  */
-import { isLater, type Later, nothing } from '../../base/later.ts';
+import { isPromise, type MaybePromise, noop } from '../../base/later.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { partitionsOwned } from '../../model/ring/preference-list.ts';
@@ -50,7 +50,7 @@ export class Movement {
   readonly #offload: Offload;
   readonly #refill: Refill;
   /** Resolves once all writes that started under an older layout are committed. */
-  #barrier: Later<void> = undefined;
+  #barrier: MaybePromise<void> = undefined;
   #version: number;
   #isJudged = false;
 
@@ -157,7 +157,7 @@ export class Movement {
     this.#version = ring.version;
     const settled = replica.rows.settled();
     // A failed commit can be ignored, because its writes were never acknowledged.
-    this.#barrier = isLater(settled) ? settled.then(undefined, nothing) : settled;
+    this.#barrier = isPromise(settled) ? settled.then(undefined, noop) : settled;
   }
 
   /**

@@ -10,7 +10,7 @@
 import { StoreError } from '../../base/errors.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
-import { sideBySide } from '../../base/runtime/side-by-side.ts';
+import { forEachConcurrently } from '../../base/runtime/side-by-side.ts';
 import { mayPass } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -136,7 +136,7 @@ export class Offload {
     let left = 0;
     this.#found = 0;
     try {
-      await sideBySide(this.#foreignRuns(), runsAtOnce, async (slots) => {
+      await forEachConcurrently(this.#foreignRuns(), runsAtOnce, async (slots) => {
         const leftHere = await this.#offload(slots);
         left += leftHere;
       });

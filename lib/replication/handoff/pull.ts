@@ -2,10 +2,10 @@
  * Copies a slot range from another owner, page by page (transfers.ts). If the source stops
  * responding, the current page is retried, because restarting could discard hours of progress.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { pause } from '../../base/runtime/ports.ts';
+import { sleepFor } from '../../base/runtime/ports.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
@@ -93,13 +93,13 @@ async function pageBehind(
     const body = encodeTransfer({ version, slots, behind, hashes });
     try {
       const answer = transport.call(ring.idOf(source), peerKinds.transfer, body, timeoutMs);
-      return decodePage(await answer.then(own));
+      return decodePage(await answer.then(ownedCopy));
     } catch (error) {
       const isSilent = error instanceof PeerError && error.code !== 'refused';
       const nowMs = system.clock.monotonicMs();
       endAtMs = Math.min(endAtMs, nowMs + patienceMs);
       if (!isSilent || behind === undefined || nowMs >= endAtMs) throw error;
-      await pause(system.timers, againMs);
+      await sleepFor(system.timers, againMs);
       if (isOver()) throw error;
     }
   }

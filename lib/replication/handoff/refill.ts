@@ -18,10 +18,10 @@
  */
 import { readU48, writeU48 } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import { type Later, nothing } from '../../base/later.ts';
+import { type MaybePromise, noop } from '../../base/later.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { pause } from '../../base/runtime/ports.ts';
+import { sleepFor } from '../../base/runtime/ports.ts';
 import { damaged, readRow, removeRow } from '../../cluster/membership/kept-rows.ts';
 import { familyRange, metaKey } from '../../storage/engine/keys.ts';
 import { sealMeta } from '../../storage/engine/meta.ts';
@@ -45,7 +45,7 @@ export interface RefillOptions {
   /** True if another process is running with this node's identity. */
   hasTwin(): boolean;
   /** Records that this node's data has been wiped. Resolves once that is on disk. */
-  emptied(): Later<void>;
+  emptied(): MaybePromise<void>;
 }
 
 export const mayBeOldDisk = 'BUSY this node has not yet verified that its disk is up to date';
@@ -107,9 +107,9 @@ export class Refill {
   async #run(): Promise<void> {
     const { store, system } = this.#parts;
     const { log, timers } = system;
-    this.#keepOpened().catch(nothing);
+    this.#keepOpened().catch(noop);
     for (let leftMs = twinMs; leftMs > 0 && !this.#stopped; leftMs -= lookMs) {
-      await pause(timers, lookMs);
+      await sleepFor(timers, lookMs);
     }
     if (this.#options.hasTwin() || !(await this.#sourcesAreThere())) return;
     try {
@@ -138,7 +138,7 @@ export class Refill {
     const { system } = this.#parts;
     let loggedAtMs = system.clock.monotonicMs();
     while (!this.#stopped && !this.#options.hasSources()) {
-      await pause(system.timers, lookMs);
+      await sleepFor(system.timers, lookMs);
       if (system.clock.monotonicMs() - loggedAtMs < waitingLoggedMs) continue;
       loggedAtMs = system.clock.monotonicMs();
       system.log.warning('the rebuild is waiting for enough other owners to become reachable');

@@ -2,7 +2,7 @@
  * Sends a record to its owners, which acknowledge only after syncing it to disk. Only then may the
  * sender delete its copy (rule: sync before delete).
  */
-import { after, Deferred } from '../../base/later.ts';
+import { andThen, Deferred } from '../../base/later.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
@@ -48,8 +48,8 @@ export function pushSynced(
   const pushes = owners.map((owner): PromiseLike<unknown> => {
     if (owner !== ring.self) return send(owner, body);
     const held = new Deferred<void>();
-    held.follow(() =>
-      after(replica.absorbIfFits(place, record, accessOfLate(ring)), () => store.sync()),
+    held.resolveWith(() =>
+      andThen(replica.absorbIfFits(place, record, accessOfLate(ring)), () => store.sync()),
     );
     return held;
   });

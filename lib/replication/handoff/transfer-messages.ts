@@ -13,7 +13,7 @@
 
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { emptyBytes, own } from '../../base/bytes.ts';
+import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../model/causal/record-codec.ts';
@@ -55,10 +55,10 @@ export function encodeTransfer({ version, slots, behind, hashes }: TransferReque
     .varint(version)
     .varint(slots.from)
     .varint(slots.to)
-    .text(behind ?? emptyBytes)
+    .lengthPrefixed(behind ?? emptyBytes)
     .varint(hashes.length);
   for (const hash of hashes) addHash(writer, hash);
-  return writer.done();
+  return writer.finish();
 }
 
 export function decodeTransfer(body: Buffer): TransferRequest {
@@ -67,14 +67,14 @@ export function decodeTransfer(body: Buffer): TransferRequest {
   const slots = { from: reader.varint(), to: reader.varint() };
   if (slots.from >= slots.to || slots.to > slotCount)
     throw reader.error('has an invalid slot range');
-  const behind = keyOf(own(reader.bytes(reader.varint())));
+  const behind = keyOf(ownedCopy(reader.bytes(reader.varint())));
   const count = reader.varint();
   if (count !== 0 && count !== slots.to - firstSlot(slots, behind)) {
     throw reader.error('has a hash count that does not match its slot range');
   }
-  reader.need(count * hashBytes);
+  reader.ensureAvailable(count * hashBytes);
   const hashes = Array.from({ length: count }, () => readHash(reader));
-  reader.finish();
+  reader.expectEnd();
   return { version, slots, behind, hashes };
 }
 
@@ -84,21 +84,21 @@ export function encodePage({ flushStamps, next, records }: TransferPage): Buffer
     64 + flushStamps.length * 7,
   );
   const writer = new ByteWriter(bytes).varint(flushStamps.length);
-  for (const stamp of flushStamps) writer.stamp(stamp);
-  writer.text(next ?? emptyBytes).varint(records.length);
+  for (const stamp of flushStamps) writer.timestamp(stamp);
+  writer.lengthPrefixed(next ?? emptyBytes).varint(records.length);
   for (const { place, record } of records) {
     const length = recordBytes(record);
-    writer.text(place.storageKey).varint(length);
+    writer.lengthPrefixed(place.storageKey).varint(length);
     writer.fill(length, (target, at) => writeRecord(target, at, record));
   }
-  return writer.done();
+  return writer.finish();
 }
 
 /** Values are views of `body`. */
 export function decodePage(body: Buffer): TransferPage {
   const reader = new ByteReader('a transfer page', body);
   const flushStamps: Stamp[] = [];
-  for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.stamp());
+  for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.timestamp());
   const next = keyOf(reader.bytes(reader.varint()));
   const records: TransferredRecord[] = [];
   for (let left = reader.varint(); left > 0; left -= 1) {
@@ -106,7 +106,7 @@ export function decodePage(body: Buffer): TransferPage {
     const bytes = reader.bytes(reader.varint());
     records.push({ place, record: decodeRecord(bytes) });
   }
-  reader.finish();
+  reader.expectEnd();
   return { flushStamps, next, records };
 }
 

@@ -8,7 +8,7 @@
  * This matters because the second source mostly has the same data as the first.
  */
 import { RedisError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
@@ -46,7 +46,7 @@ export interface TransfersOptions {
   /**
    * Resolves once all writes that started before this node adopted its newest layout are committed.
    */
-  barrier(): Later<void>;
+  barrier(): MaybePromise<void>;
 }
 
 /** A page takes a millisecond or two to read and to merge. */
@@ -68,7 +68,7 @@ export class Transfers {
     this.#parts.transport.handle(peerKinds.transfer, ({ from, body }) => {
       const request = decodeTransfer(body);
       this.#refuse(from, request);
-      return after(this.#options.barrier(), () => this.#answer(from, request));
+      return andThen(this.#options.barrier(), () => this.#answer(from, request));
     });
   }
 

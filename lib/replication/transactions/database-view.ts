@@ -3,7 +3,7 @@
  * coordinator's results, overlaid with the transaction's own writes.
  */
 import { hashableKey } from '../../base/hashable.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import { visible } from '../../model/causal/visible.ts';
 import type { Draft } from '../../storage/replica/draft.ts';
 import type { Coordinator, DatabaseCounts, Page } from '../coordinator/common/coordinator.ts';
@@ -36,12 +36,12 @@ export class DatabaseView {
   }
 
   /** Keys written by the transaction are returned on the last page. */
-  scan(cursor: bigint, count: number): Later<Page> {
+  scan(cursor: bigint, count: number): MaybePromise<Page> {
     const written = this.#written();
     const page = this.#changes.isFlushed
       ? { cursor: 0n, keys: [] }
       : this.#outside.scan(this.#db, cursor, count);
-    return after<Page, Page>(page, ({ cursor: next, keys }) => {
+    return andThen<Page, Page>(page, ({ cursor: next, keys }) => {
       const others = keys.filter((key) => !written.has(hashableKey(key)));
       if (next !== 0n) return { cursor: next, keys: others };
       const own = [...written.values()].filter(({ isThere }) => isThere).map(({ key }) => key);
@@ -49,10 +49,10 @@ export class DatabaseView {
     });
   }
 
-  randomKey(): Later<Buffer | undefined> {
+  randomKey(): MaybePromise<Buffer | undefined> {
     const written = this.#written();
     const other = this.#changes.isFlushed ? undefined : this.#outside.randomKey(this.#db);
-    return after<Buffer | undefined, Buffer | undefined>(other, (key) => {
+    return andThen<Buffer | undefined, Buffer | undefined>(other, (key) => {
       if (key !== undefined && written.get(hashableKey(key))?.isThere !== false) return key;
       const own = [...written.values()].find(({ isThere }) => isThere)?.key;
       return own !== undefined || key === undefined ? own : this.#firstBut(written);
@@ -73,7 +73,7 @@ export class DatabaseView {
     return undefined;
   }
 
-  counts(): Later<DatabaseCounts> {
+  counts(): MaybePromise<DatabaseCounts> {
     const { changed, isFlushed, nowMs } = this.#changes;
     let keysMore = 0;
     let expiresMore = 0;
@@ -84,7 +84,7 @@ export class DatabaseView {
       expiresMore += Number((now?.expireAtMs ?? 0) !== 0) - Number((before?.expireAtMs ?? 0) !== 0);
     }
     const others = isFlushed ? noCounts : this.#outside.counts(this.#db);
-    return after<DatabaseCounts, DatabaseCounts>(others, ({ keys, expires }) => ({
+    return andThen<DatabaseCounts, DatabaseCounts>(others, ({ keys, expires }) => ({
       keys: keys + keysMore,
       expires: expires + expiresMore,
     }));

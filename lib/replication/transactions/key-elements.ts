@@ -7,10 +7,10 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { brieflyFrom } from '../../base/bytes.ts';
+import { fromMapKeyPooled } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
-import { hashable } from '../../base/hashable.ts';
-import { longMin } from '../../base/long-turns.ts';
+import { toHashableString } from '../../base/hashable.ts';
+import { heartbeatMinItems } from '../../base/long-turns.ts';
 import type { Random } from '../../base/runtime/ports.ts';
 import {
   plainSibling,
@@ -213,7 +213,7 @@ export class KeyElements {
     assert(this.#isShown(), 'an element can only be written by name if its key is live');
     const draft = this.#changes.openElement(this.#placeOf(name));
     const before = valueUnder(this.#head.vv, draft.record);
-    const sibling = plainSibling(draft.issue(draft.vv), brieflyFrom(value));
+    const sibling = plainSibling(draft.issue(draft.vv), fromMapKeyPooled(value));
     this.#changes.change(draft, putCoveringAll(draft, sibling));
     return before;
   }
@@ -228,7 +228,7 @@ export class KeyElements {
     const summary = this.#summary();
     const collection = summary === undefined ? this.#full() : this.#collection();
     const draft = this.#changes.openElement(this.#placeOf(name, isNew));
-    const bytes = brieflyFrom(value);
+    const bytes = fromMapKeyPooled(value);
     const dot = collection.fills.length === 0 ? draft.issue(draft.vv) : undefined;
     const record =
       dot === undefined
@@ -412,10 +412,10 @@ export class KeyElements {
     const gone = new Set<string>();
     for (const { name } of removed) {
       this.#changes.goesOn();
-      gone.add(hashable(name));
+      gone.add(toHashableString(name));
     }
     const kept: Element[] = [];
-    for (const element of this) if (!gone.has(hashable(element.name))) kept.push(element);
+    for (const element of this) if (!gone.has(toHashableString(element.name))) kept.push(element);
     const { expireAtMs, isNew } = this;
     this.#clear();
     this.#begin(expireAtMs);
@@ -451,13 +451,13 @@ export class KeyElements {
   /** Iterates in insertion order, where that is known. */
   [Symbol.iterator](): IterableIterator<Element> {
     const elements = this.#elements() ?? noElements;
-    return elements.size < longMin ? elements[Symbol.iterator]() : this.#paced(elements);
+    return elements.size < heartbeatMinItems ? elements[Symbol.iterator]() : this.#paced(elements);
   }
 
   /** Like `Ranked.range`, but sends heartbeats during a long iteration. */
   range(order: Order, from: number, to: number, reverse = false): IterableIterator<Element> {
     const elements = this.ranked(order).range(from, to, reverse);
-    return to - from < longMin ? elements : this.#paced(elements);
+    return to - from < heartbeatMinItems ? elements : this.#paced(elements);
   }
 
   *#paced(elements: Iterable<Element>): IterableIterator<Element> {

@@ -3,7 +3,7 @@
  * coordinator of each of its keys. It registers again when the coordinator changes or may have lost
  * the registration.
  */
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
 import type { Locator } from '../../storage/records/place.ts';
 import { lastingPlace, type Place } from '../../storage/records/place.ts';
@@ -259,9 +259,9 @@ export class KeyWaits {
   }
 
   /** Sends a best-effort message. The periodic `#tick` recovers from lost messages. */
-  #tell(peer: string, kind: number, body: Buffer, onLost: () => void = nothing): void {
+  #tell(peer: string, kind: number, body: Buffer, onLost: () => void = noop): void {
     const { transport, settings } = this.#parts;
-    transport.call(peer, kind, body, settings().timeoutMs).listen(nothing, onLost);
+    transport.call(peer, kind, body, settings().timeoutMs).listen(noop, onLost);
   }
 }
 

@@ -10,7 +10,7 @@
  * thousands of commands takes time.
  */
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
-import { after, Deferred, type Later, nothing } from '../../base/later.ts';
+import { andThen, Deferred, type MaybePromise, noop } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { UnderWay } from '../../cluster/leadership/under-way.ts';
 import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
@@ -60,7 +60,7 @@ export interface LoanPorts {
    */
   readonly apart: Gates;
   /** Resolves once the local writes now pending on these keys have executed. */
-  settled(places: readonly Place[]): Later<void>;
+  settled(places: readonly Place[]): MaybePromise<void>;
 }
 
 /** Locks the keys' slots on this node and returns a function that unlocks them. */
@@ -68,16 +68,16 @@ async function holdHere({ lent, apart, settled }: LoanPorts, places: readonly Pl
   const isHeld = new Deferred<void>();
   const isOver = new Deferred<void>();
   const slots = places.map(({ slot }) => slot);
-  if (!apart.areOpen) for (const slot of slots) await apart.pass(slot, nothing);
+  if (!apart.areOpen) for (const slot of slots) await apart.pass(slot, noop);
   lent
     .hold(slots, () => {
-      isHeld.settle();
+      isHeld.resolve();
       return isOver;
     })
-    .then(nothing, nothing);
+    .then(noop, noop);
   await isHeld;
   await settled(places);
-  return (): void => isOver.settle();
+  return (): void => isOver.resolve();
 }
 
 /** The lease on all keys of one transaction attempt. */
@@ -90,7 +90,7 @@ export interface Loan {
    * Renews the lease now and resolves once the grantors have responded. Leases are also renewed
    * periodically.
    */
-  renew(): Later<unknown>;
+  renew(): MaybePromise<unknown>;
   /** Returns the member that granted the lease on a key, and that executed its earlier writes. */
   lenderOf(place: Place): number | undefined;
   giveBack(): void;
@@ -119,7 +119,7 @@ class OwnLoan implements Loan {
 
   giveBack(): void {
     const letGo = this.#letGo;
-    this.#letGo = nothing;
+    this.#letGo = noop;
     letGo();
   }
 }
@@ -137,7 +137,7 @@ export class Borrower {
     this.#ports = ports;
   }
 
-  take(places: readonly Place[]): Later<Loan> {
+  take(places: readonly Place[]): MaybePromise<Loan> {
     const only = places.length === 1 ? places[0] : undefined;
     return (only && this.#takeOwn(only, places)) ?? this.#takeInOrder(places);
   }
@@ -146,13 +146,13 @@ export class Borrower {
    * Fast path for a single unlocked key that this node coordinates. Returns undefined if it does
    * not apply.
    */
-  #takeOwn({ slot }: Place, places: readonly Place[]): Later<Loan> | undefined {
+  #takeOwn({ slot }: Place, places: readonly Place[]): MaybePromise<Loan> | undefined {
     const { ring, succession } = this.#parts;
     const { lent, apart, settled } = this.#ports;
     const isOwn = ring.coordinatorOf(slot) === ring.self && succession.isLending;
     const letGo = isOwn && apart.areOpen ? lent.holdIfFree(slot) : undefined;
     if (letGo === undefined) return undefined;
-    return after(settled(places), () => {
+    return andThen(settled(places), () => {
       if (succession.isLending) return new OwnLoan(ring.self, letGo);
       letGo();
       throw new NotCoordinator();
@@ -192,7 +192,7 @@ export class Borrower {
       giveBack();
       throw error;
     }
-    const renew = (): Later<unknown> => this.#renew(id, endsAtMs);
+    const renew = (): MaybePromise<unknown> => this.#renew(id, endsAtMs);
     if (endsAtMs.size > 0) {
       const timer = system.timers.every(useMs(this.#parts) / renewals, () => void renew());
       const renewNow = (): void => {
@@ -240,14 +240,14 @@ export class Borrower {
    * A grantor that has reclaimed its keys rejects the renewal, and the lease keeps its old expiry.
    * The request times out when the renewed lease would have expired.
    */
-  #renew(id: number, endsAtMs: Map<number, number>): Later<unknown> {
+  #renew(id: number, endsAtMs: Map<number, number>): MaybePromise<unknown> {
     const { ring, transport, system } = this.#parts;
     const forMs = useMs(this.#parts);
     const endAtMs = system.clock.monotonicMs() + forMs;
     const answers = [...endsAtMs.keys()].map((owner) =>
       transport
         .call(ring.idOf(owner), unitKinds.renew, encodeLoan(id), forMs)
-        .then(() => endsAtMs.set(owner, endAtMs), nothing),
+        .then(() => endsAtMs.set(owner, endAtMs), noop),
     );
     return Promise.all(answers);
   }
@@ -263,7 +263,7 @@ export class Borrower {
     };
     transport
       .call(ring.idOf(owner), unitKinds.giveBack, encodeLoan(id), settings().timeoutMs)
-      .listen(nothing, () => system.timers.after(returnAgainMs, again));
+      .listen(noop, () => system.timers.after(returnAgainMs, again));
   }
 }
 
@@ -314,7 +314,7 @@ export class Lender {
     isBack.listen(end, end);
     const waitedMs = clock.monotonicMs() - askedAtMs;
     // The requester has already timed out.
-    if (waitedMs > settings().timeoutMs) isBack.settle();
+    if (waitedMs > settings().timeoutMs) isBack.resolve();
     return waitedMs;
   }
 
@@ -325,7 +325,7 @@ export class Lender {
 
   #takeBackAfter(lent: Lent, ms: number): void {
     lent.timer?.cancel();
-    lent.timer = this.#parts.system.timers.after(ms, () => lent.isBack.settle());
+    lent.timer = this.#parts.system.timers.after(ms, () => lent.isBack.resolve());
   }
 
   /** Extends a lease. Throws if it has already ended. */
@@ -343,7 +343,7 @@ export class Lender {
     const nowMs = this.#parts.system.clock.monotonicMs();
     for (const [name, lent] of this.#lent) {
       if (!name.startsWith(`${member}:`)) continue;
-      if (lent.useEndsAtMs <= nowMs) lent.isBack.settle();
+      if (lent.useEndsAtMs <= nowMs) lent.isBack.resolve();
       else this.#takeBackAfter(lent, lent.useEndsAtMs - nowMs);
     }
   }
@@ -351,7 +351,7 @@ export class Lender {
   /** Ends a lease, but only after the commits made under it have been applied locally. */
   takeBack(from: PeerId, loan: number): void {
     const name = `${from}:${loan}`;
-    const end = (): void => this.#lent.get(name)?.isBack.settle();
+    const end = (): void => this.#lent.get(name)?.isBack.resolve();
     const commit = this.#commits.get(name);
     if (commit === undefined) end();
     else commit.then(end, end);

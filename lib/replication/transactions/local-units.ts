@@ -2,7 +2,7 @@
  * Transactions on a single-node ring, where all keys are local and the local replica is the quorum.
  */
 import { RedisError } from '../../base/errors.ts';
-import { type Later, nothing, outcomeOf, unwrapped } from '../../base/later.ts';
+import { type MaybePromise, noop, runWithCallbacks, unwrapIfSettled } from '../../base/later.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { Locator, Place } from '../../storage/records/place.ts';
@@ -50,7 +50,7 @@ export class LocalUnits implements Units {
     return true;
   }
 
-  run<T>({ keys, looksUp, recipient }: UnitNeeds, body: (unit: Unit) => T): Later<T> {
+  run<T>({ keys, looksUp, recipient }: UnitNeeds, body: (unit: Unit) => T): MaybePromise<T> {
     const { locator } = this.#options;
     const places = keys.map(({ db, key }) => locator.locate(db, key));
     return new UnitRun(new LocalGround(this.#options, looksUp, recipient), places, body).start();
@@ -94,11 +94,11 @@ class LocalGround implements UnitGround {
     return this.#options.replica.drafts.guess(place, this.nowMs);
   }
 
-  awaits(answers: Later<void>): void {
+  awaits(answers: MaybePromise<void>): void {
     const goOn = (): void => {
       this.nowMs = this.#options.clock.wallMs();
     };
-    outcomeOf(() => answers, goOn, goOn);
+    runWithCallbacks(() => answers, goOn, goOn);
   }
 
   drawStamp(): Stamp {
@@ -106,7 +106,7 @@ class LocalGround implements UnitGround {
   }
 
   /** Loads the records, first waiting for any locks on their slots. */
-  together<A>(places: readonly Place[], turn: (open: OpenDraft) => A): Later<A> {
+  together<A>(places: readonly Place[], turn: (open: OpenDraft) => A): MaybePromise<A> {
     const { replica, gates } = this.#options;
     const { nowMs } = this;
     if (gates.areOpen) {
@@ -126,7 +126,7 @@ class LocalGround implements UnitGround {
     );
   }
 
-  commit({ changed, drafts, flushes, taken }: Outcome): Later<void> {
+  commit({ changed, drafts, flushes, taken }: Outcome): MaybePromise<void> {
     const { replica } = this.#options;
     if (changed.length + flushes.size === 0) return replica.drafts.committed(drafts);
     if (!this.#options.isAlone())
@@ -138,7 +138,7 @@ class LocalGround implements UnitGround {
       const parcel = taken.length > 0 ? this.#parcelOf(taken) : undefined;
       // A commit that is rejected immediately must throw, so that the in-memory changes are rolled
       // back.
-      const stored = unwrapped(replica.drafts.commit(changed, this.#options.isSole));
+      const stored = unwrapIfSettled(replica.drafts.commit(changed, this.#options.isSole));
       if (parcel !== undefined) this.#recipient?.expects(parcel);
       return stored;
     }
@@ -149,7 +149,7 @@ class LocalGround implements UnitGround {
       });
       return [...flushed, replica.drafts.commit(changed, this.#options.isSole)];
     });
-    return Promise.all(stored).then(nothing);
+    return Promise.all(stored).then(noop);
   }
 
   /**

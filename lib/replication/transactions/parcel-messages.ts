@@ -23,7 +23,7 @@ const labelBytes = 64;
 const numberBytes = 6;
 
 export function encodeLabel(number: number, { storageKey }: Place): Buffer {
-  return new ByteWriter(labelBytes).u48(number).text(storageKey).done();
+  return new ByteWriter(labelBytes).u48(number).lengthPrefixed(storageKey).finish();
 }
 
 export function decodeLabel(label: Buffer): { readonly number: number; readonly place: Place } {
@@ -34,7 +34,7 @@ export function decodeLabel(label: Buffer): { readonly number: number; readonly 
 export function encodeDelivered(numbers: readonly number[]): Buffer {
   const writer = new ByteWriter(numberBytes * numbers.length);
   for (const number of numbers) writer.u48(number);
-  return writer.done();
+  return writer.finish();
 }
 
 export function decodeDelivered(body: Buffer): readonly number[] {
@@ -59,18 +59,19 @@ export function commitWith(
   const areSeveral = parcels.length > 1;
   const writer = new ByteWriter(usualBytes);
   if (areSeveral) writer.varint(parcels.length);
-  for (const { number, taken } of parcels) writer.u48(number).text(encodeTaken(taken));
+  for (const { number, taken } of parcels) writer.u48(number).lengthPrefixed(encodeTaken(taken));
   const kind = areSeveral ? unitKinds.commitParcels : unitKinds.commitTaken;
-  return { kind, body: writer.bytes(commit).done() };
+  return { kind, body: writer.bytes(commit).finish() };
 }
 
 export function encodeTaken(taken: readonly Taken[]): Buffer {
   const writer = new ByteWriter(usualBytes);
   for (const { place, kind, elements } of taken) {
-    writer.text(place.storageKey).byte(elementKinds[kind]).varint(elements.length);
-    for (const { name, value } of elements) writer.text(fromMapKey(name)).text(fromMapKey(value));
+    writer.lengthPrefixed(place.storageKey).byte(elementKinds[kind]).varint(elements.length);
+    for (const { name, value } of elements)
+      writer.lengthPrefixed(fromMapKey(name)).lengthPrefixed(fromMapKey(value));
   }
-  return writer.done();
+  return writer.finish();
 }
 
 /** `commit` is a view of `body`. */
@@ -80,7 +81,7 @@ export function decodeCommitWith(
 ): { readonly parcels: readonly NumberedTaken[]; readonly commit: Buffer } {
   const reader = new ByteReader('a commit with popped elements', body);
   const count = kind === unitKinds.commitParcels ? reader.varint() : 1;
-  reader.need(count);
+  reader.ensureAvailable(count);
   const parcels = Array.from({ length: count }, () => ({
     number: reader.u48(),
     taken: decodeTaken(reader.bytes(reader.varint())),
@@ -97,7 +98,7 @@ export function decodeTaken(bytes: Buffer): readonly Taken[] {
     const kind = elementKindOf(reader.byte());
     if (kind === undefined) throw reader.error('has an unknown element type');
     const count = reader.varint();
-    reader.need(count);
+    reader.ensureAvailable(count);
     const elements = Array.from({ length: count }, () => ({ name: text(), value: text() }));
     all.push({ place, kind, elements });
   }

@@ -4,7 +4,7 @@
  * or partitioned. It is therefore notified when it is back up, except of pops made well after it
  * went down, which it never received.
  */
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { AskingParts } from '../coordinator/common/parts.ts';
 import { encodeDelivered } from './parcel-messages.ts';
 import { unitKinds } from './peer-kinds.ts';
@@ -72,7 +72,7 @@ export class ParcelNews {
     const body = encodeDelivered(news.flatMap(({ numbers }) => numbers));
     transport
       .call(ring.idOf(owner), unitKinds.delivered, body, settings().timeoutMs)
-      .listen(nothing, () => this.#tellLater(owner, news));
+      .listen(noop, () => this.#tellLater(owner, news));
   }
 
   #tellLater(owner: number, news: readonly News[]): void {

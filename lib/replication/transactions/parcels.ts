@@ -15,7 +15,7 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { hasCode, RedisError } from '../../base/errors.ts';
-import { type Later, nothing, outcomeOf } from '../../base/later.ts';
+import { type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { unconditionally } from '../../model/strings/update.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -74,7 +74,7 @@ interface Return {
   failed(): void;
 }
 
-const fromHere: Return = { isVoid: () => false, done: nothing, failed: nothing };
+const fromHere: Return = { isVoid: () => false, done: noop, failed: noop };
 
 /** Acknowledges or requeues a pop that the owners are holding. */
 interface Keeper {
@@ -155,7 +155,7 @@ export class Parcels {
   local(taken: readonly Taken[]): Parcel {
     return {
       label: emptyBytes,
-      confirm: nothing,
+      confirm: noop,
       giveBack: () => this.#putBack(taken, fromHere),
     };
   }
@@ -230,7 +230,7 @@ export class Parcels {
    * Handles acknowledgements from a peer. Resolves once the pops are deleted from storage. A crash
    * before that would restore them, so the peer must keep resending until then.
    */
-  hearDelivered(numbers: readonly number[]): Later<void> {
+  hearDelivered(numbers: readonly number[]): MaybePromise<void> {
     return this.#forgetDelivered(numbers) ? this.#parts.store.readable() : undefined;
   }
 
@@ -336,7 +336,7 @@ export class Parcels {
   #putBack(taken: readonly Taken[], { isVoid, done, failed }: Return): void {
     const { counts, system } = this.#parts;
     const keys = taken.map(({ place }) => ({ db: place.db, key: place.key }));
-    outcomeOf(
+    runWithCallbacks(
       () => this.#units().run({ keys }, (unit) => (isVoid() ? 0 : putBack(unit, taken))),
       (count) => {
         counts.elementsReturned += count;

@@ -2,7 +2,7 @@
  * Applies partial string updates in place within a transaction. The first update copies the value
  * and later ones modify that copy, so a thousand SETBITs cost about the memory and time of one.
  */
-import { copied, copyInto, room, view } from '../../base/bytes.ts';
+import { allocPooled, copyInto, pooledCopy, view } from '../../base/bytes.ts';
 import { type Sibling, siblingKind } from '../../model/causal/record.ts';
 import type { ApplyLimits } from '../../model/strings/apply.ts';
 import type { Update } from '../../model/strings/update.ts';
@@ -53,7 +53,7 @@ export class PatchedValues {
     const end = offset + bytes.length;
     const length = Math.max(old.length, end);
     const space = this.#spaceOf(old, length);
-    const replaced = copied(old, Math.min(offset, old.length), Math.min(end, old.length));
+    const replaced = pooledCopy(old, Math.min(offset, old.length), Math.min(end, old.length));
     if (offset > old.length) space.fill(0, old.length, offset);
     copyInto(space, offset, bytes);
     const value = view(space, 0, length);
@@ -68,7 +68,7 @@ export class PatchedValues {
   #spaceOf(old: Buffer, length: number): Buffer {
     const own = this.#spaces.get(old);
     if (own !== undefined && length <= own.length) return own;
-    const space = room(own === undefined ? length : Math.max(length, 2 * old.length));
+    const space = allocPooled(own === undefined ? length : Math.max(length, 2 * old.length));
     copyInto(space, 0, old);
     return space;
   }

@@ -3,8 +3,8 @@
  * the local state at the time of execution.
  */
 import { NotCoordinator, StoreError } from '../../base/errors.ts';
-import { after, allOf, type Later } from '../../base/later.ts';
-import { flatOf } from '../../base/lists.ts';
+import { andThen, awaitAll, type MaybePromise } from '../../base/later.ts';
+import { fastFlatMap } from '../../base/lists.ts';
 import type { LastMessages } from '../../cluster/leadership/last-messages.ts';
 import { merge, type Record } from '../../model/causal/record.ts';
 import { covered, nothingSeen } from '../../model/causal/version-vector.ts';
@@ -80,7 +80,7 @@ export class QuorumDrafts {
     const { epoch } = replica.actors;
     const beganMs = system.clock.monotonicMs();
     const known = await this.#read(places, terms);
-    const nowMs = await expiries.settled(flatOf(known.values(), ({ siblings }) => siblings));
+    const nowMs = await expiries.settled(fastFlatMap(known.values(), ({ siblings }) => siblings));
     // Read again if a flush has invalidated the result.
     if (replica.flushed !== flushed) return this.together(places, terms, turn);
     const decideOn = (open: OpenDraft) => {
@@ -131,18 +131,18 @@ export class QuorumDrafts {
     { rOf, loan, life }: Terms,
   ): Promise<ReadonlyMap<string, Record>> {
     const known = new Map<string, Record>();
-    const readOne = (place: Place): Later<unknown> => {
+    const readOne = (place: Place): MaybePromise<unknown> => {
       if (place.isElement) return this.#mendIfCorrupt(place);
       const enough = rOf(place);
       const read = (most: number): Promise<Record> =>
         this.#known(place, { most, enough }, loan.lenderOf(place));
       const record = readToDecide(this.#parts, place, enough, read);
-      return after(record, (held) => known.set(place.id, held));
+      return andThen(record, (held) => known.set(place.id, held));
     };
     for (let at = 0; at < places.length && life.isOver.pending; at += readsMax) {
-      const done = allOf(places.slice(at, at + readsMax), readOne);
+      const done = awaitAll(places.slice(at, at + readsMax), readOne);
       // Stop waiting at the deadline, so that a stuck read does not keep the keys locked.
-      life.isOver.tell(done);
+      life.isOver.addListener(done);
       await done;
     }
     if (!life.isOver.pending) throw late();
@@ -173,7 +173,7 @@ export class QuorumDrafts {
     return record;
   }
 
-  #mendIfCorrupt(element: Place): Later<unknown> {
+  #mendIfCorrupt(element: Place): MaybePromise<unknown> {
     const isCorrupt = this.#parts.store.corruptRow(element.storageKey).length > 0;
     return isCorrupt ? mend(this.#parts, element) : undefined;
   }
@@ -191,7 +191,7 @@ export class QuorumDrafts {
    * True if live elements exist locally under a key that is not a collection. Other owners may have
    * removed them.
    */
-  #hasElements(place: Place): Later<boolean> {
+  #hasElements(place: Place): MaybePromise<boolean> {
     const { replica, system } = this.#parts;
     const areThere = (): boolean => replica.elements.collections.countOf(place) > 0;
     if (!replica.rows.mayHoldElements(place)) return areThere();

@@ -4,8 +4,8 @@
  * without closures.
  */
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
-import { Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
-import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import { Deferred, type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
+import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { UnderWay } from '../../cluster/leadership/under-way.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
@@ -26,7 +26,7 @@ import type { VoidRuns } from './void-runs.ts';
 
 export interface UnitParts extends CommitParts {
   readonly locator: Locator;
-  readonly longWaits: LongWaits;
+  readonly longWaits: WaitTracker;
   readonly underWay: UnderWay;
 }
 
@@ -84,7 +84,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
   readonly #around: UnitSurroundings;
   readonly #parts: UnitParts;
   readonly #body: (unit: Unit) => T;
-  readonly #elsewhere: (() => Later<T>) | undefined;
+  readonly #elsewhere: (() => MaybePromise<T>) | undefined;
   /** The context of the latest attempt. */
   #basis: Basis | undefined;
   #hasJoined = false;
@@ -95,7 +95,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     around: UnitSurroundings,
     needs: UnitNeeds,
     body: (unit: Unit) => T,
-    elsewhere: (() => Later<T>) | undefined,
+    elsewhere: (() => MaybePromise<T>) | undefined,
   ) {
     const { parts } = around;
     this.#around = around;
@@ -132,7 +132,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     this.nowMs = clock.wallMs();
     this.#basis = undefined;
     this.#hasJoined = false;
-    outcomeOf(
+    runWithCallbacks(
       () => new UnitRun(this, this.places, this.#body).start(),
       (value) => this.#settle(value, beganMs),
       (error) => this.#fail(error),
@@ -140,23 +140,23 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
   }
 
   #settle(value: T, beganMs: number): void {
-    this.#parts.longWaits.noteAll('quorum', beganMs, () => this.places.map(({ slot }) => slot));
+    this.#parts.longWaits.recordAll('quorum', beganMs, () => this.places.map(({ slot }) => slot));
     this.deadline.cancel();
     if (this.answer.pending && this.parcel !== undefined) this.recipient?.expects(this.parcel);
-    this.answer.settle(value);
+    this.answer.resolve(value);
   }
 
   #fail(error: unknown): void {
     const { answer } = this;
     if (error === awaitsNewcomers && answer.pending) {
-      this.#parts.ring.nextChange().listen(() => this.begin(), nothing);
+      this.#parts.ring.nextChange().listen(() => this.begin(), noop);
       return;
     }
     this.deadline.cancel();
     const isRefused = hasCode(error, 'not-coordinator');
     const isForOthers = isRefused && error !== heldUp;
     if (this.#elsewhere === undefined || !isForOthers || !answer.pending) answer.fail(error);
-    else answer.follow(this.#elsewhere);
+    else answer.resolveWith(this.#elsewhere);
   }
 
   isLoading(): boolean {
@@ -167,11 +167,11 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
   }
 
   timeOut(): void {
-    this.isOver.settle();
+    this.isOver.resolve();
     this.answer.fail(this.delivery?.uncertainty ?? late());
   }
 
-  together<A>(needed: readonly Place[], turn: (open: OpenDraft) => A): Later<A> {
+  together<A>(needed: readonly Place[], turn: (open: OpenDraft) => A): MaybePromise<A> {
     const sinceMs = this.#parts.system.clock.monotonicMs();
     const waiting = new WaitingRun(this, needed, turn, sinceMs, this.#hasJoined);
     this.#hasJoined = true;
@@ -186,7 +186,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     this.#isHeldUp = this.#parts.succession.stoodStillSince(this.sinceMs);
   }
 
-  commit(outcome: Outcome): Later<void> {
+  commit(outcome: Outcome): MaybePromise<void> {
     const { decisions, underWay } = this.#parts;
     // A peer retries rejected writes, so a read pipelined after them must be rejected too, to
     // preserve the order.
@@ -206,7 +206,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     this.#basis?.voids.keep(view);
   }
 
-  awaits(answers: Later<void>, keyCount: number): void {
+  awaits(answers: MaybePromise<void>, keyCount: number): void {
     this.deadline.awaits(answers, keyCount);
   }
 
@@ -275,7 +275,7 @@ class WaitingRun<T, A> implements Waiting {
 
   run(basis: Basis): void {
     this.life.standOn(basis);
-    this.answer.follow(() => this.#turn(basis.voids.open));
+    this.answer.resolveWith(() => this.#turn(basis.voids.open));
   }
 
   advance(): void {

@@ -4,9 +4,9 @@
  * single tick and releases the leases.
  */
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
-import { Deferred, type Later } from '../../base/later.ts';
-import { flatOf } from '../../base/lists.ts';
-import { pause } from '../../base/runtime/ports.ts';
+import { Deferred, type MaybePromise } from '../../base/later.ts';
+import { fastFlatMap } from '../../base/lists.ts';
+import { sleepFor } from '../../base/runtime/ports.ts';
 import type { Place } from '../../storage/records/place.ts';
 import { lookUpOfAll } from '../../storage/replica/look-up.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
@@ -89,7 +89,11 @@ export class RingUnits implements Units {
     return ring.allCan('units') && keys.every((key) => ring.isOwner(locator.locate(db, key).slot));
   }
 
-  run<T>(needs: UnitNeeds, body: (unit: Unit) => T, elsewhere?: () => Later<T>): Later<T> {
+  run<T>(
+    needs: UnitNeeds,
+    body: (unit: Unit) => T,
+    elsewhere?: () => MaybePromise<T>,
+  ): MaybePromise<T> {
     const unit = new RingUnit(this.#around, needs, body, elsewhere);
     unit.begin();
     return unit.answer;
@@ -125,7 +129,7 @@ export class RingUnits implements Units {
     const beganMs = clock.monotonicMs();
     const { loan, giveBack } = await this.#take(places, life);
     has(places.map(({ slot }) => slot));
-    for (const one of waiting) longWaits.noteAll('queue', one.sinceMs, () => one.slots);
+    for (const one of waiting) longWaits.recordAll('queue', one.sinceMs, () => one.slots);
     try {
       // Check ownership again: rows that move to other owners are retained only while the lease is
       // held.
@@ -212,7 +216,7 @@ export class RingUnits implements Units {
       } catch (error) {
         borrowing.end();
         if (!(error instanceof RedisError)) throw error;
-        await pause(system.timers, askAgainMs);
+        await sleepFor(system.timers, askAgainMs);
       }
     }
     throw late();
@@ -235,7 +239,7 @@ function ownersIn({ replica, ring, settings }: UnitParts): Owners {
 function placesOf(waiting: readonly Waiting[]): readonly Place[] {
   const only = waiting.length === 1 ? waiting[0] : undefined;
   if (only !== undefined && only.places.length < 2) return only.places;
-  const places = flatOf(waiting, (one) => one.places);
+  const places = fastFlatMap(waiting, (one) => one.places);
   return [...new Map(places.map((place) => [place.id, place])).values()];
 }
 
@@ -249,10 +253,10 @@ function lifeOfAll(waiting: readonly Waiting[]): Life {
   let left = waiting.length;
   const end = (): void => {
     left -= 1;
-    if (left === 0) isOver.settle();
+    if (left === 0) isOver.resolve();
   };
   const listener = { onValue: end, onError: end };
-  for (const { life } of waiting) life.isOver.tell(listener);
+  for (const { life } of waiting) life.isOver.addListener(listener);
   const sinceMs = Math.min(...waiting.map(({ life }) => life.sinceMs));
   return { sinceMs, isOver, delivery: undefined, recipient: undefined };
 }

@@ -1,5 +1,5 @@
 /** One attempt at a transaction, as seen by the transaction body. */
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
@@ -72,12 +72,12 @@ export class RunningUnit implements Unit {
     this.view.goesOn(steps);
   }
 
-  once<A>(start: () => Later<A>): A {
+  once<A>(start: () => MaybePromise<A>): A {
     this.goesOn();
     return this.#steps.take(this.#nextStep(), start, this.#request);
   }
 
-  keep<A>(kind: string, start: () => Later<A>, holds?: (kept: A) => boolean): A {
+  keep<A>(kind: string, start: () => MaybePromise<A>, holds?: (kept: A) => boolean): A {
     this.#kept ??= new Map();
     const number = (this.#kept.get(kind) ?? 0) + 1;
     this.#kept.set(kind, number);

@@ -3,8 +3,8 @@
  * up, and to the others when they come up. A node that is asked to run an unknown script fetches it
  * from its peers.
  */
-import { emptyBytes, own } from '../../base/bytes.ts';
-import { type Later, nothing } from '../../base/later.ts';
+import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
+import { type MaybePromise, noop } from '../../base/later.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import { unitKinds } from './peer-kinds.ts';
 
@@ -64,7 +64,7 @@ export class ScriptExchange {
     this.#known = known;
     this.#transport.handle(unitKinds.script, ({ from, body }) => {
       refuse(from);
-      scripts.learn(own(body));
+      scripts.learn(ownedCopy(body));
       return emptyBytes;
     });
     this.#transport.handle(unitKinds.scriptOf, ({ from, body }) => {
@@ -88,23 +88,23 @@ export class ScriptExchange {
     if (this.#known === undefined) return;
     const { scripts, functions } = this.#known;
     const send = (kind: number, body: Buffer): void => {
-      this.#transport.call(peer, kind, body, timeoutMs).listen(nothing, nothing);
+      this.#transport.call(peer, kind, body, timeoutMs).listen(noop, noop);
     };
     for (const source of scripts.loaded()) send(unitKinds.script, source);
     const names = textOf(functions.names());
     if (names.length > 0) send(unitKinds.functions, names);
   }
 
-  functionsChanged(names: readonly string[]): Later<void> {
+  functionsChanged(names: readonly string[]): MaybePromise<void> {
     return this.#tell(unitKinds.functions, textOf(names));
   }
 
   /** Resolves once all members that are up have received the script. */
-  share(source: Buffer): Later<void> {
+  share(source: Buffer): MaybePromise<void> {
     return this.#tell(unitKinds.script, source);
   }
 
-  flush(): Later<void> {
+  flush(): MaybePromise<void> {
     return this.#tell(unitKinds.noScripts, emptyBytes);
   }
 
@@ -113,7 +113,7 @@ export class ScriptExchange {
     for (const peer of this.#reachable) {
       if (!this.#ports.isUp(peer)) continue;
       const answer = this.#transport.call(peer, unitKinds.scriptOf, Buffer.from(sha1), timeoutMs);
-      const source = await answer.then(own, () => emptyBytes);
+      const source = await answer.then(ownedCopy, () => emptyBytes);
       if (source.length > 0) return source;
     }
     return undefined;
@@ -127,14 +127,14 @@ export class ScriptExchange {
    * Sends to all connected peers, but waits only for those that are up. A stalled peer gets the
    * message when it resumes.
    */
-  #tell(kind: number, body: Buffer): Later<void> {
+  #tell(kind: number, body: Buffer): MaybePromise<void> {
     const peers = this.#reachable;
     if (peers.length === 0) return undefined;
     const told = peers.map((peer) => {
-      const answer = this.#transport.call(peer, kind, body, timeoutMs).then(nothing, nothing);
+      const answer = this.#transport.call(peer, kind, body, timeoutMs).then(noop, noop);
       return this.#ports.isUp(peer) ? answer : undefined;
     });
-    return Promise.all(told).then(nothing);
+    return Promise.all(told).then(noop);
   }
 }
 

@@ -8,7 +8,7 @@
  * leased. Other slots, for which it is still waiting, remain available, so later transactions may
  * overtake it there.
  */
-import { pushed } from '../../base/lists.ts';
+import { appendItem } from '../../base/lists.ts';
 
 export interface Turn {
   /** The slots of the transaction's keys. */
@@ -58,7 +58,7 @@ export class SlotTurns<T extends Turn> {
         for (const slot of slots) {
           if (this.#late.has(slot)) continue;
           this.#late.set(slot, late);
-          claimed = pushed(claimed, slot);
+          claimed = appendItem(claimed, slot);
         }
       };
       claim(turns.map(firstSlot));

@@ -3,7 +3,13 @@
  * `Transaction.memoize`). Each step is started once, and later attempts reuse its result.
  */
 import { RedisError } from '../../base/errors.ts';
-import { isLater, type Later, nothing, outcomeOf, unwrapped } from '../../base/later.ts';
+import {
+  isPromise,
+  type MaybePromise,
+  noop,
+  runWithCallbacks,
+  unwrapIfSettled,
+} from '../../base/later.ts';
 import { NotHere, notHere } from './unit.ts';
 
 type Answer = { readonly value: unknown } | { readonly error: unknown };
@@ -52,14 +58,14 @@ export class Steps {
   }
 
   /** Resolves when all started steps have completed. */
-  settled(): Later<void> {
+  settled(): MaybePromise<void> {
     const waits = this.#waits;
     this.#waits = [];
     if (waits.length === 0) return undefined;
-    return Promise.all(waits).then(nothing);
+    return Promise.all(waits).then(noop);
   }
 
-  keep<A>(name: string, start: () => Later<A>, holds: (kept: A) => boolean = () => true): A {
+  keep<A>(name: string, start: () => MaybePromise<A>, holds: (kept: A) => boolean = () => true): A {
     const known = this.#answers?.get(name);
     if (known !== undefined && 'value' in known && !holds(known.value as A)) {
       this.#answers?.delete(name);
@@ -74,20 +80,20 @@ export class Steps {
    * Returns the result of the step with number or name `at`. If it is not available yet, starts the
    * step and aborts the attempt.
    */
-  take<A>(at: number | string, start: () => Later<A>, request: Request = noRequest): A {
+  take<A>(at: number | string, start: () => MaybePromise<A>, request: Request = noRequest): A {
     const known = this.#answers?.get(at);
     if (known !== undefined && this.#isFor(at, request)) {
       if ('error' in known) throw known.error;
       return known.value as A;
     }
-    const answer = unwrapped(start());
-    if (!isLater(answer)) return answer;
+    const answer = unwrapIfSettled(start());
+    if (!isPromise(answer)) return answer;
     this.#begin(at, request);
     const answers = this.#answers ?? new Map<number | string, Answer>();
     this.#answers = answers;
     this.#waits.push(
       new Promise<void>((settle) => {
-        outcomeOf(
+        runWithCallbacks(
           () => answer,
           (value) => {
             answers.set(at, { value });

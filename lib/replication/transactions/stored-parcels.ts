@@ -10,7 +10,7 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { families, familyRange, numbered } from '../../storage/engine/keys.ts';
@@ -30,7 +30,7 @@ const version = 1;
 const usualBytes = 256;
 const pageRows = 1000;
 /** Write errors can be ignored, because failed storage rejects the removal as well. */
-const unheeded = { settle: nothing, fail: nothing };
+const unheeded = { resolve: noop, fail: noop };
 
 export class StoredParcels {
   readonly #parts: { readonly store: Store; readonly system: System };
@@ -62,8 +62,8 @@ export class StoredParcels {
     if (this.#keys.has(number)) return;
     const { store, system } = this.#parts;
     const key = this.#freeKeys.pop() ?? numbered(families.parcel, this.#keyCount++, emptyBytes);
-    const head = new ByteWriter(usualBytes).byte(version).u48(number).stamp(stamp);
-    const body = head.bytes(encodeTaken(taken)).done();
+    const head = new ByteWriter(usualBytes).byte(version).u48(number).timestamp(stamp);
+    const body = head.bytes(encodeTaken(taken)).finish();
     this.#keys.set(number, key);
     store.writeFor(unheeded, [sealFact(key, body, system.hashes.crc32)], []);
   }
@@ -102,5 +102,5 @@ function decodeParcel(body: Buffer): StoredParcel {
   const reader = new ByteReader('a stored pop', body);
   const found = reader.byte();
   if (found !== version) throw new StoreError('format', `unacknowledged pop format ${found}`);
-  return { number: reader.u48(), stamp: reader.stamp(), taken: decodeTaken(reader.rest()) };
+  return { number: reader.u48(), stamp: reader.timestamp(), taken: decodeTaken(reader.rest()) };
 }

@@ -3,9 +3,9 @@
  * Readers wait until W nodes hold the data that they return.
  */
 import { RedisError } from '../../base/errors.ts';
-import { after, Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
-import { foundOf } from '../../base/lists.ts';
-import { longMin } from '../../base/long-turns.ts';
+import { andThen, Deferred, type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
+import { mapDefined } from '../../base/lists.ts';
+import { heartbeatMinItems } from '../../base/long-turns.ts';
 import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
@@ -99,7 +99,7 @@ export class UnitCommits {
    * Must be called inside `batch`. Resolves once no later read can return older data than this
    * transaction saw.
    */
-  commit(outcome: Outcome, terms: CommitTerms): Later<void> {
+  commit(outcome: Outcome, terms: CommitTerms): MaybePromise<void> {
     const { changed, drafts, flushes } = outcome;
     // Copy the records now, because the commit may reuse the memory of the rows that were read.
     const unheld = drafts
@@ -116,20 +116,20 @@ export class UnitCommits {
     const held = outcome.comesFirst ? this.#unlessOvertaken(done, terms.life) : done;
     if (unheld.length + flushed.length === 0) return held;
     const spread = unheld.map((read) => this.#spread(read));
-    return Promise.all([held, ...flushed, ...spread]).then(nothing);
+    return Promise.all([held, ...flushed, ...spread]).then(noop);
   }
 
   /**
    * Fails if this node stalled, which can happen during execution or before the writes are sent.
    */
-  #unlessOvertaken(done: Later<void>, { sinceMs }: Life): Later<void> {
-    return after(done, () => {
+  #unlessOvertaken(done: MaybePromise<void>, { sinceMs }: Life): MaybePromise<void> {
+    return andThen(done, () => {
       if (this.#parts.succession.stoodStillSince(sinceMs)) throw new RedisError(overtaken);
     });
   }
 
   /** Sends the transaction's flushes to all members, ahead of the writes that followed them. */
-  #flush(flushes: Outcome['flushes'], life: Life): readonly Later<void>[] {
+  #flush(flushes: Outcome['flushes'], life: Life): readonly MaybePromise<void>[] {
     if (flushes.size === 0) return [];
     this.#send();
     life.delivery = { uncertainty: uncertain(0, this.#parts.ring.active.length) };
@@ -173,14 +173,14 @@ export class UnitCommits {
   /**
    * Writes a record that the transaction read back to its owners. Resolves once W nodes hold it.
    */
-  #spread(read: Unheld): Later<unknown> {
+  #spread(read: Unheld): MaybePromise<unknown> {
     const { ring, replica, settings, undelivered } = this.#parts;
     const { draft, bytes } = read;
     const { place } = draft;
     this.#send();
     const unit = undelivered.of(place);
     if (unit !== undefined) {
-      const again = (): Later<unknown> => this.#spread(read);
+      const again = (): MaybePromise<unknown> => this.#spread(read);
       return unit.then(again, again);
     }
     const needs = { w: settings().quorum(place.db).wanted, examine: false, ownShare: ring.self };
@@ -190,12 +190,16 @@ export class UnitCommits {
   }
 
   /** Commits the changes locally and replicates them to the other owners. */
-  #store(first: Draft, { changed, flushes, taken }: Outcome, terms: CommitTerms): Later<void> {
+  #store(
+    first: Draft,
+    { changed, flushes, taken }: Outcome,
+    terms: CommitTerms,
+  ): MaybePromise<void> {
     const { loan, needs, life } = terms;
     const { ring, replica } = this.#parts;
     const wanted = this.#wantedFor(first.place, needs.w);
     const records = changed.map(({ place, record }, at) => {
-      if (at >= longMin) this.#parts.succession.goesOn();
+      if (at >= heartbeatMinItems) this.#parts.succession.goesOn();
       return { head: writeHead(this.#parts, place), record: encodeRecord(record) };
     });
     const owners = ring.ownersOf(first.place.slot);
@@ -248,20 +252,20 @@ export class UnitCommits {
     }
   }
 
-  #answerable(drafts: Outcome['drafts']): Later<void> {
+  #answerable(drafts: Outcome['drafts']): MaybePromise<void> {
     const committed = this.#parts.replica.drafts.committed(drafts);
     if (this.#deliveries.size === 0) return committed;
-    const open = foundOf(drafts, ({ place }) => this.#deliveries.get(place.id));
+    const open = mapDefined(drafts, ({ place }) => this.#deliveries.get(place.id));
     if (open.length === 0) return committed;
-    const held = open.map((outcome) => outcome.then(undefined, nothing));
-    return Promise.all([committed, ...held]).then(nothing);
+    const held = open.map((outcome) => outcome.then(undefined, noop));
+    return Promise.all([committed, ...held]).then(noop);
   }
 
   /**
    * Replicates record by record, during a layout change or when the keys have different owners. Any
    * pop is then tracked and persisted on this node only.
    */
-  #commitApart(changed: Outcome['changed'], w: number, terms: CommitTerms): Later<void> {
+  #commitApart(changed: Outcome['changed'], w: number, terms: CommitTerms): MaybePromise<void> {
     const { ring, replica } = this.#parts;
     const { life } = terms;
     // Allow hints during a layout change, because the new owners may not be up yet.
@@ -274,7 +278,7 @@ export class UnitCommits {
     life.delivery = deliveries[0];
     const outcome = new Deferred<void>();
     const outcomes = deliveries.map((delivery) => delivery.outcome);
-    outcome.follow(() => Promise.all(outcomes).then(nothing));
+    outcome.resolveWith(() => Promise.all(outcomes).then(noop));
     this.#note(changed, outcome);
     const stored = replica.drafts.commit(changed);
     for (const delivery of deliveries) listenTo(stored, delivery);
@@ -282,10 +286,10 @@ export class UnitCommits {
   }
 }
 
-function listenTo(stored: Later<void>, delivery: Waiter): void {
-  outcomeOf(
+function listenTo(stored: MaybePromise<void>, delivery: Waiter): void {
+  runWithCallbacks(
     () => stored,
-    () => delivery.settle(),
+    () => delivery.resolve(),
     (error) => delivery.fail(error),
   );
 }

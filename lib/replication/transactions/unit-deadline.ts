@@ -1,6 +1,6 @@
 /** The deadline of a ring transaction, which is extended as the transaction makes progress. */
 import { RedisError } from '../../base/errors.ts';
-import { type Later, outcomeOf } from '../../base/later.ts';
+import { type MaybePromise, runWithCallbacks } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { DelayLine, Waiting } from '../coordinator/common/delay-line.ts';
 import type { OperationSettings } from '../coordinator/common/parts.ts';
@@ -78,10 +78,10 @@ export class UnitDeadline implements Timer, Waiting {
    * Suspends the timeout until `steps` settles, then restarts it with extra time for `keyCount`
    * keys.
    */
-  awaits(answers: Later<void>, keyCount: number): void {
+  awaits(answers: MaybePromise<void>, keyCount: number): void {
     this.cancel();
     const goOn = (): void => this.renew(keyCount);
-    outcomeOf(() => answers, goOn, goOn);
+    runWithCallbacks(() => answers, goOn, goOn);
   }
 
   waited(): void {

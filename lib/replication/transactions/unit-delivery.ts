@@ -11,7 +11,7 @@
  * Fallbacks get their hints only after this node has committed the whole transaction.
  */
 import type { RedisError } from '../../base/errors.ts';
-import { Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
+import { Deferred, type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
 import { merge } from '../../model/causal/record.ts';
 import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
@@ -135,7 +135,7 @@ export class UnitDelivery implements Waiter {
     this.#ownEnded();
   }
 
-  settle(): void {
+  resolve(): void {
     this.#ownEnded();
   }
 
@@ -167,7 +167,7 @@ export class UnitDelivery implements Waiter {
     this.#holders.push(owner);
     if (this.#apart !== undefined || !this.outcome.pending) return;
     if (this.#holders.length < this.#needed()) this.#judge();
-    else if (this.#parts.ring.version === this.#version) this.outcome.settle();
+    else if (this.#parts.ring.version === this.#version) this.outcome.resolve();
     else this.#goApart();
   }
 
@@ -177,7 +177,7 @@ export class UnitDelivery implements Waiter {
   #refused(owner: number, error: unknown): void {
     if (isStale(error) && this.outcome.pending) {
       const goOn = (): void => this.#goApart();
-      outcomeOf(() => this.#parts.catchUp(owner), goOn, goOn);
+      runWithCallbacks(() => this.#parts.catchUp(owner), goOn, goOn);
     } else {
       this.#hint(owner);
       this.#missed();
@@ -209,10 +209,10 @@ export class UnitDelivery implements Waiter {
     this.#apart = deliveries;
     for (const delivery of deliveries) {
       delivery.start();
-      if (sofar.holders.includes(self)) delivery.settle();
+      if (sofar.holders.includes(self)) delivery.resolve();
     }
     Promise.all(deliveries.map(({ outcome }) => outcome)).then(
-      () => this.outcome.settle(),
+      () => this.outcome.resolve(),
       (error) => this.outcome.fail(error),
     );
   }
@@ -226,10 +226,10 @@ export class UnitDelivery implements Waiter {
   #hint(owner: number): void {
     const { hints, ring } = this.#parts;
     const target = ring.idBytesOf(owner);
-    const keep = ({ head, record }: UnitRecord): Later<unknown> =>
+    const keep = ({ head, record }: UnitRecord): MaybePromise<unknown> =>
       hints.keep(target, head.place, decodeRecord(record), 'courtesy');
     void behindDecision(() => {
-      for (const record of this.#records.values()) outcomeOf(() => keep(record), nothing, nothing);
+      for (const record of this.#records.values()) runWithCallbacks(() => keep(record), noop, noop);
     });
   }
 }

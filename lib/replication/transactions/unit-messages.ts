@@ -22,8 +22,8 @@ const loanBytes = 6;
 
 export function encodeLend(loan: number, places: readonly Place[]): Buffer {
   const writer = new ByteWriter(usualBytes).u48(loan);
-  for (const { storageKey } of places) writer.text(storageKey);
-  return writer.done();
+  for (const { storageKey } of places) writer.lengthPrefixed(storageKey);
+  return writer.finish();
 }
 
 export function decodeLend(body: Buffer): { readonly loan: number; readonly places: Place[] } {
@@ -35,7 +35,7 @@ export function decodeLend(body: Buffer): { readonly loan: number; readonly plac
 }
 
 export function encodeWaited(waitedMs: number): Buffer {
-  return new ByteWriter(usualBytes).varint(Math.ceil(waitedMs)).done();
+  return new ByteWriter(usualBytes).varint(Math.ceil(waitedMs)).finish();
 }
 
 export function decodeWaited(body: Buffer): number {
@@ -43,7 +43,7 @@ export function decodeWaited(body: Buffer): number {
 }
 
 export function encodeLoan(loan: number): Buffer {
-  return new ByteWriter(loanBytes).u48(loan).done();
+  return new ByteWriter(loanBytes).u48(loan).finish();
 }
 
 export function decodeLoan(body: Buffer): number {
@@ -59,7 +59,7 @@ export interface UnitRecord {
 export function encodeCommit(loan: number, records: Iterable<UnitRecord>): Buffer {
   const writer = new ByteWriter(usualBytes).u48(loan);
   for (const { head, record } of records) addReplicate(writer, head, 0, record);
-  return writer.done();
+  return writer.finish();
 }
 
 /** The records are views into `body`. Calls `heartbeat` for each. */

@@ -3,7 +3,7 @@
  * needs data that is not loaded, it is rerun from the start. No locks are held between attempts.
  */
 import { RedisError } from '../../base/errors.ts';
-import { after, isLater, type Later, shaped } from '../../base/later.ts';
+import { andThen, isPromise, type MaybePromise, mapResult } from '../../base/later.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
@@ -26,7 +26,7 @@ export interface UnitGround extends Ground {
   /** Retains the changes of a speculative run, and reverts them before the end of the tick. */
   readonly keepVoid?: (view: UnitView) => void;
   /** Calls `execute` once these keys are in memory. `open` may be called for any key. */
-  together<T>(places: readonly Place[], turn: (open: OpenDraft) => T): Later<T>;
+  together<T>(places: readonly Place[], turn: (open: OpenDraft) => T): MaybePromise<T>;
   /**
    * False if the key cannot be loaded on this node. That is an error only if the transaction really
    * needs it.
@@ -36,9 +36,9 @@ export interface UnitGround extends Ground {
    * Reports that the transaction will rerun with `keyCount` keys after `steps` settles, so that its
    * deadline can be extended.
    */
-  readonly awaits?: (answers: Later<void>, keyCount: number) => void;
+  readonly awaits?: (answers: MaybePromise<void>, keyCount: number) => void;
   /** Commits the transaction. Called in the tick in which it executed. */
-  commit(outcome: Outcome): Later<void>;
+  commit(outcome: Outcome): MaybePromise<void>;
 }
 
 /** The write set and read set of an executed transaction. */
@@ -65,7 +65,7 @@ const keysMax = 1_000_000;
 const summaryRerunsMax = 8;
 
 /** The result of one attempt: the reply, or the load to wait for before the next attempt. */
-type Turn<T> = { readonly value: Later<T> } | { readonly lacks: Later<void> };
+type Turn<T> = { readonly value: MaybePromise<T> } | { readonly lacks: MaybePromise<void> };
 
 export class UnitRun<T> {
   readonly #ground: UnitGround;
@@ -80,7 +80,7 @@ export class UnitRun<T> {
     this.#places = unique(places);
   }
 
-  start(): Later<T> {
+  start(): MaybePromise<T> {
     const { openNow } = this.#ground;
     const drafts = openNow && this.#openAll(openNow);
     if (openNow !== undefined && drafts?.length === this.#places.length) {
@@ -89,11 +89,11 @@ export class UnitRun<T> {
     const turn = this.#ground.together(this.#places, (open) => {
       return this.#run(open, this.#openAll(open));
     });
-    return after(turn, (outcome) => this.#outcomeOf(outcome));
+    return andThen(turn, (outcome) => this.#outcomeOf(outcome));
   }
 
-  #outcomeOf(turn: Turn<T>): Later<T> {
-    return 'value' in turn ? turn.value : after(turn.lacks, () => this.start());
+  #outcomeOf(turn: Turn<T>): MaybePromise<T> {
+    return 'value' in turn ? turn.value : andThen(turn.lacks, () => this.start());
   }
 
   /** Opens those of the transaction's known keys that are in memory. */
@@ -121,11 +121,11 @@ export class UnitRun<T> {
       const drafts = isReader ? view.allDrafts : view.drafts;
       const { comesFirst } = unit;
       const done = this.#ground.commit({ changed, drafts, flushes, taken: view.taken, comesFirst });
-      if (!isLater(done)) {
+      if (!isPromise(done)) {
         unit.committed();
         return { value };
       }
-      if (!isReader && !unit.awaitsCommit) return { value: shaped(done, () => value) };
+      if (!isReader && !unit.awaitsCommit) return { value: mapResult(done, () => value) };
       return { value: this.#answerBehind(done, isReader, unit, value) };
     } catch (error) {
       // Ignore errors from a speculative run, since they may result from guessed values.
@@ -141,12 +141,12 @@ export class UnitRun<T> {
   /**
    * An error reveals the data that was read, so it waits for the same commits as a normal reply.
    */
-  #refused(drafts: Outcome['drafts'], error: unknown): Later<T> {
+  #refused(drafts: Outcome['drafts'], error: unknown): MaybePromise<T> {
     const done = this.#ground.commit({ ...readOnly, drafts });
     const refuse = (): T => {
       throw error;
     };
-    return isLater(done) ? done.then(refuse, () => this.start()) : refuse();
+    return isPromise(done) ? done.then(refuse, () => this.start()) : refuse();
   }
 
   #answerBehind(
@@ -163,7 +163,7 @@ export class UnitRun<T> {
     return isReader ? done.then(answer, () => this.start()) : done.then(answer);
   }
 
-  #load({ view, soundAt, soundRequest }: RunningUnit): Later<void> {
+  #load({ view, soundAt, soundRequest }: RunningUnit): MaybePromise<void> {
     const { missing, drafts, needsFullCollections } = view;
     if (missing.length > 0) this.#steps.noteLack(soundAt, soundRequest);
     const places = new Map(this.#places.map((place) => [place.id, place]));

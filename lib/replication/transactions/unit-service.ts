@@ -1,8 +1,8 @@
 /** Serves transactions that run on other members: grants key leases and stores their commits. */
-import { copied, emptyBytes, own } from '../../base/bytes.ts';
+import { emptyBytes, ownedCopy, pooledCopy } from '../../base/bytes.ts';
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
-import { after, Deferred, isLater, type Later, nothing } from '../../base/later.ts';
-import { longBytesMin } from '../../base/long-turns.ts';
+import { andThen, Deferred, isPromise, type MaybePromise, noop } from '../../base/later.ts';
+import { minHeartbeatBytes } from '../../base/long-turns.ts';
 import type { UnderWay } from '../../cluster/leadership/under-way.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
@@ -80,7 +80,7 @@ export class UnitService {
     this.#callClients();
     transport.handle(unitKinds.commit, ({ from, body }) => {
       refuse(from, 'keep');
-      return this.#store(from, copied(body));
+      return this.#store(from, pooledCopy(body));
     });
     this.#keepParcels();
   }
@@ -121,7 +121,7 @@ export class UnitService {
     for (const kind of [unitKinds.commitTaken, unitKinds.commitParcels]) {
       transport.handle(kind, ({ from, body }) => {
         refuse(from, 'keep');
-        const sent = decodeCommitWith(kind, copied(body));
+        const sent = decodeCommitWith(kind, pooledCopy(body));
         const stored = this.#store(from, sent.commit);
         for (const { number, taken } of sent.parcels) parcels.keep(number, taken);
         return stored;
@@ -129,7 +129,7 @@ export class UnitService {
     }
     transport.handle(unitKinds.delivered, ({ from, body }) => {
       refuse(from, 'keep');
-      return after(parcels.hearDelivered(decodeDelivered(body)), () => emptyBytes);
+      return andThen(parcels.hearDelivered(decodeDelivered(body)), () => emptyBytes);
     });
   }
 
@@ -144,10 +144,10 @@ export class UnitService {
     const { waits, room, refuse } = this.#ports;
     transport.handle(unitKinds.join, ({ from, body }) => {
       refuse(from, 'read');
-      const { number, line, ageMs, place } = decodeJoin(own(body));
+      const { number, line, ageMs, place } = decodeJoin(ownedCopy(body));
       const call = (timesLeft = callsAgain): void => {
         const message = encodeCall(number, place);
-        transport.call(from, unitKinds.call, message, settings().timeoutMs).listen(nothing, () => {
+        transport.call(from, unitKinds.call, message, settings().timeoutMs).listen(noop, () => {
           if (timesLeft === 0) room.leave(place.id, `${from}:${number}`, false);
           else system.timers.after(callAgainMs, () => call(timesLeft - 1));
         });
@@ -157,20 +157,20 @@ export class UnitService {
       return emptyBytes;
     });
     transport.handle(unitKinds.call, ({ from, body }) => {
-      const { number, place } = decodeCall(own(body));
+      const { number, place } = decodeCall(ownedCopy(body));
       waits.call(number, from, place);
       return emptyBytes;
     });
     transport.handle(unitKinds.leave, ({ from, body }) => {
-      const { number, hasTaken, place } = decodeLeave(own(body));
+      const { number, hasTaken, place } = decodeLeave(ownedCopy(body));
       room.leave(place.id, `${from}:${number}`, hasTaken);
       return emptyBytes;
     });
   }
 
-  #store(from: PeerId, body: Buffer): Later<Buffer> {
+  #store(from: PeerId, body: Buffer): MaybePromise<Buffer> {
     const { ring, replica, succession } = this.#parts;
-    const goesOn = body.length < longBytesMin ? nothing : () => succession.goesOn();
+    const goesOn = body.length < minHeartbeatBytes ? noop : () => succession.goesOn();
     const { loan, records } = decodeCommit(body, goesOn);
     for (const request of records) {
       refuseStale(request, ring.version);
@@ -187,8 +187,8 @@ export class UnitService {
     });
     const isDecided = new Deferred<void>();
     if (loan !== 0) this.#lender.commits(from, loan, isDecided);
-    const decided = (): void => isDecided.settle();
-    let stored: Later<void>;
+    const decided = (): void => isDecided.resolve();
+    let stored: MaybePromise<void>;
     try {
       stored = replica.drafts.absorb(incoming, decided, from, true);
     } catch (error) {
@@ -196,8 +196,8 @@ export class UnitService {
       throw error;
     }
     // The commit may fail before it is applied.
-    if (isLater(stored)) stored.then(decided, decided);
-    return after(stored, () => emptyBytes);
+    if (isPromise(stored)) stored.then(decided, decided);
+    return andThen(stored, () => emptyBytes);
   }
 
   /**

@@ -6,9 +6,9 @@
  * with a guessed value to discover which other keys it needs, so a script with a hundred keys runs
  * twice rather than a hundred times.
  */
-import { borrowedBytesMax, copied, sameBytes } from '../../base/bytes.ts';
-import type { Later } from '../../base/later.ts';
-import { foundOf } from '../../base/lists.ts';
+import { maxBorrowedBytes, pooledCopy, sameBytes } from '../../base/bytes.ts';
+import type { MaybePromise } from '../../base/later.ts';
+import { mapDefined } from '../../base/lists.ts';
 import { plainSibling, type Record, siblingKind } from '../../model/causal/record.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
@@ -118,7 +118,7 @@ export class UnitView implements Coordinator, UnitChanges {
 
   /** The written records, ordered by their last write, which is also timestamp order. */
   get changed(): readonly Draft[] {
-    return this.#changes.length === 0 ? noDrafts : foundOf(this.#changes, draftIfLast);
+    return this.#changes.length === 0 ? noDrafts : mapDefined(this.#changes, draftIfLast);
   }
 
   /** The popped elements. Empty if the transaction changed anything else. */
@@ -187,24 +187,24 @@ export class UnitView implements Coordinator, UnitChanges {
     const shown = visible(draft.record, this.#ground.nowMs);
     if (shown === undefined) return unseenCollection(draft);
     const { bytes, expireAtMs, kind } = shown;
-    const isLasting = bytes.length > borrowedBytesMax && this.#patched?.has(bytes) !== true;
+    const isLasting = bytes.length > maxBorrowedBytes && this.#patched?.has(bytes) !== true;
     const mayShare = options?.borrows === true || isLasting;
     return { bytes: mayShare ? bytes : this.#copyOf(draft, bytes), expireAtMs, kind };
   }
 
   #copyOf(draft: Draft, bytes: Buffer): Buffer {
-    if (bytes.length < sharedCopyBytesMin) return copied(bytes);
+    if (bytes.length < sharedCopyBytesMin) return pooledCopy(bytes);
     this.#copies ??= new Map();
     const known = this.#copies.get(draft);
     if (known?.equals(bytes) === true) return known;
-    const copy = copied(bytes);
+    const copy = pooledCopy(bytes);
     this.#copies.set(draft, copy);
     return copy;
   }
 
   readRecord(db: number, key: Buffer, _options?: ReadOptions): Record {
     const { vv, siblings } = this.#open(db, key).record;
-    return { vv, siblings: siblings.map((one) => ({ ...one, bytes: copied(one.bytes) })) };
+    return { vv, siblings: siblings.map((one) => ({ ...one, bytes: pooledCopy(one.bytes) })) };
   }
 
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult {
@@ -217,7 +217,7 @@ export class UnitView implements Coordinator, UnitChanges {
       const result = this.#follow(draft, decideUpdate(draft, update, limits, context));
       const { before } = result;
       if (before === undefined || this.#patched?.has(before.bytes) !== true) return result;
-      return { ...result, before: { ...before, bytes: copied(before.bytes) } };
+      return { ...result, before: { ...before, bytes: pooledCopy(before.bytes) } };
     }
     this.#patched ??= new PatchedValues();
     const { value, undo } = this.#patched.patch(patch);
@@ -241,20 +241,20 @@ export class UnitView implements Coordinator, UnitChanges {
   exclusive<T>(
     _db: number,
     _keys: readonly Buffer[],
-    body: (inside: Coordinator) => Later<T>,
-  ): Later<T> {
+    body: (inside: Coordinator) => MaybePromise<T>,
+  ): MaybePromise<T> {
     return body(this);
   }
 
-  scan(db: number, cursor: bigint, count: number): Later<Page> {
+  scan(db: number, cursor: bigint, count: number): MaybePromise<Page> {
     return this.#database(db).scan(cursor, count);
   }
 
-  randomKey(db: number): Later<Buffer | undefined> {
+  randomKey(db: number): MaybePromise<Buffer | undefined> {
     return this.#database(db).randomKey();
   }
 
-  counts(db: number): Later<DatabaseCounts> {
+  counts(db: number): MaybePromise<DatabaseCounts> {
     return this.#database(db).counts();
   }
 
@@ -283,11 +283,11 @@ export class UnitView implements Coordinator, UnitChanges {
     return 'here';
   }
 
-  holders(db: number, key: Buffer, w: number): Later<number> {
+  holders(db: number, key: Buffer, w: number): MaybePromise<number> {
     return this.#ground.outside.holders(db, key, w);
   }
 
-  holdersOfSlots(slots: readonly number[], w: number): Later<readonly number[]> {
+  holdersOfSlots(slots: readonly number[], w: number): MaybePromise<readonly number[]> {
     return this.#ground.outside.holdersOfSlots(slots, w);
   }
 
@@ -299,7 +299,7 @@ export class UnitView implements Coordinator, UnitChanges {
     return this.#ground.outside.ownPlace(db, key);
   }
 
-  explain(db: number, key: Buffer, element?: Element): Later<Explanation> {
+  explain(db: number, key: Buffer, element?: Element): MaybePromise<Explanation> {
     return this.#ground.outside.explain(db, key, element);
   }
 

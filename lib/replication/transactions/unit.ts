@@ -9,8 +9,8 @@
  */
 
 import { mapKey } from '../../base/bytes.ts';
-import { hashable } from '../../base/hashable.ts';
-import type { Later } from '../../base/later.ts';
+import { toHashableString } from '../../base/hashable.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { Place } from '../../storage/records/place.ts';
@@ -50,13 +50,13 @@ export interface Unit {
    * once across all attempts, and its effects may be visible before the commit. Every attempt must
    * make the same calls in the same order.
    */
-  once<T>(start: () => Later<T>): T;
+  once<T>(start: () => MaybePromise<T>): T;
   /**
    * Caches a result that a rerun could not reproduce, such as a random number, a clock reading or
    * external state that the transaction changes. The nth call of each `kind` returns the result of
    * an earlier attempt as long as `isValid` accepts it.
    */
-  keep<T>(kind: string, start: () => Later<T>, holds?: (kept: T) => boolean): T;
+  keep<T>(kind: string, start: () => MaybePromise<T>, holds?: (kept: T) => boolean): T;
   /**
    * Marks the start of the next command. Each command numbers its steps separately, because earlier
    * commands may take more steps than in the previous attempt.
@@ -139,7 +139,7 @@ export interface Key {
 
 /** Returns a string that identifies a database and key in a Map. */
 export function keyText(db: number, key: Buffer): string {
-  return hashable(`${db}:${mapKey(key)}`);
+  return toHashableString(`${db}:${mapKey(key)}`);
 }
 
 /** Options declared before a transaction runs. */
@@ -178,5 +178,9 @@ export interface Units {
    * committed. If the keys move to other owners before it starts, calls `reroute` instead, or fails
    * with `NotCoordinator` if that is omitted.
    */
-  run<T>(needs: UnitNeeds, body: (unit: Unit) => T, elsewhere?: () => Later<T>): Later<T>;
+  run<T>(
+    needs: UnitNeeds,
+    body: (unit: Unit) => T,
+    elsewhere?: () => MaybePromise<T>,
+  ): MaybePromise<T>;
 }

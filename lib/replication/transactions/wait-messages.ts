@@ -25,8 +25,8 @@ export interface Join {
 
 export function encodeJoin({ number, line, ageMs, place }: Join): Buffer {
   const writer = new ByteWriter(usualBytes).varint(number).varint(Math.floor(ageMs));
-  writer.text(place.storageKey);
-  return (line === undefined ? writer : writer.text(fromMapKey(line))).done();
+  writer.lengthPrefixed(place.storageKey);
+  return (line === undefined ? writer : writer.lengthPrefixed(fromMapKey(line))).finish();
 }
 
 export function decodeJoin(body: Buffer): Join {
@@ -39,7 +39,7 @@ export function decodeJoin(body: Buffer): Join {
 }
 
 export function encodeCall(number: number, { storageKey }: Place): Buffer {
-  return new ByteWriter(usualBytes).varint(number).text(storageKey).done();
+  return new ByteWriter(usualBytes).varint(number).lengthPrefixed(storageKey).finish();
 }
 
 export function decodeCall(body: Buffer): { readonly number: number; readonly place: Place } {
@@ -49,7 +49,7 @@ export function decodeCall(body: Buffer): { readonly number: number; readonly pl
 
 export function encodeLeave(number: number, { storageKey }: Place, hasTaken: boolean): Buffer {
   const writer = new ByteWriter(usualBytes).varint(number).byte(hasTaken ? 1 : 0);
-  return writer.text(storageKey).done();
+  return writer.lengthPrefixed(storageKey).finish();
 }
 
 export function decodeLeave(body: Buffer): {

@@ -60,7 +60,7 @@ export class ClientOutput {
   resumeStream(): void {
     const drained = this.#drained;
     this.#drained = undefined;
-    drained?.settle();
+    drained?.resolve();
   }
 
   /**

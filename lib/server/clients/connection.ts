@@ -17,7 +17,7 @@
  */
 import type { Socket } from 'node:net';
 import { isBytes } from '../../base/bytes.ts';
-import { isExpected, isLater, type Later, tell } from '../../base/later.ts';
+import { addListener, isExpected, isPromise, type MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { CommandEntry } from '../../commands/core/command.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
@@ -158,7 +158,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     this.#around.wake(this);
   }
 
-  sendPart(part: Reply): Later<void> {
+  sendPart(part: Reply): MaybePromise<void> {
     if (this.#state === 'closed') return undefined;
     this.#isStreaming = true;
     this.#replies.push(part, this.session.protocol);
@@ -350,7 +350,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     this.#isStarting = true;
     const reply = dispatch.execute(this.session, request, command);
     this.#isStarting = false;
-    if (!isBytes(reply) && isLater(reply)) {
+    if (!isBytes(reply) && isPromise(reply)) {
       const mayOverlap = isExpected(reply) || dispatch.overlaps(this.session, request, command);
       this.#expect(reply, mayOverlap !== true, request, command);
     } else this.#replies.add(reply, this.session.protocol);
@@ -392,7 +392,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     this.#window.began(place, this.#replies.placesCount, this.session.turnAtMs);
     this.#byteWindow.reserve(place, command, request);
     this.#alone = alone;
-    tell(later, place);
+    addListener(later, place);
   }
 
   fill(place: Place, reply: Reply): void {

@@ -5,7 +5,7 @@
 import { chmodSync, lstatSync, unlinkSync } from 'node:fs';
 import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type TlsOptions as NodeTlsOptions } from 'node:tls';
-import { ListenError, ownPort } from '../../base/runtime/listening.ts';
+import { exclusiveListenOptions, ListenError } from '../../base/runtime/listening.ts';
 import { withSharedReads } from '../../base/runtime/shared-reads.ts';
 import { certificateFault } from './client-certificates.ts';
 
@@ -49,7 +49,11 @@ export function listenForClients(
   port: number,
   events: ListenerEvents,
 ): Promise<ClientListener> {
-  return listen(plainServer(events.onConnection), { host, port, ...ownPort }, events);
+  return listen(
+    plainServer(events.onConnection),
+    { host, port, ...exclusiveListenOptions },
+    events,
+  );
 }
 
 /**
@@ -88,7 +92,7 @@ export async function listenWithTls(
     if (reason) events.onRefused(String(reason), socket);
     socket.destroy();
   });
-  const listener = await listen(server, { host, port, ...ownPort }, events);
+  const listener = await listen(server, { host, port, ...exclusiveListenOptions }, events);
   const renew = (next: TlsOptions): void => {
     if (next === current) return;
     server.setSecureContext(next);

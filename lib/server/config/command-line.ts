@@ -2,7 +2,7 @@
  * Parses the command line, which has redis-server's syntax: `redynamo [file.conf] [--directive
  * value ...] [-]`.
  */
-import { bytesOf, textOf } from '../../base/byte-text.ts';
+import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
 import { splitInline } from '../../redis/resp/inline.ts';
 import { ConfigError, directiveOf } from './config.ts';
 
@@ -51,7 +51,7 @@ function directiveIn(arg: string): [string, string[]] | undefined {
   const isKnown = name.toLowerCase() === 'include' || directiveOf(name) !== undefined;
   if (!isKnown) return undefined;
   if (sign === '=') return [name, value === '' ? [] : [value]];
-  const words = splitInline(bytesOf(value))?.map(textOf);
+  const words = splitInline(encodeLossless(value))?.map(decodeLossless);
   if (words === undefined) throw new ConfigError(`unbalanced quotes after --${name}`);
   return [name, words];
 }

@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { bytesOf, textOf } from '../../base/byte-text.ts';
+import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
 import { isError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { confLines } from './conf-text.ts';
@@ -96,7 +96,7 @@ export class ConfReader {
   #read(file: string | typeof standardInput, name: string, place: string): void {
     let bytes: Buffer;
     try {
-      bytes = readFileSync(typeof file === 'string' ? bytesOf(file) : file);
+      bytes = readFileSync(typeof file === 'string' ? encodeLossless(file) : file);
     } catch (error) {
       if (!isError(error)) throw error;
       this.#fault(place, `cannot read ${file || name}: ${error.message.replace(/,.*/s, '')}`);
@@ -134,19 +134,19 @@ export class ConfReader {
  * only if the segment starts with a dot.
  */
 function matches(parent: string, [segment, ...rest]: readonly string[]): readonly string[] {
-  if (segment === undefined) return existsSync(bytesOf(parent)) ? [parent] : [];
+  if (segment === undefined) return existsSync(encodeLossless(parent)) ? [parent] : [];
   if (!wildcard.test(segment)) return matches(`${parent}/${segment}`, rest);
-  const pattern = bytesOf(segment);
+  const pattern = encodeLossless(segment);
   return entries(parent)
     .filter((name) => globMatches(pattern, name) && (name[0] !== dot || pattern[0] === dot))
-    .flatMap((name) => matches(`${parent}/${textOf(name)}`, rest));
+    .flatMap((name) => matches(`${parent}/${decodeLossless(name)}`, rest));
 }
 
 const dot = 0x2e;
 
 function entries(directory: string): readonly Buffer[] {
   try {
-    return readdirSync(bytesOf(`${directory}/`), 'buffer').sort(Buffer.compare);
+    return readdirSync(encodeLossless(`${directory}/`), 'buffer').sort(Buffer.compare);
   } catch {
     return [];
   }

@@ -4,7 +4,7 @@
  * words by Redis' rules, and words may contain arbitrary bytes.
  */
 import { trimAscii } from '../../base/ascii.ts';
-import { textOf } from '../../base/byte-text.ts';
+import { decodeLossless } from '../../base/byte-text.ts';
 import { splitInline } from '../../redis/resp/inline.ts';
 
 export interface ConfLine {
@@ -19,7 +19,7 @@ export function confLines(file: Buffer): readonly ConfLine[] {
   return rawLines(file).flatMap((line, index) => {
     const trimmed = trimAscii(line);
     if (trimmed === '' || trimmed.startsWith('#')) return [];
-    const words = splitInline(Buffer.from(trimmed, 'latin1'))?.map(textOf);
+    const words = splitInline(Buffer.from(trimmed, 'latin1'))?.map(decodeLossless);
     return [{ number: index + 1, words }];
   });
 }

@@ -3,7 +3,7 @@
  * reproduces the running configuration.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { bytesOf } from '../../base/byte-text.ts';
+import { encodeLossless } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
 import { ConfReader } from './conf-reader.ts';
 import { allDirectives, Config } from './config.ts';
@@ -25,13 +25,13 @@ export function rewriteConfFile(config: Config, defaultUser: string): void {
 function rewrite(config: Config, defaultUser: string): void {
   const path = config.file;
   replaceFile(path, (temporary) => {
-    const first = rewritten(readFileSync(bytesOf(path)), config, changedSince(path, config));
-    writeFileSync(bytesOf(temporary), first);
+    const first = rewritten(readFileSync(encodeLossless(path)), config, changedSince(path, config));
+    writeFileSync(encodeLossless(temporary), first);
     // A later include may override a rewritten line. The last value wins, so append those
     // directives again at the end.
     overruleUsers(saidIn(temporary), config, defaultUser);
     const overruled = changedSince(temporary, config);
-    writeFileSync(bytesOf(temporary), rewritten(first, config, overruled, true));
+    writeFileSync(encodeLossless(temporary), rewritten(first, config, overruled, true));
   });
 }
 

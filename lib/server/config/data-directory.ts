@@ -3,7 +3,7 @@
  */
 import { closeSync, fsyncSync, openSync, readdirSync, readSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
-import { bytesOf, isPlain, textOf } from '../../base/byte-text.ts';
+import { decodeLossless, encodeLossless, isValidUtf8Text } from '../../base/byte-text.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { makeDirectories } from '../../base/runtime/directories.ts';
 import { isOwnFile } from '../../redis/rdb/dump-file.ts';
@@ -16,12 +16,12 @@ import type { Config } from './config.ts';
  */
 export function dataDirectory(config: Config): string {
   const path = resolve(config.text('dir'));
-  if (isPlain(path)) return path;
+  if (isValidUtf8Text(path)) return path;
   makeDirectories(path, 0o700);
-  const parent = openSync(bytesOf(dirname(path)), 'r');
+  const parent = openSync(encodeLossless(dirname(path)), 'r');
   fsyncSync(parent);
   closeSync(parent);
-  return `/proc/self/fd/${openSync(bytesOf(path), 'r')}`;
+  return `/proc/self/fd/${openSync(encodeLossless(path), 'r')}`;
 }
 
 /**
@@ -51,7 +51,7 @@ export function redisDataIn(config: Config): readonly string[] {
   const dir = config.text('dir');
   let names: readonly string[];
   try {
-    names = readdirSync(bytesOf(dir), 'buffer').map(textOf);
+    names = readdirSync(encodeLossless(dir), 'buffer').map(decodeLossless);
   } catch {
     return [];
   }
@@ -67,7 +67,7 @@ export function redisDataIn(config: Config): readonly string[] {
 function headOf(path: string): Buffer {
   const head = Buffer.alloc(100);
   try {
-    const file = openSync(bytesOf(path), 'r');
+    const file = openSync(encodeLossless(path), 'r');
     try {
       return head.subarray(0, readSync(file, head, 0, head.length, 0));
     } finally {

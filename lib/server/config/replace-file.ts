@@ -13,26 +13,28 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { bytesOf, textOf } from '../../base/byte-text.ts';
+import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
 
 /**
  * Calls `write` to fill a temporary file, which then replaces the file at `path`. Symbolic links
  * are followed, so only the directory of their target has to be writable.
  */
 export function replaceFile(path: string, write: (temporary: string) => void): void {
-  const exists = existsSync(bytesOf(path));
-  const target = exists ? textOf(realpathSync.native(bytesOf(path), 'buffer')) : path;
+  const exists = existsSync(encodeLossless(path));
+  const target = exists
+    ? decodeLossless(realpathSync.native(encodeLossless(path), 'buffer'))
+    : path;
   const temporary = `${target}.rewrite`;
-  rmSync(bytesOf(temporary), { force: true });
+  rmSync(encodeLossless(temporary), { force: true });
   try {
-    writeFileSync(bytesOf(temporary), '', { mode: 0o600, flag: 'wx' });
+    writeFileSync(encodeLossless(temporary), '', { mode: 0o600, flag: 'wx' });
     write(temporary);
-    if (exists) copyPermissions(bytesOf(target), bytesOf(temporary));
+    if (exists) copyPermissions(encodeLossless(target), encodeLossless(temporary));
     sync(temporary);
-    renameSync(bytesOf(temporary), bytesOf(target));
+    renameSync(encodeLossless(temporary), encodeLossless(target));
     sync(dirname(target));
   } catch (error) {
-    rmSync(bytesOf(temporary), { force: true });
+    rmSync(encodeLossless(temporary), { force: true });
     throw error;
   }
 }
@@ -57,7 +59,7 @@ function tryChown(path: Buffer, uid: number, gid: number): boolean {
 }
 
 function sync(path: string): void {
-  const file = openSync(bytesOf(path), 'r');
+  const file = openSync(encodeLossless(path), 'r');
   try {
     fsyncSync(file);
   } finally {

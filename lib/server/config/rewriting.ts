@@ -2,7 +2,7 @@
  * Edits the text of a configuration file for CONFIG REWRITE. Comments, line order and includes are
  * preserved. A changed directive replaces its last line in the file, or is appended if it has none.
  */
-import { bytesOf } from '../../base/byte-text.ts';
+import { encodeLossless } from '../../base/byte-text.ts';
 import { confLines, rawLines } from './conf-text.ts';
 import { type Config, directiveOf } from './config.ts';
 import type { Directive } from './values.ts';
@@ -64,7 +64,7 @@ function linesOf(row: Directive, name: string, config: Config): string[] {
  * the file's encoding.
  */
 function quoted(text: string): string {
-  const bytes = bytesOf(text).toString('latin1');
+  const bytes = encodeLossless(text).toString('latin1');
   if (/^[!-~]+$/.test(bytes) && !/["'\\]/.test(bytes)) return bytes;
   const escaped = bytes.replaceAll(/[^ -~]|["\\]/g, (char) =>
     /["\\]/.test(char) ? `\\${char}` : `\\x${char.charCodeAt(0).toString(16).padStart(2, '0')}`,

@@ -1,7 +1,7 @@
 /** Loads the CA certificates that verify clients: `tls-ca-cert-file` and `tls-ca-cert-dir`. */
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { bytesOf, textOf } from '../../base/byte-text.ts';
+import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
 
 const certificateStart = /(?<=^|\xef\xbb\xbf)(?=-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----)/m;
 /** The names that `openssl rehash` creates. Redis ignores all other files in the directory. */
@@ -49,7 +49,7 @@ export class CaDirectory {
 
   /** Reloads the certificates, and returns true, if entries were added or removed. */
   refresh(): boolean {
-    const names = readdirSync(bytesOf(this.#path), 'buffer').map(textOf);
+    const names = readdirSync(encodeLossless(this.#path), 'buffer').map(decodeLossless);
     const listing = names.join('/');
     if (listing === this.#listing) return false;
     this.#listing = listing;
@@ -61,7 +61,7 @@ export class CaDirectory {
   }
 
   #read(name: string): readonly Buffer[] {
-    const path = bytesOf(`${this.#path}/${name}`);
+    const path = encodeLossless(`${this.#path}/${name}`);
     try {
       return statSync(path).isFile() ? parseBundle(readFileSync(path)) : [];
     } catch {

@@ -3,7 +3,7 @@ import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'no
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { createSecureContext, DEFAULT_CIPHERS, type SecureVersion } from 'node:tls';
-import { bytesOf } from '../../base/byte-text.ts';
+import { encodeLossless } from '../../base/byte-text.ts';
 import type { TlsOptions } from '../clients/listeners.ts';
 import { type Config, ConfigError } from './config.ts';
 import { CaDirectory, isCertificate, parseBundle } from './tls-authorities.ts';
@@ -35,7 +35,9 @@ export function tlsOptions(config: Pick<Config, 'home' | 'text'>): TlsOptions {
   const at = (path: string): string => resolve(config.home, path);
   const read = (name: string): Buffer | undefined => {
     const path = text(name);
-    return path === '' ? undefined : orConfigError(name, () => readFileSync(bytesOf(at(path))));
+    return path === ''
+      ? undefined
+      : orConfigError(name, () => readFileSync(encodeLossless(at(path))));
   };
   const needed = (name: string): Buffer => {
     const bytes = read(name);
@@ -95,7 +97,7 @@ function privateKeyFor(cert: Buffer, key: Buffer, passphrase: string): KeyObject
   if (!isCertificate(cert)) throw new ConfigError('tls-cert-file: no PEM certificate found');
   let privateKey: KeyObject;
   try {
-    privateKey = createPrivateKey({ key, passphrase: bytesOf(passphrase) });
+    privateKey = createPrivateKey({ key, passphrase: encodeLossless(passphrase) });
   } catch {
     throw new ConfigError(
       key.includes('ENCRYPTED')

@@ -3,7 +3,7 @@
  * as hashes.
  */
 import { createHash } from 'node:crypto';
-import { bytesOf } from '../../base/byte-text.ts';
+import { encodeLossless } from '../../base/byte-text.ts';
 import { catalogue } from '../../commands/dispatch/catalogue.ts';
 import { applyRules, joinSelectors, newRights, type RuleTerms } from '../../redis/acl/rights.ts';
 import { hasSpaces } from '../../redis/acl/selector.ts';
@@ -13,7 +13,7 @@ const sha256 = (text: string): string => createHash('sha256').update(text, 'lati
 
 const terms: RuleTerms = { catalogue, sha256, allChannels: false };
 
-const latin1 = (word: string): string => bytesOf(word).toString('latin1');
+const latin1 = (word: string): string => encodeLossless(word).toString('latin1');
 
 /** Returns an error message if the line is invalid. The message never contains a password. */
 function faultOf(line: readonly string[]): string | undefined {

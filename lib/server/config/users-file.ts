@@ -1,6 +1,6 @@
 /** Reads and writes the ACL file (`aclfile`), which defines all users of this node. */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { bytesOf } from '../../base/byte-text.ts';
+import { encodeLossless } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { UsersFile } from '../../commands/session/users.ts';
 import { inBytes } from './conf-text.ts';
@@ -25,11 +25,11 @@ export function usersFile(config: Config): UsersFile | undefined {
     path: name,
     read: () =>
       orRedisError(`Error loading ACLs, opening file '${name}'`, () =>
-        inBytes(readFileSync(bytesOf(path))),
+        inBytes(readFileSync(encodeLossless(path))),
       ),
     write: (bytes) =>
       orRedisError('Error saving ACLs', () =>
-        replaceFile(path, (temporary) => writeFileSync(bytesOf(temporary), bytes)),
+        replaceFile(path, (temporary) => writeFileSync(encodeLossless(temporary), bytes)),
       ),
   };
 }

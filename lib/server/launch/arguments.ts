@@ -5,7 +5,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { textOf } from '../../base/byte-text.ts';
+import { decodeLossless } from '../../base/byte-text.ts';
 
 /** Set for a child whose standard input holds its arguments, as a JSON array. */
 const pipedMarker = 'REDYNAMO_ARGUMENTS_ON_STDIN';
@@ -75,7 +75,9 @@ function exactArguments(): readonly string[] {
 }
 
 function rawCommandLine(): readonly string[] | undefined {
-  return usingProc(() => textOf(readFileSync('/proc/self/cmdline')).split('\0').slice(0, -1));
+  return usingProc(() =>
+    decodeLossless(readFileSync('/proc/self/cmdline')).split('\0').slice(0, -1),
+  );
 }
 
 /** Setting the title also renames the process, so restore the name that `top` and `pgrep` use. */

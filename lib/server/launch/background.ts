@@ -5,7 +5,7 @@
  */
 
 import { rmSync, writeFileSync } from 'node:fs';
-import { bytesOf } from '../../base/byte-text.ts';
+import { encodeLossless } from '../../base/byte-text.ts';
 import type { Log } from '../../base/runtime/ports.ts';
 import type { Config } from '../config/config.ts';
 import { fileOf } from '../config/data-directory.ts';
@@ -49,8 +49,8 @@ export function writePidFile(config: Config, log: Log): void {
   if (config.text('pidfile') === '') return;
   const name = fileOf(config, 'pidfile');
   try {
-    writeFileSync(bytesOf(name), `${process.pid}\n`);
-    process.on('exit', () => rmSync(bytesOf(name), { force: true }));
+    writeFileSync(encodeLossless(name), `${process.pid}\n`);
+    process.on('exit', () => rmSync(encodeLossless(name), { force: true }));
   } catch (error) {
     log.warning('failed to write the pidfile', { reason: String(error) });
   }

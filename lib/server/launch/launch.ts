@@ -5,8 +5,12 @@
  */
 import { RedisError } from '../../base/errors.ts';
 import type { Log, System } from '../../base/runtime/ports.ts';
-import { memoryMaxBytes, openFilesMax, processFacts } from '../../base/runtime/process-view.ts';
-import { realSystem } from '../../base/runtime/system.ts';
+import {
+  createProcessSampler,
+  maxOpenFiles,
+  systemMemoryLimit,
+} from '../../base/runtime/process-view.ts';
+import { createRealSystem } from '../../base/runtime/system.ts';
 import { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { PeerTransport } from '../../cluster/transport/peer-transport.ts';
 import { TcpSockets } from '../../cluster/transport/tcp-sockets.ts';
@@ -66,13 +70,13 @@ export async function launch(
 ): Promise<LaunchedNode> {
   logOddities(config, log);
   const directory = dataDirectory(config);
-  fitMaxclients(config, openFilesMax(), log);
-  fitCache(config, memoryMaxBytes(), log);
-  const system = realSystem(log);
+  fitMaxclients(config, maxOpenFiles(), log);
+  fitCache(config, systemMemoryLimit(), log);
+  const system = createRealSystem(log);
   const clients = new ClientRegistry();
   const pubsub = new PubSub();
   const users = usersOf(config, system);
-  const facts = processFacts();
+  const facts = createProcessSampler();
   let node: Node | undefined;
   let peerPort = 0;
   const monitoring = new Monitoring({ config, users, log, version });

@@ -2,7 +2,7 @@
 import { type Logger, pino } from 'pino';
 import { LogFile } from '../../base/runtime/log-file.ts';
 import type { Log, LogLevel } from '../../base/runtime/ports.ts';
-import { Repetitions } from '../../base/runtime/repetitions.ts';
+import { LogRateLimiter } from '../../base/runtime/repetitions.ts';
 import { type Config, ConfigError } from '../config/config.ts';
 import { fileOf } from '../config/data-directory.ts';
 
@@ -38,8 +38,12 @@ export function openLog(config: Config, otherwise: '/dev/stdout' | ''): NodeLog 
 
   const target = descriptors.get(name)?.() ?? fileOf(config, 'logfile');
   const file = new LogFile(target, (lines) => log.warning('log lines were lost', { lines }));
-  if (file.fault !== undefined && 'code' in file.fault && mistakes.has(String(file.fault.code))) {
-    throw new ConfigError(`bad value for 'logfile': ${file.fault.message}`);
+  if (
+    file.writeError !== undefined &&
+    'code' in file.writeError &&
+    mistakes.has(String(file.writeError.code))
+  ) {
+    throw new ConfigError(`bad value for 'logfile': ${file.writeError.message}`);
   }
   const logger = pino(
     {
@@ -59,7 +63,7 @@ export function openLog(config: Config, otherwise: '/dev/stdout' | ''): NodeLog 
   return {
     ...log,
     get fault() {
-      return file.fault;
+      return file.writeError;
     },
     close: () => file.close(),
   };
@@ -79,7 +83,7 @@ const silentLog: Log = { debug: nothing, verbose: nothing, notice: nothing, warn
  * are enabled only on request.
  */
 function boundedLog(logger: Logger<LogLevel, true>): Log {
-  const repetitions = new Repetitions();
+  const repetitions = new LogRateLimiter();
   const at =
     (level: LogLevel) =>
     (message: string, fields: object = {}): void =>
@@ -87,7 +91,7 @@ function boundedLog(logger: Logger<LogLevel, true>): Log {
   const boundedAt = (level: 'notice' | 'warning') => {
     const write = at(level);
     return (message: string, fields?: object): void => {
-      for (const { text, lines } of repetitions.turn(performance.now())) {
+      for (const { text, lines } of repetitions.rollPeriod(performance.now())) {
         logger.warning({ line: text, lines }, 'suppressed repeated log messages');
       }
       if (repetitions.admit(message)) write(message, fields);

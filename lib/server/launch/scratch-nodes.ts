@@ -3,8 +3,8 @@
  * node without sockets, so a log that is larger than memory is replayed on disk.
  */
 import { RedisError } from '../../base/errors.ts';
-import { nothing } from '../../base/later.ts';
-import type { Log, ProcessFacts, System } from '../../base/runtime/ports.ts';
+import { noop } from '../../base/later.ts';
+import type { Log, ProcessStats, System } from '../../base/runtime/ports.ts';
 import { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { PeerTransport } from '../../cluster/transport/peer-transport.ts';
 import type { Sockets } from '../../cluster/transport/sockets.ts';
@@ -29,7 +29,7 @@ import { peerTransportOptions } from '../node/peer-options.ts';
 
 export interface ScratchHost extends Pick<NodePorts, 'system' | 'version'> {
   readonly directory: string;
-  facts(): ProcessFacts;
+  facts(): ProcessStats;
   storageAt(directory: string, system: System): Storage;
 }
 
@@ -48,8 +48,8 @@ const noSockets: Sockets = {
     remoteHost: '',
     isLoopback: true,
     unsentBytes: 0,
-    write: nothing,
-    destroy: nothing,
+    write: noop,
+    destroy: noop,
   }),
 };
 
@@ -71,7 +71,7 @@ export class ScratchNodes implements AofSupport {
   async createOwner(ports: NodePorts): Promise<Node> {
     const node = await createNode(this.#config, { ...ports, aof: this });
     // Only now that the node holds the lock on `dir` is it safe to clean up after a crash.
-    await removeDirectory(this.#path).catch(nothing);
+    await removeDirectory(this.#path).catch(noop);
     return { ...node, stop: () => this.#close().then(() => node.stop()) };
   }
 
@@ -104,7 +104,7 @@ export class ScratchNodes implements AofSupport {
 
   async #close(): Promise<void> {
     this.#isClosed = true;
-    if (this.#node !== undefined) await this.#discard().catch(nothing);
+    if (this.#node !== undefined) await this.#discard().catch(noop);
   }
 
   async #discard(): Promise<void> {
@@ -116,7 +116,7 @@ export class ScratchNodes implements AofSupport {
   }
 
   async #stop(): Promise<void> {
-    this.#stopped ??= this.#node?.then((node) => node.stop(), nothing);
+    this.#stopped ??= this.#node?.then((node) => node.stop(), noop);
     await this.#stopped;
   }
 
@@ -136,7 +136,7 @@ export class ScratchNodes implements AofSupport {
       version,
       clientPort: config.number('port'),
       process: () => ({ ...facts(), configFile: '' }),
-      shutdown: nothing,
+      shutdown: noop,
       restart: async () => {},
     });
   }
@@ -149,5 +149,5 @@ export class ScratchNodes implements AofSupport {
 function scratchLog(log: Log): Log {
   const verbose = (message: string, fields?: object): void =>
     log.verbose(`AOF replay: ${message}`, fields);
-  return { debug: nothing, verbose, notice: verbose, warning: verbose };
+  return { debug: noop, verbose, notice: verbose, warning: verbose };
 }

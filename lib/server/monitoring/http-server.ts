@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { lstatSync, unlinkSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
 import { connect, type ListenOptions } from 'node:net';
-import { ListenError, listenOnAll, ownPort } from '../../base/runtime/listening.ts';
+import { exclusiveListenOptions, ListenError, listenOnAll } from '../../base/runtime/listening.ts';
 import type { Log } from '../../base/runtime/ports.ts';
 import { isLoopback } from '../clients/admission.ts';
 import { type HttpResponse, type Monitored, respond } from './routes.ts';
@@ -22,7 +22,7 @@ export async function serveOnPort(
   log: Log,
 ): Promise<readonly HttpListener[]> {
   const bound = await listenOnAll(binds, port, (host) =>
-    listen({ host, port, ...ownPort }, monitored, log),
+    listen({ host, port, ...exclusiveListenOptions }, monitored, log),
   );
   return bound.listeners;
 }

@@ -1,5 +1,5 @@
-import { nothing } from '../../base/later.ts';
-import { atMost, type Timers } from '../../base/runtime/ports.ts';
+import { noop } from '../../base/later.ts';
+import { type Timers, waitAtMost } from '../../base/runtime/ports.ts';
 
 /** Maximum time that a scrape waits for peers. */
 export const refreshWaitMs = 100;
@@ -22,11 +22,11 @@ export class LastKnown<T> {
     this.#refreshing ??= read()
       .then((value) => {
         this.#value = value;
-      }, nothing)
+      }, noop)
       .finally(() => {
         this.#refreshing = undefined;
       });
-    await atMost(this.#timers, refreshWaitMs, this.#refreshing);
+    await waitAtMost(this.#timers, refreshWaitMs, this.#refreshing);
     return this.#value;
   }
 }

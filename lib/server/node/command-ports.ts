@@ -3,9 +3,9 @@
  * use (commands/core/ports.ts).
  */
 
-import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { WeightedGate } from '../../base/runtime/weighted-gate.ts';
+import { WeightedSemaphore } from '../../base/runtime/weighted-gate.ts';
 import type { Founding } from '../../cluster/membership/founding.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
@@ -54,7 +54,7 @@ type Components = InfoSources & {
   readonly store: Store;
   readonly losses: Losses;
   readonly libraryNames: KeptNames;
-  readonly longWaits: LongWaits;
+  readonly longWaits: WaitTracker;
   readonly replica: Replica;
   readonly sweeper: Sweeper;
   readonly counts: OperationCounts;
@@ -89,7 +89,7 @@ export function dispatcherOf(components: Components, ports: Host, saves: Saves):
       dispatch.notifier.changed(db, key, [keyEvents.expired], undefined);
     } else dispatch.notifier.mayMiss('expiryLeftToOthers');
   };
-  const revivals = new WeightedGate(revivalsMax);
+  const revivals = new WeightedSemaphore(revivalsMax);
   sweeper.onHidden = ({ storageKey }) => {
     const { db, key } = parseDataKey(storageKey);
     const unit = (one: Unit): void => one.revive(db, key);

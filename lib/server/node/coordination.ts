@@ -2,10 +2,10 @@
  * Assembles, starts and stops the node's distributed components: membership, partition ownership,
  * request routing, data movement and anti-entropy.
  */
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import type { LongWaits } from '../../base/runtime/long-waits.ts';
-import { pause, type System, type Timer } from '../../base/runtime/ports.ts';
+import type { WaitTracker } from '../../base/runtime/long-waits.ts';
+import { type System, sleepFor, type Timer } from '../../base/runtime/ports.ts';
 import type { HoldBack } from '../../cluster/leadership/hold-back.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import { SlotMaps } from '../../cluster/leadership/slot-maps.ts';
@@ -53,7 +53,7 @@ interface CoordinationDeps {
   readonly transport: Transport;
   readonly store: Store;
   readonly background: AdmissionController;
-  readonly longWaits: LongWaits;
+  readonly longWaits: WaitTracker;
   readonly trees: HashTrees;
   readonly replica: Replica;
   readonly hints: HintStore;
@@ -226,7 +226,7 @@ export class Coordination {
   }
 
   /** Counts the keys of database 0 that this node stores in a slot, for cluster clients. */
-  keysInSlot(slot: number): Later<number> {
+  keysInSlot(slot: number): MaybePromise<number> {
     const { slotCounts, scanner } = this.#needed;
     return slotCounts === undefined ? 0 : keysInSlot(slotCounts, scanner, slot);
   }
@@ -247,7 +247,7 @@ export class Coordination {
    * Resolves once a peer confirms that it remembers the process that wrote the clean-shutdown
    * marker. A single node needs no confirmation.
    */
-  vouchFor(bootNonce: number): Later<void> {
+  vouchFor(bootNonce: number): MaybePromise<void> {
     if (!this.severalMembers) return undefined;
     const others = [...this.membership.others().values()];
     return this.membership.nonces.remembers(bootNonce, others);
@@ -269,7 +269,7 @@ export class Coordination {
    * Starts serving peers. Resolves once their liveness and the ring time are known, or after a
    * short timeout. `serve` executes the command batches that peers forward.
    */
-  async start(serve: (batch: Buffer) => Later<Buffer>, known: KnownScripts): Promise<void> {
+  async start(serve: (batch: Buffer) => MaybePromise<Buffer>, known: KnownScripts): Promise<void> {
     const { lastMessages, succession, system } = this.#parts;
     if (this.#needed.topology.isRefilling) await this.#movement.resumeEmptying();
     this.operations.start();
@@ -378,7 +378,7 @@ export class Coordination {
     for (let leftMs = giveAwayMsMax; leftMs > 0; leftMs -= lookMs) {
       const hasHints = this.#isOut() && hints.pending > 0;
       if (!hasHints && !this.operations.parcels.hasUnheardNews) return;
-      await pause(system.timers, lookMs);
+      await sleepFor(system.timers, lookMs);
     }
   }
 

@@ -9,7 +9,7 @@
  * Invariant: every database that holds keys can be selected.
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
-import { type Later, nothing } from '../../base/later.ts';
+import { type MaybePromise, noop } from '../../base/later.ts';
 import type { Log, System } from '../../base/runtime/ports.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { functionsDb } from '../../commands/script-cache/function-cache.ts';
@@ -63,7 +63,7 @@ export interface RingQueries {
   /** False while a member runs a version that would ignore flushes of added databases. */
   allCanGrow(): boolean;
   /** Counts the keys of a database on all members. */
-  countKeys(db: number): Later<{ readonly keys: number; readonly mayBeMore?: boolean }>;
+  countKeys(db: number): MaybePromise<{ readonly keys: number; readonly mayBeMore?: boolean }>;
 }
 
 /** Raises the count of a running node, and publishes it as the effective value of `databases`. */
@@ -91,7 +91,7 @@ export class DatabaseCount {
     if (count <= this.current) return;
     const { replica, store, system, topology } = this.#node;
     system.log.notice('raised the number of databases', { from: this.current, to: count });
-    store.write(sealFlushStamps(replica.flushed, system)).listen(nothing, nothing);
+    store.write(sealFlushStamps(replica.flushed, system)).listen(noop, noop);
     topology.setDatabases(count);
     this.#publish(count);
   }

@@ -3,7 +3,7 @@
  * other nodes forward.
  */
 import type { RedisError } from '../../base/errors.ts';
-import { Deferred, type Later, outcomeOf } from '../../base/later.ts';
+import { Deferred, type MaybePromise, runWithCallbacks } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { UnderWay } from '../../cluster/leadership/under-way.ts';
@@ -21,7 +21,7 @@ import { Unanswered } from '../../replication/coordinator/common/unanswered.ts';
 import type { RingParts } from './ring-parts.ts';
 
 interface Needed extends Pick<RingParts, 'sentUnits'> {
-  readonly catchUp: (member: number) => Later<void>;
+  readonly catchUp: (member: number) => MaybePromise<void>;
   readonly counts: OperationCounts;
   readonly ring: RingView;
   readonly settings: () => OperationSettings;
@@ -44,7 +44,7 @@ export class Delegation {
     this.#parts = parts;
   }
 
-  send(peer: PeerId, body: Buffer): Later<Buffer> {
+  send(peer: PeerId, body: Buffer): MaybePromise<Buffer> {
     const { transport, counts } = this.#parts;
     counts.forwards += 1;
     const answer = transport
@@ -61,13 +61,13 @@ export class Delegation {
    * Passes on a peer's rejection. A peer that is no longer the coordinator may have a newer layout,
    * which is fetched first so that a retry is routed correctly.
    */
-  #refused(peer: PeerId, refusal: RedisError): Later<Buffer> {
+  #refused(peer: PeerId, refusal: RedisError): MaybePromise<Buffer> {
     const { ring, catchUp } = this.#parts;
     const member = ring.numberOf(peer);
     if (refusal.code !== 'not-coordinator' || member === undefined) throw refusal;
     const answer = new Deferred<Buffer>();
     const refuse = (): void => answer.fail(refusal);
-    outcomeOf(() => catchUp(member), refuse, refuse);
+    runWithCallbacks(() => catchUp(member), refuse, refuse);
     return answer;
   }
 
@@ -75,7 +75,7 @@ export class Delegation {
    * Starts executing batches forwarded by peers. `checkPeer` throws if the sender's requests must
    * be rejected.
    */
-  serve(run: (batch: Buffer) => Later<Buffer>, refuse: (from: PeerId) => void): void {
+  serve(run: (batch: Buffer) => MaybePromise<Buffer>, refuse: (from: PeerId) => void): void {
     const { transport, succession, system } = this.#parts;
     transport.handle(peerKinds.delegate, (message) => {
       const { from, body } = message;
@@ -83,7 +83,7 @@ export class Delegation {
       refuseElsewhere(this.#parts, message);
       if (succession.isServing) return this.#begun().watch(run(body));
       const batch = Buffer.from(body);
-      const begin = (): Later<Buffer> => this.#begun().watch(run(batch));
+      const begin = (): MaybePromise<Buffer> => this.#begun().watch(run(batch));
       return succession.run(whileAwaited(system, this.#awaitedMs(), begin));
     });
   }

@@ -6,7 +6,7 @@
  *   row `libraries` = u8 version 1 | space-separated names in latin1
  */
 import { StoreError } from '../../base/errors.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
 import { readMeta, sealMeta } from '../../storage/engine/meta.ts';
@@ -24,7 +24,7 @@ export async function keptLibraryNames(store: Store, { hashes }: System): Promis
       if (text === kept) return;
       kept = text;
       const row = sealMeta(rowName, Buffer.from(text, 'latin1'), hashes.crc32);
-      store.write([row]).listen(nothing, nothing);
+      store.write([row]).listen(noop, noop);
     },
   };
 }

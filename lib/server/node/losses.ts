@@ -5,7 +5,7 @@
  *
  *   row `losses` = u8 version 1 | records u48
  */
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { damaged, readRow } from '../../cluster/membership/kept-rows.ts';
 import { metaKey } from '../../storage/engine/keys.ts';
@@ -37,7 +37,7 @@ export class Losses {
     else if (isKnown) losses.#tell();
     store.verified.listen(() => {
       if (isAlone()) losses.#remember();
-    }, nothing);
+    }, noop);
     return losses;
   }
 
@@ -72,6 +72,6 @@ export class Losses {
    * Write errors are ignored, because the next startup will then detect or report the loss again.
    */
   #write(change: ReturnType<typeof sealMeta>): void {
-    this.#store.write([change]).listen(nothing, nothing);
+    this.#store.write([change]).listen(noop, noop);
   }
 }

@@ -5,9 +5,9 @@
  */
 
 import { StoreError } from '../../base/errors.ts';
-import { Deferred, nothing, outcomeOf } from '../../base/later.ts';
+import { Deferred, noop, runWithCallbacks } from '../../base/later.ts';
 import { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import { LongWaits } from '../../base/runtime/long-waits.ts';
+import { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { includes, readCommon } from '../../cluster/leadership/capabilities.ts';
 import type { Addresses } from '../../cluster/membership/addresses.ts';
@@ -72,7 +72,7 @@ interface Anatomy {
   /** Issues the timestamps of writes. */
   readonly clock: StampClock;
   readonly background: AdmissionController;
-  readonly longWaits: LongWaits;
+  readonly longWaits: WaitTracker;
   readonly trees: HashTrees;
   readonly replica: Replica;
   readonly hints: HintStore;
@@ -163,7 +163,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
     ...{ ...counted, databases, background },
     cacheBytes: recordCacheBytes(config),
   });
-  isReady.settle();
+  isReady.resolve();
   replica.restoreFlushed(await flushedStamps(store, databases, system));
   takeBack = () => replica.takeBack();
   reopened = () => {
@@ -234,7 +234,7 @@ function numberClients(clients: Clients, topology: Topology): void {
 function inRingTime(ports: NodePorts): NodePorts & Pick<Anatomy, 'ringClock' | 'longWaits'> {
   const ringClock = new RingClock(ports.system.clock);
   const system = { ...ports.system, clock: ringClock };
-  return { ...ports, ringClock, system, longWaits: new LongWaits(ringClock) };
+  return { ...ports, ringClock, system, longWaits: new WaitTracker(ringClock) };
 }
 
 /**
@@ -265,9 +265,9 @@ function trustMarker(
   const check = ({ sound }: { readonly sound: boolean }): void => {
     if (!sound || marker === undefined) return;
     const trust = (): void => replica.actors.trust(marker.epoch);
-    outcomeOf(() => coordination.vouchFor(marker.bootNonce), trust, nothing);
+    runWithCallbacks(() => coordination.vouchFor(marker.bootNonce), trust, noop);
   };
-  store.verified.listen(check, nothing);
+  store.verified.listen(check, noop);
 }
 
 /** Restores the node's ring membership, or joins or creates a ring. May wait for other nodes. */

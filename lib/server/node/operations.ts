@@ -3,7 +3,7 @@
  * the same interface. The node switches to the replicated path as soon as a second member is
  * admitted, and back when the last other member has left.
  */
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import { isAwaited } from '../../commands/stream/stream-elements.ts';
@@ -182,7 +182,7 @@ function amongPeers(
       // If a member was downgraded to release 5394cea, wait for transactions that started before
       // the downgrade.
       const isApart = !lent.areOpen && !parts.ring.allCan('units');
-      if (isApart) for (const { slot } of places) await lent.pass(slot, nothing);
+      if (isApart) for (const { slot } of places) await lent.pass(slot, noop);
       await writes.settled(places);
     },
   };

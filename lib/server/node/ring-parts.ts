@@ -4,7 +4,7 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import {
   MemberAbilities,
@@ -67,7 +67,7 @@ interface RingPartsDeps {
   readonly transport: Transport;
   readonly store: Store;
   readonly background: AdmissionController;
-  readonly longWaits: LongWaits;
+  readonly longWaits: WaitTracker;
   readonly trees: HashTrees;
   readonly replica: Replica;
   readonly hints: HintStore;

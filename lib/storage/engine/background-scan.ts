@@ -6,7 +6,7 @@
  * totals.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { Background } from '../../base/runtime/admission-controller.ts';
+import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import {
   type BatchRow,
@@ -42,7 +42,7 @@ export interface ScanOptions {
   census(snapshot: Snapshot): Promise<Census>;
   /** Returns true if the row is intact, and otherwise records it as corrupt. */
   sound(key: Buffer, row: Buffer): boolean;
-  readonly background: Background;
+  readonly background: BackgroundThrottle;
   /**
    * Limits a cursor's range, because an open cursor pins the tables that compactions have replaced.
    */

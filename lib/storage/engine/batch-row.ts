@@ -10,7 +10,7 @@
  * Invariant: all batch rows from `first` to `number` exist.
  */
 import { assert } from '../../base/assert.ts';
-import { readStamp, stampBytes, writeStamp } from '../../base/bytes.ts';
+import { readTimestamp, timestampBytes, writeTimestamp } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import { bodyEnd, bodyStart, type Crc32, isSound, sealRow } from './row.ts';
@@ -83,7 +83,7 @@ export function isZero(sums: Sums): boolean {
   return sums.count === 0 && sums.low === 0 && sums.high === 0;
 }
 
-const fixedBytes = 3 * 6 + 2 * 4 + stampBytes + 2;
+const fixedBytes = 3 * 6 + 2 * 4 + timestampBytes + 2;
 const tallyBytes = 2 + 6;
 
 export function encodeBatchRow(key: Buffer, row: BatchRow, crc32: Crc32): Buffer {
@@ -101,7 +101,7 @@ function writeBody(target: Buffer, offset: number, row: BatchRow): void {
   at = target.writeIntBE(row.count, at, 6);
   at = target.writeInt32BE(row.low, at);
   at = target.writeInt32BE(row.high, at);
-  at = writeStamp(target, row.ceiling, at);
+  at = writeTimestamp(target, row.ceiling, at);
   at = target.writeUInt16BE(row.tallies.size, at);
   for (const [index, value] of row.tallies) {
     at = target.writeUInt16BE(index, at);
@@ -126,7 +126,7 @@ export function decodeBatchRow(key: Buffer, row: Buffer, crc32: Crc32): BatchRow
     count: row.readIntBE(bodyStart + 12, 6),
     low: row.readInt32BE(bodyStart + 18),
     high: row.readInt32BE(bodyStart + 22),
-    ceiling: readStamp(row, bodyStart + 26),
+    ceiling: readTimestamp(row, bodyStart + 26),
     tallies,
   };
 }

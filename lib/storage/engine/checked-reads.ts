@@ -4,7 +4,7 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import { Deferred, isLater, type Later } from '../../base/later.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { CorruptRows } from './corrupt-rows.ts';
 import { parseDataKey } from './keys.ts';
@@ -55,19 +55,19 @@ export class CheckedReads {
     const reopening = this.#reopening;
     this.#reopening = undefined;
     this.#isOverdue = false;
-    reopening?.settle();
+    reopening?.resolve();
   }
 
   /** Returns the verified row. Throws or rejects with `corrupt`, `io` or `closed`. */
-  get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined> {
+  get(key: Buffer, isUrgent?: boolean): MaybePromise<Buffer | undefined> {
     if (this.#reopening !== undefined) return this.#getOnceReopened(key);
-    let row: Later<Buffer | undefined>;
+    let row: MaybePromise<Buffer | undefined>;
     try {
       row = this.#storage.get(key, isUrgent);
     } catch (error) {
       return this.#afterFailure(key, error);
     }
-    if (!isLater(row)) return this.#checked(key, row);
+    if (!isPromise(row)) return this.#checked(key, row);
     return row.then(
       (value) => this.#checked(key, value),
       (error: unknown) => this.#afterFailure(key, error),
@@ -124,7 +124,7 @@ export class CheckedReads {
     }
   }
 
-  #getOnceReopened(key: Buffer): Later<Buffer | undefined> {
+  #getOnceReopened(key: Buffer): MaybePromise<Buffer | undefined> {
     if (this.#ports.isReopened() && this.#reopening === undefined) return this.get(key);
     this.#reopening ??= new Deferred();
     const reopened = new Deferred<void>();
@@ -134,7 +134,7 @@ export class CheckedReads {
     });
     const settle = (): void => {
       timer.cancel();
-      reopened.settle();
+      reopened.resolve();
     };
     this.#reopening.listen(settle, settle);
     return reopened.then(() => this.get(key));
@@ -150,7 +150,7 @@ export class CheckedReads {
     throw new StoreError('corrupt', `key ${key.toString('hex', 0, 64)}`);
   }
 
-  #afterFailure(key: Buffer, error: unknown): Later<Buffer | undefined> {
+  #afterFailure(key: Buffer, error: unknown): MaybePromise<Buffer | undefined> {
     const code = error instanceof StoreError ? error.code : undefined;
     if (code === 'corrupt') {
       this.foundCorrupt(key);

@@ -13,7 +13,7 @@
  * that window may have been aborted by LevelDB because of corruption that the next start would hit
  * too.
  */
-import { readStamp, stampBytes, writeStamp } from '../../base/bytes.ts';
+import { readTimestamp, timestampBytes, writeTimestamp } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
@@ -35,7 +35,7 @@ export const aloneName = 'identity';
 export const markerName = 'clean-stop';
 export const unreadName = 'unread';
 const watermarkName = 'watermark';
-const markerBytes = 3 * 6 + stampBytes;
+const markerBytes = 3 * 6 + timestampBytes;
 const watermarkBytes = 2 * 6;
 const watermarkPeriodMs = 250;
 
@@ -47,7 +47,7 @@ export function writeMarker(files: SmallFiles, marker: CleanStop, crc32: Crc32):
       let at = target.writeUIntBE(marker.epoch, offset, 6);
       at = target.writeUIntBE(marker.lastBatch, at, 6);
       at = target.writeUIntBE(marker.bootNonce, at, 6);
-      writeStamp(target, marker.lastStamp, at);
+      writeTimestamp(target, marker.lastStamp, at);
     },
     crc32,
   );
@@ -91,7 +91,7 @@ async function readMarker(
     epoch: bytes.readUIntBE(bodyStart, 6),
     lastBatch: bytes.readUIntBE(bodyStart + 6, 6),
     bootNonce: bytes.readUIntBE(bodyStart + 12, 6),
-    lastStamp: readStamp(bytes, bodyStart + 18),
+    lastStamp: readTimestamp(bytes, bodyStart + 18),
   };
 }
 

@@ -9,8 +9,8 @@
  * - the disk is full and there is anything to reclaim.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { Background } from '../../base/runtime/admission-controller.ts';
-import { pause, type System } from '../../base/runtime/ports.ts';
+import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
+import { type System, sleepFor } from '../../base/runtime/ports.ts';
 import { slotRange } from './keys.ts';
 import type { Range, Storage } from './storage.ts';
 
@@ -26,7 +26,7 @@ const pieceBytes = 32 * 1024 * 1024;
 const slots = 2 ** 14;
 
 export interface CompactorOptions {
-  readonly background: Background;
+  readonly background: BackgroundThrottle;
   /** The approximate size on the disk. */
   sizeBytes(): number;
   isDiskFull(): boolean;
@@ -132,7 +132,7 @@ export class Compactor {
   async #waitForTurn(): Promise<boolean> {
     const options = this.#options;
     if (!options.isDiskFull()) await options.background.slice();
-    while (options.isScanning() && !this.#stopped) await pause(this.#system.timers, scanPollMs);
+    while (options.isScanning() && !this.#stopped) await sleepFor(this.#system.timers, scanPollMs);
     return !this.#stopped;
   }
 }

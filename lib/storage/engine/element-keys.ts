@@ -14,7 +14,14 @@
  *   meta | 6 | dot | 0 u32
  *   meta | 6 | dot | 1 u32
  */
-import { copyInto, copyText, emptyBytes, own, room, writeU32 } from '../../base/bytes.ts';
+import {
+  allocPooled,
+  copyInto,
+  emptyBytes,
+  ownedCopy,
+  writeLatin1,
+  writeU32,
+} from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
@@ -54,16 +61,16 @@ export function elementKindOf(code: number | undefined): ElementKind | undefined
 
 /** Builds an element's storage key. `name` is either raw bytes or a string from `mapKey`. */
 export function elementKey(head: Buffer, kind: ElementKind, name: Buffer | string): Buffer {
-  const bytes = room(head.length + 1 + name.length);
+  const bytes = allocPooled(head.length + 1 + name.length);
   copyInto(bytes, 0, head);
   bytes[head.length] = elementKinds[kind];
-  if (typeof name === 'string') copyText(bytes, head.length + 1, name);
+  if (typeof name === 'string') writeLatin1(bytes, head.length + 1, name);
   else copyInto(bytes, head.length + 1, name);
   return bytes;
 }
 
 export function crateKey(head: Buffer, fill: Dot, index: number): Buffer {
-  const bytes = room(head.length + 1 + dotBytes + crateNumberBytes);
+  const bytes = allocPooled(head.length + 1 + dotBytes + crateNumberBytes);
   copyInto(bytes, 0, head);
   bytes[head.length] = crate;
   writeU32(bytes, index, writeDots(bytes, [fill], head.length + 1));
@@ -90,7 +97,7 @@ export function crateRange(head: Buffer, fill?: Dot): Range {
   const from =
     fill === undefined
       ? Buffer.concat([head, Buffer.of(crate)])
-      : own(crateKey(head, fill, 0).subarray(0, -crateNumberBytes));
+      : ownedCopy(crateKey(head, fill, 0).subarray(0, -crateNumberBytes));
   return { from, to: behindPrefix(from) };
 }
 

@@ -10,8 +10,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import { StoreError } from '../../base/errors.ts';
-import { Deferred, nothing } from '../../base/later.ts';
-import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import { Deferred, noop } from '../../base/later.ts';
+import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { type Stamp, stampOf } from '../../model/causal/stamp-clock.ts';
 import {
@@ -54,7 +54,7 @@ export interface GroupCommitOptions {
   onCommitted(number: number, batch: WriteBatch): void;
   /** Called when a batch fails, before any of its writes is rejected. */
   onFailed(error: StoreError): void;
-  readonly longWaits?: LongWaits | undefined;
+  readonly longWaits?: WaitTracker | undefined;
 }
 
 export class GroupCommit {
@@ -165,7 +165,7 @@ export class GroupCommit {
    */
   over(): Deferred<void> | undefined {
     if (this.#queue.length === 0 && this.#inFlight === undefined) return undefined;
-    return this.write([], []).then(nothing, nothing);
+    return this.write([], []).then(noop, noop);
   }
 
   /**
@@ -185,7 +185,7 @@ export class GroupCommit {
   /** Runs one sync at a time. A request made during a sync waits for the next one. */
   #syncFor(done: Waiter): void {
     if (!this.#unsynced) {
-      done.settle();
+      done.resolve();
       return;
     }
     this.#awaitingSync.push(done);
@@ -201,7 +201,7 @@ export class GroupCommit {
     this.#storage.sync().then(
       () => {
         if (opening === this.#openings) this.#haveSynced(number);
-        for (const done of waiting) done.settle();
+        for (const done of waiting) done.resolve();
       },
       (error: unknown) => {
         if (!(error instanceof StoreError)) throw error;
@@ -331,12 +331,12 @@ export class GroupCommit {
     else if (this.#mode === 'everysec' && !this.#isSyncing) this.#startSyncTimer();
     this.#options.onCommitted(row.number, batch);
     this.#noteLongWait(batch);
-    for (const waiter of batch.waiters) waiter.settle();
+    for (const waiter of batch.waiters) waiter.resolve();
     if (this.#queue.length > 0) this.#startSoon();
   }
 
   #noteLongWait({ sinceMs, changes }: WriteBatch): void {
-    this.#options.longWaits?.noteWrites(sinceMs, () => {
+    this.#options.longWaits?.recordBatch(sinceMs, () => {
       const slots = new Set<number>();
       for (const { key } of changes) if (isCounted(key)) slots.add(slotOfKey(key));
       return slots;

@@ -21,12 +21,12 @@
  */
 import { assert } from '../../base/assert.ts';
 import {
+  allocPooled,
   byteAt,
   copyInto,
   emptyBytes,
+  maxU48,
   readU32,
-  room,
-  u48Max,
   varintBytes,
   writeU32,
   writeVarint,
@@ -75,7 +75,7 @@ export function isCounted(key: Buffer): boolean {
 
 export function dataKey(place: KeyPlace, key: Buffer, element: Buffer = emptyBytes): Buffer {
   const headBytes = keyLengthOffset + varintBytes(key.length);
-  const target = room(headBytes + key.length + element.length);
+  const target = allocPooled(headBytes + key.length + element.length);
   target[0] = families.data;
   target[1] = place.slot >>> 8;
   target[2] = place.slot;
@@ -169,7 +169,7 @@ const targetEnd = 1 + targetBytes;
 export function hintKey(target: Buffer, of: Buffer): Buffer {
   assert(target.length === targetBytes, 'a node ID must be 20 bytes long');
   assert(of[0] === families.data, 'a hint must refer to a data key');
-  const bytes = room(targetBytes + of.length);
+  const bytes = allocPooled(targetBytes + of.length);
   bytes[0] = families.hint;
   bytes.set(target, 1);
   bytes.set(of.subarray(1), targetEnd);
@@ -357,15 +357,15 @@ export function instantOfKey(bytes: Buffer): number {
 export function agendaRange(agenda: Agenda, untilMs: number, fromMs = 0): Range {
   return {
     from: numbered(families[agenda], fromMs, emptyBytes),
-    to: numbered(families[agenda], Math.min(untilMs + 1, u48Max), emptyBytes),
+    to: numbered(families[agenda], Math.min(untilMs + 1, maxU48), emptyBytes),
     keysOnly: true,
   };
 }
 
 /** Builds a key, or key prefix, of the form family | number u48 | tail. */
 export function numbered(family: number, number: number, tail: Buffer): Buffer {
-  assert(number >= 0 && number <= u48Max, 'a number in a key must fit in 48 bits');
-  const bytes = room(numberedBytes + tail.length);
+  assert(number >= 0 && number <= maxU48, 'a number in a key must fit in 48 bits');
+  const bytes = allocPooled(numberedBytes + tail.length);
   bytes[0] = family;
   bytes.writeUIntBE(number, 1, 6);
   bytes.set(tail, numberedBytes);

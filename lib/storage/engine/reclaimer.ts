@@ -2,7 +2,7 @@
  * Connects the parts that manage disk space. Each measurement of free space may start a compaction,
  * lend out the ballast or restore it.
  */
-import type { Background } from '../../base/runtime/admission-controller.ts';
+import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Ballast } from './ballast.ts';
 import { Compactor } from './compactor.ts';
@@ -20,7 +20,7 @@ const cursorBytes = 256 * 1024;
 export interface ReclaimerOptions {
   readonly commit: GroupCommit;
   readonly ballast: Ballast;
-  readonly background: Background;
+  readonly background: BackgroundThrottle;
   sizeBytes(): number;
   isWritable(): boolean;
   isScanning(): boolean;

@@ -7,8 +7,8 @@
  * The checksum covers the key, so it detects a valid row under the wrong key as well as a flipped
  * bit. LevelDB notices neither. A row with a bad checksum is reported as corrupt, never as missing.
  */
-import { readU32, room, writeU32 } from '../../base/bytes.ts';
-import { crc32Of } from '../../base/crc32.ts';
+import { allocPooled, readU32, writeU32 } from '../../base/bytes.ts';
+import { computeCrc32 } from '../../base/crc32.ts';
 import { StoreError } from '../../base/errors.ts';
 
 /** Computes a CRC-32. `seed` is the checksum of the preceding bytes. */
@@ -42,7 +42,7 @@ export function sealRow(
 
 /** Allocates a row. Write the body at `rowBodyStart`, then call `writeRowChecksum`. */
 export function newRow(bodyBytes: number): Buffer {
-  const row = room(bodyBytes + rowBytesMin);
+  const row = allocPooled(bodyBytes + rowBytesMin);
   row[0] = rowFormat;
   return row;
 }
@@ -67,8 +67,8 @@ const shortRowBytes = 512;
 
 function crcOf(key: Buffer, row: Buffer, crc32: Crc32): number {
   const end = bodyEnd(row);
-  const seed = crc32Of(key, 0, key.length, 0);
-  return end <= shortRowBytes ? crc32Of(row, 0, end, seed) : crc32(row.subarray(0, end), seed);
+  const seed = computeCrc32(key, 0, key.length, 0);
+  return end <= shortRowBytes ? computeCrc32(row, 0, end, seed) : crc32(row.subarray(0, end), seed);
 }
 
 /**

@@ -8,7 +8,7 @@
  * failure is a `StoreError`: `locked`, `cannot-open`, `corrupt`, `full`, `io` or `closed`.
  */
 import type { StoreError } from '../../base/errors.ts';
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 
 export interface Put {
   readonly key: Buffer;
@@ -65,7 +65,7 @@ export interface Storage {
    * likely to be cached. With `isUrgent`, it reads synchronously whenever possible, even if the
    * disk has been slow.
    */
-  get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined>;
+  get(key: Buffer, isUrgent?: boolean): MaybePromise<Buffer | undefined>;
   /**
    * Returns a recently written value that is still in memory, as a view valid for the current tick.
    * Returns undefined if the caller must use `get`, which is always the case for values too large

@@ -14,9 +14,9 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import { Deferred, type Later, nothing } from '../../base/later.ts';
-import type { Background } from '../../base/runtime/admission-controller.ts';
-import type { LongWaits } from '../../base/runtime/long-waits.ts';
+import { Deferred, type MaybePromise, noop } from '../../base/later.ts';
+import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
+import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 import type { Census } from './background-scan.ts';
@@ -44,8 +44,8 @@ export interface StoreOptions {
   /** Returns the highest timestamp issued so far. */
   lastStamp(): Stamp;
   /** Paces the background scan. */
-  readonly background: Background;
-  readonly longWaits?: LongWaits;
+  readonly background: BackgroundThrottle;
+  readonly longWaits?: WaitTracker;
   /**
    * Starts a recount for a scan of this snapshot. The recount determines which counters each row
    * contributes to.
@@ -247,7 +247,7 @@ export class Store {
    * Returns the verified row. Throws or rejects with `corrupt`, `io` or `closed`. See
    * `Storage.get`.
    */
-  get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined> {
+  get(key: Buffer, isUrgent?: boolean): MaybePromise<Buffer | undefined> {
     return this.#reads.get(key, isUrgent);
   }
 
@@ -295,7 +295,7 @@ export class Store {
 
   /** Resolves when all earlier writes have been synced or have failed. */
   settled(): Deferred<void> {
-    return this.#commit.sync().then(nothing, nothing);
+    return this.#commit.sync().then(noop, noop);
   }
 
   setAppendfsync(mode: Appendfsync): void {
@@ -359,7 +359,7 @@ export class Store {
     if (stop !== undefined && written && this.#phase === 'open') await this.#leaveMarker(stop);
     this.#phase = 'closed';
     this.#reads.goOn();
-    this.verified.settle({ sound: false });
+    this.verified.resolve({ sound: false });
     await this.#storage.close();
   }
 
@@ -383,7 +383,7 @@ export class Store {
     this.#phase = 'fenced';
     this.#commit.resume(check.row);
     this.#commit.refuse(new StoreError('full'));
-    this.verified.settle({ sound: false });
+    this.verified.resolve({ sound: false });
     this.#fence.begin(error);
   }
 
@@ -401,7 +401,7 @@ export class Store {
    */
   #haveRead(verdict: Verdict): void {
     if (verdict.sound) this.#reclaimer.scanFinished();
-    const settle = (): void => this.verified.settle(verdict);
+    const settle = (): void => this.verified.resolve(verdict);
     if (verdict.sound) this.#storage.files.remove(unreadName).then(settle, settle);
     else settle();
   }
@@ -409,7 +409,7 @@ export class Store {
   #beginFence(error: StoreError): void {
     this.#phase = 'fenced';
     this.#reopened = undefined;
-    this.verified.settle({ sound: false });
+    this.verified.resolve({ sound: false });
     this.#system.log.warning('a storage write failed; rejecting writes until storage is reopened', {
       message: error.message,
     });

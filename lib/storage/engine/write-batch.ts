@@ -14,7 +14,7 @@ const changesMax = 2000;
 
 /** Notified when a write commits or fails. `Deferred` satisfies this interface. */
 export interface Waiter {
-  settle(): void;
+  resolve(): void;
   fail(error: unknown): void;
 }
 

@@ -2,7 +2,7 @@
  * Lazily decoded views of a stored record. A plain SET needs only the version vector, and comparing
  * replicas needs only the causal state, so neither decodes the values.
  */
-import { room, unborrowed, view } from '../../base/bytes.ts';
+import { allocPooled, copyIfBorrowed, view } from '../../base/bytes.ts';
 import { emptyRecord, type Record } from '../../model/causal/record.ts';
 import {
   newWinnerView,
@@ -81,7 +81,7 @@ export class HeldRow {
   /** Returns the record in memory that remains valid after the current tick. */
   copy(): Record {
     const row = this.row;
-    return row === undefined ? emptyRecord : recordOf(unborrowed(row), this.flushStamp);
+    return row === undefined ? emptyRecord : recordOf(copyIfBorrowed(row), this.flushStamp);
   }
 
   /** A copy of the record's encoded causal state, as `stateOf` would return it. */
@@ -89,7 +89,7 @@ export class HeldRow {
     const row = this.row;
     if (row === undefined) return nothingHeld;
     const start = recordStart(row);
-    const state = room(stateBytes(row, start));
+    const state = allocPooled(stateBytes(row, start));
     const end = peekState(row, start, this.flushStamp, state, 0);
     return end === 0 ? nothingHeld : view(state, 0, end);
   }

@@ -6,7 +6,7 @@
  *
  *   stored form = 7 bytes per database
  */
-import { readStamp, stampBytes, writeStamp } from '../../base/bytes.ts';
+import { readTimestamp, timestampBytes, writeTimestamp } from '../../base/bytes.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
 
 /**
@@ -32,8 +32,8 @@ export class FlushStamps {
 
   static decode(bytes: Buffer): FlushStamps {
     const stamps: Stamp[] = [];
-    for (let at = 0; at + stampBytes <= bytes.length; at += stampBytes) {
-      stamps.push(readStamp(bytes, at));
+    for (let at = 0; at + timestampBytes <= bytes.length; at += timestampBytes) {
+      stamps.push(readTimestamp(bytes, at));
     }
     return new FlushStamps(stamps);
   }
@@ -68,9 +68,9 @@ export class FlushStamps {
 
   /** Pads the result with zeros to at least `databases` entries. */
   encode(databases = 0): Buffer {
-    const bytes = Buffer.alloc(Math.max(this.#stamps.length, databases) * stampBytes);
+    const bytes = Buffer.alloc(Math.max(this.#stamps.length, databases) * timestampBytes);
     this.#stamps.forEach((stamp, db) => {
-      writeStamp(bytes, stamp, db * stampBytes);
+      writeTimestamp(bytes, stamp, db * timestampBytes);
     });
     return bytes;
   }

@@ -1,5 +1,5 @@
 /** Reads collection metadata from a key's stored row, usually without decoding the record. */
-import { stampBytes } from '../../base/bytes.ts';
+import { timestampBytes } from '../../base/bytes.ts';
 import { siblingKind } from '../../model/causal/record.ts';
 import { dotBytes, kindMask, newWinnerView, peekWinner } from '../../model/causal/record-codec.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
@@ -84,5 +84,5 @@ export function coversMore(before: Buffer, row: Buffer): boolean {
  * Offset of a sole sibling's kind byte, not counting the version vector: format, two one-byte
  * counts, actor index and timestamp.
  */
-const soleKindAt = 3 + 1 + stampBytes;
+const soleKindAt = 3 + 1 + timestampBytes;
 const winnerView = newWinnerView();

@@ -2,8 +2,8 @@
  * Merges records received from peers into local records without creating a new dot. Incoming
  * records use borrowed buffers, and are copied only if the local row must first be read from disk.
  */
-import { own } from '../../base/bytes.ts';
-import type { Later } from '../../base/later.ts';
+import { ownedCopy } from '../../base/bytes.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import { merge, type Record } from '../../model/causal/record.ts';
 import {
   compareDots,
@@ -16,7 +16,10 @@ import {
  * Runs `use`, which must call `take` once. A synchronous call gets the borrowed record; a later
  * call gets a copy.
  */
-export function borrowing<T>(incoming: Record, use: (take: () => Record) => Later<T>): Later<T> {
+export function borrowing<T>(
+  incoming: Record,
+  use: (take: () => Record) => MaybePromise<T>,
+): MaybePromise<T> {
   let held = incoming;
   let taken = false;
   const result = use(() => {
@@ -28,7 +31,10 @@ export function borrowing<T>(incoming: Record, use: (take: () => Record) => Late
 }
 
 function ownRecord({ vv, siblings }: Record): Record {
-  return { vv, siblings: siblings.map((sibling) => ({ ...sibling, bytes: own(sibling.bytes) })) };
+  return {
+    vv,
+    siblings: siblings.map((sibling) => ({ ...sibling, bytes: ownedCopy(sibling.bytes) })),
+  };
 }
 
 /** Returns the merged record, or undefined if `incoming` adds nothing. */

@@ -4,7 +4,7 @@
  */
 
 import type { ByteReader } from '../../base/byte-reader.ts';
-import { own, view } from '../../base/bytes.ts';
+import { ownedCopy, view } from '../../base/bytes.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import { halfSipHash } from '../../base/keyed-hash.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
@@ -147,7 +147,7 @@ export function placeOfStorageKey(storageKey: Buffer): Place {
  * other operations.
  */
 export function lastingPlace({ storageKey }: Place): Place {
-  return placeOfStorageKey(own(storageKey));
+  return placeOfStorageKey(ownedCopy(storageKey));
 }
 
 /** Returns the record key of an element of collection `meta`. See `elementKey` for `name`. */

@@ -3,7 +3,7 @@
  * time is unreadable, is overwritten. Orphaned entries are deleted.
  */
 import { StoreError } from '../../base/errors.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import { parseAgendaKey } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
 import { agendaKeyOf } from '../records/agenda.ts';
@@ -28,7 +28,7 @@ export async function attend(
     await replica.upkeep.maintain(placeOfStorageKey(dataKey), (stored, forgotten) => {
       const isOurs = stored && agendaKeyOf(dataKey, stored)?.equals(agendaKey);
       if (stored !== undefined && isOurs === true) return decide(stored, forgotten);
-      drop().then(nothing, nothing);
+      drop().then(noop, noop);
       return 'keep';
     });
   } catch (error) {

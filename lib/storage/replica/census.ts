@@ -2,7 +2,7 @@
  * Recomputes the counters during the background integrity scan, from every data and hint row in a
  * storage snapshot and the flush timestamps of the same snapshot.
  */
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
 import type { Census } from '../engine/background-scan.ts';
 import { families, metaKey, parseHintKey } from '../engine/keys.ts';
@@ -24,7 +24,7 @@ export interface CensusParties {
   readonly slotCounts: SlotCounts | undefined;
   readonly foundKeys: FoundKeys;
   /** Resolves once the record observer is ready to receive records. */
-  readonly isReady: Later<unknown>;
+  readonly isReady: MaybePromise<unknown>;
   readonly store: Pick<Store, 'settled' | 'sound'>;
 }
 

@@ -9,10 +9,10 @@
  * key and resurrect the elements still held by another owner.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { sideBySide } from '../../base/runtime/side-by-side.ts';
-import { WeightedGate } from '../../base/runtime/weighted-gate.ts';
+import { forEachConcurrently } from '../../base/runtime/side-by-side.ts';
+import { WeightedSemaphore } from '../../base/runtime/weighted-gate.ts';
 import { type Stamp, wallMsOf } from '../../model/causal/stamp-clock.ts';
 import { join, nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
 import { crateRange, elementRange, fillOf, isCrate } from '../engine/element-keys.ts';
@@ -48,7 +48,7 @@ const leftMs = 3_600_000;
 type Outcome = 'empty' | 'others' | 'unfinished';
 
 /** Called between pages. Returning false stops the cleanup. */
-type GoesOn = () => Later<boolean>;
+type GoesOn = () => MaybePromise<boolean>;
 
 export class DeadElements {
   readonly #replica: Replica;
@@ -57,7 +57,7 @@ export class DeadElements {
   readonly #isAlone: () => boolean;
   readonly #long: LongRemovals;
   /** Limits concurrent work on keys being purged, which arrive by the thousand. */
-  readonly #gate = new WeightedGate(groupRows);
+  readonly #gate = new WeightedSemaphore(groupRows);
   /** Keys that still had elements after a bulk cleanup. */
   readonly #withOthers: Place[] = [];
   /** Number of element rows removed since startup. */
@@ -130,7 +130,7 @@ export class DeadElements {
       rows += 1 + (lists.countOf(head) ?? pageRows);
       if (rows < groupRows && at < heads.length - 1) continue;
       if (isStopped()) return;
-      await sideBySide(group.splice(0), groupRows, remove);
+      await forEachConcurrently(group.splice(0), groupRows, remove);
       rows = 0;
     }
   }

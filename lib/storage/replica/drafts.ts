@@ -3,9 +3,16 @@
  * tick, and commits the changes atomically.
  */
 import { assert } from '../../base/assert.ts';
-import { borrowedBytesMax, emptyBytes, mapKey } from '../../base/bytes.ts';
-import { after, allOf, Deferred, type Later, nothing, outcomeOf } from '../../base/later.ts';
-import { flatOf, foundOf } from '../../base/lists.ts';
+import { emptyBytes, mapKey, maxBorrowedBytes } from '../../base/bytes.ts';
+import {
+  andThen,
+  awaitAll,
+  Deferred,
+  type MaybePromise,
+  noop,
+  runWithCallbacks,
+} from '../../base/later.ts';
+import { fastFlatMap, mapDefined } from '../../base/lists.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
@@ -40,7 +47,7 @@ export interface DraftsPorts {
   readonly forgotten: ForgottenActors;
   flushed(): FlushStamps;
   /** See `FlushManager.committed`. */
-  flushesCommitted(): Later<void>;
+  flushesCommitted(): MaybePromise<void>;
 }
 
 /**
@@ -71,7 +78,7 @@ export class Drafts {
     nowMs: number,
     body: (open: OpenDraft) => T,
     options: LoadOptions = {},
-  ): Later<T> {
+  ): MaybePromise<T> {
     const { collections } = this.#elements;
     const { doesWithout, usesSummaries = false, isRerun = false } = options;
     const lacks = (place: Place, found: Buffer | undefined): boolean =>
@@ -79,7 +86,7 @@ export class Drafts {
       this.#lacksElements(place, found) &&
       !(usesSummaries && collections.findSummarized(place)) &&
       doesWithout?.(this.of(place, found, nowMs)) !== true;
-    const run = (find: FindRow): Later<T> => {
+    const run = (find: FindRow): MaybePromise<T> => {
       const missing = places.filter((place) => lacks(place, find(place)));
       if (missing.length === 0) {
         if (doesWithout !== undefined) this.#loadBehind(places, find);
@@ -103,7 +110,7 @@ export class Drafts {
     const isReady = (find: FindRow): boolean => !places.some((place) => lacks(place, find(place)));
     // A transaction requests element keys only after a first run, so it keeps its queue position.
     const goesOn = isRerun || places.some(({ isElement }) => isElement);
-    return this.#rows.together(places, run, { isReady, goesOn }) as Later<T>;
+    return this.#rows.together(places, run, { isReady, goesOn }) as MaybePromise<T>;
   }
 
   #loadBehind(places: readonly Place[], find: FindRow): void {
@@ -120,10 +127,10 @@ export class Drafts {
    */
   async #loadAll(heads: readonly Place[], find: FindRow, mayShrink: boolean): Promise<void> {
     const { collections } = this.#elements;
-    const load = (head: Place): Later<void> => {
+    const load = (head: Place): MaybePromise<void> => {
       const found = find(head);
       const loaded = found && collections.load(head, nonEmpty(found));
-      return mayShrink ? after(loaded, () => collections.shrinkPinned(head)) : loaded;
+      return mayShrink ? andThen(loaded, () => collections.shrinkPinned(head)) : loaded;
     };
     for (let at = 0; at < heads.length; at += loadsMax) {
       await Promise.all(heads.slice(at, at + loadsMax).map(load));
@@ -134,7 +141,7 @@ export class Drafts {
    * True if the element is visible on this replica, whether it is stored in its own row or in a
    * snapshot chunk.
    */
-  shows(element: Place): Later<boolean> {
+  shows(element: Place): MaybePromise<boolean> {
     const head = headPlaceOf(element);
     const { kind, name } = parseElement(element.storageKey);
     return this.together([head], this.#ports.system.clock.wallMs(), (open) => {
@@ -147,7 +154,7 @@ export class Drafts {
   lookAgain(head: Place): void {
     this.#elements.noteEmptied(head);
     const nowMs = this.#ports.system.clock.wallMs();
-    outcomeOf(() => this.together([head], nowMs, (open) => open(head)), nothing, nothing);
+    runWithCallbacks(() => this.together([head], nowMs, (open) => open(head)), noop, noop);
   }
 
   /**
@@ -156,7 +163,7 @@ export class Drafts {
    */
   open(place: Place, nowMs: number, flushedBy?: Stamp): Draft | undefined {
     const found = place.isNew ? emptyBytes : this.#rows.find(place);
-    const isLong = found !== undefined && found.length > borrowedBytesMax;
+    const isLong = found !== undefined && found.length > maxBorrowedBytes;
     if (isLong && this.#rows.isBusy(place)) return undefined;
     if (found === undefined || this.#lacksElements(place, found)) return undefined;
     return this.of(place, found, nowMs, flushedBy);
@@ -215,7 +222,7 @@ export class Drafts {
    * Commits a transaction's changes atomically. Call in the tick in which it executed. Any
    * uncommitted writes that it read commit no later than this.
    */
-  commit(changed: readonly Draft[], isAlone: () => boolean = () => false): Later<void> {
+  commit(changed: readonly Draft[], isAlone: () => boolean = () => false): MaybePromise<void> {
     const stored = this.#writeAll(changed, isAlone);
     // Commits never succeed synchronously, so the write was rejected. Invalidate the loads that
     // already recorded it.
@@ -225,7 +232,7 @@ export class Drafts {
     return stored;
   }
 
-  #writeAll(changed: readonly Draft[], isAlone: () => boolean): Later<void> {
+  #writeAll(changed: readonly Draft[], isAlone: () => boolean): MaybePromise<void> {
     const [first] = changed;
     if (first === undefined) return undefined;
     if (changed.length === 1) return this.#write(this.#rows, first, isAlone)?.answer(undefined);
@@ -255,7 +262,7 @@ export class Drafts {
     decided: () => void,
     from: string,
     ifFits = false,
-  ): Later<void> {
+  ): MaybePromise<void> {
     const { flushed, forgotten, peerStamps, space, system } = this.#ports;
     const bytes = ifFits ? incoming.reduce((sum, { record }) => sum + valueBytes(record), 0) : 0;
     const checksSpace = !hasSpaceFor(space, bytes);
@@ -279,44 +286,44 @@ export class Drafts {
       });
       requireSpace(space, growthBytes);
       const changed = read.filter(({ isChanged }) => isChanged);
-      const store = (): Later<void> => this.commit(changed);
+      const store = (): MaybePromise<void> => this.commit(changed);
       const done =
         changed.length > 0 ? this.#elements.absorbing(from, store) : this.#unchanged(read);
       decided();
       return { done };
     });
-    return after(stored, ({ done }) => done);
+    return andThen(stored, ({ done }) => done);
   }
 
   /** Waits for the commit of the local rows or flush that made the incoming records redundant. */
-  #unchanged(read: readonly Draft[]): Later<void> {
+  #unchanged(read: readonly Draft[]): MaybePromise<void> {
     const [rows, flushes] = [this.committed(read), this.#ports.flushesCommitted()];
-    return flushes === undefined ? rows : Promise.all([rows, flushes]).then(nothing);
+    return flushes === undefined ? rows : Promise.all([rows, flushes]).then(noop);
   }
 
   /** Waits until all earlier writes to the collection's elements have committed or failed. */
-  elementsCommitted(head: Place): Later<void> {
+  elementsCommitted(head: Place): MaybePromise<void> {
     if (this.#rows.isCommitted) return undefined;
     const listed = this.#rows.lists.placesOf(head);
     return this.settled(listed ?? this.#rows.pendingElementsOf(head).map(({ place }) => place));
   }
 
   /** Waits until the latest rows of these keys have committed or failed. */
-  settled(places: readonly Place[]): Later<void> {
-    const open = foundOf(places, (place) => this.#rows.pendingOf(place));
+  settled(places: readonly Place[]): MaybePromise<void> {
+    const open = mapDefined(places, (place) => this.#rows.pendingOf(place));
     if (open.length === 0) return undefined;
-    return Promise.allSettled(open.map((pending) => pending.answer(undefined))).then(nothing);
+    return Promise.allSettled(open.map((pending) => pending.answer(undefined))).then(noop);
   }
 
   /** Waits until the rows that were read are committed. Rejects if any of those commits fails. */
-  committed(read: readonly Draft[]): Later<void> {
+  committed(read: readonly Draft[]): MaybePromise<void> {
     if (this.#rows.isCommitted) return undefined;
-    const places = flatOf(read, ({ place, latestElement: element }) =>
+    const places = fastFlatMap(read, ({ place, latestElement: element }) =>
       element === undefined ? [place] : [place, element],
     );
-    const open = foundOf(places, (place) => this.#rows.pendingOf(place));
+    const open = mapDefined(places, (place) => this.#rows.pendingOf(place));
     if (open.length === 0) return undefined;
     // Resolve in the tick of the commit, so that the reader's reply precedes later writes.
-    return allOf(open, (pending) => pending.answer(undefined));
+    return awaitAll(open, (pending) => pending.answer(undefined));
   }
 }

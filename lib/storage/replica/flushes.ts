@@ -3,7 +3,7 @@
  * before it is stored, so that no reader sees flushed values. It is rolled back if its commit
  * fails.
  */
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Stamp, StampClock } from '../../model/causal/stamp-clock.ts';
 import type { Change } from '../engine/batch-row.ts';
@@ -59,7 +59,7 @@ export class Flushes {
    * Waits for pending flushes to commit. A write hidden by a flush must not be acknowledged
    * earlier, because a crash could undo the flush.
    */
-  committed(): Later<void> {
+  committed(): MaybePromise<void> {
     return this.#underWay;
   }
 
@@ -67,7 +67,7 @@ export class Flushes {
    * Hides everything in `dbs` up to timestamp `given` (by default, now) and resolves on commit. All
    * later writes on this node get higher timestamps.
    */
-  flush(dbs: readonly number[], given?: Stamp): Later<void> {
+  flush(dbs: readonly number[], given?: Stamp): MaybePromise<void> {
     const newest = this.#options.newest();
     const stamp = given ?? this.#clock.tick(this.#system.clock.wallMs());
     this.#clock.lift(stamp);
@@ -103,7 +103,7 @@ export class Flushes {
   }
 
   /** Applies a flush reported by a peer, unless it is already known. */
-  hear(db: number, stamp: Stamp): Later<void> {
+  hear(db: number, stamp: Stamp): MaybePromise<void> {
     return stamp > this.#inForce.of(db) ? this.flush([db], stamp) : this.#underWay;
   }
 

@@ -4,7 +4,7 @@
  * in-flight replication could reintroduce the actors everywhere. To prevent that, they are stripped
  * from incoming records for a while.
  */
-import { own } from '../../base/bytes.ts';
+import { ownedCopy } from '../../base/bytes.ts';
 import { LinkedMap } from '../../base/linked-map.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
 import { type Record, withoutPast } from '../../model/causal/record.ts';
@@ -41,7 +41,7 @@ export class ForgottenActors {
     const known = this.#records.get(memoryHash);
     const isSame = known?.storageKey.equals(storageKey) === true;
     this.#records.set(memoryHash, {
-      storageKey: own(storageKey),
+      storageKey: ownedCopy(storageKey),
       past: isSame ? join(known.past, past) : past,
       untilMs: nowMs + forMs,
     });

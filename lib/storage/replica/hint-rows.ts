@@ -3,9 +3,9 @@
  * cannot be delivered. It counts as pending until a write replaces it or `repair` removes it, and
  * the loss is logged then.
  */
-import { emptyBytes, own } from '../../base/bytes.ts';
+import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { SlotSet } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
@@ -107,12 +107,12 @@ export class HintRows {
   }
 
   /** Like `RowStore.read`, but treats a corrupt hint as absent. */
-  read<T>(hint: Place, look: (row: Buffer | undefined) => T): Later<T> {
+  read<T>(hint: Place, look: (row: Buffer | undefined) => T): MaybePromise<T> {
     return this.#rows.read(hint, look, 'read-past');
   }
 
   /** Like `RowStore.change`, and also updates the hint counters. */
-  change<T>(hint: Place, decide: (row: Buffer | undefined) => HintDecision<T>): Later<T> {
+  change<T>(hint: Place, decide: (row: Buffer | undefined) => HintDecision<T>): MaybePromise<T> {
     return this.#rows.change(hint, 'overwrite', (held, pending, corrupt) => {
       const { row, result } = decide(held);
       if (row === undefined) return { pending, result };
@@ -124,14 +124,14 @@ export class HintRows {
    * Repairs a hint that was found corrupt. If a newer or cached row exists, rewrites it and returns
    * a copy. Otherwise deletes the hint and returns undefined.
    */
-  newest(key: Buffer): Later<Buffer | undefined> {
+  newest(key: Buffer): MaybePromise<Buffer | undefined> {
     const hint = placeOfHintKey(key);
     return this.#rows.change(hint, 'overwrite', (held, pending, corrupt) => {
       if (corrupt !== undefined) {
         return { pending: this.#write(hint, undefined, emptyBytes, corrupt), result: undefined };
       }
       if (held === undefined) return { pending, result: undefined };
-      const row = own(held);
+      const row = ownedCopy(held);
       const written = this.#write(hint, row, row, undefined);
       // A scan may already have counted the corrupt row.
       this.#store.recount();

@@ -11,9 +11,9 @@
  * A fallback that coordinates a write uses actors stored with the hint (rule: actor lifetime).
  * Handing off the hint retires them, and the next write creates a new actor.
  */
-import { emptyBytes, own } from '../../base/bytes.ts';
+import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { after, type Later } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { merge, type Record } from '../../model/causal/record.ts';
 import type { Stamp } from '../../model/causal/stamp-clock.ts';
@@ -102,7 +102,7 @@ export class HintStore {
    * without flushed siblings. If the quota would be exceeded, fails with a `RedisError` and changes
    * nothing. Buffer ownership is the same as for `Replica.merge`.
    */
-  keep(target: Buffer, place: Place, incoming: Record, kind: HintKind): Later<Record> {
+  keep(target: Buffer, place: Place, incoming: Record, kind: HintKind): MaybePromise<Record> {
     this.#replica.peerStamps.observe(incoming.vv);
     const hint = hintPlace(target, place);
     return borrowing(incoming, (take) =>
@@ -128,7 +128,11 @@ export class HintStore {
    * because afterwards the new dot may already have been sent to other nodes. One hint may
    * therefore exceed the quota.
    */
-  coordinate<T>(target: Buffer, place: Place, decide: (current: Current) => Decision<T>): Later<T> {
+  coordinate<T>(
+    target: Buffer,
+    place: Place,
+    decide: (current: Current) => Decision<T>,
+  ): MaybePromise<T> {
     const hint = hintPlace(target, place);
     return this.#rows.change(hint, (row) => {
       this.#refuseBeyondQuota(1, 'load-bearing');
@@ -143,11 +147,11 @@ export class HintStore {
    * Returns a merged copy of the key's hints for `targets`, without flushed siblings, or undefined
    * if there are none.
    */
-  read(targets: readonly Buffer[], place: Place): Later<Record | undefined> {
-    let merged: Later<Record | undefined>;
+  read(targets: readonly Buffer[], place: Place): MaybePromise<Record | undefined> {
+    let merged: MaybePromise<Record | undefined>;
     for (const target of targets) {
-      merged = after(merged, (held) =>
-        after(this.#readOne(target, place), (found) => {
+      merged = andThen(merged, (held) =>
+        andThen(this.#readOne(target, place), (found) => {
           if (held === undefined || found === undefined) return held ?? found;
           return merge(held, found);
         }),
@@ -160,11 +164,11 @@ export class HintStore {
   list(
     place: Place,
     targets: readonly Buffer[],
-  ): Later<readonly (readonly [target: Buffer, kind: HintKind])[]> {
-    let listed: Later<readonly (readonly [Buffer, HintKind])[]> = [];
+  ): MaybePromise<readonly (readonly [target: Buffer, kind: HintKind])[]> {
+    let listed: MaybePromise<readonly (readonly [Buffer, HintKind])[]> = [];
     for (const target of targets) {
-      listed = after(listed, (before) =>
-        after(
+      listed = andThen(listed, (before) =>
+        andThen(
           this.#rows.read(hintPlace(target, place), (row) => row && kindOf(row)),
           (kind) => (kind === undefined ? before : [...before, [target, kind] as const]),
         ),
@@ -196,7 +200,7 @@ export class HintStore {
   }
 
   /** Deletes a delivered hint, unless it has changed since. */
-  removeIfUnchanged(target: Buffer, place: Place, row: Buffer): Later<boolean> {
+  removeIfUnchanged(target: Buffer, place: Place, row: Buffer): MaybePromise<boolean> {
     const hint = hintPlace(target, place);
     return this.#rows.change(hint, (found) => {
       if (found === undefined || !found.equals(row)) return { result: false };
@@ -220,14 +224,14 @@ export class HintStore {
       const range = { ...hintsFrom(targets.at(-1)), keysOnly: true };
       const [first] = (await readPage(this.#store, range, 1)).rows;
       if (first === undefined) return targets;
-      targets.push(own(parseHintKey(first.key).target));
+      targets.push(ownedCopy(parseHintKey(first.key).target));
     }
   }
 
-  #readOne(target: Buffer, place: Place): Later<Record | undefined> {
+  #readOne(target: Buffer, place: Place): MaybePromise<Record | undefined> {
     return this.#rows.read(hintPlace(target, place), (row) => {
       if (row === undefined) return undefined;
-      const owned = own(row);
+      const owned = ownedCopy(row);
       const record = readRecord(owned);
       return withoutFlushed(record, this.#flushStamp(place));
     });

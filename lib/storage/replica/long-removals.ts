@@ -4,7 +4,7 @@
  * so that the disk does not fill up.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { Background } from '../../base/runtime/admission-controller.ts';
+import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import { lastingPlace, type Place } from '../records/place.ts';
 
 /** Throttling stops when more keys than this are queued. */
@@ -14,7 +14,7 @@ const pacedMax = 2;
 export type Remove = (head: Place, goesOn: () => Promise<boolean>) => Promise<void>;
 
 export class LongRemovals {
-  readonly #background: Background;
+  readonly #background: BackgroundThrottle;
   readonly #remove: Remove;
   /** Queued keys, by ID. */
   readonly #waiting = new Map<string, Place>();
@@ -23,7 +23,7 @@ export class LongRemovals {
   #running: Promise<void> | undefined;
   #isStopped = false;
 
-  constructor(background: Background, remove: Remove) {
+  constructor(background: BackgroundThrottle, remove: Remove) {
     this.#background = background;
     this.#remove = remove;
   }

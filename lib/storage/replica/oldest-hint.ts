@@ -4,7 +4,7 @@
  * is requested and the previous oldest hint is gone or unknown.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { hintsFrom } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
@@ -16,14 +16,18 @@ const lookRows = 256;
 export class OldestHint {
   readonly #store: Store;
   readonly #system: System;
-  readonly #newest: (key: Buffer) => Later<Buffer | undefined>;
+  readonly #newest: (key: Buffer) => MaybePromise<Buffer | undefined>;
   /** Creation time of the oldest hint, or 0 if not known yet. */
   #sinceMs = 0;
   #isSure = false;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
 
   /** `repair` replaces a corrupt hint row and returns the new row, if any. */
-  constructor(store: Store, system: System, newest: (key: Buffer) => Later<Buffer | undefined>) {
+  constructor(
+    store: Store,
+    system: System,
+    newest: (key: Buffer) => MaybePromise<Buffer | undefined>,
+  ) {
     this.#store = store;
     this.#system = system;
     this.#newest = newest;

@@ -2,7 +2,7 @@
  * Extracts the value that GET returns from a committed row: the winning sibling, if it is live.
  * Other siblings are not decoded.
  */
-import { borrowedBytesMax, copied, view } from '../../base/bytes.ts';
+import { maxBorrowedBytes, pooledCopy, view } from '../../base/bytes.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
 import { siblingKind } from '../../model/causal/record.ts';
 import { newWinnerView, peekWinner, type WinnerView } from '../../model/causal/record-codec.ts';
@@ -52,8 +52,8 @@ export class PlainReader {
     if (winner === undefined) return undefined;
     if (winner.siblings > 1) this.readsWithSiblings += 1;
     const { valueStart, valueEnd, expireAtMs } = winner;
-    const mayShare = borrows || valueEnd - valueStart > borrowedBytesMax;
-    const bytes = (mayShare ? view : copied)(row, valueStart, valueEnd);
+    const mayShare = borrows || valueEnd - valueStart > maxBorrowedBytes;
+    const bytes = (mayShare ? view : pooledCopy)(row, valueStart, valueEnd);
     const { kind } = winner;
     return kind === siblingKind.value ? { bytes, expireAtMs } : { bytes, expireAtMs, kind };
   }

@@ -7,10 +7,10 @@
  * commit so that no client sees data that a crash could undo. If a commit fails, the overlay is
  * dropped and the epoch is renewed in the same tick.
  */
-import { own } from '../../base/bytes.ts';
-import { after, type Later, nothing, outcomeOf } from '../../base/later.ts';
+import { ownedCopy } from '../../base/bytes.ts';
+import { andThen, type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import { inTurns } from '../../base/runtime/in-turns.ts';
+import { runTimeSliced } from '../../base/runtime/in-turns.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { plainSibling, putCoveringAll, type Record } from '../../model/causal/record.ts';
 import type { Stamp, StampClock } from '../../model/causal/stamp-clock.ts';
@@ -61,7 +61,7 @@ import { Upkeep } from './upkeep.ts';
 export interface ReplicaOptions extends RowsOptions {
   readonly databases: number;
   readonly foundKeys: FoundKeys;
-  readonly background: Pick<AdmissionController, 'giveWayTo' | 'slice'>;
+  readonly background: Pick<AdmissionController, 'yieldTo' | 'slice'>;
 }
 
 export interface Decision<T> {
@@ -127,8 +127,8 @@ export class Replica {
       pendingElementsOf: (head) => this.rows.pendingElementsOf(head),
       mayHoldElements: (head) => this.rows.mayHoldElements(head),
       damaged: () => this.actors.renew(),
-      inTurns: (steps) => inTurns(steps, system),
-      readsLarge: (reading) => options.background.giveWayTo(reading),
+      inTurns: (steps) => runTimeSliced(steps, system),
+      readsLarge: (reading) => options.background.yieldTo(reading),
       glance: (head) => this.rows.glance(head),
     });
     const { collections } = this.elements;
@@ -146,7 +146,7 @@ export class Replica {
       flushed,
     });
     const { peerStamps } = this;
-    const flushesCommitted = (): Later<void> => this.#flushes.committed();
+    const flushesCommitted = (): MaybePromise<void> => this.#flushes.committed();
     const draftsPorts = {
       space: store.space,
       system,
@@ -168,7 +168,7 @@ export class Replica {
   }
 
   /** Returns the value that GET would return, waiting for it to commit if necessary. */
-  readVisible(place: Place): Later<Visible | undefined> {
+  readVisible(place: Place): MaybePromise<Visible | undefined> {
     return this.rows.read(place, (row) => {
       return row && this.plainReader.visibleIn(place.db, row);
     });
@@ -177,7 +177,7 @@ export class Replica {
   /**
    * Returns a copy of the record without flushed siblings, waiting for it to commit if necessary.
    */
-  readRecord(place: Place): Later<Record> {
+  readRecord(place: Place): MaybePromise<Record> {
     return this.look(place, (held) => held.copy());
   }
 
@@ -185,7 +185,7 @@ export class Replica {
    * Calls `inspect` with the latest row, which is valid only during the call. Returns the result
    * once that row is committed.
    */
-  look<T>(place: Place, look: (held: HeldRow) => T): Later<T> {
+  look<T>(place: Place, look: (held: HeldRow) => T): MaybePromise<T> {
     return this.rows.read(place, (row) => look(new HeldRow(row, this.flushed.of(place.db))));
   }
 
@@ -230,7 +230,7 @@ export class Replica {
     place: Place,
     decide: (current: Current) => Decision<T>,
     access: 'change' | 'overwrite' = 'change',
-  ): Later<T> {
+  ): MaybePromise<T> {
     const change = (
       row: Buffer | undefined,
       pending: Pending | undefined,
@@ -246,8 +246,8 @@ export class Replica {
       if (row === undefined || collectionIn(row) === 0) return change(row, pending);
       if (this.elements.collections.findSummarized(place)) return change(row, pending);
       // The key stays locked while the collection loads, so this row remains current.
-      const kept = own(row);
-      return after(this.#withCollection(place, kept), () => change(kept, pending));
+      const kept = ownedCopy(row);
+      return andThen(this.#withCollection(place, kept), () => change(kept, pending));
     });
   }
 
@@ -266,9 +266,9 @@ export class Replica {
    * Overwrites a corrupt record. It may have been a collection, so the write must supersede any
    * elements to keep them from reappearing.
    */
-  #overCorrupt<T>(place: Place, change: (current: CurrentRow) => Step<T>): Later<Step<T>> {
+  #overCorrupt<T>(place: Place, change: (current: CurrentRow) => Step<T>): MaybePromise<Step<T>> {
     const { collections } = this.elements;
-    return after(this.#withCollection(place, undefined), () => {
+    return andThen(this.#withCollection(place, undefined), () => {
       const current = this.#changes.current(place, undefined);
       current.elements = collections.find(place, undefined)?.seen ?? current.elements;
       collections.forgetKey(place);
@@ -285,13 +285,13 @@ export class Replica {
     if (pending.hasFailed) collections.forgetKey(place);
     // Delete the collection's corrupt element rows too, so that those elements can be written
     // again.
-    for (const hole of holes) outcomeOf(() => this.upkeep.dropCorrupt(hole), nothing, nothing);
+    for (const hole of holes) runWithCallbacks(() => this.upkeep.dropCorrupt(hole), noop, noop);
     return pending;
   }
 
-  #withCollection(place: Place, row: Buffer | undefined): Later<void> {
+  #withCollection(place: Place, row: Buffer | undefined): MaybePromise<void> {
     if (!this.elements.collections.isMissing(place, row)) return undefined;
-    return after(this.elements.collections.load(place, row), () =>
+    return andThen(this.elements.collections.load(place, row), () =>
       this.#withCollection(place, row),
     );
   }
@@ -357,7 +357,7 @@ export class Replica {
     place: Place,
     incoming: Record,
     access: 'change' | 'overwrite' = 'overwrite',
-  ): Later<Record> {
+  ): MaybePromise<Record> {
     return this.#absorb(place, incoming, access, false);
   }
 
@@ -369,7 +369,7 @@ export class Replica {
     place: Place,
     incoming: Record,
     access: 'change' | 'overwrite' = 'overwrite',
-  ): Later<Record> {
+  ): MaybePromise<Record> {
     return this.#absorb(place, incoming, access, !hasSpaceFor(this.#space, valueBytes(incoming)));
   }
 
@@ -378,12 +378,12 @@ export class Replica {
     incoming: Record,
     access: 'change' | 'overwrite',
     checksSpace: boolean,
-  ): Later<Record> {
+  ): MaybePromise<Record> {
     this.peerStamps.observe(incoming.vv);
     return borrowing(incoming, (take) =>
       this.rows.change(place, access, (row, pending, corrupt) => {
         const step = this.#merge(place, { row, pending, corrupt }, take(), checksSpace);
-        return after(this.#flushes.committed(), () => step);
+        return andThen(this.#flushes.committed(), () => step);
       }),
     );
   }
@@ -432,7 +432,7 @@ export class Replica {
   }
 
   /** Hides everything written to these databases so far, and resolves on commit. */
-  flush(dbs: readonly number[], stamp?: Stamp): Later<void> {
+  flush(dbs: readonly number[], stamp?: Stamp): MaybePromise<void> {
     return this.#flushes.flush(dbs, stamp);
   }
 
@@ -440,14 +440,14 @@ export class Replica {
    * Applies a flush reported by a peer. It takes effect immediately, and the result resolves on
    * commit.
    */
-  raiseFlush(db: number, stamp: Stamp): Later<void> {
+  raiseFlush(db: number, stamp: Stamp): MaybePromise<void> {
     return this.#flushes.hear(db, stamp);
   }
 
   /** Like `raiseFlush`, but does not wait. Later writes commit with the flush or after it. */
   hearFlush(db: number, stamp: Stamp): void {
     if (stamp <= this.flushed.of(db)) return;
-    outcomeOf(() => this.raiseFlush(db, stamp), nothing, nothing);
+    runWithCallbacks(() => this.raiseFlush(db, stamp), noop, noop);
   }
 
   /** Installs the flush timestamps read from storage at startup. */

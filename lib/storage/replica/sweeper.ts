@@ -7,7 +7,7 @@
  * owners, purging requires their agreement (replication/antientropy/reaper.ts).
  */
 import { StoreError } from '../../base/errors.ts';
-import { nothing } from '../../base/later.ts';
+import { noop } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { type Agenda, agendaRange, parseAgendaKey } from '../engine/keys.ts';
 import { sealMeta } from '../engine/meta.ts';
@@ -57,12 +57,12 @@ export class Sweeper {
   #deadAtMs = Number.NEGATIVE_INFINITY;
   #revivedAtMs = Number.NEGATIVE_INFINITY;
   /** Called on every owner for each key that expires. */
-  onExpired: (place: Place) => void = nothing;
+  onExpired: (place: Place) => void = noop;
   /**
    * Called for a key that is inconsistent with its elements: a deleted or string key with live
    * elements, or a collection with none.
    */
-  onHidden: (head: Place) => void = nothing;
+  onHidden: (head: Place) => void = noop;
   /** Number of keys expired since startup or CONFIG RESETSTAT. */
   expiredKeys = 0;
   /** Number of dead records purged in single-node mode since startup. */

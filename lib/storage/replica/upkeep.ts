@@ -3,7 +3,7 @@
  * copies that this node no longer owns. None of these operations allocates a dot.
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import type { Later } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { pruned, remove, withoutPast } from '../../model/causal/record.ts';
 import { soleExpiry } from '../../model/causal/successor.ts';
@@ -56,7 +56,7 @@ export class Upkeep {
   maintain(
     place: Place,
     decide: (stored: StoredRecord | undefined, forgotten: boolean) => Deed,
-  ): Later<void> {
+  ): MaybePromise<void> {
     return this.#rows.change(place, 'change', (row) => {
       const none = { pending: undefined, result: undefined };
       const stored = row && readStored(row);
@@ -97,18 +97,18 @@ export class Upkeep {
    * Deletes a record that this node no longer needs, provided that `precondition` holds for its
    * row. Its local actors are deleted with it, so later writes use new ones (rule: actor lifetime).
    */
-  drop(place: Place, isStill: (row: Buffer) => boolean): Later<boolean> {
+  drop(place: Place, isStill: (row: Buffer) => boolean): MaybePromise<boolean> {
     return this.#changeIf(place, isStill, () => undefined);
   }
 
-  dropIfUnchanged(place: Place, row: Buffer): Later<boolean> {
+  dropIfUnchanged(place: Place, row: Buffer): MaybePromise<boolean> {
     return this.drop(place, (held) => held.equals(row));
   }
 
   /**
    * Prunes actors without a sibling from the version vector, provided that `precondition` holds.
    */
-  prune(place: Place, isStill: (row: Buffer) => boolean): Later<boolean> {
+  prune(place: Place, isStill: (row: Buffer) => boolean): MaybePromise<boolean> {
     return this.#changeIf(place, isStill, (row) => {
       const stored = readStored(row);
       return { ...stored, record: pruned(stored.record) };
@@ -119,7 +119,11 @@ export class Upkeep {
    * Extends the key's version vector to cover the dead element writes in `seen`, provided that
    * `precondition` holds.
    */
-  cover(place: Place, seen: VersionVector, isStill: (row: Buffer) => boolean): Later<boolean> {
+  cover(
+    place: Place,
+    seen: VersionVector,
+    isStill: (row: Buffer) => boolean,
+  ): MaybePromise<boolean> {
     return this.#changeIf(place, isStill, (row) => {
       const stored = readStored(row);
       return { ...stored, record: remove(stored.record, seen) };
@@ -133,7 +137,7 @@ export class Upkeep {
     place: Place,
     isStill: (row: Buffer) => boolean,
     next: (row: Buffer) => StoredRecord | undefined,
-  ): Later<boolean> {
+  ): MaybePromise<boolean> {
     return this.#rows.change(place, 'overwrite', (row) => {
       if (row === undefined || !isStill(row)) return { pending: undefined, result: false };
       return { pending: this.#changes.write(this.#rows, place, row, next(row)), result: true };
@@ -144,7 +148,7 @@ export class Upkeep {
    * Prunes the actors in `past` regardless of intervening writes, and strips them from incoming
    * records for `forMs`.
    */
-  forgetPast(place: Place, past: VersionVector, forMs: number): Later<void> {
+  forgetPast(place: Place, past: VersionVector, forMs: number): MaybePromise<void> {
     this.#options.forgotten.note(place, past, forMs);
     return this.#rows.change(place, 'change', (row, pending) => {
       const stored = row && readStored(row);
@@ -158,14 +162,14 @@ export class Upkeep {
   }
 
   /** Deletes the row unconditionally, even if it is corrupt. */
-  remove(place: Place): Later<void> {
+  remove(place: Place): MaybePromise<void> {
     return this.#rows.change(place, 'overwrite', (row) => {
       return { pending: this.#changes.write(this.#rows, place, row, undefined), result: undefined };
     });
   }
 
   /** Deletes the row only if it is corrupt. Returns true if it was deleted. */
-  dropCorrupt(place: Place): Later<boolean> {
+  dropCorrupt(place: Place): MaybePromise<boolean> {
     return this.#rows.change(place, 'overwrite', (_, _pending, corrupt) => {
       if (corrupt === undefined) return { pending: undefined, result: false };
       return {
@@ -179,7 +183,7 @@ export class Upkeep {
   removeRows(
     places: readonly Place[],
     choose: (find: (place: Place) => Buffer | undefined) => readonly Place[],
-  ): Later<{ readonly gone: number; readonly done: Later<void> }> {
+  ): MaybePromise<{ readonly gone: number; readonly done: MaybePromise<void> }> {
     return this.#rows.together(places, (find) => {
       const rowOf = (place: Place): Buffer | undefined => nonEmpty(find(place) ?? emptyBytes);
       const chosen = choose(rowOf);

@@ -97,10 +97,10 @@ describe('AdmissionController', () => {
     world.clients.cancel();
     await world.time.advance(2000);
     void world.work();
-    world.controller.giveWayTo(awaited);
+    world.controller.yieldTo(awaited);
     await world.time.advance(1000);
     expect(world.slices).to.be.within(5, 40);
-    awaited.settle();
+    awaited.resolve();
     await world.time.advance(1000);
     expect(world.slices).to.be.above(800);
     world.end();

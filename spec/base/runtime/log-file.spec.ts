@@ -93,10 +93,10 @@ describe('LogFile', () => {
     it('reports the error and writes the buffered lines in order after recovery', () => {
       log.write('one\n');
       log.write('two\n');
-      expect(log.fault).to.have.property('code', 'ENOTDIR');
+      expect(log.writeError).to.have.property('code', 'ENOTDIR');
       makeRoom();
       log.write('three\n');
-      expect(log.fault).to.equal(undefined);
+      expect(log.writeError).to.equal(undefined);
       expect(text()).to.equal('one\ntwo\nthree\n');
       expect(linesLost).to.equal(0);
     });
@@ -116,10 +116,10 @@ describe('LogFile', () => {
     execFileSync('mkfifo', [pipe]);
     const piped = new LogFile(pipe, () => {});
     piped.write('one\n');
-    expect(piped.fault).to.have.property('code', 'ENXIO');
+    expect(piped.writeError).to.have.property('code', 'ENXIO');
     const reader = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);
     piped.write('two\n');
-    expect(piped.fault).to.equal(undefined);
+    expect(piped.writeError).to.equal(undefined);
     const read = Buffer.alloc(100);
     expect(read.toString('utf8', 0, readSync(reader, read))).to.equal('one\ntwo\n');
     closeSync(reader);
@@ -130,7 +130,7 @@ describe('LogFile', () => {
     if (!existsSync('/dev/full')) this.skip();
     const full = new LogFile('/dev/full', () => {});
     full.write('one\n');
-    expect(full.fault).to.have.property('code', 'ENOSPC');
+    expect(full.writeError).to.have.property('code', 'ENOSPC');
     full.close();
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { LongWaits } from '../../../lib/base/runtime/long-waits.ts';
+import { WaitTracker } from '../../../lib/base/runtime/long-waits.ts';
 import type { Command } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import { slotOf } from '../../../lib/model/ring/slots.ts';
@@ -9,20 +9,20 @@ import { ManualTime } from '../../support/manual-time.ts';
 describe('SLOWLOG wait tracking', () => {
   const [slot, another] = [7, 7 + 256];
 
-  function waits(): LongWaits {
-    const all = new LongWaits(new ManualTime());
-    all.shortestMs = 1;
+  function waits(): WaitTracker {
+    const all = new WaitTracker(new ManualTime());
+    all.thresholdMs = 1;
     return all;
   }
 
-  function named(all: LongWaits, sinceMs: number, untilMs: number, slots = [slot]): unknown {
+  function named(all: WaitTracker, sinceMs: number, untilMs: number, slots = [slot]): unknown {
     return Object.fromEntries(all.during({ sinceMs, untilMs }, slots));
   }
 
   it('reports only the waits that match the slots and time span of the request', () => {
     const all = waits();
-    all.note('disk', slot, 100, 150);
-    all.note('disk', another, 100, 190);
+    all.record('disk', slot, 100, 150);
+    all.record('disk', another, 100, 190);
     expect(named(all, 120, 200)).to.deep.equal({ disk: 30 });
     expect(named(all, 120, 200, [slot, another])).to.deep.equal({ disk: 70 });
     expect(named(all, 150, 200)).to.deep.equal({});
@@ -30,11 +30,11 @@ describe('SLOWLOG wait tracking', () => {
 
   it('attributes the disk wait of a batch to each of its slots', async () => {
     const time = new ManualTime();
-    const all = new LongWaits(time);
-    all.shortestMs = 1;
+    const all = new WaitTracker(time);
+    all.thresholdMs = 1;
     const sinceMs = all.nowMs;
     await time.advance(20);
-    all.noteWrites(sinceMs, () => new Set([slot, another]));
+    all.recordBatch(sinceMs, () => new Set([slot, another]));
     expect(named(all, 0, all.nowMs)).to.deep.equal({ disk: 20 });
     expect(named(all, 0, all.nowMs, [another])).to.deep.equal({ disk: 20 });
     expect(named(all, 0, all.nowMs, [slot + 1])).to.deep.equal({});
@@ -42,16 +42,16 @@ describe('SLOWLOG wait tracking', () => {
 
   it('counts the quorum wait only after the request leaves the queue', () => {
     const all = waits();
-    all.note('queue', slot, 100, 140);
-    all.note('quorum', slot, 100, 145);
+    all.record('queue', slot, 100, 140);
+    all.record('quorum', slot, 100, 145);
     expect(named(all, 90, 200)).to.deep.equal({ queue: 40, quorum: 5 });
   });
 
   it('ignores short waits and evicts the oldest long ones', () => {
     const all = waits();
-    all.note('disk', slot, 0, 0.9);
+    all.record('disk', slot, 0, 0.9);
     expect(named(all, 0, 1000)).to.deep.equal({});
-    for (let ms = 0; ms < 100; ms += 2) all.note('disk', slot, ms, ms + 2);
+    for (let ms = 0; ms < 100; ms += 2) all.record('disk', slot, ms, ms + 2);
     expect(named(all, 0, 1000)).to.deep.equal({ disk: 64 });
   });
 
@@ -68,7 +68,7 @@ describe('SLOWLOG wait tracking', () => {
       handler: async ({ ports }, [, key = Buffer.of()]) => {
         const sinceMs = ports.metrics.longWaits.nowMs;
         await frame.time.advance(50);
-        ports.metrics.longWaits.note('quorum', slotOf(key), sinceMs);
+        ports.metrics.longWaits.record('quorum', slotOf(key), sinceMs);
         return 1;
       },
     };

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { sideBySide } from '../../../lib/base/runtime/side-by-side.ts';
+import { forEachConcurrently } from '../../../lib/base/runtime/side-by-side.ts';
 
 const turns = async (count: number): Promise<void> => {
   for (let turn = 0; turn < count; turn += 1) await Promise.resolve();
@@ -14,7 +14,7 @@ describe('forEachConcurrently', () => {
         const begun: number[] = [];
         let open = 0;
         let most = 0;
-        await sideBySide([...lengths.entries()], count, async ([at, length]) => {
+        await forEachConcurrently([...lengths.entries()], count, async ([at, length]) => {
           begun.push(at);
           open += 1;
           most = Math.max(most, open);
@@ -30,7 +30,7 @@ describe('forEachConcurrently', () => {
 
   it('throws the first error after all started calls have finished', async () => {
     const ended: number[] = [];
-    const error = await sideBySide([3, 1, 9, 4, 5], 3, async (length) => {
+    const error = await forEachConcurrently([3, 1, 9, 4, 5], 3, async (length) => {
       await turns(length);
       ended.push(length);
       if (length < 4) throw new Error(`${length}`);

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { WeightedGate } from '../../../lib/base/runtime/weighted-gate.ts';
+import { WeightedSemaphore } from '../../../lib/base/runtime/weighted-gate.ts';
 
 describe('WeightedSemaphore', () => {
   const weightMax = 10;
@@ -12,7 +12,7 @@ describe('WeightedSemaphore', () => {
 
   it('starts tasks in order, and only while the weight in flight is below the limit', async () => {
     const property = fc.asyncProperty(fc.array(work, { maxLength: 30 }), async (works) => {
-      const gate = new WeightedGate(weightMax);
+      const gate = new WeightedSemaphore(weightMax);
       const begun: number[] = [];
       let underWay = 0;
       let mostBefore = 0;

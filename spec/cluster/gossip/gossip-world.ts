@@ -3,7 +3,7 @@
  * messages, and reconnect one by one. Nodes can be killed, restarted or paused. A paused node's
  * timers and incoming messages wait until it resumes.
  */
-import { Deferred, isLater } from '../../../lib/base/later.ts';
+import { Deferred, isPromise } from '../../../lib/base/later.ts';
 import type { System } from '../../../lib/base/runtime/ports.ts';
 import { Gossip } from '../../../lib/cluster/gossip/gossip.ts';
 import type { Entry, EntryState } from '../../../lib/cluster/gossip/member-entry.ts';
@@ -350,7 +350,7 @@ export class GossipNode implements Transport {
           timer.cancel();
           this.#underWay.delete(answer);
           if (isRefused) answer.fail(new PeerError('refused', bytes.toString()));
-          else answer.settle(bytes);
+          else answer.resolve(bytes);
         });
       });
     });
@@ -402,7 +402,7 @@ export class GossipNode implements Transport {
     if (handler === undefined) return;
     try {
       const answer = handler({ from, fromHost: '', body, ageMs: 0 });
-      if (!isLater(answer)) reply(answer, false);
+      if (!isPromise(answer)) reply(answer, false);
       else answer.then((bytes) => reply(bytes, false));
     } catch (error) {
       reply(Buffer.from(String(error)), true);

@@ -42,7 +42,7 @@ describe('RerouteQueue', () => {
       expect(admits(7)).to.equal(true);
       ring[what] = 2;
       expect([admits(7), admits(8)]).to.deep.equal([false, true]);
-      answer.settle();
+      answer.resolve();
       expect(admits(7)).to.equal(true);
     });
   }
@@ -64,7 +64,7 @@ describe('RerouteQueue', () => {
     wait(second);
     await time.advance(100);
     expect(left).to.deep.equal([]);
-    answer.settle();
+    answer.resolve();
     wait(first);
     await time.advance(100);
     expect(left).to.deep.equal([first.number, second.number]);

@@ -1,7 +1,7 @@
 /** Tests a ring of three in which one member crashes just after sending a message. */
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
-import { after, nothing } from '../../../lib/base/later.ts';
+import { andThen, noop } from '../../../lib/base/later.ts';
 import { LastMessages } from '../../../lib/cluster/leadership/last-messages.ts';
 import { Node } from '../../contract/transport-contract.ts';
 import { hostOf, type SimRig, simRig } from '../transport/sim-rig.ts';
@@ -52,13 +52,16 @@ describe('FailedPeerDrain', () => {
       rig.network.hold(hostOf(0), hostOf(held));
       for (const to of [deciding, other]) {
         const call = dying.transport.call(to.peerId, commitKind, Buffer.from('last'), 1000);
-        call.listen(nothing, nothing);
+        call.listen(noop, noop);
       }
       await rig.time.advance(1);
       await rig.run(dying.transport.stop());
       await rig.time.advance(5);
       expect(deciding.lastMessages.areRecent).to.equal(true);
-      const heard = after(deciding.lastMessages.arrived, () => [...deciding.heard, ...other.heard]);
+      const heard = andThen(deciding.lastMessages.arrived, () => [
+        ...deciding.heard,
+        ...other.heard,
+      ]);
       await rig.time.advance(20);
       rig.network.release(hostOf(0), hostOf(held));
       expect(await rig.run(heard)).to.deep.equal(['last', 'last']);

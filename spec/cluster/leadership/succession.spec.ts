@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { wireText } from '../../../lib/base/error-codes.ts';
-import { Deferred, outcomeOf } from '../../../lib/base/later.ts';
+import { Deferred, runWithCallbacks } from '../../../lib/base/later.ts';
 import { Succession } from '../../../lib/cluster/leadership/succession.ts';
 import { Terms } from '../../../lib/cluster/leadership/terms.ts';
 import { UnderWay } from '../../../lib/cluster/leadership/under-way.ts';
@@ -54,9 +54,9 @@ async function members(
       const answer = new Deferred<Buffer>();
       time.timers().after(timeoutMs, () => answer.fail(new PeerError('timeout')));
       time.timers().after(wayMs, () =>
-        outcomeOf(
+        runWithCallbacks(
           () => handlers.get(to)?.get(kind)?.({ from, fromHost: from, ageMs: 0, body }),
-          (bytes) => answer.settle(bytes ?? emptyBytes),
+          (bytes) => answer.resolve(bytes ?? emptyBytes),
           (error) => answer.fail(error),
         ),
       );

@@ -1,6 +1,6 @@
 /** Tests agreement on the next layout under crashes, network partitions and competing proposals. */
 import { expect } from 'chai';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { IdentityError } from '../../../lib/cluster/membership/identity.ts';
 import { Parliament, proposalOf, type Voter, type Parliament as World } from './voters.ts';
 
@@ -282,7 +282,7 @@ describe('LayoutConsensus', () => {
         outcomes.push(outcome);
         voter.propose(proposalOf(voter.layout, weight)).then((text) => {
           if (voter.life === life) outcome.text = text;
-        }, nothing);
+        }, noop);
       };
       for (let event = 1; event <= 25; event += 1) {
         const voter = pick();

@@ -3,7 +3,7 @@
  * is lost.
  */
 import { expect } from 'chai';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import {
   encodeIdentity,
   IdentityError,
@@ -19,7 +19,7 @@ import { keyOf } from '../../contract/store-contract.ts';
 import { silentLog } from '../../support/logs.ts';
 import { type RingState, type Site, settings, World } from './sites.ts';
 
-const { hashes } = realSystem(silentLog);
+const { hashes } = createRealSystem(silentLog);
 const seeds = ['a', 'b', 'c'];
 const noneAlone = { key: aloneKey, row: undefined, previous: undefined };
 

@@ -1,7 +1,7 @@
 /** Tests how nodes join an existing ring and when they are rejected. */
 import { expect } from 'chai';
-import { nothing } from '../../../lib/base/later.ts';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { noop } from '../../../lib/base/later.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { IdentityError } from '../../../lib/cluster/membership/identity.ts';
 import { metaKey } from '../../../lib/storage/engine/keys.ts';
 import { sealMeta } from '../../../lib/storage/engine/meta.ts';
@@ -11,7 +11,7 @@ import { keyOf } from '../../contract/store-contract.ts';
 import { silentLog } from '../../support/logs.ts';
 import { type Site, World } from './sites.ts';
 
-const { hashes } = realSystem(silentLog);
+const { hashes } = createRealSystem(silentLog);
 const seeds = ['a', 'b', 'c'];
 const lostDisk =
   'CLUSTERDOWN this node has lost its data: it was member a of an existing ring; restart it with an empty data directory, ' +
@@ -319,7 +319,7 @@ describe('DYN.RING JOIN on an empty node', () => {
       let isOver = false;
       b.joinAnother('a').then(() => {
         isOver = true;
-      }, nothing);
+      }, noop);
       await world.time.advance(world.time.random.below(60));
       b.crash('power');
       b.start();
@@ -366,7 +366,7 @@ describe('DYN.RING JOIN on an empty node', () => {
           if (outcome !== 'OK') return;
           site.crash('process');
           site.start();
-        }, nothing);
+        }, noop);
         await world.time.advance(delayMs);
       }
       await world.until(() => outcomes.length === 2);

@@ -27,7 +27,7 @@ class Pair {
         if (!this.joined || handler === undefined) answer.fail(new Error('unreachable'));
         else {
           const result = handler({ from: self, fromHost: '', body, ageMs: 0 });
-          if (Buffer.isBuffer(result)) answer.settle(result);
+          if (Buffer.isBuffer(result)) answer.resolve(result);
         }
         return answer;
       },

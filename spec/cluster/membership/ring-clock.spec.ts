@@ -18,7 +18,7 @@ class Machine {
     this.offsetMs = offsetMs;
     const monotonicMs = (): number => world.nowMs * speed + offsetMs * 7;
     const wallMs = (): number => Math.floor(startMs + world.nowMs * speed + this.offsetMs);
-    this.clock = new RingClock({ monotonicMs, wallMs, processorMs: () => 0 });
+    this.clock = new RingClock({ monotonicMs, wallMs, cpuMs: () => 0 });
   }
 }
 

@@ -2,7 +2,7 @@
  * A harness of simulated machines that run only the bootstrap and membership code. Each has its own
  * disk and can be crashed and restarted. The nodes own partitions but store no user data.
  */
-import { outcomeOf } from '../../../lib/base/later.ts';
+import { runWithCallbacks } from '../../../lib/base/later.ts';
 import type { System } from '../../../lib/base/runtime/ports.ts';
 import type { Member } from '../../../lib/cluster/gossip/member.ts';
 import type { MemberFacts } from '../../../lib/cluster/gossip/member-facts.ts';
@@ -310,7 +310,7 @@ async function memberOf(
     const over = (): void => {
       isFilling = false;
     };
-    outcomeOf(() => topology.filled(topology.pending), over, over);
+    runWithCallbacks(() => topology.filled(topology.pending), over, over);
   };
   topology.onChange(() => system.timers.soon(fill));
   fill();

@@ -1,6 +1,6 @@
 /** Tests each step of a layout change, with progress reports arriving in any order. */
 import { expect } from 'chai';
-import { isLater, type Later, nothing, outcomeOf } from '../../../lib/base/later.ts';
+import { isPromise, type MaybePromise, noop, runWithCallbacks } from '../../../lib/base/later.ts';
 import { readMemory, rememberRing } from '../../../lib/cluster/membership/ring-rows.ts';
 import type { RingTable } from '../../../lib/cluster/membership/ring-table.ts';
 import { Topology, type Trackers } from '../../../lib/cluster/membership/topology.ts';
@@ -67,7 +67,7 @@ class Walker {
     this.disk.crash(kind);
   }
 
-  adopt(layout: Layout): Later<void> {
+  adopt(layout: Layout): MaybePromise<void> {
     return this.topology.adopt(layout, membersOf(layout));
   }
 
@@ -123,7 +123,7 @@ describe('Topology', () => {
   });
 
   it('adopts a layout atomically across a power failure', async () => {
-    Promise.resolve(node.adopt(second)).then(nothing, nothing);
+    Promise.resolve(node.adopt(second)).then(noop, noop);
     node.crash('power');
     await node.start(atRest(first));
     expect(node.versions).to.be.deep.oneOf([[1], [1, 2]]);
@@ -134,7 +134,7 @@ describe('Topology', () => {
     const adopting = node.adopt(second);
     await time.run(Promise.all([adopting, node.adopt(second)]));
     expect(node.versions).to.deep.equal([1, 2]);
-    expect(isLater(node.adopt(first))).to.equal(false);
+    expect(isPromise(node.adopt(first))).to.equal(false);
     expect(node.versions).to.deep.equal([1, 2]);
   });
 
@@ -339,7 +339,7 @@ describe('Topology', () => {
 
   it('stops reading from a layout that a peer has retired, as after a disk restore', async () => {
     const topology = await begun();
-    expect(isLater(topology.take({ layouts: [second], members: membersOf(second) }))).to.equal(
+    expect(isPromise(topology.take({ layouts: [second], members: membersOf(second) }))).to.equal(
       false,
     );
     expect(node.versions).to.deep.equal([2]);
@@ -466,11 +466,11 @@ class Party {
   }
 
   #take(topology: Topology, from: Walker): void {
-    outcomeOf(() => topology.take(from.topology.table), nothing, nothing);
+    runWithCallbacks(() => topology.take(from.topology.table), noop, noop);
   }
 
   #fill(topology: Topology, some: readonly number[]): void {
-    outcomeOf(() => topology.filled(some), nothing, nothing);
+    runWithCallbacks(() => topology.filled(some), noop, noop);
   }
 
   check(): void {

@@ -2,7 +2,7 @@
  * A harness of simulated members that run only layout consensus. Each can be crashed and restarted,
  * and persists the layouts that it adopts.
  */
-import { type Later, nothing } from '../../../lib/base/later.ts';
+import { type MaybePromise, noop } from '../../../lib/base/later.ts';
 import type { Member } from '../../../lib/cluster/gossip/member.ts';
 import type { Proposal } from '../../../lib/cluster/membership/ballot-messages.ts';
 import { Ballots } from '../../../lib/cluster/membership/ballots.ts';
@@ -187,10 +187,10 @@ export class Voter {
   learnFrom(other: Voter | undefined): void {
     if (!this.learns || other === undefined || other.layout.version <= this.layout.version) return;
     const adopted = this.#adopt(other.layout);
-    Promise.resolve(adopted).then(nothing, nothing);
+    Promise.resolve(adopted).then(noop, noop);
   }
 
-  #adopt(layout: Layout): Later<void> {
+  #adopt(layout: Layout): MaybePromise<void> {
     if (layout.version <= this.layout.version) return undefined;
     const identity = { ...settings, nodeId: Buffer.from(this.id, 'hex'), ringKey };
     const members = membersOf(layout);

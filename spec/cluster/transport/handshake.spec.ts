@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import {
   AcceptorHandshake,
   DiallerHandshake,
@@ -11,7 +11,7 @@ import {
 } from '../../../lib/cluster/transport/handshake.ts';
 import { silentLog } from '../../support/logs.ts';
 
-const { hashes, random } = realSystem(silentLog);
+const { hashes, random } = createRealSystem(silentLog);
 const diallerId = Buffer.alloc(20, 0xd1);
 const acceptorId = Buffer.alloc(20, 0xac);
 const firstToken = 1_234_567_890_123;

@@ -165,7 +165,7 @@ describe('peer links under faults', () => {
         clock: {
           wallMs: () => 0,
           monotonicMs: () => rig.time.nowMs + skippedMs,
-          processorMs: () => 0,
+          cpuMs: () => 0,
         },
       },
     );

@@ -1,10 +1,10 @@
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { TcpSockets } from '../../../lib/cluster/transport/tcp-sockets.ts';
 import { type TransportRig, transportContract } from '../../contract/transport-contract.ts';
 import { silentLog } from '../../support/logs.ts';
 
 async function tcpRig(): Promise<TransportRig> {
-  const system = realSystem(silentLog);
+  const system = createRealSystem(silentLog);
   const machine = {
     host: '127.0.0.1',
     binds: ['127.0.0.1', '-240.0.0.1'],

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { Deferred, nothing } from '../../../lib/base/later.ts';
+import { Deferred, noop } from '../../../lib/base/later.ts';
 import { blocking } from '../../../lib/commands/collections/blocking.ts';
 import type { Call } from '../../../lib/commands/core/command.ts';
 import { Statistics } from '../../../lib/commands/diagnostics/statistics.ts';
@@ -18,7 +18,7 @@ const ways: readonly (readonly [string, (client: Session) => void])[] = [
   ],
 ];
 const outcomes: readonly (readonly [string, (tried: Deferred<Reply>) => void])[] = [
-  ['finds no data', (tried) => tried.settle(null)],
+  ['finds no data', (tried) => tried.resolve(null)],
   ['is rejected', (tried) => tried.fail(new RedisError('UNAVAILABLE no owner is there'))],
 ];
 
@@ -28,7 +28,7 @@ describe('a blocking command', () => {
       it(`does not block a client that ${how} by the time the first attempt ${outcome}`, async () => {
         const session = new Session(1, 'client', 'server', 0);
         const statistics = new Statistics();
-        const waits = { begin: () => ({ goOn: nothing, standAside: nothing, end: nothing }) };
+        const waits = { begin: () => ({ goOn: noop, standAside: noop, end: noop }) };
         const ports = { keyspace: { waits }, system: new ManualTime().system() };
         const tried = new Deferred<Reply>();
         const run = blocking({

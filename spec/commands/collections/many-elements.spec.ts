@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { ByteReader } from '../../../lib/base/byte-reader.ts';
-import { longMin } from '../../../lib/base/long-turns.ts';
+import { heartbeatMinItems } from '../../../lib/base/long-turns.ts';
 import { copiedMax, cratedMax, storeElements } from '../../../lib/commands/collections/elements.ts';
 import type { Call } from '../../../lib/commands/core/command.ts';
 import { setEvent } from '../../../lib/commands/notifications/notifier.ts';
@@ -75,7 +75,7 @@ describe('heartbeats during long commands', () => {
 
   it('sends heartbeats only from commands that iterate over many elements', async () => {
     const ring = await new SimRing(8, { nodes: 1 }).found();
-    const members = names(2 * longMin).map((name, score) => [name, score] as const);
+    const members = names(2 * heartbeatMinItems).map((name, score) => [name, score] as const);
     const signsOf = async (...args: readonly (string | Buffer)[]): Promise<number> => {
       let signs = 0;
       Coordination.prototype.goesOn = () => signs++;
@@ -83,24 +83,24 @@ describe('heartbeats during long commands', () => {
       return signs;
     };
     const dump = dumped({ type: 'sortedSet', members });
-    expect(await signsOf('RESTORE', 'z', '0', dump)).to.be.above(longMin);
+    expect(await signsOf('RESTORE', 'z', '0', dump)).to.be.above(heartbeatMinItems);
     for (const line of [
       ...['DUMP z', 'ZRANGE z 0 -1', 'ZUNION 1 z', 'ZUNIONSTORE u 1 z', 'ZRANGESTORE r z 0 -1'],
       ...['SORT z ALPHA STORE l', 'LRANGE l 0 -1'],
     ]) {
-      expect(await signsOf(...line.split(' ')), line).to.be.above(longMin);
+      expect(await signsOf(...line.split(' ')), line).to.be.above(heartbeatMinItems);
     }
     expect(await signsOf('ZRANGE', 'z', '0', '99')).to.equal(0);
   });
 
   it('sends heartbeats while a large reply is relayed between nodes and written to the client', () => {
-    const items = new Array<Reply>(longMin).fill(1);
+    const items = new Array<Reply>(heartbeatMinItems).fill(1);
     for (const reply of [items, [new PairsReply(items.map((item) => [item, item]))]]) {
       let signs = 0;
       const sign = (): number => signs++;
       const read = readReply(new ByteReader('a reply', encodeReply(reply, sign)), sign);
       new ReplyWriter(new OutputPages(sign)).write(read, 2);
-      expect(signs).to.equal(3 * longMin);
+      expect(signs).to.equal(3 * heartbeatMinItems);
     }
   });
 });

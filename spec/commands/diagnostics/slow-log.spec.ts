@@ -32,7 +32,7 @@ describe('the slow log', () => {
     const asked = Array.from({ length: 8 }, (_, index) => frame.run(session, 'SLOW', `k${index}`));
     await frame.time.advance(50);
     for (const turn of [3, 4, 1]) {
-      for (const answer of answers.splice(0, turn)) answer.settle(1);
+      for (const answer of answers.splice(0, turn)) answer.resolve(1);
       await Promise.resolve();
     }
     await Promise.all(asked);

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { AssertionFailure } from '../../../lib/base/assert.ts';
 import { RedisError, StoreError } from '../../../lib/base/errors.ts';
-import { Deferred, isLater } from '../../../lib/base/later.ts';
+import { Deferred, isPromise } from '../../../lib/base/later.ts';
 import type { Command, Handler } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import type { Overlap } from '../../../lib/commands/metadata/command-metadata.ts';
@@ -235,7 +235,7 @@ describe('CLIENT PAUSE', () => {
     const [pausing, other] = [frame.connect(), frame.connect()];
     expect(frame.now(pausing, 'client pause 100')).to.equal('+OK');
     const replies = ['SET k 1', 'INCR k', 'GET k'].map((line) => frame.run(other, line));
-    expect(isLater(frame.start(pausing, 'client unpause'))).to.equal(true);
+    expect(isPromise(frame.start(pausing, 'client unpause'))).to.equal(true);
     await frame.time.advance(100);
     expect(await Promise.all(replies)).to.deep.equal(['+OK', 2, '2']);
     expect(frame.now(other, 'PING')).to.equal('+PONG');
@@ -323,7 +323,7 @@ describe('CLIENT PAUSE', () => {
     frame.now(one, 'set k v');
     frame.now(two, 'client pause 1000 write');
     const exec = frame.start(one, 'exec');
-    expect(isLater(exec)).to.equal(true);
+    expect(isPromise(exec)).to.equal(true);
     frame.now(two, 'client unpause');
     expect(plain(await exec)).to.deep.equal(['+OK']);
   });
@@ -336,7 +336,7 @@ describe('CLIENT PAUSE', () => {
     frame.now(two, 'client pause 1000 write');
     expect(await frame.run(two, 'eval_ro x 0')).to.be.a('string');
     const script = frame.start(one, 'eval x 0');
-    expect(isLater(script)).to.equal(true);
+    expect(isPromise(script)).to.equal(true);
     expect(await blocked()).to.equal('1');
     frame.now(two, 'client unpause');
     await script;
@@ -361,7 +361,7 @@ describe('CLIENT PAUSE', () => {
     frame.now(session, 'client pause 10 all');
     const reply = frame.start(session, 'PING');
     await frame.time.advance(99);
-    expect(isLater(reply) && (reply as Deferred<Reply>).pending).to.equal(true);
+    expect(isPromise(reply) && (reply as Deferred<Reply>).pending).to.equal(true);
     await frame.time.advance(1);
     expect(plain(await reply)).to.equal('+PONG');
     expect(frame.time.pendingTimers).to.equal(0);

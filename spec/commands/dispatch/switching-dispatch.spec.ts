@@ -27,7 +27,7 @@ describe('SwitchingDispatch', () => {
     dispatch.prefetch([[Buffer.from('get'), Buffer.from('a')]]);
     expect(dispatch.overlaps(session, [Buffer.from('get'), Buffer.from('a')])).to.equal(false);
     const node = { dispatch: second.dispatcher, name: 'second' };
-    next.settle(node);
+    next.resolve(node);
     expect(await switched).to.equal(node);
     expect(await run('get a')).to.equal(null);
     expect(await run('set a 2')).to.equal('+OK');

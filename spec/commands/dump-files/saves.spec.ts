@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { decodeSaveRecord } from '../../../lib/commands/dump-files/save-record.ts';
 import { Saves } from '../../../lib/commands/dump-files/saves.ts';
 import { DumpFileWriter } from '../../../lib/redis/rdb/dump-file.ts';
@@ -20,7 +20,7 @@ describe('Saves', () => {
 
   beforeEach(() => {
     time = new ManualTime();
-    const disk = { wait: async () => {}, freeBytes: () => 0, takeRoom: nothing };
+    const disk = { wait: async () => {}, freeBytes: () => 0, takeRoom: noop };
     files = new SimFiles(time.system().random, disk);
   });
 
@@ -51,7 +51,7 @@ describe('Saves', () => {
     const savedAt = Math.floor(time.wallMs() / 1000);
     const expected = { rdb_last_save_time: savedAt, rdb_last_backup_time: savedAt };
     await time.advance(5000);
-    await save(saves, () => Promise.reject(new Error('failed'))).catch(nothing);
+    await save(saves, () => Promise.reject(new Error('failed'))).catch(noop);
     expect(info(saves)).to.include({ ...expected, rdb_last_bgsave_status: 'err', rdb_saves: 1 });
     expect(await files.names()).to.have.members(['dump.rdb', 'last-save']);
     expect(info(await open())).to.include(expected);

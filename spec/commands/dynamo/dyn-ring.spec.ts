@@ -119,7 +119,7 @@ describe('DYN.RING', () => {
     );
     await new Promise(setImmediate);
     expect(isAnswered).to.equal(false);
-    agreed.settle();
+    agreed.resolve();
     expect(await answer).to.equal('+OK');
     const failed = new Deferred<void>();
     bench.frame.changes.leave = () => failed;

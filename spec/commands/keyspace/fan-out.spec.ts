@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { after } from '../../../lib/base/later.ts';
+import { andThen } from '../../../lib/base/later.ts';
 import { largeRequestArguments } from '../../../lib/commands/metadata/command-metadata.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
@@ -141,7 +141,7 @@ describe('multi-key requests with thousands of keys', () => {
       let askedWhenFree = 0;
       frame.coordinator.exclusive = (db, held, body) =>
         exclusive(db, held, (inside) =>
-          after(body(inside), (outcome) => {
+          andThen(body(inside), (outcome) => {
             askedWhenFree = frame.coordinator.asked.length;
             return outcome;
           }),

@@ -44,7 +44,7 @@ describe('client-side caching', () => {
     for (const answer of answers) void Promise.resolve(answer).then(() => (count += 1));
     await new Promise(setImmediate);
     expect([count, told.length]).to.deep.equal([0, 1]);
-    told[0]?.taken.settle();
+    told[0]?.taken.resolve();
     await new Promise(setImmediate);
     expect(count).to.equal(2);
   });
@@ -85,7 +85,7 @@ describe('client-side caching', () => {
     void caches.begin(first, caching);
     first.session.leave();
     void caches.begin(second, caching);
-    told[0]?.taken.settle();
+    told[0]?.taken.resolve();
     await new Promise(setImmediate);
     expect(caches.isOn).to.equal(true);
     second.session.leave();

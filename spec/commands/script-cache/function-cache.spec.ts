@@ -53,7 +53,7 @@ describe('FunctionCache', () => {
     const value = { kind: 'set', bytes: Buffer.from(source), expireAtMs: 0 } as const;
     await ring.update(functionsDb, Buffer.from('a'), value);
     let looks = 0;
-    const hurried = { wallMs: () => 0, processorMs: () => 0, monotonicMs: () => 1000 * looks++ };
+    const hurried = { wallMs: () => 0, cpuMs: () => 0, monotonicMs: () => 1000 * looks++ };
     expect([...(await functions.read(ring, hurried)).keys()]).to.deep.equal(['a']);
   });
 

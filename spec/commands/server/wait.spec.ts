@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { Deferred, isLater } from '../../../lib/base/later.ts';
+import { Deferred, isPromise } from '../../../lib/base/later.ts';
 import { writtenKeysMax } from '../../../lib/commands/session/written-keys.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
@@ -214,7 +214,7 @@ describe('WAIT', () => {
     const session = frame.connect();
     expect(await frame.run(session, 'wait 1 0')).to.equal(0);
     const reply = frame.start(session, 'wait 1 500');
-    expect(isLater(reply)).to.equal(true);
+    expect(isPromise(reply)).to.equal(true);
     await new Promise(setImmediate);
     expect(frame.time.pendingTimers).to.equal(1);
     await frame.time.advance(500);

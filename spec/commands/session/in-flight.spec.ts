@@ -4,7 +4,13 @@
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { Deferred, isLater, type Later, nothing, outcomeOf } from '../../../lib/base/later.ts';
+import {
+  Deferred,
+  isPromise,
+  type MaybePromise,
+  noop,
+  runWithCallbacks,
+} from '../../../lib/base/later.ts';
 import type { AccessPath } from '../../../lib/commands/metadata/command-metadata.ts';
 import { KeysInFlight } from '../../../lib/commands/session/in-flight.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
@@ -20,7 +26,7 @@ function words(line: string): Buffer[] {
  * replies.
  */
 async function pipeline(frame: Frame, session: Session, lines: readonly string[]) {
-  const replies: Later<Reply>[] = [];
+  const replies: MaybePromise<Reply>[] = [];
   for (const line of lines) {
     if (!frame.dispatcher.overlaps(session, words(line))) await Promise.all(replies);
     const reply = frame.start(session, line);
@@ -47,14 +53,14 @@ function lines(turns: readonly number[]): (path: AccessPath) => PromiseLike<void
 }
 
 /** True if the reply settles within the current event-loop tick. */
-async function isSettled(reply: Later<Reply>): Promise<boolean> {
+async function isSettled(reply: MaybePromise<Reply>): Promise<boolean> {
   let settled = false;
-  outcomeOf(
+  runWithCallbacks(
     () => reply,
     () => {
       settled = true;
     },
-    nothing,
+    noop,
   );
   await new Promise(setImmediate);
   return settled;
@@ -145,7 +151,7 @@ describe('pipelined commands in a ring', () => {
         { actor: 1, stamp: 1 },
       ]);
       const reply = frame.start(session, first.replace('ctx', context));
-      expect(isLater(reply)).to.equal(true);
+      expect(isPromise(reply)).to.equal(true);
       frame.coordinator.lag = undefined;
       if (!frame.dispatcher.overlaps(session, words(second))) {
         expect(together).to.equal(false);
@@ -153,7 +159,7 @@ describe('pipelined commands in a ring', () => {
       }
       const next = frame.start(session, second.replace('ctx', context));
       expect(await isSettled(next)).to.equal(together);
-      gate.settle();
+      gate.resolve();
       await Promise.all([reply, next]);
       expect(session.inFlight?.isEmpty).to.equal(true);
     });
@@ -170,7 +176,7 @@ describe('pipelined commands in a ring', () => {
       frame.start(session, line),
     );
     expect(await Promise.all(replies.map(isSettled))).to.deep.equal([false, false, true, true]);
-    gate.settle();
+    gate.resolve();
     const answers = (await Promise.all([first, ...replies])).map(plain);
     expect(answers).to.deep.equal(['+OK', 'v', ['v', null], null, '+OK']);
   });
@@ -186,7 +192,7 @@ describe('pipelined commands in a ring', () => {
       replies.push(frame.start(session, `SET k ${value}`));
       expect(replies).to.have.length.below(10);
     }
-    gate.settle();
+    gate.resolve();
     await Promise.all(replies);
     expect(frame.dispatcher.overlaps(session, words('SET k v'))).to.equal(true);
   });
@@ -206,7 +212,7 @@ describe('pipelined commands in a ring', () => {
         replies.push(frame.start(session, line));
         expect(replies).to.have.length.below(most);
       }
-      gate.settle();
+      gate.resolve();
       await Promise.all(replies);
       expect(frame.dispatcher.overlaps(session, words(line))).to.equal(true);
     });
@@ -222,7 +228,7 @@ describe('pipelined commands in a ring', () => {
     for (let count = 0; count < 5000; count += 1) {
       replies.push(frame.start(session, 'GET k'), frame.start(session, 'INCR k'));
     }
-    gate.settle();
+    gate.resolve();
     expect(plain((await Promise.all(replies)).at(-1) as Reply)).to.equal(5000);
   });
 
@@ -265,7 +271,7 @@ describe('KeysInFlight', () => {
       });
       inFlight.add(way, keys, new Deferred(), turn);
     }
-    earlier.settle();
+    earlier.resolve();
     await new Promise(setImmediate);
     expect(happened).to.deep.equal([1, 2, 3, 'other', 'other', 'other']);
   });

@@ -204,7 +204,7 @@ describe('EXEC when no node owns all keys', () => {
       const reply = new Deferred<Reply>();
       setImmediate(() => {
         started.push(`${name} ends`);
-        reply.settle(name);
+        reply.resolve(name);
       });
       return reply;
     },

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { u48Max } from '../../../lib/base/bytes.ts';
+import { maxU48 } from '../../../lib/base/bytes.ts';
 import { merge, plainSibling, put, type Record } from '../../../lib/model/causal/record.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { expiryIn, newestSeen, successorStamp } from '../../../lib/model/causal/successor.ts';
@@ -24,11 +24,11 @@ describe('overwrite fast path', () => {
   it('accepts every plain write that supersedes the stored record', () => {
     fc.assert(
       fc.property(closeRecord(), fc.nat(4), fc.nat(9), fc.nat(1), (held, actor, room, expiry) => {
-        const next = writtenOver(held, actor, expiry * u48Max);
+        const next = writtenOver(held, actor, expiry * maxU48);
         const stamp = successorStamp(encode(next), encode(held, room), room);
         expect(stamp).to.equal(next.siblings[0]?.order);
         expect(successorStamp(encode(next), undefined, 0)).to.equal(stamp);
-        expect(expiryIn(encode(next))).to.equal(expiry * u48Max);
+        expect(expiryIn(encode(next))).to.equal(expiry * maxU48);
         expect(newestSeen(encode(next))).to.equal(Math.max(...next.vv.map((dot) => dot.stamp)));
       }),
     );
@@ -47,7 +47,7 @@ describe('overwrite fast path', () => {
     const changes = fc.array(change, { maxLength: 2 });
     fc.assert(
       fc.property(closeRecord(), closeRecord(), fc.nat(9), changes, (held, seen, actor, edits) => {
-        const written = writtenOver(merge(held, seen), actor, (actor % 2) * u48Max);
+        const written = writtenOver(merge(held, seen), actor, (actor % 2) * maxU48);
         const bytes = encode(actor > 4 ? seen : written);
         for (const [at, value] of edits) bytes[at % bytes.length] = value;
         const stamp = successorStamp(bytes, encode(held), 0);

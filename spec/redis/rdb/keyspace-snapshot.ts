@@ -1,6 +1,6 @@
 /** Reads every key of a server into plain data that can be compared across implementations. */
 import { createHash } from 'node:crypto';
-import { u48Max } from '../../../lib/base/bytes.ts';
+import { maxU48 } from '../../../lib/base/bytes.ts';
 import { RawClient, type RawReply } from '../../support/raw-client.ts';
 
 type Plain = string | number | null | Plain[];
@@ -20,7 +20,7 @@ export async function snapshotOf(port: number): Promise<string[]> {
       const type = String(await ask('TYPE', key));
       const value = JSON.stringify(await contentsOf(ask, type, key));
       const shown = value.length > 400 ? createHash('sha256').update(value).digest('hex') : value;
-      const expiry = Math.min(Number(await ask('PEXPIRETIME', key)), u48Max);
+      const expiry = Math.min(Number(await ask('PEXPIRETIME', key)), maxU48);
       lines.push(`${db} ${JSON.stringify(plain(key))} ${type} ${expiry} ${shown}`);
     }
   }

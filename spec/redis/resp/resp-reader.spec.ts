@@ -2,7 +2,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { own } from '../../../lib/base/bytes.ts';
+import { ownedCopy } from '../../../lib/base/bytes.ts';
 import { ProtocolError, RequestReader } from '../../../lib/redis/resp/resp-reader.ts';
 import { encodeRequest } from '../../support/raw-client.ts';
 
@@ -259,7 +259,7 @@ describe('request reader', () => {
     let request = reader.next();
     for (let count = 0; count < 1000; count += 1) {
       for (const piece of [argument.slice(0, 3), argument.slice(3)]) {
-        reader.push(own(Buffer.from(piece)));
+        reader.push(ownedCopy(Buffer.from(piece)));
         request = reader.next();
       }
     }

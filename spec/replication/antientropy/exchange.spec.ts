@@ -1,6 +1,6 @@
 /** Tests anti-entropy between two owners whose replicas of a large collection differ. */
 import { expect } from 'chai';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import type { Transport } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { Exchange } from '../../../lib/replication/antientropy/exchange.ts';
@@ -41,7 +41,7 @@ function portsOf(
   const { store, replica, system, transport, background } = parts;
   const call: Transport['call'] = (...request) => {
     const answer = transport.call(...request);
-    answer.listen((body) => answers.push(body.length), nothing);
+    answer.listen((body) => answers.push(body.length), noop);
     return answer;
   };
   return {
@@ -57,7 +57,7 @@ function portsOf(
       isUp: () => true,
       knowsStretches: () => knowsStretches,
     },
-    refuse: nothing,
+    refuse: noop,
     trade: (peer, place) => trade(parts, parts.ring.numberOf(peer) ?? -1, place),
     mend: (place) => mend(parts, place),
   };
@@ -80,7 +80,7 @@ describe('anti-entropy exchange', () => {
       for (const name of ['a', 'b'] as const) {
         const { drafts } = world.node(name).parts.replica;
         const own = copies[name].filter((one, at) => one !== undefined && at % 1000 !== 7);
-        await world.time.run(Promise.resolve(drafts.absorb(own as Held[], nothing, idOf('c'))));
+        await world.time.run(Promise.resolve(drafts.absorb(own as Held[], noop, idOf('c'))));
       }
       await world.time.advance(5000);
       const answers: number[] = [];

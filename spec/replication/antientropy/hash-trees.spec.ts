@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { type Later, nothing, outcomeOf } from '../../../lib/base/later.ts';
+import { type MaybePromise, noop, runWithCallbacks } from '../../../lib/base/later.ts';
 import { type Record, remove } from '../../../lib/model/causal/record.ts';
 import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
 import { LeafReader } from '../../../lib/replication/antientropy/leaf-reader.ts';
@@ -42,15 +42,15 @@ async function take(rig: ReplicaRig, step: Step): Promise<void> {
     rig.disk.failBatches = 1;
     return;
   }
-  outcomeOf(
-    (): Later<unknown> => {
+  runWithCallbacks(
+    (): MaybePromise<unknown> => {
       if (step.kind === 'flush') return rig.replica.flush([step.db]);
       const place = placeOf(step.name, step.db);
       if (step.kind === 'set') return rig.replica.mutate(place, setting('v'));
       return rig.replica.mutate(place, ({ record }) => ({ record: deleted(record), result: 0 }));
     },
-    nothing,
-    nothing,
+    noop,
+    noop,
   );
 }
 

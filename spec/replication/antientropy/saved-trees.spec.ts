@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
 import { restoreTrees, saveTrees } from '../../../lib/replication/antientropy/saved-trees.ts';
 import { bodyStart, seal } from '../../../lib/storage/engine/row.ts';
 import { placeOf, ReplicaRig, setting } from '../../storage/replica/replica-rig.ts';
 import { silentLog } from '../../support/logs.ts';
 
-const { crc32 } = realSystem(silentLog).hashes;
+const { crc32 } = createRealSystem(silentLog).hashes;
 
 describe('saved Merkle trees', () => {
   for (const [version, mayHoldCrates, areTaken] of [

@@ -18,7 +18,7 @@ function scheduleWith(troubles: () => number): { time: VirtualTime; askedAtMs: n
       call: () => {
         askedAtMs.push(time.nowMs);
         const answer = new Deferred<Buffer>();
-        time.timers().after(answerMs, () => answer.settle(encodeDiffering([])));
+        time.timers().after(answerMs, () => answer.resolve(encodeDiffering([])));
         return answer;
       },
     },

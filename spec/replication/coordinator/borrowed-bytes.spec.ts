@@ -1,12 +1,16 @@
 import { expect } from 'chai';
-import { isLater, type Later } from '../../../lib/base/later.ts';
+import { isPromise, type MaybePromise } from '../../../lib/base/later.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { SimNode } from '../../sim/sim-node.ts';
 import { plain } from '../../support/fake-ports.ts';
 
 /** Starts a request and immediately overwrites its buffers, as the server does in the next tick. */
-function execute(node: SimNode, session: Session, ...words: readonly string[]): Later<Reply> {
+function execute(
+  node: SimNode,
+  session: Session,
+  ...words: readonly string[]
+): MaybePromise<Reply> {
   const args = words.map((word) => Buffer.from(word));
   const answer = node.execute(session, args);
   for (const arg of args) arg.fill('#');
@@ -37,7 +41,7 @@ describe('borrowed request buffers', () => {
         execute(node, node.session(), 'DYN.PUT', 'put behind', '', 'new'),
         execute(node, node.session(), 'GET', 'read'),
       ];
-      await node.time.run(Promise.all(answers.filter(isLater)));
+      await node.time.run(Promise.all(answers.filter(isPromise)));
       expect(String(await answers.at(-1))).to.equal('old');
 
       const keys = ['plain', 'appended', 'put', 'in-batch', 'behind', 'put behind'];

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { CatchUp } from '../../../lib/replication/coordinator/reads/catch-up.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
@@ -24,7 +24,7 @@ describe('collection catch-up after a restart', () => {
     for (const [name, count] of [['a', largeMin] as const, ['b', all.length] as const]) {
       const { drafts } = world.node(name).parts.replica;
       const held = all.slice(0, count);
-      await world.time.run(Promise.resolve(drafts.absorb(held, nothing, idOf('a'))));
+      await world.time.run(Promise.resolve(drafts.absorb(held, noop, idOf('a'))));
     }
     const { parts } = world.node('a');
     const { collections } = parts.replica.elements;

@@ -128,7 +128,7 @@ describe('digest reads', () => {
     const [own, other] = readers.map((read) => read.then(([seen]) => seen?.bytes.toString()));
     expect(await world.time.run(other as Promise<string>)).to.equal('1');
     expect(world.handled.map(([, , kind]) => kind)).not.to.include(peerKinds.replicate);
-    delivery.settle();
+    delivery.resolve();
     expect(await world.time.run(own as Promise<string>)).to.equal('2');
     await world.end();
   });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Deferred, nothing, tell } from '../../../lib/base/later.ts';
+import { addListener, Deferred, noop } from '../../../lib/base/later.ts';
 import { PeerError, type Transport } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
@@ -22,7 +22,7 @@ describe('synchronizing a collection from another owner', () => {
     const head = placeOf('large');
     const elements = elementsOf(head, 3000);
     const { replica } = world.node('b').parts;
-    await world.time.run(Promise.resolve(replica.drafts.absorb(elements, nothing, idOf('a'))));
+    await world.time.run(Promise.resolve(replica.drafts.absorb(elements, noop, idOf('a'))));
     const { parts } = world.node('a');
     const reads = new ElementReads(parts);
     const asked = (): number =>
@@ -56,7 +56,7 @@ describe('synchronizing a collection from another owner', () => {
     const head = placeOf('large');
     const elements = elementsOf(head, 3000);
     const { drafts } = world.node('b').parts.replica;
-    const absorb = (of: typeof elements) => drafts.absorb(of, nothing, idOf('c'));
+    const absorb = (of: typeof elements) => drafts.absorb(of, noop, idOf('c'));
     await world.time.run(Promise.resolve(absorb(elements)));
     const { parts } = world.node('a');
     const reads = new ElementReads(parts);
@@ -64,7 +64,7 @@ describe('synchronizing a collection from another owner', () => {
     let isRead = false;
     Promise.resolve(reads.confirm(head, 2)).then(() => {
       isRead = true;
-    }, nothing);
+    }, noop);
     let changed = elements.slice(0, 0);
     for (let stamp = 10_000; !isRead && stamp < 10_200; stamp += 1) {
       changed = elements.slice(0, 1).map(({ place, record }) => {
@@ -93,7 +93,7 @@ describe('synchronizing a collection from another owner', () => {
     const elements = elementsOf(head, 3000);
     for (const name of ['a', 'b']) {
       const { drafts } = world.node(name).parts.replica;
-      await world.time.run(Promise.resolve(drafts.absorb(elements, nothing, idOf('a'))));
+      await world.time.run(Promise.resolve(drafts.absorb(elements, noop, idOf('a'))));
     }
     const reads = new ElementReads(world.node('a').parts);
     await world.time.run(Promise.resolve(reads.confirm(head, 2)));
@@ -109,7 +109,7 @@ describe('synchronizing a collection from another owner', () => {
     const call: Transport['call'] = (peer, ...request) => {
       const answer = new Deferred<Buffer>();
       if (peer === idOf('b')) answer.fail(new PeerError('lost'));
-      else timers.after(500, () => tell(parts.transport.call(peer, ...request), answer));
+      else timers.after(500, () => addListener(parts.transport.call(peer, ...request), answer));
       return answer;
     };
     const reads = new ElementReads({ ...parts, transport: { ...parts.transport, call } });

@@ -34,7 +34,7 @@ describe('a forwarded write', () => {
         const answer = new Deferred<Buffer>();
         asked.push(peer);
         if (peer === idOf('b')) answer.fail(new PeerError('refused', 'CLUSTERDOWN too few'));
-        else answer.settle(Buffer.from('done'));
+        else answer.resolve(Buffer.from('done'));
         return answer;
       };
       const changed = {
@@ -163,7 +163,7 @@ describe('a forwarded write', () => {
       const request = { from: idOf('b'), fromHost: 'b', ageMs: 0, body };
       const answer = Promise.resolve(service.execute(request));
       isLater = true;
-      transaction.settle();
+      transaction.resolve();
       const [outcome] = await world.time.run(Promise.allSettled([answer, held]));
       expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
       await world.end();

@@ -10,7 +10,7 @@ describe('SlotLocks', () => {
     const held = gates.hold([2], () => body);
     expect(gates.areOpen).to.equal(false);
     expect(gates.pass(1, () => 'begun')).to.equal('begun');
-    body.settle();
+    body.resolve();
     await held;
     expect(gates.areOpen).to.equal(true);
   });
@@ -22,7 +22,7 @@ describe('SlotLocks', () => {
     const held = gates.hold([7], () => body);
     for (const name of ['a', 'b', 'c']) void gates.pass(7, () => begun.push(name));
     expect(begun).to.deep.equal([]);
-    body.settle();
+    body.resolve();
     await held;
     expect(begun).to.deep.equal(['a', 'b', 'c']);
   });
@@ -47,15 +47,15 @@ describe('SlotLocks', () => {
     const started = new Deferred<void>();
     const secondHeld = gates.hold([7], () => {
       begun.push('second');
-      started.settle();
+      started.resolve();
       return second;
     });
     void gates.pass(7, () => begun.push('after'));
-    first.settle();
+    first.resolve();
     await firstHeld;
     await started;
     expect(begun).to.deep.equal(['before', 'second']);
-    second.settle();
+    second.resolve();
     await secondHeld;
     expect(begun).to.deep.equal(['before', 'second', 'after']);
   });
@@ -81,7 +81,7 @@ describe('SlotLocks', () => {
       begun = true;
     });
     expect(begun).to.equal(false);
-    body.settle();
+    body.resolve();
     await passed;
     expect(begun).to.equal(true);
   });

@@ -53,11 +53,11 @@ describe('during a layout change', () => {
       undefined,
     );
     const mayStart = new Deferred<void>();
-    mayStart.follow(() => operations.settled([place]));
+    mayStart.resolveWith(() => operations.settled([place]));
     await world.time.advance(50);
     expect(mayStart.pending).to.equal(true);
     isDisputed = false;
-    changed.settle();
+    changed.resolve();
     await world.time.run(write);
     expect(mayStart.pending).to.equal(false);
   });
@@ -70,7 +70,7 @@ describe('during a layout change', () => {
     const writes = places.map((place) => Replication.start(parts, place, record, needs));
     await world.adopt(world.next(join('d')));
     world.down.clear();
-    for (const write of writes) write.settle();
+    for (const write of writes) write.resolve();
     await world.time.run(Promise.allSettled(writes.map(({ outcome }) => outcome)));
     await world.time.advance(10);
     expect(world.handled.filter(([from, to]) => from === to)).to.deep.equal([]);

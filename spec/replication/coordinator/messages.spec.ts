@@ -78,7 +78,7 @@ describe('peer messages', () => {
           addReplicate(body, head, flags, encodeRecord(record));
         }
         const alone = writes.map(({ head, flags, record }) => encodeReplicate(head, flags, record));
-        expect(decodeReplicateAll(body.done())).to.deep.equal(alone.map(decodeReplicate));
+        expect(decodeReplicateAll(body.finish())).to.deep.equal(alone.map(decodeReplicate));
       }),
     );
   });

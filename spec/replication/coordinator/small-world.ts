@@ -6,9 +6,9 @@
 
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { RedisError, StoreError } from '../../../lib/base/errors.ts';
-import { Deferred, outcomeOf } from '../../../lib/base/later.ts';
+import { Deferred, runWithCallbacks } from '../../../lib/base/later.ts';
 import { AdmissionController } from '../../../lib/base/runtime/admission-controller.ts';
-import { LongWaits } from '../../../lib/base/runtime/long-waits.ts';
+import { WaitTracker } from '../../../lib/base/runtime/long-waits.ts';
 import type { Member } from '../../../lib/cluster/gossip/member.ts';
 import { ownAbilities } from '../../../lib/cluster/leadership/capabilities.ts';
 import { HoldBack } from '../../../lib/cluster/leadership/hold-back.ts';
@@ -216,7 +216,7 @@ export class SmallNode {
       acts: () => true,
     });
     const underWay = new UnderWay();
-    const longWaits = new LongWaits(system.clock);
+    const longWaits = new WaitTracker(system.clock);
     const settings: OperationSettings = {
       timeoutMs: 500,
       strict: false,
@@ -355,9 +355,9 @@ function transportOf(world: SmallWorld, node: SmallNode): Transport {
         return;
       }
       world.handled.push([node.id, peer, kind]);
-      outcomeOf(
+      runWithCallbacks(
         () => served(handler, { ...request, body: Buffer.from(body) }),
-        (bytes) => back(() => answer.settle(bytes)),
+        (bytes) => back(() => answer.resolve(bytes)),
         (error) => back(() => answer.fail(refusal(error))),
       );
     });

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
-import { LongWaits } from '../../../lib/base/runtime/long-waits.ts';
+import { WaitTracker } from '../../../lib/base/runtime/long-waits.ts';
 import { UnderWay } from '../../../lib/cluster/leadership/under-way.ts';
 import { Throttle } from '../../../lib/replication/coordinator/common/throttle.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
@@ -10,7 +10,7 @@ const of = (max: number): Throttle => {
     max,
     deadlineMs: () => 500,
     underWay: new UnderWay(),
-    longWaits: new LongWaits(new VirtualTime(1).system().clock),
+    longWaits: new WaitTracker(new VirtualTime(1).system().clock),
   });
 };
 
@@ -24,7 +24,7 @@ async function openWith(millisOf: (open: number) => number): Promise<number> {
     max: 500,
     deadlineMs: () => 500,
     underWay: new UnderWay(),
-    longWaits: new LongWaits(new VirtualTime(1).system().clock),
+    longWaits: new WaitTracker(new VirtualTime(1).system().clock),
   });
   let open = 0;
   let isOver = false;
@@ -33,7 +33,7 @@ async function openWith(millisOf: (open: number) => number): Promise<number> {
     open += 1;
     time.timers().after(millisOf(open), () => {
       open -= 1;
-      answer.settle();
+      answer.resolve();
     });
     return answer;
   };
@@ -65,7 +65,7 @@ describe('Throttle', () => {
       }),
     );
     expect([begun, throttle.isFull]).to.deep.equal([['a', 'b'], true]);
-    work.get('b')?.settle('of b');
+    work.get('b')?.resolve('of b');
     expect(begun).to.deep.equal(['a', 'b', 'c']);
     work.get('a')?.fail(new Error('a failed'));
     expect(begun, 'in the tick in which the failed operation may be rerouted').to.deep.equal([
@@ -75,7 +75,7 @@ describe('Throttle', () => {
     ]);
     await Promise.resolve();
     expect(begun).to.deep.equal(['a', 'b', 'c', 'd']);
-    for (const answer of work.values()) answer.settle('later');
+    for (const answer of work.values()) answer.resolve('later');
     expect(throttle.isFull).to.equal(false);
     expect(await Promise.allSettled(answers)).to.deep.include({
       status: 'fulfilled',
@@ -102,7 +102,7 @@ describe('Throttle', () => {
         throw new Error('refused');
       }),
     );
-    first.settle();
+    first.resolve();
     const outcomes = await Promise.allSettled(refused);
     expect(outcomes.every(({ status }) => status === 'rejected')).to.equal(true);
     expect(throttle.isFull).to.equal(false);
@@ -117,7 +117,7 @@ describe('requeued operations in the throttle', () => {
     const order: string[] = [];
     throttle.room(0).then(() => order.push('new'));
     for (const number of [2, 3, 1]) throttle.room(0, number).then(() => order.push(`${number}`));
-    open.settle();
+    open.resolve();
     expect(order).to.deep.equal(['1', '2', '3', 'new']);
   });
 });

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { encodeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { unlikeElements } from '../../../lib/replication/coordinator/reads/unlike-elements.ts';
@@ -31,7 +31,7 @@ describe('findDifferingElements', () => {
           const stamp = here[at] ?? 0;
           return stamp === 0 ? [] : [{ place, record: recordOf(stamp) }];
         });
-        await time.run(Promise.resolve(rig.replica.drafts.absorb(own, nothing, 'another')));
+        await time.run(Promise.resolve(rig.replica.drafts.absorb(own, noop, 'another')));
         const page = places.flatMap(({ storageKey }, at) => {
           const stamp = there[at] ?? 0;
           const element = storageKey.subarray(head.storageKey.length);

@@ -4,7 +4,7 @@
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
 import { CrateWriter } from '../../../lib/model/collections/crates.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
@@ -84,7 +84,7 @@ class Owner extends LocalBench {
       place: placeOfStorageKey(Buffer.from(key)),
       record: readRecord(Buffer.from(value)),
     }));
-    await this.rig.run(this.rig.replica.drafts.absorb(incoming, nothing, 'other'));
+    await this.rig.run(this.rig.replica.drafts.absorb(incoming, noop, 'other'));
   }
 
   shown(): Promise<Fields> {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { wireText } from '../../../lib/base/error-codes.ts';
 import { StoreError } from '../../../lib/base/errors.ts';
-import { Deferred, type Later } from '../../../lib/base/later.ts';
+import { Deferred, type MaybePromise } from '../../../lib/base/later.ts';
 import { UnderWay } from '../../../lib/cluster/leadership/under-way.ts';
 import type { Handler } from '../../../lib/cluster/transport/transport.ts';
 import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
@@ -41,7 +41,7 @@ describe('keys locked by a command-by-command transaction, as in release 5394cea
       false,
       true,
     ]);
-    isOver.settle();
+    isOver.resolve();
     await lending;
   });
 });
@@ -98,11 +98,11 @@ describe('a granted lease', () => {
     lender.commits('n2', 1, second);
     const order: string[] = [];
     const next = lent.pass(place.slot, () => order.push('the next operation'));
-    first.settle();
+    first.resolve();
     lender.takeBack('n2', 1);
     await new Promise(setImmediate);
     order.push('all is in force');
-    second.settle();
+    second.resolve();
     await next;
     expect(order).to.deep.equal(['all is in force', 'the next operation']);
   });
@@ -110,7 +110,7 @@ describe('a granted lease', () => {
   /**
    * Starts a lease grantor and returns a function that sends it requests. `absorb` stores commits.
    */
-  const ownerOf = (succession: object, absorb: () => Later<void> = () => undefined) => {
+  const ownerOf = (succession: object, absorb: () => MaybePromise<void> = () => undefined) => {
     const handlers = new Map<number, Handler>();
     const lent = new Gates();
     const parts = {
@@ -145,7 +145,7 @@ describe('a granted lease', () => {
     void lent.hold([place.slot], () => isOver);
     const asked = Promise.resolve(ask(unitKinds.lend, encodeLend(1, [place])));
     succession.isLending = false;
-    isOver.settle();
+    isOver.resolve();
     const [outcome] = await Promise.allSettled([asked]);
     expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
   });
@@ -178,7 +178,7 @@ describe('an acquired lease', () => {
       call: (_: string, kind: number) => {
         sent.push(kind);
         const answer = new Deferred<Buffer>();
-        answer.settle(encodeWaited(0));
+        answer.resolve(encodeWaited(0));
         return answer;
       },
       flush: () => void sent.push('flush'),

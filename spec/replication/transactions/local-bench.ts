@@ -1,6 +1,6 @@
 /** A harness for single-node transactions, on a real replica with a simulated disk. */
 import { emptyBytes } from '../../../lib/base/bytes.ts';
-import { type Later, nothing } from '../../../lib/base/later.ts';
+import { type MaybePromise, noop } from '../../../lib/base/later.ts';
 import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
 import { OperationCounts } from '../../../lib/replication/coordinator/common/operation-counts.ts';
@@ -38,7 +38,7 @@ export class LocalBench {
     });
   }
 
-  unit<T>(keys: readonly string[], body: (unit: Unit) => T): Later<T> {
+  unit<T>(keys: readonly string[], body: (unit: Unit) => T): MaybePromise<T> {
     const units = new LocalUnits({
       replica: this.rig.replica,
       locator,
@@ -49,7 +49,7 @@ export class LocalBench {
       isAlone: () => this.isAlone,
       isSole: () => this.isSole,
       parcels: {
-        local: () => ({ label: emptyBytes, confirm: nothing, giveBack: nothing }),
+        local: () => ({ label: emptyBytes, confirm: noop, giveBack: noop }),
         pack: (taken) => ({ number: 0, taken, sent: undefined }),
       },
     });

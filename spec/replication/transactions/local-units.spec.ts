@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { RedisError } from '../../../lib/base/errors.ts';
-import type { Later } from '../../../lib/base/later.ts';
+import type { MaybePromise } from '../../../lib/base/later.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
 import type { Unit } from '../../../lib/replication/transactions/unit.ts';
 import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
@@ -12,7 +12,12 @@ const accounts = ['a', 'b', 'c', 'd'];
 
 class Bench extends LocalBench {
   /** Moves an amount between two accounts, each of which starts at 100. */
-  transfer(from: string, to: string, amount: number, known: readonly string[] = []): Later<void> {
+  transfer(
+    from: string,
+    to: string,
+    amount: number,
+    known: readonly string[] = [],
+  ): MaybePromise<void> {
     return this.unit(known, (unit) => {
       const [source, target] = [balance(unit, from), balance(unit, to)];
       write(unit, from, source - amount);
@@ -115,7 +120,7 @@ describe('single-node transactions', () => {
 
   it('write nothing when the body throws', async () => {
     const bench = new Bench(await ReplicaRig.started(1));
-    const failing = (): Later<void> =>
+    const failing = (): MaybePromise<void> =>
       bench.unit([], (unit) => {
         write(unit, 'a', 1);
         throw new RedisError('ERR no');
@@ -175,7 +180,7 @@ describe('single-node transactions', () => {
   it('are not overtaken by a later read while their collection is loading', async () => {
     const bench = new Bench(await ReplicaRig.started(1));
     const key = Buffer.from('a');
-    const push = (position: string): Later<void> =>
+    const push = (position: string): MaybePromise<void> =>
       bench.unit(['a'], (unit) => unit.elements(0, key, 'list').add(position, 'item'));
     await bench.rig.run(push('one'));
     await bench.rig.run(bench.coordinator.update(0, key, { kind: 'delete' }));

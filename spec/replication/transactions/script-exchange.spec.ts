@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
-import { Deferred, nothing } from '../../../lib/base/later.ts';
+import { Deferred, noop } from '../../../lib/base/later.ts';
 import type { Handler } from '../../../lib/cluster/transport/transport.ts';
 import { ScriptExchange } from '../../../lib/replication/transactions/script-exchange.ts';
 
@@ -22,14 +22,14 @@ class Members {
         call: (peer, kind, body) => {
           this.#handlers.get(peer)?.get(kind)?.({ from: name, fromHost: '', ageMs: 0, body });
           const answer = new Deferred<Buffer>();
-          answer.settle(emptyBytes);
+          answer.resolve(emptyBytes);
           return answer;
         },
       },
-      { others, isUp: () => true, refuse: nothing },
+      { others, isUp: () => true, refuse: noop },
     );
     exchange.start({
-      scripts: { sourceOf: () => undefined, loaded: () => [], learn: nothing, flush: nothing },
+      scripts: { sourceOf: () => undefined, loaded: () => [], learn: noop, flush: noop },
       functions: { names: () => libraries, changed: (names) => told.push(names.join('+')) },
     });
     return exchange;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Deferred, nothing } from '../../../lib/base/later.ts';
+import { Deferred, noop } from '../../../lib/base/later.ts';
 import { SlotTurns } from '../../../lib/replication/transactions/slot-turns.ts';
 
 interface Named {
@@ -20,9 +20,9 @@ function startTurns(has: readonly number[] = []) {
   });
   return {
     served,
-    join: (name: string, ...slots: number[]) => turns.join({ name, slots, fail: nothing }),
+    join: (name: string, ...slots: number[]) => turns.join({ name, slots, fail: noop }),
     goOn: async () => {
-      over.settle();
+      over.resolve();
       await new Promise(setImmediate);
     },
   };

@@ -2,7 +2,7 @@
  * A fake dispatcher for connection tests, with commands that reply on demand, return large replies
  * or close the connection. `TestServer` serves it on a free port.
  */
-import { after, Deferred, type Later } from '../../../lib/base/later.ts';
+import { andThen, Deferred, type MaybePromise } from '../../../lib/base/later.ts';
 import type { Dispatch } from '../../../lib/commands/core/dispatch.ts';
 import type { Overlap } from '../../../lib/commands/metadata/command-metadata.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
@@ -14,7 +14,7 @@ import { usersOf } from '../../support/fake-ports.ts';
 import { LogBook } from '../../support/logs.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
-type Handler = (session: Session, args: readonly Buffer[]) => Later<Reply>;
+type Handler = (session: Session, args: readonly Buffer[]) => MaybePromise<Reply>;
 
 class FakeDispatch implements Dispatch {
   /** Requests as text, in the order in which they started. */
@@ -71,7 +71,7 @@ class FakeDispatch implements Dispatch {
       return ok;
     },
     QUITLATER: (session, [, name]) =>
-      after(this.#later(`${name}`), (reply) => {
+      andThen(this.#later(`${name}`), (reply) => {
         session.closing = true;
         return reply;
       }),
@@ -88,7 +88,7 @@ class FakeDispatch implements Dispatch {
     return !['ALONE', 'SLOWLY', 'QUITLATER'].includes(`${args[0]}`);
   }
 
-  execute(session: Session, args: readonly Buffer[]): Later<Reply> {
+  execute(session: Session, args: readonly Buffer[]): MaybePromise<Reply> {
     this.started.push(args.join(' '));
     const handler = this.#handlers[`${args[0]}`.toUpperCase()];
     if (handler === undefined) return new ErrorReply(`ERR unknown command '${args[0]}'`);
@@ -101,7 +101,7 @@ class FakeDispatch implements Dispatch {
     if (deferred === undefined) throw new Error(`${name} has not started`);
     this.#open.delete(name);
     if (deferred.isExpected) deferred.confirm();
-    else deferred.settle(reply);
+    else deferred.resolve(reply);
   }
 
   isOpen(name: string): boolean {

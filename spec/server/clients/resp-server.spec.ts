@@ -216,7 +216,7 @@ describe('RESP server', () => {
       const writtenByTheNext = new Promise((resolve) => {
         server.dispatch.commit = (answer) => {
           setImmediate(() => resolve(server.registry.bytesWritten));
-          answer.settle(1);
+          answer.resolve(1);
         };
       });
       client.send('WRITE k\r\n');

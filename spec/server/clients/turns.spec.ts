@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { iterationMs } from '../../../lib/server/clients/limits.ts';
 import { Turns, type TurnTaker } from '../../../lib/server/clients/turns.ts';
 import { silentLog } from '../../support/logs.ts';
@@ -17,7 +17,7 @@ class Loop {
   #soon: (() => void)[] = [];
 
   constructor() {
-    const real = realSystem(silentLog);
+    const real = createRealSystem(silentLog);
     this.turns = new Turns({
       ...real,
       clock: { ...real.clock, wallMs: () => this.nowMs, monotonicMs: () => this.nowMs },

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect } from 'chai';
-import { bytesOf } from '../../../lib/base/byte-text.ts';
+import { encodeLossless } from '../../../lib/base/byte-text.ts';
 import { ConfReader } from '../../../lib/server/config/conf-reader.ts';
 import { Config, ConfigError } from '../../../lib/server/config/config.ts';
 import { configured, withFiles } from './conf-file.ts';
@@ -110,7 +110,7 @@ describe('ConfReader', () => {
       ['requirepass "caf\\xe9"', '636166e9'],
     ];
     for (const [line, hex] of passwords) {
-      const password = bytesOf(configured(line).text('requirepass'));
+      const password = encodeLossless(configured(line).text('requirepass'));
       expect(password.toString('hex'), String(line)).to.equal(hex);
     }
   });

@@ -20,7 +20,7 @@ describe('LastKnown', () => {
     await time.advance(refreshWaitMs);
     expect(await first).to.equal(1);
     const second = value.refresh(async () => 3);
-    slow.settle(2);
+    slow.resolve(2);
     expect(await second).to.equal(2);
   });
 });

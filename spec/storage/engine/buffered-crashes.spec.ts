@@ -6,7 +6,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { mapKey } from '../../../lib/base/bytes.ts';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import type { Cursor, OpenNotes, RowChange } from '../../../lib/storage/engine/storage.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';
@@ -139,7 +139,7 @@ class Model {
       return;
     }
     // A batch that is in flight during the crash may or may not survive.
-    if (this.below(2) === 0) this.#begin(false).catch(nothing);
+    if (this.below(2) === 0) this.#begin(false).catch(noop);
     await this.time.advance(this.below(8));
     this.#die(kind);
   }

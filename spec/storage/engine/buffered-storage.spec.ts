@@ -2,8 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { borrowedBytesMax } from '../../../lib/base/bytes.ts';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { maxBorrowedBytes } from '../../../lib/base/bytes.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import { codeOf, type StorageRig, storageContract } from '../../contract/storage-contract.ts';
@@ -14,7 +14,7 @@ import { silentLog } from '../../support/logs.ts';
 
 async function levelRig(): Promise<StorageRig> {
   const directory = await mkdtemp(join(tmpdir(), 'redynamo-'));
-  const system = realSystem(silentLog);
+  const system = createRealSystem(silentLog);
   const make = () => new BufferedStorage(new LevelStorage(join(directory, 'data'), system), system);
   const storage = make();
   return {
@@ -69,9 +69,9 @@ describe('BufferedStorage reads of recent writes', () => {
     const time = new VirtualTime(7);
     const disk = new SimStorage(time.timers(), time.random);
     const system = time.system(() => true);
-    const storage = new BufferedStorage(disk, system, { bufferBytes: 8 * borrowedBytesMax });
+    const storage = new BufferedStorage(disk, system, { bufferBytes: 8 * maxBorrowedBytes });
     const write = (name: string) => {
-      const row = Buffer.alloc(borrowedBytesMax + 1, name);
+      const row = Buffer.alloc(maxBorrowedBytes + 1, name);
       return time.run(storage.batch([{ key: Buffer.from(name), row }], false));
     };
     await time.run(storage.open());

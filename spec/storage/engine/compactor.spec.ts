@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { StoreError } from '../../../lib/base/errors.ts';
-import { pause } from '../../../lib/base/runtime/ports.ts';
+import { sleepFor } from '../../../lib/base/runtime/ports.ts';
 import { Compactor } from '../../../lib/storage/engine/compactor.ts';
 import { familyRange } from '../../../lib/storage/engine/keys.ts';
 import type { Range } from '../../../lib/storage/engine/storage.ts';
@@ -22,7 +22,7 @@ function compacting({
   const system = time.system(() => true);
   const ranges: Range[] = [];
   const compact = async (range: Range): Promise<void> => {
-    await pause(system.timers, pieceMs);
+    await sleepFor(system.timers, pieceMs);
     const failure = failures.shift();
     if (failure !== undefined) throw failure;
     ranges.push(range);

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { Deferred } from '../../../lib/base/later.ts';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { dataRange } from '../../../lib/storage/engine/keys.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
@@ -19,7 +19,7 @@ import { keyOf, storeOptions, textOf, Writer } from '../../contract/store-contra
 import { LogBook, silentLog } from '../../support/logs.ts';
 
 const run = promisify(execFile);
-const system = realSystem(silentLog);
+const system = createRealSystem(silentLog);
 
 /**
  * Reports a compaction backlog larger than the ballast, so the store must wait for space to be
@@ -124,11 +124,11 @@ describe('Store on a full disk', () => {
     const lifted = new Deferred<void>();
     const store = new Store(
       new BackloggedStorage(join(directory, 'data'), system),
-      realSystem(log),
+      createRealSystem(log),
       {
         ...storeOptions,
         ballastBytes: 1024 * 1024,
-        onReopened: () => lifted.settle(),
+        onReopened: () => lifted.resolve(),
       },
     );
     await store.open();
@@ -154,7 +154,7 @@ describe('Store on a full disk', () => {
       const engine = new BackloggedStorage(join(directory, 'data'), system);
       const store = new Store(new BufferedStorage(engine, system), system, {
         ...storeOptions,
-        onReopened: () => lifted.settle(),
+        onReopened: () => lifted.resolve(),
       });
       await store.open();
       return store;
@@ -179,7 +179,7 @@ describe('Store on a full disk', () => {
     const store = new Store(new BackloggedStorage(join(directory, 'data'), system), system, {
       ...storeOptions,
       ballastBytes: 6 * 1024 * 1024,
-      onReopened: () => lifted.settle(),
+      onReopened: () => lifted.resolve(),
     });
     await store.open();
     const writer = new Writer(store, system);

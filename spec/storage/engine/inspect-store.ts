@@ -3,7 +3,7 @@
  * prints one line of JSON. It runs as a separate process because corruption can make LevelDB abort.
  */
 import { StoreError } from '../../../lib/base/errors.ts';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
 import { keyOf, storeOptions, textOf } from '../../contract/store-contract.ts';
@@ -25,7 +25,7 @@ export interface Outcome {
 export const refused: Outcome = { opened: false, sound: false, problems: 1, missing: 0, wrong: 0 };
 
 async function inspect(directory: string, salvages: boolean): Promise<Outcome> {
-  const system = realSystem(silentLog);
+  const system = createRealSystem(silentLog);
   const storage = new LevelStorage(directory, system, { salvages });
   const store = new Store(storage, system, storeOptions);
   const report = await store.open().catch(storeErrorOnly);

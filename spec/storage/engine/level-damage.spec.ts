@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { StoreError } from '../../../lib/base/errors.ts';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { aloneName } from '../../../lib/storage/engine/clean-stop.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
@@ -20,7 +20,7 @@ import { silentLog } from '../../support/logs.ts';
 import { inspectInChild } from './inspect-child.ts';
 import { type Outcome, recordsCount, refused, valueAt } from './inspect-store.ts';
 
-const system = realSystem(silentLog);
+const system = createRealSystem(silentLog);
 
 function storeIn(directory: string): Store {
   return new Store(new LevelStorage(directory, system), system, storeOptions);

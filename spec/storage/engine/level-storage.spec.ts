@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { ClassicLevel } from 'classic-level';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { type StorageRig, storageContract } from '../../contract/storage-contract.ts';
 import { storeContract } from '../../contract/store-contract.ts';
@@ -11,7 +11,7 @@ import { silentLog } from '../../support/logs.ts';
 
 async function levelRig(): Promise<StorageRig & { readonly directory: string }> {
   const directory = await mkdtemp(join(tmpdir(), 'redynamo-'));
-  const system = realSystem(silentLog);
+  const system = createRealSystem(silentLog);
   const storage = new LevelStorage(join(directory, 'data'), system);
   return {
     directory,
@@ -33,7 +33,7 @@ describe('LevelStorage on a slow disk', () => {
   it('reads asynchronously from a slow disk unless the read is urgent', async () => {
     const { directory, system, end } = await levelRig();
     let nowMs = 0;
-    const clock = { wallMs: () => 0, processorMs: () => 0, monotonicMs: () => nowMs++ };
+    const clock = { wallMs: () => 0, cpuMs: () => 0, monotonicMs: () => nowMs++ };
     const storage = new LevelStorage(join(directory, 'slow'), { ...system, clock });
     const key = Buffer.from('key');
     try {

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { EngineWriter } from '../../../lib/storage/engine/level/engine-bytes.ts';
 import { checkEngine } from '../../../lib/storage/engine/level/engine-check.ts';
 import {
@@ -147,7 +147,7 @@ async function grow(path: string): Promise<void> {
 describe('startup with an oversized MANIFEST', () => {
   let home: string;
   let log: LogBook;
-  const storage = (): LevelStorage => new LevelStorage(home, realSystem(log));
+  const storage = (): LevelStorage => new LevelStorage(home, createRealSystem(log));
   const manifest = async (): Promise<string> => {
     const current = await readFile(join(home, 'level', 'CURRENT'), 'latin1');
     return join(home, 'level', current.trimEnd());

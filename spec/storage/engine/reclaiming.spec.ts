@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { directoryBytes } from '../../../lib/storage/engine/level/disk-files.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
@@ -13,7 +13,7 @@ import { until } from '../../support/ring-process.ts';
 import { temporaryDirectory } from '../../support/server-process.ts';
 
 const mb = 1024 * 1024;
-const system = realSystem(silentLog);
+const system = createRealSystem(silentLog);
 const value = 'v'.repeat(mb / 4);
 const names = Array.from({ length: 64 }, (_, index) => `key${index}`);
 

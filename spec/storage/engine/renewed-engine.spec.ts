@@ -3,7 +3,7 @@ import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { dataRange } from '../../../lib/storage/engine/keys.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
@@ -100,7 +100,7 @@ describe('ReopeningEngine', () => {
   it('keeps the LevelDB MANIFEST small under sustained writes', async function () {
     this.timeout(30_000);
     const directory = await mkdtemp(join(tmpdir(), 'redynamo-'));
-    const system = realSystem(silentLog);
+    const system = createRealSystem(silentLog);
     const manifest = async (): Promise<string> => {
       const names = await readdir(join(directory, 'level'));
       return (

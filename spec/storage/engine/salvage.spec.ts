@@ -2,7 +2,7 @@ import { cp, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { readableEntries, tableOf } from '../../../lib/storage/engine/level/salvaged-table.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
@@ -12,7 +12,7 @@ import { silentLog } from '../../support/logs.ts';
 import { inspectInChild } from './inspect-child.ts';
 import { type Outcome, recordsCount, refused, valueAt } from './inspect-store.ts';
 
-const system = realSystem(silentLog);
+const system = createRealSystem(silentLog);
 
 describe('salvaging corrupt storage', () => {
   let home: string;

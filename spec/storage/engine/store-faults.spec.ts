@@ -1,6 +1,6 @@
 /** Tests that the store detects and counts silent disk corruption and never serves corrupt data. */
 import { expect } from 'chai';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { aloneName } from '../../../lib/storage/engine/clean-stop.ts';
 import { metaKey } from '../../../lib/storage/engine/keys.ts';
 import { codeOf } from '../../contract/storage-contract.ts';
@@ -61,7 +61,7 @@ describe('Store with disk corruption', () => {
     };
     const refused = await cut(false);
     for (const _ of [1, 2]) {
-      expect(await refused.start().then(nothing, String)).to.match(
+      expect(await refused.start().then(noop, String)).to.match(
         /level is damaged \(it ends at batch \d+, but was shut down at batch \d+\): restore/,
       );
     }

@@ -6,7 +6,7 @@ import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { realSystem } from '../../../lib/base/runtime/system.ts';
+import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { Damage } from '../../../lib/storage/engine/level/engine-bytes.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { type LiveTable, Manifest } from '../../../lib/storage/engine/level/manifest.ts';
@@ -18,7 +18,7 @@ import { silentLog } from '../../support/logs.ts';
 import { inspectInChild } from './inspect-child.ts';
 import { recordsCount, valueAt } from './inspect-store.ts';
 
-const system = realSystem(silentLog);
+const system = createRealSystem(silentLog);
 const flipsCount = 40;
 
 function liveTables(bytes: Buffer): readonly LiveTable[] {

@@ -1,6 +1,6 @@
 /** Memory limits of collections on a replica: replicated growth, prefetching and parallel loads. */
 import { expect } from 'chai';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { type Place, placeOfElement } from '../../../lib/storage/records/place.ts';
 import { Collection } from '../../../lib/storage/replica/collections/collection.ts';
@@ -39,7 +39,7 @@ describe('collection memory budget', () => {
       const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(1024))] };
       return { place: placeOfElement(head, 'hash', Buffer.from(`${n}`)), record };
     });
-    await rig.run(rig.replica.drafts.absorb(fields, nothing, 'peer'));
+    await rig.run(rig.replica.drafts.absorb(fields, noop, 'peer'));
   }
 
   it('stays within the memory budget when cached collections grow through replication', async () => {

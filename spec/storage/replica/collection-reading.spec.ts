@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
 import { noActors } from '../../../lib/storage/records/actor-rule.ts';
@@ -33,7 +33,7 @@ describe('CollectionLoader', () => {
         if (takenInSteps === 2000) for (const name of ['0', '2999']) write(name, 'later');
       }
     };
-    const ports = { inTurns, readsLarge: nothing, damaged: nothing };
+    const ports = { inTurns, readsLarge: noop, damaged: noop };
     const reading = new CollectionReading(rig.store, ports, head, collection);
     const read = reading.read([]);
     for (let name = 0; name < 3000; name += 1) write(`${name}`, 'first');

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { elementRange } from '../../../lib/storage/engine/element-keys.ts';
 import { type Place, placeOfElement } from '../../../lib/storage/records/place.ts';
@@ -82,7 +82,7 @@ describe('ElementNameCache', () => {
             fail: () => (name === 0 ? disk.failBatches++ : 0),
             wait: () => undefined,
           };
-          (async () => deeds[does]())().catch(nothing);
+          (async () => deeds[does]())().catch(noop);
           if (does === 'wait') await time.advance(ms);
         }
         await time.advance(100);
@@ -155,7 +155,7 @@ describe('cleanup of small deleted collections', () => {
     const seen = await rig.run(Promise.all(heads.map((head) => dead.seenBelow(head))));
     expect(seen).to.deep.equal(heads.map(() => [{ actor, stamp: 3 }]));
     for (const head of heads) replica.elements.noteEmptied(head);
-    await rig.run(dead.removeAll(() => false, nothing));
+    await rig.run(dead.removeAll(() => false, noop));
     expect(store.records).to.equal(keys.length);
     for (const head of [...heads, ...heads]) expect(await dead.removeOf(head)).to.equal(true);
     await rig.end();

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { Later } from '../../../lib/base/later.ts';
+import type { MaybePromise } from '../../../lib/base/later.ts';
 import { KeyFilter, type Remembered } from '../../../lib/storage/replica/rows/key-filter.ts';
 import { SeededRandom } from '../../sim/seeded-random.ts';
 import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
@@ -85,7 +85,7 @@ describe('KeyBloomFilter', () => {
     await rig.time.advance(1000);
     for (let round = 0; round < 20; round += 1) {
       // Some of these writes are submitted but uncommitted when the snapshot is taken.
-      const writes: Later<unknown>[] = [];
+      const writes: MaybePromise<unknown>[] = [];
       for (let index = 0; index < 40; index += 1) {
         if (index === 10) rig.store.recount();
         writes.push(rig.replica.mutate(placeOf(`k${round}.${index}`), setting('v')));

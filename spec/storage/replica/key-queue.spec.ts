@@ -18,7 +18,7 @@ describe('KeyQueue', () => {
     const other = queue.run('b', () => order.push('other key'));
     const third = queue.run('a', () => order.push('third'));
     expect(order).to.deep.equal(['other key']);
-    disk.settle('first');
+    disk.resolve('first');
     await Promise.all([first, second, third, other]);
     expect(order).to.deep.equal(['other key', 'first', 'second', 'third']);
     expect(queue.idle).to.equal(true);
@@ -31,7 +31,7 @@ describe('KeyQueue', () => {
     const first = queue.run('a', () => disk);
     const second = queue.run('a', () => order.push('second'));
     const more = queue.run('a', () => order.push('goes on'), true);
-    disk.settle();
+    disk.resolve();
     await Promise.all([first, second, more]);
     expect(order).to.deep.equal(['goes on', 'second']);
   });
@@ -73,7 +73,7 @@ describe('KeyQueue', () => {
     let count = 0;
     const held = queue.run('a', () => disk);
     const last = Array.from({ length: steps }, () => queue.run('a', () => ++count)).at(-1);
-    disk.settle();
+    disk.resolve();
     await held;
     expect(await last).to.equal(steps);
   });
@@ -90,7 +90,7 @@ describe('KeyQueue', () => {
     const held = queue.run('a', () => disk);
     queue.onIdle(tell);
     expect(told).to.equal(1);
-    disk.settle();
+    disk.resolve();
     expect(told).to.equal(2);
     await held;
   });
@@ -108,14 +108,14 @@ describe('KeyQueue', () => {
     const settled = queue.settled();
     const marked = Promise.resolve(settled).then(() => order.push('settled'));
     steps.push(queue.run('a', () => late));
-    a.settle();
+    a.resolve();
     await new Promise(setImmediate);
     expect(order).to.deep.equal([]);
-    b.settle();
+    b.resolve();
     await marked;
     expect(order).to.deep.equal(['second of a', 'settled']);
     expect(queue.idle).to.equal(false);
-    late.settle();
+    late.resolve();
     await Promise.all(steps);
     expect(queue.idle).to.equal(true);
   });

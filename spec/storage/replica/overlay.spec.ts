@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { placeOfElement } from '../../../lib/storage/records/place.ts';
 import { Overlay, Pending } from '../../../lib/storage/replica/rows/overlay.ts';
 import { placeOf } from './replica-rig.ts';
@@ -27,7 +27,7 @@ describe('PendingWriteOverlay', () => {
         } else {
           const head = placeOf(one.key);
           const place = one.name === '' ? head : placeOfElement(head, 'set', one.name);
-          const pending = new Pending(place, Buffer.of(1), { low: 0, high: 0 }, nothing);
+          const pending = new Pending(place, Buffer.of(1), { low: 0, high: 0 }, noop);
           overlay.add(pending);
           open.push({ ...one, pending });
         }

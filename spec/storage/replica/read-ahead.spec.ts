@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { nothing } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/later.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { placeOfElement } from '../../../lib/storage/records/place.ts';
 import { largeMin } from '../../../lib/storage/replica/collections/found-keys.ts';
@@ -18,7 +18,7 @@ describe('CollectionPreloader', () => {
         const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('12345678'))] };
         return { place: placeOfElement(head, 'sortedSet', Buffer.from(`${n}`)), record };
       });
-      await rig.run(rig.replica.drafts.absorb(elements, nothing, 'peer'));
+      await rig.run(rig.replica.drafts.absorb(elements, noop, 'peer'));
       await rig.crash();
       await rig.run(rig.store.verified);
       await rig.time.advance(1000);

@@ -2,7 +2,7 @@
  * Test harness for one node's replica on a simulated disk, with support for crashes and restarts.
  */
 
-import type { Later } from '../../../lib/base/later.ts';
+import type { MaybePromise } from '../../../lib/base/later.ts';
 import { plainSibling, putCoveringAll, type Record } from '../../../lib/model/causal/record.ts';
 import { StampClock } from '../../../lib/model/causal/stamp-clock.ts';
 import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
@@ -110,7 +110,7 @@ export class ReplicaRig {
     return [pending, loadBearing, bytes];
   }
 
-  run<T>(work: Later<T>): Promise<T> {
+  run<T>(work: MaybePromise<T>): Promise<T> {
     return this.time.run(work);
   }
 
@@ -155,7 +155,7 @@ export class ReplicaRig {
     const replica = new Replica(store, system, clock, {
       databases,
       cacheBytes: 2 ** 20,
-      background: { giveWayTo: () => undefined, slice: () => this.slice() },
+      background: { yieldTo: () => undefined, slice: () => this.slice() },
       filter,
       follower: trees,
       slotCounts,

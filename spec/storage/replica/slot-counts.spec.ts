@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import type { Later } from '../../../lib/base/later.ts';
+import type { MaybePromise } from '../../../lib/base/later.ts';
 import { SlotSet } from '../../../lib/model/ring/slot-set.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
 import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
@@ -36,7 +36,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 /** Starts a step and returns its result without waiting for it. */
-function start(rig: ReplicaRig, step: Step): Later<unknown> {
+function start(rig: ReplicaRig, step: Step): MaybePromise<unknown> {
   if (step.kind === 'set') {
     const { ttlMs } = step;
     return rig.replica.mutate(placeOf(step.name, step.db), (current) => {
@@ -68,7 +68,7 @@ describe('SlotCounts', () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(), fc.array(step, { maxLength: 40 }), async (seed, steps) => {
         const rig = await ReplicaRig.started(seed);
-        let begun: Later<unknown>[] = [];
+        let begun: MaybePromise<unknown>[] = [];
         for (const one of steps) {
           if (one.kind === 'crash') {
             await rig.run(Promise.all(begun));

@@ -1,5 +1,5 @@
 /** Implements cjson.encode. */
-import { infiniteText } from '../../../base/double-text.ts';
+import { formatNonFinite } from '../../../base/double-text.ts';
 import { enter, leave } from '../values/call.ts';
 import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
@@ -62,7 +62,7 @@ class JsonEncoder {
     const { encodeInvalidNumbers, encodePrecision } = this.#settings;
     if (Number.isFinite(value)) return general(value, encodePrecision);
     if (encodeInvalidNumbers === 'null') return 'null';
-    if (encodeInvalidNumbers) return infiniteText(value);
+    if (encodeInvalidNumbers) return formatNonFinite(value);
     return refuse(value, 'must not be NaN or Inf');
   }
 

@@ -1,5 +1,5 @@
 /** Implements string.format by emulating C's printf for each directive. */
-import { exponential, infiniteText } from '../../../base/double-text.ts';
+import { formatExponential, formatNonFinite } from '../../../base/double-text.ts';
 import { fail, failArgument, failMemory } from '../values/failure.ts';
 import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
 import { fixed, general } from '../values/numbers.ts';
@@ -90,7 +90,7 @@ function real(write: (value: number, precision: number, isWhole: boolean) => str
     const { flags, precision = 6 } = directive;
     const isNumber = Number.isFinite(given);
     const isWhole = flags.includes('#');
-    const shown = isNumber ? write(given, precision, isWhole) : infiniteText(given);
+    const shown = isNumber ? write(given, precision, isWhole) : formatNonFinite(given);
     // The `#` flag forces a decimal point, even if no digits follow it.
     const pointed = isWhole && !shown.includes('.') ? shown.replace(/\d+/, '$&.') : shown;
     return padded(signed(pointed, flags), directive, isNumber);
@@ -102,7 +102,7 @@ function upper(write: Writer): Writer {
 }
 
 const hexadecimal = unsigned(16, '0x');
-const scientific = real((value, precision) => exponential(value, precision));
+const scientific = real((value, precision) => formatExponential(value, precision));
 const shortest = real(general);
 
 const writers: ReadonlyMap<string, Writer> = new Map([

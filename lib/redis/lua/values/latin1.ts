@@ -1,17 +1,17 @@
 /** Converts between buffers and Lua strings, which use one code unit per byte. */
-import { emptyBytes, room, textIn } from '../../../base/bytes.ts';
+import { allocPooled, emptyBytes, readLatin1 } from '../../../base/bytes.ts';
 
 /** Up to this length, a loop is faster than the Buffer methods. */
 const loopBytesMax = 24;
 
 export function textFrom(bytes: Uint8Array, start = 0, end = bytes.length): string {
-  return textIn(bytes, start, end);
+  return readLatin1(bytes, start, end);
 }
 
 export function bytesFrom(text: string): Buffer {
   const { length } = text;
   if (length > loopBytesMax) return Buffer.from(text, 'latin1');
-  const bytes = room(length);
+  const bytes = allocPooled(length);
   for (let at = 0; at < length; at += 1) bytes[at] = text.charCodeAt(at);
   return bytes;
 }

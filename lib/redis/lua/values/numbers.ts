@@ -21,13 +21,13 @@ export function numberText(value: number): string {
 /** Formats like `%.<digits>g`. `keepZeros` retains trailing zeros, like the `#` flag. */
 export function general(value: number, digits: number, isWhole = false): string {
   spend(stepsPerText);
-  return doubles.general(value, digits, isWhole);
+  return doubles.formatGeneral(value, digits, isWhole);
 }
 
 /** Formats like `%.<digits>f`. */
 export function fixed(value: number, digits: number): string {
-  if (Math.abs(value) >= doubles.fixedMax) spend(stepsPerLongText);
-  return doubles.fixed(value, digits);
+  if (Math.abs(value) >= doubles.fixedNotationLimit) spend(stepsPerLongText);
+  return doubles.formatFixed(value, digits);
 }
 
 /** Returns undefined if the text is not a number. */

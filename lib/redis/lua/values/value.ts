@@ -10,7 +10,7 @@
  *
  * Values, tables and errors are defined in terms of each other, so they share this file.
  */
-import { hashedCharsMax } from '../../../base/hashable.ts';
+import { maxHashedChars } from '../../../base/hashable.ts';
 import { type Level, levels, operation, originOf, position } from './call-stack.ts';
 import { isIndex, Layout } from './layout.ts';
 import { entriesMax, exhausted, noMemory, spend, spendBytes, Thread } from './machine.ts';
@@ -347,7 +347,7 @@ export class Table {
     const { keys } = this;
     const index = this.#index;
     if (typeof key === 'string' && key.length > shortChars) {
-      const isHashed = index !== undefined && key.length <= hashedCharsMax;
+      const isHashed = index !== undefined && key.length <= maxHashedChars;
       spendBytes(isHashed ? key.length : keys.length * comparisonBytes + key.length);
     }
     if (index !== undefined) return index.get(key) ?? -1;

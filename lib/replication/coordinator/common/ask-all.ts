@@ -1,12 +1,12 @@
 /** Sends a request to all members that are up, including this node. */
 import { RedisError } from '../../../base/errors.ts';
-import { Deferred, type Later } from '../../../base/later.ts';
+import { Deferred, type MaybePromise } from '../../../base/later.ts';
 import type { System } from '../../../base/runtime/ports.ts';
 import type { AskingParts } from './parts.ts';
 
 interface Ways<T> {
   /** Computes this node's own response. */
-  readonly here: () => Later<T>;
+  readonly here: () => MaybePromise<T>;
   readonly decode: (body: Buffer) => T;
   /** Overrides the request timeout, for operations that divide it among several rounds. */
   readonly timeoutMs?: number;
@@ -44,13 +44,13 @@ export async function askAll<T>(
 export function inTime<T>(
   { system }: { readonly system: System },
   timeoutMs: number,
-  work: () => Later<T>,
+  work: () => MaybePromise<T>,
 ): Deferred<T> {
   const answer = new Deferred<T>();
   const timer = system.timers.after(timeoutMs, () =>
     answer.fail(new RedisError('CLUSTERDOWN timed out waiting for the local disk')),
   );
-  answer.follow(work);
+  answer.resolveWith(work);
   const over = (): void => timer.cancel();
   answer.listen(over, over);
   return answer;

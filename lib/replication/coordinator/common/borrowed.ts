@@ -4,14 +4,14 @@
  * `Coordinator` implementation for clients and `PeerService` for peers. Code below those never
  * needs to copy.
  */
-import { copied, own } from '../../../base/bytes.ts';
+import { ownedCopy, pooledCopy } from '../../../base/bytes.ts';
 import type { Update } from '../../../model/strings/update.ts';
 import type { PutRequest } from './coordinator.ts';
 import { readsNothing } from './update-core.ts';
 
 export function ownUpdate(update: Update): Update {
   if (!('bytes' in update)) return update;
-  const bytes = copied(update.bytes);
+  const bytes = pooledCopy(update.bytes);
   return readsNothing(update)
     ? { kind: 'set', bytes, expireAtMs: update.expireAtMs }
     : { ...update, bytes };
@@ -19,5 +19,5 @@ export function ownUpdate(update: Update): Update {
 
 export function ownRequest(request: PutRequest): PutRequest {
   const { value } = request;
-  return { ...request, value: value === undefined ? undefined : own(value) };
+  return { ...request, value: value === undefined ? undefined : ownedCopy(value) };
 }

@@ -6,7 +6,7 @@
  */
 import { ByteReader, CodecError } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
-import { copied } from '../../../base/bytes.ts';
+import { pooledCopy } from '../../../base/bytes.ts';
 import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import { PeerError } from '../../../cluster/transport/transport.ts';
 import type { DelayLine, Wait, Waiting } from './delay-line.ts';
@@ -108,7 +108,7 @@ class Bundle implements Asked, Waiting {
       return;
     }
     this.#hedgeWait = hedge.add(this, this.atMs);
-    transport.call(ring.idOf(this.member), kind, this.#body.done(), settings().timeoutMs).listen(
+    transport.call(ring.idOf(this.member), kind, this.#body.finish(), settings().timeoutMs).listen(
       (answer) => this.#hear(answer),
       (error) => this.#fail(error),
     );
@@ -129,7 +129,7 @@ class Bundle implements Asked, Waiting {
   #hear(answer: Buffer): void {
     this.#hedgeWait?.cancel();
     this.#parts.background.observe(this.#tookMs());
-    const codes = copied(answer);
+    const codes = pooledCopy(answer);
     const codesEnd = Math.min(this.#whose.length, codes.length);
     const more = new ByteReader('a batch response', codes, codesEnd, codes.length);
     let at = 0;

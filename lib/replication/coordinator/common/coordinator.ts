@@ -6,7 +6,7 @@
  * `borrows` is set. Operations fail with a RedisError (`CLUSTERDOWN`, `UNCERTAIN`, `MISCONF`, ...),
  * which is thrown if the call completes synchronously and rejects the promise otherwise.
  */
-import type { Later } from '../../../base/later.ts';
+import type { MaybePromise } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Update, Visible } from '../../../model/strings/update.ts';
@@ -120,19 +120,24 @@ export interface Coordinator {
   quorum(db: number): { readonly n: number; readonly r: number; readonly w: number };
 
   /** Returns the value that GET would return. */
-  read(db: number, key: Buffer, options?: PlainReadOptions): Later<Visible | undefined>;
+  read(db: number, key: Buffer, options?: PlainReadOptions): MaybePromise<Visible | undefined>;
   /**
    * Returns the merged record, including expired siblings and tombstones but not flushed siblings.
    * Returns undefined for a LOCAL read on a node that does not own the key.
    */
-  readRecord(db: number, key: Buffer, options?: ReadOptions): Later<Record | undefined>;
+  readRecord(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Record | undefined>;
   /** Applies a string update on the key's coordinator. */
-  update(db: number, key: Buffer, update: Update, options?: WriteOptions): Later<UpdateResult>;
+  update(
+    db: number,
+    key: Buffer,
+    update: Update,
+    options?: WriteOptions,
+  ): MaybePromise<UpdateResult>;
   /**
    * Implements DYN.PUT and DYN.DEL, which write with exactly the client's context. Returns that
    * context plus the new write.
    */
-  put(db: number, key: Buffer, request: PutRequest): Later<VersionVector>;
+  put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector>;
 
   /**
    * Runs `body` with the slots of `keys` locked against other client operations (EXEC, MSETNX).
@@ -143,27 +148,27 @@ export interface Coordinator {
   exclusive<T>(
     db: number,
     keys: readonly Buffer[],
-    body: (inside: Coordinator) => Later<T>,
-  ): Later<T>;
+    body: (inside: Coordinator) => MaybePromise<T>,
+  ): MaybePromise<T>;
 
   /**
    * Returns a page of live keys. Keys with the same (slot, hash32) are never split across pages.
    */
-  scan(db: number, cursor: bigint, count: number, extent?: Extent): Later<Page>;
-  randomKey(db: number): Later<Buffer | undefined>;
-  counts(db: number, extent?: Extent): Later<DatabaseCounts>;
+  scan(db: number, cursor: bigint, count: number, extent?: Extent): MaybePromise<Page>;
+  randomKey(db: number): MaybePromise<Buffer | undefined>;
+  counts(db: number, extent?: Extent): MaybePromise<DatabaseCounts>;
   /** Empties the databases by recording a flush timestamp that hides all earlier writes. */
-  flush(dbs: readonly number[]): Later<void>;
+  flush(dbs: readonly number[]): MaybePromise<void>;
 
   /** Returns the common coordinator (first healthy owner) of `keys`, if there is one. */
   coordinatorOf(db: number, keys: readonly Buffer[]): KeysCoordinator;
   /** For WAIT: counts the replicas that are up to date for a key written with quorum `w`. */
-  holders(db: number, key: Buffer, w: number): Later<number>;
+  holders(db: number, key: Buffer, w: number): MaybePromise<number>;
   /**
    * Like `countReplicas`, for all keys in each slot. `slots` must be ascending. A count of 0 means
    * unknown.
    */
-  holdersOfSlots(slots: readonly number[], w: number): Later<readonly number[]>;
+  holdersOfSlots(slots: readonly number[], w: number): MaybePromise<readonly number[]>;
   owners(db: number, key: Buffer): readonly string[];
   /**
    * Returns this node's index in the key's preference list. Owner 0 coordinates writes. Another
@@ -172,5 +177,5 @@ export interface Coordinator {
    */
   ownPlace(db: number, key: Buffer): number;
   /** Implements DYN.EXPLAIN for the key, or for one of its elements if `element` is given. */
-  explain(db: number, key: Buffer, element?: Element): Later<Explanation>;
+  explain(db: number, key: Buffer, element?: Element): MaybePromise<Explanation>;
 }

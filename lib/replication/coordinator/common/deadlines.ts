@@ -3,7 +3,7 @@
  * store.
  */
 import { RedisError } from '../../../base/errors.ts';
-import type { Later } from '../../../base/later.ts';
+import type { MaybePromise } from '../../../base/later.ts';
 import type { System, Timer } from '../../../base/runtime/ports.ts';
 import type { DelayLine } from './delay-line.ts';
 import type { OperationSettings } from './parts.ts';
@@ -49,8 +49,8 @@ export const tooLate = 'CLUSTERDOWN the request timed out before it could start'
 export function whileAwaited<T>(
   { clock }: Pick<System, 'clock'>,
   forMs: number,
-  run: () => Later<T>,
-): () => Later<T> {
+  run: () => MaybePromise<T>,
+): () => MaybePromise<T> {
   const endAtMs = clock.monotonicMs() + forMs;
   return () => {
     if (clock.monotonicMs() > endAtMs) throw new RedisError(tooLate);

@@ -4,7 +4,7 @@
  * delays its reply until the value has expired on all members; otherwise a later read through
  * another node could return the value again.
  */
-import { Deferred, type Later } from '../../../base/later.ts';
+import { Deferred, type MaybePromise } from '../../../base/later.ts';
 import type { Clock, System } from '../../../base/runtime/ports.ts';
 import type { Sibling } from '../../../model/causal/record.ts';
 import type { Visible } from '../../../model/strings/update.ts';
@@ -29,7 +29,7 @@ export class Expiries {
    * Returns `value` unless it has expired locally. If it has, waits until it has expired on all
    * members and returns undefined.
    */
-  told(shown: Visible | undefined): Later<Visible | undefined> {
+  told(shown: Visible | undefined): MaybePromise<Visible | undefined> {
     if (shown === undefined || shown.expireAtMs === 0) return shown;
     if (shown.expireAtMs > this.#system.clock.wallMs()) return shown;
     return this.#overAt(shown.expireAtMs).then(() => undefined);
@@ -39,7 +39,7 @@ export class Expiries {
    * Waits until no sibling has expired here but may still be live on another member, then returns
    * the current time.
    */
-  settled(siblings: readonly Pick<Sibling, 'expireAtMs'>[]): Later<number> {
+  settled(siblings: readonly Pick<Sibling, 'expireAtMs'>[]): MaybePromise<number> {
     const nowMs = this.#system.clock.wallMs();
     const certainMs = this.latest.wallMs();
     let latestMs = 0;
@@ -51,7 +51,7 @@ export class Expiries {
 
   #overAt(expireAtMs: number): Deferred<void> {
     const over = new Deferred<void>();
-    this.#system.timers.after(expireAtMs - this.latest.wallMs(), () => over.settle());
+    this.#system.timers.after(expireAtMs - this.latest.wallMs(), () => over.resolve());
     return over;
   }
 }

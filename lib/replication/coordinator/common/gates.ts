@@ -6,8 +6,8 @@
  * Locks are acquired in ascending slot order to prevent deadlock.
  */
 import { Fifo } from '../../../base/fifo.ts';
-import { Deferred, isLater, type Later } from '../../../base/later.ts';
-import type { LongWaits } from '../../../base/runtime/long-waits.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../../base/later.ts';
+import type { WaitTracker } from '../../../base/runtime/long-waits.ts';
 
 /**
  * Resumes a queued operation. Returns true if it takes the lock, so that later waiters stay queued.
@@ -17,9 +17,9 @@ type Turn = () => boolean;
 export class Gates {
   /** The wait queue of each locked slot. */
   readonly #held = new Map<number, Fifo<Turn>>();
-  readonly #longWaits: LongWaits | undefined;
+  readonly #longWaits: WaitTracker | undefined;
 
-  constructor(longWaits?: LongWaits) {
+  constructor(longWaits?: WaitTracker) {
     this.#longWaits = longWaits;
   }
 
@@ -29,21 +29,21 @@ export class Gates {
   }
 
   /** Runs `operation` as soon as its slot is unlocked, without taking the lock. */
-  pass<T>(slot: number, operation: () => Later<T>): Later<T> {
+  pass<T>(slot: number, operation: () => MaybePromise<T>): MaybePromise<T> {
     const waiting = this.#held.get(slot);
     if (waiting === undefined) return operation();
     const turn = new Deferred<void>();
     const sinceMs = this.#longWaits?.nowMs ?? 0;
     waiting.push(() => {
-      this.#longWaits?.note('queue', slot, sinceMs);
-      turn.settle();
+      this.#longWaits?.record('queue', slot, sinceMs);
+      turn.resolve();
       return false;
     });
     return turn.then(operation);
   }
 
   /** Runs a keyspace-wide operation once every currently locked slot has been released. */
-  async passAll<T>(operation: () => Later<T>): Promise<T> {
+  async passAll<T>(operation: () => MaybePromise<T>): Promise<T> {
     for (const slot of [...this.#held.keys()]) await this.pass(slot, () => undefined);
     return operation();
   }
@@ -58,11 +58,11 @@ export class Gates {
   }
 
   /** Locks `slots` until the result of `body` has settled. */
-  async hold<T>(slots: readonly number[], body: () => Later<T>): Promise<T> {
+  async hold<T>(slots: readonly number[], body: () => MaybePromise<T>): Promise<T> {
     const wanted = [...new Set(slots)].sort((a, b) => a - b);
     for (const slot of wanted) {
       const taken = this.#take(slot);
-      if (isLater(taken)) await taken;
+      if (isPromise(taken)) await taken;
     }
     try {
       return await body();
@@ -71,7 +71,7 @@ export class Gates {
     }
   }
 
-  #take(slot: number): Later<void> {
+  #take(slot: number): MaybePromise<void> {
     const waiting = this.#held.get(slot);
     if (waiting === undefined) {
       this.#held.set(slot, new Fifo());
@@ -79,7 +79,7 @@ export class Gates {
     }
     const turn = new Deferred<void>();
     waiting.push(() => {
-      turn.settle();
+      turn.resolve();
       return true;
     });
     return turn;

@@ -37,13 +37,13 @@ export function messageWith(head: Head, restBytes: number): ByteWriter {
 }
 
 export function addHead(writer: ByteWriter, { place, layout, flushStamp }: Head): ByteWriter {
-  return writer.varint(layout).stamp(flushStamp).text(place.storageKey);
+  return writer.varint(layout).timestamp(flushStamp).lengthPrefixed(place.storageKey);
 }
 
 /** The returned record key is copied out of the message. */
 export function decodeHead(reader: ByteReader): Head {
   const layout = reader.varint();
-  const flushStamp = reader.stamp();
+  const flushStamp = reader.timestamp();
   return { layout, flushStamp, place: readPlace(reader) };
 }
 

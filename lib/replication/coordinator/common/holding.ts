@@ -1,5 +1,5 @@
 /** Describes one replica's version of a key or element, for DYN.EXPLAIN. */
-import { after, type Later } from '../../../base/later.ts';
+import { andThen, type MaybePromise } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { stateOf } from '../../../model/causal/record-codec.ts';
 import { fillsIn } from '../../../storage/records/fills.ts';
@@ -13,8 +13,8 @@ export const nothingHeld: Holding = { version: undefined, siblings: 0 };
 
 type Hash = (bytes: Buffer) => Buffer;
 
-export function holdingOf(replica: Replica, hash: Hash, place: Place): Later<Holding> {
-  return after(replica.readRecord(place), (record) =>
+export function holdingOf(replica: Replica, hash: Hash, place: Place): MaybePromise<Holding> {
+  return andThen(replica.readRecord(place), (record) =>
     record.vv.length === 0 && place.isElement
       ? cratedHolding(replica, hash, place)
       : holdingIn(record, hash),
@@ -30,11 +30,11 @@ function holdingIn(record: Record, hash: Hash): Holding {
  * An element without its own record may be stored in a chunk. It then has the version of the
  * collection's snapshots.
  */
-function cratedHolding(replica: Replica, hash: Hash, place: Place): Later<Holding> {
-  return after(replica.readRecord(headPlaceOf(place)), (head) => {
+function cratedHolding(replica: Replica, hash: Hash, place: Place): MaybePromise<Holding> {
+  return andThen(replica.readRecord(headPlaceOf(place)), (head) => {
     const fills = fillsIn(head);
     if (fills.length === 0) return nothingHeld;
-    return after(replica.drafts.shows(place), (isThere) =>
+    return andThen(replica.drafts.shows(place), (isThere) =>
       isThere ? { ...holdingIn({ vv: fills, siblings: [] }, hash), siblings: 1 } : nothingHeld,
     );
   });

@@ -11,8 +11,8 @@
  */
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
-import { own, stampBytes, varintBytes } from '../../../base/bytes.ts';
-import { pushed } from '../../../base/lists.ts';
+import { ownedCopy, timestampBytes, varintBytes } from '../../../base/bytes.ts';
+import { appendItem } from '../../../base/lists.ts';
 import { nodeIdBytes } from '../../../cluster/membership/identity.ts';
 import { addRecord } from '../../../model/causal/message-codec.ts';
 import type { Record } from '../../../model/causal/record.ts';
@@ -31,14 +31,14 @@ export const replicateFlags = {
 
 export function encodeReplicate(head: Head, flags: number, record: Record): Buffer {
   const writer = messageWith(head, recordBytes(record));
-  return addRecord(writer.byte(flags), record).done();
+  return addRecord(writer.byte(flags), record).finish();
 }
 
 /** Appends a write to a `replicateAll` request. `record` is already encoded. */
 export function addReplicate(body: ByteWriter, head: Head, flags: number, record: Buffer): void {
   const { storageKey } = head.place;
   const keyBytes = varintBytes(storageKey.length) + storageKey.length;
-  const headBytes = varintBytes(head.layout) + stampBytes + keyBytes;
+  const headBytes = varintBytes(head.layout) + timestampBytes + keyBytes;
   addHead(body.varint(headBytes + 1 + record.length), head)
     .byte(flags)
     .bytes(record);
@@ -83,14 +83,14 @@ export function readReplicateAll(
   while (!reader.isAtEnd) {
     goesOn?.();
     const bytes = reader.varint();
-    requests = pushed(requests, readReplicate(reader, reader.at + bytes));
+    requests = appendItem(requests, readReplicate(reader, reader.at + bytes));
   }
   return requests;
 }
 
 export function encodeHeld(record: Record | undefined): Buffer {
   if (record === undefined) return held;
-  return addRecord(new ByteWriter(1 + recordBytes(record)).byte(1), record).done();
+  return addRecord(new ByteWriter(1 + recordBytes(record)).byte(1), record).finish();
 }
 
 const held: Buffer = Buffer.of(0);
@@ -103,7 +103,7 @@ export function decodeHeld(body: Buffer): Record | undefined {
 
 export function encodeHint(head: Head, target: Buffer, record: Record): Buffer {
   const writer = messageWith(head, nodeIdBytes + recordBytes(record));
-  return addRecord(writer.bytes(target), record).done();
+  return addRecord(writer.bytes(target), record).finish();
 }
 
 export function decodeHint(
@@ -111,5 +111,9 @@ export function decodeHint(
 ): Head & { readonly target: Buffer; readonly record: Record } {
   const reader = new ByteReader('a hint', body);
   const head = decodeHead(reader);
-  return { ...head, target: own(reader.bytes(nodeIdBytes)), record: decodeRecord(reader.rest()) };
+  return {
+    ...head,
+    target: ownedCopy(reader.bytes(nodeIdBytes)),
+    record: decodeRecord(reader.rest()),
+  };
 }

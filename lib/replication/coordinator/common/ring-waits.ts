@@ -5,7 +5,7 @@
  * has definitely not been applied.
  */
 import type { RedisError } from '../../../base/errors.ts';
-import { Deferred, type Later } from '../../../base/later.ts';
+import { Deferred, type MaybePromise } from '../../../base/later.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Place } from '../../../storage/records/place.ts';
 import type { OperationCounts } from './operation-counts.ts';
@@ -56,11 +56,11 @@ export class RingWaits {
    * layout older than `version`. Resolves in the same tick as the change, so that no later write
    * can overtake.
    */
-  untilReady(place: Place, w: number, version: number, limit: WaitLimit): Later<void> {
+  untilReady(place: Place, w: number, version: number, limit: WaitLimit): MaybePromise<void> {
     const { ring } = this.#parts;
     if (limit.isOver || !(this.mustWait(place, w) || ring.isDisputedFor(version))) return undefined;
     const changed = new Deferred<void>();
-    const goOn = (): void => changed.settle();
+    const goOn = (): void => changed.resolve();
     limit.over ??= new Deferred();
     limit.over.listen(goOn, goOn);
     ring.nextChange().listen(goOn, goOn);

@@ -11,8 +11,14 @@
  * Requests forwarded by peers are never throttled, because two saturated nodes would deadlock.
  */
 import { Fifo } from '../../../base/fifo.ts';
-import { Deferred, isLater, type Later, type Listener, tell } from '../../../base/later.ts';
-import type { LongWaits } from '../../../base/runtime/long-waits.ts';
+import {
+  addListener,
+  Deferred,
+  isPromise,
+  type Listener,
+  type MaybePromise,
+} from '../../../base/later.ts';
+import type { WaitTracker } from '../../../base/runtime/long-waits.ts';
 import type { Clock } from '../../../base/runtime/ports.ts';
 import type { Cohort, UnderWay } from '../../../cluster/leadership/under-way.ts';
 
@@ -23,7 +29,7 @@ export interface ThrottleOptions {
   deadlineMs(): number;
   /** Tracks every operation in flight. */
   readonly underWay: UnderWay;
-  readonly longWaits: LongWaits;
+  readonly longWaits: WaitTracker;
 }
 
 const roomMin = 32;
@@ -66,18 +72,18 @@ export class Throttle {
   }
 
   /** Counts an operation that was started without waiting for admission. */
-  watch<T>(slot: number, answer: Later<T>): Later<T> {
+  watch<T>(slot: number, answer: MaybePromise<T>): MaybePromise<T> {
     return this.#follow(slot, answer, this.#clock.monotonicMs());
   }
 
   /** Starts the operation now, or queues it if the limit is reached. */
-  run<T>(slot: number, start: () => Later<T>): Later<T> {
+  run<T>(slot: number, start: () => MaybePromise<T>): MaybePromise<T> {
     if (!this.isFull) return this.runNow(slot, start);
     return this.room(slot).then(() => this.runNow(slot, start));
   }
 
   /** Starts the operation immediately. The caller must have checked `isFull`. */
-  runNow<T>(slot: number, start: () => Later<T>): Later<T> {
+  runNow<T>(slot: number, start: () => MaybePromise<T>): MaybePromise<T> {
     const beganMs = this.#clock.monotonicMs();
     return this.#follow(slot, begun(start), beganMs);
   }
@@ -91,8 +97,8 @@ export class Throttle {
     const { longWaits } = this.#options;
     const sinceMs = longWaits.nowMs;
     const begin = (): void => {
-      longWaits.note('queue', slot, sinceMs);
-      room.settle();
+      longWaits.record('queue', slot, sinceMs);
+      room.resolve();
     };
     if (number === undefined) this.#waiting.push(begin);
     else {
@@ -102,10 +108,10 @@ export class Throttle {
     return room;
   }
 
-  #follow<T>(slot: number, answer: Later<T>, beganMs: number): Later<T> {
+  #follow<T>(slot: number, answer: MaybePromise<T>, beganMs: number): MaybePromise<T> {
     this.#open += 1;
     const operation = new Operation(this, slot, beganMs, this.#options.underWay.begin());
-    if (isLater(answer)) tell(answer, operation);
+    if (isPromise(answer)) addListener(answer, operation);
     else operation.onValue();
     return answer;
   }
@@ -114,7 +120,7 @@ export class Throttle {
   end({ slot, beganMs, cohort }: Operation, next: 'now' | 'soon' = 'now'): void {
     cohort.end();
     const nowMs = this.#clock.monotonicMs();
-    this.#options.longWaits.note('quorum', slot, beganMs, nowMs);
+    this.#options.longWaits.record('quorum', slot, beganMs, nowMs);
     this.#learn(nowMs - beganMs);
     this.#open -= 1;
     if (next === 'now') this.#beginWaiting();
@@ -177,7 +183,7 @@ class Operation implements Listener<unknown> {
 }
 
 /** Calls `start` and converts a synchronous exception into a rejection. */
-function begun<T>(start: () => Later<T>): Later<T> {
+function begun<T>(start: () => MaybePromise<T>): MaybePromise<T> {
   try {
     return start();
   } catch (error) {

@@ -6,7 +6,7 @@
  * key. Later writes join the queue. They fetch their prerequisites concurrently but execute in
  * order.
  */
-import type { Deferred, Later } from '../../../base/later.ts';
+import type { Deferred, MaybePromise } from '../../../base/later.ts';
 import type { Place } from '../../../storage/records/place.ts';
 
 export class Undecided {
@@ -41,11 +41,11 @@ export class Undecided {
     const writes = this.#writes.get(id);
     if (writes?.delete(write) === true && writes.size === 0) this.#writes.delete(id);
     if (this.#lastInLine.get(id) === write) this.#lastInLine.delete(id);
-    write.settle();
+    write.resolve();
   }
 
   /** Resolves once the writes now pending on these keys have executed. */
-  settled(places: readonly Place[]): Later<void> {
+  settled(places: readonly Place[]): MaybePromise<void> {
     return places.some((place) => this.has(place)) ? this.#decided(places) : undefined;
   }
 

@@ -5,7 +5,7 @@
  * sibling and keep its order.
  */
 import { assert } from '../../../base/assert.ts';
-import { emptyBytes, unborrowed } from '../../../base/bytes.ts';
+import { copyIfBorrowed, emptyBytes } from '../../../base/bytes.ts';
 import { RedisError, wrongType } from '../../../base/errors.ts';
 import {
   merge,
@@ -78,7 +78,7 @@ export function decideUpdate(
     applied: effect.kind !== 'none',
     before:
       seen !== undefined && answersOld(update)
-        ? { bytes: unborrowed(seen.bytes), expireAtMs: seen.expireAtMs }
+        ? { bytes: copyIfBorrowed(seen.bytes), expireAtMs: seen.expireAtMs }
         : undefined,
     after: update.kind === 'set-bit' ? undefined : seenAfter(effect, seen),
     vv: seenBy(current, record, context),
@@ -301,7 +301,7 @@ function seenAfter(effect: Effect, seen: Sibling | undefined): Visible | undefin
     case 'expiry':
       return { bytes: emptyBytes, expireAtMs: effect.expireAtMs };
     case 'none':
-      return seen && { bytes: unborrowed(seen.bytes), expireAtMs: seen.expireAtMs };
+      return seen && { bytes: copyIfBorrowed(seen.bytes), expireAtMs: seen.expireAtMs };
     default:
       return undefined;
   }

@@ -4,7 +4,7 @@
  * the next read, so twenty concurrent increments of a counter cost one round trip instead of
  * twenty. They then execute in order, each on the result of the previous one.
  */
-import { Deferred, type Later, outcomeOf } from '../../../base/later.ts';
+import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
 import type { Place } from '../../../storage/records/place.ts';
 import type { Known } from './digest-reads.ts';
 
@@ -16,10 +16,10 @@ interface Waiting {
 export class BatchedReads {
   /** For each key being read, the writes that arrived after that read started. */
   readonly #reading = new Map<string, Waiting[]>();
-  readonly #read: (place: Place, r: number) => Later<Known>;
+  readonly #read: (place: Place, r: number) => MaybePromise<Known>;
 
   /** `read` is called with the highest R among the writes that share it. */
-  constructor(read: (place: Place, r: number) => Later<Known>) {
+  constructor(read: (place: Place, r: number) => MaybePromise<Known>) {
     this.#read = read;
   }
 
@@ -38,10 +38,10 @@ export class BatchedReads {
   #begin(place: Place, batch: readonly Waiting[]): void {
     this.#reading.set(place.id, []);
     const r = batch.reduce((most, waiting) => Math.max(most, waiting.r), 1);
-    outcomeOf(
+    runWithCallbacks(
       () => this.#read(place, r),
       (known) => {
-        for (const { turn } of batch) turn.settle(known);
+        for (const { turn } of batch) turn.resolve(known);
         this.#goOn(place);
       },
       (error) => {

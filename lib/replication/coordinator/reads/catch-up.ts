@@ -3,7 +3,7 @@
  * collections, which takes seconds, and fetches the changes that it missed from the other owners.
  * They coordinate all keys in the meantime.
  */
-import { type Later, nothing } from '../../../base/later.ts';
+import { type MaybePromise, noop } from '../../../base/later.ts';
 import type { System } from '../../../base/runtime/ports.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 import type { Place } from '../../../storage/records/place.ts';
@@ -48,11 +48,11 @@ export class CatchUp {
     if (this.#isOver) return true;
     const isThrough = this.#hasFoundAll && !readAhead.isReading;
     this.#isOver = isThrough || system.clock.monotonicMs() >= this.#endAtMs;
-    if (this.#isOver) readAhead.onRead = nothing;
+    if (this.#isOver) readAhead.onRead = noop;
     return this.#isOver;
   }
 
-  #compare(head: Place): Later<unknown> {
+  #compare(head: Place): MaybePromise<unknown> {
     return this.#elements.confirm(head, this.#parts.settings().quorum(head.db).r);
   }
 }

@@ -8,7 +8,7 @@
  * owners instead of R for a while after a process stops or starts, and while any owner may have
  * lost records.
  */
-import { isLater, type Later } from '../../../base/later.ts';
+import { isPromise, type MaybePromise } from '../../../base/later.ts';
 import type { LastMessages } from '../../../cluster/leadership/last-messages.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Place } from '../../../storage/records/place.ts';
@@ -24,20 +24,20 @@ export function readToDecide<T>(
   },
   place: Place,
   r: number,
-  read: (r: number) => Later<T>,
-): Later<T> {
+  read: (r: number) => MaybePromise<T>,
+): MaybePromise<T> {
   const { damage, lastMessages, ring, terms } = parts;
   const { arrived } = lastMessages;
-  if (isLater(arrived)) return arrived.then(() => readToDecide(parts, place, r, read));
+  if (isPromise(arrived)) return arrived.then(() => readToDecide(parts, place, r, read));
   const owners = ring.ownersOf(place.slot);
   const isUsual = !terms.hasNewMember && !lastMessages.areRecent;
   if (isUsual && !damage.isPossibleAmong(owners)) return read(r);
   // Suspect owners are left out, because they would block every write until they are marked down.
-  const readMost = (count: number): Later<T> => {
+  const readMost = (count: number): MaybePromise<T> => {
     if (count <= r) return read(r);
     const known = read(count);
     // An owner may fail during the read, so retry with one fewer.
-    return isLater(known) ? known.then(undefined, () => readMost(count - 1)) : known;
+    return isPromise(known) ? known.then(undefined, () => readMost(count - 1)) : known;
   };
   return readMost(owners.filter((owner) => ring.verdict(owner) === 'up').length);
 }

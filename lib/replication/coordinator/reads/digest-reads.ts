@@ -10,7 +10,7 @@
 import type { ByteReader } from '../../../base/byte-reader.ts';
 import type { ByteWriter } from '../../../base/byte-writer.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
-import { Deferred, isLater, type Later } from '../../../base/later.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../../base/later.ts';
 import { emptyRecord, merge, type Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
 import { showsSame, visible, withoutFlushed } from '../../../model/causal/visible.ts';
@@ -42,7 +42,7 @@ interface Look<T> {
    */
   merged(record: Record, isHeld: boolean): T;
   /** Returns the final result, waiting if necessary until it is safe to expose. */
-  told(result: T): Later<T>;
+  told(result: T): MaybePromise<T>;
   /** True if the result must be written back to R nodes before it is returned. */
   readonly mustBeHeld: boolean;
 }
@@ -89,7 +89,7 @@ export class DigestReads {
   }
 
   /** Reads the value for GET from R nodes. Fails with `-CLUSTERDOWN`. */
-  read(place: Place, r: number): Later<Visible | undefined> {
+  read(place: Place, r: number): MaybePromise<Visible | undefined> {
     return this.#read(place, r, this.#plain);
   }
 
@@ -97,18 +97,18 @@ export class DigestReads {
    * Returns the merged record without flushed siblings, or fails with `-CLUSTERDOWN`. `source` is a
    * member that must be queried because it has executed writes that may not be replicated yet.
    */
-  readRecord(place: Place, r: number, source?: number): Later<Record> {
+  readRecord(place: Place, r: number, source?: number): MaybePromise<Record> {
     return this.#read(place, r, this.#whole, source);
   }
 
   /**
    * Reads the record for a write, without waiting for lagging replicas. Fails with `-CLUSTERDOWN`.
    */
-  readKnown(place: Place, r: number): Later<Known> {
+  readKnown(place: Place, r: number): MaybePromise<Known> {
     return this.#read(place, r, this.#known);
   }
 
-  #read<T>(place: Place, least: number, look: Look<T>, source?: number): Later<T> {
+  #read<T>(place: Place, least: number, look: Look<T>, source?: number): MaybePromise<T> {
     const { ring, replica } = this.#parts;
     const owners = ring.ownersOf(place.slot);
     const isOwner = owners.includes(ring.self);
@@ -238,15 +238,15 @@ class DigestRead<T> implements Bundled {
 
   #tell(result: T): void {
     const told = this.#question.look.told(result);
-    if (isLater(told)) told.then((value) => this.answer.settle(value));
-    else this.answer.settle(told);
+    if (isPromise(told)) told.then((value) => this.answer.resolve(value));
+    else this.answer.resolve(told);
   }
 
   /** Falls back to a full quorum read with the remaining time. */
   #leave({ atMs }: Asked): void {
     if (this.#isLeft || !this.answer.pending) return;
     this.#isLeft = true;
-    this.answer.follow(() => readQuorum(this.#parts, this.#question, atMs));
+    this.answer.resolveWith(() => readQuorum(this.#parts, this.#question, atMs));
   }
 }
 
@@ -264,7 +264,7 @@ function readQuorum<T>(
 export function shownOf(
   parts: { readonly expiries: Expiries; readonly replica: Replica },
   record: Record,
-): Later<Visible | undefined> {
+): MaybePromise<Visible | undefined> {
   return parts.expiries.told(certainlyShown(parts, record));
 }
 

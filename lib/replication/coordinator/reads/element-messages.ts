@@ -48,10 +48,13 @@ export const nothingNew: ElementsPage = { number: 0, hasMore: false, elements: [
 
 export function encodeElementsRequest(request: ElementsRequest): Buffer {
   const { known, head, behind, ready, slotHash } = request;
-  const writer = new ByteWriter(usualBytes).u48(known).text(head.storageKey).text(behind);
+  const writer = new ByteWriter(usualBytes)
+    .u48(known)
+    .lengthPrefixed(head.storageKey)
+    .lengthPrefixed(behind);
   if (ready !== undefined) writer.varint(ready);
   if (slotHash !== undefined) writer.varint(slotHash.low >>> 0).varint(slotHash.high >>> 0);
-  return writer.done();
+  return writer.finish();
 }
 
 /** The result does not reference `body`. */
@@ -64,16 +67,16 @@ export function decodeElementsRequest(body: Buffer): ElementsRequest {
   const slotHash = reader.isAtEnd
     ? undefined
     : { low: reader.varint() | 0, high: reader.varint() | 0 };
-  reader.finish();
+  reader.expectEnd();
   return { known, head, behind, ready, slotHash };
 }
 
 export function encodeElementsPage({ number, hasMore, elements }: ElementsPage): Buffer {
   const writer = new ByteWriter(usualBytes).u48(number);
-  if (number === 0) return writer.done();
+  if (number === 0) return writer.finish();
   writer.byte(hasMore ? 1 : 0);
-  for (const { element, record } of elements) writer.text(element).text(record);
-  return writer.done();
+  for (const { element, record } of elements) writer.lengthPrefixed(element).lengthPrefixed(record);
+  return writer.finish();
 }
 
 /** Elements and records are views of `body`. */

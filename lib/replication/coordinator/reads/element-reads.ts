@@ -4,12 +4,18 @@
  * for example after a change of coordinator, they send their elements, which are merged locally.
  * Slot hashes are compared before a large collection is transferred in full.
  */
-import { copied } from '../../../base/bytes.ts';
+import { pooledCopy } from '../../../base/bytes.ts';
 import { NotCoordinator, StoreError } from '../../../base/errors.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
-import { after, Deferred, type Later, nothing, outcomeOf } from '../../../base/later.ts';
+import {
+  andThen,
+  Deferred,
+  type MaybePromise,
+  noop,
+  runWithCallbacks,
+} from '../../../base/later.ts';
 import { LinkedMap } from '../../../base/linked-map.ts';
-import { pause } from '../../../base/runtime/ports.ts';
+import { sleepFor } from '../../../base/runtime/ports.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord, decodeVersionVector } from '../../../model/causal/record-codec.ts';
 import { withoutFlushed } from '../../../model/causal/visible.ts';
@@ -76,7 +82,7 @@ export class ElementReads {
     r: number,
     source: number = this.#parts.ring.self,
     least: number = r,
-  ): Later<boolean> {
+  ): MaybePromise<boolean> {
     const { ring, hedge, replica, damage } = this.#parts;
     if (ring.isDown(source)) return this.confirm(head, r, ring.self, least);
     const owners = ring.ownersOf(head.slot);
@@ -110,11 +116,11 @@ export class ElementReads {
         patience.cancel();
         open -= 1;
         if (member === source) isSourceOpen = false;
-        if (answered >= needed && !isSourceOpen) done.settle(isSame && !this.#unread.has(head.id));
+        if (answered >= needed && !isSourceOpen) done.resolve(isSame && !this.#unread.has(head.id));
         // The last response may still leave the quorum short, if another owner failed earlier.
         else if (!isAnswer || open === 0) askNext();
       };
-      outcomeOf(
+      runWithCallbacks(
         () => this.#takeFrom(member, head),
         (hadNews) => {
           answered += 1;
@@ -154,7 +160,7 @@ export class ElementReads {
    * Fetches changes from `member` and returns false if there were none. The first caller performs a
    * full sync, and concurrent callers wait for it.
    */
-  #takeFrom(member: number, head: Place): Later<boolean> {
+  #takeFrom(member: number, head: Place): MaybePromise<boolean> {
     const { ring, replica } = this.#parts;
     // A new owner may have dropped the rows that it had when it last owned the key.
     const layout = ring.coordinatorsOf(head.slot).includes(ring.self) ? 0 : ring.version;
@@ -162,7 +168,7 @@ export class ElementReads {
     // to the member.
     const name = `${member} ${replica.actors.epoch} ${layout} ${head.id}`;
     const underWay = this.#readings.size === 0 ? undefined : this.#readings.get(name);
-    return after(underWay, () => {
+    return andThen(underWay, () => {
       const known = this.#known.get(name);
       if (known === undefined) return this.#readFirst(member, head, name);
       return this.#readNews(member, head, name, known);
@@ -179,7 +185,7 @@ export class ElementReads {
     }
   }
 
-  #readNews(member: number, head: Place, name: string, known: number): Later<boolean> {
+  #readNews(member: number, head: Place, name: string, known: number): MaybePromise<boolean> {
     return this.#ask(member, head, known, fromTheFirst).then(({ number, hasMore, elements }) => {
       if (number === 0) return false;
       // There are too many changes for a delta. Compare hashes first, since this node may have them
@@ -225,7 +231,7 @@ export class ElementReads {
       const slotHash = isStored && trees.complete ? trees.slot(head.slot) : undefined;
       const page = await this.#ask(member, head, 0, fromTheFirst, slotHash);
       if (!page.hasMore || left === 1) return page;
-      await pause(system.timers, lookAgainMs);
+      await sleepFor(system.timers, lookAgainMs);
     }
   }
 
@@ -260,7 +266,7 @@ export class ElementReads {
     const body = encodeElementsRequest({ known, head, behind, ready, slotHash });
     return transport
       .call(ring.idOf(member), peerKinds.elements, body, timeoutFor(this.#parts, 0))
-      .then((answer) => decodeElementsPage(copied(answer)));
+      .then((answer) => decodeElementsPage(pooledCopy(answer)));
   }
 
   /** Waits for local writes to the elements to commit. Returns false if the commit failed. */
@@ -306,7 +312,7 @@ export class ElementReads {
     }
     if (incoming.length === 0) return;
     try {
-      await replica.drafts.absorb(incoming, nothing, from);
+      await replica.drafts.absorb(incoming, noop, from);
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
       const isEnding = this.#ending.has(head.id);

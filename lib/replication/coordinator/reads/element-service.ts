@@ -1,10 +1,10 @@
 /**
  * Serves the elements of a collection to another owner that is synchronizing it (element-reads.ts).
  */
-import { copied } from '../../../base/bytes.ts';
+import { pooledCopy } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { isSame } from '../../../base/keyed-hash.ts';
-import type { Later } from '../../../base/later.ts';
+import { hash64Equals } from '../../../base/keyed-hash.ts';
+import type { MaybePromise } from '../../../base/later.ts';
 import type { PeerId } from '../../../cluster/transport/transport.ts';
 import { encodeRecord } from '../../../model/causal/record-codec.ts';
 import type { Stamp } from '../../../model/causal/stamp-clock.ts';
@@ -44,7 +44,7 @@ export class ElementService {
     this.#parts = parts;
   }
 
-  answer(from: PeerId, body: Buffer): Later<Buffer> {
+  answer(from: PeerId, body: Buffer): MaybePromise<Buffer> {
     const request = decodeElementsRequest(body);
     const { known, head, behind, ready = 0 } = request;
     const { replica } = this.#parts;
@@ -71,7 +71,7 @@ export class ElementService {
     }
     if (!replica.rows.mayHoldElements(head)) return { number, hasMore: false, elements: [] };
     await replica.drafts.elementsCommitted(head);
-    if (slotHash !== undefined && trees.complete && isSame(trees.slot(head.slot), slotHash)) {
+    if (slotHash !== undefined && trees.complete && hash64Equals(trees.slot(head.slot), slotHash)) {
       return { number, hasMore: false, elements: [] };
     }
     const few = isFirst ? this.#atHand(head) : undefined;
@@ -85,7 +85,7 @@ export class ElementService {
     if (rows === undefined) return undefined;
     if (rows.reduce((bytes, row) => bytes + bytesOf(row), 0) > pageBytes) return undefined;
     return this.#withoutDead(head, rows).map(({ key, value }) =>
-      this.#asSent(head, { key, value: copied(value) }),
+      this.#asSent(head, { key, value: pooledCopy(value) }),
     );
   }
 

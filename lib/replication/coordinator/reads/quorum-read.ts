@@ -11,7 +11,13 @@
  */
 import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { after, Deferred, type Later, nothing, outcomeOf } from '../../../base/later.ts';
+import {
+  andThen,
+  Deferred,
+  type MaybePromise,
+  noop,
+  runWithCallbacks,
+} from '../../../base/later.ts';
 import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../../model/causal/record.ts';
@@ -154,11 +160,11 @@ export class QuorumRead implements Waiting {
       this.#close(self);
       this.#judge();
     };
-    outcomeOf(() => this.#ownAnswer(self), done, failed);
+    runWithCallbacks(() => this.#ownAnswer(self), done, failed);
   }
 
   /** Returns undefined if this node is not an owner and has no hint. */
-  #ownAnswer(member: number): Later<Answer | undefined> {
+  #ownAnswer(member: number): MaybePromise<Answer | undefined> {
     const { replica, hints, ring, mac } = this.#parts;
     if (this.#owners.includes(member)) {
       return replica.look(this.#place, (held) => {
@@ -167,7 +173,7 @@ export class QuorumRead implements Waiting {
       });
     }
     const targets = this.#owners.map((owner) => ring.idBytesOf(owner));
-    return after(hints.read(targets, this.#place), (record) =>
+    return andThen(hints.read(targets, this.#place), (record) =>
       record === undefined ? undefined : { member, version: versionOf(record, mac), record },
     );
   }
@@ -249,14 +255,14 @@ export class QuorumRead implements Waiting {
       const { record } = state;
       const behind = state.stale.length === 0 ? noMembers : this.#core.behind(record);
       const stale = state.stale.filter((member) => !behind.includes(member));
-      if (behind.length === 0) this.outcome.settle(record);
+      if (behind.length === 0) this.outcome.resolve(record);
       else {
-        const settle = (): void => this.outcome.settle(record);
+        const settle = (): void => this.outcome.resolve(record);
         const sinceMs = this.#startedAtMs;
         writeBack(this.#parts, this.#place, record, behind, sinceMs).listen(settle, settle);
       }
       const damaged = this.#knowsAll() ? this.#corrupt : noMembers;
-      for (const member of [...stale, ...damaged]) this.#repair(member, record, nothing);
+      for (const member of [...stale, ...damaged]) this.#repair(member, record, noop);
       return;
     }
     if (state.kind === 'fetch') {
@@ -335,7 +341,9 @@ export class QuorumRead implements Waiting {
     const { needed } = this.#core;
     if (this.#parts.ring.reading.version !== this.#version) {
       const again = { source: this.#source };
-      this.outcome.follow(() => new QuorumRead(this.#parts, this.#place, needed, again).start());
+      this.outcome.resolveWith(() =>
+        new QuorumRead(this.#parts, this.#place, needed, again).start(),
+      );
       return;
     }
     this.#parts.counts.readFailures += 1;
@@ -358,7 +366,7 @@ export class QuorumRead implements Waiting {
       then();
     };
     if (member === ring.self) {
-      outcomeOf(() => replica.absorbIfFits(this.#place, record), over, over);
+      runWithCallbacks(() => replica.absorbIfFits(this.#place, record), over, over);
       return;
     }
     const body = encodeReplicate(writeHead(this.#parts, this.#place), 0, record);

@@ -11,7 +11,7 @@
  */
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
-import { copied } from '../../../base/bytes.ts';
+import { pooledCopy } from '../../../base/bytes.ts';
 import { addRecord } from '../../../model/causal/message-codec.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord, recordBytes, stateOf } from '../../../model/causal/record-codec.ts';
@@ -38,7 +38,7 @@ export interface ReadRequest extends Head {
 }
 
 export function encodeRead(head: Head, mode: ReadMode, version: Buffer): Buffer {
-  return messageWith(head, version.length).byte(readModes[mode]).bytes(version).done();
+  return messageWith(head, version.length).byte(readModes[mode]).bytes(version).finish();
 }
 
 export function decodeRead(body: Buffer): ReadRequest {
@@ -47,7 +47,7 @@ export function decodeRead(body: Buffer): ReadRequest {
   const code = reader.byte();
   const mode = modes[code];
   if (mode === undefined) throw reader.error(`has the unknown mode ${code}`);
-  return { layout, flushStamp, place, mode, version: copied(reader.rest()) };
+  return { layout, flushStamp, place, mode, version: pooledCopy(reader.rest()) };
 }
 
 /**
@@ -72,25 +72,25 @@ export function encodeReadAnswer(answer: ReadAnswer): Buffer {
     case 'same':
       return same;
     case 'version':
-      return new ByteWriter(1 + answer.version.length).byte(2).bytes(answer.version).done();
+      return new ByteWriter(1 + answer.version.length).byte(2).bytes(answer.version).finish();
     case 'record':
       return addRecord(
         new ByteWriter(1 + recordBytes(answer.record)).byte(3),
         answer.record,
-      ).done();
+      ).finish();
     case 'large':
       return new ByteWriter(16 + answer.version.length)
         .byte(4)
         .varint(answer.recordBytes)
         .bytes(answer.version)
-        .done();
+        .finish();
   }
 }
 
 /** The result does not reference `body`. */
 export function decodeReadAnswer(body: Buffer): ReadAnswer {
   if (body.length === 1 && body[0] === same[0]) return theSame;
-  const reader = new ByteReader('a read response', copied(body));
+  const reader = new ByteReader('a read response', pooledCopy(body));
   const code = reader.byte();
   if (code === 0) return { kind: 'nothing' };
   if (code === 2) return { kind: 'version', version: reader.rest() };
@@ -116,7 +116,7 @@ export function writeComparison(
   { storageKey }: Place,
   version: Buffer,
 ): void {
-  body.varint(layout).text(storageKey).text(version);
+  body.varint(layout).lengthPrefixed(storageKey).lengthPrefixed(version);
 }
 
 /** Appends the local record to a `compare` response after a version mismatch. */

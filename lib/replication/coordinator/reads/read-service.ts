@@ -1,7 +1,7 @@
 /** Serves peers' reads from the local replica or from hints. */
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { sameBytes } from '../../../base/bytes.ts';
-import { after, type Later } from '../../../base/later.ts';
+import { andThen, type MaybePromise } from '../../../base/later.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { recordBytes, stateOf } from '../../../model/causal/record-codec.ts';
@@ -46,12 +46,12 @@ export class ReadService {
     this.#parts = parts;
   }
 
-  read(body: Buffer): Later<Buffer> {
+  read(body: Buffer): MaybePromise<Buffer> {
     const request = decodeRead(body);
     const unit = this.#parts.undelivered.of(request.place);
     if (unit !== undefined) {
       const kept = Buffer.from(body);
-      const read = (): Later<Buffer> => this.read(kept);
+      const read = (): MaybePromise<Buffer> => this.read(kept);
       return unit.then(read, read);
     }
     const { replica, hints, ring, mac } = this.#parts;
@@ -61,7 +61,7 @@ export class ReadService {
     const look = (held: Copy): Buffer => encodeReadAnswer(answerTo(request, held, mac));
     if (ring.owns(layout, place.slot)) return replica.look(place, look);
     const targets = ring.ownersOf(place.slot).map((owner) => ring.idBytesOf(owner));
-    return after(hints.read(targets, place), (record) =>
+    return andThen(hints.read(targets, place), (record) =>
       record === undefined ? encodeReadAnswer({ kind: 'nothing' }) : look(copyOf(record)),
     );
   }
@@ -83,7 +83,7 @@ export class ReadService {
         addOther(others, held.record);
       }
     }
-    return others === undefined ? codes : Buffer.concat([codes, others.done()]);
+    return others === undefined ? codes : Buffer.concat([codes, others.finish()]);
   }
 
   /**

@@ -3,7 +3,7 @@
  * written back to the others before the read returns; otherwise a later read from different owners
  * could return the older value (Attiya, Bar-Noy and Dolev, 1995).
  */
-import { Deferred, nothing, outcomeOf } from '../../../base/later.ts';
+import { Deferred, noop, runWithCallbacks } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { Place } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
@@ -32,17 +32,17 @@ export function writeBack(
 ): Deferred<void> {
   const { ring, transport, replica, undelivered } = parts;
   const written = new Deferred<void>();
-  const deadline = atDeadline(parts, 0, () => written.settle(), sinceMs);
-  written.listen(() => deadline.cancel(), nothing);
+  const deadline = atDeadline(parts, 0, () => written.resolve(), sinceMs);
+  written.listen(() => deadline.cancel(), noop);
   let open = members.length;
   const over = (): void => {
     open -= 1;
-    if (open === 0) written.settle();
+    if (open === 0) written.resolve();
   };
   const send = (): void => {
     for (const member of members) {
       if (member === ring.self) {
-        outcomeOf(() => replica.absorbIfFits(place, record), over, over);
+        runWithCallbacks(() => replica.absorbIfFits(place, record), over, over);
         continue;
       }
       const body = encodeReplicate(writeHead(parts, place), 0, record);

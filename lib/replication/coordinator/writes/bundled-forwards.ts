@@ -9,7 +9,7 @@
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
-import { Deferred, type Later, outcomeOf } from '../../../base/later.ts';
+import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
 import { PeerError, refusalText } from '../../../cluster/transport/transport.ts';
 import { type Asked, type Bundled, type BundleParts, Bundles } from '../common/bundles.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
@@ -43,12 +43,12 @@ class BundledForward implements Bundled {
   }
 
   writeTo(body: ByteWriter): void {
-    body.text(this.#body);
+    body.lengthPrefixed(this.#body);
   }
 
   answered(_asked: Asked, outcome: number, more: ByteReader): void {
     const bytes = more.bytes(more.varint());
-    if (outcome === outcomes.done) this.answer.settle(bytes);
+    if (outcome === outcomes.done) this.answer.resolve(bytes);
     else this.answer.fail(new PeerError('refused', bytes.toString()));
   }
 
@@ -63,8 +63,8 @@ class BundledForward implements Bundled {
 /** Handles a batch by calling `execute` with each request in order, as a view into `body`. */
 export function answerEach(
   body: Buffer,
-  execute: (request: Buffer) => Later<Buffer>,
-): Later<Buffer> {
+  execute: (request: Buffer) => MaybePromise<Buffer>,
+): MaybePromise<Buffer> {
   const reader = new ByteReader('a batch of forwarded writes', body);
   const answer = new Deferred<Buffer>();
   const codes: number[] = [];
@@ -72,7 +72,7 @@ export function answerEach(
   let open = 1;
   const end = (): void => {
     open -= 1;
-    if (open === 0) answer.settle(encodeAnswers(codes, results));
+    if (open === 0) answer.resolve(encodeAnswers(codes, results));
   };
   while (!reader.isAtEnd) {
     const at = codes.length;
@@ -80,7 +80,7 @@ export function answerEach(
     codes.push(outcomes.done);
     results.push(emptyBytes);
     open += 1;
-    outcomeOf(
+    runWithCallbacks(
       () => execute(request),
       (result) => {
         results[at] = result;
@@ -103,6 +103,6 @@ function encodeAnswers(codes: readonly number[], results: readonly Buffer[]): Bu
   const bytes = results.reduce((sum, { length }) => sum + length, 0);
   const writer = new ByteWriter(codes.length * 4 + bytes);
   for (const code of codes) writer.byte(code);
-  for (const result of results) writer.text(result);
-  return writer.done();
+  for (const result of results) writer.lengthPrefixed(result);
+  return writer.finish();
 }

@@ -100,9 +100,9 @@ class BundledWrite implements Delivery, Bundled {
     addReplicate(body, writeHead(this.#parts, this.#place), flags, this.#record);
   }
 
-  settle(): void {
+  resolve(): void {
     if (this.#replication === undefined) this.#heldBy(this.#needs.ownShare);
-    else this.#replication.settle();
+    else this.#replication.resolve();
   }
 
   fail(): void {
@@ -139,7 +139,7 @@ class BundledWrite implements Delivery, Bundled {
     this.#held += 1;
     if (this.#held < this.#needed() || !this.outcome.pending) return;
     const { ring, system } = this.#parts;
-    if (ring.version === this.#layout) this.outcome.settle(nothingUnseen);
+    if (ring.version === this.#layout) this.outcome.resolve(nothingUnseen);
     else this.#leave(system.clock.monotonicMs());
   }
 
@@ -154,10 +154,10 @@ class BundledWrite implements Delivery, Bundled {
     const sofar = { holders, startedAtMs };
     const replication = new Replication(this.#parts, this.#place, this.record, this.#needs, sofar);
     this.#replication = replication;
-    if (!this.outcome.pending) replication.outcome.settle(nothingUnseen);
+    if (!this.outcome.pending) replication.outcome.resolve(nothingUnseen);
     replication.start();
-    if (holders.includes(ownShare)) replication.settle();
-    this.outcome.follow(() => replication.outcome);
+    if (holders.includes(ownShare)) replication.resolve();
+    this.outcome.resolveWith(() => replication.outcome);
     return replication;
   }
 

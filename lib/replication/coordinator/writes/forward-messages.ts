@@ -34,7 +34,7 @@ export function restamped(body: Buffer, layout: number): Buffer {
   const reader = new ByteReader('a message header', body);
   reader.varint();
   const rest = reader.rest();
-  return new ByteWriter(headBytesMax + rest.length).varint(layout).bytes(rest).done();
+  return new ByteWriter(headBytesMax + rest.length).varint(layout).bytes(rest).finish();
 }
 
 export function encodeForward(head: Head, options: ForwardOptions, what: Forwarded): Buffer {
@@ -45,12 +45,12 @@ export function encodeForward(head: Head, options: ForwardOptions, what: Forward
   if (what.op === 'update') {
     if (what.context !== undefined) addVersionVector(writer, what.context);
     writer.fill(updateBytes(what.update), (target, at) => writeUpdate(target, at, what.update));
-    return writer.done();
+    return writer.finish();
   }
   const { context, value, expireAtMs } = what.request;
   addVersionVector(writer, context);
-  if (value !== undefined) writer.stamp(expireAtMs).bytes(value);
-  return writer.done();
+  if (value !== undefined) writer.timestamp(expireAtMs).bytes(value);
+  return writer.finish();
 }
 
 function opOf(what: Forwarded): number {
@@ -78,7 +78,7 @@ function readForwarded(reader: ByteReader, op: number, w: number): Forwarded {
     }
     case ops.put: {
       const context = readVersionVector(reader);
-      const expireAtMs = reader.instant();
+      const expireAtMs = reader.timeMs();
       return { op: 'put', request: { context, expireAtMs, value: reader.rest(), w } };
     }
     case ops.remove: {
@@ -98,9 +98,9 @@ export function encodeUpdateResult(result: UpdateResult): Buffer {
   const writer = new ByteWriter(64 + valueBytes + vv.length * dotBytes).byte(flags);
   addVersionVector(writer, vv);
   for (const shown of [before, after]) {
-    if (shown !== undefined) writer.stamp(shown.expireAtMs).text(shown.bytes);
+    if (shown !== undefined) writer.timestamp(shown.expireAtMs).lengthPrefixed(shown.bytes);
   }
-  return writer.done();
+  return writer.finish();
 }
 
 /** The result does not reference `body`. */
@@ -114,12 +114,12 @@ export function decodeUpdateResult(body: Buffer): UpdateResult {
 }
 
 function readVisible(reader: ByteReader): Visible {
-  const expireAtMs = reader.instant();
+  const expireAtMs = reader.timeMs();
   return { expireAtMs, bytes: reader.copy(reader.varint()) };
 }
 
 export function encodeVersionVector(vv: VersionVector): Buffer {
-  return addVersionVector(new ByteWriter(4 + vv.length * dotBytes), vv).done();
+  return addVersionVector(new ByteWriter(4 + vv.length * dotBytes), vv).finish();
 }
 
 export function decodeVersionVector(body: Buffer): VersionVector {

@@ -1,6 +1,6 @@
 /** Coordinates the writes that other nodes forward (`forward.ts`). */
 import { NotCoordinator, RedisError } from '../../../base/errors.ts';
-import { after, Deferred, type Later, outcomeOf } from '../../../base/later.ts';
+import { andThen, Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
 import type { System } from '../../../base/runtime/ports.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { UnderWay } from '../../../cluster/leadership/under-way.ts';
@@ -18,7 +18,7 @@ import { decodeForward, encodeUpdateResult, encodeVersionVector } from './forwar
 import type { WriteCoordinator } from './write-coordinator.ts';
 
 export interface ForwardServiceDeps {
-  readonly catchUp: (member: number) => Later<void>;
+  readonly catchUp: (member: number) => MaybePromise<void>;
   readonly replica: Replica;
   readonly ring: RingView;
   readonly succession: LeadershipView;
@@ -49,7 +49,7 @@ export class ForwardService {
    * rejected because its sender has given up. For a batch, `body` is one of the writes in the
    * message.
    */
-  execute(message: Request, body: Buffer = message.body): Later<Buffer> {
+  execute(message: Request, body: Buffer = message.body): MaybePromise<Buffer> {
     const { from, ageMs } = message;
     const request = decodeForward(body);
     const { options } = request;
@@ -66,9 +66,9 @@ export class ForwardService {
     const refusal = new RedisError(
       'CLUSTERDOWN failed to fetch the ring layout used by the request; nothing was written',
     );
-    outcomeOf(
+    runWithCallbacks(
       () => catchUp(ring.numberOf(from) ?? ring.self),
-      () => caughtUp.settle(),
+      () => caughtUp.resolve(),
       () => caughtUp.fail(refusal),
     );
     return caughtUp.then(execute);
@@ -79,7 +79,7 @@ export class ForwardService {
    * coordinating. The request is rejected if this node stalled or stepped down meanwhile, because
    * it may have been retried elsewhere.
    */
-  #inTurn(request: ForwardRequest): () => Later<Buffer> {
+  #inTurn(request: ForwardRequest): () => MaybePromise<Buffer> {
     const { place, options } = request;
     const { system, succession } = this.#parts;
     const cameAtMs = system.clock.monotonicMs();
@@ -90,22 +90,22 @@ export class ForwardService {
     return () => this.#gates.pass(place.slot, () => succession.run(execute, place.slot));
   }
 
-  #coordinate(request: ForwardRequest): Later<Buffer> {
+  #coordinate(request: ForwardRequest): MaybePromise<Buffer> {
     refuseStale(request, this.#parts.ring.oldest);
     return this.#parts.underWay.watch(this.#decide(request));
   }
 
-  #decide({ place, options, what }: ForwardRequest): Later<Buffer> {
+  #decide({ place, options, what }: ForwardRequest): MaybePromise<Buffer> {
     if (what.op === 'put') {
       const request = ownRequest(what.request);
-      return after(this.#here.put(place, request, options), encodeVersionVector);
+      return andThen(this.#here.put(place, request, options), encodeVersionVector);
     }
     const { update, context } = what;
     const plain = context === undefined && readsNothing(update);
     const written =
       (plain ? this.#here.overwrite(place, update, options.w) : undefined) ??
       this.#here.update(place, ownUpdate(update), options, context);
-    return after(written, plain ? encodePlainResult : encodeUpdateResult);
+    return andThen(written, plain ? encodePlainResult : encodeUpdateResult);
   }
 }
 

@@ -7,8 +7,8 @@
  * The receiver executes or rejects the write and never forwards it again.
  */
 import { isUnavailable, NotCoordinator, RedisError, StoreError } from '../../../base/errors.ts';
-import { Deferred, type Later, outcomeOf } from '../../../base/later.ts';
-import { pushed } from '../../../base/lists.ts';
+import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
+import { appendItem } from '../../../base/lists.ts';
 import type { Cohort } from '../../../cluster/leadership/under-way.ts';
 import { isRefusedWith, PeerError } from '../../../cluster/transport/transport.ts';
 import type { Place } from '../../../storage/records/place.ts';
@@ -25,7 +25,7 @@ import { encodeForward, type Forwarded, restamped } from './forward-messages.ts'
 import type { Needs } from './write-coordinator.ts';
 
 interface ForwardParts extends AskingParts {
-  readonly catchUp: (member: number) => Later<void>;
+  readonly catchUp: (member: number) => MaybePromise<void>;
   readonly counts: OperationCounts;
   readonly hedge: DelayLine;
   readonly replica: Replica;
@@ -50,7 +50,7 @@ export interface ForwardPlan<T> {
   readonly what: Forwarded;
   readonly decode: (body: Buffer) => T;
   /** Executes the write on this node. */
-  readonly here: () => Later<T>;
+  readonly here: () => MaybePromise<T>;
 }
 
 /**
@@ -115,11 +115,11 @@ class Forwarding<T> {
       this.#handedOver();
       return;
     }
-    this.#tried = pushed(this.#tried, member);
+    this.#tried = appendItem(this.#tried, member);
     this.#open += 1;
-    outcomeOf(
+    runWithCallbacks(
       () => this.#ask(member, leftMs),
-      (value) => this.answer.settle(value),
+      (value) => this.answer.resolve(value),
       (error) => this.#failed(member, error),
     );
   }
@@ -164,7 +164,7 @@ class Forwarding<T> {
     this.#fail(this.#open > 0 ? unanswered : (this.#failure ?? this.#noCoordinator()));
   }
 
-  #ask(member: number, leftMs: number): Later<T> {
+  #ask(member: number, leftMs: number): MaybePromise<T> {
     const { ring, transport, counts } = this.#parts;
     if (member === ring.self) return this.#plan.here();
     counts.forwards += 1;
@@ -183,7 +183,7 @@ class Forwarding<T> {
     if (!this.answer.pending) return;
     if (isStale(error)) {
       const goOn = (): void => this.#startAgain();
-      outcomeOf(() => this.#parts.catchUp(member), goOn, goOn);
+      runWithCallbacks(() => this.#parts.catchUp(member), goOn, goOn);
       return;
     }
     if (this.#plan.repeatable && this.#isBrokenLink(member, error)) {

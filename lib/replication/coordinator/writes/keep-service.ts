@@ -6,9 +6,9 @@
  * With the `synced` flag it is acknowledged only after an fsync, because the sender will then
  * delete its copy (rule: sync before delete).
  */
-import { emptyBytes, own } from '../../../base/bytes.ts';
+import { emptyBytes, ownedCopy } from '../../../base/bytes.ts';
 import { RedisError } from '../../../base/errors.ts';
-import { after, Deferred, type Later, outcomeOf } from '../../../base/later.ts';
+import { andThen, Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { type PeerId, type Request, refusalText } from '../../../cluster/transport/transport.ts';
 import type { Record } from '../../../model/causal/record.ts';
@@ -48,7 +48,7 @@ export class KeepService {
     this.#parts = parts;
   }
 
-  replicate({ from, body }: Request): Later<Buffer> {
+  replicate({ from, body }: Request): MaybePromise<Buffer> {
     return this.#from(from, () => this.#replicate(decodeReplicate(body)));
   }
 
@@ -61,7 +61,7 @@ export class KeepService {
     return elements.news.isIdle ? store() : elements.absorbing(member, store);
   }
 
-  #replicate(request: ReplicateRequest): Later<Buffer> {
+  #replicate(request: ReplicateRequest): MaybePromise<Buffer> {
     const written = this.#succeed(request);
     return written === undefined ? this.#absorb(request) : written.answer(encodeHeld(undefined));
   }
@@ -79,7 +79,7 @@ export class KeepService {
     return replica.applySuccessor(place, request.bytes);
   }
 
-  #absorb(request: ReplicateRequest): Later<Buffer> {
+  #absorb(request: ReplicateRequest): MaybePromise<Buffer> {
     const { replica, store, ring } = this.#parts;
     const { place, flags, bytes } = request;
     refuseStale(request, ring.version);
@@ -87,19 +87,19 @@ export class KeepService {
     replica.hearFlush(place.db, request.flushStamp);
     // Copy the bytes if the merged record will be returned after the commit, since it may reference
     // them.
-    const kept = (flags & replicateFlags.trade) === 0 ? bytes : own(bytes);
+    const kept = (flags & replicateFlags.trade) === 0 ? bytes : ownedCopy(bytes);
     const brought = decodeRecord(kept);
     const isLate = (flags & (replicateFlags.synced | replicateFlags.trade)) !== 0;
     const access = isLate ? accessOfLate(ring) : 'overwrite';
-    const merged = after(replica.absorbIfFits(place, brought, access), (held) =>
+    const merged = andThen(replica.absorbIfFits(place, brought, access), (held) =>
       encodeHeld(this.#answerTo(brought, held, flags)),
     );
     if ((flags & replicateFlags.synced) === 0) return merged;
-    return after(merged, (answer) => store.sync().then(() => answer));
+    return andThen(merged, (answer) => store.sync().then(() => answer));
   }
 
   /** Handles a batch, treating each write like a separate `replicate` request. */
-  replicateAll({ from, body }: Request): Later<Buffer> {
+  replicateAll({ from, body }: Request): MaybePromise<Buffer> {
     return this.#from(from, () => this.#replicateAll(decodeReplicateAll(body)));
   }
 
@@ -107,14 +107,14 @@ export class KeepService {
    * Responds once all writes have completed. Commits are ordered, so only the last fast-path write
    * needs to be awaited.
    */
-  #replicateAll(requests: readonly ReplicateRequest[]): Later<Buffer> {
+  #replicateAll(requests: readonly ReplicateRequest[]): MaybePromise<Buffer> {
     this.#parts.replica.prefetchOf(requests);
     const answer = new Deferred<Buffer>();
     const codes = Buffer.alloc(requests.length, replicated.kept);
     let open = 1;
     const end = (): void => {
       open -= 1;
-      if (open === 0) answer.settle(codes);
+      if (open === 0) answer.resolve(codes);
     };
     let last: Pending | undefined;
     for (let at = 0; at < requests.length; at += 1) {
@@ -125,7 +125,7 @@ export class KeepService {
         continue;
       }
       open += 1;
-      outcomeOf(
+      runWithCallbacks(
         () => this.#absorb(request),
         (held) => {
           codes[at] = held[0] ?? replicated.refused;
@@ -139,7 +139,7 @@ export class KeepService {
       );
     }
     if (last === undefined) end();
-    else last.listen({ settle: end, fail: (error) => answer.fail(error) });
+    else last.listen({ resolve: end, fail: (error) => answer.fail(error) });
     return answer;
   }
 
@@ -151,14 +151,14 @@ export class KeepService {
     return held;
   }
 
-  hint({ body }: Request): Later<Buffer> {
+  hint({ body }: Request): MaybePromise<Buffer> {
     const { hints, replica, ring } = this.#parts;
     const request = decodeHint(body);
     const { target, place, record } = request;
     refuseStale(request, ring.version);
     replica.hearFlush(place.db, request.flushStamp);
     const kept = hints.keep(target, place, record, 'load-bearing');
-    return after(kept, () => emptyBytes);
+    return andThen(kept, () => emptyBytes);
   }
 }
 

@@ -13,7 +13,7 @@
  */
 import { assert } from '../../../base/assert.ts';
 import { NotCoordinator, RedisError, StoreError } from '../../../base/errors.ts';
-import { Deferred, type Later, outcomeOf } from '../../../base/later.ts';
+import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
 import type { Cohort } from '../../../cluster/leadership/under-way.ts';
 import { merge, type Record, type Sibling } from '../../../model/causal/record.ts';
 import { encodeRecord, recordBytes } from '../../../model/causal/record-codec.ts';
@@ -92,7 +92,7 @@ export class QuorumWrite implements WaitLimit {
     const answer = new Deferred<UpdateResult>();
     const expire = (): void => {
       this.isOver = true;
-      this.over?.settle();
+      this.over?.resolve();
       answer.fail(this.#lateness());
     };
     const deadline = atDeadline(
@@ -101,12 +101,12 @@ export class QuorumWrite implements WaitLimit {
       expire,
       this.#startedAtMs,
     );
-    outcomeOf(
+    runWithCallbacks(
       () => this.#run(),
       (result) => {
         this.#decision.end();
         deadline.cancel();
-        answer.settle(result);
+        answer.resolve(result);
       },
       (error) => {
         this.#decision.end();
@@ -130,7 +130,7 @@ export class QuorumWrite implements WaitLimit {
     return coverUnseen(this.#tools, this.#place, this.#plan, first, unseen);
   }
 
-  #decided(): Later<Decided> {
+  #decided(): MaybePromise<Decided> {
     const { lent } = this.#tools;
     if (lent.areOpen) return this.#decideInTurn();
     return lent.pass(this.#place.slot, () => this.#decideInTurn());
@@ -151,7 +151,7 @@ export class QuorumWrite implements WaitLimit {
     }
   }
 
-  #reachable(): Later<void> {
+  #reachable(): MaybePromise<void> {
     // A second round cannot be rejected, because the value has already been written.
     if (!this.#isFirstRound) return undefined;
     return this.#tools.waits.untilReady(this.#place, this.#plan.w, this.#layout, this);
@@ -232,15 +232,15 @@ export class QuorumWrite implements WaitLimit {
       const sent = record ?? (this.#plan.sendsAlways ? current.record : undefined);
       if (sent !== undefined) {
         delivery = this.#send(sent);
-        decided.settle({ result, delivery });
+        decided.resolve({ result, delivery });
       }
       return record === undefined || record === current.record ? { result } : { record, result };
     };
-    outcomeOf(
+    runWithCallbacks(
       () => this.#commit(decideAndSend),
       (result) => {
-        delivery?.settle();
-        decided.settle({ result, delivery });
+        delivery?.resolve();
+        decided.resolve({ result, delivery });
       },
       (error) => {
         delivery?.fail(error);
@@ -251,7 +251,7 @@ export class QuorumWrite implements WaitLimit {
   }
 
   /** Updates the local record or, on a fallback, the hint for an unavailable owner. */
-  #commit(decide: WritePlan['decide']): Later<UpdateResult> {
+  #commit(decide: WritePlan['decide']): MaybePromise<UpdateResult> {
     const { replica, hints, ring } = this.#tools.parts;
     const { isPlain, r } = this.#plan;
     const share = this.#share;

@@ -2,7 +2,7 @@
  * Single-record repairs for anti-entropy (replication/antientropy/exchange.ts): synchronizing a
  * record between two owners, and replacing a corrupt local record.
  */
-import type { Later } from '../../../base/later.ts';
+import type { MaybePromise } from '../../../base/later.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Transport } from '../../../cluster/transport/transport.ts';
 import { emptyRecord, type Record } from '../../../model/causal/record.ts';
@@ -38,7 +38,7 @@ export async function trade(
   const body = encodeReplicate(writeHead(parts, place), replicateFlags.trade, record);
   await transport
     .call(ring.idOf(member), peerKinds.replicate, body, timeoutMs)
-    .then((answer): Later<unknown> => {
+    .then((answer): MaybePromise<unknown> => {
       const held = decodeHeld(answer);
       return held && replica.absorbIfFits(place, held);
     });

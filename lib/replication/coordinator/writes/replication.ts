@@ -13,7 +13,7 @@
  * produced, so resending is idempotent.
  */
 import type { RedisError } from '../../../base/errors.ts';
-import { Deferred, type Later, nothing, outcomeOf } from '../../../base/later.ts';
+import { Deferred, type MaybePromise, noop, runWithCallbacks } from '../../../base/later.ts';
 import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
@@ -40,7 +40,7 @@ import { uncertain } from '../common/unanswered.ts';
 
 export interface ReplicationParts extends AskingParts {
   readonly background: AdmissionController;
-  readonly catchUp: (member: number) => Later<void>;
+  readonly catchUp: (member: number) => MaybePromise<void>;
   readonly counts: OperationCounts;
   readonly hedge: DelayLine;
   readonly hints: HintStore;
@@ -177,7 +177,7 @@ export class Replication implements Delivery, Waiting {
     this.#secondLook = hedge.add(this, this.#startedAtMs);
   }
 
-  settle(): void {
+  resolve(): void {
     this.#held(this.#parts.ring.self, this.#ownShare);
   }
 
@@ -223,7 +223,7 @@ export class Replication implements Delivery, Waiting {
   #holdHere(): void {
     const { ring, replica } = this.#parts;
     this.#heard.push(ring.self);
-    outcomeOf(
+    runWithCallbacks(
       () => behindDecision(() => replica.absorb(this.#place, this.record)),
       () => this.#held(ring.self, ring.self),
       () => this.#missed(),
@@ -249,7 +249,7 @@ export class Replication implements Delivery, Waiting {
     const keep = (kind: HintKind) =>
       behindDecision(() => hints.keep(target, this.#place, this.record, kind));
     if (fallback === undefined) {
-      outcomeOf(() => keep('courtesy'), nothing, nothing);
+      runWithCallbacks(() => keep('courtesy'), noop, noop);
       return;
     }
     const version = ring.version;
@@ -264,7 +264,7 @@ export class Replication implements Delivery, Waiting {
         this.#hint(owner);
         this.#missed();
       };
-      outcomeOf(() => keep('load-bearing'), kept, goOn);
+      runWithCallbacks(() => keep('load-bearing'), kept, goOn);
       return;
     }
     const body = encodeHint(writeHead(this.#parts, this.#place), target, this.record);
@@ -287,7 +287,7 @@ export class Replication implements Delivery, Waiting {
       else giveUp();
       this.#missed();
     };
-    if (isStale(error)) outcomeOf(() => this.#parts.catchUp(member), goOn, goOn);
+    if (isStale(error)) runWithCallbacks(() => this.#parts.catchUp(member), goOn, goOn);
     else {
       giveUp();
       this.#missed();
@@ -370,7 +370,7 @@ export class Replication implements Delivery, Waiting {
       background.observe(system.clock.monotonicMs() - this.#startedAtMs);
       if (this.#hintCounted) this.#parts.counts.writesSloppy += 1;
       this.#secondLook?.cancel();
-      this.outcome.settle(this.#unseen);
+      this.outcome.resolve(this.#unseen);
     }
   }
 
@@ -391,7 +391,7 @@ const noMembers: readonly number[] = [];
  * Defers a local write until the current write has finished executing. That write is still reading
  * the row that it replaces, and the cache could reuse the row's memory.
  */
-export function behindDecision<T>(write: () => Later<T>): Promise<T> {
+export function behindDecision<T>(write: () => MaybePromise<T>): Promise<T> {
   return Promise.resolve().then(write);
 }
 

@@ -11,7 +11,7 @@
  * copies (`borrowed.ts`).
  */
 import { RedisError } from '../../../base/errors.ts';
-import type { Deferred, Later } from '../../../base/later.ts';
+import type { Deferred, MaybePromise } from '../../../base/later.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Update } from '../../../model/strings/update.ts';
 import type { Place } from '../../../storage/records/place.ts';
@@ -66,7 +66,7 @@ export class WriteCoordinator {
    * Fast path for a plain SET of a cached record. `value` is borrowed for the call. Returns
    * undefined if the caller must use `update` instead.
    */
-  overwrite(place: Place, value: BlindSet, w: number): Later<UpdateResult> | undefined {
+  overwrite(place: Place, value: BlindSet, w: number): MaybePromise<UpdateResult> | undefined {
     const { parts, waits, bundledWrites, lent, undecided } = this.#tools;
     const { ring, replica, system, decisions } = parts;
     if (!lent.areOpen || waits.mustWait(place, w) || ring.isDisputed) return undefined;
@@ -110,7 +110,7 @@ export class WriteCoordinator {
     update: Update,
     { w, r, sinceMs }: Needs,
     context: VersionVector | undefined,
-  ): Later<UpdateResult> {
+  ): MaybePromise<UpdateResult> {
     const valueBytes = 'bytes' in update ? update.bytes.length : 0;
     const isBlind = context === undefined && readsNothing(update);
     if (context === undefined && !isBlind) this.#refuseUnlessOwner(place);
@@ -130,7 +130,11 @@ export class WriteCoordinator {
   }
 
   /** Returns the client's context plus the new write. */
-  put(place: Place, request: PutRequest, { w, sinceMs }: Omit<Needs, 'r'>): Later<VersionVector> {
+  put(
+    place: Place,
+    request: PutRequest,
+    { w, sinceMs }: Omit<Needs, 'r'>,
+  ): MaybePromise<VersionVector> {
     const { replica, settings } = this.#tools.parts;
     const written = this.#write(place, {
       w,
@@ -147,7 +151,7 @@ export class WriteCoordinator {
   }
 
   /** Resolves once the writes now pending on these keys have executed. */
-  settled(places: readonly Place[]): Later<void> {
+  settled(places: readonly Place[]): MaybePromise<void> {
     return this.#tools.undecided.settled(places);
   }
 

@@ -4,7 +4,7 @@
  * Source: LevelDB's util/coding.h and util/crc32c.h.
  */
 import { varintBytes, writeVarint } from '../../../base/bytes.ts';
-import { crc32cOf } from '../../../base/crc32.ts';
+import { computeCrc32c } from '../../../base/crc32.ts';
 
 /**
  * Thrown when a file is too corrupt for LevelDB to open safely. The message becomes part of the
@@ -71,7 +71,7 @@ export class EngineReader {
 
 /** The checksum of bytes[start .. end) as LevelDB stores it. */
 export function maskedChecksum(bytes: Buffer, start: number, end: number): number {
-  const crc = crc32cOf(bytes, start, end, 0);
+  const crc = computeCrc32c(bytes, start, end, 0);
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
 }
 

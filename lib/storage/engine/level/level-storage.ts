@@ -16,8 +16,8 @@ import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { type Later, nothing } from '../../../base/later.ts';
-import { pause, type System } from '../../../base/runtime/ports.ts';
+import { type MaybePromise, noop } from '../../../base/later.ts';
+import { type System, sleepFor } from '../../../base/runtime/ports.ts';
 import { markerName, unreadName } from '../clean-stop.ts';
 import { familyRange } from '../keys.ts';
 import type {
@@ -124,7 +124,7 @@ export class LevelStorage implements Engine {
     this.#left = new LeftFiles(this.files, engineFiles, system.hashes.crc32);
   }
 
-  async open(_onFailure: OnFailure = nothing, purpose: Purpose = 'writes'): Promise<OpenNotes> {
+  async open(_onFailure: OnFailure = noop, purpose: Purpose = 'writes'): Promise<OpenNotes> {
     if (this.#level !== undefined) throw new StoreError('locked');
     await this.#prepare();
     await this.#checkOnce();
@@ -170,7 +170,7 @@ export class LevelStorage implements Engine {
 
   recent(): undefined {}
 
-  get(key: Buffer, isUrgent = false): Later<Buffer | undefined> {
+  get(key: Buffer, isUrgent = false): MaybePromise<Buffer | undefined> {
     const level = this.#open();
     this.#readsSinceProbe += 1;
     const isCold = this.#readMeanMs > coldReadMs && this.#readsSinceProbe < readsPerProbe;
@@ -190,7 +190,7 @@ export class LevelStorage implements Engine {
 
   async batch(changes: readonly RowChange[], sync: boolean): Promise<void> {
     const pauseMs = this.#pace.takePause();
-    if (pauseMs > 0) await pause(this.#system.timers, pauseMs);
+    if (pauseMs > 0) await sleepFor(this.#system.timers, pauseMs);
     try {
       const batch = this.#open().batch();
       let bytes = 0;
@@ -246,7 +246,7 @@ export class LevelStorage implements Engine {
     await this.compact(familyRange('batch'));
     let bytes = this.#upperLevelBytes();
     for (let polls = 0; bytes > levelOneBytesMax && polls < checkpointPollsMax; polls += 1) {
-      await pause(this.#system.timers, checkpointPollMs);
+      await sleepFor(this.#system.timers, checkpointPollMs);
       const before = bytes;
       bytes = this.#upperLevelBytes();
       if (bytes < before) polls = 0;

@@ -9,9 +9,9 @@
  * key is often gone before it would be flushed. Snapshots and all other cursors wait for earlier
  * writes to be flushed and then read the engine.
  */
-import { borrowedBytesMax, own } from '../../../base/bytes.ts';
+import { maxBorrowedBytes, ownedCopy } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { type Later, nothing } from '../../../base/later.ts';
+import { type MaybePromise, noop } from '../../../base/later.ts';
 import type { System, Timer } from '../../../base/runtime/ports.ts';
 import type {
   Cursor,
@@ -104,7 +104,7 @@ export class BufferedStorage implements Storage {
    * When opened for reads, replayed rows stay in the buffer and log, because flushing them needs
    * disk space.
    */
-  async open(onFailure: OnFailure = nothing, purpose: Purpose = 'writes'): Promise<OpenNotes> {
+  async open(onFailure: OnFailure = noop, purpose: Purpose = 'writes'): Promise<OpenNotes> {
     const { created, dropped } = await this.#engine.open((error) => {
       this.#opening?.mover.fail(error);
     }, purpose);
@@ -145,7 +145,7 @@ export class BufferedStorage implements Storage {
   }
 
   async close(): Promise<void> {
-    await this.#writing?.catch(nothing);
+    await this.#writing?.catch(noop);
     const opening = this.#opening;
     this.#opening = undefined;
     this.#quietTimer?.cancel();
@@ -157,21 +157,21 @@ export class BufferedStorage implements Storage {
         () => false,
       );
       await mover.stop(new StoreError('closed'));
-      if (isEmpty) await this.#engine.sync().then(() => log.forgetAll(), nothing);
+      if (isEmpty) await this.#engine.sync().then(() => log.forgetAll(), noop);
       await log.close();
     }
     await this.#engine.close();
   }
 
-  get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined> {
+  get(key: Buffer, isUrgent?: boolean): MaybePromise<Buffer | undefined> {
     const row = this.#open().buffer.get(key);
     if (row === undefined) return this.#engine.get(key, isUrgent);
-    return row === 'deleted' ? undefined : own(row);
+    return row === 'deleted' ? undefined : ownedCopy(row);
   }
 
   recent(key: Buffer): Buffer | 'deleted' | undefined {
     const row = this.#opening?.buffer.get(key);
-    return typeof row === 'object' && row.length > borrowedBytesMax ? undefined : row;
+    return typeof row === 'object' && row.length > maxBorrowedBytes ? undefined : row;
   }
 
   batch(changes: readonly RowChange[], sync: boolean): Promise<void> {

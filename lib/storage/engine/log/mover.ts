@@ -78,7 +78,7 @@ export class Mover {
     const reached = new Deferred<void>();
     const position = this.#buffer.end;
     if (this.#failure !== undefined) reached.fail(this.#failure);
-    else if (position === this.#buffer.start) reached.settle();
+    else if (position === this.#buffer.start) reached.resolve();
     else {
       this.#waiters.push({ position, reached });
       this.#moveTo(position);
@@ -160,9 +160,9 @@ export class Mover {
   #tell(position: number): void {
     const room = this.#room;
     this.#room = new Deferred();
-    room.settle();
+    room.resolve();
     while ((this.#waiters[0]?.position ?? Number.POSITIVE_INFINITY) <= position) {
-      this.#waiters.shift()?.reached.settle();
+      this.#waiters.shift()?.reached.resolve();
     }
   }
 

@@ -14,9 +14,9 @@
  * Positions count all bytes ever added, so they increase monotonically.
  */
 import { assert } from '../../../base/assert.ts';
-import { copyInto, own, view, viewOf } from '../../../base/bytes.ts';
-import { PlaceIndex } from '../../../base/place-index.ts';
-import { fetched } from '../../../base/prefetch.ts';
+import { arrayBufferView, copyInto, ownedCopy, view } from '../../../base/bytes.ts';
+import { OffsetIndex } from '../../../base/place-index.ts';
+import { consumePrefetched } from '../../../base/prefetch.ts';
 import { hashOfRowKey } from '../keys.ts';
 import type { Range, RowChange } from '../storage.ts';
 import {
@@ -58,7 +58,7 @@ export class ObjectBuffer {
   readonly #words: DataView;
   /** The same memory as native-endian words, used only for prefetching and comparison. */
   readonly #aligned: Uint32Array;
-  readonly #index = new PlaceIndex();
+  readonly #index = new OffsetIndex();
   /** Scratch space for prefetching. Holds a frame's key hashes, then the matching entry offsets. */
   readonly #ahead = new Uint32Array(aheadMax);
   /** Number of entries in each key family, indexed by the first key byte. */
@@ -144,7 +144,7 @@ export class ObjectBuffer {
       this.#count(key, 1);
       if (cell < 0) this.#index.insert(hash, entry / 8);
       else {
-        this.#words.setUint32(this.#index.placeAt(cell) * 8 + successorAt, entry / 8 + 1, true);
+        this.#words.setUint32(this.#index.offsetAt(cell) * 8 + successorAt, entry / 8 + 1, true);
         this.#index.move(cell, entry / 8);
       }
       const list = listOf(this.#bytes, key);
@@ -167,14 +167,14 @@ export class ObjectBuffer {
       const list = listOf(this.#bytes, entry + entryHeadBytes);
       if (list >= 0) sum ^= lists[list] as number;
     }
-    count = this.#index.firstPlaces(ahead, count, ahead);
+    count = this.#index.firstOffsets(ahead, count, ahead);
     const words = this.#aligned;
     const mask = words.length - 1;
     for (let at = 0; at < count; at += 1) {
       const word = (ahead[at] as number) * 2;
       sum ^= (words[word] as number) ^ (words[(word + keyWords) & mask] as number);
     }
-    fetched(sum);
+    consumePrefetched(sum);
   }
 
   /** Returns a view of the row, or undefined if the key is not in the buffer. */
@@ -182,10 +182,10 @@ export class ObjectBuffer {
     if (this.#index.count === 0) return undefined;
     const cell = this.#find(hashOfRowKey(key, this.#secret), key, 0, key.length);
     if (cell < 0) return undefined;
-    const entry = this.#index.placeAt(cell) * 8;
+    const entry = this.#index.offsetAt(cell) * 8;
     const length = this.#rowLength(entry);
     if (length === deletedLength) return 'deleted';
-    return viewOf(this.#memory, entry + entryHeadBytes + key.length, length);
+    return arrayBufferView(this.#memory, entry + entryHeadBytes + key.length, length);
   }
 
   /** Whether the buffer may have rows in the range. */
@@ -222,7 +222,7 @@ export class ObjectBuffer {
       if (this.#u32(entry + successorAt) !== 0) continue;
       if (this.#isBelow(entry, from) || !this.#isBelow(entry, to)) continue;
       const { key, row } = this.#changeAt(entry);
-      found.push({ key: own(key), row: row && own(row) });
+      found.push({ key: ownedCopy(key), row: row && ownedCopy(row) });
     }
     return found.sort((a, b) => a.key.compare(b.key));
   }
@@ -235,7 +235,7 @@ export class ObjectBuffer {
         if (this.#u32(entry + successorAt) !== 0) continue;
         if (this.#isBelow(entry, from) || !this.#isBelow(entry, to)) continue;
         const { key, row } = this.#changeAt(entry);
-        found.push({ key: own(key), row: row && own(row) });
+        found.push({ key: ownedCopy(key), row: row && ownedCopy(row) });
       }
     });
     const sign = reverse ? -1 : 1;
@@ -325,8 +325,8 @@ export class ObjectBuffer {
     const start = entry + entryHeadBytes;
     const keyEnd = start + this.#u32(entry + 4);
     return {
-      key: viewOf(this.#memory, start, keyEnd - start),
-      row: length === deletedLength ? undefined : viewOf(this.#memory, keyEnd, length),
+      key: arrayBufferView(this.#memory, start, keyEnd - start),
+      row: length === deletedLength ? undefined : arrayBufferView(this.#memory, keyEnd, length),
     };
   }
 
@@ -339,7 +339,7 @@ export class ObjectBuffer {
   #find(hash: number, source: Buffer, start: number, length: number): number {
     const index = this.#index;
     for (let cell = index.first(hash); cell >= 0; cell = index.next(cell, hash)) {
-      const entry = index.placeAt(cell) * 8;
+      const entry = index.offsetAt(cell) * 8;
       if (this.#u32(entry + 4) === length && this.#isAt(entry, source, start, length)) return cell;
     }
     return -1;

@@ -9,7 +9,7 @@
  * is retried later.
  */
 import { StoreError } from '../../../base/errors.ts';
-import { Deferred, type Later, nothing } from '../../../base/later.ts';
+import { Deferred, type MaybePromise, noop } from '../../../base/later.ts';
 import type { Timer, Timers } from '../../../base/runtime/ports.ts';
 import type {
   Cursor,
@@ -47,7 +47,7 @@ export class RenewedEngine implements Storage {
   readonly files: SmallFiles;
   readonly #engine: Engine;
   readonly #options: RenewalOptions;
-  #onFailure: OnFailure = nothing;
+  #onFailure: OnFailure = noop;
   #looks: Timer | undefined;
   #renewal: Promise<void> | undefined;
   #firstHistoryBytes = 0;
@@ -69,8 +69,8 @@ export class RenewedEngine implements Storage {
   }
 
   /** `onFailure` is called if a later reopen fails or loses data. */
-  async open(onFailure: OnFailure = nothing, purpose: Purpose = 'writes'): Promise<OpenNotes> {
-    const notes = await this.#engine.open(nothing, purpose);
+  async open(onFailure: OnFailure = noop, purpose: Purpose = 'writes'): Promise<OpenNotes> {
+    const notes = await this.#engine.open(noop, purpose);
     this.#onFailure = onFailure;
     this.#firstHistoryBytes = await this.#engine.historyBytes();
     const { timers, lookEveryMs } = this.#options;
@@ -86,7 +86,7 @@ export class RenewedEngine implements Storage {
 
   recent(): undefined {}
 
-  get(key: Buffer, isUrgent?: boolean): Later<Buffer | undefined> {
+  get(key: Buffer, isUrgent?: boolean): MaybePromise<Buffer | undefined> {
     if (!this.#isClosed) return this.#engine.get(key, isUrgent);
     return this.#afterRenewal(() => this.#engine.get(key));
   }
@@ -151,11 +151,11 @@ export class RenewedEngine implements Storage {
       if (!isRunning) return;
       isRunning = false;
       this.#running -= 1;
-      if (this.#running === 0) this.#ended.settle();
+      if (this.#running === 0) this.#ended.resolve();
     };
   }
 
-  #afterRenewal<T>(work: () => Later<T>): Promise<T> {
+  #afterRenewal<T>(work: () => MaybePromise<T>): Promise<T> {
     return new Promise((settle) => {
       this.#waiting?.push(() => settle((async () => work())()));
     });
@@ -203,7 +203,7 @@ export class RenewedEngine implements Storage {
   async #haveEnded(): Promise<boolean> {
     this.#ended = new Deferred();
     if (this.#running === 0) return true;
-    const timer = this.#options.timers.after(drainMs, () => this.#ended.settle());
+    const timer = this.#options.timers.after(drainMs, () => this.#ended.resolve());
     await this.#ended;
     timer.cancel();
     return this.#running === 0;

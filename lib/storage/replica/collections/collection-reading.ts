@@ -3,9 +3,9 @@
  * buffered and applied at the end.
  */
 
-import { own } from '../../../base/bytes.ts';
+import { ownedCopy } from '../../../base/bytes.ts';
 import { hashableKey } from '../../../base/hashable.ts';
-import { Deferred, isLater, type Later, nothing } from '../../../base/later.ts';
+import { Deferred, isPromise, type MaybePromise, noop } from '../../../base/later.ts';
 import type { Dot } from '../../../model/causal/version-vector.ts';
 import { crateRange, elementRange, isCrate } from '../../engine/element-keys.ts';
 import type { Put, Range } from '../../engine/storage.ts';
@@ -102,7 +102,7 @@ export class CollectionReading {
     // Chunks are loaded first and only from storage, so wait for them to commit.
     if (crates.length > 0) await Promise.all(crates);
     const admitted = this.#budget?.start(this);
-    if (isLater(admitted)) await admitted;
+    if (isPromise(admitted)) await admitted;
     try {
       await this.#readAll();
     } finally {
@@ -146,13 +146,13 @@ export class CollectionReading {
   }
 
   #note({ id, storageKey }: Place, row: Buffer | undefined): void {
-    this.#changes.set(id, { storageKey: own(storageKey), row });
+    this.#changes.set(id, { storageKey: ownedCopy(storageKey), row });
   }
 
   /** Records a concurrent write to the metadata row. `row` is undefined if it was removed. */
   headChanged(row: Buffer | undefined): void {
     if (row === undefined) this.#isVoid = true;
-    else this.#headRow = own(row);
+    else this.#headRow = ownedCopy(row);
   }
 
   /** Discards the result of this load after a change that cannot be tracked. */
@@ -187,7 +187,7 @@ export class CollectionReading {
   async #readRows(
     range: Range,
     count: number,
-    take: (rows: readonly Put[]) => Later<void>,
+    take: (rows: readonly Put[]) => MaybePromise<void>,
   ): Promise<void> {
     if (this.abandonedAtBytes > 0) return;
     const cursor = this.#store.cursor(range);
@@ -207,16 +207,16 @@ export class CollectionReading {
           break;
         }
         const resumed = this.#budget?.grow(this, bytes);
-        if (isLater(resumed)) await resumed;
+        if (isPromise(resumed)) await resumed;
       }
     } finally {
-      await page.then(nothing, nothing);
+      await page.then(noop, noop);
       await cursor.close();
     }
   }
 
   #passOver(corrupt: readonly Put[]): void {
-    const places = corrupt.map(({ key }) => placeBehind(this.#head, own(key)));
+    const places = corrupt.map(({ key }) => placeBehind(this.#head, ownedCopy(key)));
     this.#collection.holes = [...this.#collection.holes, ...places].slice(0, holesMax);
     this.#ports.damaged();
   }

@@ -6,7 +6,7 @@
  * therefore one write, and elements added concurrently survive the delete (rule: collection merge).
  */
 import { assert } from '../../../base/assert.ts';
-import { textIn } from '../../../base/bytes.ts';
+import { readLatin1 } from '../../../base/bytes.ts';
 import { siblingKind } from '../../../model/causal/record.ts';
 import {
   decodeVersionVector,
@@ -252,7 +252,7 @@ export class Collection {
     this.seen = join(this.seen, decodeVersionVector(row, start));
     if (siblings === 0 || kind !== siblingKind.value) return undefined;
     if (covered(this.#cleared, { actor: dotActor, stamp: dotStamp })) return undefined;
-    return textIn(row, valueStart, valueEnd);
+    return readLatin1(row, valueStart, valueEnd);
   }
 
   #decodedValueIn(row: Buffer): string | undefined {
@@ -335,7 +335,7 @@ export class Collection {
 }
 
 function nameIn(storageKey: Buffer, headEnd: number): string {
-  return textIn(storageKey, headEnd + 1, storageKey.length);
+  return readLatin1(storageKey, headEnd + 1, storageKey.length);
 }
 
 function stampOf(vv: VersionVector, actor: number): Stamp {

@@ -2,9 +2,9 @@
  * Loads collections into memory on first use. A cached collection tracks every write to its
  * elements, committed or not and from any source, until it is evicted (held-collections.ts).
  */
-import { own } from '../../../base/bytes.ts';
+import { ownedCopy } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { type Later, nothing, outcomeOf } from '../../../base/later.ts';
+import { type MaybePromise, noop, runWithCallbacks } from '../../../base/later.ts';
 import { LinkedMap } from '../../../base/linked-map.ts';
 import type { Stamp } from '../../../model/causal/stamp-clock.ts';
 import { isCrate } from '../../engine/element-keys.ts';
@@ -136,25 +136,25 @@ export class Collections {
    * Loads a collection so that `find` returns it, unless the key is deleted in the meantime. `row`
    * is the key's latest row.
    */
-  load(head: Place, row: Buffer | undefined): Later<void> {
+  load(head: Place, row: Buffer | undefined): MaybePromise<void> {
     if (this.find(head, row) !== undefined) return undefined;
     return this.#demand(head, row);
   }
 
   /** Loads elements hidden by a concurrently written string, which ordinary commands never load. */
-  loadBelow(head: Place, row: Buffer | undefined): Later<void> {
+  loadBelow(head: Place, row: Buffer | undefined): MaybePromise<void> {
     if (row === undefined || !holdsString(row) || this.glance(head) !== undefined) return undefined;
     return this.#demand(head, row);
   }
 
-  #demand(head: Place, row: Buffer | undefined): Later<void> {
-    const reading = this.#readings.get(head.id) ?? this.#begin(head, row && own(row));
+  #demand(head: Place, row: Buffer | undefined): MaybePromise<void> {
+    const reading = this.#readings.get(head.id) ?? this.#begin(head, row && ownedCopy(row));
     reading.bytesMax = Number.POSITIVE_INFINITY;
     return reading.done;
   }
 
   /** Loads a collection that no command waits for, if it fits into the free part of the budget. */
-  loadAhead(head: Place, row: Buffer | undefined): Later<void> {
+  loadAhead(head: Place, row: Buffer | undefined): MaybePromise<void> {
     return this.#prefetch(head, row, this.#options.bytesMax - this.#held.bytes);
   }
 
@@ -163,14 +163,14 @@ export class Collections {
     return this.#abandoned.has(id);
   }
 
-  #prefetch(head: Place, row: Buffer | undefined, roomBytes: number): Later<void> {
+  #prefetch(head: Place, row: Buffer | undefined, roomBytes: number): MaybePromise<void> {
     if (this.find(head, row) !== undefined) return undefined;
     const running = this.#readings.get(head.id);
     if (running !== undefined) return running.done;
     const bytesMax = Math.max(roomBytes, loadBytesMin);
     // Retry only if much more memory is available than last time.
     if (bytesMax < 1.5 * (this.#abandoned.get(head.id) ?? 0)) return undefined;
-    const reading = this.#begin(head, row && own(row));
+    const reading = this.#begin(head, row && ownedCopy(row));
     reading.bytesMax = bytesMax;
     return reading.done;
   }
@@ -183,8 +183,8 @@ export class Collections {
     // Loads in flight may already have claimed the free space.
     const isRoomy = this.isRoomy && !this.#budget.isContended;
     if (!isRoomy && !this.#pace.admits()) return;
-    const ended = isRoomy ? nothing : () => this.#pace.loaded(this.#costInRows(head));
-    outcomeOf(() => this.#prefetch(head, row, this.#options.bytesMax), ended, ended);
+    const ended = isRoomy ? noop : () => this.#pace.loaded(this.#costInRows(head));
+    runWithCallbacks(() => this.#prefetch(head, row, this.#options.bytesMax), ended, ended);
   }
 
   /** The cost of the last load of a key. Large rows count as several. */
@@ -315,7 +315,7 @@ export class Collections {
           read.latest = this.#held.get(id)?.collection.latest;
           this.#held.keep(id, read);
         }
-        reading.done.settle();
+        reading.done.resolve();
       },
       (error: unknown) => {
         this.#readings.delete(id);

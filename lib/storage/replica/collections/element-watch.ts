@@ -2,8 +2,8 @@
  * Observes every write to collection elements and their keys. It keeps cached collections up to
  * date, wakes blocked commands, and queues keys for background cleanup (dead-elements.ts).
  */
-import { textIn } from '../../../base/bytes.ts';
-import { nothing } from '../../../base/later.ts';
+import { readLatin1 } from '../../../base/bytes.ts';
+import { noop } from '../../../base/later.ts';
 import type { Random } from '../../../base/runtime/ports.ts';
 import {
   compareVersions,
@@ -44,16 +44,16 @@ export class ElementWatch {
   readonly collections: Collections;
   readonly news: ElementNews;
   /** Called synchronously when an element is added, changed or removed, before the commit. */
-  onElement: (element: Place, isThere: boolean) => void = nothing;
+  onElement: (element: Place, isThere: boolean) => void = noop;
   /** Called before the commit when a key gets a new base snapshot. */
-  onFill: (head: Place) => void = nothing;
+  onFill: (head: Place) => void = noop;
   /**
    * Called before the commit when a whole collection is deleted or replaced. `kind` is its former
    * type.
    */
-  onEnd: (head: Place, kind: number) => void = nothing;
+  onEnd: (head: Place, kind: number) => void = noop;
   /** Called before the commit when a database is flushed. */
-  onFlush: () => void = nothing;
+  onFlush: () => void = noop;
   readonly #options: ElementWatchOptions;
   /** Collections that were deleted or replaced and have left dead element rows. */
   readonly #emptied = new Map<string, Place>();
@@ -206,7 +206,7 @@ export class ElementWatch {
 
   #tellOf(element: Place): void {
     const { id, storageKey } = headPlaceOf(element);
-    const name = textIn(element.storageKey, storageKey.length, element.storageKey.length);
+    const name = readLatin1(element.storageKey, storageKey.length, element.storageKey.length);
     this.news.changed(id, this.#source, name);
   }
 

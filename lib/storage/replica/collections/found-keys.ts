@@ -3,7 +3,7 @@
  * collections, those with snapshot chunks, and those with dead element rows that a previous process
  * did not finish removing.
  */
-import { nothing } from '../../../base/later.ts';
+import { noop } from '../../../base/later.ts';
 import { isCrate } from '../../engine/element-keys.ts';
 import { covers } from '../../records/head-row.ts';
 import { headPlaceOf, isElementOf, type Place } from '../../records/place.ts';
@@ -16,14 +16,14 @@ const cratedMin = 1000;
 
 export class FoundKeys {
   /** Called as soon as a collection is found to have `largeCollectionSize` elements. */
-  onLarge: (head: Place) => void = nothing;
+  onLarge: (head: Place) => void = noop;
   /** Called for each snapshot chunk, with the key of its collection. */
-  onCrate: (head: Place) => void = nothing;
+  onCrate: (head: Place) => void = noop;
   /**
    * Called with the collection's key for each element row that is superseded or has no metadata
    * record.
    */
-  onLeft: (head: Place) => void = nothing;
+  onLeft: (head: Place) => void = noop;
   #head: { readonly place: Place; readonly row: Buffer } | undefined;
   #last: Pick<Place, 'hash32' | 'slot'> = { hash32: 0, slot: 0 };
   #elements = 0;

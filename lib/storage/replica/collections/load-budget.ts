@@ -4,7 +4,7 @@
  * waits nor counts, which guarantees progress. Large loads stop at half of the budget, so that
  * small ones are not stuck behind them.
  */
-import { Deferred, type Later } from '../../../base/later.ts';
+import { Deferred, type MaybePromise } from '../../../base/later.ts';
 import { LinkedMap } from '../../../base/linked-map.ts';
 
 /** Allowance for the page that is being decoded and the page that is being fetched. */
@@ -28,7 +28,7 @@ export class LoadBudget {
   }
 
   /** Settles when the load may read its first page. */
-  start(load: object): Later<void> {
+  start(load: object): MaybePromise<void> {
     if (this.#queued.size === 0 && this.#sharedBytes() < this.#bytesMax) {
       this.#reserve(load, 0);
       return undefined;
@@ -39,7 +39,7 @@ export class LoadBudget {
   }
 
   /** Records that the load now holds `bytes`. Settles when it may read its next page. */
-  grow(load: object, bytes: number): Later<void> {
+  grow(load: object, bytes: number): MaybePromise<void> {
     if (bytes < pagesBytes) return undefined;
     this.#reserve(load, bytes);
     if (this.#mayGrow(load)) return undefined;
@@ -55,13 +55,13 @@ export class LoadBudget {
     for (const [other, resumed] of this.#paused) {
       if (!this.#mayGrow(other)) continue;
       this.#paused.delete(other);
-      resumed.settle();
+      resumed.resolve();
     }
     while (this.#queued.oldest !== undefined && this.#sharedBytes() < this.#bytesMax) {
       const { key: next, value: admitted } = this.#queued.oldest;
       this.#queued.delete(next);
       this.#reserve(next, 0);
-      admitted.settle();
+      admitted.resolve();
     }
   }
 

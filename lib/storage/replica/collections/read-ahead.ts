@@ -4,7 +4,7 @@
  * one at a time, and only while more than half of the collection cache is free. A load that
  * outgrows the free memory is abandoned.
  */
-import { type Later, nothing } from '../../../base/later.ts';
+import { type MaybePromise, noop } from '../../../base/later.ts';
 import { lastingPlace, type Place } from '../../records/place.ts';
 import { nonEmpty, type Rows } from '../rows/rows.ts';
 import type { Collections } from './collections.ts';
@@ -17,7 +17,7 @@ const missesMax = 3;
 
 export class ReadAhead {
   /** Called after each collection is preloaded. The next load waits for the result. */
-  onRead: (head: Place) => Later<unknown> = nothing;
+  onRead: (head: Place) => MaybePromise<unknown> = noop;
   readonly #rows: Rows;
   readonly #collections: Collections;
   /** Queued keys, by ID. */
@@ -38,7 +38,7 @@ export class ReadAhead {
     if (elements < largeMin || this.#waiting.size >= waitingMax) return;
     if (this.#collections.countOf(head) > 0 || !this.#collections.isRoomy) return;
     this.#waiting.set(head.id, lastingPlace(head));
-    if (!this.#isReading) this.#readAll().then(nothing, nothing);
+    if (!this.#isReading) this.#readAll().then(noop, noop);
   }
 
   async #readAll(): Promise<void> {

@@ -9,7 +9,7 @@
  * before its first row is submitted and removed once the row's deletion commits. Nothing is known
  * about a key without a list.
  */
-import { fromMapKey, mapKey, textIn } from '../../../base/bytes.ts';
+import { fromMapKey, mapKey, readLatin1 } from '../../../base/bytes.ts';
 import type { Put } from '../../engine/storage.ts';
 import { headPlaceOf, type Place, placeOfStorageKey } from '../../records/place.ts';
 
@@ -173,7 +173,7 @@ export class ElementLists {
 }
 
 function nameIn(storageKey: Buffer, head: Place): string {
-  return textIn(storageKey, head.storageKey.length, storageKey.length);
+  return readLatin1(storageKey, head.storageKey.length, storageKey.length);
 }
 
 function placesBelow({ storageKey }: Place, names: readonly string[]): readonly Place[] {

@@ -4,7 +4,7 @@
  * Without this, two read-modify-writes could interleave around an `await` and lose an update.
  */
 import { Fifo } from '../../../base/fifo.ts';
-import { Deferred, isLater, type Later } from '../../../base/later.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../../base/later.ts';
 
 /**
  * Runs a queued operation. Returns true if it continues asynchronously and keeps the key locked.
@@ -31,14 +31,14 @@ export class KeyQueue {
   }
 
   /** Resolves once all currently running and queued operations have finished. */
-  settled(): Later<void> {
+  settled(): MaybePromise<void> {
     let open = this.#held.size;
     if (open === 0) return undefined;
     const done = new Deferred<void>();
     for (const waiting of this.#held.values()) {
       waiting.push(() => {
         open -= 1;
-        if (open === 0) done.settle();
+        if (open === 0) done.resolve();
         return false;
       });
     }
@@ -50,7 +50,7 @@ export class KeyQueue {
    * synchronously. With `isContinuation`, it continues an operation that ends in this tick and goes
    * to the front of the queue.
    */
-  run<T>(key: string, step: () => Later<T>, goesOn = false): Later<T> {
+  run<T>(key: string, step: () => MaybePromise<T>, goesOn = false): MaybePromise<T> {
     const waiting = this.#held.get(key);
     if (waiting !== undefined) {
       const result = new Deferred<T>();
@@ -60,21 +60,21 @@ export class KeyQueue {
       return result;
     }
     const answer = step();
-    if (!isLater(answer)) return answer;
+    if (!isPromise(answer)) return answer;
     const result = new Deferred<T>();
     this.#held.set(key, new Fifo());
     this.#follow(key, answer, result);
     return result;
   }
 
-  #begin<T>(key: string, step: () => Later<T>, result: Deferred<T>): boolean {
+  #begin<T>(key: string, step: () => MaybePromise<T>, result: Deferred<T>): boolean {
     try {
       const answer = step();
-      if (isLater(answer)) {
+      if (isPromise(answer)) {
         this.#follow(key, answer, result);
         return true;
       }
-      result.settle(answer);
+      result.resolve(answer);
     } catch (error) {
       result.fail(error);
     }
@@ -84,7 +84,7 @@ export class KeyQueue {
   #follow<T>(key: string, answer: PromiseLike<T>, result: Deferred<T>): void {
     answer.then(
       (value) => {
-        result.settle(value);
+        result.resolve(value);
         this.#next(key);
       },
       (error: unknown) => {

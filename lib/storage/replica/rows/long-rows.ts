@@ -3,7 +3,7 @@
  * original, immutable buffer, so reading one bit of a large bitmap does not load, verify or copy
  * the rest.
  */
-import { own } from '../../../base/bytes.ts';
+import { ownedCopy } from '../../../base/bytes.ts';
 
 export interface LongRow {
   readonly key: Buffer;
@@ -28,7 +28,7 @@ export class LongRows {
 
   put(hash: number, key: Buffer, row: Buffer): void {
     this.remove(hash);
-    this.#rows.set(hash, { key: own(key), row, isTouched: false });
+    this.#rows.set(hash, { key: ownedCopy(key), row, isTouched: false });
     this.bytes += key.length + row.length;
   }
 

@@ -4,13 +4,13 @@
  * tracked, because batches commit in order.
  */
 import { sameBytes } from '../../../base/bytes.ts';
-import { type Chained, Chains } from '../../../base/chains.ts';
+import { ChainedHashTable, type HashTableItem } from '../../../base/chains.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
 import { Deferred } from '../../../base/later.ts';
 import type { Waiter } from '../../engine/write-batch.ts';
 import { isElementOf, type Place } from '../../records/place.ts';
 
-export class Pending implements Hash64, Chained<Pending> {
+export class Pending implements Hash64, HashTableItem<Pending> {
   /** The Merkle tree hash delta to apply on commit (record-follower.ts). */
   low: number;
   high: number;
@@ -68,7 +68,7 @@ export class Pending implements Hash64, Chained<Pending> {
     return done;
   }
 
-  settle(): void {
+  resolve(): void {
     this.#outcome = 'committed';
     this.#onCommitted(this);
     this.#tell();
@@ -84,7 +84,7 @@ export class Pending implements Hash64, Chained<Pending> {
     const writer = this.#writer;
     this.#writer = undefined;
     if (this.#outcome === 'committed') {
-      writer?.settle();
+      writer?.resolve();
       this.#done?.confirm();
       if (this.#more !== undefined) for (const done of this.#more) done.confirm();
     } else {
@@ -103,7 +103,7 @@ export class Pending implements Hash64, Chained<Pending> {
 const countsLength = 16_384;
 
 export class Overlay {
-  readonly #rows = new Chains<Pending>();
+  readonly #rows = new ChainedHashTable<Pending>();
   /** Number of pending element rows, bucketed by the low bits of the parent key's hash. */
   readonly #elementCounts = new Int32Array(countsLength);
 

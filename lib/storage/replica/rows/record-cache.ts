@@ -18,9 +18,9 @@
  * half of the budget, which the slabs give up and reclaim as needed.
  */
 import { assert } from '../../../base/assert.ts';
-import { copyInto, viewOf } from '../../../base/bytes.ts';
-import { PlaceIndex } from '../../../base/place-index.ts';
-import { fetched } from '../../../base/prefetch.ts';
+import { arrayBufferView, copyInto } from '../../../base/bytes.ts';
+import { OffsetIndex } from '../../../base/place-index.ts';
+import { consumePrefetched } from '../../../base/prefetch.ts';
 import { isKeyOf } from '../../engine/keys.ts';
 import { type LongRow, LongRows } from './long-rows.ts';
 
@@ -53,7 +53,7 @@ export class RecordCache {
   #order: number[] = [];
   /** How many bytes of the newest slab are used. */
   #fill = 0;
-  readonly #index = new PlaceIndex();
+  readonly #index = new OffsetIndex();
   readonly #long = new LongRows();
   /** Scratch space for the addresses of rows being prefetched. */
   readonly #ahead = new Uint32Array(aheadMax);
@@ -87,7 +87,7 @@ export class RecordCache {
    */
   get(hash: number, key: Buffer): Buffer | undefined {
     const cell = this.#find(hash, key);
-    if (cell >= 0) return this.#touch(this.#index.placeAt(cell));
+    if (cell >= 0) return this.#touch(this.#index.offsetAt(cell));
     const long = this.#long.at(hash);
     return long?.key.equals(key) === true ? touched(long) : undefined;
   }
@@ -96,7 +96,7 @@ export class RecordCache {
   getOf(hash: number, db: number, key: Buffer): Buffer | undefined {
     const index = this.#index;
     for (let cell = index.first(hash); cell >= 0; cell = index.next(cell, hash)) {
-      const place = index.placeAt(cell);
+      const place = index.offsetAt(cell);
       const { bytes, words } = this.#slabOf(place);
       const word = this.#wordOf(place);
       const start = word * 4 + headerBytes;
@@ -112,7 +112,7 @@ export class RecordCache {
     const word = this.#wordOf(place);
     if (words[word + 2] === 0) words[word + 2] = 1;
     const before = headerBytes + (words[word + 3] as number);
-    return viewOf(memory, word * 4 + before, (words[word] as number) - before);
+    return arrayBufferView(memory, word * 4 + before, (words[word] as number) - before);
   }
 
   /**
@@ -121,7 +121,7 @@ export class RecordCache {
    */
   prefetch(hashes: Uint32Array): void {
     const places = this.#ahead;
-    const count = this.#index.firstPlaces(hashes, Math.min(hashes.length, places.length), places);
+    const count = this.#index.firstOffsets(hashes, Math.min(hashes.length, places.length), places);
     const mask = this.#slabBytes / 4 - 1;
     let sum = 0;
     for (let at = 0; at < count; at += 1) {
@@ -133,7 +133,7 @@ export class RecordCache {
       sum ^= words[(word + 2 * lineWords) & mask] as number;
       sum ^= words[(word + 3 * lineWords) & mask] as number;
     }
-    fetched(sum);
+    consumePrefetched(sum);
   }
 
   /** Caches a row. A large row is not copied, so it must own its memory and never be modified. */
@@ -147,7 +147,7 @@ export class RecordCache {
     }
     if (cell < 0) this.#long.remove(hash);
     else {
-      const place = this.#index.placeAt(cell);
+      const place = this.#index.offsetAt(cell);
       const { bytes, words } = this.#slabOf(place);
       const word = this.#wordOf(place);
       if (words[word] === length) {
@@ -201,7 +201,7 @@ export class RecordCache {
   #removeAt(cell: number): void {
     this.#lastKey = undefined;
     if (cell < 0) return;
-    const place = this.#index.placeAt(cell);
+    const place = this.#index.offsetAt(cell);
     const slab = this.#slabOf(place);
     slab.liveBytes -= liveBytesAt(slab.words, this.#wordOf(place));
     this.#index.removeAt(cell);
@@ -220,7 +220,7 @@ export class RecordCache {
     if (key === this.#lastKey) return this.#lastCell;
     const index = this.#index;
     let cell = index.first(hash);
-    while (cell >= 0 && !this.#holds(index.placeAt(cell), key)) cell = index.next(cell, hash);
+    while (cell >= 0 && !this.#holds(index.offsetAt(cell), key)) cell = index.next(cell, hash);
     this.#lastKey = key;
     this.#lastCell = cell;
     return cell;

@@ -1,7 +1,7 @@
 /** Reads rows from storage after a cache miss (rows.ts). */
 import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { isLater, type Later, nothing } from '../../../base/later.ts';
+import { isPromise, type MaybePromise, noop } from '../../../base/later.ts';
 import type { Store } from '../../engine/store.ts';
 import type { Place } from '../../records/place.ts';
 
@@ -15,11 +15,11 @@ export function load(
   store: Store,
   { storageKey }: Place,
   access: Access,
-): Later<Buffer | 'corrupt' | undefined> {
+): MaybePromise<Buffer | 'corrupt' | undefined> {
   if (access === 'read' || access === 'change') return store.get(storageKey);
   try {
     const row = store.get(storageKey);
-    return isLater(row) ? row.then((found) => found, passCorrupt) : row;
+    return isPromise(row) ? row.then((found) => found, passCorrupt) : row;
   } catch (error) {
     return passCorrupt(error);
   }
@@ -38,8 +38,8 @@ function passCorrupt(error: unknown): 'corrupt' {
 export function readNow(store: Store, { storageKey }: Place): Buffer | undefined {
   try {
     const row = store.get(storageKey, true);
-    if (!isLater(row)) return row ?? emptyBytes;
-    row.then(nothing, nothing);
+    if (!isPromise(row)) return row ?? emptyBytes;
+    row.then(noop, noop);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
   }

@@ -5,10 +5,10 @@
  * An operation on a large row waits for the previous version to commit. Otherwise a hundred small
  * updates would queue a hundred copies of the row and delay all other writes.
  */
-import { borrowedBytesMax, emptyBytes, unborrowed } from '../../../base/bytes.ts';
+import { copyIfBorrowed, emptyBytes, maxBorrowedBytes } from '../../../base/bytes.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
-import { after, Deferred, isLater, type Later, nothing } from '../../../base/later.ts';
-import { longMin } from '../../../base/long-turns.ts';
+import { andThen, Deferred, isPromise, type MaybePromise, noop } from '../../../base/later.ts';
+import { heartbeatMinItems } from '../../../base/long-turns.ts';
 import type { Change, TallyChange } from '../../engine/batch-row.ts';
 import type { Put } from '../../engine/storage.ts';
 import type { Store } from '../../engine/store.ts';
@@ -71,9 +71,9 @@ export class Rows implements RowSink<Pending> {
   readonly #follower: RecordFollower | undefined;
   readonly #slotCounts: SlotCounts | undefined;
   /** Called when the newest row of an element is committed. */
-  onElementCommitted: (element: Place) => void = nothing;
+  onElementCommitted: (element: Place) => void = noop;
   /** Called for each row of a large batch, so that the node can keep sending heartbeats. */
-  goesOn: () => void = nothing;
+  goesOn: () => void = noop;
 
   constructor(store: Store, { filter, cacheBytes, follower, slotCounts }: RowsOptions) {
     this.#store = store;
@@ -100,8 +100,8 @@ export class Rows implements RowSink<Pending> {
   }
 
   /** Resolves once all changes started so far are committed and synced. */
-  settled(): Later<void> {
-    return after(this.#queue.settled(), () => this.#store.sync());
+  settled(): MaybePromise<void> {
+    return andThen(this.#queue.settled(), () => this.#store.sync());
   }
 
   /** Loads the cached rows with these hashes into the CPU cache. */
@@ -186,7 +186,7 @@ export class Rows implements RowSink<Pending> {
   /** Returns a copy of a recent row, bypassing the per-key queue. See `readRowSync`. */
   peek(place: Place): Buffer | undefined {
     const row = this.#inMemory(place);
-    return row === undefined ? readNow(this.#store, place) : unborrowed(row);
+    return row === undefined ? readNow(this.#store, place) : copyIfBorrowed(row);
   }
 
   /**
@@ -202,7 +202,7 @@ export class Rows implements RowSink<Pending> {
       isReady = () => true,
       goesOn = false,
     }: { readonly isReady?: (find: FindRow) => boolean; readonly goesOn?: boolean } = {},
-  ): Later<T> {
+  ): MaybePromise<T> {
     const { find } = this;
     const known: FindRow = (place) =>
       this.#isFree(place) && !this.isBusy(place) ? this.#inMemory(place) : undefined;
@@ -224,19 +224,19 @@ export class Rows implements RowSink<Pending> {
     held: Map<string, Buffer>,
     body: (held: ReadonlyMap<string, Buffer>) => T,
     goesOn: boolean,
-  ): Later<T> {
+  ): MaybePromise<T> {
     const place = places[held.size];
     if (place === undefined) return body(held);
     // If the callback returns a promise, the key stays locked until it settles, and its value
     // becomes the result.
-    const take = (row: Buffer | undefined): Later<T> => {
-      if (held.size >= longMin) this.goesOn();
-      held.set(place.id, row === undefined ? emptyBytes : unborrowed(row));
-      const next = (): Later<T> => this.#hold(places, held, body, goesOn);
+    const take = (row: Buffer | undefined): MaybePromise<T> => {
+      if (held.size >= heartbeatMinItems) this.goesOn();
+      held.set(place.id, row === undefined ? emptyBytes : copyIfBorrowed(row));
+      const next = (): MaybePromise<T> => this.#hold(places, held, body, goesOn);
       // Cached keys recurse synchronously, so unwind the stack periodically.
       return held.size % depthMax === 0 ? Promise.resolve().then(next) : next();
     };
-    return this.#use(place, 'read', take, goesOn) as Later<T>;
+    return this.#use(place, 'read', take, goesOn) as MaybePromise<T>;
   }
 
   /** True if there are no uncommitted rows. */
@@ -269,14 +269,14 @@ export class Rows implements RowSink<Pending> {
     place: Place,
     look: (row: Buffer | undefined) => T,
     access: 'read' | 'read-past' = 'read',
-  ): Later<T> {
+  ): MaybePromise<T> {
     let waitFor: Pending | undefined;
     const seen = this.#use(place, access, (row, pending) => {
       waitFor = pending;
       return look(row);
     });
-    if (!isLater(seen) && waitFor === undefined) return seen;
-    return after(seen, (value) => {
+    if (!isPromise(seen) && waitFor === undefined) return seen;
+    return andThen(seen, (value) => {
       if (waitFor === undefined) return value;
       // If the commit fails, read again: the row never existed.
       return waitFor.answer(value).then(undefined, () => this.read(place, look, access));
@@ -287,16 +287,20 @@ export class Rows implements RowSink<Pending> {
    * Runs `execute` exactly once with the latest row, as soon as the key is free. Returns its result
    * after the write that it refers to has committed.
    */
-  change<T>(place: Place, access: 'change' | 'overwrite', decide: Use<Later<Step<T>>>): Later<T> {
-    return after(this.#use(place, access, decide) as Later<Step<T>>, resultOf);
+  change<T>(
+    place: Place,
+    access: 'change' | 'overwrite',
+    decide: Use<MaybePromise<Step<T>>>,
+  ): MaybePromise<T> {
+    return andThen(this.#use(place, access, decide) as MaybePromise<Step<T>>, resultOf);
   }
 
-  #use<T>(place: Place, access: Access, use: Use<T>, goesOn = false): Later<T> {
+  #use<T>(place: Place, access: Access, use: Use<T>, goesOn = false): MaybePromise<T> {
     if (!this.#queue.idle) {
       return this.#queue.run(place.id, () => this.#fetch(place, access, use), goesOn);
     }
     const fetched = this.#fetch(place, access, use);
-    return isLater(fetched) ? this.#queue.run(place.id, () => fetched) : fetched;
+    return isPromise(fetched) ? this.#queue.run(place.id, () => fetched) : fetched;
   }
 
   /**
@@ -320,9 +324,9 @@ export class Rows implements RowSink<Pending> {
   }
 
   /** Like `write`, but commits the rows of several keys atomically. */
-  writeAll({ writes, changes, tallies }: RowBatch): Later<void> {
+  writeAll({ writes, changes, tallies }: RowBatch): MaybePromise<void> {
     if (writes.length === 0) return undefined;
-    const goesOn = writes.length < longMin ? nothing : this.goesOn;
+    const goesOn = writes.length < heartbeatMinItems ? noop : this.goesOn;
     const pendings = writes.map(({ place, row, isNew, change, tallies: own }) => {
       goesOn();
       if (isNew) this.#comes(place, row);
@@ -337,11 +341,11 @@ export class Rows implements RowSink<Pending> {
     const settled = (): void => {
       for (const pending of pendings) {
         goesOn();
-        pending.settle();
+        pending.resolve();
       }
       done.confirm();
     };
-    this.#store.writeFor({ settle: settled, fail: failed }, changes, tallies);
+    this.#store.writeFor({ resolve: settled, fail: failed }, changes, tallies);
     // Update the cache last, because it may overwrite the previous rows that the store has just
     // read.
     for (const pending of done.pending ? pendings : []) {
@@ -420,17 +424,17 @@ export class Rows implements RowSink<Pending> {
     };
   }
 
-  #fetch<T>(place: Place, access: Access, use: Use<T>): Later<T> {
+  #fetch<T>(place: Place, access: Access, use: Use<T>): MaybePromise<T> {
     const pending = this.pendingOf(place);
     if (pending !== undefined) {
       if (!isLong(pending)) return use(nonEmpty(pending.row), pending, undefined);
-      const again = (): Later<T> => this.#fetch(place, access, use);
+      const again = (): MaybePromise<T> => this.#fetch(place, access, use);
       return pending.answer(undefined).then(again, again);
     }
     const cached = this.#cache.get(place.memoryHash, place.storageKey);
     if (cached !== undefined) return use(nonEmpty(cached), undefined, undefined);
     if (!this.#filter.mayHold(place)) return use(undefined, undefined, undefined);
-    return after(load(this.#store, place, access), (row) => {
+    return andThen(load(this.#store, place, access), (row) => {
       if (row === 'corrupt') {
         return use(undefined, undefined, this.#store.corruptRow(place.storageKey));
       }
@@ -448,10 +452,10 @@ const depthMax = 100;
 const noChange: Hash64 = { low: 0, high: 0 };
 
 function isLong(pending: Pending | undefined): boolean {
-  return pending !== undefined && pending.row.length > borrowedBytesMax;
+  return pending !== undefined && pending.row.length > maxBorrowedBytes;
 }
 
-function resultOf<T>({ pending, result }: Step<T>): Later<T> {
+function resultOf<T>({ pending, result }: Step<T>): MaybePromise<T> {
   return pending === undefined ? result : pending.answer(result);
 }
 
