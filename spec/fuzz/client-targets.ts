@@ -18,7 +18,7 @@ function readRequests(pieces: readonly Buffer[]): Streamed {
       if (next instanceof ProtocolError) return { items: requests, fault: next.text };
       requests.push(next);
     }
-    reader.keep();
+    reader.retain();
   }
   return { items: requests };
 }

@@ -8,7 +8,7 @@
  *   C2  all nodes give the same replies, TYPE matches the readable data, and RESTORE is atomic
  *   C6  a collection may hide a string; setting a TTL removes nothing
  */
-import { dumped } from '../../lib/redis/rdb/dump.ts';
+import { encodeDump } from '../../lib/redis/rdb/dump.ts';
 import type { RdbValue } from '../../lib/redis/rdb/value.ts';
 import { aheadMs, type Errands, type Findings, runErrands, splitRing, tidyMs } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
@@ -206,7 +206,7 @@ function wordsOf(key: Key, { verb, value }: Write): readonly Word[] {
   if (verb === 'add' || verb === 'remove') return key[verb](value);
   if (verb !== 'RESTORE') return verb === 'SET' ? [verb, key.name, value] : [verb, key.name];
   const values = Array.from({ length: dumpCount }, (_, at) => `${value}${padding}${at}`);
-  return [verb, key.name, 0, dumped(key.holding([...values, `${value}+`])), 'REPLACE'];
+  return [verb, key.name, 0, encodeDump(key.holding([...values, `${value}+`])), 'REPLACE'];
 }
 
 /** Returns the key's values, or undefined if the replies contradict each other. */

@@ -37,10 +37,10 @@ import {
   NoReply,
   NullArray,
   PairsReply,
-  Prepared,
+  PreparedReply,
   PushReply,
-  Replies,
   type Reply,
+  ReplySequence,
   SetReply,
   SimpleString,
   Verbatim,
@@ -342,11 +342,11 @@ export function plain(reply: Reply): unknown {
   if (reply instanceof SimpleString) return `+${reply.text}`;
   if (reply instanceof NullArray) return '*nil';
   if (reply instanceof NoReply) return undefined;
-  if (reply instanceof Prepared) return plain(reply.reply);
+  if (reply instanceof PreparedReply) return plain(reply.reply);
   if (reply instanceof Verbatim) return reply.text;
   if (reply instanceof Bulk) return reply.text;
   if (reply instanceof SetReply || reply instanceof PushReply) return reply.items.map(plain);
-  if (reply instanceof Replies) return reply.replies.map(plain);
+  if (reply instanceof ReplySequence) return reply.replies.map(plain);
   if (reply instanceof MapReply) {
     return Object.fromEntries(
       reply.entries.map(([key, value]) => [String(plain(key)), plain(value)]),

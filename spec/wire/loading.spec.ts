@@ -12,7 +12,7 @@ import {
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { maxU48 } from '../../lib/base/bytes.ts';
-import { sealed } from '../../lib/redis/rdb/dump.ts';
+import { finishDump } from '../../lib/redis/rdb/dump.ts';
 import { RdbWriter } from '../../lib/redis/rdb/rdb-writer.ts';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
 import { snapshotOf } from '../redis/rdb/keyspace-snapshot.ts';
@@ -125,12 +125,12 @@ describe('DYN.LOAD', () => {
     for (const backLength of ['\0\xff\xff', '\x7f\xff']) {
       const pack = bytes(`size\x01\0\xf0\xfa\x3f\0\0${'x'.repeat(16_378)}${backLength}\xff`);
       pack.writeUInt32LE(pack.length);
-      expect(await ask('RESTORE k 0', sealed(new RdbWriter().byte(20).string(pack)))).to.equal(
+      expect(await ask('RESTORE k 0', finishDump(new RdbWriter().byte(20).string(pack)))).to.equal(
         'OK',
       );
       expect(await ask('SPOP k')).to.equal('x'.repeat(16_378));
     }
-    const array = sealed(new RdbWriter().bytes(bytes('\x1c\x01\0\0\x03\x01x')));
+    const array = finishDump(new RdbWriter().bytes(bytes('\x1c\x01\0\0\x03\x01x')));
     expect(await ask('RESTORE k 0', array)).to.match(/^ERR Bad data format.*array/);
   });
 

@@ -7,7 +7,7 @@
  */
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { globMatches } from '../../base/glob.ts';
-import { Prepared, PushReply, type Reply } from '../../redis/resp/reply.ts';
+import { PreparedReply, PushReply, type Reply } from '../../redis/resp/reply.ts';
 import type { PeerId } from '../transport/transport.ts';
 import {
   byKind,
@@ -171,7 +171,8 @@ export function deliver(
 ): void {
   for (const { kind, name, subscribers, opening } of topics) {
     if (subscribers.size === 0 || kind === 'events') continue;
-    const push = kind === 'changes' ? message : new Prepared(framed(kind, name, channel, message));
+    const push =
+      kind === 'changes' ? message : new PreparedReply(framed(kind, name, channel, message));
     for (const subscriber of subscribers) {
       if (from === 'here' || opening?.has(subscriber) !== true) subscriber.push(push);
     }

@@ -4,7 +4,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { categories } from '../../redis/acl/catalogue.ts';
 import { allowsChannel } from '../../redis/acl/decision.ts';
-import { describeSelector, flagsOf } from '../../redis/acl/description.ts';
+import { describeSelector, describeUserFlags } from '../../redis/acl/description.ts';
 import { joinSelectors } from '../../redis/acl/rights.ts';
 import { hasSpaces, type Selector } from '../../redis/acl/selector.ts';
 import { DoubleReply, MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
@@ -27,9 +27,9 @@ function setUser(call: Call, args: readonly Buffer[]): Reply {
   const [name = '', ...words] = wordsOf(args, 2);
   if (hasSpaces(name))
     throw new RedisError("ERR Usernames can't contain spaces or null characters");
-  const { rules, open } = joinSelectors(words);
-  if (open !== undefined) {
-    const at = latin1(open);
+  const { rules, unclosed } = joinSelectors(words);
+  if (unclosed !== undefined) {
+    const at = latin1(unclosed);
     throw new RedisError(`ERR Unmatched parenthesis in acl selector starting at '${at}'.`);
   }
   const rights = users.ruled(name, rules, (rule, reason) => {
@@ -65,7 +65,7 @@ function getUser({ ports }: Call, args: readonly Buffer[]): Reply {
   const { passwords, selectors } = user.rights;
   const [own, ...others] = selectors;
   return new MapReply([
-    ['flags', new SetReply(flagsOf(user.rights))],
+    ['flags', new SetReply(describeUserFlags(user.rights))],
     ['passwords', passwords],
     ...entriesOf(own),
     ['selectors', others.map((selector) => new MapReply(entriesOf(selector)))],

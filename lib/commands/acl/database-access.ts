@@ -1,6 +1,6 @@
 /** The databases that a request accesses, for users restricted by Valkey's `db=` rule. */
 import { parseInteger } from '../../base/units.ts';
-import type { DatabaseUse } from '../../redis/acl/decision.ts';
+import type { DatabaseAccessRequest } from '../../redis/acl/decision.ts';
 import type { CommandEntry } from '../core/command.ts';
 import { isWord } from '../protocol/arguments.ts';
 import type { QueuedRequest, Session } from '../session/session.ts';
@@ -15,7 +15,7 @@ export function databasesOf(
   entry: CommandEntry,
   args: readonly Buffer[],
   selected: number,
-): readonly DatabaseUse[] {
+): readonly DatabaseAccessRequest[] {
   const { fullName } = entry;
   if (onAllDatabases.has(fullName)) return [{ db: 'all', label: fullName }];
   const named = namedDatabases({ entry, args }).map((db) => ({ db, label: String(db) }));

@@ -1,6 +1,6 @@
 /** Records denied commands and failed logins for ACL LOG. */
 import type { Denial } from '../../redis/acl/decision.ts';
-import type { Refused } from '../../redis/acl/denial-log.ts';
+import type { DeniedAccess } from '../../redis/acl/denial-log.ts';
 import { clientLine } from '../core/client-line.ts';
 import type { Call, CommandEntry } from '../core/command.ts';
 import type { Session } from '../session/session.ts';
@@ -15,7 +15,7 @@ export function noteDenial(
   asked: Asked,
   { fullName }: CommandEntry,
   denial: Denial,
-  context: Refused['context'] = contextOf(asked.session),
+  context: DeniedAccess['context'] = contextOf(asked.session),
 ): void {
   const { reason } = denial;
   if (reason === 'any-key') return;
@@ -31,13 +31,13 @@ export function noteWrongPassword(asked: Asked, command: Buffer | undefined, use
   note(asked, { reason: 'auth', context: contextOf(asked.session), object, user });
 }
 
-function contextOf({ queue }: Session): Refused['context'] {
+function contextOf({ queue }: Session): DeniedAccess['context'] {
   return queue === undefined ? 'toplevel' : 'multi';
 }
 
-function note({ ports, session }: Asked, refused: Omit<Refused, 'client'>): void {
+function note({ ports, session }: Asked, refused: Omit<DeniedAccess, 'client'>): void {
   const client = ports.connections.clients.byId(session.id);
-  ports.connections.users.log.note(
+  ports.connections.users.log.record(
     { ...refused, client: client === undefined ? '' : clientLine(ports, client) },
     ports.system.clock.monotonicMs(),
     ports.settings.number('acllog-max-len'),

@@ -5,13 +5,13 @@
 
 import { RedisError } from '../../base/errors.ts';
 import {
-  type ChannelUse,
+  type AccessRequest,
+  type ChannelAccessRequest,
   type Denial,
-  denialOf,
-  type KeyUse,
-  type Wish,
+  findAclDenial,
+  type KeyAccessRequest,
 } from '../../redis/acl/decision.ts';
-import type { Rights } from '../../redis/acl/rights.ts';
+import type { UserPermissions } from '../../redis/acl/rights.ts';
 import type { Call, CommandEntry, QueuedCommand } from '../core/command.ts';
 import { isWord } from '../protocol/arguments.ts';
 import type { Session } from '../session/session.ts';
@@ -54,19 +54,19 @@ export function denialsInExec(
 }
 
 export function denialUnder(
-  limits: Rights,
+  limits: UserPermissions,
   entry: CommandEntry,
   args: readonly Buffer[],
   session: Pick<Session, 'db' | 'queue'>,
 ): Denial | undefined {
-  return denialOf(limits, wishOf(entry, args, session));
+  return findAclDenial(limits, wishOf(entry, args, session));
 }
 
 function wishOf(
   entry: CommandEntry,
   args: readonly Buffer[],
   session: Pick<Session, 'db' | 'queue'>,
-): Wish {
+): AccessRequest {
   const { fullName, withoutAuth } = entry;
   return {
     command: withoutAuth ? undefined : fullName,
@@ -80,12 +80,12 @@ function wishOf(
 
 const writing = ['insert', 'delete', 'update'];
 
-function keyUse(key: Buffer, access: readonly string[]): KeyUse {
+function keyUse(key: Buffer, access: readonly string[]): KeyAccessRequest {
   const writes = writing.some((flag) => access.includes(flag));
   return { key, reads: access.includes('access'), writes };
 }
 
-function channelsOf(name: string, args: readonly Buffer[]): readonly ChannelUse[] {
+function channelsOf(name: string, args: readonly Buffer[]): readonly ChannelAccessRequest[] {
   const last = name.endsWith('publish') ? 2 : args.length;
   if (!/^[sp]?(publish|subscribe)$/.test(name)) return [];
   const isPattern = name === 'psubscribe';

@@ -8,18 +8,18 @@
 import { rangesByMaster, type SlotMapMember } from '../../model/ring/slot-map.ts';
 import type { SlotRange } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import { MapReply, Prepared, type Reply, Verbatim } from '../../redis/resp/reply.ts';
+import { MapReply, PreparedReply, type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import type { ShownMap, ShownMember } from './shown-map.ts';
 
 type Field = readonly [name: string, value: Reply];
-type View = (map: ShownMap) => Prepared;
+type View = (map: ShownMap) => PreparedReply;
 
 function madeOnce(make: (map: ShownMap) => Reply): View {
-  const made = new WeakMap<ShownMap, Prepared>();
+  const made = new WeakMap<ShownMap, PreparedReply>();
   return (map) => {
     let view = made.get(map);
     if (view === undefined) {
-      view = new Prepared(make(map));
+      view = new PreparedReply(make(map));
       made.set(map, view);
     }
     return view;

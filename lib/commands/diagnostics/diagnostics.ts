@@ -3,7 +3,7 @@ import { addListener, isPromise, type Listener, type MaybePromise } from '../../
 import type { TimeSpan, WaitReason, WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { Clock, System } from '../../base/runtime/ports.ts';
 import { slotOf } from '../../model/ring/slots.ts';
-import { Prepared, type Reply, SimpleString } from '../../redis/resp/reply.ts';
+import { PreparedReply, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type { Unit } from '../../replication/transactions/unit.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import type { Client } from '../session/clients.ts';
@@ -139,7 +139,7 @@ export class Diagnostics {
     const seconds = (this.clock.wallMs() / 1000).toFixed(6);
     const words = withoutPasswords(entry, args).map(quoted).join(' ');
     const line = `${seconds} [${session.db} ${session.source}] ${words}`;
-    const message = new Prepared(new SimpleString(line));
+    const message = new PreparedReply(new SimpleString(line));
     const send = (): void => {
       for (const client of this.#monitors.keys()) client.pushBehind(message);
     };

@@ -2,7 +2,7 @@
  * The commands that ACL rules may refer to: this server's commands, plus the Redis commands that it
  * does not implement.
  */
-import { Catalogue, type KnownCommand } from '../../redis/acl/catalogue.ts';
+import { AclCatalogue, type KnownCommand } from '../../redis/acl/catalogue.ts';
 import { categoriesOf } from '../acl/categories.ts';
 import type { Command } from '../core/command.ts';
 import { commandTable } from './table.ts';
@@ -39,7 +39,7 @@ function factsOf(row: Command, fullName: string): KnownCommand {
   return { name: fullName, categories: categoriesOf({ row, fullName }) };
 }
 
-export const catalogue = new Catalogue([
+export const catalogue = new AclCatalogue([
   ...commandTable.flatMap(known),
   ...missing.filter(({ name }) => !name.includes('|')),
 ]);

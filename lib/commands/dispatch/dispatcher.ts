@@ -14,8 +14,8 @@ import {
   noReply,
   PushReply,
   queued,
-  Replies,
   type Reply,
+  ReplySequence,
 } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import { noteDenial } from '../acl/denials.ts';
@@ -396,5 +396,5 @@ function quieted(session: Session, reply: MaybePromise<Reply>): MaybePromise<Rep
 
 /** Push replies, such as SUBSCRIBE confirmations, are never suppressed. */
 function silence(reply: Reply): Reply {
-  return reply instanceof PushReply || reply instanceof Replies ? reply : noReply;
+  return reply instanceof PushReply || reply instanceof ReplySequence ? reply : noReply;
 }

@@ -7,7 +7,7 @@
  */
 import { isError, RedisError, StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { isDumpFile, isOwnFile } from '../../redis/rdb/dump-file.ts';
+import { isDumpFile, isOwnDumpFile } from '../../redis/rdb/dump-file.ts';
 import type { SmallFiles } from '../../storage/engine/storage.ts';
 import {
   decodeSaveRecord,
@@ -76,7 +76,7 @@ export class DumpDirectory {
     const header = await this.#readHeader(name);
     const at = header.indexOf(ctimePrefix);
     const valueAt = at + ctimePrefix.length;
-    if (!isOwnFile(header) || at < 0 || valueAt + 4 > header.length) return;
+    if (!isOwnDumpFile(header) || at < 0 || valueAt + 4 > header.length) return;
     this.#record = { savedAtMs: header.readInt32LE(valueAt) * 1000, dumps: [] };
   }
 

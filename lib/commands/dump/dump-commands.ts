@@ -7,7 +7,7 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { unconditionally } from '../../model/strings/update.ts';
-import { dumped, isDump, restored } from '../../redis/rdb/dump.ts';
+import { decodeDump, encodeDump, isValidDump } from '../../redis/rdb/dump.ts';
 import { UnsupportedValue } from '../../redis/rdb/extensions.ts';
 import type { RdbCollection, RdbValue } from '../../redis/rdb/value.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
@@ -56,8 +56,8 @@ const dump: Handler = (call, args) => {
     if (shown === undefined) return null;
     if (elementsIn(shown) !== undefined) requireUnit(call, key, 'DUMP');
     const elements = call.unit && anyElementsOf(call, key);
-    if (elements === undefined) return dumped({ type: 'string', bytes: shown.bytes });
-    return dumped(contentsOf(call, elements), call.ports.health.goesOn);
+    if (elements === undefined) return encodeDump({ type: 'string', bytes: shown.bytes });
+    return encodeDump(contentsOf(call, elements), call.ports.health.goesOn);
   });
 };
 
@@ -117,9 +117,9 @@ function expiryOf(call: Call, text: Buffer, isAbsolute: boolean): number {
 }
 
 function valueIn({ ports }: Call, payload: Buffer): RdbValue {
-  if (!isDump(payload)) throw new RedisError('ERR DUMP payload version or checksum are wrong');
+  if (!isValidDump(payload)) throw new RedisError('ERR DUMP payload version or checksum are wrong');
   try {
-    return restored(payload, ports.health.goesOn);
+    return decodeDump(payload, ports.health.goesOn);
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
     throw new RedisError(

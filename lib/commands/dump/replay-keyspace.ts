@@ -12,7 +12,7 @@ import { CodecError } from '../../base/byte-reader.ts';
 import { maxU48 } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/later.ts';
-import { dumped, isDump, restored } from '../../redis/rdb/dump.ts';
+import { decodeDump, encodeDump, isValidDump } from '../../redis/rdb/dump.ts';
 import type { DumpedKey, UnsupportedKey } from '../../redis/rdb/dump-file.ts';
 import { hashWithFieldExpiry, UnsupportedValue } from '../../redis/rdb/extensions.ts';
 import { ok } from '../../redis/resp/reply.ts';
@@ -60,7 +60,7 @@ export class ReplayKeyspace {
   }
 
   placeholderDump(type: string): Buffer {
-    return dumped({ type: 'string', bytes: this.placeholder(type) });
+    return encodeDump({ type: 'string', bytes: this.placeholder(type) });
   }
 
   /** Converts a key of the scratch node into the key that the log describes. */
@@ -72,7 +72,7 @@ export class ReplayKeyspace {
       expireAtMs: isPostponed ? Math.max(1, expireAtMs - this.#postponementMs) : expireAtMs,
     };
     if (!dump.includes(this.marker)) return { ...decoded, dump };
-    const value = restored(dump);
+    const value = decodeDump(dump);
     const unsupportedType =
       value.type === 'string'
         ? value.bytes.toString('latin1', this.marker.length, 200)
@@ -118,7 +118,7 @@ export class ReplayKeyspace {
   /** The payload of a logged RESTORE, or a placeholder if its type is unsupported. */
   restorable(payload: Buffer): Buffer {
     try {
-      if (isDump(payload)) restored(payload);
+      if (isValidDump(payload)) decodeDump(payload);
     } catch (error) {
       if (error instanceof UnsupportedValue) return this.placeholderDump(error.type);
       if (!(error instanceof CodecError)) throw error;

@@ -91,7 +91,7 @@ async function* dumpOf(call: Call, id: string): AsyncGenerator<Buffer> {
   const { settings, system } = call.ports;
   const { version } = call.ports.server;
   const writer = new DumpFileWriter();
-  yield writer.head(`${version}+${id}`, system.clock.wallMs());
+  yield writer.header(`${version}+${id}`, system.clock.wallMs());
   const libraries = await commandOf(call, 'function|dump').run(call, []);
   if (!Buffer.isBuffer(libraries)) throw failureOf(libraries);
   yield writer.libraries(libraries);

@@ -6,7 +6,7 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { createdAtMs, isOwnFile } from '../../redis/rdb/dump-file.ts';
+import { createdAtMs, isOwnDumpFile } from '../../redis/rdb/dump-file.ts';
 import type { DirectoryEntry } from '../../storage/engine/level/disk-files.ts';
 import type { Ports } from '../core/ports.ts';
 import { parseManifest } from './aof-manifest.ts';
@@ -42,7 +42,7 @@ export async function selectSource(ports: SourcePorts, choice: SourceChoice): Pr
   const aof: Source = { ...(await sourceAt(ports, path)), format: 'aof' };
   if (choice === 'aof' || path === dump || (await entryAt(ports, dump)) === undefined) return aof;
   const head = await readHead(ports, dump, headBytes);
-  const isOwn = isOwnFile(head);
+  const isOwn = isOwnDumpFile(head);
   if (!isOwn && (await endsBefore(ports, aof, createdAtMs(head)))) return sourceAt(ports, dump);
   // A dump of this server, or an AOF under another name, may be an unrelated data set. An empty
   // AOF is what Redis creates when it is restarted with `appendonly yes` on top of a dump.
@@ -57,7 +57,7 @@ export async function selectSource(ports: SourcePorts, choice: SourceChoice): Pr
 async function onlyDump(ports: SourcePorts, dump: string): Promise<Source> {
   const source = await sourceAt(ports, dump);
   const kept = (await list(ports, '')).find(({ name }) => name.startsWith(`${dump}.kept-`));
-  if (kept === undefined || !isOwnFile(await readHead(ports, dump, headBytes))) return source;
+  if (kept === undefined || !isOwnDumpFile(await readHead(ports, dump, headBytes))) return source;
   if (!(await isEmpty(ports, source))) return source;
   throw new LoadError(
     `${JSON.stringify(dump)} is empty, and an earlier dump was kept as ` +

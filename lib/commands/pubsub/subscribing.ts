@@ -7,7 +7,7 @@ import { mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/later.ts';
 import type { ClientKind, ClientSubscriptions } from '../../cluster/pubsub/channels.ts';
-import { PushReply, Replies, type Reply } from '../../redis/resp/reply.ts';
+import { PushReply, type Reply, ReplySequence } from '../../redis/resp/reply.ts';
 import type { Handler } from '../core/command.ts';
 import type { Session } from '../session/session.ts';
 import { subscriptionsOf, unsubscribe } from './subscribed.ts';
@@ -26,7 +26,7 @@ export function subscribeTo(kind: ClientKind): Handler {
     }
     const names = args.slice(1).map(ownedCopy);
     const client = ports.connections.clients.byId(session.id);
-    if (client === undefined) return new Replies([]);
+    if (client === undefined) return new ReplySequence([]);
     const held = subscriptionsOf(call, client);
     const unique = new Map(names.map((name) => [mapKey(name), name])).values();
     const fresh = [...unique].filter((name) => !held.has(kind, name));
@@ -45,8 +45,8 @@ function confirmed(
   names: readonly Buffer[],
   held: ClientSubscriptions,
 ): Reply {
-  if (session.isGone) return new Replies([]);
-  return new Replies(
+  if (session.isGone) return new ReplySequence([]);
+  return new ReplySequence(
     names.map((name) => {
       held.add(kind, name);
       return new PushReply([verbs[kind][0], name, countOf(held, kind)]);
@@ -61,7 +61,7 @@ export function unsubscribeFrom(kind: ClientKind): Handler {
     const names = named.length > 0 ? named : (held?.names(kind) ?? []);
     const verb = verbs[kind][1];
     if (names.length === 0) return new PushReply([verb, null, countOf(held, kind)]);
-    return new Replies(
+    return new ReplySequence(
       names.map((name) => {
         unsubscribe(call, kind, name);
         return new PushReply([verb, name, countOf(held, kind)]);

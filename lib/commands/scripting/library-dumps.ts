@@ -3,7 +3,7 @@ import { CodecError } from '../../base/byte-reader.ts';
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/later.ts';
-import { dumpedLibraries, isDump, restoredLibraries } from '../../redis/rdb/dump.ts';
+import { decodeLibraryDump, encodeLibraryDump, isValidDump } from '../../redis/rdb/dump.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Call, Handler } from '../core/command.ts';
 import { argument, isWord } from '../protocol/arguments.ts';
@@ -21,7 +21,7 @@ import {
 
 export const dumpLibraries: Handler = (call) =>
   andThen(librariesOf(call), (libraries) =>
-    dumpedLibraries(Array.from(libraries.values(), ({ source }) => source)),
+    encodeLibraryDump(Array.from(libraries.values(), ({ source }) => source)),
   );
 
 /** How FUNCTION RESTORE treats existing libraries. */
@@ -70,9 +70,9 @@ async function restore(
 }
 
 function sourcesIn(payload: Buffer): readonly Buffer[] {
-  if (!isDump(payload)) throw new RedisError('ERR DUMP payload version or checksum are wrong');
+  if (!isValidDump(payload)) throw new RedisError('ERR DUMP payload version or checksum are wrong');
   try {
-    return restoredLibraries(payload);
+    return decodeLibraryDump(payload);
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
     throw new RedisError(`ERR ${error.message}`);

@@ -9,7 +9,7 @@ import { wireText } from '../../base/error-codes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import type { CommandReply, ScriptFlag, ScriptReply, ScriptRun } from '../../redis/lua/host.ts';
-import { MemoryWatch } from '../../redis/lua/memory-watch.ts';
+import { ScriptMemoryMonitor } from '../../redis/lua/memory-watch.ts';
 import {
   DoubleReply,
   ErrorReply,
@@ -101,7 +101,7 @@ class Run implements ScriptRun {
   /** How long the script ran before the run became speculative. */
   #soundMs = 0;
   #checkpointsLeft = 0;
-  #memory: MemoryWatch | undefined;
+  #memory: ScriptMemoryMonitor | undefined;
   #loggedBytes = 0;
   #usesDiskReserve: boolean;
 
@@ -177,7 +177,7 @@ class Run implements ScriptRun {
     if (!unit.isVoid) this.#soundMs = tookMs;
     // A speculative run only discovers which keys to load, so it gets a smaller time budget.
     else if (tookMs > Math.max(timeInRingMaxMs, 2 * this.#soundMs)) throw notHere;
-    if (this.#watch().isTooMuchNow()) throw new RedisError(tooMuchMemory, 'aborted');
+    if (this.#watch().isOverLimitNow()) throw new RedisError(tooMuchMemory, 'aborted');
     this.#endAfter(thresholdMs(ports));
   }
 
@@ -229,12 +229,14 @@ class Run implements ScriptRun {
     this.#checkpointsLeft += unit?.isVoid === true ? -1 : 1;
     if (this.#checkpointsLeft < 0) throw notHere;
     unit?.goesOn();
-    if (this.#watch().isTooMuch()) throw new RedisError(tooMuchMemory, 'aborted');
+    if (this.#watch().isOverLimit()) throw new RedisError(tooMuchMemory, 'aborted');
     this.#endAfter(timeLimitMs(ports));
   }
 
-  #watch(): MemoryWatch {
-    this.#memory ??= new MemoryWatch(() => this.#call.ports.server.process().usedMemoryBytes);
+  #watch(): ScriptMemoryMonitor {
+    this.#memory ??= new ScriptMemoryMonitor(
+      () => this.#call.ports.server.process().usedMemoryBytes,
+    );
     return this.#memory;
   }
 
@@ -246,7 +248,7 @@ class Run implements ScriptRun {
     );
   }
 
-  exhausted(text: string): never {
+  onResourceExhausted(text: string): never {
     throw new RedisError(text, 'aborted');
   }
 

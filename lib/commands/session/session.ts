@@ -1,6 +1,6 @@
 import type { MaybePromise } from '../../base/later.ts';
 import type { ClientSubscriptions } from '../../cluster/pubsub/channels.ts';
-import { Replies, type Reply } from '../../redis/resp/reply.ts';
+import { type Reply, ReplySequence } from '../../redis/resp/reply.ts';
 import type { Parcel, Recipient } from '../../replication/transactions/unit.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import type { KeysInFlight } from './in-flight.ts';
@@ -185,7 +185,7 @@ export class Session implements Recipient {
    */
   giveUp(): Reply {
     this.closing = true;
-    return new Replies([]);
+    return new ReplySequence([]);
   }
 
   expects(parcel: Parcel): void {

@@ -9,20 +9,20 @@ import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
 import { noop } from '../../base/later.ts';
 import type { Hashes, Log, System } from '../../base/runtime/ports.ts';
-import type { Catalogue } from '../../redis/acl/catalogue.ts';
+import type { AclCatalogue } from '../../redis/acl/catalogue.ts';
 import { DenialLog } from '../../redis/acl/denial-log.ts';
-import { describe } from '../../redis/acl/description.ts';
+import { describePermissions } from '../../redis/acl/description.ts';
 import { newBypasses } from '../../redis/acl/dyn-equivalents.ts';
 import {
-  applyRules,
-  isUnlimited,
+  type AclRuleContext,
+  applyAclRules,
+  defaultPermissions,
+  hasFullAccess,
   joinSelectors,
-  newRights,
-  type Rights,
-  type RuleTerms,
+  type UserPermissions,
 } from '../../redis/acl/rights.ts';
 import type { Selector } from '../../redis/acl/selector.ts';
-import { readUsers } from '../../redis/acl/user-lines.ts';
+import { parseAclFile } from '../../redis/acl/user-lines.ts';
 import type { Settings } from '../settings/settings.ts';
 
 /** The identity and authentication state of a session. */
@@ -40,33 +40,33 @@ export class User {
   /**
    * The permissions that requests are checked against, or undefined if the user is unrestricted.
    */
-  limits: Rights | undefined;
-  #rights: Rights;
+  limits: UserPermissions | undefined;
+  #rights: UserPermissions;
   #description: string | undefined;
   #permissions: string | undefined;
-  readonly #catalogue: Catalogue;
+  readonly #catalogue: AclCatalogue;
 
-  constructor(name: string, rights: Rights, catalogue: Catalogue) {
+  constructor(name: string, rights: UserPermissions, catalogue: AclCatalogue) {
     this.name = name;
     this.#catalogue = catalogue;
     this.#rights = rights;
     this.rights = rights;
   }
 
-  get rights(): Rights {
+  get rights(): UserPermissions {
     return this.#rights;
   }
 
-  set rights(rights: Rights) {
+  set rights(rights: UserPermissions) {
     this.#rights = rights;
     this.#description = undefined;
     this.#permissions = undefined;
-    this.limits = isUnlimited(rights, this.#catalogue) ? undefined : rights;
+    this.limits = hasFullAccess(rights, this.#catalogue) ? undefined : rights;
   }
 
   /** The user's rules in ACL LIST format. */
   get description(): string {
-    this.#description ??= describe(this.#rights, this.#catalogue);
+    this.#description ??= describePermissions(this.#rights, this.#catalogue);
     return this.#description;
   }
 
@@ -78,13 +78,13 @@ export class User {
     const [own, ...others] = this.#rights.selectors;
     const selectors = [portable(own), ...others.map(portable)] as const;
     const known = { ...this.#rights, passwords: [], nopass: false, selectors };
-    this.#permissions = `${this.name} ${describe(known, this.#catalogue)}`;
+    this.#permissions = `${this.name} ${describePermissions(known, this.#catalogue)}`;
     return this.#permissions;
   }
 
   /** True if the user is enabled and needs no password. */
   get isOpen(): boolean {
-    return this.#rights.isOn && this.#rights.nopass;
+    return this.#rights.isEnabled && this.#rights.nopass;
   }
 }
 
@@ -114,7 +114,7 @@ function lineOf({ name, description }: User): string {
 export class Users {
   /** The user of connections that have not authenticated explicitly. */
   readonly default: User;
-  readonly catalogue: Catalogue;
+  readonly catalogue: AclCatalogue;
   readonly log = new DenialLog();
   /** Undefined if users are defined in the configuration instead of an ACL file. */
   readonly file: UsersFile | undefined;
@@ -131,7 +131,7 @@ export class Users {
   constructor(
     settings: Settings,
     { hashes, log }: Pick<System, 'hashes' | 'log'>,
-    catalogue: Catalogue,
+    catalogue: AclCatalogue,
     file?: UsersFile,
   ) {
     this.#settings = settings;
@@ -148,7 +148,7 @@ export class Users {
     });
   }
 
-  get #terms(): RuleTerms {
+  get #terms(): AclRuleContext {
     return {
       catalogue: this.catalogue,
       sha256: (text) => this.#hashes.sha256(latin1(text)).toString('hex'),
@@ -157,8 +157,8 @@ export class Users {
   }
 
   /** Returns the default user's permissions when only `requirepass` is configured. */
-  #plainDefault(): Rights {
-    return this.#ruled(newRights(this.#terms), [...everything, ...this.#passwordRules()]);
+  #plainDefault(): UserPermissions {
+    return this.#ruled(defaultPermissions(this.#terms), [...everything, ...this.#passwordRules()]);
   }
 
   #passwordRules(): readonly string[] {
@@ -166,8 +166,8 @@ export class Users {
     return [password === '' ? 'nopass' : `>${password}`];
   }
 
-  #ruled(rights: Rights, rules: readonly string[]): Rights {
-    return applyRules(rights, rules, this.#terms, (refused, reason) => {
+  #ruled(rights: UserPermissions, rules: readonly string[]): UserPermissions {
+    return applyAclRules(rights, rules, this.#terms, (refused, reason) => {
       throw new RedisError(`ERR ${latin1(refused)}: ${reason}`);
     });
   }
@@ -175,7 +175,7 @@ export class Users {
   #add(line: string): void {
     const [name = '', ...words] = encodeLossless(line).toString('latin1').split(' ');
     const { rules } = joinSelectors(words);
-    this.set(name, this.#ruled(newRights(this.#terms), rules), rules);
+    this.set(name, this.#ruled(defaultPermissions(this.#terms), rules), rules);
   }
 
   /** The `user` directives for all users, omitting the default user if it is unmodified. */
@@ -197,10 +197,10 @@ export class Users {
    */
   load(file: UsersFile): readonly User[] {
     const path = encodeLossless(file.path).toString('latin1');
-    const { users, faults } = readUsers(file.read().toString('latin1'), path, this.#terms);
-    if (faults.length > 0) {
+    const { users, errors } = parseAclFile(file.read().toString('latin1'), path, this.#terms);
+    if (errors.length > 0) {
       throw new RedisError(
-        `ERR ${latin1(faults.join(' '))} WARNING: ACL errors detected, no change to the ` +
+        `ERR ${latin1(errors.join(' '))} WARNING: ACL errors detected, no change to the ` +
           'previously active ACL rules was performed',
       );
     }
@@ -208,10 +208,10 @@ export class Users {
     for (const { name } of gone) this.remove(name);
     // As in Redis, requirepass is ignored when an ACL file is used.
     if (!users.has(defaultName)) {
-      const rights = this.#ruled(newRights(this.#terms), [...everything, 'nopass']);
+      const rights = this.#ruled(defaultPermissions(this.#terms), [...everything, 'nopass']);
       this.set(defaultName, rights);
     }
-    for (const [name, { rights, rules }] of users) this.set(name, rights, rules);
+    for (const [name, { permissions, rules }] of users) this.set(name, permissions, rules);
     return gone;
   }
 
@@ -232,13 +232,18 @@ export class Users {
   /**
    * Computes the permissions that the user would have after `rules`. A new user starts with none.
    */
-  ruled(name: string, rules: readonly string[], onError: OnRuleError): Rights {
+  ruled(name: string, rules: readonly string[], onError: OnRuleError): UserPermissions {
     const terms = this.#terms;
-    return applyRules(this.find(name)?.rights ?? newRights(terms), rules, terms, onError);
+    return applyAclRules(
+      this.find(name)?.rights ?? defaultPermissions(terms),
+      rules,
+      terms,
+      onError,
+    );
   }
 
   /** `rules` are the ones that produced `rights`, as the operator wrote them. */
-  set(name: string, rights: Rights, rules: readonly string[] = []): User {
+  set(name: string, rights: UserPermissions, rules: readonly string[] = []): User {
     this.#warnOfBypasses(name, rights, rules);
     const user = this.find(name) ?? new User(name, rights, this.catalogue);
     user.rights = rights;
@@ -247,7 +252,7 @@ export class Users {
     return user;
   }
 
-  #warnOfBypasses(name: string, rights: Rights, rules: readonly string[]): void {
+  #warnOfBypasses(name: string, rights: UserPermissions, rules: readonly string[]): void {
     const bypasses = newBypasses(this.find(name)?.rights, rights, rules);
     if (bypasses.length === 0) return;
     const allowed = [...new Set(bypasses.map((bypass) => bypass.allowed))];
@@ -269,7 +274,7 @@ export class Users {
   authenticate(name: string, password: Buffer): User | undefined {
     const user = this.find(name);
     const given = Buffer.from(this.#hashes.sha256(password).toString('hex'));
-    if (user?.rights.isOn !== true) return undefined;
+    if (user?.rights.isEnabled !== true) return undefined;
     const { nopass, passwords } = user.rights;
     const right = passwords.filter((hash) => this.#hashes.equal(Buffer.from(hash), given));
     return nopass || right.length > 0 ? user : undefined;
@@ -279,7 +284,7 @@ export class Users {
   visitor(permissions: string): User {
     if (this.#visitor?.permissions === permissions) return this.#visitor.user;
     const [name = '', ...words] = permissions.split(' ');
-    const rights = this.#ruled(newRights(this.#terms), joinSelectors(words).rules);
+    const rights = this.#ruled(defaultPermissions(this.#terms), joinSelectors(words).rules);
     this.#visitor = { permissions, user: new User(name, rights, this.catalogue) };
     return this.#visitor.user;
   }
@@ -296,13 +301,13 @@ export class Users {
    */
   authenticateByCertificate(session: Login, identities: readonly string[]): void {
     const names = identities.map((identity) => Buffer.from(identity).toString('latin1'));
-    const user = names.map((name) => this.find(name)).find((found) => found?.rights.isOn);
+    const user = names.map((name) => this.find(name)).find((found) => found?.rights.isEnabled);
     if (user !== undefined) {
       session.user = user;
       session.authenticated = true;
     } else if (names[0] !== undefined) {
       const client = `id=${session.id} addr=${session.address} laddr=${session.localAddress}`;
-      this.log.note(
+      this.log.record(
         { reason: 'tls-cert', context: 'toplevel', object: '', user: names[0], client },
         session.createdAtMs,
         this.#settings.number('acllog-max-len'),

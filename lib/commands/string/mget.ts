@@ -9,7 +9,7 @@
 import { hashableKey } from '../../base/hashable.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
-import { AggregateHeader, noReply, Replies, type Reply } from '../../redis/resp/reply.ts';
+import { AggregateHeader, noReply, type Reply, ReplySequence } from '../../redis/resp/reply.ts';
 import { replyBytes } from '../../redis/resp/reply-size.ts';
 import type { Call, Handler } from '../core/command.ts';
 import { ReplyBudget } from '../core/reply-budget.ts';
@@ -74,7 +74,7 @@ async function streamValues(
     if (!Array.isArray(values)) return values;
     for (const value of values) {
       if (bytes >= partBytes) {
-        await stream.sendPart(new Replies(part));
+        await stream.sendPart(new ReplySequence(part));
         part = [];
         bytes = 0;
       }
@@ -82,7 +82,7 @@ async function streamValues(
       bytes += replyBytes(value);
     }
     at += values.length;
-    if (at === keys.length) return new Replies(part);
+    if (at === keys.length) return new ReplySequence(part);
     if (severalMembers) sliceKeys = nextSliceKeys(values);
     await yieldToEventLoop(call.ports.system.timers);
   }

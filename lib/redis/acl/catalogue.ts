@@ -14,7 +14,7 @@ export interface KnownCommand {
   readonly categories: readonly string[];
 }
 
-export interface Category {
+export interface AclCategory {
   readonly members: CommandSet;
   /** The commands that a rule for this category affects: its members and all their subcommands. */
   readonly families: CommandSet;
@@ -28,19 +28,19 @@ export interface Category {
  */
 const laterAdditions: { readonly [category: string]: readonly string[] } = { blocking: ['wait'] };
 
-export class Catalogue {
+export class AclCatalogue {
   /** All command names, with each command before its subcommands. */
   readonly names: readonly string[];
   readonly all: CommandSet;
   readonly none: CommandSet;
   /** Maps a command name to the set containing that command and its subcommands. */
   readonly families: ReadonlyMap<string, CommandSet>;
-  readonly categories: ReadonlyMap<string, Category>;
+  readonly categories: ReadonlyMap<string, AclCategory>;
 
   constructor(commands: readonly KnownCommand[]) {
     this.names = commands.map(({ name }) => name);
-    const places = new Map(this.names.map((name, place) => [name, place]));
-    const setOf = (names: Iterable<string>): CommandSet => CommandSet.of(places, names);
+    const bitIndexes = new Map(this.names.map((name, bit) => [name, bit]));
+    const setOf = (names: Iterable<string>): CommandSet => CommandSet.of(bitIndexes, names);
     this.all = setOf(this.names);
     this.none = setOf([]);
     const subcommands = this.names.filter((name) => name.includes('|'));

@@ -1,5 +1,5 @@
 /** The in-memory log of recent access denials, for ACL LOG. Strings are latin1. */
-export interface Refused {
+export interface DeniedAccess {
   readonly reason: 'command' | 'key' | 'channel' | 'database' | 'auth' | 'tls-cert';
   /** Whether the command was issued directly, in a transaction or from a script. */
   readonly context: 'toplevel' | 'multi' | 'lua';
@@ -10,7 +10,7 @@ export interface Refused {
   readonly client: string;
 }
 
-export interface DenialEntry extends Refused {
+export interface DenialEntry extends DeniedAccess {
   readonly count: number;
   readonly atMs: number;
 }
@@ -19,8 +19,8 @@ export interface DenialEntry extends Refused {
  * A repeated denial is merged into a matching entry that is at most this old and among the
  * `maxGroupingEntries` newest.
  */
-const groupedMs = 60_000;
-const groupedEntries = 10;
+const groupingWindowMs = 60_000;
+const maxGroupingEntries = 10;
 
 export class DenialLog {
   #entries: readonly DenialEntry[] = [];
@@ -30,13 +30,13 @@ export class DenialLog {
     return this.#entries;
   }
 
-  note(refused: Refused, atMs: number, entriesMax: number): void {
-    const known = this.#entries
-      .slice(0, groupedEntries)
-      .find((entry) => atMs - entry.atMs <= groupedMs && isSame(entry, refused));
-    const others = this.#entries.filter((entry) => entry !== known);
-    const count = 1 + (known?.count ?? 0);
-    this.#entries = [{ ...refused, count, atMs }, ...others].slice(0, entriesMax);
+  record(denial: DeniedAccess, atMs: number, maxEntries: number): void {
+    const existing = this.#entries
+      .slice(0, maxGroupingEntries)
+      .find((entry) => atMs - entry.atMs <= groupingWindowMs && isSame(entry, denial));
+    const others = this.#entries.filter((entry) => entry !== existing);
+    const count = 1 + (existing?.count ?? 0);
+    this.#entries = [{ ...denial, count, atMs }, ...others].slice(0, maxEntries);
   }
 
   reset(): void {
@@ -44,7 +44,7 @@ export class DenialLog {
   }
 }
 
-function isSame(one: Refused, other: Refused): boolean {
+function isSame(one: DeniedAccess, other: DeniedAccess): boolean {
   return (['reason', 'context', 'object', 'user'] as const).every(
     (field) => one[field] === other[field],
   );

@@ -2,8 +2,8 @@
  * Formats permissions as ACL rules, for ACL LIST and ACL files. Applying the rules to a new user
  * reproduces the same permissions.
  */
-import type { Catalogue } from './catalogue.ts';
-import type { Rights } from './rights.ts';
+import type { AclCatalogue } from './catalogue.ts';
+import type { UserPermissions } from './rights.ts';
 import { applyToSelector, emptySelector, type KeyPattern, type Selector } from './selector.ts';
 
 export interface SelectorText {
@@ -14,7 +14,7 @@ export interface SelectorText {
   readonly databases: string;
 }
 
-export function describeSelector(selector: Selector, catalogue: Catalogue): SelectorText {
+export function describeSelector(selector: Selector, catalogue: AclCatalogue): SelectorText {
   const { keys, channels } = selector;
   return {
     commands: commandRules(selector, catalogue).join(' '),
@@ -39,45 +39,49 @@ function keyRule(
   return `%${reads ? 'R' : ''}${writes ? 'W' : ''}~${glob}`;
 }
 
-export function flagsOf({ isOn, nopass, sanitizes }: Rights): readonly string[] {
+export function describeUserFlags({
+  isEnabled,
+  nopass,
+  sanitizes,
+}: UserPermissions): readonly string[] {
   const sanitizing = sanitizes ? 'sanitize-payload' : 'skip-sanitize-payload';
   return [
-    isOn ? 'on' : 'off',
+    isEnabled ? 'on' : 'off',
     ...(nopass ? ['nopass'] : []),
     ...(sanitizes === undefined ? [] : [sanitizing]),
   ];
 }
 
-export function describe(rights: Rights, catalogue: Catalogue): string {
-  const [own = '', ...others] = rights.selectors.map((selector) => {
+export function describePermissions(permissions: UserPermissions, catalogue: AclCatalogue): string {
+  const [root = '', ...others] = permissions.selectors.map((selector) => {
     const { commands, keys, channels, databases } = describeSelector(selector, catalogue);
     const isOpen = selector.channels === 'all';
     return [keys, isOpen ? '' : 'resetchannels', channels, databases, commands]
       .filter(Boolean)
       .join(' ');
   });
-  const passwords = rights.passwords.map((hash) => `#${hash}`);
+  const passwords = permissions.passwords.map((hash) => `#${hash}`);
   // A pattern that ends in ")" would close the selector if a space followed it. A tab does not.
   const selectors = others.map((text) => `(${text.replaceAll(') ', ')\t')})`);
-  return [...flagsOf(rights), ...passwords, own, ...selectors].join(' ');
+  return [...describeUserFlags(permissions), ...passwords, root, ...selectors].join(' ');
 }
 
 /**
  * Builds the command rules: `+@all` or `-@all`, then the best-matching categories, then individual
  * commands. Each rule is applied as it is emitted, so later rules can correct any overshoot.
  */
-function commandRules(selector: Selector, catalogue: Catalogue): readonly string[] {
-  const [begin, sign] = selector.beganWithAll ? ['+@all', '-'] : ['-@all', '+'];
-  const rules = [begin];
-  let told = applyToSelector(emptySelector(catalogue, false), begin, catalogue);
-  const tell = (text: string): void => {
+function commandRules(selector: Selector, catalogue: AclCatalogue): readonly string[] {
+  const [baseline, sign] = selector.beganWithAll ? ['+@all', '-'] : ['-@all', '+'];
+  const rules = [baseline];
+  let described = applyToSelector(emptySelector(catalogue, false), baseline, catalogue);
+  const emit = (text: string): void => {
     rules.push(text);
-    told = applyToSelector(told, text, catalogue);
+    described = applyToSelector(described, text, catalogue);
   };
-  for (const category of fittingCategories(selector, catalogue)) tell(`${sign}@${category}`);
+  for (const category of pickCategories(selector, catalogue)) emit(`${sign}@${category}`);
   for (const name of catalogue.names) {
     const isAllowed = selector.commands.has(name);
-    if (isAllowed !== told.commands.has(name)) tell(`${isAllowed ? '+' : '-'}${name}`);
+    if (isAllowed !== described.commands.has(name)) emit(`${isAllowed ? '+' : '-'}${name}`);
     if (isAllowed) continue;
     for (const argument of selector.firstArguments.get(name) ?? [])
       rules.push(`+${name}|${argument}`);
@@ -91,24 +95,26 @@ function commandRules(selector: Selector, catalogue: Catalogue): readonly string
  * preferring fewer exceptions and then more matches. Commands in a picked category no longer count
  * toward other categories.
  */
-function fittingCategories(selector: Selector, catalogue: Catalogue): readonly string[] {
+function pickCategories(selector: Selector, catalogue: AclCatalogue): readonly string[] {
   const { beganWithAll } = selector;
   const chosen: string[] = [];
-  let open = selector.commands;
+  let remaining = selector.commands;
   for (;;) {
-    let best: { category: string; wrong: number; right: number } | undefined;
+    let best: { category: string; exceptions: number; matches: number } | undefined;
     for (const [category, { members }] of catalogue.categories) {
       if (chosen.includes(category)) continue;
-      const allowed = members.countIn(open);
+      const allowed = members.intersectionSize(remaining);
       const denied = members.size - allowed;
-      const [right, wrong] = beganWithAll ? [denied, allowed] : [allowed, denied];
+      const [matches, exceptions] = beganWithAll ? [denied, allowed] : [allowed, denied];
       const isBetter =
-        best === undefined || wrong < best.wrong || (wrong === best.wrong && right > best.right);
-      if (right > wrong && isBetter) best = { category, wrong, right };
+        best === undefined ||
+        exceptions < best.exceptions ||
+        (exceptions === best.exceptions && matches > best.matches);
+      if (matches > exceptions && isBetter) best = { category, exceptions, matches };
     }
     const families = catalogue.categories.get(best?.category ?? '')?.families;
     if (best === undefined || families === undefined) return chosen;
     chosen.push(best.category);
-    open = beganWithAll ? open.with(families) : open.without(families);
+    remaining = beganWithAll ? remaining.with(families) : remaining.without(families);
   }
 }

@@ -3,7 +3,7 @@
  * commands, so `+@all -del` still lets the user delete keys with DYN.DEL.
  */
 import { lowerAscii, splitAscii, trimAscii } from '../../base/ascii.ts';
-import type { Rights } from './rights.ts';
+import type { UserPermissions } from './rights.ts';
 
 const equivalents: { readonly [dynCommand: string]: readonly string[] } = {
   // With FIELD it reads one element of any collection.
@@ -27,8 +27,8 @@ export interface Bypass {
 
 /** The bypasses that `rules` have opened, except for DYN commands that they grant by name. */
 export function newBypasses(
-  before: Rights | undefined,
-  after: Rights,
+  before: UserPermissions | undefined,
+  after: UserPermissions,
   rules: readonly string[],
 ): readonly Bypass[] {
   const words = new Set(rules.flatMap((rule) => splitAscii(lowerAscii(trimAscii(rule, '()')))));
@@ -38,6 +38,6 @@ export function newBypasses(
     .filter((bypass) => isOpen(after, bypass) && !(before && isOpen(before, bypass)));
 }
 
-function isOpen({ selectors }: Rights, { denied, allowed }: Bypass): boolean {
+function isOpen({ selectors }: UserPermissions, { denied, allowed }: Bypass): boolean {
   return selectors.some(({ commands }) => commands.has(allowed) && !commands.has(denied));
 }

@@ -3,12 +3,12 @@
  * value, so a list of rules can be applied atomically.
  */
 import { lowerAscii, splitAscii } from '../../base/ascii.ts';
-import type { Catalogue } from './catalogue.ts';
-import { RuleError, ruleErrors } from './rule-error.ts';
+import type { AclCatalogue } from './catalogue.ts';
+import { AclRuleError, aclRuleErrors } from './rule-error.ts';
 import { applyToSelector, emptySelector, type Selector } from './selector.ts';
 
-export interface Rights {
-  readonly isOn: boolean;
+export interface UserPermissions {
+  readonly isEnabled: boolean;
   /** True if any password is accepted. */
   readonly nopass: boolean;
   /**
@@ -23,17 +23,17 @@ export interface Rights {
 }
 
 /** The settings and dependencies needed to interpret ACL rules. */
-export interface RuleTerms {
-  readonly catalogue: Catalogue;
+export interface AclRuleContext {
+  readonly catalogue: AclCatalogue;
   /** Returns the hex SHA-256 digest of a latin1 string. */
   readonly sha256: (text: string) => string;
   /** True if new users may access all channels (acl-pubsub-default). */
   readonly allChannels: boolean;
 }
 
-export function newRights({ catalogue, allChannels }: RuleTerms): Rights {
+export function defaultPermissions({ catalogue, allChannels }: AclRuleContext): UserPermissions {
   return {
-    isOn: false,
+    isEnabled: false,
     nopass: false,
     sanitizes: undefined,
     passwords: [],
@@ -41,81 +41,86 @@ export function newRights({ catalogue, allChannels }: RuleTerms): Rights {
   };
 }
 
-type Step = (rights: Rights, terms: RuleTerms) => Rights;
+type KeywordRule = (permissions: UserPermissions, context: AclRuleContext) => UserPermissions;
 
-const words = new Map<string, Step>([
-  ['on', (rights) => ({ ...rights, isOn: true })],
-  ['off', (rights) => ({ ...rights, isOn: false })],
-  ['sanitize-payload', (rights) => ({ ...rights, sanitizes: true })],
-  ['skip-sanitize-payload', (rights) => ({ ...rights, sanitizes: false })],
-  ['nopass', (rights) => ({ ...rights, nopass: true, passwords: [] })],
-  ['resetpass', (rights) => ({ ...rights, nopass: false, passwords: [] })],
-  ['clearselectors', (rights) => ({ ...rights, selectors: [rights.selectors[0]] })],
-  ['reset', (_, terms) => ({ ...newRights(terms), sanitizes: true })],
+const words = new Map<string, KeywordRule>([
+  ['on', (permissions) => ({ ...permissions, isEnabled: true })],
+  ['off', (permissions) => ({ ...permissions, isEnabled: false })],
+  ['sanitize-payload', (permissions) => ({ ...permissions, sanitizes: true })],
+  ['skip-sanitize-payload', (permissions) => ({ ...permissions, sanitizes: false })],
+  ['nopass', (permissions) => ({ ...permissions, nopass: true, passwords: [] })],
+  ['resetpass', (permissions) => ({ ...permissions, nopass: false, passwords: [] })],
+  ['clearselectors', (permissions) => ({ ...permissions, selectors: [permissions.selectors[0]] })],
+  ['reset', (_, context) => ({ ...defaultPermissions(context), sanitizes: true })],
 ]);
 
 /** Throws an `AclRuleError` if the rule is invalid. */
-function applyRule(rights: Rights, rule: string, terms: RuleTerms): Rights {
-  if (rule === '') return rights;
+function applyRule(
+  permissions: UserPermissions,
+  rule: string,
+  context: AclRuleContext,
+): UserPermissions {
+  if (rule === '') return permissions;
   const word = words.get(lowerAscii(rule));
-  if (word !== undefined) return word(rights, terms);
+  if (word !== undefined) return word(permissions, context);
   const kind = rule[0] ?? '';
   const text = rule.slice(1);
   if ('>#'.includes(kind))
-    return withPassword(rights, kind === '#' ? hash(text) : terms.sha256(text));
+    return withPassword(permissions, kind === '#' ? validateHash(text) : context.sha256(text));
   if ('<!'.includes(kind)) {
-    return withoutPassword(rights, kind === '!' ? hash(text) : terms.sha256(text));
+    return withoutPassword(permissions, kind === '!' ? validateHash(text) : context.sha256(text));
   }
-  const [own, ...others] = rights.selectors;
+  const [root, ...others] = permissions.selectors;
   if (kind === '(' && rule.endsWith(')')) {
     const rules = splitAscii(text.slice(0, -1));
     const added = rules.reduce(
-      (selector, one) => applyToSelector(selector, one, terms.catalogue),
-      emptySelector(terms.catalogue, terms.allChannels),
+      (selector, one) => applyToSelector(selector, one, context.catalogue),
+      emptySelector(context.catalogue, context.allChannels),
     );
-    return { ...rights, selectors: [own, ...others, added] };
+    return { ...permissions, selectors: [root, ...others, added] };
   }
-  return { ...rights, selectors: [applyToSelector(own, rule, terms.catalogue), ...others] };
+  return { ...permissions, selectors: [applyToSelector(root, rule, context.catalogue), ...others] };
 }
 
-function hash(text: string): string {
-  if (!/^[0-9a-f]{64}$/.test(text)) throw new RuleError(ruleErrors.badHash);
+function validateHash(text: string): string {
+  if (!/^[0-9a-f]{64}$/.test(text)) throw new AclRuleError(aclRuleErrors.badHash);
   return text;
 }
 
-function withPassword(rights: Rights, password: string): Rights {
-  const others = rights.passwords.filter((one) => one !== password);
-  const isKnown = others.length < rights.passwords.length;
+function withPassword(permissions: UserPermissions, password: string): UserPermissions {
+  const others = permissions.passwords.filter((one) => one !== password);
+  const isKnown = others.length < permissions.passwords.length;
   return {
-    ...rights,
+    ...permissions,
     nopass: false,
-    passwords: isKnown ? rights.passwords : [...rights.passwords, password],
+    passwords: isKnown ? permissions.passwords : [...permissions.passwords, password],
   };
 }
 
-function withoutPassword(rights: Rights, password: string): Rights {
-  const passwords = rights.passwords.filter((one) => one !== password);
-  if (passwords.length === rights.passwords.length) throw new RuleError(ruleErrors.unknownPassword);
-  return { ...rights, passwords };
+function withoutPassword(permissions: UserPermissions, password: string): UserPermissions {
+  const passwords = permissions.passwords.filter((one) => one !== password);
+  if (passwords.length === permissions.passwords.length)
+    throw new AclRuleError(aclRuleErrors.unknownPassword);
+  return { ...permissions, passwords };
 }
 
 /** Applies the rules in order. `onError` is called for each invalid rule and may throw to abort. */
-export function applyRules(
-  rights: Rights,
+export function applyAclRules(
+  permissions: UserPermissions,
   rules: readonly string[],
-  terms: RuleTerms,
-  onError: (refused: string, reason: string) => void,
-): Rights {
-  let now = rights;
+  context: AclRuleContext,
+  onError: (invalidRule: string, reason: string) => void,
+): UserPermissions {
+  let current = permissions;
   for (const rule of rules) {
     try {
-      now = applyRule(now, rule, terms);
+      current = applyRule(current, rule, context);
     } catch (error) {
-      if (!(error instanceof RuleError)) throw error;
+      if (!(error instanceof AclRuleError)) throw error;
       onError(rule, error.message);
     }
   }
-  return now;
+  return current;
 }
 
 /**
@@ -124,29 +129,29 @@ export function applyRules(
  */
 export function joinSelectors(words: readonly string[]): {
   readonly rules: readonly string[];
-  readonly open: string | undefined;
+  readonly unclosed: string | undefined;
 } {
   const rules: string[] = [];
   let selector: string | undefined;
-  let open: string | undefined;
+  let unclosed: string | undefined;
   for (const word of words) {
     if (selector === undefined && word.startsWith('(') && !word.endsWith(')')) {
       selector = word;
-      open = word;
+      unclosed = word;
     } else if (selector === undefined) rules.push(word);
     else {
       selector += ` ${word}`;
       if (!word.endsWith(')')) continue;
       rules.push(selector);
       selector = undefined;
-      open = undefined;
+      unclosed = undefined;
     }
   }
-  return { rules, open };
+  return { rules, unclosed };
 }
 
 /** True if the user has full access, so per-request checks can be skipped. */
-export function isUnlimited({ selectors }: Rights, { all }: Catalogue): boolean {
+export function hasFullAccess({ selectors }: UserPermissions, { all }: AclCatalogue): boolean {
   return selectors.some(
     ({ commands, keys, channels, databases }) =>
       commands.size === all.size && keys === 'all' && channels === 'all' && databases === 'all',

@@ -3,7 +3,7 @@ const pattern = (flag: string, reset: string, what: string): string =>
   `Adding a pattern after the * pattern (or the '${flag}' flag) is not valid and does not have ` +
   `any effect. Try '${reset}' to start with an empty list of ${what}`;
 
-export const ruleErrors = {
+export const aclRuleErrors = {
   syntax: 'Syntax error',
   unknownName: 'Unknown command or category name in ACL',
   firstArgumentOfSubcommand: 'Allowing first-arg of a subcommand is not supported',
@@ -16,7 +16,7 @@ export const ruleErrors = {
     'characters',
 } as const;
 
-export class RuleError extends Error {
+export class AclRuleError extends Error {
   constructor(message: string) {
     super(message);
     this.name = 'RuleError';

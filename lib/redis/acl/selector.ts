@@ -6,10 +6,10 @@
  * Rules are latin1 strings. Applying a rule returns a new selector.
  */
 import { lowerAscii } from '../../base/ascii.ts';
-import type { Catalogue } from './catalogue.ts';
+import type { AclCatalogue } from './catalogue.ts';
 import type { CommandSet } from './command-set.ts';
 import { isNewerName, type NewerRules, overrideNewerRules } from './newer-rules.ts';
-import { RuleError, ruleErrors } from './rule-error.ts';
+import { AclRuleError, aclRuleErrors } from './rule-error.ts';
 
 export interface KeyPattern {
   readonly glob: string;
@@ -37,28 +37,28 @@ const noExceptions: Pick<Selector, 'firstArguments' | 'newerRules'> = {
   firstArguments: new Map(),
   newerRules: new Map(),
 };
-const databaseMax = 2 ** 31 - 1;
+const maxDatabase = 2 ** 31 - 1;
 
 /**
  * Creates a selector that allows no commands or keys. `allChannels` comes from acl-pubsub-default.
  */
-export function emptySelector({ none }: Catalogue, allChannels: boolean): Selector {
+export function emptySelector({ none }: AclCatalogue, allChannels: boolean): Selector {
   const commands = { commands: none, beganWithAll: false, ...noExceptions };
   return { ...commands, databases: 'all', keys: [], channels: allChannels ? 'all' : [] };
 }
 
-type Step = (selector: Selector, catalogue: Catalogue) => Selector;
+type KeywordRule = (selector: Selector, catalogue: AclCatalogue) => Selector;
 
-const allCommands: Step = (selector, { all }) => {
+const allCommands: KeywordRule = (selector, { all }) => {
   return { ...selector, commands: all, beganWithAll: true, ...noExceptions };
 };
-const noCommands: Step = (selector, { none }) => {
+const noCommands: KeywordRule = (selector, { none }) => {
   return { ...selector, commands: none, beganWithAll: false, ...noExceptions };
 };
-const allKeys: Step = (selector) => ({ ...selector, keys: 'all' });
-const allChannels: Step = (selector) => ({ ...selector, channels: 'all' });
+const allKeys: KeywordRule = (selector) => ({ ...selector, keys: 'all' });
+const allChannels: KeywordRule = (selector) => ({ ...selector, channels: 'all' });
 
-const words = new Map<string, Step>([
+const keywordRules = new Map<string, KeywordRule>([
   ['allkeys', allKeys],
   ['~*', allKeys],
   ['resetkeys', (selector) => ({ ...selector, keys: [] })],
@@ -74,15 +74,19 @@ const words = new Map<string, Step>([
 ]);
 
 /** Throws an `AclRuleError` if the rule is invalid. */
-export function applyToSelector(selector: Selector, rule: string, catalogue: Catalogue): Selector {
+export function applyToSelector(
+  selector: Selector,
+  rule: string,
+  catalogue: AclCatalogue,
+): Selector {
   const lower = lowerAscii(rule);
-  const word = words.get(lower);
-  if (word !== undefined) return word(selector, catalogue);
+  const keywordRule = keywordRules.get(lower);
+  if (keywordRule !== undefined) return keywordRule(selector, catalogue);
   if (lower.startsWith('db=')) return { ...selector, databases: parseDatabases(rule.slice(3)) };
   const kind = rule[0];
-  if (kind === '~' || kind === '%') return withKeys(selector, keyPattern(rule));
-  if (kind === '&') return withChannel(selector, plainGlob(rule.slice(1)));
-  if (kind !== '+' && kind !== '-') throw new RuleError(ruleErrors.syntax);
+  if (kind === '~' || kind === '%') return withKeys(selector, parseKeyPattern(rule));
+  if (kind === '&') return withChannel(selector, validateGlob(rule.slice(1)));
+  if (kind !== '+' && kind !== '-') throw new AclRuleError(aclRuleErrors.syntax);
   return applyCommandRule(selector, lower.slice(1), kind === '+', catalogue);
 }
 
@@ -90,7 +94,7 @@ function applyCommandRule(
   selector: Selector,
   name: string,
   allowed: boolean,
-  catalogue: Catalogue,
+  catalogue: AclCatalogue,
 ): Selector {
   const changed = name.startsWith('@')
     ? catalogue.categories.get(name.slice(1))?.[allowed ? 'families' : 'denied']
@@ -99,15 +103,15 @@ function applyCommandRule(
   if (changed !== undefined) return { ...withCommands(selector, changed, allowed), newerRules };
   if (isNewerName(name)) return { ...selector, newerRules: new Map(newerRules).set(name, allowed) };
   const firstArgument = allowed && splitFirstArgument(name, catalogue);
-  if (!firstArgument) throw new RuleError(ruleErrors.unknownName);
+  if (!firstArgument) throw new AclRuleError(aclRuleErrors.unknownName);
   return withFirstArgument(selector, ...firstArgument);
 }
 
 function parseDatabases(list: string): readonly number[] {
   const databases = list.split(',').map((text) => {
-    if (!/^[-+]?\d+$/.test(text)) throw new RuleError(ruleErrors.syntax);
+    if (!/^[-+]?\d+$/.test(text)) throw new AclRuleError(aclRuleErrors.syntax);
     const db = Number(text);
-    if (db < 0 || db > databaseMax) throw new RuleError(ruleErrors.databaseRange);
+    if (db < 0 || db > maxDatabase) throw new AclRuleError(aclRuleErrors.databaseRange);
     return db;
   });
   return [...new Set(databases)].sort((a, b) => a - b);
@@ -123,40 +127,40 @@ function withCommands(selector: Selector, changed: CommandSet, allowed: boolean)
  * Splits a first-argument rule such as `select|0`. Returns undefined if there is no argument or the
  * command has real subcommands.
  */
-function splitFirstArgument(name: string, catalogue: Catalogue): [string, string] | undefined {
+function splitFirstArgument(name: string, catalogue: AclCatalogue): [string, string] | undefined {
   const at = name.lastIndexOf('|');
   if (at < 0) return undefined;
   const [command, argument] = [name.slice(0, at), name.slice(at + 1)];
   const family = catalogue.families.get(command);
-  if (family === undefined) throw new RuleError(ruleErrors.unknownName);
-  if (command.includes('|')) throw new RuleError(ruleErrors.firstArgumentOfSubcommand);
+  if (family === undefined) throw new AclRuleError(aclRuleErrors.unknownName);
+  if (command.includes('|')) throw new AclRuleError(aclRuleErrors.firstArgumentOfSubcommand);
   // Text after a space would be read back from a file as further rules.
-  if (argument === '' || hasSpaces(argument)) throw new RuleError(ruleErrors.syntax);
+  if (argument === '' || hasSpaces(argument)) throw new AclRuleError(aclRuleErrors.syntax);
   return family.size > 1 ? undefined : [command, argument];
 }
 
 function withFirstArgument(selector: Selector, command: string, argument: string): Selector {
-  const known = selector.firstArguments.get(command) ?? [];
-  if (known.includes(argument) || selector.commands.has(command)) return selector;
-  const firstArguments = new Map(selector.firstArguments).set(command, [...known, argument]);
+  const existing = selector.firstArguments.get(command) ?? [];
+  if (existing.includes(argument) || selector.commands.has(command)) return selector;
+  const firstArguments = new Map(selector.firstArguments).set(command, [...existing, argument]);
   return { ...selector, firstArguments };
 }
 
-function keyPattern(text: string): KeyPattern {
+function parseKeyPattern(text: string): KeyPattern {
   const [whole = '', access = ''] = /^%([rw]{1,2})(?:~|$)/i.exec(text) ?? [];
-  if (text.startsWith('~')) return { glob: plainGlob(text.slice(1)), reads: true, writes: true };
+  if (text.startsWith('~')) return { glob: validateGlob(text.slice(1)), reads: true, writes: true };
   const reads = /r/i.test(access);
   const writes = /w/i.test(access);
   if (whole === '' || access.length !== Number(reads) + Number(writes)) {
-    throw new RuleError(ruleErrors.syntax);
+    throw new AclRuleError(aclRuleErrors.syntax);
   }
-  return { glob: plainGlob(text.slice(whole.length)), reads, writes };
+  return { glob: validateGlob(text.slice(whole.length)), reads, writes };
 }
 
 function withKeys(selector: Selector, added: KeyPattern): Selector {
-  if (selector.keys === 'all') throw new RuleError(ruleErrors.afterAllKeys);
-  const known = selector.keys.some(({ glob }) => glob === added.glob);
-  if (!known) return { ...selector, keys: [...selector.keys, added] };
+  if (selector.keys === 'all') throw new AclRuleError(aclRuleErrors.afterAllKeys);
+  const existing = selector.keys.some(({ glob }) => glob === added.glob);
+  if (!existing) return { ...selector, keys: [...selector.keys, added] };
   const keys = selector.keys.map((pattern) =>
     pattern.glob === added.glob
       ? {
@@ -170,13 +174,13 @@ function withKeys(selector: Selector, added: KeyPattern): Selector {
 }
 
 function withChannel(selector: Selector, glob: string): Selector {
-  if (selector.channels === 'all') throw new RuleError(ruleErrors.afterAllChannels);
+  if (selector.channels === 'all') throw new AclRuleError(aclRuleErrors.afterAllChannels);
   if (selector.channels.includes(glob)) return selector;
   return { ...selector, channels: [...selector.channels, glob] };
 }
 
-function plainGlob(glob: string): string {
-  if (hasSpaces(glob)) throw new RuleError(ruleErrors.syntax);
+function validateGlob(glob: string): string {
+  if (hasSpaces(glob)) throw new AclRuleError(aclRuleErrors.syntax);
   return glob;
 }
 

@@ -71,7 +71,7 @@ export interface ScriptRun {
    */
   checkpoint(): void;
   /** Called when the script fails with an uncaught stack overflow or out-of-memory error. */
-  exhausted?(text: string): void;
+  onResourceExhausted?(text: string): void;
   /** Implements `redis.log`, with levels from 0 (debug) to 3 (warning). */
   log?(level: number, message: string): void;
   /**

@@ -4,29 +4,29 @@
  */
 
 /** Well below V8's heap limit, at which the process would crash. */
-export const scriptBytesMax = 1024 ** 3;
+export const maxScriptMemoryBytes = 1024 ** 3;
 /**
  * A measurement takes longer than the script runs between checkpoints, so only some checks measure.
  */
-const questionsPerLook = 4;
+const checksPerSample = 4;
 
-export class MemoryWatch {
+export class ScriptMemoryMonitor {
   readonly #usedBytes: () => number;
-  #questions = 0;
-  #leastBytes = Number.POSITIVE_INFINITY;
+  #checks = 0;
+  #baselineBytes = Number.POSITIVE_INFINITY;
 
   constructor(usedBytes: () => number) {
     this.#usedBytes = usedBytes;
   }
 
-  isTooMuch(): boolean {
-    this.#questions += 1;
-    return this.#questions % questionsPerLook === 1 && this.isTooMuchNow();
+  isOverLimit(): boolean {
+    this.#checks += 1;
+    return this.#checks % checksPerSample === 1 && this.isOverLimitNow();
   }
 
-  isTooMuchNow(): boolean {
+  isOverLimitNow(): boolean {
     const used = this.#usedBytes();
-    this.#leastBytes = Math.min(this.#leastBytes, used);
-    return used - this.#leastBytes > scriptBytesMax;
+    this.#baselineBytes = Math.min(this.#baselineBytes, used);
+    return used - this.#baselineBytes > maxScriptMemoryBytes;
   }
 }

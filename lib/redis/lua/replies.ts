@@ -2,13 +2,13 @@
 import { isBytes } from '../../base/bytes.ts';
 import { formatDecimal, formatDouble } from '../../base/double-text.ts';
 import type { CommandReply, ScriptReply } from './host.ts';
-import { untilZero } from './library/patterns.ts';
-import { replacedAll } from './library/replacing.ts';
-import { enter, leave } from './values/call.ts';
-import { bytesFrom, textFrom } from './values/latin1.ts';
-import { spend, spendBytes, step, stringBytesMax } from './values/machine.ts';
+import { truncateAtNul } from './library/patterns.ts';
+import { replaceInSlices } from './library/replacing.ts';
+import { releaseStack, reserveStack } from './values/call.ts';
+import { bytesToLuaString, luaStringToBytes } from './values/latin1.ts';
+import { maxLuaStringBytes, spendFuel, spendFuelForBytes, spendOneFuel } from './values/machine.ts';
 import { pairsOf } from './values/traversal.ts';
-import type { Value } from './values/value.ts';
+import type { LuaValue } from './values/value.ts';
 import { LuaError, Table } from './values/value.ts';
 
 const wordsPerLevel = 80;
@@ -16,10 +16,10 @@ const wordsPerLevel = 80;
  * As in Redis, this field marks errors that came from a command, so that INFO counts them only
  * once.
  */
-const countedMark = 'ignore_error_stats_update';
+const countedField = 'ignore_error_stats_update';
 
 /** Creates a table with a single field, such as `{err = ...}`. */
-export function tagged(name: string, value: Value): Table {
+export function singleFieldTable(name: string, value: LuaValue): Table {
   const table = new Table();
   table.set(name, value);
   return table;
@@ -29,55 +29,55 @@ export function tagged(name: string, value: Value): Table {
  * Converts a command reply to a Lua value. With `protocol` 2, the script sees the RESP2 form of the
  * reply.
  */
-export function toValue(reply: CommandReply, protocol: 2 | 3): Value {
+export function replyToLuaValue(reply: CommandReply, protocol: 2 | 3): LuaValue {
   if (typeof reply === 'number') return reply;
   if (reply === null) return protocol === 3 ? undefined : false;
   if (isBytes(reply)) {
-    spendBytes(reply.length);
-    return textFrom(reply);
+    spendFuelForBytes(reply.length);
+    return bytesToLuaString(reply);
   }
   if (typeof reply === 'bigint') return Number(reply);
   if (typeof reply === 'boolean') return protocol === 3 ? reply : Number(reply);
-  if (typeof reply === 'string') return bytesOf(reply);
+  if (typeof reply === 'string') return encodeUtf8(reply);
   if ('kind' in reply) return kindToValue(reply, protocol);
-  return Table.filled(reply.map((item) => toValue(item, protocol)));
+  return Table.fromItems(reply.map((item) => replyToLuaValue(item, protocol)));
 }
 
 /** Encodes a JavaScript string as a UTF-8 Lua string. */
-function bytesOf(text: string): string {
-  return textFrom(Buffer.from(text));
+function encodeUtf8(text: string): string {
+  return bytesToLuaString(Buffer.from(text));
 }
 
 type Tagged = Extract<CommandReply, { kind: string }>;
 
-function kindToValue(reply: Tagged, protocol: 2 | 3): Value {
+function kindToValue(reply: Tagged, protocol: 2 | 3): LuaValue {
   switch (reply.kind) {
     case 'bulk':
-      spendBytes(reply.text.length);
+      spendFuelForBytes(reply.text.length);
       return reply.text;
     case 'simple':
-      return tagged('ok', bytesOf(reply.text));
+      return singleFieldTable('ok', encodeUtf8(reply.text));
     case 'error':
-      return countedError(bytesOf(reply.text));
+      return countedError(encodeUtf8(reply.text));
     case 'verbatim':
-      if (protocol === 2) return bytesOf(reply.text);
-      return tagged('verbatim_string', verbatim(reply.text));
+      if (protocol === 2) return encodeUtf8(reply.text);
+      return singleFieldTable('verbatim_string', verbatim(reply.text));
     case 'decimal': {
       const text = formatDecimal(reply.value);
-      return protocol === 2 ? text : tagged('double', Number(text));
+      return protocol === 2 ? text : singleFieldTable('double', Number(text));
     }
     case 'double':
-      return protocol === 2 ? formatDouble(reply.value) : tagged('double', reply.value);
+      return protocol === 2 ? formatDouble(reply.value) : singleFieldTable('double', reply.value);
     case 'map':
       return mapToValue(reply.entries, protocol);
     case 'pairs':
-      return toValue(protocol === 2 ? reply.entries.flat() : reply.entries, protocol);
+      return replyToLuaValue(protocol === 2 ? reply.entries.flat() : reply.entries, protocol);
     case 'grouped':
-      return protocol === 2 ? toValue(reply.entries, 2) : mapToValue(reply.entries, 3);
+      return protocol === 2 ? replyToLuaValue(reply.entries, 2) : mapToValue(reply.entries, 3);
     case 'set':
       return setToValue(reply.items, protocol);
     case 'prepared':
-      return toValue(reply.reply, protocol);
+      return replyToLuaValue(reply.reply, protocol);
     case 'null-array':
     case 'none':
       return protocol === 3 ? undefined : false;
@@ -85,19 +85,19 @@ function kindToValue(reply: Tagged, protocol: 2 | 3): Value {
 }
 
 function countedError(text: string): Table {
-  const error = tagged('err', text);
-  error.set(countedMark, true);
+  const error = singleFieldTable('err', text);
+  error.set(countedField, true);
   return error;
 }
 
 /** Builds an error reply from the value that the script returned or raised. */
-export function errorOf(value: Value, text: string): ScriptReply {
-  const isCounted = value instanceof Table && value.field(countedMark) === true;
+export function toScriptErrorReply(value: LuaValue, text: string): ScriptReply {
+  const isCounted = value instanceof Table && value.field(countedField) === true;
   return isCounted ? { kind: 'error', text, isCounted } : { kind: 'error', text };
 }
 
 function verbatim(text: string): Table {
-  const table = tagged('string', bytesOf(text));
+  const table = singleFieldTable('string', encodeUtf8(text));
   table.set('format', 'txt');
   return table;
 }
@@ -105,27 +105,28 @@ function verbatim(text: string): Table {
 function mapToValue(
   entries: readonly (readonly [CommandReply, CommandReply])[],
   protocol: 2 | 3,
-): Value {
-  if (protocol === 2) return toValue(entries.flat(), protocol);
+): LuaValue {
+  if (protocol === 2) return replyToLuaValue(entries.flat(), protocol);
   const map = new Table();
-  for (const [key, value] of entries) map.set(toValue(key, protocol), toValue(value, protocol));
-  return tagged('map', map);
+  for (const [key, value] of entries)
+    map.set(replyToLuaValue(key, protocol), replyToLuaValue(value, protocol));
+  return singleFieldTable('map', map);
 }
 
-function setToValue(items: readonly CommandReply[], protocol: 2 | 3): Value {
-  if (protocol === 2) return toValue(items, protocol);
+function setToValue(items: readonly CommandReply[], protocol: 2 | 3): LuaValue {
+  if (protocol === 2) return replyToLuaValue(items, protocol);
   const set = new Table();
-  for (const item of items) set.set(toValue(item, protocol), true);
-  return tagged('set', set);
+  for (const item of items) set.set(replyToLuaValue(item, protocol), true);
+  return singleFieldTable('set', set);
 }
 
 /** Maximum total size of all strings in a script's reply. */
-const replyBytesMax = 4 * stringBytesMax;
+const maxReplyBytes = 4 * maxLuaStringBytes;
 
 /**
  * Converts a script's result to a reply. `protocol` is the version selected with `redis.setresp`.
  */
-export class ReplyMaker {
+export class ScriptReplyBuilder {
   readonly #protocol: 2 | 3;
   #bytes = 0;
 
@@ -133,7 +134,7 @@ export class ReplyMaker {
     this.#protocol = protocol;
   }
 
-  make(value: Value): ScriptReply {
+  build(value: LuaValue): ScriptReply {
     switch (typeof value) {
       case 'string':
         return this.#bulk(value);
@@ -149,14 +150,14 @@ export class ReplyMaker {
 
   /** Converts a status or error line, truncating it at the first NUL byte as Redis does. */
   #line(text: string): string {
-    return this.#bulk(untilZero(text)).toString();
+    return this.#bulk(truncateAtNul(text)).toString();
   }
 
   #bulk(text: string): Buffer {
     this.#bytes += text.length;
-    if (this.#bytes > replyBytesMax) throw new LuaError('the reply is too large', undefined);
-    spendBytes(text.length);
-    return bytesFrom(text);
+    if (this.#bytes > maxReplyBytes) throw new LuaError('the reply is too large', undefined);
+    spendFuelForBytes(text.length);
+    return luaStringToBytes(text);
   }
 
   /**
@@ -164,10 +165,10 @@ export class ReplyMaker {
    * `map` selects another reply type.
    */
   #table(table: Table): ScriptReply {
-    step();
-    enter(wordsPerLevel, 'reached lua stack limit');
+    spendOneFuel();
+    reserveStack(wordsPerLevel, 'reached lua stack limit');
     const reply = (table.keys.length > 0 ? this.#special(table) : undefined) ?? this.#list(table);
-    leave(wordsPerLevel);
+    releaseStack(wordsPerLevel);
     return reply;
   }
 
@@ -175,14 +176,14 @@ export class ReplyMaker {
     let count = 0;
     while (table.get(count + 1) !== undefined) count += 1;
     const items = new Array<ScriptReply>(count);
-    spend(count);
-    for (let at = 0; at < count; at += 1) items[at] = this.make(table.get(at + 1));
+    spendFuel(count);
+    for (let at = 0; at < count; at += 1) items[at] = this.build(table.get(at + 1));
     return items;
   }
 
   #special(table: Table): ScriptReply | undefined {
     const error = table.field('err');
-    if (typeof error === 'string') return errorOf(table, this.#line(error));
+    if (typeof error === 'string') return toScriptErrorReply(table, this.#line(error));
     const status = table.field('ok');
     if (typeof status === 'string') return { kind: 'simple', text: this.#line(status) };
     const double = table.field('double');
@@ -194,7 +195,8 @@ export class ReplyMaker {
       return { kind: 'set', items: this.#entries(set).map(([key]) => key) };
     }
     const digits = table.field('big_number');
-    if (typeof digits === 'string') return this.#bulk(replacedAll(digits, /[\r\n]/g, () => ' '));
+    if (typeof digits === 'string')
+      return this.#bulk(replaceInSlices(digits, /[\r\n]/g, () => ' '));
     const text = table.field('verbatim_string');
     const string = text instanceof Table && text.field('format') ? text.field('string') : undefined;
     if (typeof string !== 'string') return undefined;
@@ -203,8 +205,8 @@ export class ReplyMaker {
 
   #entries(table: Table): [ScriptReply, ScriptReply][] {
     const entries: [ScriptReply, ScriptReply][] = [];
-    for (const steps = pairsOf(table); steps.next(); step()) {
-      entries.push([this.make(steps.key), this.make(steps.value)]);
+    for (const steps = pairsOf(table); steps.next(); spendOneFuel()) {
+      entries.push([this.build(steps.key), this.build(steps.value)]);
     }
     return entries;
   }
@@ -217,6 +219,6 @@ function integer(value: number): number | bigint {
 }
 
 /** Decodes a Lua byte string as UTF-8. */
-export function utf8Of(bytes: string): string {
-  return bytesFrom(bytes).toString();
+export function decodeLuaString(bytes: string): string {
+  return luaStringToBytes(bytes).toString();
 }

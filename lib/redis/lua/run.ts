@@ -1,53 +1,54 @@
 /** Executes a compiled script and converts its result or error to a reply. */
 import type { ScriptReply, ScriptRun } from './host.ts';
-import { resetJson } from './library/json.ts';
-import { errorOf, ReplyMaker, utf8Of } from './replies.ts';
-import { openSession } from './session.ts';
-import type { Chunk } from './values/chunk.ts';
-import { caught } from './values/failure.ts';
-import { textFrom } from './values/latin1.ts';
+import { resetJsonSettings } from './library/json.ts';
+import { decodeLuaString, ScriptReplyBuilder, toScriptErrorReply } from './replies.ts';
+import { openScriptSession } from './session.ts';
+import type { LuaChunk } from './values/chunk.ts';
+import { toLuaError } from './values/failure.ts';
+import { bytesToLuaString } from './values/latin1.ts';
 import { machine } from './values/machine.ts';
-import { isText, textOf } from './values/numbers.ts';
+import { isStringLike, toLuaString } from './values/numbers.ts';
 import type { LuaError } from './values/value.ts';
-import { first, type Results, Table, type Value } from './values/value.ts';
+import { first, type LuaResults, type LuaValue, Table } from './values/value.ts';
 
 /** These errors are recognized by their text, because a script may catch and re-raise them. */
-const exhausted = /(?:^|: )(?:not enough memory|(?:C )?stack overflow)$/;
+const resourceErrorPattern = /(?:^|: )(?:not enough memory|(?:C )?stack overflow)$/;
 
-export function fromBytes(list: readonly Buffer[]): Value[] {
-  return list.map((bytes) => textFrom(bytes));
+export function toLuaStrings(list: readonly Buffer[]): LuaValue[] {
+  return list.map((bytes) => bytesToLuaString(bytes));
 }
 
 /** `name` identifies the script in error messages. */
-export function evaluate(
-  chunk: Chunk,
+export function runLuaChunk(
+  chunk: LuaChunk,
   name: string,
   run: ScriptRun,
-  main: () => Results,
+  main: () => LuaResults,
 ): ScriptReply {
-  const session = openSession(run);
+  const session = openScriptSession(run);
   machine.start(chunk, run, () => run.checkpoint());
-  resetJson();
+  resetJsonSettings();
   try {
     const value = first(main());
-    return new ReplyMaker(session.protocol).make(value);
+    return new ScriptReplyBuilder(session.protocol).build(value);
   } catch (thrown) {
-    const error = caught(thrown);
-    const place = error.origin === undefined ? '' : ` script: ${name}, on ${error.origin}.`;
-    const text = utf8Of(messageOf(error)) + place;
+    const error = toLuaError(thrown);
+    const location = error.origin === undefined ? '' : ` script: ${name}, on ${error.origin}.`;
+    const text = decodeLuaString(formatLuaError(error)) + location;
     const mayBeLimit = machine.wasExhausted && typeof error.value === 'string';
-    if (mayBeLimit && exhausted.test(error.value)) run.exhausted?.(text);
-    return errorOf(error.value, text);
+    if (mayBeLimit && resourceErrorPattern.test(error.value)) run.onResourceExhausted?.(text);
+    return toScriptErrorReply(error.value, text);
   }
 }
 
 /** Formats an uncaught error for the client, without its source location. */
-export function messageOf({ value }: LuaError): string {
-  if (!(value instanceof Table)) return `ERR ${isText(value) ? textOf(value) : shown(value)}`;
+export function formatLuaError({ value }: LuaError): string {
+  if (!(value instanceof Table))
+    return `ERR ${isStringLike(value) ? toLuaString(value) : formatValue(value)}`;
   const message = value.field('err');
-  return isText(message) ? textOf(message) : 'ERR unknown error';
+  return isStringLike(message) ? toLuaString(message) : 'ERR unknown error';
 }
 
-function shown(value: Value): string {
+function formatValue(value: LuaValue): string {
   return typeof value === 'boolean' ? `${value}` : 'nil';
 }

@@ -11,7 +11,7 @@ interface Shebang {
 }
 
 /** Throws the error text `invalid` if the line is unterminated or has an unbalanced quote. */
-function shebangOf(source: string, invalid: string): Shebang | undefined {
+function parseShebang(source: string, invalid: string): Shebang | undefined {
   if (!source.startsWith('#!')) return undefined;
   const end = source.indexOf('\n');
   const words = end < 0 ? undefined : splitInline(Buffer.from(source.slice(0, end), 'latin1'));
@@ -25,11 +25,11 @@ function isScriptFlag(name: unknown): name is ScriptFlag {
 }
 
 /** Parses a script's shebang, such as `#!lua flags=no-writes,allow-stale`. */
-export function scriptShebang(source: string): {
+export function parseScriptShebang(source: string): {
   readonly flags: ReadonlySet<ScriptFlag> | undefined;
   readonly body: string;
 } {
-  const shebang = shebangOf(source, 'ERR Invalid script shebang');
+  const shebang = parseShebang(source, 'ERR Invalid script shebang');
   if (shebang === undefined) return { flags: undefined, body: source };
   if (shebang.engine !== '#!lua') {
     throw new RedisError(`ERR Unexpected engine in script shebang: ${shebang.engine}`);
@@ -51,14 +51,18 @@ export function scriptShebang(source: string): {
 }
 
 /** Matches valid library and function names. */
-export const namePattern = /^\w+$/;
-export const badName =
+export const functionNamePattern = /^\w+$/;
+export const invalidNameMessage =
   'Library names can only contain letters, numbers, or underscores(_) and must be at least one ' +
   'character long';
 
 /** Parses a library's shebang, such as `#!lua name=mylib`. */
-export function libraryShebang(source: string): { readonly name: string; readonly body: string } {
-  const { engine, options, body } = shebangOf(source, 'ERR Invalid library metadata') ?? missing();
+export function parseLibraryShebang(source: string): {
+  readonly name: string;
+  readonly body: string;
+} {
+  const { engine, options, body } =
+    parseShebang(source, 'ERR Invalid library metadata') ?? missing();
   let name: string | undefined;
   for (const option of options) {
     if (!/^name=/i.test(option)) {
@@ -70,7 +74,7 @@ export function libraryShebang(source: string): { readonly name: string; readonl
     name = option.slice('name='.length);
   }
   if (name === undefined) throw new RedisError('ERR Library name was not given');
-  if (!namePattern.test(name)) throw new RedisError(`ERR ${badName}`);
+  if (!functionNamePattern.test(name)) throw new RedisError(`ERR ${invalidNameMessage}`);
   if (engine.toLowerCase() !== '#!lua') {
     throw new RedisError(`ERR Engine '${engine.slice(2)}' not found`);
   }

@@ -16,8 +16,8 @@ export interface LoggedCommand {
   readonly offset: number;
 }
 
-const lineBytesMax = 64 * 1024;
-const argumentBytesMax = 2 ** 31 - 1;
+const maxLineBytes = 64 * 1024;
+const maxArgumentBytes = 2 ** 31 - 1;
 
 /** True if a command or annotation can begin with these bytes. */
 export function startsCommandLog(bytes: Buffer): boolean {
@@ -122,7 +122,7 @@ export class AofReader {
     const first = this.#buffer[start];
     if (first === undefined) return undefined;
     const end = this.#buffer.indexOf(0x0a, start);
-    const isTooLong = (end < 0 ? this.#buffer.length : end) - start > lineBytesMax;
+    const isTooLong = (end < 0 ? this.#buffer.length : end) - start > maxLineBytes;
     if (isTooLong || !prefixes.includes(String.fromCharCode(first))) throw malformed(this.#offset);
     if (end < 0) return undefined;
     this.#at = end + 1;
@@ -132,7 +132,7 @@ export class AofReader {
 
 function lengthIn(line: string, min: number, offset: number): number {
   const length = /^.\d+\r$/.test(line) ? Number.parseInt(line.slice(1), 10) : -1;
-  if (length < min || length > argumentBytesMax) throw malformed(offset);
+  if (length < min || length > maxArgumentBytes) throw malformed(offset);
   return length;
 }
 

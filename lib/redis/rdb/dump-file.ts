@@ -17,27 +17,27 @@ import { CodecError } from '../../base/byte-reader.ts';
 import { emptyBytes, maxU48 } from '../../base/bytes.ts';
 import { Crc64 } from './crc64.ts';
 import {
-  dumped,
-  dumpedLibraries,
-  EmptyValue,
-  footerBytes,
-  isReadable,
+  dumpFooterBytes,
+  EmptyValueError,
+  encodeDump,
+  encodeLibraryDump,
+  finishDump,
+  isSupportedRdbVersion,
   keyMetadataCode,
   libraryCode,
-  readValue,
-  sealed,
-  sharedTypeMax,
+  maxSharedType,
+  readRdbValue,
   valkeyVersion,
-  version,
+  writtenRdbVersion,
 } from './dump.ts';
 import { skipKeyMetadata, skipModule, UnsupportedValue } from './extensions.ts';
 import { RdbReader } from './rdb-reader.ts';
 import { RdbWriter } from './rdb-writer.ts';
 
 const magic = 'REDIS';
-const headPattern = /^(?:REDIS\d|VALKEY)(\d{3})$/;
+const headerPattern = /^(?:REDIS\d|VALKEY)(\d{3})$/;
 /** Size of the magic string and the version. */
-export const headBytes = magic.length + 4;
+export const rdbHeaderBytes = magic.length + 4;
 const crcBytes = 8;
 /** The first RDB version that ends with a checksum. */
 const checksumSince = 5;
@@ -50,7 +50,7 @@ const codes = {
   moduleData: 247,
   idleTime: 248,
   frequency: 249,
-  fact: 250,
+  aux: 250,
   sizes: 251,
   expiryMs: 252,
   expirySeconds: 253,
@@ -59,7 +59,7 @@ const codes = {
 } as const;
 
 /** Name of the first AUX field in files written by this server. */
-const ownFact = 'redynamo';
+const ownAuxField = 'redynamo';
 
 export interface DumpedKey {
   readonly db: number;
@@ -88,62 +88,64 @@ export class DumpFileWriter {
   #db: number | undefined;
 
   /** Returns the file header and AUX fields. `savedAtMs` is in Unix milliseconds. */
-  head(productVersion: string, savedAtMs: number): Buffer {
-    const facts = [
-      [ownFact, productVersion],
+  header(productVersion: string, savedAtMs: number): Buffer {
+    const auxFields = [
+      [ownAuxField, productVersion],
       ['redis-ver', '7.0.0'],
       ['redis-bits', '64'],
       ['ctime', String(Math.floor(savedAtMs / 1000))],
     ];
-    const writer = new RdbWriter().bytes(Buffer.from(magic + String(version).padStart(4, '0')));
-    for (const [name = '', value = ''] of facts) {
-      writer.byte(codes.fact).string(Buffer.from(name)).string(Buffer.from(value));
+    const writer = new RdbWriter().bytes(
+      Buffer.from(magic + String(writtenRdbVersion).padStart(4, '0')),
+    );
+    for (const [name = '', value = ''] of auxFields) {
+      writer.byte(codes.aux).string(Buffer.from(name)).string(Buffer.from(value));
     }
-    return this.#summed(writer.finish());
+    return this.#addToChecksum(writer.finish());
   }
 
   /** Encodes all function libraries, given their FUNCTION DUMP payload. */
   libraries(dump: Buffer): Buffer {
-    return this.#summed(dump.subarray(0, dump.length - footerBytes));
+    return this.#addToChecksum(dump.subarray(0, dump.length - dumpFooterBytes));
   }
 
   key({ db, key, expireAtMs, dump }: DumpedKey): Buffer {
     const writer = new RdbWriter();
-    if (db !== this.#db) writer.byte(codes.database).lengthOf(db);
+    if (db !== this.#db) writer.byte(codes.database).writeLength(db);
     this.#db = db;
-    if (expireAtMs !== 0) writer.byte(codes.expiryMs).instantMs(expireAtMs);
+    if (expireAtMs !== 0) writer.byte(codes.expiryMs).timeMs(expireAtMs);
     writer.bytes(dump.subarray(0, 1)).string(key);
-    writer.bytes(dump.subarray(1, dump.length - footerBytes));
-    return this.#summed(writer.finish());
+    writer.bytes(dump.subarray(1, dump.length - dumpFooterBytes));
+    return this.#addToChecksum(writer.finish());
   }
 
   end(): Buffer {
-    return Buffer.concat([this.#summed(Buffer.of(codes.end)), this.#crc.done()]);
+    return Buffer.concat([this.#addToChecksum(Buffer.of(codes.end)), this.#crc.done()]);
   }
 
-  #summed(bytes: Buffer): Buffer {
+  #addToChecksum(bytes: Buffer): Buffer {
     this.#crc.add(bytes);
     return bytes;
   }
 }
 
 /** True if the bytes start with an RDB header. */
-export function isDumpFile(head: Buffer): boolean {
-  return headPattern.test(head.toString('latin1', 0, headBytes));
+export function isDumpFile(header: Buffer): boolean {
+  return headerPattern.test(header.toString('latin1', 0, rdbHeaderBytes));
 }
 
 /** True if the RDB file that starts with these bytes was written by this server. */
-export function isOwnFile(head: Buffer): boolean {
-  const fact = Buffer.concat([Buffer.of(codes.fact, ownFact.length), Buffer.from(ownFact)]);
-  return head.subarray(headBytes, headBytes + fact.length).equals(fact);
+export function isOwnDumpFile(header: Buffer): boolean {
+  const aux = Buffer.concat([Buffer.of(codes.aux, ownAuxField.length), Buffer.from(ownAuxField)]);
+  return header.subarray(rdbHeaderBytes, rdbHeaderBytes + aux.length).equals(aux);
 }
 
 /** The creation time in the first bytes of a file, rounded down to a second, if it has one. */
-export function createdAtMs(head: Buffer): number | undefined {
-  if (!isDumpFile(head)) return undefined;
-  const reader = new RdbReader(head, head.length, headBytes);
+export function createdAtMs(header: Buffer): number | undefined {
+  if (!isDumpFile(header)) return undefined;
+  const reader = new RdbReader(header, header.length, rdbHeaderBytes);
   try {
-    while (reader.byte() === codes.fact) {
+    while (reader.byte() === codes.aux) {
       const [name, value] = [reader.text(), reader.text()];
       if (name === 'ctime') return Number(value) * 1000;
     }
@@ -153,31 +155,31 @@ export function createdAtMs(head: Buffer): number | undefined {
   return undefined;
 }
 
-function versionIn(head: Buffer): number {
-  if (!isDumpFile(head)) throw new CodecError('the file is not a Redis or Valkey dump');
-  const found = Number(/\d+$/.exec(head.toString('latin1'))?.[0]);
-  if (!isReadable(found)) {
+function parseVersion(header: Buffer): number {
+  if (!isDumpFile(header)) throw new CodecError('the file is not a Redis or Valkey dump');
+  const found = Number(/\d+$/.exec(header.toString('latin1'))?.[0]);
+  if (!isSupportedRdbVersion(found)) {
     throw new CodecError(`the file has unsupported RDB version ${found}`);
   }
   return found;
 }
 
 /** The database and expiry time that apply to the next key. */
-type Coming = Pick<DumpedKey, 'db' | 'expireAtMs'>;
+type KeyContext = Pick<DumpedKey, 'db' | 'expireAtMs'>;
 
-const atStart: Coming = { db: 0, expireAtMs: 0 };
+const initialContext: KeyContext = { db: 0, expireAtMs: 0 };
 
 interface Step {
   /** Undefined once the end marker has been read. */
-  readonly next: Coming | undefined;
+  readonly next: KeyContext | undefined;
   readonly part?: DumpPart | undefined;
 }
 
-function readPart(reader: RdbReader, next: Coming, rdbVersion: number): Step {
+function readPart(reader: RdbReader, next: KeyContext, rdbVersion: number): Step {
   const code = reader.byte();
-  const skipped = skippers[code];
-  if (skipped !== undefined) {
-    skipped(reader);
+  const skip = skippers[code];
+  if (skip !== undefined) {
+    skip(reader);
     return { next };
   }
   switch (code) {
@@ -192,9 +194,9 @@ function readPart(reader: RdbReader, next: Coming, rdbVersion: number): Step {
         next: { ...next, expireAtMs: storableExpiry(reader.bytes(4).readInt32LE() * 1000) },
       };
     case libraryCode:
-      return { next, part: { library: dumpedLibraries([reader.string()]) } };
+      return { next, part: { library: encodeLibraryDump([reader.string()]) } };
     case codes.prereleaseLibrary:
-      return { next, part: { library: dumpedLibraries([readPrereleaseLibrary(reader)]) } };
+      return { next, part: { library: encodeLibraryDump([readPrereleaseLibrary(reader)]) } };
     case codes.moduleData:
       return { next, part: { ignored: `auxiliary data of the module type ${skipModule(reader)}` } };
     case keyMetadataCode:
@@ -231,7 +233,7 @@ function skipSlotImport(reader: RdbReader): void {
 
 /** Opcodes that are skipped: AUX fields, and sizing and eviction hints that only Redis uses. */
 const skippers: { readonly [code: number]: (reader: RdbReader) => void } = {
-  [codes.fact]: (reader) => void [reader.string(), reader.string()],
+  [codes.aux]: (reader) => void [reader.string(), reader.string()],
   [codes.sizes]: (reader) => void [reader.length(), reader.length()],
   [codes.slotInfo]: (reader) => void [reader.length(), reader.length(), reader.length()],
   [codes.idleTime]: (reader) => void reader.longLength(),
@@ -242,21 +244,21 @@ const skippers: { readonly [code: number]: (reader: RdbReader) => void } = {
 function readKey(
   reader: RdbReader,
   code: number,
-  { db, expireAtMs }: Coming,
+  { db, expireAtMs }: KeyContext,
   rdbVersion: number,
 ): DumpPart | undefined {
   const key = reader.string();
   const start = reader.at;
   try {
-    const value = readValue(reader, code, rdbVersion);
+    const value = readRdbValue(reader, code, rdbVersion);
     // The payload gets this server's version, under which a newer type code would be ambiguous.
     const dump =
-      code > sharedTypeMax
-        ? dumped(value)
-        : sealed(new RdbWriter().byte(code).bytes(reader.since(start)));
+      code > maxSharedType
+        ? encodeDump(value)
+        : finishDump(new RdbWriter().byte(code).bytes(reader.since(start)));
     return { db, key, expireAtMs, dump };
   } catch (error) {
-    if (error instanceof EmptyValue) return undefined;
+    if (error instanceof EmptyValueError) return undefined;
     if (error instanceof UnsupportedValue)
       return { db, key, expireAtMs, unsupportedType: error.type };
     if (!(error instanceof CodecError)) throw error;
@@ -267,14 +269,14 @@ function readKey(
 }
 
 /** A larger part is treated as corruption. */
-const partBytesMax = 2 ** 30;
+const maxPartBytes = 2 ** 30;
 
 /** Thrown internally when the buffered input ends in the middle of a part. */
-class Short extends Error {}
+class NeedMoreInput extends Error {}
 
 class PartReader extends RdbReader {
   override ensureAvailable(count: number): void {
-    if (count > this.remaining) throw new Short();
+    if (count > this.remaining) throw new NeedMoreInput();
   }
 }
 
@@ -285,27 +287,28 @@ class PartReader extends RdbReader {
  */
 export class DumpFileReader {
   readonly #crc = new Crc64();
-  #held: Buffer = emptyBytes;
+  #buffer: Buffer = emptyBytes;
   #at = 0;
-  #more: Buffer[] = [];
-  #moreBytes = 0;
+  #pending: Buffer[] = [];
+  #pendingBytes = 0;
   /**
    * Number of bytes to buffer before parsing again, so that a large value is not reparsed for every
    * piece.
    */
-  #wantedBytes = headBytes;
+  #wantedBytes = rdbHeaderBytes;
   #version: number | undefined;
-  #next: Coming | undefined = atStart;
+  #next: KeyContext | undefined = initialContext;
 
   *take(piece: Buffer): Generator<DumpPart> {
-    this.#more.push(piece);
-    this.#moreBytes += piece.length;
-    if (this.#held.length - this.#at + this.#moreBytes >= this.#wantedBytes) yield* this.#parts();
+    this.#pending.push(piece);
+    this.#pendingBytes += piece.length;
+    if (this.#buffer.length - this.#at + this.#pendingBytes >= this.#wantedBytes)
+      yield* this.#parts();
   }
 
   /** True once the end marker and the checksum have been taken. */
   get isComplete(): boolean {
-    const leftBytes = this.#held.length - this.#at + this.#moreBytes;
+    const leftBytes = this.#buffer.length - this.#at + this.#pendingBytes;
     return this.#next === undefined && leftBytes >= crcBytes;
   }
 
@@ -313,7 +316,7 @@ export class DumpFileReader {
   *finish(): Generator<DumpPart, Buffer> {
     yield* this.#parts();
     if (this.#next !== undefined) throw new CodecError('the file is truncated');
-    const rest = this.#held.subarray(this.#at);
+    const rest = this.#buffer.subarray(this.#at);
     if ((this.#version ?? 0) < checksumSince) return rest;
     const sum = rest.subarray(0, crcBytes);
     if (!sum.equals(Buffer.alloc(crcBytes)) && !sum.equals(this.#crc.done())) {
@@ -323,10 +326,10 @@ export class DumpFileReader {
   }
 
   *#parts(): Generator<DumpPart> {
-    this.#held = Buffer.concat([this.#held.subarray(this.#at), ...this.#more]);
+    this.#buffer = Buffer.concat([this.#buffer.subarray(this.#at), ...this.#pending]);
     this.#at = 0;
-    this.#more = [];
-    this.#moreBytes = 0;
+    this.#pending = [];
+    this.#pendingBytes = 0;
     while (this.#next !== undefined) {
       const next = this.#next;
       const step = this.#read((reader) => this.#step(reader, next));
@@ -336,25 +339,25 @@ export class DumpFileReader {
     }
   }
 
-  #step(reader: RdbReader, next: Coming): Step {
+  #step(reader: RdbReader, next: KeyContext): Step {
     if (this.#version !== undefined) return readPart(reader, next, this.#version);
-    this.#version = versionIn(reader.bytes(headBytes));
+    this.#version = parseVersion(reader.bytes(rdbHeaderBytes));
     return { next };
   }
 
   /** Returns undefined if more input is needed. */
   #read<T>(read: (reader: RdbReader) => T): T | undefined {
-    const reader = new PartReader(this.#held, this.#held.length, this.#at);
+    const reader = new PartReader(this.#buffer, this.#buffer.length, this.#at);
     try {
       const part = read(reader);
       this.#crc.add(reader.since(this.#at));
       this.#at = reader.at;
       return part;
     } catch (error) {
-      if (!(error instanceof Short)) throw error;
+      if (!(error instanceof NeedMoreInput)) throw error;
     }
-    const leftBytes = this.#held.length - this.#at;
-    if (leftBytes > partBytesMax)
+    const leftBytes = this.#buffer.length - this.#at;
+    if (leftBytes > maxPartBytes)
       throw new CodecError('the file contains a value larger than 1 GB');
     this.#wantedBytes = 2 * leftBytes;
     return undefined;

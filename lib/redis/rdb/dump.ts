@@ -28,12 +28,12 @@ import { readStream, writeStream } from './streams.ts';
 import type { RdbValue } from './value.ts';
 
 /** The RDB version that Redis 7.0 writes. */
-export const version = 10;
+export const writtenRdbVersion = 10;
 /** The newest supported RDB versions. Valkey started its own numbering at 80. */
-const redisMax = 14;
+const maxRedisVersion = 14;
 export const valkeyVersion = 80;
 /** Size of the version and checksum at the end of a payload. */
-export const footerBytes = 10;
+export const dumpFooterBytes = 10;
 
 const codes = { string: 0, list: 1, set: 2, hash: 4, sortedSet: 5, stream: 19 } as const;
 
@@ -42,25 +42,25 @@ export const libraryCode = 245;
 export const keyMetadataCode = 243;
 
 /** A collection without elements. Redis skips these in a file and rejects them in RESTORE. */
-export class EmptyValue extends CodecError {}
+export class EmptyValueError extends CodecError {}
 
 /** Encodes a value as a DUMP payload, calling `heartbeat` regularly. */
-export function dumped(value: RdbValue, goesOn: () => void = noop): Buffer {
+export function encodeDump(value: RdbValue, heartbeat: () => void = noop): Buffer {
   const writer = new RdbWriter().byte(codes[value.type]);
-  writer.goesOn = goesOn;
+  writer.heartbeat = heartbeat;
   writeValue(writer, value);
-  return sealed(writer);
+  return finishDump(writer);
 }
 
-export function dumpedLibraries(sources: readonly Buffer[]): Buffer {
+export function encodeLibraryDump(sources: readonly Buffer[]): Buffer {
   const writer = new RdbWriter();
   for (const source of sources) writer.byte(libraryCode).string(source);
-  return sealed(writer);
+  return finishDump(writer);
 }
 
 /** Completes a DUMP payload by appending the version and checksum. */
-export function sealed(writer: RdbWriter): Buffer {
-  writer.fill(2, (target, at) => target.writeUInt16LE(version, at));
+export function finishDump(writer: RdbWriter): Buffer {
+  writer.fill(2, (target, at) => target.writeUInt16LE(writtenRdbVersion, at));
   const body = writer.finish();
   return Buffer.concat([body, crc64Of(body)]);
 }
@@ -71,20 +71,20 @@ function writeValue(writer: RdbWriter, value: RdbValue): void {
       writer.string(value.bytes);
       return;
     case 'list':
-      writer.lengthOf(value.items.length);
-      for (const item of value.items) writer.mapText(item);
+      writer.writeLength(value.items.length);
+      for (const item of value.items) writer.latin1String(item);
       return;
     case 'set':
-      writer.lengthOf(value.members.length);
-      for (const member of value.members) writer.mapText(member);
+      writer.writeLength(value.members.length);
+      for (const member of value.members) writer.latin1String(member);
       return;
     case 'hash':
-      writer.lengthOf(value.fields.length);
-      for (const [name, text] of value.fields) writer.mapText(name).mapText(text);
+      writer.writeLength(value.fields.length);
+      for (const [name, text] of value.fields) writer.latin1String(name).latin1String(text);
       return;
     case 'sortedSet':
-      writer.lengthOf(value.members.length);
-      for (const [member, score] of value.members) writer.mapText(member).double(score);
+      writer.writeLength(value.members.length);
+      for (const [member, score] of value.members) writer.latin1String(member).double(score);
       return;
     case 'stream':
       writeStream(writer, value);
@@ -92,14 +92,14 @@ function writeValue(writer: RdbWriter, value: RdbValue): void {
 }
 
 /** True if the value encodings of this RDB version are supported. */
-export function isReadable(found: number): boolean {
-  return found <= redisMax || found === valkeyVersion;
+export function isSupportedRdbVersion(found: number): boolean {
+  return found <= maxRedisVersion || found === valkeyVersion;
 }
 
 /** True if the bytes are a DUMP payload with a supported version and a valid checksum. */
-export function isDump(bytes: Buffer): boolean {
-  const end = bytes.length - footerBytes;
-  if (end < 0 || !isReadable(bytes.readUInt16LE(end))) return false;
+export function isValidDump(bytes: Buffer): boolean {
+  const end = bytes.length - dumpFooterBytes;
+  if (end < 0 || !isSupportedRdbVersion(bytes.readUInt16LE(end))) return false;
   return crc64Of(bytes, end + 2).equals(bytes.subarray(end + 2));
 }
 
@@ -107,36 +107,36 @@ export function isDump(bytes: Buffer): boolean {
  * Decodes a DUMP payload, calling `heartbeat` regularly. Strings in the result may be views into
  * `bytes`.
  */
-export function restored(bytes: Buffer, goesOn: () => void = noop): RdbValue {
-  const reader = new RdbReader(bytes, bytes.length - footerBytes);
-  reader.goesOn = goesOn;
+export function decodeDump(bytes: Buffer, heartbeat: () => void = noop): RdbValue {
+  const reader = new RdbReader(bytes, bytes.length - dumpFooterBytes);
+  reader.heartbeat = heartbeat;
   let code = reader.byte();
   if (code === keyMetadataCode) {
     skipKeyMetadata(reader);
     code = reader.byte();
   }
-  const value = readValue(reader, code, bytes.readUInt16LE(bytes.length - footerBytes));
+  const value = readRdbValue(reader, code, bytes.readUInt16LE(bytes.length - dumpFooterBytes));
   reader.expectEnd();
   return value;
 }
 
 /** The last type that Redis and Valkey encode in the same way. */
-export const sharedTypeMax = 21;
+export const maxSharedType = 21;
 
 /**
  * Reads a value with the type code `code`. `rdbVersion` is the version of the enclosing file or
  * payload.
  */
-export function readValue(reader: RdbReader, code: number, rdbVersion: number): RdbValue {
-  const isValkeyType = rdbVersion === valkeyVersion && code > sharedTypeMax;
+export function readRdbValue(reader: RdbReader, code: number, rdbVersion: number): RdbValue {
+  const isValkeyType = rdbVersion === valkeyVersion && code > maxSharedType;
   const read = (isValkeyType ? valkeyReaders : readers)[code];
   if (read === undefined) throw reader.error(`has the unknown type ${code}`);
   return read(reader);
 }
 
 /** Decodes a FUNCTION DUMP payload. The returned sources may be views into `bytes`. */
-export function restoredLibraries(bytes: Buffer): readonly Buffer[] {
-  const reader = new RdbReader(bytes, bytes.length - footerBytes);
+export function decodeLibraryDump(bytes: Buffer): readonly Buffer[] {
+  const reader = new RdbReader(bytes, bytes.length - dumpFooterBytes);
   const sources: Buffer[] = [];
   while (!reader.isAtEnd) {
     if (reader.byte() !== libraryCode) throw new CodecError('given type is not a function');
@@ -153,11 +153,11 @@ const valkeyReaders: Readers = {
 
 const readers: Readers = {
   0: (reader) => ({ type: 'string', bytes: reader.string() }),
-  1: (reader) => list(reader, texts(reader, reader.count())),
-  2: (reader) => set(reader, texts(reader, reader.count())),
-  3: (reader) => scored(reader, () => reader.writtenDouble()),
-  4: (reader) => hash(reader, texts(reader, reader.count() * 2)),
-  5: (reader) => scored(reader, () => reader.double()),
+  1: (reader) => list(reader, readStrings(reader, reader.count())),
+  2: (reader) => set(reader, readStrings(reader, reader.count())),
+  3: (reader) => readSortedSet(reader, () => reader.textDouble()),
+  4: (reader) => hash(reader, readStrings(reader, reader.count() * 2)),
+  5: (reader) => readSortedSet(reader, () => reader.double()),
   6: (reader) => {
     // Only the module itself can tell where a value in this pre-release format ends.
     throw reader.error(`has the module type ${readModuleName(reader)}, which cannot be skipped`);
@@ -190,7 +190,7 @@ function afterEarliestExpiry(reader: RdbReader): RdbReader {
   return reader;
 }
 
-function texts(reader: RdbReader, count: number): readonly string[] {
+function readStrings(reader: RdbReader, count: number): readonly string[] {
   reader.ensureAvailable(count);
   return Array.from({ length: count }, () => reader.text());
 }
@@ -199,7 +199,7 @@ function quicklist(reader: RdbReader, node: () => readonly Buffer[]): RdbValue {
   const items: string[] = [];
   for (let nodes = reader.count(); nodes > 0; nodes -= 1) {
     for (const item of node()) {
-      reader.goesOn();
+      reader.heartbeat();
       items.push(mapKey(item));
     }
   }
@@ -214,27 +214,32 @@ function readNode(reader: RdbReader): readonly Buffer[] {
 }
 
 function list(reader: ByteReader, items: readonly string[]): RdbValue {
-  return { type: 'list', items: some(reader, items) };
+  return { type: 'list', items: requireNonEmpty(reader, items) };
 }
 
 function set(reader: RdbReader, members: readonly string[]): RdbValue {
-  return { type: 'set', members: distinct(reader, some(reader, members), members) };
+  return {
+    type: 'set',
+    members: requireDistinct(reader, requireNonEmpty(reader, members), members),
+  };
 }
 
 function hash(reader: RdbReader, flat: readonly string[]): RdbValue {
-  const fields = some(reader, pairs(reader, flat));
+  const fields = requireNonEmpty(reader, pairs(reader, flat));
   const names = fields.map(([name]) => name);
-  return { type: 'hash', fields: distinct(reader, fields, names) };
+  return { type: 'hash', fields: requireDistinct(reader, fields, names) };
 }
 
-function scored(reader: RdbReader, score: () => number): RdbValue {
+function readSortedSet(reader: RdbReader, score: () => number): RdbValue {
   const count = reader.count();
   const members = Array.from({ length: count }, () => [reader.text(), score()] as const);
   return sortedSetOf(reader, members);
 }
 
 function sortedSet(reader: RdbReader, flat: readonly string[]): RdbValue {
-  const members = pairs(reader, flat).map(([member, score]) => [member, scoreOf(score)] as const);
+  const members = pairs(reader, flat).map(
+    ([member, score]) => [member, parseScore(score)] as const,
+  );
   return sortedSetOf(reader, members);
 }
 
@@ -243,10 +248,13 @@ function sortedSetOf(reader: RdbReader, members: readonly (readonly [string, num
     throw reader.error('has a score that is not a number');
   }
   const names = members.map(([member]) => member);
-  return { type: 'sortedSet', members: distinct(reader, some(reader, members), names) } as const;
+  return {
+    type: 'sortedSet',
+    members: requireDistinct(reader, requireNonEmpty(reader, members), names),
+  } as const;
 }
 
-function scoreOf(text: string): number {
+function parseScore(text: string): number {
   if (/^[+-]?inf$/i.test(text)) return text.startsWith('-') ? -Infinity : Infinity;
   return text === '' ? Number.NaN : Number(text);
 }
@@ -264,19 +272,19 @@ function pairs(
 }
 
 /** Rejects an empty collection, which cannot exist as a key. */
-function some<T>(reader: ByteReader, elements: readonly T[]): readonly T[] {
-  if (elements.length === 0) throw new EmptyValue(reader.error('has no elements').message);
+function requireNonEmpty<T>(reader: ByteReader, elements: readonly T[]): readonly T[] {
+  if (elements.length === 0) throw new EmptyValueError(reader.error('has no elements').message);
   return elements;
 }
 
-function distinct<T>(
+function requireDistinct<T>(
   reader: RdbReader,
   elements: readonly T[],
   names: readonly string[],
 ): readonly T[] {
   const seen = new Set<string>();
   for (const name of names) {
-    reader.goesOn();
+    reader.heartbeat();
     seen.add(name);
   }
   if (seen.size < names.length) throw reader.error('has a duplicate element');

@@ -1,17 +1,17 @@
 /** Writes a listpack (`packed-lists.ts`). */
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { backwardsBytes } from './packed-lists.ts';
+import { listpackBackLengthBytes } from './packed-lists.ts';
 
 const headerBytes = 6;
 /**
  * The header's count saturates at this value. Longer listpacks must be scanned to count their
  * elements.
  */
-const countMax = 0xffff;
-const usualBytes = 4096;
+const maxCount = 0xffff;
+const initialBytes = 4096;
 
 export class ListpackWriter {
-  readonly #writer = new ByteWriter(usualBytes);
+  readonly #writer = new ByteWriter(initialBytes);
   #count = 0;
 
   constructor() {
@@ -26,7 +26,7 @@ export class ListpackWriter {
     } else {
       this.#writer.byte(0xf4).fill(8, (target, at) => target.writeBigInt64LE(BigInt(value), at));
     }
-    return this.#ended(start);
+    return this.#endElement(start);
   }
 
   string(bytes: Buffer): this {
@@ -36,13 +36,13 @@ export class ListpackWriter {
     else if (length < 4096) this.#writer.byte(0xe0 | (length >> 8)).byte(length & 0xff);
     else this.#writer.byte(0xf0).fill(4, (target, at) => target.writeUInt32LE(length, at));
     this.#writer.bytes(bytes);
-    return this.#ended(start);
+    return this.#endElement(start);
   }
 
   done(): Buffer {
     const bytes = this.#writer.byte(0xff).finish();
     bytes.writeUInt32LE(bytes.length, 0);
-    bytes.writeUInt16LE(Math.min(this.#count, countMax), 4);
+    bytes.writeUInt16LE(Math.min(this.#count, maxCount), 4);
     return bytes;
   }
 
@@ -50,9 +50,9 @@ export class ListpackWriter {
    * Ends an element with its length, in seven bits per byte, encoded so that it can be read
    * backwards.
    */
-  #ended(start: number): this {
+  #endElement(start: number): this {
     const length = this.#writer.length - start;
-    const bytes = backwardsBytes(length);
+    const bytes = listpackBackLengthBytes(length);
     for (let at = bytes - 1; at >= 0; at -= 1) {
       const part = Math.floor(length / 128 ** at) % 128;
       this.#writer.byte(at === bytes - 1 ? part : part | 128);

@@ -5,12 +5,12 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 
 /** Maximum expansion ratio: a three-byte back-reference copies at most 264 bytes. */
-const growthMax = 264 / 3;
+const maxExpansion = 264 / 3;
 
 /** Throws a CodecError unless the input decompresses to exactly `length` bytes. */
-export function lzfExpanded(compressed: Buffer, length: number): Buffer {
+export function decompressLzf(compressed: Buffer, length: number): Buffer {
   const reader = new ByteReader('a compressed string', compressed);
-  if (length > compressed.length * growthMax)
+  if (length > compressed.length * maxExpansion)
     throw reader.error('declares an impossible uncompressed length');
   const result = Buffer.allocUnsafe(length);
   let at = 0;

@@ -15,7 +15,7 @@ const end = 0xff;
  */
 export function readListpack(bytes: Buffer): readonly Buffer[] {
   const reader = new ByteReader('a listpack', bytes);
-  if (littleEndian(reader, 4) !== bytes.length)
+  if (readUintLe(reader, 4) !== bytes.length)
     throw reader.error('does not match its declared length');
   reader.bytes(2);
   const elements: Buffer[] = [];
@@ -33,7 +33,7 @@ export function readListpack(bytes: Buffer): readonly Buffer[] {
  * with a leading zero byte, Redis 8.8 and Valkey 9.1 do not.
  */
 function skipBackLength(reader: ByteReader, length: number): void {
-  const padded = backwardsBytes(length);
+  const padded = listpackBackLengthBytes(length);
   const isUnpadded = reader.byte() !== 0 && length === 128 ** (padded - 1) - 1;
   reader.bytes(padded - (isUnpadded ? 2 : 1));
 }
@@ -45,22 +45,22 @@ function listpackElement(reader: ByteReader, first: number): Buffer {
   if (first < 0xf0) return reader.bytes(((first & 0x0f) << 8) | reader.byte());
   switch (first) {
     case 0xf0:
-      return reader.bytes(littleEndian(reader, 4));
+      return reader.bytes(readUintLe(reader, 4));
     case 0xf1:
-      return integer(reader, 2);
+      return readIntegerAsText(reader, 2);
     case 0xf2:
-      return integer(reader, 3);
+      return readIntegerAsText(reader, 3);
     case 0xf3:
-      return integer(reader, 4);
+      return readIntegerAsText(reader, 4);
     case 0xf4:
-      return integer(reader, 8);
+      return readIntegerAsText(reader, 8);
     default:
       throw reader.error(`has an element with unknown encoding ${first}`);
   }
 }
 
 /** Returns the size of the length field that follows a listpack element. */
-export function backwardsBytes(length: number): number {
+export function listpackBackLengthBytes(length: number): number {
   if (length < 128) return 1;
   if (length < 16_383) return 2;
   if (length < 2_097_151) return 3;
@@ -75,7 +75,7 @@ export function backwardsBytes(length: number): number {
  */
 export function readZiplist(bytes: Buffer): readonly Buffer[] {
   const reader = new ByteReader('a ziplist', bytes);
-  if (littleEndian(reader, 4) !== bytes.length)
+  if (readUintLe(reader, 4) !== bytes.length)
     throw reader.error('does not match its declared length');
   reader.bytes(6);
   const elements: Buffer[] = [];
@@ -95,15 +95,15 @@ function ziplistElement(reader: ByteReader, first: number): Buffer {
     case 0x80:
       return reader.bytes(reader.bytes(4).readUInt32BE());
     case 0xc0:
-      return integer(reader, 2);
+      return readIntegerAsText(reader, 2);
     case 0xd0:
-      return integer(reader, 4);
+      return readIntegerAsText(reader, 4);
     case 0xe0:
-      return integer(reader, 8);
+      return readIntegerAsText(reader, 8);
     case 0xf0:
-      return integer(reader, 3);
+      return readIntegerAsText(reader, 3);
     case 0xfe:
-      return integer(reader, 1);
+      return readIntegerAsText(reader, 1);
     default:
       throw reader.error(`has an element with unknown encoding ${first}`);
   }
@@ -118,7 +118,7 @@ export function readZipmap(bytes: Buffer): readonly Buffer[] {
   const reader = new ByteReader('a zipmap', bytes);
   reader.byte();
   const elements: Buffer[] = [];
-  const lengthOf = (first: number): number => (first < 0xfe ? first : littleEndian(reader, 4));
+  const lengthOf = (first: number): number => (first < 0xfe ? first : readUintLe(reader, 4));
   for (let first = reader.byte(); first !== end; first = reader.byte()) {
     elements.push(reader.bytes(lengthOf(first)));
     const length = lengthOf(reader.byte());
@@ -133,22 +133,22 @@ export function readZipmap(bytes: Buffer): readonly Buffer[] {
 /** Decodes an intset: u32 integer width | u32 count | integers. */
 export function readIntset(bytes: Buffer): readonly string[] {
   const reader = new ByteReader('an intset', bytes);
-  const size = littleEndian(reader, 4);
-  const count = littleEndian(reader, 4);
+  const size = readUintLe(reader, 4);
+  const count = readUintLe(reader, 4);
   if (size !== 2 && size !== 4 && size !== 8) throw reader.error('has an invalid integer width');
   reader.ensureAvailable(size * count);
-  const members = Array.from({ length: count }, () => mapKey(integer(reader, size)));
+  const members = Array.from({ length: count }, () => mapKey(readIntegerAsText(reader, size)));
   reader.expectEnd();
   return members;
 }
 
 /** Reads an unsigned little-endian integer of up to 6 bytes. */
-function littleEndian(reader: ByteReader, size: number): number {
+function readUintLe(reader: ByteReader, size: number): number {
   return reader.bytes(size).readUIntLE(0, size);
 }
 
 /** Reads a signed little-endian integer and returns it as decimal text. */
-export function integer(reader: ByteReader, size: number): Buffer {
+export function readIntegerAsText(reader: ByteReader, size: number): Buffer {
   const bytes = reader.bytes(size);
   return decimal(size === 8 ? bytes.readBigInt64LE() : bytes.readIntLE(0, size));
 }

@@ -10,8 +10,8 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { mapKey } from '../../base/bytes.ts';
 import { noop } from '../../base/later.ts';
-import { lzfExpanded } from './lzf.ts';
-import { integer } from './packed-lists.ts';
+import { decompressLzf } from './lzf.ts';
+import { readIntegerAsText } from './packed-lists.ts';
 
 const encoded = 0xc0;
 const compressed = 0xc3;
@@ -21,7 +21,7 @@ export class RdbReader extends ByteReader {
    * Called for each string, so that the node keeps sending heartbeats while it decodes a large
    * value.
    */
-  goesOn: () => void = noop;
+  heartbeat: () => void = noop;
 
   /** `source` is borrowed. Returned strings are views into it unless they were compressed. */
   constructor(source: Buffer, end: number, start = 0) {
@@ -47,17 +47,17 @@ export class RdbReader extends ByteReader {
   }
 
   string(): Buffer {
-    this.goesOn();
+    this.heartbeat();
     const first = this.byte();
     if (first < encoded) {
       const length = this.#longLength(first);
       return this.bytes(length > 2n ** 40n ? 2 ** 40 : Number(length));
     }
-    if (first < compressed) return integer(this, 2 ** (first - encoded));
+    if (first < compressed) return readIntegerAsText(this, 2 ** (first - encoded));
     if (first !== compressed) throw this.error(`has a string with unknown encoding ${first}`);
     const bytes = this.length();
     const length = this.length();
-    return lzfExpanded(this.bytes(bytes), length);
+    return decompressLzf(this.bytes(bytes), length);
   }
 
   text(): string {
@@ -69,7 +69,7 @@ export class RdbReader extends ByteReader {
   }
 
   /** Reads a double stored as text, as in the oldest RDB versions. */
-  writtenDouble(): number {
+  textDouble(): number {
     const length = this.byte();
     if (length >= 0xfd) return [Number.NaN, Infinity, -Infinity][length - 0xfd] as number;
     const text = mapKey(this.bytes(length));

@@ -3,9 +3,9 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey } from '../../base/bytes.ts';
 import { noop } from '../../base/later.ts';
 
-const usualBytes = 256;
+const initialBytes = 256;
 /** Maximum length of a 32-bit integer in decimal. */
-const integerLengthMax = 11;
+const maxIntegerLength = 11;
 const integerText = /^(?:0|-?[1-9]\d*)$/;
 
 export class RdbWriter extends ByteWriter {
@@ -13,13 +13,13 @@ export class RdbWriter extends ByteWriter {
    * Called for each string, so that the node keeps sending heartbeats while it encodes a large
    * value.
    */
-  goesOn: () => void = noop;
+  heartbeat: () => void = noop;
 
   constructor() {
-    super(usualBytes);
+    super(initialBytes);
   }
 
-  lengthOf(length: number): this {
+  writeLength(length: number): this {
     if (length < 64) return this.byte(length);
     if (length < 2 ** 14) return this.byte(0x40 | (length >> 8)).byte(length & 0xff);
     if (length < 2 ** 32) {
@@ -29,19 +29,19 @@ export class RdbWriter extends ByteWriter {
   }
 
   longLength(length: bigint): this {
-    if (length < 2n ** 32n) return this.lengthOf(Number(length));
+    if (length < 2n ** 32n) return this.writeLength(Number(length));
     return this.byte(0x81).fill(8, (target, at) => target.writeBigUInt64BE(length, at));
   }
 
   string(bytes: Buffer): this {
-    this.goesOn();
-    const text = bytes.length <= integerLengthMax ? bytes.toString('latin1') : '';
+    this.heartbeat();
+    const text = bytes.length <= maxIntegerLength ? bytes.toString('latin1') : '';
     const value = integerText.test(text) ? Number(text) : Number.NaN;
     if (value === (value | 0)) return this.#integer(value);
-    return this.lengthOf(bytes.length).bytes(bytes);
+    return this.writeLength(bytes.length).bytes(bytes);
   }
 
-  mapText(text: string): this {
+  latin1String(text: string): this {
     return this.string(fromMapKey(text));
   }
 
@@ -49,7 +49,7 @@ export class RdbWriter extends ByteWriter {
     return this.fill(8, (target, at) => target.writeDoubleLE(value, at));
   }
 
-  instantMs(atMs: number): this {
+  timeMs(atMs: number): this {
     return this.fill(8, (target, at) => target.writeBigInt64LE(BigInt(atMs), at));
   }
 

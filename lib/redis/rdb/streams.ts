@@ -25,8 +25,8 @@ type Entry = RdbStream['entries'][number];
 
 const flags = { deleted: 1, sameFields: 2 } as const;
 /** Limits for each listpack written, matching the Redis defaults. */
-const packEntries = 100;
-const packBytes = 4096;
+const maxPackEntries = 100;
+const maxPackBytes = 4096;
 const unknownCount = 2n ** 64n - 1n;
 const idBytes = 16;
 
@@ -34,28 +34,30 @@ const idBytes = 16;
  * Stream encoding versions, by the Redis release that introduced them: 1 (5.0), 2 (7.0), 3 (7.2), 4
  * (8.6) and 5 (8.8).
  */
-export type StreamForm = 1 | 2 | 3 | 4 | 5;
+export type StreamEncodingVersion = 1 | 2 | 3 | 4 | 5;
 
-export function readStream(reader: RdbReader, form: StreamForm): RdbStream {
+export function readStream(reader: RdbReader, encoding: StreamEncodingVersion): RdbStream {
   const packs = reader.count();
   const entries: Entry[] = [];
   for (let pack = 0; pack < packs; pack += 1) {
     const first = reader.string();
     if (first.length !== idBytes) throw reader.error('has a stream node with an invalid ID');
-    for (const entry of entriesOf(first, reader.string())) entries.push(entry);
+    for (const entry of decodeEntries(first, reader.string())) entries.push(entry);
   }
   const length = reader.length();
   if (length !== entries.length)
     throw reader.error('has a stream that does not match its declared length');
   const lastId = readId(reader);
-  if (form > 1) readId(reader);
-  const maxDeletedId = form > 1 ? readId(reader) : lowestEntryId;
-  const entriesAdded = form > 1 ? cut(reader.longLength()) : length;
-  const groups = listOf(reader, () => {
-    const group = readGroup(reader, form);
-    return form > 1 ? group : { ...group, entriesRead: entriesUpTo(group.lastId, entries, lastId) };
+  if (encoding > 1) readId(reader);
+  const maxDeletedId = encoding > 1 ? readId(reader) : lowestEntryId;
+  const entriesAdded = encoding > 1 ? clamp(reader.longLength()) : length;
+  const groups = readList(reader, () => {
+    const group = readGroup(reader, encoding);
+    return encoding > 1
+      ? group
+      : { ...group, entriesRead: estimateEntriesRead(group.lastId, entries, lastId) };
   });
-  if (form > 3) skipProducers(reader);
+  if (encoding > 3) skipProducers(reader);
   if ((entries.at(-1)?.id ?? lowestEntryId) > lastId || entriesAdded < length) {
     throw reader.error('has a stream whose entries exceed its last ID or entries-added count');
   }
@@ -66,7 +68,11 @@ export function readStream(reader: RdbReader, form: StreamForm): RdbStream {
  * Derives a group's entries-read counter for old encodings that lack it, as Redis 7 does. Returns
  * undefined if it cannot be determined.
  */
-function entriesUpTo(id: EntryId, entries: readonly Entry[], lastId: EntryId): number | undefined {
+function estimateEntriesRead(
+  id: EntryId,
+  entries: readonly Entry[],
+  lastId: EntryId,
+): number | undefined {
   const first = entries[0]?.id;
   if (first === undefined || id < first) return 0;
   if (id === first) return 1;
@@ -79,16 +85,19 @@ function skipProducers(reader: RdbReader): void {
     for (let at = 0; at < count; at += 1) reader.longLength();
   };
   skipLengths(2);
-  listOf(reader, () => [reader.string(), listOf(reader, () => [reader.string(), skipLengths(2)])]);
+  readList(reader, () => [
+    reader.string(),
+    readList(reader, () => [reader.string(), skipLengths(2)]),
+  ]);
   skipLengths(2);
 }
 
 /** Clamps to a non-negative safe integer, because a dump can contain arbitrary counts and times. */
-function cut(number: bigint | number): number {
+function clamp(number: bigint | number): number {
   return Math.max(0, Math.min(Number(number), Number.MAX_SAFE_INTEGER));
 }
 
-function* entriesOf(first: Buffer, pack: Buffer): Generator<Entry> {
+function* decodeEntries(first: Buffer, pack: Buffer): Generator<Entry> {
   const elements = readListpack(pack);
   let at = 0;
   const next = (): Buffer => {
@@ -97,7 +106,7 @@ function* entriesOf(first: Buffer, pack: Buffer): Generator<Entry> {
     at += 1;
     return element;
   };
-  const number = (): bigint => integerOf(next());
+  const number = (): bigint => parseInteger(next());
   const fieldsFor = (count: bigint): Buffer[] => {
     if (count < 0n || count > elements.length)
       throw new CodecError('a stream entry has an invalid field count');
@@ -109,30 +118,30 @@ function* entriesOf(first: Buffer, pack: Buffer): Generator<Entry> {
   number();
   const [firstMs, firstSequence] = [first.readBigUInt64BE(0), first.readBigUInt64BE(8)];
   while (at < elements.length) {
-    const marks = Number(number());
-    const id = idOf(firstMs + number(), firstSequence + number());
+    const entryFlags = Number(number());
+    const id = encodeId(firstMs + number(), firstSequence + number());
     const fields =
-      (marks & flags.sameFields) === 0
+      (entryFlags & flags.sameFields) === 0
         ? fieldsFor(number() * 2n)
         : shared.flatMap((name) => [name, next()]);
     number();
-    if ((marks & flags.deleted) === 0) yield { id, fields: fields.map(ownedCopy) };
+    if ((entryFlags & flags.deleted) === 0) yield { id, fields: fields.map(ownedCopy) };
   }
 }
 
-function readGroup(reader: RdbReader, form: StreamForm): RdbGroup {
+function readGroup(reader: RdbReader, encoding: StreamEncodingVersion): RdbGroup {
   const name = reader.text();
   const lastId = readId(reader);
-  const read = form > 1 ? reader.longLength() : unknownCount;
+  const read = encoding > 1 ? reader.longLength() : unknownCount;
   const deliveries = new Map(
-    listOf(reader, () => [
+    readList(reader, () => [
       mapKey(reader.bytes(idBytes)),
-      { deliveredAtMs: cut(reader.instantMs()), deliveries: cut(reader.longLength()) },
+      { deliveredAtMs: clamp(reader.instantMs()), deliveries: clamp(reader.longLength()) },
     ]),
   );
   const pending: RdbPending[] = [];
   const readPending = (consumer: string): number => {
-    const ids = listOf(reader, () => mapKey(reader.bytes(idBytes)));
+    const ids = readList(reader, () => mapKey(reader.bytes(idBytes)));
     for (const id of ids) {
       const delivery = deliveries.get(id);
       if (delivery === undefined)
@@ -141,44 +150,44 @@ function readGroup(reader: RdbReader, form: StreamForm): RdbGroup {
     }
     return ids.length;
   };
-  const consumers = listOf(reader, () => {
+  const consumers = readList(reader, () => {
     const consumer = reader.text();
-    const seenAtMs = cut(reader.instantMs());
-    if (form > 2) reader.instantMs();
+    const seenAtMs = clamp(reader.instantMs());
+    if (encoding > 2) reader.instantMs();
     readPending(consumer);
     return { name: consumer, seenAtMs };
   });
-  const released = form > 4 ? readPending(releasedConsumer) : 0;
+  const released = encoding > 4 ? readPending(releasedConsumer) : 0;
   if (released > 0 && !consumers.some((consumer) => consumer.name === releasedConsumer)) {
     consumers.push({ name: releasedConsumer, seenAtMs: 0 });
   }
-  const entriesRead = read === unknownCount ? undefined : cut(read);
+  const entriesRead = read === unknownCount ? undefined : clamp(read);
   return { name, lastId, entriesRead, pending, consumers };
 }
 
 export function writeStream(writer: RdbWriter, stream: RdbStream): void {
   const { entries, lastId, maxDeletedId, entriesAdded, groups } = stream;
-  const packs = packsOf(entries);
-  writer.lengthOf(packs.length);
+  const packs = splitIntoPacks(entries);
+  writer.writeLength(packs.length);
   for (const pack of packs) {
     const first = pack[0]?.id ?? lowestEntryId;
-    writer.lengthOf(idBytes).bytes(fromMapKey(first));
-    const bytes = packed(first, pack);
-    writer.lengthOf(bytes.length).bytes(bytes);
+    writer.writeLength(idBytes).bytes(fromMapKey(first));
+    const bytes = encodePack(first, pack);
+    writer.writeLength(bytes.length).bytes(bytes);
   }
-  writer.lengthOf(entries.length);
+  writer.writeLength(entries.length);
   for (const id of [lastId, entries[0]?.id ?? lowestEntryId, maxDeletedId]) writeId(writer, id);
-  writer.lengthOf(entriesAdded).lengthOf(groups.length);
+  writer.writeLength(entriesAdded).writeLength(groups.length);
   for (const group of groups) writeGroup(writer, group);
 }
 
-function packsOf(entries: readonly Entry[]): readonly (readonly Entry[])[] {
+function splitIntoPacks(entries: readonly Entry[]): readonly (readonly Entry[])[] {
   const packs: Entry[][] = [];
   let bytes = 0;
   for (const entry of entries) {
     const size = entry.fields.reduce((sum, field) => sum + field.length, 0);
     const last = packs.at(-1);
-    if (last === undefined || last.length >= packEntries || bytes + size > packBytes) {
+    if (last === undefined || last.length >= maxPackEntries || bytes + size > maxPackBytes) {
       packs.push([entry]);
       bytes = size;
     } else {
@@ -189,15 +198,15 @@ function packsOf(entries: readonly Entry[]): readonly (readonly Entry[])[] {
   return packs;
 }
 
-function packed(firstId: EntryId, entries: readonly Entry[]): Buffer {
+function encodePack(firstId: EntryId, entries: readonly Entry[]): Buffer {
   const shared = (entries[0]?.fields ?? []).filter((_, at) => at % 2 === 0);
   const writer = new ListpackWriter();
   writer.integer(entries.length).integer(0).integer(shared.length);
   for (const name of shared) writer.string(name);
   writer.integer(0);
-  const first = partsOf(firstId);
+  const first = decodeId(firstId);
   for (const { id, fields } of entries) {
-    const { ms, sequence } = partsOf(id);
+    const { ms, sequence } = decodeId(id);
     const isSame =
       fields.length === shared.length * 2 &&
       shared.every((name, at) => name.equals(fields[at * 2] as Buffer));
@@ -205,60 +214,60 @@ function packed(firstId: EntryId, entries: readonly Entry[]): Buffer {
     writer.integer(BigInt.asIntN(64, ms - first.ms));
     writer.integer(BigInt.asIntN(64, sequence - first.sequence));
     if (!isSame) writer.integer(fields.length / 2);
-    const kept = isSame ? fields.filter((_, at) => at % 2 === 1) : fields;
-    for (const field of kept) writer.string(field);
-    writer.integer(kept.length + (isSame ? 3 : 4));
+    const written = isSame ? fields.filter((_, at) => at % 2 === 1) : fields;
+    for (const field of written) writer.string(field);
+    writer.integer(written.length + (isSame ? 3 : 4));
   }
   return writer.done();
 }
 
 function writeGroup(writer: RdbWriter, group: RdbGroup): void {
   const { name, lastId, entriesRead, pending, consumers } = group;
-  writer.mapText(name);
+  writer.latin1String(name);
   writeId(writer, lastId);
   writer.longLength(entriesRead === undefined ? unknownCount : BigInt(entriesRead));
-  writer.lengthOf(pending.length);
+  writer.writeLength(pending.length);
   for (const { id, deliveredAtMs, deliveries } of pending) {
-    writer.bytes(fromMapKey(id)).instantMs(deliveredAtMs).lengthOf(deliveries);
+    writer.bytes(fromMapKey(id)).timeMs(deliveredAtMs).writeLength(deliveries);
   }
-  writer.lengthOf(consumers.length);
+  writer.writeLength(consumers.length);
   const idsOf = new Map(consumers.map((consumer) => [consumer.name, [] as EntryId[]]));
   for (const { consumer, id } of pending) idsOf.get(consumer)?.push(id);
   for (const consumer of consumers) {
     const ids = idsOf.get(consumer.name) ?? [];
-    writer.mapText(consumer.name).instantMs(consumer.seenAtMs).lengthOf(ids.length);
+    writer.latin1String(consumer.name).timeMs(consumer.seenAtMs).writeLength(ids.length);
     for (const id of ids) writer.bytes(fromMapKey(id));
   }
 }
 
 function readId(reader: RdbReader): EntryId {
-  return idOf(reader.longLength(), reader.longLength());
+  return encodeId(reader.longLength(), reader.longLength());
 }
 
 function writeId(writer: RdbWriter, id: EntryId): void {
-  const { ms, sequence } = partsOf(id);
+  const { ms, sequence } = decodeId(id);
   writer.longLength(ms).longLength(sequence);
 }
 
-function idOf(ms: bigint, sequence: bigint): EntryId {
+function encodeId(ms: bigint, sequence: bigint): EntryId {
   const bytes = Buffer.allocUnsafe(idBytes);
   bytes.writeBigUInt64BE(BigInt.asUintN(64, ms), 0);
   bytes.writeBigUInt64BE(BigInt.asUintN(64, sequence), 8);
   return mapKey(bytes);
 }
 
-function partsOf(id: EntryId): { readonly ms: bigint; readonly sequence: bigint } {
+function decodeId(id: EntryId): { readonly ms: bigint; readonly sequence: bigint } {
   const bytes = fromMapKey(id);
   return { ms: bytes.readBigUInt64BE(0), sequence: bytes.readBigUInt64BE(8) };
 }
 
-function integerOf(text: Buffer): bigint {
+function parseInteger(text: Buffer): bigint {
   const digits = text.toString('latin1');
   if (!/^-?\d{1,20}$/.test(digits)) throw new CodecError('a stream entry is malformed');
   return BigInt(digits);
 }
 
-function listOf<T>(reader: RdbReader, read: () => T): T[] {
+function readList<T>(reader: RdbReader, read: () => T): T[] {
   const count = reader.count();
   const items: T[] = [];
   for (let at = 0; at < count; at += 1) items.push(read());

@@ -1,7 +1,7 @@
 /** Finds long values that occur more than once in a reply, so that each crosses a link once. */
 
 /** Shorter values are simply sent again. */
-export const repeatedBytesMin = 256;
+export const minRepeatedBytes = 256;
 const sampleChars = 64;
 
 export class RepeatedValues {

@@ -11,7 +11,7 @@ import { AggregateHeader, Bulk, noReply, type Reply } from './reply.ts';
 import { replyBytes } from './reply-size.ts';
 
 /** Copying a shorter value again is cheaper than remembering its copy. */
-const sharedBytesMin = 256;
+const minSharedBytes = 256;
 
 type Part = Buffer | BackloggedReply;
 
@@ -94,7 +94,7 @@ export class BackloggedReply {
   }
 
   #retain(bytes: Buffer): Buffer {
-    if (bytes.length < sharedBytesMin) return pooledCopy(bytes);
+    if (bytes.length < minSharedBytes) return pooledCopy(bytes);
     if (isOwned(bytes)) return bytes;
     const copy = this.#copies.get(bytes) ?? pooledCopy(bytes);
     this.#copies.set(bytes, copy);

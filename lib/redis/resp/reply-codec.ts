@@ -25,7 +25,7 @@ import { decodeErrorCode } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { noop } from '../../base/later.ts';
 import { heartbeatMinItems } from '../../base/long-turns.ts';
-import { RepeatedValues, repeatedBytesMin } from './repeated-values.ts';
+import { minRepeatedBytes, RepeatedValues } from './repeated-values.ts';
 import {
   DecimalReply,
   DoubleReply,
@@ -44,9 +44,9 @@ import {
 import { replyBytes } from './reply-size.ts';
 
 /** Maximum nesting of a forwarded reply. Only script replies are more than a few levels deep. */
-export const replyDepthMax = 128;
+export const maxReplyDepth = 128;
 
-const tooDeep = `ERR a forwarded reply cannot be nested more than ${replyDepthMax} levels deep`;
+const tooDeep = `ERR a forwarded reply cannot be nested more than ${maxReplyDepth} levels deep`;
 
 /** These codes are part of the wire format: only append new ones. */
 const codes = {
@@ -74,25 +74,25 @@ const codes = {
   repeated: 20,
 } as const;
 
-type KindOfReply = Extract<Reply, { readonly kind: string }>;
-type Read = (reader: ByteReader, level: Level) => Reply;
+type TaggedReply = Extract<Reply, { readonly kind: string }>;
+type Decoder = (reader: ByteReader, level: Level) => Reply;
 
 /** Codec state for one nesting level. `heartbeat` is called for each item of a large aggregate. */
 interface Level {
   readonly depth: number;
-  readonly goesOn: () => void;
+  readonly heartbeat: () => void;
   /** When writing: set if repeated values are replaced by references. */
   readonly repeats: RepeatedValues | undefined;
   /** When reading: the indexed values so far. */
   readonly indexed: Buffer[];
 }
 
-function below({ depth, goesOn, repeats, indexed }: Level): Level {
-  return { depth: depth + 1, goesOn, repeats, indexed };
+function nextLevel({ depth, heartbeat, repeats, indexed }: Level): Level {
+  return { depth: depth + 1, heartbeat, repeats, indexed };
 }
 
 /** Decoders, indexed by reply code. */
-const reads: readonly Read[] = [
+const decoders: readonly Decoder[] = [
   () => null,
   () => nullArray,
   () => noReply,
@@ -119,18 +119,22 @@ const reads: readonly Read[] = [
   readRepeated,
 ];
 
-const usualBytes = 256;
+const initialBytes = 256;
 /** Smaller replies are not searched for repeated values. */
-const searchedBytesMin = 1024 * 1024;
+const minSearchedBytes = 1024 * 1024;
 /** Reserved memory costs nothing until it is written, but a Buffer has a maximum length. */
-const reservedBytesMax = 1024 ** 3;
+const maxReservedBytes = 1024 ** 3;
 
 /** `sharesValues` requires a receiver that knows the codes `indexed` and `repeated`. */
-export function encodeReply(reply: Reply, goesOn: () => void = noop, sharesValues = false): Buffer {
+export function encodeReply(
+  reply: Reply,
+  heartbeat: () => void = noop,
+  sharesValues = false,
+): Buffer {
   const bytes = replyBytes(reply);
-  const writer = new ByteWriter(usualBytes + Math.min(bytes, reservedBytesMax));
-  const repeats = sharesValues && bytes >= searchedBytesMin ? new RepeatedValues() : undefined;
-  write(writer, reply, { depth: 0, goesOn, repeats, indexed: [] });
+  const writer = new ByteWriter(initialBytes + Math.min(bytes, maxReservedBytes));
+  const repeats = sharesValues && bytes >= minSearchedBytes ? new RepeatedValues() : undefined;
+  write(writer, reply, { depth: 0, heartbeat, repeats, indexed: [] });
   return writer.finish();
 }
 
@@ -143,12 +147,12 @@ export function decodeReply(source: Buffer): Reply {
 }
 
 /** Like `decodeReply`, but allows more data after the reply. */
-export function readReply(reader: ByteReader, goesOn: () => void = noop): Reply {
-  return read(reader, { depth: 0, goesOn, repeats: undefined, indexed: [] });
+export function readReply(reader: ByteReader, heartbeat: () => void = noop): Reply {
+  return read(reader, { depth: 0, heartbeat, repeats: undefined, indexed: [] });
 }
 
 function write(writer: ByteWriter, reply: Reply, level: Level): void {
-  if (level.depth > replyDepthMax) throw new RedisError(tooDeep);
+  if (level.depth > maxReplyDepth) throw new RedisError(tooDeep);
   if (reply === null) writer.byte(codes.null);
   else if (typeof reply === 'number') writeDouble(writer.byte(codes.number), reply);
   else if (typeof reply === 'boolean') writer.byte(codes.boolean).byte(Number(reply));
@@ -160,7 +164,7 @@ function write(writer: ByteWriter, reply: Reply, level: Level): void {
   else writeReplies(writer.byte(codes.array), reply, level);
 }
 
-function writeKind(writer: ByteWriter, reply: KindOfReply, level: Level): void {
+function writeKind(writer: ByteWriter, reply: TaggedReply, level: Level): void {
   switch (reply.kind) {
     case 'null-array':
       writer.byte(codes.nullArray);
@@ -206,7 +210,7 @@ function writeKind(writer: ByteWriter, reply: KindOfReply, level: Level): void {
 }
 
 function writeBulk(writer: ByteWriter, value: Buffer | string, { repeats }: Level): void {
-  const isIndexed = repeats !== undefined && value.length >= repeatedBytesMin;
+  const isIndexed = repeats !== undefined && value.length >= minRepeatedBytes;
   const index = isIndexed ? repeats.indexOrAdd(value) : undefined;
   if (index !== undefined) writer.byte(codes.repeated).varint(index);
   else {
@@ -225,27 +229,27 @@ function writeText(writer: ByteWriter, text: string): void {
 
 function writeReplies(writer: ByteWriter, replies: readonly Reply[], level: Level): void {
   writer.varint(replies.length);
-  const inner = below(level);
+  const inner = nextLevel(level);
   for (const reply of replies) {
-    if (replies.length >= heartbeatMinItems) level.goesOn();
+    if (replies.length >= heartbeatMinItems) level.heartbeat();
     write(writer, reply, inner);
   }
 }
 
 function writeEntries(writer: ByteWriter, entries: MapReply['entries'], level: Level): void {
   writer.varint(entries.length);
-  const inner = below(level);
+  const inner = nextLevel(level);
   for (const [key, value] of entries) {
-    if (entries.length >= heartbeatMinItems) level.goesOn();
+    if (entries.length >= heartbeatMinItems) level.heartbeat();
     write(writer, key, inner);
     write(writer, value, inner);
   }
 }
 
 function read(reader: ByteReader, level: Level): Reply {
-  if (level.depth > replyDepthMax) throw reader.error('is nested too deeply');
+  if (level.depth > maxReplyDepth) throw reader.error('is nested too deeply');
   const code = reader.byte();
-  const readRest = reads[code];
+  const readRest = decoders[code];
   if (readRest === undefined) throw new CodecError(`unknown reply code ${code}`);
   return readRest(reader, level);
 }
@@ -278,9 +282,9 @@ function readReplies(reader: ByteReader, level: Level): Reply[] {
   const count = reader.varint();
   reader.ensureAvailable(count);
   const replies: Reply[] = [];
-  const inner = below(level);
+  const inner = nextLevel(level);
   for (let index = 0; index < count; index += 1) {
-    if (count >= heartbeatMinItems) level.goesOn();
+    if (count >= heartbeatMinItems) level.heartbeat();
     replies.push(read(reader, inner));
   }
   return replies;
@@ -290,9 +294,9 @@ function readEntries(reader: ByteReader, level: Level): [Reply, Reply][] {
   const count = reader.varint();
   reader.ensureAvailable(count * 2);
   const entries: [Reply, Reply][] = [];
-  const inner = below(level);
+  const inner = nextLevel(level);
   for (let index = 0; index < count; index += 1) {
-    if (count >= heartbeatMinItems) level.goesOn();
+    if (count >= heartbeatMinItems) level.heartbeat();
     entries.push([read(reader, inner), read(reader, inner)]);
   }
   return entries;

@@ -32,8 +32,8 @@ export type Reply =
   | DecimalReply
   | NoReply
   | PushReply
-  | Replies
-  | Prepared
+  | ReplySequence
+  | PreparedReply
   | AggregateHeader
   | PackedReply
   | OversizedReply
@@ -154,7 +154,7 @@ export class PushReply {
 }
 
 /** Several consecutive replies to one command. For example, SUBSCRIBE replies once per channel. */
-export class Replies {
+export class ReplySequence {
   readonly replies: readonly Reply[];
   constructor(replies: readonly Reply[]) {
     this.replies = replies;
@@ -192,7 +192,7 @@ export const queued = new SimpleString('QUEUED');
 export const nullArray = new NullArray();
 
 /** A frequently sent constant reply whose encoding is cached for each protocol. */
-export class Prepared {
+export class PreparedReply {
   readonly reply: Reply;
   readonly #encoded: { 2?: Buffer; 3?: Buffer } = {};
 

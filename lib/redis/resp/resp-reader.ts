@@ -37,26 +37,26 @@ export class ProtocolError {
 }
 
 /** Maximum length of a header or inline command (PROTO_INLINE_MAX_SIZE in Redis). */
-const lineBytesMax = 64 * 1024;
-const argumentsMax = 2 ** 31 - 1;
-const unauthenticatedArgumentsMax = 10;
-const unauthenticatedBulkBytesMax = 16384;
+const maxLineBytes = 64 * 1024;
+const maxArguments = 2 ** 31 - 1;
+const maxUnauthenticatedArguments = 10;
+const maxUnauthenticatedBulkBytes = 16384;
 
 /**
  * Memory overhead per argument, so that a huge number of empty arguments still counts toward the
  * input limit.
  */
 const argumentOverheadBytes = 96;
-const growthBytesMin = 512;
+const minGrowthBytes = 512;
 
 /** Read-ahead stops after this many bytes, because it gains little for large requests. */
-const aheadBytesMax = 16 * 1024;
+const maxReadAheadBytes = 16 * 1024;
 
 /** The argument array is preallocated if the declared count is at most this. */
-const exactArgumentsMax = 16;
-const nameBytesMax = 24;
+const maxPreallocatedArguments = 16;
+const maxNameBytes = 24;
 /** Cache of recent command names, indexed by a hash of their first byte, last byte and length. */
-const lastNames = new Array<Buffer>(256).fill(emptyBytes);
+const nameCache = new Array<Buffer>(256).fill(emptyBytes);
 
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
@@ -71,7 +71,7 @@ const malformed = -2;
 const negative = -3;
 
 /** Maximum digits on the fast path. Longer numbers, signs and leading zeros take the slow path. */
-const quickDigits = 9;
+const maxFastDigits = 9;
 const int64Digits = 19;
 
 const noMemory: ArrayBufferLike = emptyBytes.buffer;
@@ -80,7 +80,7 @@ const nothingAhead: readonly Request[] = [];
 
 export class RequestReader {
   /** Maximum size of one argument (`proto-max-bulk-len`). */
-  bulkBytesMax: number;
+  maxBulkBytes: number;
   /** Clients that have not authenticated may send at most 10 arguments of 16 KB. */
   authenticated = true;
 
@@ -107,17 +107,17 @@ export class RequestReader {
   #aheadAt = 0;
   #aheadBytes = 0;
 
-  constructor(bulkBytesMax: number) {
-    this.bulkBytesMax = bulkBytesMax;
+  constructor(maxBulkBytes: number) {
+    this.maxBulkBytes = maxBulkBytes;
   }
 
   /** Memory used by input that has not been returned as a request yet. */
-  get heldBytes(): number {
+  get bufferedBytes(): number {
     return this.#end - this.#at + this.#argumentBytes + this.#aheadBytes;
   }
 
   /** True if `next` will return a request that was parsed in advance. */
-  get isAhead(): boolean {
+  get hasReadAhead(): boolean {
     return this.#aheadAt < this.#ahead.length;
   }
 
@@ -138,10 +138,10 @@ export class RequestReader {
   }
 
   /** Copies any unconsumed input out of the borrowed chunk, which its owner is about to reuse. */
-  keep(): void {
+  retain(): void {
     if (!this.#isBorrowed) return;
     this.#isBorrowed = false;
-    if (this.isAhead) {
+    if (this.hasReadAhead) {
       this.#ahead = this.#ahead.slice(this.#aheadAt).map((request) => request.map(ownedCopy));
       this.#aheadAt = 0;
     }
@@ -168,14 +168,14 @@ export class RequestReader {
    * request. Call this only if `hasReadAhead` is false.
    */
   readAhead(max: number): readonly Request[] {
-    const before = this.heldBytes;
+    const before = this.bufferedBytes;
     const ahead: Request[] = [];
-    while (ahead.length < max && before - this.heldBytes < aheadBytesMax) {
+    while (ahead.length < max && before - this.bufferedBytes < maxReadAheadBytes) {
       const request = this.#read();
       if (!Array.isArray(request)) break;
       ahead.push(request);
     }
-    if (ahead.length > 0) this.#aheadBytes = before - this.heldBytes;
+    if (ahead.length > 0) this.#aheadBytes = before - this.bufferedBytes;
     this.#ahead = ahead;
     this.#aheadAt = 0;
     return ahead;
@@ -189,7 +189,7 @@ export class RequestReader {
     const request = this.#ahead[this.#aheadAt];
     if (request === undefined) return this.#read();
     this.#aheadAt += 1;
-    if (!this.isAhead) {
+    if (!this.hasReadAhead) {
       this.#ahead = nothingAhead;
       this.#aheadAt = 0;
       this.#aheadBytes = 0;
@@ -217,12 +217,12 @@ export class RequestReader {
     this.#requestAt = this.#at;
     const count = this.#takeLength('too big mbulk count string');
     if (count === incomplete) return this.#failure;
-    if (count === malformed || count > argumentsMax) return this.#fail('invalid multibulk length');
-    if (count > unauthenticatedArgumentsMax && !this.authenticated) {
+    if (count === malformed || count > maxArguments) return this.#fail('invalid multibulk length');
+    if (count > maxUnauthenticatedArguments && !this.authenticated) {
       return this.#fail('unauthenticated multibulk length');
     }
     if (count <= 0) return skipped;
-    this.#arguments = count <= exactArgumentsMax ? new Array<Buffer>(count) : [];
+    this.#arguments = count <= maxPreallocatedArguments ? new Array<Buffer>(count) : [];
     this.#argumentsFound = 0;
     this.#argumentsMissing = count;
     return this.#takeArguments();
@@ -262,26 +262,26 @@ export class RequestReader {
     const buffer = this.#buffer;
     const start = this.#at;
     const length = stop - start;
-    if (length > nameBytesMax) return this.#view(stop);
+    if (length > maxNameBytes) return this.#view(stop);
     const hash = byteAt(buffer, start) * 31 + byteAt(buffer, stop - 1) * 7 + length;
-    const place = hash % lastNames.length;
-    const name = lastNames[place] as Buffer;
+    const bucket = hash % nameCache.length;
+    const name = nameCache[bucket] as Buffer;
     let same = length === name.length;
     for (let at = 0; same && at < length; at += 1) same = buffer[start + at] === name[at];
-    if (!same) lastNames[place] = ownedCopy(this.#view(stop));
-    return lastNames[place] as Buffer;
+    if (!same) nameCache[bucket] = ownedCopy(this.#view(stop));
+    return nameCache[bucket] as Buffer;
   }
 
   /** Parses a bulk string header. Returns false if it is incomplete or invalid. */
   #takeBulkHeader(): boolean {
-    const mark = this.#buffer[this.#at] ?? dollar;
+    const typeByte = this.#buffer[this.#at] ?? dollar;
     const length = this.#takeLength('too big bulk count string');
     if (length === incomplete) return false;
-    if (mark !== dollar) {
-      this.#fail(`expected '$', got '${String.fromCharCode(mark)}'`);
-    } else if (length < 0 || length > this.bulkBytesMax) {
+    if (typeByte !== dollar) {
+      this.#fail(`expected '$', got '${String.fromCharCode(typeByte)}'`);
+    } else if (length < 0 || length > this.maxBulkBytes) {
       this.#fail('invalid bulk length');
-    } else if (length > unauthenticatedBulkBytesMax && !this.authenticated) {
+    } else if (length > maxUnauthenticatedBulkBytes && !this.authenticated) {
       this.#fail('unauthenticated bulk length');
     } else {
       this.#bulkBytes = length;
@@ -297,7 +297,7 @@ export class RequestReader {
   #takeLength(tooBig: string): number {
     const buffer = this.#buffer;
     const start = this.#at + 1;
-    const stop = Math.min(this.#end, start + quickDigits);
+    const stop = Math.min(this.#end, start + maxFastDigits);
     let at = start;
     let value = 0;
     while (at < stop) {
@@ -312,16 +312,16 @@ export class RequestReader {
       this.#searchedBytes = 0;
       return value;
     }
-    return this.#takeLengthCarefully(tooBig);
+    return this.#takeLengthSlow(tooBig);
   }
 
-  #takeLengthCarefully(tooBig: string): number {
+  #takeLengthSlow(tooBig: string): number {
     const end = this.#findLineEnd(carriageReturn, tooBig);
     if (end < 0 || end + 1 >= this.#end) return incomplete;
     const start = this.#at + 1;
     this.#at = end + 2;
     this.#searchedBytes = 0;
-    return strictLength(this.#buffer, start, end);
+    return parseStrictLength(this.#buffer, start, end);
   }
 
   #takeInline(): Request | ProtocolError | undefined {
@@ -341,12 +341,12 @@ export class RequestReader {
    */
   #findLineEnd(terminator: number, tooBig: string): number {
     const buffer = this.#buffer;
-    const stop = Math.min(this.#end, this.#at + lineBytesMax + 1);
+    const stop = Math.min(this.#end, this.#at + maxLineBytes + 1);
     let at = this.#at + this.#searchedBytes;
     while (at < stop && buffer[at] !== terminator) at += 1;
     this.#searchedBytes = at - this.#at;
     if (at < stop) return at;
-    if (this.#searchedBytes > lineBytesMax) this.#fail(tooBig);
+    if (this.#searchedBytes > maxLineBytes) this.#fail(tooBig);
     return -1;
   }
 
@@ -366,7 +366,7 @@ export class RequestReader {
    * current bulk string.
    */
   #grow(arrivingBytes: number): void {
-    const needed = Math.max(this.#end - this.#at + arrivingBytes, growthBytesMin);
+    const needed = Math.max(this.#end - this.#at + arrivingBytes, minGrowthBytes);
     const bulkBytes = this.#bulkBytes + 2;
     const buffer = Buffer.allocUnsafeSlow(
       bulkBytes > needed ? Math.min(2 * needed, bulkBytes) : 2 * needed,
@@ -390,7 +390,7 @@ export class RequestReader {
 }
 
 /** Parses a 64-bit decimal integer as strictly as Redis: no `+`, leading zeros, `-0` or spaces. */
-function strictLength(buffer: Buffer, start: number, end: number): number {
+function parseStrictLength(buffer: Buffer, start: number, end: number): number {
   const signed = buffer[start] === minus;
   const first = signed ? start + 1 : start;
   const digits = end - first;

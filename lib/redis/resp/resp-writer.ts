@@ -31,24 +31,24 @@ import { itemCount, replyBytes } from './reply-size.ts';
 
 export type Protocol = 2 | 3;
 
-type KindOfReply = Extract<Reply, { readonly kind: string }>;
+type TaggedReply = Extract<Reply, { readonly kind: string }>;
 
 const pageBytes = 64 * 1024;
 /** Longer bulk strings get their own chunk so that they do not fragment the shared pages. */
-const pagedBulkBytesMax = 16 * 1024;
+const maxPagedBulkBytes = 16 * 1024;
 /**
  * Shorter chunks are coalesced: each extra chunk costs the socket as much as copying this many
  * bytes.
  */
-const joinedBytesMax = 4 * 1024;
+const maxCoalescedBytes = 4 * 1024;
 /** Space for a type byte, the 20 characters of a 64-bit integer and CRLF, rounded up. */
-const headerBytesMax = 32;
+const maxHeaderBytes = 32;
 /** Larger aggregates are added to the backlog and encoded incrementally. */
-const eagerBytesMax = 4 * 1024 * 1024;
+const maxEagerBytes = 4 * 1024 * 1024;
 /** Number of backlog bytes that one call to `take` encodes. */
 const portionBytes = 1024 * 1024;
 /** Below this average item size, the encoded reply is smaller than the objects it is made of. */
-const backloggedItemBytesMin = 64;
+const minBackloggedItemBytes = 64;
 
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
@@ -77,17 +77,17 @@ const verbatimFormat = 'txt:';
 export class OutputPages {
   page: Buffer = Buffer.allocUnsafeSlow(pageBytes);
   /** Offset of the first free byte in `page`. */
-  at = 0;
-  readonly goesOn: () => void;
+  offset = 0;
+  readonly heartbeat: () => void;
 
   /** `heartbeat` is called for each item of a long reply. */
-  constructor(goesOn: () => void = noop) {
-    this.goesOn = goesOn;
+  constructor(heartbeat: () => void = noop) {
+    this.heartbeat = heartbeat;
   }
 
-  turn(bytesMin: number): void {
-    this.page = Buffer.allocUnsafeSlow(Math.max(pageBytes, bytesMin));
-    this.at = 0;
+  nextPage(minBytes: number): void {
+    this.page = Buffer.allocUnsafeSlow(Math.max(pageBytes, minBytes));
+    this.offset = 0;
   }
 }
 
@@ -120,14 +120,14 @@ export class ReplyWriter {
 
   write(reply: Reply, protocol: Protocol): void {
     if (reply !== ok && isLarge(reply)) {
-      this.#defer(new BackloggedReply(reply, protocol, this.#pages.goesOn));
+      this.#defer(new BackloggedReply(reply, protocol, this.#pages.heartbeat));
     } else this.#writeNow(reply, protocol);
   }
 
   #writeNow(reply: Reply, protocol: Protocol): void {
     this.#open();
     this.#encode(reply, protocol);
-    this.#end = this.#pages.at;
+    this.#end = this.#pages.offset;
   }
 
   #defer(part: Buffer | BackloggedReply): void {
@@ -171,7 +171,7 @@ export class ReplyWriter {
 
   #takeChunks(): Buffer[] {
     this.#close();
-    if (this.#chunks.length > 1) this.#join();
+    if (this.#chunks.length > 1) this.#coalesce();
     const chunks = this.#chunks;
     this.#chunks = [];
     this.#chunkBytes = 0;
@@ -185,25 +185,25 @@ export class ReplyWriter {
    * Coalesces small chunks. They arise when messages are broadcast, which interleaves the output of
    * several connections in the shared page.
    */
-  #join(): void {
+  #coalesce(): void {
     const chunks = this.#chunks;
     this.#chunks = [];
     this.#chunkBytes = 0;
     this.#open();
     for (const chunk of chunks) {
-      if (chunk.length < joinedBytesMax) this.#bytes(chunk);
-      else this.#addWhole(chunk);
+      if (chunk.length < maxCoalescedBytes) this.#bytes(chunk);
+      else this.#appendChunk(chunk);
     }
-    this.#leavePage();
+    this.#finishChunk();
   }
 
   #open(): void {
     const pages = this.#pages;
-    if (this.#page === pages.page && this.#end === pages.at) return;
+    if (this.#page === pages.page && this.#end === pages.offset) return;
     this.#close();
     this.#page = pages.page;
-    this.#start = pages.at;
-    this.#end = pages.at;
+    this.#start = pages.offset;
+    this.#end = pages.offset;
   }
 
   #close(): void {
@@ -231,8 +231,8 @@ export class ReplyWriter {
     else this.#items('array', reply, protocol);
   }
 
-  #encodeKind(reply: KindOfReply, protocol: Protocol): void {
-    const modern = protocol === 3;
+  #encodeKind(reply: TaggedReply, protocol: Protocol): void {
+    const isResp3 = protocol === 3;
     switch (reply.kind) {
       case 'bulk':
         this.#text(reply.text);
@@ -250,11 +250,11 @@ export class ReplyWriter {
         this.#map(reply, protocol);
         break;
       case 'pairs':
-        if (modern) this.#items('array', reply.entries, protocol);
+        if (isResp3) this.#items('array', reply.entries, protocol);
         else this.#map(reply, protocol);
         break;
       case 'grouped':
-        if (modern) this.#map(reply, protocol);
+        if (isResp3) this.#map(reply, protocol);
         else this.#items('array', reply.entries, protocol);
         break;
       case 'set':
@@ -262,10 +262,10 @@ export class ReplyWriter {
         this.#items(reply.kind, reply.items, protocol);
         break;
       case 'replies':
-        for (const one of reply.replies) this.#encode(one, protocol);
+        for (const item of reply.replies) this.#encode(item, protocol);
         break;
       case 'verbatim':
-        if (modern) this.#bulk(Buffer.from(verbatimFormat + reply.text), verbatimMark);
+        if (isResp3) this.#bulk(Buffer.from(verbatimFormat + reply.text), verbatimMark);
         else this.#bulk(Buffer.from(reply.text));
         break;
       case 'double':
@@ -286,7 +286,7 @@ export class ReplyWriter {
       case 'none':
         break;
       case 'prepared':
-        this.#addWhole(reply.bytes(protocol, (whole) => encodeWhole(whole, protocol)));
+        this.#appendChunk(reply.bytes(protocol, (whole) => encodeToBuffer(whole, protocol)));
         break;
       default:
         reply satisfies never;
@@ -312,7 +312,7 @@ export class ReplyWriter {
     this.#aggregateHeader(type, items.length, protocol);
     const isLong = items.length >= heartbeatMinItems;
     for (const item of items) {
-      if (isLong) this.#pages.goesOn();
+      if (isLong) this.#pages.heartbeat();
       this.#encode(item, protocol);
     }
   }
@@ -321,7 +321,7 @@ export class ReplyWriter {
     const count = entries.length;
     this.#aggregateHeader('map', count, protocol);
     for (const [key, value] of entries) {
-      if (count >= heartbeatMinItems) this.#pages.goesOn();
+      if (count >= heartbeatMinItems) this.#pages.heartbeat();
       this.#encode(key, protocol);
       this.#encode(value, protocol);
     }
@@ -330,12 +330,12 @@ export class ReplyWriter {
   #bulk(bytes: Buffer, mark: number = bulkMark): void {
     const length = bytes.length;
     this.#header(mark, length);
-    if (length > pagedBulkBytesMax) {
-      this.#leavePage();
+    if (length > maxPagedBulkBytes) {
+      this.#finishChunk();
       this.#pushChunk(length > maxBorrowedBytes ? bytes : ownedCopy(bytes));
-      this.#room(crlf.length);
+      this.#reserve(crlf.length);
     } else {
-      this.#room(length + crlf.length);
+      this.#reserve(length + crlf.length);
       this.#copy(bytes);
     }
     this.#endLine();
@@ -344,19 +344,19 @@ export class ReplyWriter {
   /** Like `#bulk`, for a string that holds one byte per character. */
   #text(text: string): void {
     const { length } = text;
-    if (length > pagedBulkBytesMax) {
+    if (length > maxPagedBulkBytes) {
       this.#bulk(fromMapKey(text));
       return;
     }
-    this.#room(headerBytesMax + length + crlf.length);
+    this.#reserve(maxHeaderBytes + length + crlf.length);
     this.#header(bulkMark, length);
-    this.#pages.at = writeLatin1(this.#pages.page, this.#pages.at, text);
+    this.#pages.offset = writeLatin1(this.#pages.page, this.#pages.offset, text);
     this.#endLine();
   }
 
   /** Appends an immutable buffer as its own chunk, without copying it. */
-  #addWhole(bytes: Buffer): void {
-    this.#leavePage();
+  #appendChunk(bytes: Buffer): void {
+    this.#finishChunk();
     this.#pushChunk(bytes);
   }
 
@@ -364,16 +364,16 @@ export class ReplyWriter {
   #line(mark: number, text: string): void {
     const flat = text.includes('\r') || text.includes('\n') ? text.replace(/[\r\n]/g, ' ') : text;
     const bytes = Buffer.from(flat);
-    this.#room(headerBytesMax);
+    this.#reserve(maxHeaderBytes);
     this.#byte(mark);
-    this.#room(bytes.length + crlf.length);
+    this.#reserve(bytes.length + crlf.length);
     this.#copy(bytes);
     this.#endLine();
   }
 
   /** Writes a type byte, a decimal integer and CRLF. */
   #header(mark: number, value: number): void {
-    this.#room(headerBytesMax);
+    this.#reserve(maxHeaderBytes);
     this.#byte(mark);
     if (value >= 0 && value < 10) this.#byte(zero + value);
     else if (value >= 0 && value <= 0x7fffffff) this.#digits(value);
@@ -383,9 +383,9 @@ export class ReplyWriter {
 
   #digits(value: number): void {
     const { page } = this.#pages;
-    let stop = this.#pages.at;
+    let stop = this.#pages.offset;
     for (let rest = value; rest > 0; rest = (rest / 10) | 0) stop += 1;
-    this.#pages.at = stop;
+    this.#pages.offset = stop;
     for (let rest = value; rest > 0; rest = (rest / 10) | 0) {
       stop -= 1;
       page[stop] = zero + (rest % 10);
@@ -393,8 +393,8 @@ export class ReplyWriter {
   }
 
   #byte(byte: number): void {
-    this.#pages.page[this.#pages.at] = byte;
-    this.#pages.at += 1;
+    this.#pages.page[this.#pages.offset] = byte;
+    this.#pages.offset += 1;
   }
 
   #endLine(): void {
@@ -403,45 +403,45 @@ export class ReplyWriter {
   }
 
   #bytes(constant: Buffer): void {
-    this.#room(constant.length);
+    this.#reserve(constant.length);
     this.#copy(constant);
   }
 
   /** The caller must have called `#reserve`. */
   #copy(bytes: Buffer): void {
-    const { page, at } = this.#pages;
-    copyInto(page, at, bytes);
-    this.#pages.at = at + bytes.length;
+    const { page, offset } = this.#pages;
+    copyInto(page, offset, bytes);
+    this.#pages.offset = offset + bytes.length;
   }
 
   /** Ensures that the page has `bytes` of contiguous space, starting a new page if necessary. */
-  #room(bytes: number): void {
+  #reserve(bytes: number): void {
     const pages = this.#pages;
-    if (pages.at + bytes <= pages.page.length) return;
-    this.#leavePage();
-    pages.turn(bytes);
+    if (pages.offset + bytes <= pages.page.length) return;
+    this.#finishChunk();
+    pages.nextPage(bytes);
     this.#page = pages.page;
     this.#start = 0;
     this.#end = 0;
   }
 
   /** Completes the open chunk at the current page offset. */
-  #leavePage(): void {
-    this.#end = this.#pages.at;
+  #finishChunk(): void {
+    this.#end = this.#pages.offset;
     this.#close();
   }
 }
 
 function isLarge(reply: Reply): boolean {
   const count = itemCount(reply);
-  return count > 0 && replyBytes(reply) > Math.max(eagerBytesMax, count * backloggedItemBytesMin);
+  return count > 0 && replyBytes(reply) > Math.max(maxEagerBytes, count * minBackloggedItemBytes);
 }
 
 /** Pages for pre-encoded replies, which do not belong to any connection. */
-const apart = new OutputPages();
+const preparedPages = new OutputPages();
 
-function encodeWhole(reply: Reply, protocol: Protocol): Buffer {
-  const writer = new ReplyWriter(apart);
+function encodeToBuffer(reply: Reply, protocol: Protocol): Buffer {
+  const writer = new ReplyWriter(preparedPages);
   writer.write(reply, protocol);
   const chunks = writer.take();
   while (writer.bytes > 0) chunks.push(...writer.take());

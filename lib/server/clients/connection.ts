@@ -130,7 +130,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   use(): ClientUse {
     return {
       fd: descriptor(this.#socket),
-      queryBytes: this.#reader.heldBytes,
+      queryBytes: this.#reader.bufferedBytes,
       outputBytes: this.#output.bytes,
       pendingReplies: this.#replies.placesCount,
       idleMs: this.#isUsed ? 0 : this.#around.system.clock.monotonicMs() - this.#idleSinceMs,
@@ -263,7 +263,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     this.#reader.push(chunk);
     this.#drained = false;
     if (!this.#queued) this.#askForTurn();
-    this.#reader.keep();
+    this.#reader.retain();
     this.#checkInput();
     this.#steerReading();
   }
@@ -274,7 +274,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
    */
   #checkInput(): void {
     const { limits, registry } = this.#around;
-    if (this.#state !== 'open' || this.#reader.heldBytes <= limits.queryBytesMax) return;
+    if (this.#state !== 'open' || this.#reader.bufferedBytes <= limits.queryBytesMax) return;
     registry.queryLimitDisconnections += 1;
     this.#cut('input buffer exceeded client-query-buffer-limit');
   }
@@ -327,7 +327,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
    * Returns 0 for unauthenticated clients.
    */
   #pipelineBytes(): number {
-    return this.session.authenticated ? this.#reader.heldBytes : 0;
+    return this.session.authenticated ? this.#reader.bufferedBytes : 0;
   }
 
   /** Starts the next request. Returns false if there is none or it must wait. */
@@ -367,8 +367,8 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   #readRequest(): Request | undefined {
     const reader = this.#reader;
     reader.authenticated = this.session.authenticated;
-    reader.bulkBytesMax = this.#around.limits.bulkBytesMax;
-    if (reader.authenticated && !reader.isAhead && reader.heldBytes > 0) {
+    reader.maxBulkBytes = this.#around.limits.bulkBytesMax;
+    if (reader.authenticated && !reader.hasReadAhead && reader.bufferedBytes > 0) {
       this.#around.dispatch.prefetch(reader.readAhead(requestsAheadMax));
     }
     const request = reader.next();
@@ -452,11 +452,12 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   #mayPile(): boolean {
     const { authenticated, isPaused, wait } = this.session;
     if (this.#output.isUntaken(authenticated)) return authenticated;
-    const { heldBytes } = this.#reader;
+    const { bufferedBytes } = this.#reader;
     const waits = isPaused || wait?.on === 'key';
     // Stop well below the query buffer limit, so that waiting cannot get the client disconnected.
-    if (waits && authenticated && heldBytes < this.#around.limits.queryBytesMax / 2) return true;
-    return this.#hasRoom() && (this.#drained || heldBytes <= inputPauseBytes);
+    if (waits && authenticated && bufferedBytes < this.#around.limits.queryBytesMax / 2)
+      return true;
+    return this.#hasRoom() && (this.#drained || bufferedBytes <= inputPauseBytes);
   }
 
   /** Stops starting requests. The connection closes once the outstanding replies have been sent. */

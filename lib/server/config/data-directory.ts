@@ -6,7 +6,7 @@ import { dirname, isAbsolute, resolve } from 'node:path';
 import { decodeLossless, encodeLossless, isValidUtf8Text } from '../../base/byte-text.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { makeDirectories } from '../../base/runtime/directories.ts';
-import { isOwnFile } from '../../redis/rdb/dump-file.ts';
+import { isOwnDumpFile } from '../../redis/rdb/dump-file.ts';
 import type { Config } from './config.ts';
 
 /**
@@ -57,7 +57,7 @@ export function redisDataIn(config: Config): readonly string[] {
   }
   return redisFiles
     .map((name) => config.text(name))
-    .filter((name) => names.includes(name) && !isOwnFile(headOf(`${dir}/${name}`)));
+    .filter((name) => names.includes(name) && !isOwnDumpFile(headOf(`${dir}/${name}`)));
 }
 
 /**

@@ -5,13 +5,18 @@
 import { createHash } from 'node:crypto';
 import { encodeLossless } from '../../base/byte-text.ts';
 import { catalogue } from '../../commands/dispatch/catalogue.ts';
-import { applyRules, joinSelectors, newRights, type RuleTerms } from '../../redis/acl/rights.ts';
+import {
+  type AclRuleContext,
+  applyAclRules,
+  defaultPermissions,
+  joinSelectors,
+} from '../../redis/acl/rights.ts';
 import { hasSpaces } from '../../redis/acl/selector.ts';
 import type { Kind } from './values.ts';
 
 const sha256 = (text: string): string => createHash('sha256').update(text, 'latin1').digest('hex');
 
-const terms: RuleTerms = { catalogue, sha256, allChannels: false };
+const terms: AclRuleContext = { catalogue, sha256, allChannels: false };
 
 const latin1 = (word: string): string => encodeLossless(word).toString('latin1');
 
@@ -19,10 +24,10 @@ const latin1 = (word: string): string => encodeLossless(word).toString('latin1')
 function faultOf(line: readonly string[]): string | undefined {
   const [name = '', ...words] = line.map(latin1);
   if (line.length === 0 || hasSpaces(name)) return 'a user needs a name without spaces';
-  const { rules, open } = joinSelectors(words);
-  if (open !== undefined) return `unmatched parenthesis in the rules of user ${name}`;
+  const { rules, unclosed } = joinSelectors(words);
+  if (unclosed !== undefined) return `unmatched parenthesis in the rules of user ${name}`;
   let fault: string | undefined;
-  applyRules(newRights(terms), rules, terms, (refused, reason) => {
+  applyAclRules(defaultPermissions(terms), rules, terms, (refused, reason) => {
     const shown = /^[-+]/.test(refused) ? ` '${refused}'` : '';
     fault ??= `invalid rule${shown} for user ${name}: ${reason}`;
   });

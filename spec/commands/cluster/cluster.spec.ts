@@ -3,7 +3,7 @@ import { clusterCommands } from '../../../lib/commands/cluster/cluster.ts';
 import type { Command } from '../../../lib/commands/core/command.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
 import { type SlotMap, type SlotMapMember, slotMapOf } from '../../../lib/model/ring/slot-map.ts';
-import { Prepared, type Reply } from '../../../lib/redis/resp/reply.ts';
+import { PreparedReply, type Reply } from '../../../lib/redis/resp/reply.ts';
 import { OutputPages, ReplyWriter } from '../../../lib/redis/resp/resp-writer.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
@@ -189,11 +189,11 @@ describe('CLUSTER', () => {
     const session = frame.connect();
     for (const view of ['slots', 'shards', 'nodes', 'info']) {
       const reply = frame.start(session, `cluster ${view}`);
-      expect(reply).to.be.instanceOf(Prepared);
+      expect(reply).to.be.instanceOf(PreparedReply);
       expect(frame.start(session, `cluster ${view}`)).to.equal(reply);
-      const { reply: inner } = reply as Prepared;
+      const { reply: inner } = reply as PreparedReply;
       for (const protocol of [2, 3, 2] as const) {
-        expect(encoded(reply as Prepared, protocol)).to.equal(encoded(inner, protocol));
+        expect(encoded(reply as PreparedReply, protocol)).to.equal(encoded(inner, protocol));
       }
     }
     const before = frame.start(session, 'cluster slots');

@@ -4,7 +4,7 @@ import { heartbeatMinItems } from '../../../lib/base/long-turns.ts';
 import { copiedMax, cratedMax, storeElements } from '../../../lib/commands/collections/elements.ts';
 import type { Call } from '../../../lib/commands/core/command.ts';
 import { setEvent } from '../../../lib/commands/notifications/notifier.ts';
-import { dumped } from '../../../lib/redis/rdb/dump.ts';
+import { encodeDump } from '../../../lib/redis/rdb/dump.ts';
 import { PairsReply, type Reply } from '../../../lib/redis/resp/reply.ts';
 import { encodeReply, readReply } from '../../../lib/redis/resp/reply-codec.ts';
 import { OutputPages, ReplyWriter } from '../../../lib/redis/resp/resp-writer.ts';
@@ -31,7 +31,7 @@ describe('storing a very large result', () => {
 
   it('replicates a large SUNIONSTORE result so that it survives a coordinator crash', async () => {
     const ring = await new SimRing(7, { nodes: 3 }).found();
-    await ring.run(0, 'RESTORE', 'many', 0, dumped({ type: 'set', members: names(copiedMax) }));
+    await ring.run(0, 'RESTORE', 'many', 0, encodeDump({ type: 'set', members: names(copiedMax) }));
     await ring.run(0, 'SADD', 'few', 'm1', 'more');
     expect(await ring.run(1, 'SUNIONSTORE', 'all', 'many', 'few')).to.equal(copiedMax + 1);
     const [first = ''] = (await ring.run(0, 'DYN.RING', 'OWNERS', 'all')) as readonly string[];
@@ -46,7 +46,7 @@ describe('removing most elements of a collection', () => {
   it('preserves the remaining elements and the TTL of the key', async () => {
     const ring = await new SimRing(9, { nodes: 3 }).found();
     const members = names(51_000).map((name, score) => [name, score] as const);
-    await ring.run(0, 'RESTORE', 'top', 1e9, dumped({ type: 'sortedSet', members }));
+    await ring.run(0, 'RESTORE', 'top', 1e9, encodeDump({ type: 'sortedSet', members }));
     expect(await ring.run(1, 'ZREMRANGEBYRANK', 'top', 0, -3)).to.equal(50_998);
     expect(await ring.run(2, 'ZRANGE', 'top', 0, -1)).to.deep.equal(['m50998', 'm50999']);
     expect(await ring.run(2, 'TTL', 'top')).to.be.above(0);
@@ -82,7 +82,7 @@ describe('heartbeats during long commands', () => {
       expect(String(await ring.run(0, ...args))).not.to.match(/^-/);
       return signs;
     };
-    const dump = dumped({ type: 'sortedSet', members });
+    const dump = encodeDump({ type: 'sortedSet', members });
     expect(await signsOf('RESTORE', 'z', '0', dump)).to.be.above(heartbeatMinItems);
     for (const line of [
       ...['DUMP z', 'ZRANGE z 0 -1', 'ZUNION 1 z', 'ZUNIONSTORE u 1 z', 'ZRANGESTORE r z 0 -1'],

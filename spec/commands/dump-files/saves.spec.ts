@@ -65,7 +65,7 @@ describe('Saves', () => {
   });
 
   it('reads the last save time from the dump header when there is no last-save file', async () => {
-    await put('dump.rdb', new DumpFileWriter().head('0.1.0', 1_700_000_000_000));
+    await put('dump.rdb', new DumpFileWriter().header('0.1.0', 1_700_000_000_000));
     expect((await open()).lastAtMs).to.equal(1_700_000_000_000);
   });
 

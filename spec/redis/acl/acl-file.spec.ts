@@ -3,9 +3,9 @@ import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { catalogue } from '../../../lib/commands/dispatch/catalogue.ts';
-import { describe as describeRights } from '../../../lib/redis/acl/description.ts';
-import { applyRules, newRights } from '../../../lib/redis/acl/rights.ts';
-import { readUsers } from '../../../lib/redis/acl/user-lines.ts';
+import { describePermissions as describeRights } from '../../../lib/redis/acl/description.ts';
+import { applyAclRules, defaultPermissions } from '../../../lib/redis/acl/rights.ts';
+import { parseAclFile } from '../../../lib/redis/acl/user-lines.ts';
 
 const sha256 = (text: string) => createHash('sha256').update(text, 'latin1').digest('hex');
 const terms = { catalogue, sha256, allChannels: false };
@@ -25,14 +25,14 @@ const rules = fc.array(
 describe('the ACL file format', () => {
   it('round-trips every accepted rule', () => {
     const property = fc.property(rules, (list) => {
-      const rights = applyRules(newRights(terms), list, terms, () => {});
-      const { users, faults } = readUsers(
+      const rights = applyAclRules(defaultPermissions(terms), list, terms, () => {});
+      const { users, errors } = parseAclFile(
         `user u ${describeRights(rights, catalogue)}\n`,
         'f',
         terms,
       );
-      expect(faults).to.deep.equal([]);
-      expect(users.get('u')?.rights).to.deep.equal(rights);
+      expect(errors).to.deep.equal([]);
+      expect(users.get('u')?.permissions).to.deep.equal(rights);
     });
     fc.assert(property, {
       numRuns: 500,
@@ -43,8 +43,8 @@ describe('the ACL file format', () => {
   it('reports malformed input with its line number instead of throwing', () => {
     fc.assert(
       fc.property(rules, (list) => {
-        const { faults } = readUsers(`user u ${list.join(' ')}`, 'f', terms);
-        for (const fault of faults) expect(fault).to.match(/f:\d/);
+        const { errors } = parseAclFile(`user u ${list.join(' ')}`, 'f', terms);
+        for (const fault of errors) expect(fault).to.match(/f:\d/);
       }),
     );
   });

@@ -3,14 +3,14 @@ import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { catalogue } from '../../../lib/commands/dispatch/catalogue.ts';
-import { denialOf, type Wish } from '../../../lib/redis/acl/decision.ts';
-import { describe as describeRights } from '../../../lib/redis/acl/description.ts';
+import { type AccessRequest, findAclDenial } from '../../../lib/redis/acl/decision.ts';
+import { describePermissions as describeRights } from '../../../lib/redis/acl/description.ts';
 import {
-  applyRules,
-  isUnlimited,
+  applyAclRules,
+  defaultPermissions,
+  hasFullAccess,
   joinSelectors,
-  newRights,
-  type Rights,
+  type UserPermissions,
 } from '../../../lib/redis/acl/rights.ts';
 
 const terms = {
@@ -19,9 +19,9 @@ const terms = {
   allChannels: false,
 };
 
-function ruled(text: string, from: Rights = newRights(terms)): Rights {
+function ruled(text: string, from: UserPermissions = defaultPermissions(terms)): UserPermissions {
   const { rules } = joinSelectors(text.split(' '));
-  return applyRules(from, rules, terms, (rule, reason) => {
+  return applyAclRules(from, rules, terms, (rule, reason) => {
     throw new Error(`${rule}: ${reason}`);
   });
 }
@@ -44,7 +44,7 @@ const rules = fc.array(
   { maxLength: 12 },
 );
 
-const wish = (request: string, reads = true): Wish => {
+const wish = (request: string, reads = true): AccessRequest => {
   const [command, key = ''] = request.split(' ');
   const keys = key === '' ? [] : [{ key: Buffer.from(key), reads, writes: !reads }];
   return {
@@ -70,15 +70,15 @@ describe('ACL user permissions', () => {
 
   it('allows a request only if a single selector covers all of it', () => {
     const rights = ruled('+get ~a (+set ~b) (+get %W~c)');
-    expect(denialOf(rights, wish('get a'))).to.equal(undefined);
-    expect(denialOf(rights, wish('set b', false))).to.equal(undefined);
-    expect(denialOf(rights, wish('get b'))).to.deep.include({ reason: 'key' });
-    expect(denialOf(rights, wish('get c'))).to.deep.include({ reason: 'key' });
-    expect(denialOf(rights, wish('del a', false))).to.deep.include({ reason: 'command' });
+    expect(findAclDenial(rights, wish('get a'))).to.equal(undefined);
+    expect(findAclDenial(rights, wish('set b', false))).to.equal(undefined);
+    expect(findAclDenial(rights, wish('get b'))).to.deep.include({ reason: 'key' });
+    expect(findAclDenial(rights, wish('get c'))).to.deep.include({ reason: 'key' });
+    expect(findAclDenial(rights, wish('del a', false))).to.deep.include({ reason: 'command' });
   });
 
   it('reports full access only if one selector allows all commands, keys and channels', () => {
-    const unlimited = (text: string): boolean => isUnlimited(ruled(text), catalogue);
+    const unlimited = (text: string): boolean => hasFullAccess(ruled(text), catalogue);
     expect(unlimited('+@all ~* &*')).to.equal(true);
     expect(unlimited('(+@all ~* &*)')).to.equal(true);
     expect(unlimited('+@all ~* (&*)')).to.equal(false);

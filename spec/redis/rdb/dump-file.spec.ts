@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
-import { dumped, dumpedLibraries } from '../../../lib/redis/rdb/dump.ts';
+import { encodeDump, encodeLibraryDump } from '../../../lib/redis/rdb/dump.ts';
 import {
   type DumpedKey,
   DumpFileReader,
   DumpFileWriter,
   type DumpPart,
-  isOwnFile,
+  isOwnDumpFile,
 } from '../../../lib/redis/rdb/dump-file.ts';
 
 const bytes = fc.uint8Array({ maxLength: 300 }).map((given) => Buffer.from(given));
@@ -15,14 +15,14 @@ const key: fc.Arbitrary<DumpedKey> = fc.record({
   db: fc.integer({ min: 0, max: 300 }),
   key: bytes,
   expireAtMs: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 2 ** 45 })),
-  dump: bytes.map((value) => dumped({ type: 'string', bytes: value })),
+  dump: bytes.map((value) => encodeDump({ type: 'string', bytes: value })),
 });
 const dataset = fc.array(key, { maxLength: 20 });
-const library = dumpedLibraries([Buffer.from('#!lua name=a\n')]);
+const library = encodeLibraryDump([Buffer.from('#!lua name=a\n')]);
 
 function fileOf(keys: readonly DumpedKey[]): Buffer {
   const writer = new DumpFileWriter();
-  const head = [writer.head('1.2.3', 1e12), writer.libraries(library)];
+  const head = [writer.header('1.2.3', 1e12), writer.libraries(library)];
   return Buffer.concat([...head, ...keys.map((one) => writer.key(one)), writer.end()]);
 }
 
@@ -72,8 +72,10 @@ describe('RDB file', () => {
   });
 
   it('detects whether a file was written by this server', () => {
-    expect(isOwnFile(fileOf([]))).to.equal(true);
-    expect(isOwnFile(Buffer.from('REDIS0010\xfa\x09redis-ver\x057.0.0', 'latin1'))).to.equal(false);
-    expect(isOwnFile(Buffer.from('REDIS'))).to.equal(false);
+    expect(isOwnDumpFile(fileOf([]))).to.equal(true);
+    expect(isOwnDumpFile(Buffer.from('REDIS0010\xfa\x09redis-ver\x057.0.0', 'latin1'))).to.equal(
+      false,
+    );
+    expect(isOwnDumpFile(Buffer.from('REDIS'))).to.equal(false);
   });
 });

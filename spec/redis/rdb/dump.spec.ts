@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { crc64Of } from '../../../lib/redis/rdb/crc64.ts';
-import { dumped, isDump, restored } from '../../../lib/redis/rdb/dump.ts';
+import { decodeDump, encodeDump, isValidDump } from '../../../lib/redis/rdb/dump.ts';
 import { ListpackWriter } from '../../../lib/redis/rdb/listpack-writer.ts';
 import { type EntryId, lowestEntryId, type RdbValue } from '../../../lib/redis/rdb/value.ts';
 import { payload, string } from './old-encodings.ts';
@@ -87,9 +87,9 @@ describe('DUMP payload', () => {
   it('round-trips values of every type', () => {
     fc.assert(
       fc.property(value, (before) => {
-        const dump = dumped(before);
-        expect(isDump(dump)).to.equal(true);
-        expect(restored(dump)).to.deep.equal(before);
+        const dump = encodeDump(before);
+        expect(isValidDump(dump)).to.equal(true);
+        expect(decodeDump(dump)).to.deep.equal(before);
       }),
       { numRuns: 300 },
     );
@@ -98,11 +98,11 @@ describe('DUMP payload', () => {
   it('detects truncation and any single corrupt byte', () => {
     fc.assert(
       fc.property(value, fc.nat(), fc.integer({ min: 1, max: 255 }), (before, place, change) => {
-        const dump = dumped(before);
+        const dump = encodeDump(before);
         const at = place % dump.length;
-        expect(isDump(dump.subarray(0, at))).to.equal(false);
+        expect(isValidDump(dump.subarray(0, at))).to.equal(false);
         dump[at] = (dump[at] ?? 0) ^ change;
-        expect(isDump(dump)).to.equal(false);
+        expect(isValidDump(dump)).to.equal(false);
       }),
       { numRuns: 200 },
     );
@@ -111,7 +111,7 @@ describe('DUMP payload', () => {
   it('fails only with a CodecError on a malformed body with a valid checksum', () => {
     const types = fc.constantFrom(0, 1, 2, 3, 4, 5, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 21);
     const damaged = fc.tuple(value, fc.nat(), fc.nat(255)).map(([before, place, byte]) => {
-      const body = dumped(before).subarray(1, -10);
+      const body = encodeDump(before).subarray(1, -10);
       if (body.length > 0) body[place % body.length] = byte;
       return body;
     });
@@ -119,7 +119,7 @@ describe('DUMP payload', () => {
     fc.assert(
       fc.property(types, body, (type, found) => {
         try {
-          restored(payload(type, Buffer.from(found)));
+          decodeDump(payload(type, Buffer.from(found)));
         } catch (error) {
           if (!(error instanceof CodecError)) throw error;
         }
@@ -135,10 +135,10 @@ describe('DUMP payload', () => {
       .integer(2 ** 40)
       .done();
     const members = ['a', '-5', String(2 ** 40)];
-    expect(restored(payload(20, string(set), 11))).to.deep.equal({ type: 'set', members });
+    expect(decodeDump(payload(20, string(set), 11))).to.deep.equal({ type: 'set', members });
     const group = [1, 1, 0x67, 0, 0, 0, 0, 1, 1, 0x63, ...Array(16).fill(0), 0];
     const dump = payload(21, Buffer.from([0, 0, 5, 6, 0, 0, 0, 0, 9, ...group]), 11);
-    expect(restored(dump)).to.deep.equal({
+    expect(decodeDump(dump)).to.deep.equal({
       type: 'stream',
       entries: [],
       lastId: `${'\0'.repeat(7)}\x05${'\0'.repeat(7)}\x06`,
@@ -180,7 +180,7 @@ describe('DUMP payload', () => {
         const ids = { lastId: lowestEntryId, maxDeletedId: lowestEntryId };
         return { type: 'stream', entries: [], ...ids, entriesAdded: 0, groups };
       };
-      expect(restored(dumped(streamWith(given)))).to.deep.equal(streamWith(kept));
+      expect(decodeDump(encodeDump(streamWith(given)))).to.deep.equal(streamWith(kept));
     }
   });
 
@@ -189,8 +189,8 @@ describe('DUMP payload', () => {
       'Sk+4J+iAQAAAQEBYyk+4J+iAQAAKT7gn6IBAAABAAAAAAAAAAEAAAAAAAAAAQBAZEBkAQFwAQFpgQAAAaKf4D4pAAEA' +
         'DgAr11gq1DDtkA==',
     );
-    expect(isDump(dump)).to.equal(true);
-    const value = restored(dump);
+    expect(isValidDump(dump)).to.equal(true);
+    const value = decodeDump(dump);
     expect(value).to.deep.include({ type: 'stream', entriesAdded: 2 });
     expect(value).to.have.nested.property('entries.length', 2);
     expect(value).to.have.nested.property('groups[0].pending[0].consumer', 'c');
@@ -202,7 +202,7 @@ describe('DUMP payload', () => {
       [28, 'array'],
       [99, 'the unknown type 99'],
     ] as const) {
-      expect(() => restored(payload(type, Buffer.alloc(9)))).to.throw(CodecError, what);
+      expect(() => decodeDump(payload(type, Buffer.alloc(9)))).to.throw(CodecError, what);
     }
   });
 
@@ -211,7 +211,7 @@ describe('DUMP payload', () => {
       'QAAAAAAAAAAAQEBYyk+4J+iAQAAKT7gn6IBAAAAAQAAAAAAAAABAAAAAAAAAAFAZEBkAQFwAQFpgQAAAaKf4D4pAAEA' +
         'DgAai1k7SaGt/w==',
     );
-    expect(isDump(dump)).to.equal(true);
-    expect(restored(dump)).to.have.nested.property('groups[0].pending[0].consumer', '');
+    expect(isValidDump(dump)).to.equal(true);
+    expect(decodeDump(dump)).to.have.nested.property('groups[0].pending[0].consumer', '');
   });
 });

@@ -10,7 +10,7 @@ import {
   ok,
   PackedReply,
   PairsReply,
-  Prepared,
+  PreparedReply,
   type Reply,
   SetReply,
 } from '../../../lib/redis/resp/reply.ts';
@@ -92,7 +92,7 @@ describe('large replies', () => {
   });
 
   it('can be prepared for many subscribers', () => {
-    expect(encoded(new Prepared([padding, 1])).slice(-7)).to.equal('p\r\n:1\r\n');
+    expect(encoded(new PreparedReply([padding, 1])).slice(-7)).to.equal('p\r\n:1\r\n');
   });
 
   it('carry a repeated value between nodes only once', () => {

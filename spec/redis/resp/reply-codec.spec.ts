@@ -11,13 +11,13 @@ import {
   noReply,
   nullArray,
   PairsReply,
-  Prepared,
+  PreparedReply,
   type Reply,
   SetReply,
   SimpleString,
   Verbatim,
 } from '../../../lib/redis/resp/reply.ts';
-import { decodeReply, encodeReply, replyDepthMax } from '../../../lib/redis/resp/reply-codec.ts';
+import { decodeReply, encodeReply, maxReplyDepth } from '../../../lib/redis/resp/reply-codec.ts';
 
 const text = fc.string({ unit: 'grapheme' });
 
@@ -87,13 +87,13 @@ describe('reply codec', () => {
   });
 
   it('encodes a Prepared reply as the reply that it wraps', () => {
-    expect(decodeReply(encodeReply([new Prepared(['a', 1])]))).to.deep.equal([['a', 1]]);
+    expect(decodeReply(encodeReply([new PreparedReply(['a', 1])]))).to.deep.equal([['a', 1]]);
   });
 
   it('limits the nesting depth when encoding and decoding', () => {
-    const deepest = nested(replyDepthMax);
+    const deepest = nested(maxReplyDepth);
     expect(decodeReply(encodeReply(deepest))).to.deep.equal(deepest);
-    expect(() => encodeReply(nested(replyDepthMax + 1))).to.throw(
+    expect(() => encodeReply(nested(maxReplyDepth + 1))).to.throw(
       /ERR a forwarded reply cannot be nested more than 128 levels/,
     );
     const arrays = Buffer.alloc(20_000, Buffer.of(11, 1));

@@ -25,7 +25,7 @@ function read(chunks: readonly Buffer[], reader = new RequestReader(bulkBytesMax
       if (request instanceof ProtocolError) return { requests, error: request.text };
       requests.push(request.map((argument) => argument.toString('latin1')));
     }
-    reader.keep();
+    reader.retain();
     chunk.fill(scribble);
   }
   return { requests, error: undefined };
@@ -90,7 +90,7 @@ describe('request reader', () => {
         const requests: string[][] = [];
         const take = (count: number): void => {
           for (let taken = 0; taken < count; taken += 1) {
-            if (!reader.isAhead) reader.readAhead(plan.aheadMax);
+            if (!reader.hasReadAhead) reader.readAhead(plan.aheadMax);
             const request = reader.next();
             if (!Array.isArray(request)) return;
             requests.push(request.map((argument) => argument.toString('latin1')));
@@ -99,12 +99,12 @@ describe('request reader', () => {
         for (const chunk of split(Buffer.concat(pieces.map((one) => one.bytes)), places)) {
           reader.push(chunk);
           take(plan.perChunk);
-          reader.keep();
+          reader.retain();
           chunk.fill(scribble);
         }
         take(Number.POSITIVE_INFINITY);
         expect(requests).to.deep.equal(pieces.flatMap((one) => one.request));
-        expect(reader.heldBytes).to.equal(0);
+        expect(reader.bufferedBytes).to.equal(0);
       }),
       { numRuns: 300 },
     );
@@ -117,12 +117,12 @@ describe('request reader', () => {
     const bytes = Buffer.concat([short, long, short, short]);
     reader.push(bytes);
     expect(reader.readAhead(10)).to.have.length(2);
-    expect(reader.heldBytes).to.equal(bytes.length);
+    expect(reader.bufferedBytes).to.equal(bytes.length);
     reader.next();
-    expect(reader.isAhead).to.equal(true);
+    expect(reader.hasReadAhead).to.equal(true);
     reader.next();
-    expect(reader.isAhead).to.equal(false);
-    expect(reader.heldBytes).to.equal(2 * short.length);
+    expect(reader.hasReadAhead).to.equal(false);
+    expect(reader.bufferedBytes).to.equal(2 * short.length);
   });
 
   it('parses the same requests when the input arrives one byte at a time', () => {
@@ -163,7 +163,7 @@ describe('request reader', () => {
           for (let request = reader.next(); request !== undefined; request = reader.next()) {
             if (!(request instanceof ProtocolError)) handedOut.push(...request);
           }
-          reader.keep();
+          reader.retain();
         }
         const expected = pieces.flatMap((one) => one.request.flat());
         expect(handedOut.map((bytes) => bytes.toString('latin1'))).to.deep.equal(expected);
@@ -209,7 +209,7 @@ describe('request reader', () => {
     const { requests, error } = readText('PING\r\n*x\r\nPING\r\n', reader);
     expect(requests).to.deep.equal([['PING']]);
     expect(readText('PING\r\n', reader)).to.deep.equal({ requests: [], error });
-    expect(reader.heldBytes).to.be.at.most('PING\r\n'.length);
+    expect(reader.bufferedBytes).to.be.at.most('PING\r\n'.length);
   });
 
   it('accepts a bare LF after an inline command but not after a RESP header', () => {
@@ -230,7 +230,7 @@ describe('request reader', () => {
 
   it('applies a new bulk length limit immediately', () => {
     const reader = new RequestReader(10);
-    reader.bulkBytesMax = 12;
+    reader.maxBulkBytes = 12;
     expect(readText('*1\r\n$12\r\nabcdefghijkl\r\n', reader).requests).to.have.length(1);
   });
 
@@ -240,7 +240,7 @@ describe('request reader', () => {
     for (const reader of readers) {
       expect(readText('*2147483647\r\n$536870912\r\nab', reader).error).to.equal(undefined);
       expect(readText('c', reader).error).to.equal(undefined);
-      expect(reader.heldBytes).to.equal(3);
+      expect(reader.bufferedBytes).to.equal(3);
     }
     expect(process.memoryUsage().arrayBuffers - before).to.be.below(1024 * 1024);
   });
@@ -249,7 +249,7 @@ describe('request reader', () => {
     const reader = new RequestReader(bulkBytesMax);
     reader.push(Buffer.from(`*100000\r\n${'$0\r\n\r\n'.repeat(10_000)}`));
     expect(reader.next()).to.equal(undefined);
-    expect(reader.heldBytes).to.be.above(10_000 * 64);
+    expect(reader.bufferedBytes).to.be.above(10_000 * 64);
   });
 
   it('keeps memory proportional to the input when it arrives in tiny chunks', () => {
@@ -279,7 +279,7 @@ describe('request reader', () => {
       for (const chunk of [request.subarray(0, 50_000), request.subarray(50_000)]) {
         reader.push(chunk);
         reader.readAhead(10);
-        reader.keep();
+        reader.retain();
       }
       const next = reader.next();
       return new WeakRef(Array.isArray(next) ? (next[2] as Buffer).buffer : new ArrayBuffer(1));
@@ -295,7 +295,7 @@ describe('request reader', () => {
   it('holds no bytes once all input has been parsed', () => {
     const reader = new RequestReader(bulkBytesMax);
     readText('PING\r\n*1\r\n$4\r\nPING\r\n', reader);
-    expect(reader.heldBytes).to.equal(0);
+    expect(reader.bufferedBytes).to.equal(0);
   });
 
   it('copies each byte of a large bulk string a bounded number of times, however small the chunks', () => {

@@ -12,7 +12,7 @@ import {
   nullArray,
   ok,
   PairsReply,
-  Prepared,
+  PreparedReply,
   pong,
   type Reply,
   SetReply,
@@ -206,7 +206,7 @@ describe('reply writer', () => {
     const readers = [0, 1, 2].map(() => new ReplyWriter(pages));
     const texts = Array.from({ length: 100 }, (_, index) => `message ${index}`);
     for (const text of texts) {
-      const message = new Prepared([text]);
+      const message = new PreparedReply([text]);
       for (const reader of readers) reader.write(message, 2);
     }
     for (const reader of readers) {
@@ -220,7 +220,7 @@ describe('reply writer', () => {
   it('encodes a Prepared reply like a plain one, at any size and position', () => {
     for (const length of [3, 1000, 20_000, 100_000]) {
       const inner = [new MapReply([['k', 'x'.repeat(length)]]), null];
-      const prepared = new Prepared(inner);
+      const prepared = new PreparedReply(inner);
       for (const protocol of [2, 3, 2] as const) {
         const plain = encode(['before', inner, 'after', inner], protocol);
         expect(encode(['before', prepared, 'after', prepared], protocol) === plain).to.equal(true);

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Socket, Socket as SocketClass } from 'node:net';
 import { expect } from 'chai';
 import { ClientSubscriptions } from '../../../lib/cluster/pubsub/channels.ts';
-import { ErrorReply, Prepared, PushReply } from '../../../lib/redis/resp/reply.ts';
+import { ErrorReply, PreparedReply, PushReply } from '../../../lib/redis/resp/reply.ts';
 import { protectedMode } from '../../../lib/server/clients/admission.ts';
 import { ClientRegistry } from '../../../lib/server/clients/client-registry.ts';
 import {
@@ -534,7 +534,9 @@ describe('RESP server', () => {
       const subscriber = onlyClient();
       subscriber.session.subscriptions = new ClientSubscriptions();
       subscriber.session.subscriptions.add('channel', Buffer.from('news'));
-      const message = new Prepared(new PushReply(['message', 'news', Buffer.alloc(1_000_000)]));
+      const message = new PreparedReply(
+        new PushReply(['message', 'news', Buffer.alloc(1_000_000)]),
+      );
       for (let sent = 0; sent < 25; sent += 1) subscriber.push(message);
       await settled();
       expect(server.registry.count).to.equal(1);

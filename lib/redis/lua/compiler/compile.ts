@@ -1,18 +1,18 @@
 /** Compiles Lua source to a JavaScript function, which V8 optimizes like any other code. */
 import { Script } from 'node:vm';
-import { SyntaxFault } from '../syntax/lexer.ts';
-import { parse } from '../syntax/parser.ts';
-import { Chunk } from '../values/chunk.ts';
-import type { LuaFunction, Table, Value } from '../values/value.ts';
-import { Constants } from './constants.ts';
+import { LuaSyntaxError } from '../syntax/lexer.ts';
+import { parseLua } from '../syntax/parser.ts';
+import { LuaChunk } from '../values/chunk.ts';
+import type { LuaFunction, LuaValue, Table } from '../values/value.ts';
+import { ConstantPool } from './constants.ts';
 import { operations } from './operations.ts';
-import { Placement } from './placement.ts';
-import { Emitter } from './statements.ts';
+import { SourceMarkers } from './placement.ts';
+import { StatementEmitter } from './statements.ts';
 
-export interface Compiled {
-  readonly chunk: Chunk;
+export interface CompiledLua {
+  readonly chunk: LuaChunk;
   /** Returns the script's top-level code as a function. */
-  main(keys: Value, argv: Value): LuaFunction;
+  main(keys: LuaValue, argv: LuaValue): LuaFunction;
 }
 
 export interface CompileOptions {
@@ -22,39 +22,39 @@ export interface CompileOptions {
    * Compiles functions so that they can yield, which is slower. This is automatic if the source
    * mentions `coroutine`.
    */
-  readonly pauses?: boolean;
+  readonly canYield?: boolean;
 }
 
 const operationNames = Object.keys(operations).join();
 
 /**
  * `name` is a Lua chunk name such as `@user_script`. Globals are bound at compile time. Throws a
- * `SyntaxFault` if the source is invalid.
+ * `LuaSyntaxError` if the source is invalid.
  */
-export function compile(
+export function compileLua(
   source: string,
   name: string,
   globals: Table,
-  { outerGlobals = globals, pauses = false }: CompileOptions = {},
-): Compiled {
-  const chunk = new Chunk(name, pauses || source.includes('coroutine'));
+  { outerGlobals = globals, canYield = false }: CompileOptions = {},
+): CompiledLua {
+  const chunk = new LuaChunk(name, canYield || source.includes('coroutine'));
   try {
-    const constants = new Constants(outerGlobals);
-    const placement = new Placement();
-    const main = parse(source, chunk.name);
-    const surroundings = { constants, placement, globals, pauses: chunk.pauses };
-    const body = new Emitter(main, surroundings).functionText(main);
+    const constants = new ConstantPool(outerGlobals);
+    const markers = new SourceMarkers();
+    const main = parseLua(source, chunk.name);
+    const context = { constants, markers, globals, canYield: chunk.canYield };
+    const body = new StatementEmitter(main, context).functionText(main);
     const text =
       `'use strict';(function({${operationNames}},[${constants.names}]){` +
       `return function(K,A){return${body}}})`;
-    const script = new Script(placement.place(text, chunk), { filename: chunk.file });
-    const outer: Compiled['main'] = script.runInThisContext()(operations, constants.values);
+    const script = new Script(markers.resolve(text, chunk), { filename: chunk.file });
+    const outer: CompiledLua['main'] = script.runInThisContext()(operations, constants.values);
     // Make V8 parse the inner functions now rather than on a deep stack during a run.
     outer(undefined, undefined);
     return { chunk, main: outer };
   } catch (error) {
     // A RangeError means that the code is nested too deeply for V8 to parse.
     if (!(error instanceof RangeError)) throw error;
-    throw new SyntaxFault(`${chunk.name}: chunk has too many syntax levels`);
+    throw new LuaSyntaxError(`${chunk.name}: chunk has too many syntax levels`);
   }
 }

@@ -4,21 +4,27 @@
  * ARGV, and `rest` is the vararg array.
  */
 import {
-  type Binary,
-  type Call,
-  type Choice,
+  type BinaryNode,
+  type CallNode,
   type Expression,
   type FunctionNode,
-  type Index,
-  inner,
-  isOpen,
-  type MethodCall,
+  type IndexNode,
+  isMultiValued,
+  type LogicalNode,
+  type MethodCallNode,
+  stripParentheses,
   type TableNode,
-  type Unary,
+  type UnaryNode,
 } from '../syntax/tree.ts';
-import type { Constants } from './constants.ts';
-import { isPlain, labelOf, numeral, quoted, typeOf } from './facts.ts';
-import type { Placement } from './placement.ts';
+import type { ConstantPool } from './constants.ts';
+import {
+  describeExpression,
+  isTrivialExpression,
+  jsNumberLiteral,
+  jsStringLiteral,
+  staticTypeOf,
+} from './facts.ts';
+import type { SourceMarkers } from './placement.ts';
 
 /**
  * Maps each Lua operator to its JavaScript equivalent for numbers, if any, and to the runtime
@@ -38,24 +44,24 @@ const operators: ReadonlyMap<string, readonly [fast: string, any: string]> = new
 ]);
 
 export abstract class ExpressionEmitter {
-  protected readonly constants: Constants;
-  protected readonly placement: Placement;
+  protected readonly constants: ConstantPool;
+  protected readonly markers: SourceMarkers;
   protected abstract readonly owner: FunctionNode;
   /** Current and peak number of temporaries in the function being generated. */
-  protected held = 0;
-  protected heldMost = 0;
+  protected tempCount = 0;
+  protected maxTemps = 0;
   /** Largest argument count of any call in the function being generated. */
-  protected argsMost = 0;
+  protected maxArgs = 0;
   /** The first zero literal (0 or -0) in the function being generated. */
   protected zero: number | undefined;
 
   /** True if the code may run in a coroutine, so its functions and calls must be able to yield. */
-  protected readonly pauses: boolean;
+  protected readonly canYield: boolean;
 
-  constructor(constants: Constants, placement: Placement, pauses: boolean) {
-    this.pauses = pauses;
+  constructor(constants: ConstantPool, markers: SourceMarkers, canYield: boolean) {
+    this.canYield = canYield;
     this.constants = constants;
-    this.placement = placement;
+    this.markers = markers;
   }
 
   protected abstract functionText(node: FunctionNode): string;
@@ -69,9 +75,9 @@ export abstract class ExpressionEmitter {
       case 'false':
         return expression.kind;
       case 'number':
-        return numeral(this.#asStored(expression.value));
+        return jsNumberLiteral(this.#canonicalZero(expression.value));
       case 'string':
-        return quoted(expression.value);
+        return jsStringLiteral(expression.value);
       case 'rest':
         return 'rest[0]';
       case 'one':
@@ -83,14 +89,14 @@ export abstract class ExpressionEmitter {
         return this.#read(expression);
       case 'call':
       case 'method':
-        return this.#isSingle(expression)
+        return this.#isSingleResult(expression)
           ? this.call(expression)
           : `first(${this.call(expression)})`;
       case 'not':
         return `!${this.test(expression.operand)}`;
       case 'and':
       case 'or':
-        return this.#choice(expression);
+        return this.#logical(expression);
       case 'unary':
         return this.#unary(expression);
       case 'binary':
@@ -106,7 +112,7 @@ export abstract class ExpressionEmitter {
    * Lua deduplicates a function's constants and considers -0 equal to 0, so the first zero literal
    * wins.
    */
-  #asStored(value: number): number {
+  #canonicalZero(value: number): number {
     if (value !== 0) return value;
     this.zero ??= value;
     return this.zero;
@@ -114,18 +120,21 @@ export abstract class ExpressionEmitter {
 
   /** Generates a truthiness test: the value is neither nil nor false. */
   test(expression: Expression): string {
-    if (expression.kind === 'one' && !isOpen(expression.operand)) {
+    if (expression.kind === 'one' && !isMultiValued(expression.operand)) {
       return this.test(expression.operand);
     }
     if (expression.kind === 'and' || expression.kind === 'or') {
       const operator = expression.kind === 'and' ? '&&' : '||';
       return `(${this.test(expression.left)}${operator}${this.test(expression.right)})`;
     }
-    if (typeOf(expression) === 'boolean') return this.value(expression);
-    return this.holding([expression], ([value]) => `${value}!==undefined&&${value}!==false`);
+    if (staticTypeOf(expression) === 'boolean') return this.value(expression);
+    return this.withTemporaries(
+      [expression],
+      ([value]) => `${value}!==undefined&&${value}!==false`,
+    );
   }
 
-  /** Generates code for all values of a call or vararg expression, as `Results`. */
+  /** Generates code for all values of a call or vararg expression, as `LuaResults`. */
   protected results(expression: Expression): string {
     if (expression.kind === 'call' || expression.kind === 'method') return this.call(expression);
     return expression.kind === 'rest' ? 'rest' : this.value(expression);
@@ -135,8 +144,10 @@ export abstract class ExpressionEmitter {
    * True if the expression may produce multiple values. Excludes library functions known to return
    * exactly one.
    */
-  protected isOpen(expression: Expression | undefined): expression is Expression {
-    return expression !== undefined && isOpen(expression) && !this.#isSingle(expression);
+  protected mayReturnMany(expression: Expression | undefined): expression is Expression {
+    return (
+      expression !== undefined && isMultiValued(expression) && !this.#isSingleResult(expression)
+    );
   }
 
   protected list(expressions: readonly Expression[]): string {
@@ -147,31 +158,31 @@ export abstract class ExpressionEmitter {
    * Returns a marker that records an operation's source line and operand names for error messages.
    */
   protected at(line: number, ...operands: readonly Expression[]): string {
-    const names = operands.map((operand) => labelOf(operand, this.owner));
-    return this.placement.site({ line, names });
+    const names = operands.map((operand) => describeExpression(operand, this.owner));
+    return this.markers.site({ line, names });
   }
 
   /**
    * Evaluates expressions that are unsafe to duplicate into temporaries, left to right, and passes
    * their names to `write`.
    */
-  protected holding(
+  protected withTemporaries(
     expressions: readonly Expression[],
     write: (values: readonly string[]) => string,
-    mayStay = isPlain,
+    canInline = isTrivialExpression,
   ): string {
     const setup: string[] = [];
-    const held = this.held;
+    const tempCount = this.tempCount;
     const values = expressions.map((expression) => {
       const text = this.value(expression);
-      if (mayStay(expression)) return text;
-      this.held += 1;
-      this.heldMost = Math.max(this.heldMost, this.held);
-      setup.push(`t${this.held}=${text}`);
-      return `t${this.held}`;
+      if (canInline(expression)) return text;
+      this.tempCount += 1;
+      this.maxTemps = Math.max(this.maxTemps, this.tempCount);
+      setup.push(`t${this.tempCount}=${text}`);
+      return `t${this.tempCount}`;
     });
     const text = write(values);
-    this.held = held;
+    this.tempCount = tempCount;
     return `(${[...setup, text].join()})`;
   }
 
@@ -179,7 +190,7 @@ export abstract class ExpressionEmitter {
    * True for a local of the current function. Lua reads such a local only after evaluating the
    * other operands.
    */
-  protected isLate(expression: Expression): boolean {
+  protected isReadLate(expression: Expression): boolean {
     return expression.kind === 'local' && expression.variable.owner === this.owner;
   }
 
@@ -191,47 +202,51 @@ export abstract class ExpressionEmitter {
     expressions: readonly Expression[],
     write: (values: readonly string[]) => string,
   ): string {
-    const last = expressions.findLastIndex((expression) => !isPlain(expression));
+    const last = expressions.findLastIndex((expression) => !isTrivialExpression(expression));
     const mayChange = expressions
       .slice(0, Math.max(last, 0))
-      .some((one) => one.kind === 'local' && one.variable.isSet && this.isLate(one));
+      .some((one) => one.kind === 'local' && one.variable.isAssigned && this.isReadLate(one));
     if (!mayChange) return write(expressions.map((expression) => this.value(expression)));
-    return this.holding(expressions, write, (one) => one.kind === 'number' || this.isLate(one));
+    return this.withTemporaries(
+      expressions,
+      write,
+      (one) => one.kind === 'number' || this.isReadLate(one),
+    );
   }
 
   #read(expression: Extract<Expression, { kind: 'global' | 'index' }>): string {
-    const known = this.constants.inputOf(expression) ?? this.constants.of(expression)?.name;
+    const known = this.constants.inputOf(expression) ?? this.constants.resolve(expression)?.name;
     if (known !== undefined) return known;
     if (expression.kind === 'index') return this.#indexed(expression);
-    const globals = this.constants.keep(this.constants.globals).name;
-    return `${this.at(expression.line)}field(${globals},${quoted(expression.name)})`;
+    const globals = this.constants.intern(this.constants.globals).name;
+    return `${this.at(expression.line)}field(${globals},${jsStringLiteral(expression.name)})`;
   }
 
-  #indexed({ object, key, line }: Index): string {
-    const place = this.at(line, object);
+  #indexed({ object, key, line }: IndexNode): string {
+    const marker = this.at(line, object);
     const name = key.kind === 'string' ? 'field' : 'index';
-    return this.operands([object, key], (values) => `${place}${name}(${values.join()})`);
+    return this.operands([object, key], (values) => `${marker}${name}(${values.join()})`);
   }
 
-  #choice({ kind, left, right }: Choice): string {
+  #logical({ kind, left, right }: LogicalNode): string {
     const [first, second] = kind === 'and' ? ['===', '||'] : ['!==', '&&'];
-    return this.holding(
+    return this.withTemporaries(
       [left],
       ([value]) =>
         `${value}${first}undefined${second}${value}${first}false?${value}:${this.value(right)}`,
     );
   }
 
-  #unary({ operator, operand, line }: Unary): string {
-    const place = this.at(line, operand);
-    return `${place}${operator === '#' ? 'lengthOf' : 'negate'}(${this.value(operand)})`;
+  #unary({ operator, operand, line }: UnaryNode): string {
+    const marker = this.at(line, operand);
+    return `${marker}${operator === '#' ? 'lengthOf' : 'negate'}(${this.value(operand)})`;
   }
 
-  #binary(expression: Binary): string {
+  #binary(expression: BinaryNode): string {
     const { operator, left, right, line } = expression;
     if (operator === '..') return this.#concatenation(expression);
     if (operator === '==' || operator === '~=') {
-      const isSimple = typeOf(left) !== 'any' || typeOf(right) !== 'any';
+      const isSimple = staticTypeOf(left) !== 'any' || staticTypeOf(right) !== 'any';
       const not = operator === '==' ? '' : '!';
       return this.operands([left, right], (values) =>
         isSimple
@@ -241,11 +256,11 @@ export abstract class ExpressionEmitter {
     }
     const [fast = '', slow = ''] = operators.get(operator) ?? [];
     const any = `${this.at(line, left, right)}${slow}`;
-    if (!isPlain(left) || !isPlain(right) || fast === '') {
+    if (!isTrivialExpression(left) || !isTrivialExpression(right) || fast === '') {
       return this.operands([left, right], (values) => `${any}(${values.join()})`);
     }
     const [a, b] = [this.value(left), this.value(right)];
-    const unknown = [left, right].filter((operand) => typeOf(operand) !== 'number');
+    const unknown = [left, right].filter((operand) => staticTypeOf(operand) !== 'number');
     const areNumbers = unknown.map((operand) => `typeof ${this.value(operand)}==='number'`);
     return unknown.length === 0
       ? `(${a}${fast}${b})`
@@ -253,12 +268,12 @@ export abstract class ExpressionEmitter {
   }
 
   /** Compiles a chain such as `a .. b .. c` as a single operation. */
-  #concatenation({ left, right, line }: Binary): string {
+  #concatenation({ left, right, line }: BinaryNode): string {
     const parts = [left];
-    let rest = inner(right);
+    let rest = stripParentheses(right);
     while (rest.kind === 'binary' && rest.operator === '..') {
       parts.push(rest.left);
-      rest = inner(rest.right);
+      rest = stripParentheses(rest.right);
     }
     parts.push(rest);
     const name = parts.length === 2 ? 'concatenate' : 'concatenateAll';
@@ -267,7 +282,8 @@ export abstract class ExpressionEmitter {
 
   #table({ items, line }: TableNode): string {
     const last = items.at(-1);
-    const open = last?.key === undefined && this.isOpen(last?.value) ? last?.value : undefined;
+    const open =
+      last?.key === undefined && this.mayReturnMany(last?.value) ? last?.value : undefined;
     const closed = open === undefined ? items : items.slice(0, -1);
     const rest = open === undefined ? 'none' : this.results(open);
     if (closed.every(({ key }) => key === undefined)) {
@@ -275,30 +291,34 @@ export abstract class ExpressionEmitter {
       return open === undefined ? `new Table(${list})` : `listOf(${list},${rest})`;
     }
     // Keep the source order, because evaluating one item may affect another.
-    const kinds = closed.map(({ key }) => (key === undefined ? 'i' : this.isLate(key) ? 'l' : 'k'));
+    const kinds = closed.map(({ key }) =>
+      key === undefined ? 'i' : this.isReadLate(key) ? 'l' : 'k',
+    );
     const values = closed.flatMap(({ key, value }, at) =>
       key === undefined ? [value] : kinds[at] === 'l' ? [value, key] : [key, value],
     );
     return `${this.at(line)}tableOf("${kinds.join('')}",[${this.list(values)}],${rest})`;
   }
 
-  #isSingle(expression: Expression): boolean {
-    return expression.kind === 'call' && this.constants.isSingle(expression.callee);
+  #isSingleResult(expression: Expression): boolean {
+    return expression.kind === 'call' && this.constants.isSingleResult(expression.callee);
   }
 
-  /** Generates a call that evaluates to all its return values, as `Results`. */
-  protected call(call: Call | MethodCall, isTail = false): string {
+  /** Generates a call that evaluates to all its return values, as `LuaResults`. */
+  protected call(call: CallNode | MethodCallNode, isTail = false): string {
     const { args, line } = call;
-    const open = this.isOpen(args.at(-1));
+    const open = this.mayReturnMany(args.at(-1));
     const names = [
-      call.kind === 'method' ? `method '${call.name}'` : labelOf(call.callee, this.owner),
+      call.kind === 'method'
+        ? `method '${call.name}'`
+        : describeExpression(call.callee, this.owner),
     ];
     const count = open ? undefined : args.length;
-    const place = this.placement.site({ line, names, call: { args: count, isTail } });
-    if (call.kind === 'call') return this.#apply(this.#callee(call.callee), [], args, place);
-    return this.holding([call.object], ([object = '']) => {
-      const method = `${this.at(line, call.object)}method(${object},${quoted(call.name)})`;
-      return this.#apply(method, [object], args, place);
+    const marker = this.markers.site({ line, names, call: { args: count, isTail } });
+    if (call.kind === 'call') return this.#apply(this.#callee(call.callee), [], args, marker);
+    return this.withTemporaries([call.object], ([object = '']) => {
+      const method = `${this.at(line, call.object)}method(${object},${jsStringLiteral(call.name)})`;
+      return this.#apply(method, [object], args, marker);
     });
   }
 
@@ -307,7 +327,7 @@ export abstract class ExpressionEmitter {
    * position for each form.
    */
   #callee(callee: Expression): string {
-    const constant = this.constants.of(callee);
+    const constant = this.constants.resolve(callee);
     if (typeof constant?.value === 'function') return constant.name;
     if (callee.kind === 'local') {
       const name = this.value(callee);
@@ -320,18 +340,18 @@ export abstract class ExpressionEmitter {
     callee: string,
     first: readonly string[],
     args: readonly Expression[],
-    place: string,
+    marker: string,
   ): string {
     const last = args.at(-1);
-    this.argsMost = Math.max(this.argsMost, args.length);
-    const mayPause = this.pauses && !this.constants.runsThrough(callee);
-    if (this.isOpen(last)) {
+    this.maxArgs = Math.max(this.maxArgs, args.length);
+    const mayYield = this.canYield && !this.constants.neverYields(callee);
+    if (this.mayReturnMany(last)) {
       const head = [...first, ...args.slice(0, -1).map((arg) => this.value(arg))];
       const all = `${callee},[${head.join()}],${this.results(last)}`;
-      return mayPause ? `(yield* ${place}startedSpread(${all}))` : `${place}callSpread(${all})`;
+      return mayYield ? `(yield* ${marker}startedSpread(${all}))` : `${marker}callSpread(${all})`;
     }
     const list = [...first, ...args.map((arg) => this.value(arg))].join();
-    if (mayPause) return `(yield* ${place}started(${callee},[${list}]))`;
-    return callee.endsWith(')') ? `${callee}${place}(${list})` : `${place}${callee}(${list})`;
+    if (mayYield) return `(yield* ${marker}started(${callee},[${list}]))`;
+    return callee.endsWith(')') ? `${callee}${marker}(${list})` : `${marker}${callee}(${list})`;
   }
 }

@@ -1,8 +1,8 @@
 /** Runtime support for compiled scripts. Generated code refers to these functions by name. */
-import { callable, callSpread, metamethod, overflow } from '../values/call.ts';
+import { callable, callSpread, getMetamethod, overflow } from '../values/call.ts';
 import { pausable, started, startedSpread } from '../values/coroutine.ts';
 import { failCall } from '../values/failure.ts';
-import { depthMax, machine, refuel } from '../values/machine.ts';
+import { machine, maxDepth, refuel } from '../values/machine.ts';
 import { toNumber } from '../values/numbers.ts';
 import {
   add,
@@ -14,7 +14,7 @@ import {
   greaterOrEqual,
   greaterThan,
   index,
-  indexThrough,
+  indexViaMetatable,
   lengthOf,
   lessOrEqual,
   lessThan,
@@ -31,22 +31,22 @@ import {
   failOperation,
   first,
   type LuaFunction,
+  type LuaResults,
+  type LuaValue,
   none,
-  type Results,
   Table,
-  type Value,
 } from '../values/value.ts';
 
 /** Resolves the method for a call of the form `object:name()`. */
-function method(object: Value, name: string): LuaFunction {
-  const found = object instanceof Table ? field(object, name) : indexThrough(object, name, 0);
+function method(object: LuaValue, name: string): LuaFunction {
+  const found = object instanceof Table ? field(object, name) : indexViaMetatable(object, name, 0);
   if (typeof found === 'function') return found;
-  if (metamethod(found, '__call') !== undefined) return callable(found);
+  if (getMetamethod(found, '__call') !== undefined) return callable(found);
   return () => failCall(found);
 }
 
 /** Builds a table from a constructor without keys, such as `{a, b, f()}`. */
-function listOf(items: Value[], rest: Results): Table {
+function listOf(items: LuaValue[], rest: LuaResults): Table {
   for (const value of all(rest)) items.push(value);
   return new Table(items);
 }
@@ -57,9 +57,9 @@ function listOf(items: Value[], rest: Results): Table {
  * and `l` for a value and then a late-read key. Positional items override explicit keys with the
  * same index.
  */
-function tableOf(kinds: string, values: readonly Value[], rest: Results): Table {
-  const items: Value[] = [];
-  const entries: Value[] = [];
+function tableOf(kinds: string, values: readonly LuaValue[], rest: LuaResults): Table {
+  const items: LuaValue[] = [];
+  const entries: LuaValue[] = [];
   for (let at = 0, kind = 0; kind < kinds.length; kind += 1) {
     if (kinds[kind] === 'i') items.push(values[at]);
     else if (kinds[kind] === 'k') entries.push(values[at], values[at + 1]);
@@ -78,19 +78,19 @@ function tableOf(kinds: string, values: readonly Value[], rest: Results): Table 
 }
 
 /** Builds the Lua 5.0-style `arg` table of a vararg function. */
-function argOf(rest: readonly Value[]): Table {
+function argOf(rest: readonly LuaValue[]): Table {
   const table = new Table([...rest]);
   table.set('n', rest.length);
   return table;
 }
 
-function loopNumber(value: Value, what: string): number {
+function loopNumber(value: LuaValue, what: string): number {
   return toNumber(value) ?? failOperation(`'for' ${what} must be a number`);
 }
 
 export const operations = {
   m: machine,
-  depthMax,
+  depthMax: maxDepth,
   Table,
   add,
   all,

@@ -1,37 +1,37 @@
 /** Generates JavaScript for Lua statements and functions. */
 import type {
+  AssignmentTarget,
   Expression,
   FunctionNode,
-  Index,
+  IndexNode,
   Statement,
-  Target,
   Variable,
 } from '../syntax/tree.ts';
-import { isOpen } from '../syntax/tree.ts';
+import { isMultiValued } from '../syntax/tree.ts';
 import type { Table } from '../values/value.ts';
-import type { Constants } from './constants.ts';
+import type { ConstantPool } from './constants.ts';
 import { ExpressionEmitter } from './expressions.ts';
-import { labelOf, quoted, typeOf } from './facts.ts';
-import type { Placement } from './placement.ts';
+import { describeExpression, jsStringLiteral, staticTypeOf } from './facts.ts';
+import type { SourceMarkers } from './placement.ts';
 
 const takeFuel = 'if(--m.fuel<0)refuel();';
 /** Fixed stack cost of a function call, in words. */
 const wordsPerFunction = 24;
 /** Fixed stack cost of a function compiled as a generator, including the frames that drive it. */
-const wordsPerPausable = 48;
+const wordsPerGenerator = 48;
 
 type Of<Kind extends Statement['kind']> = Extract<Statement, { kind: Kind }>;
 
-export interface Surroundings {
-  readonly constants: Constants;
-  readonly placement: Placement;
+export interface EmitterContext {
+  readonly constants: ConstantPool;
+  readonly markers: SourceMarkers;
   /** The globals visible to functions nested in the top-level code. */
   readonly globals: Table;
   /** True if functions must be able to yield; see `ExpressionEmitter`. */
-  readonly pauses: boolean;
+  readonly canYield: boolean;
 }
 
-export class Emitter extends ExpressionEmitter {
+export class StatementEmitter extends ExpressionEmitter {
   readonly #main: FunctionNode;
   readonly #globals: Table;
   protected owner: FunctionNode;
@@ -39,11 +39,11 @@ export class Emitter extends ExpressionEmitter {
    * Generated expression for the current function's stack cost in words. Undefined for a leaf
    * function, which is not counted.
    */
-  #words: string | undefined;
-  #names = 0;
+  #stackWords: string | undefined;
+  #nameCount = 0;
 
-  constructor(main: FunctionNode, { constants, placement, globals, pauses }: Surroundings) {
-    super(constants, placement, pauses);
+  constructor(main: FunctionNode, { constants, markers, globals, canYield }: EmitterContext) {
+    super(constants, markers, canYield);
     this.#main = main;
     this.owner = main;
     this.#globals = globals;
@@ -53,23 +53,23 @@ export class Emitter extends ExpressionEmitter {
     const outer = this.#state;
     const { globals } = this.constants;
     if (node !== this.#main) this.constants.globals = this.#globals;
-    const words = this.placement.number();
+    const words = this.markers.numberPlaceholder();
     const takesRest = node.usesRest || node.arg?.isUsed === true;
     this.owner = node;
-    this.held = 0;
-    this.heldMost = 0;
-    this.argsMost = 0;
+    this.tempCount = 0;
+    this.maxTemps = 0;
+    this.maxArgs = 0;
     this.zero = undefined;
-    this.#words = node.hasCalls ? words.text + (takesRest ? '+rest.length' : '') : undefined;
+    this.#stackWords = node.hasCalls ? words.text + (takesRest ? '+rest.length' : '') : undefined;
     const body = this.#block(node.body) + (endsInReturn(node.body) ? '' : this.#return('none'));
-    const own = this.pauses ? wordsPerPausable : wordsPerFunction;
-    words.set(own + node.locals + this.heldMost + 2 * this.argsMost);
-    const names = Array.from({ length: this.heldMost }, (_, at) => `t${at + 1}`);
+    const own = this.canYield ? wordsPerGenerator : wordsPerFunction;
+    words.set(own + node.locals + this.maxTemps + 2 * this.maxArgs);
+    const names = Array.from({ length: this.maxTemps }, (_, at) => `t${at + 1}`);
     const parameters = node.parameters.map(({ id }) => `v${id}`);
     const head = [
-      this.#words === undefined
+      this.#stackWords === undefined
         ? ''
-        : `${takeFuel}if((m.depth+=${this.#words})>depthMax)${this.at(node.line)}overflow();`,
+        : `${takeFuel}if((m.depth+=${this.#stackWords})>depthMax)${this.at(node.line)}overflow();`,
       `let ${['r', ...names].join()};`,
       node.arg?.isUsed ? `let v${node.arg.id}${node.usesRest ? '' : '=argOf(rest)'};` : '',
     ].join('');
@@ -77,27 +77,27 @@ export class Emitter extends ExpressionEmitter {
     this.#state = outer;
     const list = [...parameters, ...(takesRest ? ['...rest'] : [])].join();
     const text = `(${list}){${head}${body}}`;
-    return this.pauses ? `(pausable(function*${text}))` : `(function${text})`;
+    return this.canYield ? `(pausable(function*${text}))` : `(function${text})`;
   }
 
   /** Per-function emitter state, saved and restored around nested functions. */
   get #state() {
-    const { owner, held, heldMost, argsMost, zero } = this;
-    return { owner, held, heldMost, argsMost, zero, words: this.#words };
+    const { owner, tempCount, maxTemps, maxArgs, zero } = this;
+    return { owner, held: tempCount, maxTemps, maxArgs, zero, words: this.#stackWords };
   }
 
-  set #state({ owner, held, heldMost, argsMost, zero, words }) {
+  set #state({ owner, held, maxTemps, maxArgs, zero, words }) {
     this.owner = owner;
-    this.held = held;
-    this.heldMost = heldMost;
-    this.argsMost = argsMost;
+    this.tempCount = held;
+    this.maxTemps = maxTemps;
+    this.maxArgs = maxArgs;
     this.zero = zero;
-    this.#words = words;
+    this.#stackWords = words;
   }
 
   #return(results: string): string {
-    if (this.#words === undefined) return `return(${results});`;
-    return `r=${results};m.depth-=${this.#words};return r;`;
+    if (this.#stackWords === undefined) return `return(${results});`;
+    return `r=${results};m.depth-=${this.#stackWords};return r;`;
   }
 
   #block(body: readonly Statement[]): string {
@@ -120,8 +120,10 @@ export class Emitter extends ExpressionEmitter {
         return `while(${this.test(statement.test)}){${takeFuel}${this.#block(statement.body)}}`;
       case 'repeat': {
         const body = this.#block(statement.body);
-        const isOver = endsInReturn(statement.body) ? '' : `if(${this.test(statement.test)})break;`;
-        return `for(;;){${takeFuel}${body}${isOver}}`;
+        const exitTest = endsInReturn(statement.body)
+          ? ''
+          : `if(${this.test(statement.test)})break;`;
+        return `for(;;){${takeFuel}${body}${exitTest}}`;
       }
       case 'do':
         return `{${this.#block(statement.body)}}`;
@@ -143,7 +145,7 @@ export class Emitter extends ExpressionEmitter {
       const isCall = last.kind === 'call' || last.kind === 'method';
       return isCall ? this.call(last, true) : this.results(last);
     }
-    if (!this.isOpen(last)) return `[${this.list(values)}]`;
+    if (!this.mayReturnMany(last)) return `[${this.list(values)}]`;
     return `[${this.list(values.slice(0, -1))}].concat(${this.results(last)})`;
   }
 
@@ -151,10 +153,10 @@ export class Emitter extends ExpressionEmitter {
    * Adjusts an expression list to at least `count` values. Surplus expressions are kept because
    * they may have side effects.
    */
-  #adjusted(values: readonly Expression[], count: number): { before: string; texts: string[] } {
+  #adjustValues(values: readonly Expression[], count: number): { before: string; texts: string[] } {
     const last = values.at(-1);
-    if (values.length < count && last !== undefined && isOpen(last)) {
-      const name = this.#name();
+    if (values.length < count && last !== undefined && isMultiValued(last)) {
+      const name = this.#freshName();
       const texts = values.slice(0, -1).map((value) => this.value(value));
       const names = texts.map((_, at) => `${name}_${at}`);
       const before = [...texts.map((text, at) => `${names[at]}=${text}`)];
@@ -168,7 +170,7 @@ export class Emitter extends ExpressionEmitter {
   }
 
   #locals({ variables, values }: Of<'locals'>): string {
-    const { before, texts } = this.#adjusted(values, variables.length);
+    const { before, texts } = this.#adjustValues(values, variables.length);
     const list = variables.map(({ id }, at) => `v${id}=${texts[at]}`);
     const surplus = texts.slice(variables.length).map((text) => `${text};`);
     return `${before}let ${list.join()};${surplus.join('')}`;
@@ -190,13 +192,13 @@ export class Emitter extends ExpressionEmitter {
    * Generates a multiple assignment: all values are evaluated left to right, then stored right to
    * left.
    */
-  #assignAll(targets: readonly Target[], values: readonly Expression[]): string {
+  #assignAll(targets: readonly AssignmentTarget[], values: readonly Expression[]): string {
     const set = new Set(targets.map((target) => target.kind === 'local' && target.variable));
     const places = targets.map((target) =>
-      target.kind === 'index' ? this.#place(target, set) : target,
+      target.kind === 'index' ? this.#indexTarget(target, set) : target,
     );
-    const { before, texts } = this.#adjusted(values, targets.length);
-    const names = texts.map(() => this.#name());
+    const { before, texts } = this.#adjustValues(values, targets.length);
+    const names = texts.map(() => this.#freshName());
     const evaluated = texts.map((text, at) => `const ${names[at]}=${text};`).join('');
     const stores = places.map((place, at) =>
       'text' in place ? `${place.text}${names[at]});` : this.#store(place, names[at] ?? ''),
@@ -209,25 +211,25 @@ export class Emitter extends ExpressionEmitter {
    * Evaluates the target's table and key up front, except for locals that the statement does not
    * assign, which are read late.
    */
-  #place(
-    { object, key, line }: Index,
+  #indexTarget(
+    { object, key, line }: IndexNode,
     set: ReadonlySet<Variable | false>,
   ): { before: string; text: string } {
     let before = '';
     const [holder, name] = [object, key].map((part) => {
       const text = this.value(part);
-      if (part.kind === 'local' && this.isLate(part) && !set.has(part.variable)) return text;
-      const held = this.#name();
+      if (part.kind === 'local' && this.isReadLate(part) && !set.has(part.variable)) return text;
+      const held = this.#freshName();
       before += `const ${held}=${text};`;
       return held;
     });
     return { before, text: `${this.at(line, object)}setIndex(${holder},${name},` };
   }
 
-  #store(target: Exclude<Target, Index>, value: string): string {
+  #store(target: Exclude<AssignmentTarget, IndexNode>, value: string): string {
     if (target.kind === 'local') return `v${target.variable.id}=${value};`;
-    const globals = this.constants.keep(this.constants.globals).name;
-    return `${this.at(target.line)}setIndex(${globals},${quoted(target.name)},${value});`;
+    const globals = this.constants.intern(this.constants.globals).name;
+    return `${this.at(target.line)}setIndex(${globals},${jsStringLiteral(target.name)},${value});`;
   }
 
   #if({ branches, otherwise }: Of<'if'>): string {
@@ -240,10 +242,10 @@ export class Emitter extends ExpressionEmitter {
    * assign or capture it.
    */
   #for({ variable, from, to, by, body, line }: Of<'for'>): string {
-    const name = this.#name();
-    const counter = variable.isSet ? name : `v${variable.id}`;
+    const name = this.#freshName();
+    const counter = variable.isAssigned ? name : `v${variable.id}`;
     const number = (value: Expression, what: string): string =>
-      typeOf(value) === 'number'
+      staticTypeOf(value) === 'number'
         ? this.value(value)
         : `${this.at(line)}loopNumber(${this.value(value)},"${what}")`;
     const step = by === undefined ? 1 : by.kind === 'number' ? by.value : undefined;
@@ -258,15 +260,15 @@ export class Emitter extends ExpressionEmitter {
     ];
     const [up, down] = [`${counter}<=${name}e`, `${counter}>=${name}e`];
     const test = step === undefined ? `(${stride}>0?${up}:${down})` : step > 0 ? up : down;
-    const own = variable.isSet ? `let v${variable.id}=${counter};` : '';
+    const own = variable.isAssigned ? `let v${variable.id}=${counter};` : '';
     const loop = `for(let ${head.join()};${test};${counter}+=${stride})`;
     return `${loop}{${takeFuel}${own}${this.#block(body)}}`;
   }
 
   #forIn({ variables, values, body, line }: Of<'for in'>): string {
-    const steps = this.#name();
+    const steps = this.#freshName();
     const call = { args: 2, isTail: false };
-    const next = this.placement.site({ line, names: ["local '(for generator)'"], call });
+    const next = this.markers.site({ line, names: ["local '(for generator)'"], call });
     const parts = variables.map(({ id }, at) => {
       const value = at === 0 ? 'key' : at === 1 ? 'value' : `values[${at}]`;
       return `v${id}=${steps}.${value}`;
@@ -280,23 +282,23 @@ export class Emitter extends ExpressionEmitter {
     if (values.length === 1 && only?.kind === 'call' && only.args.length === 1) {
       const walk = { pairs: 'pairsOf', ipairs: 'itemsOf' }[this.#globalName(only.callee)];
       const call = { args: 1, isTail: false };
-      const names = [labelOf(only.callee, this.owner)];
-      const place = this.placement.site({ line: only.line, names, call });
+      const names = [describeExpression(only.callee, this.owner)];
+      const place = this.markers.site({ line: only.line, names, call });
       if (walk !== undefined) return `${place}${walk}(${this.list(only.args)})`;
     }
     const last = values.at(-1);
-    if (!this.isOpen(last)) return `stepsOf(${this.list(values)})`;
+    if (!this.mayReturnMany(last)) return `stepsOf(${this.list(values)})`;
     const head = values.slice(0, -1).map((value) => `${this.value(value)},`);
     return `stepsOf(${head.join('')}...all(${this.results(last)}))`;
   }
 
   #globalName(callee: Expression): string {
-    return callee.kind === 'global' && this.constants.of(callee) ? callee.name : '';
+    return callee.kind === 'global' && this.constants.resolve(callee) ? callee.name : '';
   }
 
-  #name(): string {
-    this.#names += 1;
-    return `n${this.#names}`;
+  #freshName(): string {
+    this.#nameCount += 1;
+    return `n${this.#nameCount}`;
   }
 }
 

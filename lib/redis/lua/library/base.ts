@@ -1,28 +1,28 @@
 /** Lua's base library of global functions. */
-import { single } from '../compiler/constants.ts';
-import { invoke, metamethod, metatableOf } from '../values/call.ts';
-import { caught, fail, failArgument } from '../values/failure.ts';
-import { machine, spend, step } from '../values/machine.ts';
-import { isText, numberText, textOf, toNumber } from '../values/numbers.ts';
-import { equal, failSealed, index } from '../values/operators.ts';
+import { markSingleResult } from '../compiler/constants.ts';
+import { getMetamethod, invoke, metatableOf } from '../values/call.ts';
+import { failArgument, raiseLuaError, toLuaError } from '../values/failure.ts';
+import { machine, spendFuel, spendOneFuel } from '../values/machine.ts';
+import { formatLuaNumber, isStringLike, toLuaString, toNumber } from '../values/numbers.ts';
+import { equal, failReadOnly, index } from '../values/operators.ts';
 import { next } from '../values/traversal.ts';
 import {
   first,
-  isList,
-  isTrue,
+  isResultList,
+  isTruthy,
   LuaError,
   type LuaFunction,
+  type LuaResults,
+  type LuaValue,
   none,
-  type Results,
   Table,
   typeName,
   Userdata,
-  type Value,
 } from '../values/value.ts';
 import { intArgument, requireArgument, stringArgument, tableArgument } from './arguments.ts';
 
 /** Maximum number of return values, matching Lua's stack limit. */
-export const resultsMax = 8000;
+export const maxResults = 8000;
 
 const firstAddress = 0x7f0000000020;
 
@@ -35,18 +35,18 @@ function addressOf(value: object): string {
   return address;
 }
 
-function toText(value: Value): Value {
+function toText(value: LuaValue): LuaValue {
   if (typeof value === 'string') return value;
-  if (typeof value === 'number') return numberText(value);
-  const method = metamethod(value, '__tostring');
+  if (typeof value === 'number') return formatLuaNumber(value);
+  const method = getMetamethod(value, '__tostring');
   if (method !== undefined) return first(invoke(method, value));
   if (value instanceof Userdata && value.address === 0) return 'userdata: (nil)';
   if (typeof value !== 'object' && typeof value !== 'function') return `${value ?? 'nil'}`;
   return `${typeName(value)}: ${addressOf(value)}`;
 }
 
-function succeeded(results: Results): readonly Value[] {
-  return isList(results) ? [true, ...results] : [true, results];
+function successResults(results: LuaResults): readonly LuaValue[] {
+  return isResultList(results) ? [true, ...results] : [true, results];
 }
 
 /** As in Redis, an error table with an `err` field is reduced to its message. */
@@ -55,12 +55,12 @@ const pcall: LuaFunction = (...args) => {
   if (args.length === 0) return [false, 'attempt to call a boolean value'];
   const [callee, ...rest] = args;
   try {
-    return succeeded(invoke(callee, ...rest));
+    return successResults(invoke(callee, ...rest));
   } catch (error) {
-    const { value } = caught(error);
+    const { value } = toLuaError(error);
     machine.depth = depth;
     const message = value instanceof Table ? index(value, 'err') : undefined;
-    return [false, isText(message) ? message : value];
+    return [false, isStringLike(message) ? message : value];
   }
 };
 
@@ -69,25 +69,25 @@ const xpcall: LuaFunction = (...args) => {
   requireArgument(args, 2);
   const [callee, handler] = args;
   try {
-    return succeeded(invoke(callee));
+    return successResults(invoke(callee));
   } catch (error) {
-    const { value } = caught(error);
+    const { value } = toLuaError(error);
     machine.depth = depth;
-    return [false, handled(handler, value)];
+    return [false, runErrorHandler(handler, value)];
   }
 };
 
 /** Maximum number of times a failing `xpcall` handler is called with its own error. */
-const handlingsMax = 200;
+const maxHandlerCalls = 200;
 
-function handled(handler: Value, thrown: Value): Value {
+function runErrorHandler(handler: LuaValue, thrown: LuaValue): LuaValue {
   const { depth } = machine;
   let value = thrown;
-  for (let count = 0; count < handlingsMax; count += 1) {
+  for (let count = 0; count < maxHandlerCalls; count += 1) {
     try {
       return first(invoke(handler, value));
     } catch (error) {
-      ({ value } = caught(error));
+      ({ value } = toLuaError(error));
       machine.depth = depth;
     }
   }
@@ -96,15 +96,15 @@ function handled(handler: Value, thrown: Value): Value {
 
 const error: LuaFunction = (value, level) => {
   const at = level === undefined ? 1 : intArgument(level, 2);
-  if (isText(value) && at > 0) fail(textOf(value), at);
+  if (isStringLike(value) && at > 0) raiseLuaError(toLuaString(value), at);
   throw new LuaError(value);
 };
 
-function assert(...args: Value[]): Results {
+function assert(...args: LuaValue[]): LuaResults {
   requireArgument(args, 1);
   const [value, message] = args;
-  if (isTrue(value)) return args;
-  return fail(message === undefined ? 'assertion failed!' : stringArgument(message, 2));
+  if (isTruthy(value)) return args;
+  return raiseLuaError(message === undefined ? 'assertion failed!' : stringArgument(message, 2));
 }
 
 const select: LuaFunction = (which, ...args) => {
@@ -119,8 +119,8 @@ const unpack: LuaFunction = (list, from, to) => {
   const start = from === undefined ? 1 : intArgument(from, 2);
   const end = to === undefined ? table.length : intArgument(to, 3);
   if (start > end) return none;
-  if (end - start >= resultsMax) fail('too many results to unpack');
-  spend((end - start) >> 2);
+  if (end - start >= maxResults) raiseLuaError('too many results to unpack');
+  spendFuel((end - start) >> 2);
   if (start > 0 && end <= table.list.length) return table.list.slice(start - 1, end);
   return Array.from({ length: end - start + 1 }, (_, at) => table.get(start + at));
 };
@@ -131,15 +131,15 @@ const digits = '0123456789abcdefghijklmnopqrstuvwxyz';
  * Parses like strtoul: optional surrounding whitespace, an optional sign, an optional 0x in base
  * 16, and digits.
  */
-function numberInBase(text: string, base: number): number | undefined {
-  spend(text.length);
+function parseInBase(text: string, base: number): number | undefined {
+  spendFuel(text.length);
   const [, sign, body = ''] = /^[ \t-\r]*([+-]?)(\w+)[ \t-\r]*$/.exec(text) ?? [];
   const rest = base === 16 ? body.replace(/^0x(?=.)/i, '') : body;
   let value = rest === '' ? undefined : 0;
   for (const char of rest.toLowerCase()) {
     const digit = digits.indexOf(char);
     if (value === undefined || digit < 0 || digit >= base) return undefined;
-    step();
+    spendOneFuel();
     value = value * base + digit;
   }
   if (value === undefined) return undefined;
@@ -156,7 +156,7 @@ const tonumber: LuaFunction = (...args) => {
   }
   const text = stringArgument(value, 1);
   if (radix < 2 || radix > 36) failArgument(2, 'base out of range');
-  return numberInBase(text, radix);
+  return parseInBase(text, radix);
 };
 
 const getmetatable: LuaFunction = (...args) => {
@@ -169,8 +169,9 @@ const setmetatable: LuaFunction = (target, metatable) => {
   const table = tableArgument(target, 1);
   const isNil = metatable === undefined;
   if (!isNil && !(metatable instanceof Table)) failArgument(2, 'nil or table expected');
-  if (metamethod(table, '__metatable') !== undefined) fail('cannot change a protected metatable');
-  if (table.sealed) failSealed();
+  if (getMetamethod(table, '__metatable') !== undefined)
+    raiseLuaError('cannot change a protected metatable');
+  if (table.isReadOnly) failReadOnly();
   table.metatable = isNil ? undefined : (metatable as Table);
   return table;
 };
@@ -188,44 +189,44 @@ const ipairsStep: LuaFunction = (list, at) => {
 const memoryInUse = 100;
 
 export const base = {
-  ...single({
-    type: (...args: Value[]) => {
+  ...markSingleResult({
+    type: (...args: LuaValue[]) => {
       requireArgument(args, 1);
       return typeName(args[0]);
     },
-    tostring: (...args: Value[]) => {
+    tostring: (...args: LuaValue[]) => {
       requireArgument(args, 1);
       return toText(args[0]);
     },
     tonumber,
     getmetatable,
     setmetatable,
-    rawget: (...args: Value[]) => {
+    rawget: (...args: LuaValue[]) => {
       const table = tableArgument(args[0], 1);
       requireArgument(args, 2);
       return table.get(args[1]);
     },
-    rawset: (...args: Value[]) => {
+    rawset: (...args: LuaValue[]) => {
       const table = tableArgument(args[0], 1);
       requireArgument(args, 3);
-      if (table.sealed) failSealed();
+      if (table.isReadOnly) failReadOnly();
       table.set(args[1], args[2]);
       return table;
     },
-    rawequal: (...args: Value[]) => {
+    rawequal: (...args: LuaValue[]) => {
       requireArgument(args, 2);
       const [a, b] = args;
       return typeof a === 'string' ? equal(a, b) : a === b;
     },
-    collectgarbage: (option: Value) => (option === 'count' ? memoryInUse : 0),
+    collectgarbage: (option: LuaValue) => (option === 'count' ? memoryInUse : 0),
     gcinfo: () => memoryInUse,
   }),
   _VERSION: 'Lua 5.1',
   assert,
   error,
-  ipairs: (list: Value) => [ipairsStep, tableArgument(list, 1), 0],
+  ipairs: (list: LuaValue) => [ipairsStep, tableArgument(list, 1), 0],
   next,
-  pairs: (table: Value) => [next, tableArgument(table, 1), undefined],
+  pairs: (table: LuaValue) => [next, tableArgument(table, 1), undefined],
   pcall,
   select,
   unpack,

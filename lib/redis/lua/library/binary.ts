@@ -1,29 +1,29 @@
 /** Converts between numbers and big-endian byte strings (one code unit per byte). */
-import { textFrom } from '../values/latin1.ts';
+import { bytesToLuaString } from '../values/latin1.ts';
 
 const scratch = Buffer.alloc(8);
 
-function written(write: () => void, length: number): string {
+function encodeWith(write: () => void, length: number): string {
   write();
-  return textFrom(scratch, 0, length);
+  return bytesToLuaString(scratch, 0, length);
 }
 
 /** Encodes the low `length` bytes of an integer in big-endian order. */
-export function integerBytes(value: number | bigint, length: number): string {
+export function packInteger(value: number | bigint, length: number): string {
   const whole = BigInt.asUintN(64, BigInt(value));
-  const bytes = written(() => scratch.writeBigUInt64BE(whole), 8);
+  const bytes = encodeWith(() => scratch.writeBigUInt64BE(whole), 8);
   return length > 8 ? '\0'.repeat(length - 8) + bytes : bytes.slice(8 - length);
 }
 
-export function floatBytes(value: number): string {
-  return written(() => scratch.writeFloatBE(value), 4);
+export function packFloat(value: number): string {
+  return encodeWith(() => scratch.writeFloatBE(value), 4);
 }
 
-export function doubleBytes(value: number): string {
+export function packDouble(value: number): string {
   // Use the NaN bit pattern that x86 arithmetic produces.
   return Number.isNaN(value)
     ? '\xff\xf8\0\0\0\0\0\0'
-    : written(() => scratch.writeDoubleBE(value), 8);
+    : encodeWith(() => scratch.writeDoubleBE(value), 8);
 }
 
 function read(bytes: string): Buffer {
@@ -33,14 +33,14 @@ function read(bytes: string): Buffer {
 }
 
 /** Decodes a big-endian unsigned integer, using only the last 8 bytes of longer input. */
-export function numberOf(bytes: string): bigint {
+export function unpackUint64(bytes: string): bigint {
   return read(bytes).readBigUInt64BE();
 }
 
-export function floatOf(bytes: string): number {
+export function unpackFloat(bytes: string): number {
   return read(bytes).readFloatBE(4);
 }
 
-export function doubleOf(bytes: string): number {
+export function unpackDouble(bytes: string): number {
   return read(bytes).readDoubleBE();
 }

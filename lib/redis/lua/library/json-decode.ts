@@ -1,23 +1,23 @@
 /** Implements cjson.decode, including cjson's error messages. */
-import { enter, leave } from '../values/call.ts';
-import { fail } from '../values/failure.ts';
-import { textFrom } from '../values/latin1.ts';
-import { spend, spendBytes } from '../values/machine.ts';
-import { parseNumber } from '../values/numbers.ts';
-import type { Userdata, Value } from '../values/value.ts';
+import { releaseStack, reserveStack } from '../values/call.ts';
+import { raiseLuaError } from '../values/failure.ts';
+import { bytesToLuaString } from '../values/latin1.ts';
+import { spendFuel, spendFuelForBytes } from '../values/machine.ts';
+import { parseLuaNumber } from '../values/numbers.ts';
+import type { LuaValue, Userdata } from '../values/value.ts';
 import { Table } from '../values/value.ts';
 import type { JsonSettings } from './json-settings.ts';
 
 const wordsPerLevel = 60;
 const stepsPerValue = 5;
-const blank = /[ \t\n\r]*/y;
+const whitespace = /[ \t\n\r]*/y;
 /** The number syntax that cjson accepts through C's strtod. */
 const numeral =
   /[-+]?(?:0x[\da-f]+(?:\.[\da-f]*)?(?:p[-+]?\d+)?|\d+\.?\d*(?:e[-+]?\d+)?|inf(?:inity)?|nan)/iy;
 /** Matches the start of numbers that strict JSON does not allow. */
 const invalidNumeral = /\+|-?(?:0[\dx]|inf|nan)/iy;
 const plainText = /[^"\\]*/y;
-const signs: { readonly [sign: string]: string } = {
+const tokenNames: { readonly [sign: string]: string } = {
   '{': 'T_OBJ_BEGIN',
   '}': 'T_OBJ_END',
   '[': 'T_ARR_BEGIN',
@@ -44,19 +44,19 @@ export class JsonDecoder {
   #at = 0;
   #depth = 0;
 
-  constructor(text: string, settings: JsonSettings, nothing: Userdata) {
+  constructor(text: string, settings: JsonSettings, jsonNull: Userdata) {
     this.#text = text;
     this.#settings = settings;
-    this.#null = nothing;
+    this.#null = jsonNull;
   }
 
-  decode(): Value {
-    spendBytes(4 * this.#text.length);
+  decode(): LuaValue {
+    spendFuelForBytes(4 * this.#text.length);
     if (this.#text.slice(0, 2).includes('\0') && this.#text.length > 1) {
-      fail('JSON parser does not support UTF-16 or UTF-32');
+      raiseLuaError('JSON parser does not support UTF-16 or UTF-32');
     }
     const value = this.#value();
-    if (this.#next() !== undefined) this.#unexpected('the end');
+    if (this.#peek() !== undefined) this.#unexpected('the end');
     return value;
   }
 
@@ -68,35 +68,35 @@ export class JsonDecoder {
   }
 
   /** Skips whitespace and returns the next character without consuming it. */
-  #next(): string | undefined {
-    this.#take(blank);
+  #peek(): string | undefined {
+    this.#take(whitespace);
     return this.#text[this.#at];
   }
 
-  #takeSign(sign: string): boolean {
-    if (this.#next() !== sign) return false;
+  #takeChar(sign: string): boolean {
+    if (this.#peek() !== sign) return false;
     this.#at += 1;
     return true;
   }
 
-  #value(): Value {
-    spend(stepsPerValue);
-    const next = this.#next();
+  #value(): LuaValue {
+    spendFuel(stepsPerValue);
+    const next = this.#peek();
     if (next === '"') return this.#string();
     if (next === '{' || next === '[') return this.#nested(next);
     if (this.#takeWord('true')) return true;
     if (this.#takeWord('false')) return false;
     if (this.#takeWord('null')) return this.#null;
     const number = this.#takeNumeral();
-    return number === undefined ? this.#unexpected('value') : parseNumber(number);
+    return number === undefined ? this.#unexpected('value') : parseLuaNumber(number);
   }
 
   #takeNumeral(): string | undefined {
     const from = this.#at;
-    const isRefused =
+    const isRejected =
       !this.#settings.decodeInvalidNumbers && this.#take(invalidNumeral) !== undefined;
     this.#at = from;
-    return isRefused ? undefined : this.#take(numeral);
+    return isRejected ? undefined : this.#take(numeral);
   }
 
   #takeWord(word: string): boolean {
@@ -109,34 +109,36 @@ export class JsonDecoder {
     this.#depth += 1;
     this.#at += 1;
     if (this.#depth > this.#settings.decodeDepth) {
-      fail(`Found too many nested data structures (${this.#depth}) at character ${this.#at}`);
+      raiseLuaError(
+        `Found too many nested data structures (${this.#depth}) at character ${this.#at}`,
+      );
     }
-    enter(wordsPerLevel);
+    reserveStack(wordsPerLevel);
     const table = sign === '[' ? this.#list() : this.#object();
-    leave(wordsPerLevel);
+    releaseStack(wordsPerLevel);
     this.#depth -= 1;
     return table;
   }
 
   #list(): Table {
-    const items: Value[] = [];
-    if (this.#takeSign(']')) return Table.filled(items);
+    const items: LuaValue[] = [];
+    if (this.#takeChar(']')) return Table.fromItems(items);
     do items.push(this.#value());
-    while (this.#takeSign(','));
-    if (!this.#takeSign(']')) this.#unexpected('comma or array end');
-    return Table.filled(items);
+    while (this.#takeChar(','));
+    if (!this.#takeChar(']')) this.#unexpected('comma or array end');
+    return Table.fromItems(items);
   }
 
   #object(): Table {
     const table = new Table();
-    if (this.#takeSign('}')) return table;
+    if (this.#takeChar('}')) return table;
     do {
-      if (this.#next() !== '"') this.#unexpected('object key string');
+      if (this.#peek() !== '"') this.#unexpected('object key string');
       const key = this.#string();
-      if (!this.#takeSign(':')) this.#unexpected('colon');
+      if (!this.#takeChar(':')) this.#unexpected('colon');
       table.set(key, this.#value());
-    } while (this.#takeSign(','));
-    if (!this.#takeSign('}')) this.#unexpected('comma or object end');
+    } while (this.#takeChar(','));
+    if (!this.#takeChar('}')) this.#unexpected('comma or object end');
     return table;
   }
 
@@ -153,7 +155,7 @@ export class JsonDecoder {
   }
 
   #escape(): string {
-    spend(stepsPerValue);
+    spendFuel(stepsPerValue);
     const from = this.#at;
     const letter = this.#text[from + 1] ?? '';
     this.#at += 2;
@@ -179,20 +181,22 @@ export class JsonDecoder {
   }
 
   #invalid(what: string, at: number): never {
-    return fail(`Expected value but found ${what} at character ${at + 1}`);
+    return raiseLuaError(`Expected value but found ${what} at character ${at + 1}`);
   }
 
   #unexpected(expected: string): never {
-    const next = this.#next();
+    const next = this.#peek();
     const at = this.#at + 1;
-    return fail(`Expected ${expected} but found ${this.#found(next)} at character ${at}`);
+    return raiseLuaError(
+      `Expected ${expected} but found ${this.#tokenName(next)} at character ${at}`,
+    );
   }
 
   /** Returns cjson's name for the next token, for error messages. */
-  #found(next: string | undefined): string {
+  #tokenName(next: string | undefined): string {
     if (next === undefined) return 'T_END';
     if (next === '"') this.#string();
-    const sign = signs[next];
+    const sign = tokenNames[next];
     if (sign !== undefined) return sign;
     if (this.#takeWord('true') || this.#takeWord('false')) return 'T_BOOLEAN';
     if (this.#takeWord('null')) return 'T_NULL';
@@ -204,5 +208,5 @@ export class JsonDecoder {
 }
 
 function utf8(code: number): string {
-  return textFrom(Buffer.from(String.fromCodePoint(code)));
+  return bytesToLuaString(Buffer.from(String.fromCodePoint(code)));
 }

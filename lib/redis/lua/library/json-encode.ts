@@ -1,13 +1,13 @@
 /** Implements cjson.encode. */
 import { formatNonFinite } from '../../../base/double-text.ts';
-import { enter, leave } from '../values/call.ts';
-import { fail, failArgument, failMemory } from '../values/failure.ts';
-import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
-import { general } from '../values/numbers.ts';
+import { releaseStack, reserveStack } from '../values/call.ts';
+import { failArgument, failMemory, raiseLuaError } from '../values/failure.ts';
+import { maxLuaStringBytes, spendFuel, spendFuelForBytes } from '../values/machine.ts';
+import { formatLuaGeneral } from '../values/numbers.ts';
 import { pairsOf } from '../values/traversal.ts';
-import { Table, typeName, Userdata, type Value } from '../values/value.ts';
+import { type LuaValue, Table, typeName, Userdata } from '../values/value.ts';
 import type { JsonSettings } from './json-settings.ts';
-import { replacedAll } from './replacing.ts';
+import { replaceInSlices } from './replacing.ts';
 
 const escapes: { readonly [char: string]: string } = {
   '\b': '\\b',
@@ -25,8 +25,8 @@ const allSpecial = new RegExp(special, 'g');
 const wordsPerLevel = 60;
 const stepsPerValue = 5;
 
-function quoted(text: string): string {
-  return `"${special.test(text) ? replacedAll(text, allSpecial, escapeOf) : text}"`;
+function quote(text: string): string {
+  return `"${special.test(text) ? replaceInSlices(text, allSpecial, escapeOf) : text}"`;
 }
 
 function escapeOf(char: string): string {
@@ -41,39 +41,39 @@ class JsonEncoder {
     this.#settings = settings;
   }
 
-  encode(value: Value, depth = 0): string {
-    spend(stepsPerValue);
-    if (typeof value === 'string') return this.#counted(quoted(value));
+  encode(value: LuaValue, depth = 0): string {
+    spendFuel(stepsPerValue);
+    if (typeof value === 'string') return this.#chargeOutput(quote(value));
     if (typeof value === 'number') return this.#number(value);
     if (typeof value === 'boolean') return `${value}`;
     if (value instanceof Table) return this.#table(value, depth + 1);
     if (value === undefined || (value instanceof Userdata && value.address === 0)) return 'null';
-    return refuse(value, 'type not supported');
+    return failToEncode(value, 'type not supported');
   }
 
-  #counted(text: string): string {
+  #chargeOutput(text: string): string {
     this.#length += text.length;
-    if (this.#length > stringBytesMax) failMemory();
-    spendBytes(4 * text.length);
+    if (this.#length > maxLuaStringBytes) failMemory();
+    spendFuelForBytes(4 * text.length);
     return text;
   }
 
   #number(value: number): string {
     const { encodeInvalidNumbers, encodePrecision } = this.#settings;
-    if (Number.isFinite(value)) return general(value, encodePrecision);
+    if (Number.isFinite(value)) return formatLuaGeneral(value, encodePrecision);
     if (encodeInvalidNumbers === 'null') return 'null';
     if (encodeInvalidNumbers) return formatNonFinite(value);
-    return refuse(value, 'must not be NaN or Inf');
+    return failToEncode(value, 'must not be NaN or Inf');
   }
 
   #table(table: Table, depth: number): string {
     if (depth > this.#settings.encodeDepth) {
-      fail(`Cannot serialise, excessive nesting (${depth})`);
+      raiseLuaError(`Cannot serialise, excessive nesting (${depth})`);
     }
     const length = this.#listLength(table);
-    enter(wordsPerLevel);
+    reserveStack(wordsPerLevel);
     const text = length > 0 ? this.#list(table, length, depth) : this.#object(table, depth);
-    leave(wordsPerLevel);
+    releaseStack(wordsPerLevel);
     return text;
   }
 
@@ -95,10 +95,10 @@ class JsonEncoder {
     return `${text}}`;
   }
 
-  #key(key: Value): string {
-    if (typeof key === 'string') return this.#counted(quoted(key));
+  #key(key: LuaValue): string {
+    if (typeof key === 'string') return this.#chargeOutput(quote(key));
     if (typeof key === 'number') return `"${this.#number(key)}"`;
-    return refuse(key, 'table key must be a number or string');
+    return failToEncode(key, 'table key must be a number or string');
   }
 
   /**
@@ -118,16 +118,16 @@ class JsonEncoder {
       highest = Math.max(highest, key);
     }
     const isSparse = sparseRatio > 0 && highest > count * sparseRatio && highest > sparseSafe;
-    if (isSparse && !convertSparse) refuse(table, 'excessively sparse array');
+    if (isSparse && !convertSparse) failToEncode(table, 'excessively sparse array');
     return isSparse ? -1 : highest;
   }
 }
 
-function refuse(value: Value, reason: string): never {
-  return fail(`Cannot serialise ${typeName(value)}: ${reason}`);
+function failToEncode(value: LuaValue, reason: string): never {
+  return raiseLuaError(`Cannot serialise ${typeName(value)}: ${reason}`);
 }
 
-export function jsonEncode(settings: JsonSettings, args: readonly Value[]): string {
+export function jsonEncode(settings: JsonSettings, args: readonly LuaValue[]): string {
   if (args.length !== 1) failArgument(1, 'expected 1 argument');
   return new JsonEncoder(settings).encode(args[0]);
 }

@@ -1,6 +1,6 @@
 /** The cjson settings that scripts can change. */
 import { failArgument } from '../values/failure.ts';
-import { isTrue, type Results, type Value } from '../values/value.ts';
+import { isTruthy, type LuaResults, type LuaValue } from '../values/value.ts';
 import { intArgument, stringArgument } from './arguments.ts';
 
 export interface JsonSettings {
@@ -17,10 +17,10 @@ export interface JsonSettings {
   /** Arrays up to this length are never considered excessively sparse. */
   sparseSafe: number;
   /** True if a script has called a configuration function, so the settings need resetting. */
-  areTouched: boolean;
+  isModified: boolean;
 }
 
-export function defaultSettings(): JsonSettings {
+export function defaultJsonSettings(): JsonSettings {
   return {
     encodeDepth: 1000,
     decodeDepth: 1000,
@@ -31,7 +31,7 @@ export function defaultSettings(): JsonSettings {
     convertSparse: false,
     sparseRatio: 2,
     sparseSafe: 10,
-    areTouched: false,
+    isModified: false,
   };
 }
 
@@ -40,21 +40,21 @@ type Setting<T> = Named<T>[keyof JsonSettings];
 
 const intMax = 2 ** 31 - 1;
 
-function checkCount(args: readonly Value[], most: number): void {
-  if (args.length > most) failArgument(most + 1, 'found too many arguments');
+function checkCount(args: readonly LuaValue[], max: number): void {
+  if (args.length > max) failArgument(max + 1, 'found too many arguments');
 }
 
-function integer(value: Value, number: number, least: number, most: number): number {
-  const given = intArgument(value, number);
-  if (given >= least && given <= most) return given;
-  return failArgument(number, `expected integer between ${least} and ${most}`);
+function integer(value: LuaValue, argNumber: number, min: number, max: number): number {
+  const given = intArgument(value, argNumber);
+  if (given >= min && given <= max) return given;
+  return failArgument(argNumber, `expected integer between ${min} and ${max}`);
 }
 
-function isOn(value: Value, number: number): boolean {
+function parseSwitch(value: LuaValue, argNumber: number): boolean {
   if (typeof value === 'boolean') return value;
-  const option = stringArgument(value, number);
+  const option = stringArgument(value, argNumber);
   return (
-    option === 'on' || (option !== 'off' && failArgument(number, `invalid option '${option}'`))
+    option === 'on' || (option !== 'off' && failArgument(argNumber, `invalid option '${option}'`))
   );
 }
 
@@ -62,42 +62,42 @@ function isOn(value: Value, number: number): boolean {
  * Creates cjson's configuration functions. Each applies its arguments, if any, and returns the
  * current setting.
  */
-export function settingFunctions(settings: JsonSettings) {
-  const touch = (args: readonly Value[], most: number): void => {
-    checkCount(args, most);
-    settings.areTouched = true;
+export function createJsonConfigFunctions(settings: JsonSettings) {
+  const touch = (args: readonly LuaValue[], max: number): void => {
+    checkCount(args, max);
+    settings.isModified = true;
   };
-  const count =
-    (name: Setting<number>, most: number) =>
-    (...args: Value[]): Results => {
+  const integerSetting =
+    (name: Setting<number>, max: number) =>
+    (...args: LuaValue[]): LuaResults => {
       touch(args, 1);
-      if (args[0] !== undefined) settings[name] = integer(args[0], 1, 1, most);
+      if (args[0] !== undefined) settings[name] = integer(args[0], 1, 1, max);
       return settings[name];
     };
-  const choice =
+  const booleanSetting =
     (name: 'decodeInvalidNumbers' | 'keepBuffer') =>
-    (...args: Value[]): Results => {
+    (...args: LuaValue[]): LuaResults => {
       touch(args, 1);
-      if (args[0] !== undefined) settings[name] = isOn(args[0], 1);
+      if (args[0] !== undefined) settings[name] = parseSwitch(args[0], 1);
       return settings[name];
     };
   return {
-    encode_max_depth: count('encodeDepth', intMax),
-    decode_max_depth: count('decodeDepth', intMax),
-    encode_number_precision: count('encodePrecision', 14),
-    decode_invalid_numbers: choice('decodeInvalidNumbers'),
-    encode_keep_buffer: choice('keepBuffer'),
-    encode_invalid_numbers: (...args: Value[]): Results => {
+    encode_max_depth: integerSetting('encodeDepth', intMax),
+    decode_max_depth: integerSetting('decodeDepth', intMax),
+    encode_number_precision: integerSetting('encodePrecision', 14),
+    decode_invalid_numbers: booleanSetting('decodeInvalidNumbers'),
+    encode_keep_buffer: booleanSetting('keepBuffer'),
+    encode_invalid_numbers: (...args: LuaValue[]): LuaResults => {
       touch(args, 1);
       const [value] = args;
       if (value === 'null') settings.encodeInvalidNumbers = value;
-      else if (value !== undefined) settings.encodeInvalidNumbers = isOn(value, 1);
+      else if (value !== undefined) settings.encodeInvalidNumbers = parseSwitch(value, 1);
       return settings.encodeInvalidNumbers;
     },
-    encode_sparse_array: (...args: Value[]): Results => {
+    encode_sparse_array: (...args: LuaValue[]): LuaResults => {
       touch(args, 3);
       const [convert, ratio, safe] = args;
-      if (convert !== undefined) settings.convertSparse = isTrue(isOn(convert, 1));
+      if (convert !== undefined) settings.convertSparse = isTruthy(parseSwitch(convert, 1));
       if (ratio !== undefined) settings.sparseRatio = integer(ratio, 2, 0, intMax);
       if (safe !== undefined) settings.sparseSafe = integer(safe, 3, 0, intMax);
       return [settings.convertSparse, settings.sparseRatio, settings.sparseSafe];

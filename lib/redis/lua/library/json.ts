@@ -1,42 +1,42 @@
 /** Lua's `cjson` library. */
-import { single } from '../compiler/constants.ts';
+import { markSingleResult } from '../compiler/constants.ts';
 import { failArgument } from '../values/failure.ts';
-import { Table, Userdata, type Value } from '../values/value.ts';
+import { type LuaValue, Table, Userdata } from '../values/value.ts';
 import { stringArgument } from './arguments.ts';
 import { JsonDecoder } from './json-decode.ts';
 import { jsonEncode } from './json-encode.ts';
-import { defaultSettings, settingFunctions } from './json-settings.ts';
+import { createJsonConfigFunctions, defaultJsonSettings } from './json-settings.ts';
 
-const nothing = new Userdata(0);
-const settings = defaultSettings();
-const defaults = defaultSettings();
+const jsonNull = new Userdata(0);
+const settings = defaultJsonSettings();
+const defaults = defaultJsonSettings();
 
 /** Restores the default settings, so that one script's changes do not leak into the next. */
-export function resetJson(): void {
-  if (settings.areTouched) Object.assign(settings, defaults);
+export function resetJsonSettings(): void {
+  if (settings.isModified) Object.assign(settings, defaults);
 }
 
 function library(own = settings) {
   return {
-    ...single({
-      encode: (...args: Value[]) => jsonEncode(own, args),
-      decode: (...args: Value[]) => {
+    ...markSingleResult({
+      encode: (...args: LuaValue[]) => jsonEncode(own, args),
+      decode: (...args: LuaValue[]) => {
         if (args.length !== 1) failArgument(1, 'expected 1 argument');
-        return new JsonDecoder(stringArgument(args[0], 1), own, nothing).decode();
+        return new JsonDecoder(stringArgument(args[0], 1), own, jsonNull).decode();
       },
     }),
-    ...settingFunctions(own),
-    null: nothing,
+    ...createJsonConfigFunctions(own),
+    null: jsonNull,
     _NAME: 'cjson',
     _VERSION: '2.1.0',
   };
 }
 
-export const json = {
+export const cjsonLibrary = {
   ...library(),
   new: () => {
     const table = new Table();
-    const own = library(defaultSettings());
+    const own = library(defaultJsonSettings());
     for (const [name, value] of Object.entries(own)) table.set(name, value);
     return table;
   },

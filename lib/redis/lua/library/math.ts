@@ -1,25 +1,25 @@
-/** Lua's `math` library. */
-import { single } from '../compiler/constants.ts';
-import { fail, failArgument } from '../values/failure.ts';
+/** Lua's `mathLibrary` library. */
+import { markSingleResult } from '../compiler/constants.ts';
+import { failArgument, raiseLuaError } from '../values/failure.ts';
 import { machine } from '../values/machine.ts';
 import { power } from '../values/operators.ts';
-import { none, type Results, type Value } from '../values/value.ts';
+import { type LuaResults, type LuaValue, none } from '../values/value.ts';
 import { intArgument, numberArgument } from './arguments.ts';
 
 function unary(compute: (value: number) => number) {
-  return (value: Value): number => compute(numberArgument(value, 1));
+  return (value: LuaValue): number => compute(numberArgument(value, 1));
 }
 
 function binary(compute: (a: number, b: number) => number) {
   // The Redis binary checks the second argument first, which determines the error message.
-  return (a: Value, b: Value): number => {
+  return (a: LuaValue, b: LuaValue): number => {
     const second = numberArgument(b, 2);
     return compute(numberArgument(a, 1), second);
   };
 }
 
 function extreme(isBetter: (value: number, best: number) => boolean) {
-  return (...values: Value[]): number => {
+  return (...values: LuaValue[]): number => {
     let best = numberArgument(values[0], 1);
     for (let at = 1; at < values.length; at += 1) {
       const value = numberArgument(values[at], at + 1);
@@ -35,31 +35,31 @@ const degree = Math.PI / 180;
 const multiplier = 0x5deece66dn;
 const increment = 0xbn;
 const stateMask = 2n ** 48n - 1n;
-const numbersMax = 2 ** 31 - 1;
+const maxRand = 2 ** 31 - 1;
 
-function draw(): number {
-  const state = machine.random ?? BigInt(machine.chance.seed);
+function nextRandom(): number {
+  const state = machine.random ?? BigInt(machine.seedSource.seed);
   machine.random = (state * multiplier + increment) & stateMask;
-  return (Number(machine.random >> 17n) % numbersMax) / numbersMax;
+  return (Number(machine.random >> 17n) % maxRand) / maxRand;
 }
 
-function random(...bounds: Value[]): number {
-  const drawn = draw();
+function random(...bounds: LuaValue[]): number {
+  const drawn = nextRandom();
   if (bounds.length === 0) return drawn;
-  if (bounds.length > 2) fail('wrong number of arguments');
+  if (bounds.length > 2) raiseLuaError('wrong number of arguments');
   const low = bounds.length === 1 ? 1 : intArgument(bounds[0], 1);
   const high = intArgument(bounds.at(-1), bounds.length);
   if (low > high) failArgument(bounds.length, 'interval is empty');
   return Math.floor(drawn * (high - low + 1)) + low;
 }
 
-function randomseed(seed: Value): Results {
+function randomseed(seed: LuaValue): LuaResults {
   machine.random = (BigInt(intArgument(seed, 1) >>> 0) << 16n) | 0x330en;
   return none;
 }
 
 /** Splits a number into a mantissa with magnitude in [0.5, 1) and a binary exponent. */
-function frexp(value: Value): Results {
+function frexp(value: LuaValue): LuaResults {
   const given = numberArgument(value, 1);
   if (given === 0 || !Number.isFinite(given)) return [given, 0];
   let exponent = Math.max(-1023, Math.floor(Math.log2(Math.abs(given))) + 1);
@@ -75,7 +75,7 @@ function frexp(value: Value): Results {
   return [mantissa, exponent];
 }
 
-function modf(value: Value): Results {
+function modf(value: LuaValue): LuaResults {
   const given = numberArgument(value, 1);
   const whole = Math.trunc(given);
   const fraction = Number.isFinite(given) ? given - whole : 0;
@@ -84,8 +84,8 @@ function modf(value: Value): Results {
 
 const fmod = binary((a, b) => a % b);
 
-export const math = {
-  ...single({
+export const mathLibrary = {
+  ...markSingleResult({
     abs: unary(Math.abs),
     acos: unary(Math.acos),
     asin: unary(Math.asin),

@@ -4,31 +4,38 @@
  * recursion counts toward the stack limit.
  */
 import { overflow } from '../values/call.ts';
-import { fail } from '../values/failure.ts';
-import { depthMax, machine, refuel, spend, spendBytes, step } from '../values/machine.ts';
-import type { Results, Value } from '../values/value.ts';
+import { raiseLuaError } from '../values/failure.ts';
+import {
+  machine,
+  maxDepth,
+  refuel,
+  spendFuel,
+  spendFuelForBytes,
+  spendOneFuel,
+} from '../values/machine.ts';
+import type { LuaResults, LuaValue } from '../values/value.ts';
 
 const [percent, opening, closing, caret, dollar, dot, bracket, bracketEnd] = codes('%()^$.[]');
 const [star, plus, minus, question, letterB, letterF] = codes('*+-?bf');
-const capturesMax = 32;
+const maxCaptures = 32;
 const wordsPerLevel = 40;
 const setCharsPerStep = 8;
 /** Sentinel capture lengths for an unfinished capture and a position capture. */
 const unclosed = -1;
-const isPosition = -2;
+const positionCapture = -2;
 
 function codes(text: string): number[] {
   return Array.from(text, (char) => char.charCodeAt(0));
 }
 
 /** Truncates at the first NUL byte, as a C string would be. */
-export function untilZero(pattern: string): string {
-  spendBytes(pattern.length);
+export function truncateAtNul(pattern: string): string {
+  spendFuelForBytes(pattern.length);
   const zeroAt = pattern.indexOf('\0');
   return zeroAt < 0 ? pattern : pattern.slice(0, zeroAt);
 }
 
-export class Matcher {
+export class LuaPatternMatcher {
   readonly text: string;
   readonly #pattern: string;
   /** Start offset and length of each capture. */
@@ -37,7 +44,7 @@ export class Matcher {
 
   constructor(text: string, pattern: string) {
     this.text = text;
-    this.#pattern = untilZero(pattern);
+    this.#pattern = truncateAtNul(pattern);
   }
 
   get isAnchored(): boolean {
@@ -52,19 +59,23 @@ export class Matcher {
   }
 
   /** Returns the captures. If the pattern has none and `whole` is true, returns the whole match. */
-  captures(start: number, end: number, whole: boolean): readonly Value[] {
+  captures(start: number, end: number, whole: boolean): readonly LuaValue[] {
     const count = this.#starts.length === 0 && whole ? 1 : this.#starts.length;
-    return Array.from({ length: count }, (_, number) => this.capture(number, start, end));
+    return Array.from({ length: count }, (_, captureIndex) =>
+      this.capture(captureIndex, start, end),
+    );
   }
 
-  capture(number: number, start: number, end: number): string | number {
-    const from = this.#starts[number];
-    const length = this.#lengths[number];
+  capture(captureIndex: number, start: number, end: number): string | number {
+    const from = this.#starts[captureIndex];
+    const length = this.#lengths[captureIndex];
     if (from === undefined || length === undefined) {
-      return number === 0 ? this.text.slice(start, end) : fail('invalid capture index');
+      return captureIndex === 0
+        ? this.text.slice(start, end)
+        : raiseLuaError('invalid capture index');
     }
-    if (length === unclosed) return fail('unfinished capture');
-    return length === isPosition ? from + 1 : this.text.slice(from, from + length);
+    if (length === unclosed) return raiseLuaError('unfinished capture');
+    return length === positionCapture ? from + 1 : this.text.slice(from, from + length);
   }
 
   /**
@@ -72,7 +83,7 @@ export class Matcher {
    */
   #match(from: number, at: number): number {
     machine.depth += wordsPerLevel;
-    if (machine.depth > depthMax) overflow();
+    if (machine.depth > maxDepth) overflow();
     const end = this.#matchLevel(from, at);
     machine.depth -= wordsPerLevel;
     return end;
@@ -80,23 +91,23 @@ export class Matcher {
 
   #matchLevel(from: number, at: number): number {
     const pattern = this.#pattern;
-    let place = from;
+    let pos = from;
     let item = at;
     while (item < pattern.length) {
       machine.fuel -= 1;
       if (machine.fuel < 0) refuel();
       const code = pattern.charCodeAt(item);
-      if (code === opening) return this.#open(place, item + 1);
-      if (code === closing) return this.#close(place, item + 1);
+      if (code === opening) return this.#open(pos, item + 1);
+      if (code === closing) return this.#close(pos, item + 1);
       if (code === dollar && item + 1 === pattern.length) {
-        return place === this.text.length ? place : -1;
+        return pos === this.text.length ? pos : -1;
       }
       if (code === percent) {
         const next = pattern.charCodeAt(item + 1);
         const isSpecial = next === letterB || next === letterF || isDigit(next);
         if (isSpecial) {
-          place = this.#special(place, item + 1, next);
-          if (place < 0) return -1;
+          pos = this.#special(pos, item + 1, next);
+          if (pos < 0) return -1;
           item =
             next === letterB ? item + 4 : next === letterF ? this.#itemEnd(item + 2) : item + 2;
           continue;
@@ -104,44 +115,45 @@ export class Matcher {
       }
       const end = this.#itemEnd(item);
       const suffix = pattern.charCodeAt(end);
-      if (suffix === star || suffix === plus) return this.#most(place, item, end, suffix === plus);
-      if (suffix === minus) return this.#least(place, item, end);
-      const isMatch = this.#matchesItem(place, item, end);
+      if (suffix === star || suffix === plus)
+        return this.#matchGreedy(pos, item, end, suffix === plus);
+      if (suffix === minus) return this.#matchLazy(pos, item, end);
+      const isMatch = this.#matchesItem(pos, item, end);
       if (suffix === question) {
         if (isMatch) {
-          const found = this.#match(place + 1, end + 1);
+          const found = this.#match(pos + 1, end + 1);
           if (found >= 0) return found;
         }
         item = end + 1;
       } else {
         if (!isMatch) return -1;
-        place += 1;
+        pos += 1;
         item = end;
       }
     }
-    return place;
+    return pos;
   }
 
-  #open(place: number, item: number): number {
-    const number = this.#starts.length;
-    if (number >= capturesMax) fail('too many captures');
-    const isPlace = this.#pattern.charCodeAt(item) === closing;
-    this.#starts.push(place);
-    this.#lengths.push(isPlace ? isPosition : unclosed);
-    const end = this.#match(place, isPlace ? item + 1 : item);
+  #open(pos: number, item: number): number {
+    const captureIndex = this.#starts.length;
+    if (captureIndex >= maxCaptures) raiseLuaError('too many captures');
+    const isPositionCapture = this.#pattern.charCodeAt(item) === closing;
+    this.#starts.push(pos);
+    this.#lengths.push(isPositionCapture ? positionCapture : unclosed);
+    const end = this.#match(pos, isPositionCapture ? item + 1 : item);
     if (end < 0) {
-      this.#starts.length = number;
-      this.#lengths.length = number;
+      this.#starts.length = captureIndex;
+      this.#lengths.length = captureIndex;
     }
     return end;
   }
 
-  #close(place: number, item: number): number {
-    const number = this.#lengths.lastIndexOf(unclosed);
-    if (number < 0) fail('invalid pattern capture');
-    this.#lengths[number] = place - (this.#starts[number] ?? 0);
-    const end = this.#match(place, item);
-    if (end < 0) this.#lengths[number] = unclosed;
+  #close(pos: number, item: number): number {
+    const captureIndex = this.#lengths.lastIndexOf(unclosed);
+    if (captureIndex < 0) raiseLuaError('invalid pattern capture');
+    this.#lengths[captureIndex] = pos - (this.#starts[captureIndex] ?? 0);
+    const end = this.#match(pos, item);
+    if (end < 0) this.#lengths[captureIndex] = unclosed;
     return end;
   }
 
@@ -149,62 +161,63 @@ export class Matcher {
    * Matches `%b()`, `%f[set]` or a back-reference such as `%1`. Returns the next text position, or
    * -1.
    */
-  #special(place: number, item: number, kind: number): number {
-    if (kind === letterB) return this.#balanced(place, item + 1);
-    if (kind === letterF) return this.#frontier(place, item + 1);
-    const number = kind - 49;
-    const length = this.#lengths[number];
-    if (length === undefined || length === unclosed) return fail('invalid capture index');
-    if (length === isPosition) return -1;
-    const start = this.#starts[number] ?? 0;
-    spendBytes(length);
+  #special(pos: number, item: number, kind: number): number {
+    if (kind === letterB) return this.#balanced(pos, item + 1);
+    if (kind === letterF) return this.#frontier(pos, item + 1);
+    const captureIndex = kind - 49;
+    const length = this.#lengths[captureIndex];
+    if (length === undefined || length === unclosed) return raiseLuaError('invalid capture index');
+    if (length === positionCapture) return -1;
+    const start = this.#starts[captureIndex] ?? 0;
+    spendFuelForBytes(length);
     const captured = this.text.slice(start, start + length);
-    return this.text.startsWith(captured, place) ? place + captured.length : -1;
+    return this.text.startsWith(captured, pos) ? pos + captured.length : -1;
   }
 
-  #balanced(place: number, item: number): number {
+  #balanced(pos: number, item: number): number {
     const { text } = this;
-    if (item + 1 >= this.#pattern.length) fail('unbalanced pattern');
+    if (item + 1 >= this.#pattern.length) raiseLuaError('unbalanced pattern');
     const first = this.#pattern.charCodeAt(item);
     const last = this.#pattern.charCodeAt(item + 1);
-    if (place >= text.length || text.charCodeAt(place) !== first) return -1;
+    if (pos >= text.length || text.charCodeAt(pos) !== first) return -1;
     let depth = 1;
-    for (let at = place + 1; at < text.length; at += 1) {
+    for (let at = pos + 1; at < text.length; at += 1) {
       const code = text.charCodeAt(at);
       if (code === last) depth -= 1;
       else if (code === first) depth += 1;
       if (depth === 0) {
-        spend(at - place);
+        spendFuel(at - pos);
         return at + 1;
       }
     }
-    spend(text.length - place);
+    spendFuel(text.length - pos);
     return -1;
   }
 
-  #frontier(place: number, item: number): number {
+  #frontier(pos: number, item: number): number {
     const { text } = this;
-    if (this.#pattern.charCodeAt(item) !== bracket) fail("missing '[' after '%f' in pattern");
+    if (this.#pattern.charCodeAt(item) !== bracket)
+      raiseLuaError("missing '[' after '%f' in pattern");
     const end = this.#itemEnd(item);
-    const before = place === 0 ? 0 : text.charCodeAt(place - 1);
-    const here = place < text.length ? text.charCodeAt(place) : 0;
-    return !this.#inSet(before, item, end) && this.#inSet(here, item, end) ? place : -1;
+    const before = pos === 0 ? 0 : text.charCodeAt(pos - 1);
+    const here = pos < text.length ? text.charCodeAt(pos) : 0;
+    return !this.#inSet(before, item, end) && this.#inSet(here, item, end) ? pos : -1;
   }
 
   /** Matches `*` and `+`: takes as many repetitions as possible, then backtracks. */
-  #most(place: number, item: number, end: number, atLeastOne: boolean): number {
+  #matchGreedy(pos: number, item: number, end: number, atLeastOne: boolean): number {
     let count = 0;
-    for (; this.#matchesItem(place + count, item, end); step()) count += 1;
+    for (; this.#matchesItem(pos + count, item, end); spendOneFuel()) count += 1;
     for (; count >= (atLeastOne ? 1 : 0); count -= 1) {
-      const found = this.#match(place + count, end + 1);
+      const found = this.#match(pos + count, end + 1);
       if (found >= 0) return found;
     }
     return -1;
   }
 
   /** Matches `-`: takes as few repetitions as possible. */
-  #least(place: number, item: number, end: number): number {
-    for (let at = place; ; at += 1) {
+  #matchLazy(pos: number, item: number, end: number): number {
+    for (let at = pos; ; at += 1) {
       const found = this.#match(at, end + 1);
       if (found >= 0) return found;
       if (!this.#matchesItem(at, item, end)) return -1;
@@ -216,22 +229,22 @@ export class Matcher {
     const pattern = this.#pattern;
     const code = pattern.charCodeAt(item);
     if (code === percent) {
-      if (item + 1 >= pattern.length) fail("malformed pattern (ends with '%')");
+      if (item + 1 >= pattern.length) raiseLuaError("malformed pattern (ends with '%')");
       return item + 2;
     }
     if (code !== bracket) return item + 1;
     let at = pattern.charCodeAt(item + 1) === caret ? item + 2 : item + 1;
     do {
-      if (at >= pattern.length) fail("malformed pattern (missing ']')");
+      if (at >= pattern.length) raiseLuaError("malformed pattern (missing ']')");
       at += pattern.charCodeAt(at) === percent && at + 1 < pattern.length ? 2 : 1;
     } while (pattern.charCodeAt(at) !== bracketEnd);
-    spend((at - item) / setCharsPerStep);
+    spendFuel((at - item) / setCharsPerStep);
     return at + 1;
   }
 
-  #matchesItem(place: number, item: number, end: number): boolean {
-    if (place >= this.text.length) return false;
-    const code = this.text.charCodeAt(place);
+  #matchesItem(pos: number, item: number, end: number): boolean {
+    if (pos >= this.text.length) return false;
+    const code = this.text.charCodeAt(pos);
     const expected = this.#pattern.charCodeAt(item);
     if (expected === dot) return true;
     if (expected === percent) return isInClass(code, this.#pattern.charCodeAt(item + 1));
@@ -241,25 +254,25 @@ export class Matcher {
   /** Tests membership in a set. `item` is the offset of `[`, and `end` is the offset after `]`. */
   #inSet(code: number, item: number, end: number): boolean {
     const pattern = this.#pattern;
-    const isOpposite = pattern.charCodeAt(item + 1) === caret;
+    const isNegated = pattern.charCodeAt(item + 1) === caret;
     const last = end - 1;
-    spend((last - item) / setCharsPerStep);
-    for (let at = isOpposite ? item + 2 : item + 1; at < last; at += 1) {
+    spendFuel((last - item) / setCharsPerStep);
+    for (let at = isNegated ? item + 2 : item + 1; at < last; at += 1) {
       const member = pattern.charCodeAt(at);
       if (member === percent) {
         at += 1;
-        if (isInClass(code, pattern.charCodeAt(at))) return !isOpposite;
+        if (isInClass(code, pattern.charCodeAt(at))) return !isNegated;
       } else if (pattern.charCodeAt(at + 1) === minus && at + 2 < last) {
-        if (member <= code && code <= pattern.charCodeAt(at + 2)) return !isOpposite;
+        if (member <= code && code <= pattern.charCodeAt(at + 2)) return !isNegated;
         at += 2;
-      } else if (member === code) return !isOpposite;
+      } else if (member === code) return !isNegated;
     }
-    return isOpposite;
+    return isNegated;
   }
 }
 
-/** Converts a list of values to `Results`, unwrapping a single value. */
-export function asResults(values: readonly Value[]): Results {
+/** Converts a list of values to `LuaResults`, unwrapping a single value. */
+export function asResults(values: readonly LuaValue[]): LuaResults {
   return values.length === 1 ? values[0] : values;
 }
 type Test = (code: number) => boolean;
@@ -287,8 +300,8 @@ const classes: { readonly [letter: string]: Test } = {
 const members: readonly (Uint8Array | undefined)[] = Array.from({ length: 256 }, (_, letter) => {
   const test = classes[String.fromCharCode(letter).toLowerCase()];
   if (test === undefined) return undefined;
-  const isOpposite = isUpper(letter);
-  return Uint8Array.from({ length: 256 }, (_, code) => (test(code) === isOpposite ? 0 : 1));
+  const isNegated = isUpper(letter);
+  return Uint8Array.from({ length: 256 }, (_, code) => (test(code) === isNegated ? 0 : 1));
 });
 
 /** True if the byte belongs to the class `%letter`. Any other escaped character matches itself. */

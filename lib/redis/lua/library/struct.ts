@@ -1,11 +1,18 @@
-/** Lua's `struct` library, which packs and unpacks binary data using a format such as `>I2s`. */
-import { single } from '../compiler/constants.ts';
-import { fail, failArgument, failMemory } from '../values/failure.ts';
-import { bytesFrom, textFrom } from '../values/latin1.ts';
-import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
-import type { Results, Value } from '../values/value.ts';
-import { integerArgument, numberArgument, stringArgument, unsignedOf } from './arguments.ts';
-import { doubleBytes, doubleOf, floatBytes, floatOf, integerBytes, numberOf } from './binary.ts';
+/** Lua's `structLibrary` library, which packs and unpacks binary data using a format such as `>I2s`. */
+import { markSingleResult } from '../compiler/constants.ts';
+import { failArgument, failMemory, raiseLuaError } from '../values/failure.ts';
+import { bytesToLuaString, luaStringToBytes } from '../values/latin1.ts';
+import { maxLuaStringBytes, spendFuel, spendFuelForBytes } from '../values/machine.ts';
+import type { LuaResults, LuaValue } from '../values/value.ts';
+import { castToUint64, integerArgument, numberArgument, stringArgument } from './arguments.ts';
+import {
+  packDouble,
+  packFloat,
+  packInteger,
+  unpackDouble,
+  unpackFloat,
+  unpackUint64,
+} from './binary.ts';
 
 const sizes: { readonly [option: string]: number } = {
   b: 1,
@@ -21,8 +28,8 @@ const sizes: { readonly [option: string]: number } = {
   s: 0,
 };
 /** Default sizes for options whose numeric suffix is omitted. */
-const usual: { readonly [option: string]: number } = { c: 1, i: 4, I: 4, '!': 8 };
-const integerSizeMax = 32;
+const defaultSizes: { readonly [option: string]: number } = { c: 1, i: 4, I: 4, '!': 8 };
+const maxIntegerSize = 32;
 const stepsPerItem = 10;
 
 interface Item {
@@ -36,23 +43,24 @@ interface Item {
 /** Placeholder for options that consume no data, such as endianness and alignment. */
 const control: Item = { option: '', size: 0, isLittle: true, alignment: 1 };
 
-function* itemsOf(format: string): Generator<Item> {
+function* parseFormat(format: string): Generator<Item> {
   let isLittle = true;
-  spendBytes(format.length);
+  spendFuelForBytes(format.length);
   let alignment = 1;
   for (const [, counted, digits = '', other = ''] of format.matchAll(/([cIi!])(\d*)|(.)/gs)) {
-    spend(stepsPerItem);
+    spendFuel(stepsPerItem);
     const option = counted ?? other;
-    const size = sizes[option] ?? (digits === '' ? usual[option] : Number(digits));
+    const size = sizes[option] ?? (digits === '' ? defaultSizes[option] : Number(digits));
     if (size === undefined || option === '!') yield control;
     if (option === '<' || option === '>') isLittle = option === '<';
     else if (option === '!') {
       alignment = size ?? 1;
-      if ((alignment & (alignment - 1)) !== 0) fail(`alignment ${size} is not a power of 2`);
+      if ((alignment & (alignment - 1)) !== 0)
+        raiseLuaError(`alignment ${size} is not a power of 2`);
     } else if (size !== undefined) {
       const isInteger = option === 'i' || option === 'I';
-      if (isInteger && size > integerSizeMax) {
-        fail(`integral size ${size} is larger than limit of ${integerSizeMax}`);
+      if (isInteger && size > maxIntegerSize) {
+        raiseLuaError(`integral size ${size} is larger than limit of ${maxIntegerSize}`);
       }
       const isAligned = option !== 'c' && size > 0;
       yield { option, size, isLittle, alignment: isAligned ? Math.min(size, alignment) : 1 };
@@ -60,15 +68,15 @@ function* itemsOf(format: string): Generator<Item> {
   }
 }
 
-function gapAt(place: number, { alignment }: Item): number {
-  return (alignment - (place & (alignment - 1))) & (alignment - 1);
+function paddingAt(offset: number, { alignment }: Item): number {
+  return (alignment - (offset & (alignment - 1))) & (alignment - 1);
 }
 
-function ordered(bytes: string, isLittle: boolean): string {
-  return isLittle ? textFrom(bytesFrom(bytes).reverse()) : bytes;
+function applyEndianness(bytes: string, isLittle: boolean): string {
+  return isLittle ? bytesToLuaString(luaStringToBytes(bytes).reverse()) : bytes;
 }
 
-function packed({ option, size, isLittle }: Item, value: Value, number: number): string {
+function packItem({ option, size, isLittle }: Item, value: LuaValue, number: number): string {
   if (option === 'x') return '\0';
   const isText = option === 'c' || option === 's';
   // Redis pushes a nil after the arguments, so a missing argument is reported as nil.
@@ -81,80 +89,80 @@ function packed({ option, size, isLittle }: Item, value: Value, number: number):
     return text.slice(0, size === 0 ? text.length : size) + (option === 's' ? '\0' : '');
   }
   const given = numberArgument(value, number);
-  if (option === 'f') return ordered(floatBytes(given), isLittle);
-  if (option === 'd') return ordered(doubleBytes(given), isLittle);
-  return ordered(integerBytes(unsignedOf(given), size), isLittle);
+  if (option === 'f') return applyEndianness(packFloat(given), isLittle);
+  if (option === 'd') return applyEndianness(packDouble(given), isLittle);
+  return applyEndianness(packInteger(castToUint64(given), size), isLittle);
 }
 
-function pack(format: Value, ...values: Value[]): string {
+function pack(format: LuaValue, ...values: LuaValue[]): string {
   let bytes = '';
   let number = 0;
-  for (const item of itemsOf(stringArgument(format, 1))) {
+  for (const item of parseFormat(stringArgument(format, 1))) {
     if (item === control) continue;
     const value = values[number];
-    const part = packed(item, value, number + 2);
+    const part = packItem(item, value, number + 2);
     if (item.option !== 'x') number += 1;
-    bytes += '\0'.repeat(gapAt(bytes.length, item)) + part;
-    spendBytes(part.length);
-    if (bytes.length > stringBytesMax) failMemory();
+    bytes += '\0'.repeat(paddingAt(bytes.length, item)) + part;
+    spendFuelForBytes(part.length);
+    if (bytes.length > maxLuaStringBytes) failMemory();
   }
   return bytes;
 }
 
-function unpacked({ option, size, isLittle }: Item, bytes: string): number {
-  const given = ordered(bytes, isLittle);
-  if (option === 'f') return floatOf(given);
-  if (option === 'd') return doubleOf(given);
-  const whole = numberOf(given);
+function unpackItem({ option, size, isLittle }: Item, bytes: string): number {
+  const given = applyEndianness(bytes, isLittle);
+  if (option === 'f') return unpackFloat(given);
+  if (option === 'd') return unpackDouble(given);
+  const whole = unpackUint64(given);
   const isSigned = option >= 'a';
   return Number(isSigned && size > 0 ? BigInt.asIntN(Math.min(8 * size, 64), whole) : whole);
 }
 
-function unpack(format: Value, data: Value, position: Value): Results {
-  const items = itemsOf(stringArgument(format, 1));
+function unpack(format: LuaValue, data: LuaValue, position: LuaValue): LuaResults {
+  const items = parseFormat(stringArgument(format, 1));
   const bytes = stringArgument(data, 2);
-  const found: Value[] = [];
-  let place = (position === undefined ? 1 : integerArgument(position, 3)) - 1;
-  if (place === -1) failArgument(3, 'offset must be 1 or greater');
+  const found: LuaValue[] = [];
+  let offset = (position === undefined ? 1 : integerArgument(position, 3)) - 1;
+  if (offset === -1) failArgument(3, 'offset must be 1 or greater');
   for (const item of items) {
     const { option } = item;
-    place += gapAt(place, item);
-    requireBytes(bytes, place, item.size);
+    offset += paddingAt(offset, item);
+    requireBytes(bytes, offset, item.size);
     if (item === control) continue;
-    const size = option === 'c' && item.size === 0 ? sizeBefore(found) : item.size;
-    requireBytes(bytes, place, size);
-    const end = option === 's' ? bytes.indexOf('\0', place) : place + size;
-    spendBytes((end < 0 ? bytes.length : end) - place);
-    if (end < 0) fail('unfinished string in data');
-    const part = bytes.slice(place, end);
+    const size = option === 'c' && item.size === 0 ? popSize(found) : item.size;
+    requireBytes(bytes, offset, size);
+    const end = option === 's' ? bytes.indexOf('\0', offset) : offset + size;
+    spendFuelForBytes((end < 0 ? bytes.length : end) - offset);
+    if (end < 0) raiseLuaError('unfinished string in data');
+    const part = bytes.slice(offset, end);
     if (option === 'c' || option === 's') found.push(part);
-    else if (option !== 'x') found.push(unpacked(item, part));
-    place = option === 's' ? end + 1 : end;
+    else if (option !== 'x') found.push(unpackItem(item, part));
+    offset = option === 's' ? end + 1 : end;
   }
-  return [...found, place + 1];
+  return [...found, offset + 1];
 }
 
-function requireBytes(bytes: string, place: number, size: number): void {
-  if (place < 0 || size < 0 || place + size > bytes.length)
+function requireBytes(bytes: string, offset: number, size: number): void {
+  if (offset < 0 || size < 0 || offset + size > bytes.length)
     failArgument(2, 'data string too short');
 }
 
 /** Pops the previously unpacked number, which is the string length in a format such as `Bc0`. */
-function sizeBefore(found: Value[]): number {
+function popSize(found: LuaValue[]): number {
   const size = found.pop();
-  return typeof size === 'number' ? size : fail("format 'c0' needs a previous size");
+  return typeof size === 'number' ? size : raiseLuaError("format 'c0' needs a previous size");
 }
 
-function sizeOf(format: Value): number {
+function sizeOf(format: LuaValue): number {
   let size = 0;
-  for (const item of itemsOf(stringArgument(format, 1))) {
+  for (const item of parseFormat(stringArgument(format, 1))) {
     if (item.option === 's') failArgument(1, "option 's' has no fixed size");
     if (item.option === 'c' && item.size === 0) {
       failArgument(1, "option 'c0' has no fixed size");
     }
-    size += gapAt(size, item) + item.size;
+    size += paddingAt(size, item) + item.size;
   }
   return size;
 }
 
-export const struct = { ...single({ pack, size: sizeOf }), unpack };
+export const structLibrary = { ...markSingleResult({ pack, size: sizeOf }), unpack };

@@ -1,25 +1,30 @@
 /** Lua's `table` library. */
-import { single } from '../compiler/constants.ts';
+import { markSingleResult } from '../compiler/constants.ts';
 import { invoke } from '../values/call.ts';
-import { fail, failMemory } from '../values/failure.ts';
-import { spend, spendBytes, step, stringBytesMax } from '../values/machine.ts';
-import { isText, textOf } from '../values/numbers.ts';
+import { failMemory, raiseLuaError } from '../values/failure.ts';
+import {
+  maxLuaStringBytes,
+  spendFuel,
+  spendFuelForBytes,
+  spendOneFuel,
+} from '../values/machine.ts';
+import { isStringLike, toLuaString } from '../values/numbers.ts';
 import { pairsOf } from '../values/traversal.ts';
 import type { Table } from '../values/value.ts';
-import { first, none, type Results, typeName, type Value } from '../values/value.ts';
+import { first, type LuaResults, type LuaValue, none, typeName } from '../values/value.ts';
 import {
   functionArgument,
   intArgument,
-  openTableArgument,
   stringArgument,
   tableArgument,
+  writableTableArgument,
 } from './arguments.ts';
 import { sort } from './sort.ts';
 
 /** Number of array elements that can be shifted for one unit of fuel. */
 const movedPerStep = 8;
 
-function concat(list: Value, separator: Value, from: Value, to: Value): string {
+function concat(list: LuaValue, separator: LuaValue, from: LuaValue, to: LuaValue): string {
   const between = separator === undefined ? '' : stringArgument(separator, 2);
   const table = tableArgument(list, 1);
   const start = from === undefined ? 1 : intArgument(from, 3);
@@ -27,65 +32,65 @@ function concat(list: Value, separator: Value, from: Value, to: Value): string {
   let joined = '';
   for (let at = start; at <= end; at += 1) {
     const value = table.get(at);
-    if (!isText(value)) {
-      fail(`invalid value (${typeName(value)}) at index ${at} in table for 'concat'`);
+    if (!isStringLike(value)) {
+      raiseLuaError(`invalid value (${typeName(value)}) at index ${at} in table for 'concat'`);
     }
-    joined += at === start ? textOf(value) : between + textOf(value);
-    step();
-    if (joined.length > stringBytesMax) failMemory();
+    joined += at === start ? toLuaString(value) : between + toLuaString(value);
+    spendOneFuel();
+    if (joined.length > maxLuaStringBytes) failMemory();
   }
-  spendBytes(joined.length);
+  spendFuelForBytes(joined.length);
   return joined;
 }
 
-function insert(...args: Value[]): Results {
-  const table = openTableArgument(args[0], 1);
+function insert(...args: LuaValue[]): LuaResults {
+  const table = writableTableArgument(args[0], 1);
   const end = table.length + 1;
   if (args.length === 2) table.set(end, args[1]);
   else if (args.length === 3) insertAt(table, intArgument(args[1], 2), end, args[2]);
-  else fail("wrong number of arguments to 'insert'");
+  else raiseLuaError("wrong number of arguments to 'insert'");
   return none;
 }
 
-function insertAt(table: Table, place: number, end: number, value: Value): void {
-  const last = Math.max(place, end);
+function insertAt(table: Table, pos: number, end: number, value: LuaValue): void {
+  const last = Math.max(pos, end);
   const { list } = table;
-  if (place > 0 && place < last && last <= list.length + 1 && table.isPlainList) {
-    spend((last - place) / movedPerStep);
+  if (pos > 0 && pos < last && last <= list.length + 1 && table.isPlainList) {
+    spendFuel((last - pos) / movedPerStep);
     table.set(last, list[last - 2]);
     // `splice` is faster than `copyWithin`, which moves elements one at a time.
-    list.splice(place - 1, 0, list.pop());
-    table.set(place, value);
+    list.splice(pos - 1, 0, list.pop());
+    table.set(pos, value);
     return;
   }
-  for (let at = last; at > place; at -= 1) {
-    step();
+  for (let at = last; at > pos; at -= 1) {
+    spendOneFuel();
     table.set(at, table.get(at - 1));
   }
-  table.set(place, value);
+  table.set(pos, value);
 }
 
-function remove(list: Value, position: Value): Results {
-  const table = openTableArgument(list, 1);
+function remove(list: LuaValue, position: LuaValue): LuaResults {
+  const table = writableTableArgument(list, 1);
   const end = table.length;
-  const place = position === undefined ? end : intArgument(position, 2);
-  if (place < 1 || place > end) return none;
-  const removed = table.get(place);
+  const pos = position === undefined ? end : intArgument(position, 2);
+  if (pos < 1 || pos > end) return none;
+  const removed = table.get(pos);
   if (end <= table.list.length && table.isPlainList) {
-    spend((end - place) / movedPerStep);
-    table.list.push(...table.list.splice(place - 1, 1));
+    spendFuel((end - pos) / movedPerStep);
+    table.list.push(...table.list.splice(pos - 1, 1));
     table.set(end, undefined);
     return removed;
   }
-  for (let at = place; at < end; at += 1) {
-    step();
+  for (let at = pos; at < end; at += 1) {
+    spendOneFuel();
     table.set(at, table.get(at + 1));
   }
   table.set(end, undefined);
   return removed;
 }
 
-function foreach(list: Value, visit: Value): Results {
+function foreach(list: LuaValue, visit: LuaValue): LuaResults {
   const steps = pairsOf(tableArgument(list, 1));
   const callee = functionArgument(visit, 2);
   while (steps.next()) {
@@ -95,7 +100,7 @@ function foreach(list: Value, visit: Value): Results {
   return none;
 }
 
-function foreachi(list: Value, visit: Value): Results {
+function foreachi(list: LuaValue, visit: LuaValue): LuaResults {
   const table = tableArgument(list, 1);
   const callee = functionArgument(visit, 2);
   const end = table.length;
@@ -106,26 +111,26 @@ function foreachi(list: Value, visit: Value): Results {
   return none;
 }
 
-function maxn(list: Value): number {
-  let most = 0;
-  for (const steps = pairsOf(tableArgument(list, 1)); steps.next(); step()) {
-    if (typeof steps.key === 'number' && steps.key > most) most = steps.key;
+function maxn(list: LuaValue): number {
+  let max = 0;
+  for (const steps = pairsOf(tableArgument(list, 1)); steps.next(); spendOneFuel()) {
+    if (typeof steps.key === 'number' && steps.key > max) max = steps.key;
   }
-  return most;
+  return max;
 }
 
 export const table = {
-  ...single({ concat, maxn, getn: (list: Value) => tableArgument(list, 1).length }),
+  ...markSingleResult({ concat, maxn, getn: (list: LuaValue) => tableArgument(list, 1).length }),
   insert,
   remove,
   foreach,
   foreachi,
-  setn: (list: Value) => {
+  setn: (list: LuaValue) => {
     tableArgument(list, 1);
-    return fail("'setn' is obsolete");
+    return raiseLuaError("'setn' is obsolete");
   },
-  sort: (list: Value, order: Value) => {
-    const target = openTableArgument(list, 1);
+  sort: (list: LuaValue, order: LuaValue) => {
+    const target = writableTableArgument(list, 1);
     sort(target, order === undefined ? undefined : functionArgument(order, 2));
     return none;
   },

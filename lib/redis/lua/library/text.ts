@@ -1,25 +1,25 @@
 /** Lua's `string` library. */
-import { single } from '../compiler/constants.ts';
-import { fail, failArgument, failMemory } from '../values/failure.ts';
-import { bytesFrom, textFrom } from '../values/latin1.ts';
-import { spend, spendBytes, stringBytesMax } from '../values/machine.ts';
-import { none, type Results, type Value } from '../values/value.ts';
+import { markSingleResult } from '../compiler/constants.ts';
+import { failArgument, failMemory, raiseLuaError } from '../values/failure.ts';
+import { bytesToLuaString, luaStringToBytes } from '../values/latin1.ts';
+import { maxLuaStringBytes, spendFuel, spendFuelForBytes } from '../values/machine.ts';
+import { type LuaResults, type LuaValue, none } from '../values/value.ts';
 import { functionArgument, intArgument, integerArgument, stringArgument } from './arguments.ts';
-import { resultsMax } from './base.ts';
-import { replacedAll } from './replacing.ts';
+import { maxResults } from './base.ts';
+import { replaceInSlices } from './replacing.ts';
 import { format } from './text-format.ts';
-import { searches } from './text-search.ts';
+import { stringSearchFunctions } from './text-search.ts';
 
 /**
  * Lua changes the case of ASCII letters only, whereas JavaScript would also convert some of these
  * bytes.
  */
-const otherLetters = /[\x80-\xff]/;
+const nonAscii = /[\x80-\xff]/;
 
-function changedCase(text: string, isUpper: boolean): string {
-  spendBytes(2 * text.length);
+function changeCase(text: string, isUpper: boolean): string {
+  spendFuelForBytes(2 * text.length);
   const change = (part: string) => (isUpper ? part.toUpperCase() : part.toLowerCase());
-  return otherLetters.test(text) ? replacedAll(text, /[A-Za-z]+/g, change) : change(text);
+  return nonAscii.test(text) ? replaceInSlices(text, /[A-Za-z]+/g, change) : change(text);
 }
 
 /**
@@ -32,7 +32,7 @@ function rangeOf(length: number, from: number, to: number): [start: number, end:
   return [start - 1, end];
 }
 
-function sub(text: Value, from: Value, to: Value): string {
+function sub(text: LuaValue, from: LuaValue, to: LuaValue): string {
   const whole = stringArgument(text, 1);
   const first = integerArgument(from, 2);
   const last = to === undefined ? -1 : integerArgument(to, 3);
@@ -40,23 +40,23 @@ function sub(text: Value, from: Value, to: Value): string {
   return start < end ? whole.slice(start, end) : '';
 }
 
-function rep(text: Value, count: Value): string {
+function rep(text: LuaValue, count: LuaValue): string {
   const part = stringArgument(text, 1);
   const times = intArgument(count, 2);
   if (times <= 0 || part === '') return '';
-  if (times * part.length > stringBytesMax) failMemory();
-  spendBytes(times * part.length);
+  if (times * part.length > maxLuaStringBytes) failMemory();
+  spendFuelForBytes(times * part.length);
   return part.repeat(times);
 }
 
-function reverse(text: Value): string {
+function reverse(text: LuaValue): string {
   const whole = stringArgument(text, 1);
-  spendBytes(8 * whole.length);
-  return textFrom(bytesFrom(whole).reverse());
+  spendFuelForBytes(8 * whole.length);
+  return bytesToLuaString(luaStringToBytes(whole).reverse());
 }
 
-function char(...codes: Value[]): string {
-  spend(codes.length);
+function char(...codes: LuaValue[]): string {
+  spendFuel(codes.length);
   return String.fromCharCode(
     ...codes.map((value, at) => {
       const code = intArgument(value, at + 1);
@@ -65,34 +65,34 @@ function char(...codes: Value[]): string {
   );
 }
 
-function byte(text: Value, from: Value, to: Value): Results {
+function byte(text: LuaValue, from: LuaValue, to: LuaValue): LuaResults {
   const whole = stringArgument(text, 1);
   const first = from === undefined ? 1 : integerArgument(from, 2);
-  const place = first < 0 ? Math.max(whole.length + first + 1, 0) : first;
-  const last = to === undefined ? place : integerArgument(to, 3);
-  const [start, end] = rangeOf(whole.length, place, last);
+  const pos = first < 0 ? Math.max(whole.length + first + 1, 0) : first;
+  const last = to === undefined ? pos : integerArgument(to, 3);
+  const [start, end] = rangeOf(whole.length, pos, last);
   if (end - start === 1) return whole.charCodeAt(start);
   if (start >= end) return none;
-  if (end - start > resultsMax) fail('string slice too long');
-  spend(end - start);
+  if (end - start > maxResults) raiseLuaError('string slice too long');
+  spendFuel(end - start);
   return Array.from({ length: end - start }, (_, at) => whole.charCodeAt(start + at));
 }
 
 export const text = {
-  ...single({
+  ...markSingleResult({
     format,
     sub,
     rep,
     reverse,
     char,
-    len: (value: Value) => stringArgument(value, 1).length,
-    lower: (value: Value) => changedCase(stringArgument(value, 1), false),
-    upper: (value: Value) => changedCase(stringArgument(value, 1), true),
-    dump: (value: Value) => {
+    len: (value: LuaValue) => stringArgument(value, 1).length,
+    lower: (value: LuaValue) => changeCase(stringArgument(value, 1), false),
+    upper: (value: LuaValue) => changeCase(stringArgument(value, 1), true),
+    dump: (value: LuaValue) => {
       functionArgument(value, 1);
-      return fail('unable to dump given function');
+      return raiseLuaError('unable to dump given function');
     },
   }),
-  ...searches,
+  ...stringSearchFunctions,
   byte,
 };

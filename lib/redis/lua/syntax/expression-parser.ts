@@ -4,17 +4,17 @@ import type { Lexer, Token } from './lexer.ts';
 import type { Scopes } from './scopes.ts';
 import {
   type BinaryOperator,
-  type Call,
+  type CallNode,
   type Expression,
   type FunctionNode,
-  inner,
-  isOpen,
-  type MethodCall,
+  isMultiValued,
+  type MethodCallNode,
+  stripParentheses,
   type TableNode,
 } from './tree.ts';
 
 /** Left and right precedence of each binary operator. */
-const binding: ReadonlyMap<string, readonly [left: number, right: number]> = new Map<
+const precedence: ReadonlyMap<string, readonly [left: number, right: number]> = new Map<
   string,
   readonly [number, number]
 >([
@@ -29,15 +29,15 @@ const binding: ReadonlyMap<string, readonly [left: number, right: number]> = new
   ['%', [7, 7]],
   ['^', [10, 9]],
 ]);
-const unaryBinding = 8;
+const unaryPrecedence = 8;
 /** Maximum syntactic nesting depth. */
-const levelsMax = 200;
+const maxNesting = 200;
 
 export abstract class ExpressionParser {
   readonly #lexer: Lexer;
   protected readonly scopes: Scopes;
   protected token: Token;
-  #ahead: Token | undefined;
+  #lookahead: Token | undefined;
   /** The line on which the previous token ended. */
   protected lastLine = 1;
   #levels = 0;
@@ -54,12 +54,12 @@ export abstract class ExpressionParser {
   protected advance(): Token {
     const { token } = this;
     this.lastLine = token.line;
-    this.token = this.#ahead ?? this.#lexer.next();
-    this.#ahead = undefined;
+    this.token = this.#lookahead ?? this.#lexer.next();
+    this.#lookahead = undefined;
     return token;
   }
 
-  protected fail(message: string, near: string | undefined = this.token.shown): never {
+  protected fail(message: string, near: string | undefined = this.token.display): never {
     return this.#lexer.fail(message, near);
   }
 
@@ -77,8 +77,8 @@ export abstract class ExpressionParser {
   /** Consumes the token that closes `opening`, or fails. */
   protected expectEnd(kind: string, opening: string, line: number): void {
     if (this.take(kind)) return;
-    const isFar = line !== this.token.line;
-    this.fail(`'${kind}' expected${isFar ? ` (to close '${opening}' at line ${line})` : ''}`);
+    const isOtherLine = line !== this.token.line;
+    this.fail(`'${kind}' expected${isOtherLine ? ` (to close '${opening}' at line ${line})` : ''}`);
   }
 
   protected name(): string {
@@ -88,7 +88,7 @@ export abstract class ExpressionParser {
 
   protected nested<T>(parse: () => T): T {
     this.#levels += 1;
-    if (this.#levels > levelsMax) this.#lexer.fail('chunk has too many syntax levels');
+    if (this.#levels > maxNesting) this.#lexer.fail('chunk has too many syntax levels');
     const result = parse();
     this.#levels -= 1;
     return result;
@@ -106,20 +106,20 @@ export abstract class ExpressionParser {
       let left = this.#unary() ?? this.#simple();
       for (;;) {
         const operator = this.token.kind;
-        const strength = binding.get(operator);
+        const strength = precedence.get(operator);
         if (strength === undefined || strength[0] <= limit) return left;
         this.advance();
         const right = this.expression(strength[1]);
-        if (operator === 'and' || operator === 'or') left = choice(operator, left, right);
+        if (operator === 'and' || operator === 'or') left = logicalNode(operator, left, right);
         else left = this.#binary(operator as BinaryOperator, left, right);
       }
     });
   }
 
   #binary(operator: BinaryOperator, left: Expression, right: Expression): Expression {
-    const [first, second] = [inner(left), inner(right)];
+    const [first, second] = [stripParentheses(left), stripParentheses(right)];
     if (first.kind === 'number' && second.kind === 'number') {
-      const value = folded(operator, first.value, second.value);
+      const value = foldConstants(operator, first.value, second.value);
       if (value !== undefined) return { kind: 'number', value };
     }
     return { kind: 'binary', operator, left, right, line: this.lastLine };
@@ -129,7 +129,7 @@ export abstract class ExpressionParser {
     const { kind } = this.token;
     if (kind !== 'not' && kind !== '-' && kind !== '#') return undefined;
     this.advance();
-    const operand = inner(this.expression(unaryBinding));
+    const operand = stripParentheses(this.expression(unaryPrecedence));
     if (kind === 'not') return { kind, operand };
     if (kind === '-' && operand.kind === 'number') return { ...operand, value: -operand.value };
     return { kind: 'unary', operator: kind, operand, line: this.lastLine };
@@ -193,8 +193,8 @@ export abstract class ExpressionParser {
       return key;
     }
     if (this.token.kind !== 'name') return undefined;
-    this.#ahead ??= this.#lexer.next();
-    if (this.#ahead.kind !== '=') return undefined;
+    this.#lookahead ??= this.#lexer.next();
+    if (this.#lookahead.kind !== '=') return undefined;
     const { text } = this.advance();
     this.advance();
     return { kind: 'string', value: text };
@@ -216,14 +216,14 @@ export abstract class ExpressionParser {
       } else if (kind === ':') {
         this.advance();
         const name = this.name();
-        found = this.#called({ kind: 'method', object: found, name, args: this.#args(), line });
+        found = this.#recordCall({ kind: 'method', object: found, name, args: this.#args(), line });
       } else if (kind === '(' || kind === 'string' || kind === '{') {
-        found = this.#called({ kind: 'call', callee: found, args: this.#args(), line });
+        found = this.#recordCall({ kind: 'call', callee: found, args: this.#args(), line });
       } else return found;
     }
   }
 
-  #called<T extends Call | MethodCall>(call: T): T {
+  #recordCall<T extends CallNode | MethodCallNode>(call: T): T {
     this.scopes.owner.hasCalls = true;
     return call;
   }
@@ -268,19 +268,19 @@ export abstract class ExpressionParser {
  * Builds an `and` or `or` node. Like Lua, it drops a constant left operand that can never
  * short-circuit.
  */
-function choice(kind: 'and' | 'or', left: Expression, right: Expression): Expression {
-  const sure = inner(left).kind;
-  const isTrue = sure === 'number' || sure === 'string' || sure === 'true';
-  const isFalse = sure === 'nil' || sure === 'false';
-  const isSure = kind === 'and' ? isTrue : isFalse;
-  if (!isSure) return { kind, left, right };
-  return isOpen(right) ? { kind: 'one', operand: right } : right;
+function logicalNode(kind: 'and' | 'or', left: Expression, right: Expression): Expression {
+  const leftKind = stripParentheses(left).kind;
+  const isTrue = leftKind === 'number' || leftKind === 'string' || leftKind === 'true';
+  const isFalse = leftKind === 'nil' || leftKind === 'false';
+  const canDropLeft = kind === 'and' ? isTrue : isFalse;
+  if (!canDropLeft) return { kind, left, right };
+  return isMultiValued(right) ? { kind: 'one', operand: right } : right;
 }
 
 /**
  * Folds constant arithmetic as Lua does. Returns undefined for division by zero or a NaN result.
  */
-function folded(operator: BinaryOperator, left: number, right: number): number | undefined {
+function foldConstants(operator: BinaryOperator, left: number, right: number): number | undefined {
   const isDivision = operator === '/' || operator === '%';
   const value = isDivision && right === 0 ? undefined : folds[operator]?.(left, right);
   return Number.isNaN(value) ? undefined : value;

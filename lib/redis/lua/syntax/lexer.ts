@@ -9,12 +9,12 @@ export interface Token {
   /** The value of a number token. */
   readonly value: number;
   /** The token as it appears in error messages. */
-  readonly shown: string;
+  readonly display: string;
   readonly line: number;
 }
 
 /** Thrown when the source is not valid Lua. */
-export class SyntaxFault extends Error {}
+export class LuaSyntaxError extends Error {}
 
 const keywords = new Set(
   (
@@ -32,20 +32,20 @@ const escapes: { readonly [letter: string]: string } = {
   v: '\v',
 };
 const newline = /\r\n|\n\r|\r|\n/g;
-const blank = /[ \t-\r]+/y;
+const whitespace = /[ \t-\r]+/y;
 const word = /[A-Za-z_]\w*/y;
 /**
  * Matches everything that Lua consumes as one numeric token, even if it turns out to be malformed.
  */
 const numeral = /\.?\d[\d.]*(?:[eE][+-]?)?\w*/y;
 const longBracket = /\[(=*)\[/y;
-const sign = /\.\.\.|\.\.|[=~<>]=|./sy;
+const operator = /\.\.\.|\.\.|[=~<>]=|./sy;
 const plainText = /[^\\\r\n"']+/y;
 const endOfFile = '<eof>';
 
 /** Compilation blocks the event loop, and takes seconds at either of these limits. */
-const sourceBytesMax = 8 * 1024 * 1024;
-const tokensMax = 1_000_000;
+const maxSourceBytes = 8 * 1024 * 1024;
+const maxTokens = 1_000_000;
 
 export class Lexer {
   readonly #source: string;
@@ -57,13 +57,13 @@ export class Lexer {
   constructor(source: string, name: string) {
     this.#source = source;
     this.#name = name;
-    if (source.length > sourceBytesMax) this.fail(`chunk has more than ${sourceBytesMax} bytes`);
+    if (source.length > maxSourceBytes) this.fail(`chunk has more than ${maxSourceBytes} bytes`);
   }
 
   next(): Token {
     this.#tokens += 1;
-    if (this.#tokens > tokensMax) this.fail(`chunk has more than ${tokensMax} tokens`);
-    this.#skipBlanks();
+    if (this.#tokens > maxTokens) this.fail(`chunk has more than ${maxTokens} tokens`);
+    this.#skipWhitespace();
     const { line } = this;
     const source = this.#source;
     const char = source[this.#at];
@@ -84,13 +84,13 @@ export class Lexer {
     if (/^\[=/.test(source.slice(from, from + 2))) {
       this.fail('invalid long string delimiter', /^\[=+/.exec(source.slice(from))?.[0]);
     }
-    return token(this.#take(sign) ?? '', line);
+    return token(this.#take(operator) ?? '', line);
   }
 
   /** Throws a syntax error. `near` is the display text of the offending token. */
   fail(message: string, near?: string): never {
-    const place = near === undefined ? '' : ` near '${near}'`;
-    throw new SyntaxFault(`${this.#name}:${this.line}: ${message}${place}`);
+    const suffix = near === undefined ? '' : ` near '${near}'`;
+    throw new LuaSyntaxError(`${this.#name}:${this.line}: ${message}${suffix}`);
   }
 
   #take(pattern: RegExp): string | undefined {
@@ -100,9 +100,9 @@ export class Lexer {
     return text;
   }
 
-  #skipBlanks(): void {
+  #skipWhitespace(): void {
     for (;;) {
-      const space = this.#take(blank);
+      const space = this.#take(whitespace);
       if (space !== undefined) this.#countLines(space);
       else if (this.#source.startsWith('--', this.#at)) this.#comment();
       else return;
@@ -173,7 +173,13 @@ export class Lexer {
   }
 }
 
-function token(kind: string, line: number, text = '', shown = kind): Token {
+function token(kind: string, line: number, text = '', display = kind): Token {
   const isControl = kind.length === 1 && kind < ' ';
-  return { kind, text, value: 0, shown: isControl ? `char(${kind.charCodeAt(0)})` : shown, line };
+  return {
+    kind,
+    text,
+    value: 0,
+    display: isControl ? `char(${kind.charCodeAt(0)})` : display,
+    line,
+  };
 }

@@ -2,12 +2,12 @@
 import { ExpressionParser } from './expression-parser.ts';
 import { Lexer } from './lexer.ts';
 import { Scopes } from './scopes.ts';
-import type { Expression, FunctionNode, Statement, Target, Variable } from './tree.ts';
+import type { AssignmentTarget, Expression, FunctionNode, Statement, Variable } from './tree.ts';
 
-const closing = new Set(['<eof>', 'end', 'else', 'elseif', 'until']);
+const blockTerminators = new Set(['<eof>', 'end', 'else', 'elseif', 'until']);
 
 /** Parses a chunk into its main function. Throws a `LuaSyntaxError` if the source is invalid. */
-export function parse(source: string, name: string): FunctionNode {
+export function parseLua(source: string, name: string): FunctionNode {
   const main = functionNode(0);
   main.isVariadic = true;
   return new Parser(new Lexer(source, name), new Scopes(main)).chunk();
@@ -29,7 +29,7 @@ function functionNode(line: number): FunctionNode {
 
 class Parser extends ExpressionParser {
   /** Number of enclosing loops within the current function. */
-  #loops = 0;
+  #loopDepth = 0;
 
   chunk(): FunctionNode {
     const { owner } = this.scopes;
@@ -41,16 +41,16 @@ class Parser extends ExpressionParser {
   protected functionBody(line: number, hasSelf: boolean): FunctionNode {
     const node = functionNode(line);
     const outer = this.scopes.owner;
-    const loops = this.#loops;
+    const loops = this.#loopDepth;
     const mark = this.scopes.enterFunction(node);
-    this.#loops = 0;
+    this.#loopDepth = 0;
     if (hasSelf) node.parameters.push(this.#declare('self'));
     this.expect('(');
     this.#parameters(node);
     this.expect(')');
     node.body.push(...this.#statements());
     this.expectEnd('end', 'function', line);
-    this.#loops = loops;
+    this.#loopDepth = loops;
     this.scopes.leaveFunction(outer, mark);
     return node;
   }
@@ -70,8 +70,8 @@ class Parser extends ExpressionParser {
 
   #declare(name: string): Variable {
     const { owner } = this.scopes;
-    const place = owner.line === 0 ? 'main function' : `function at line ${owner.line}`;
-    return this.scopes.declare(name) ?? this.fail(`${place} has more than 200 local variables`);
+    const label = owner.line === 0 ? 'main function' : `function at line ${owner.line}`;
+    return this.scopes.declare(name) ?? this.fail(`${label} has more than 200 local variables`);
   }
 
   /** Parses a block in a new scope. */
@@ -83,16 +83,16 @@ class Parser extends ExpressionParser {
   }
 
   #loopBody(): Statement[] {
-    this.#loops += 1;
+    this.#loopDepth += 1;
     const body = this.#block();
-    this.#loops -= 1;
+    this.#loopDepth -= 1;
     return body;
   }
 
   #statements(): Statement[] {
     return this.nested(() => {
       const found: Statement[] = [];
-      while (!closing.has(this.token.kind)) {
+      while (!blockTerminators.has(this.token.kind)) {
         const statement = this.#statement();
         found.push(statement);
         this.take(';');
@@ -126,10 +126,10 @@ class Parser extends ExpressionParser {
         return this.take('function') ? this.#localFunction(line) : this.#locals();
       case 'return':
         this.advance();
-        return { kind, values: this.#returned() };
+        return { kind, values: this.#returnValues() };
       case 'break':
         this.advance();
-        if (this.#loops === 0) this.fail('no loop to break');
+        if (this.#loopDepth === 0) this.fail('no loop to break');
         return { kind };
       default:
         return this.#callOrAssignment();
@@ -162,9 +162,9 @@ class Parser extends ExpressionParser {
   #repeat(line: number): Statement {
     this.advance();
     const mark = this.scopes.enter();
-    this.#loops += 1;
+    this.#loopDepth += 1;
     const body = this.#statements();
-    this.#loops -= 1;
+    this.#loopDepth -= 1;
     this.expectEnd('until', 'repeat', line);
     const test = this.expression();
     this.scopes.leave(mark);
@@ -234,9 +234,9 @@ class Parser extends ExpressionParser {
     return { kind: 'locals', variables: names.map((name) => this.#declare(name)), values };
   }
 
-  #returned(): Expression[] {
+  #returnValues(): Expression[] {
     const { kind } = this.token;
-    return closing.has(kind) || kind === ';' ? [] : this.expressions();
+    return blockTerminators.has(kind) || kind === ';' ? [] : this.expressions();
   }
 
   #callOrAssignment(): Statement {
@@ -249,8 +249,8 @@ class Parser extends ExpressionParser {
     return { kind: 'assign', targets, values: this.expressions() };
   }
 
-  #assignable(target: Expression): Target {
-    if (target.kind === 'local') target.variable.isSet = true;
+  #assignable(target: Expression): AssignmentTarget {
+    if (target.kind === 'local') target.variable.isAssigned = true;
     else if (target.kind !== 'global' && target.kind !== 'index') this.fail('syntax error');
     return target;
   }

@@ -7,13 +7,13 @@ interface Scope {
 }
 
 /** A saved scope that `leave` restores. */
-export interface Mark {
+export interface ScopeMark {
   readonly scope: Scope | undefined;
   readonly locals: number;
 }
 
 /** Lua's limit on local variables per function. */
-const localsMax = 200;
+const maxLocals = 200;
 
 export class Scopes {
   /** The function currently being parsed. */
@@ -26,24 +26,24 @@ export class Scopes {
     this.owner = main;
   }
 
-  enter(): Mark {
+  enter(): ScopeMark {
     return { scope: this.#innermost, locals: this.#locals };
   }
 
-  leave({ scope, locals }: Mark): void {
+  leave({ scope, locals }: ScopeMark): void {
     this.#innermost = scope;
     this.#locals = locals;
   }
 
   /** Enters a function scope, which has its own count of locals. */
-  enterFunction(owner: FunctionNode): Mark {
+  enterFunction(owner: FunctionNode): ScopeMark {
     const mark = this.enter();
     this.owner = owner;
     this.#locals = 0;
     return mark;
   }
 
-  leaveFunction(outer: FunctionNode, mark: Mark): void {
+  leaveFunction(outer: FunctionNode, mark: ScopeMark): void {
     this.owner = outer;
     this.leave(mark);
   }
@@ -53,9 +53,9 @@ export class Scopes {
     const { owner } = this;
     this.#locals += 1;
     this.#declared += 1;
-    if (this.#locals > localsMax) return undefined;
+    if (this.#locals > maxLocals) return undefined;
     owner.locals = Math.max(owner.locals, this.#locals);
-    const variable = { name, id: this.#declared, owner, isSet: false, isUsed: false };
+    const variable = { name, id: this.#declared, owner, isAssigned: false, isUsed: false };
     this.#innermost = { variable, outer: this.#innermost };
     return variable;
   }

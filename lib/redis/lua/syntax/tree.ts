@@ -8,7 +8,7 @@ export interface Variable {
   /** The function that declares the variable. */
   readonly owner: FunctionNode;
   /** True if the variable is assigned after its declaration. */
-  isSet: boolean;
+  isAssigned: boolean;
   isUsed: boolean;
 }
 
@@ -30,19 +30,19 @@ export type BinaryOperator =
   | ('+' | '-' | '*' | '/' | '%' | '^' | '..')
   | ('==' | '~=' | '<' | '<=' | '>' | '>=');
 
-export interface Index {
+export interface IndexNode {
   readonly kind: 'index';
   readonly object: Expression;
   readonly key: Expression;
   readonly line: number;
 }
-export interface Call {
+export interface CallNode {
   readonly kind: 'call';
   readonly callee: Expression;
   readonly args: readonly Expression[];
   readonly line: number;
 }
-export interface MethodCall {
+export interface MethodCallNode {
   readonly kind: 'method';
   readonly object: Expression;
   readonly name: string;
@@ -58,20 +58,20 @@ interface Global {
   readonly name: string;
   readonly line: number;
 }
-export interface Binary {
+export interface BinaryNode {
   readonly kind: 'binary';
   readonly operator: BinaryOperator;
   readonly left: Expression;
   readonly right: Expression;
   readonly line: number;
 }
-export interface Unary {
+export interface UnaryNode {
   readonly kind: 'unary';
   readonly operator: '-' | '#';
   readonly operand: Expression;
   readonly line: number;
 }
-export interface Choice {
+export interface LogicalNode {
   readonly kind: 'and' | 'or';
   readonly left: Expression;
   readonly right: Expression;
@@ -89,21 +89,21 @@ export type Expression =
   | { readonly kind: 'string'; readonly value: string }
   | { readonly kind: 'not'; readonly operand: Expression }
   | { readonly kind: 'one'; readonly operand: Expression }
-  | Index
-  | Call
-  | MethodCall
+  | IndexNode
+  | CallNode
+  | MethodCallNode
   | Local
   | Global
-  | Binary
-  | Unary
-  | Choice
+  | BinaryNode
+  | UnaryNode
+  | LogicalNode
   | TableNode
   | FunctionNode;
 
-export type Target = Local | Global | Index;
+export type AssignmentTarget = Local | Global | IndexNode;
 
 export type Statement =
-  | { readonly kind: 'expression'; readonly call: Call | MethodCall }
+  | { readonly kind: 'expression'; readonly call: CallNode | MethodCallNode }
   | {
       readonly kind: 'locals';
       readonly variables: readonly Variable[];
@@ -112,7 +112,7 @@ export type Statement =
   | { readonly kind: 'local function'; readonly variable: Variable; readonly value: FunctionNode }
   | {
       readonly kind: 'assign';
-      readonly targets: readonly Target[];
+      readonly targets: readonly AssignmentTarget[];
       readonly values: readonly Expression[];
     }
   | {
@@ -143,13 +143,13 @@ export type Statement =
   | { readonly kind: 'break' };
 
 /** Removes redundant parentheses. Parentheses that truncate multiple values are kept. */
-export function inner(expression: Expression): Expression {
-  if (expression.kind !== 'one' || isOpen(expression.operand)) return expression;
-  return inner(expression.operand);
+export function stripParentheses(expression: Expression): Expression {
+  if (expression.kind !== 'one' || isMultiValued(expression.operand)) return expression;
+  return stripParentheses(expression.operand);
 }
 
 /** True for a call or `...`, which expands to any number of values at the end of a list. */
-export function isOpen(expression: Expression | undefined): boolean {
+export function isMultiValued(expression: Expression | undefined): boolean {
   const kind = expression?.kind;
   return kind === 'call' || kind === 'method' || kind === 'rest';
 }

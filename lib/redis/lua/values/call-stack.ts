@@ -1,11 +1,11 @@
 /** Reconstructs the Lua call stack from V8's stack, so that only scripts that fail pay for it. */
-import type { Chunk, Site } from './chunk.ts';
-import { machine, spend } from './machine.ts';
+import type { LuaChunk, SourceSite } from './chunk.ts';
+import { machine, spendFuel } from './machine.ts';
 
 /** One level of the Lua call stack. */
-export interface Level {
-  readonly chunk?: Chunk;
-  readonly site?: Site | undefined;
+export interface LuaStackFrame {
+  readonly chunk?: LuaChunk;
+  readonly site?: SourceSite | undefined;
   /** True if this function made the call directly rather than through a metamethod. */
   readonly direct?: boolean;
 }
@@ -26,21 +26,21 @@ const stepsPerFrame = 10;
 /** Enough frames to find the nearest callers, unless a library function recurses. */
 const nearFrames = 12;
 
-export function originOf(level: Level | undefined): string | undefined {
+export function formatFrameOrigin(level: LuaStackFrame | undefined): string | undefined {
   if (level === undefined) return undefined;
   return level.chunk ? `${level.chunk.source}:${level.site?.line ?? -1}` : '=[C]:-1';
 }
 
-export function levels(): Level[] {
-  const near = levelsWithin(nearFrames);
-  return near.length > 0 ? near : levelsWithin(Number.POSITIVE_INFINITY);
+export function captureLuaStack(): LuaStackFrame[] {
+  const topFrames = captureFrames(nearFrames);
+  return topFrames.length > 0 ? topFrames : captureFrames(Number.POSITIVE_INFINITY);
 }
 
-function levelsWithin(most: number): Level[] {
-  const found: Level[] = [];
+function captureFrames(maxFrames: number): LuaStackFrame[] {
+  const found: LuaStackFrame[] = [];
   let direct = true;
-  const frames = stack(most);
-  spend(stepsPerFrame * frames.length);
+  const frames = stack(maxFrames);
+  spendFuel(stepsPerFrame * frames.length);
   for (const frame of frames) {
     const name = frame.getFunctionName();
     const file = frame.getFileName();
@@ -75,22 +75,27 @@ function stack(limit: number): readonly NodeJS.CallSite[] {
  * Returns an error prefix such as `user_script:1: ` for a stack level. Level 1 is the caller of the
  * failing function.
  */
-export function position(level: number, near: readonly Level[] = levels()): string {
-  const found = near.length < level ? levelsWithin(Number.POSITIVE_INFINITY) : near;
+export function errorPositionPrefix(
+  level: number,
+  topFrames: readonly LuaStackFrame[] = captureLuaStack(),
+): string {
+  const found = topFrames.length < level ? captureFrames(Number.POSITIVE_INFINITY) : topFrames;
   const { chunk, site } = found[level - 1] ?? {};
-  const isLost = site?.call?.isTail === true && found[level - 2]?.chunk !== undefined;
-  return chunk === undefined || site === undefined || isLost ? '' : `${chunk.name}:${site.line}: `;
+  const isTailCalled = site?.call?.isTail === true && found[level - 2]?.chunk !== undefined;
+  return chunk === undefined || site === undefined || isTailCalled
+    ? ''
+    : `${chunk.name}:${site.line}: `;
 }
 
 /**
  * Returns the source location of the current call or operation, or undefined if a library function
  * initiated it.
  */
-export function siteOf([level]: readonly Level[]): Site | undefined {
+export function currentSite([level]: readonly LuaStackFrame[]): SourceSite | undefined {
   return level?.direct === true ? level.site : undefined;
 }
 
-export function operation(near: readonly Level[]): Site | undefined {
-  const site = siteOf(near);
+export function currentOperatorSite(topFrames: readonly LuaStackFrame[]): SourceSite | undefined {
+  const site = currentSite(topFrames);
   return site?.call === undefined ? site : undefined;
 }

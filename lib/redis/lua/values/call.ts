@@ -2,17 +2,17 @@
  * Helpers for calling Lua functions from libraries and metamethods, with stack depth accounting.
  */
 
-import { position } from './call-stack.ts';
+import { errorPositionPrefix } from './call-stack.ts';
 import { failCall } from './failure.ts';
-import { depthMax, exhausted, machine, spend } from './machine.ts';
+import { machine, markExhausted, maxDepth, spendFuel } from './machine.ts';
 import {
   first,
-  isList,
+  isResultList,
   LuaError,
   type LuaFunction,
-  type Results,
+  type LuaResults,
+  type LuaValue,
   Table,
-  type Value,
 } from './value.ts';
 
 /** Stack cost of a call in words, excluding the callee's own frame. */
@@ -25,19 +25,19 @@ const stepsPerCall = 5;
 export const stringMetatable = new Table();
 
 export function overflow(message = 'stack overflow'): never {
-  throw new LuaError(`${position(1)}${exhausted(message)}`);
+  throw new LuaError(`${errorPositionPrefix(1)}${markExhausted(message)}`);
 }
 
 /**
  * Charges stack space for a recursive library function until `releaseStack` is called. No release
  * is needed after a throw, because the catcher restores the depth.
  */
-export function enter(words: number, message?: string): void {
+export function reserveStack(words: number, message?: string): void {
   machine.depth += words;
-  if (machine.depth > depthMax) overflow(message);
+  if (machine.depth > maxDepth) overflow(message);
 }
 
-export function leave(words: number): void {
+export function releaseStack(words: number): void {
   machine.depth -= words;
 }
 
@@ -45,12 +45,12 @@ export function leave(words: number): void {
  * Calls a callback from a library function. Do not rename: `call-stack.ts` finds this frame by
  * name.
  */
-export function invoke(callee: Value, ...args: Value[]): Results {
-  spend(stepsPerCall);
+export function invoke(callee: LuaValue, ...args: LuaValue[]): LuaResults {
+  spendFuel(stepsPerCall);
   const words = wordsPerCall + 2 * args.length;
   machine.depth += words;
-  if (machine.depth > depthMax) overflow();
-  machine.passed = args.length;
+  if (machine.depth > maxDepth) overflow();
+  machine.lastArgCount = args.length;
   const results = (typeof callee === 'function' ? callee : callable(callee))(...args);
   machine.depth -= words;
   return results;
@@ -60,22 +60,22 @@ export function invoke(callee: Value, ...args: Value[]): Results {
  * Calls a metamethod and returns its first result. Do not rename: `call-stack.ts` finds this frame
  * by name.
  */
-export function invokeMetamethod(callee: Value, ...args: Value[]): Value {
-  spend(stepsPerCall);
+export function invokeMetamethod(callee: LuaValue, ...args: LuaValue[]): LuaValue {
+  spendFuel(stepsPerCall);
   machine.depth += wordsPerCall;
-  if (machine.depth > depthMax) overflow();
-  machine.passed = args.length;
+  if (machine.depth > maxDepth) overflow();
+  machine.lastArgCount = args.length;
   const results = (typeof callee === 'function' ? callee : callable(callee))(...args);
   machine.depth -= wordsPerCall;
   return first(results);
 }
 
-export function metatableOf(value: Value): Table | undefined {
+export function metatableOf(value: LuaValue): Table | undefined {
   if (value instanceof Table) return value.metatable;
   return typeof value === 'string' ? stringMetatable : undefined;
 }
 
-export function metamethod(value: Value, event: string): Value {
+export function getMetamethod(value: LuaValue, event: string): LuaValue {
   return metatableOf(value)?.field(event);
 }
 
@@ -83,32 +83,32 @@ export function metamethod(value: Value, event: string): Value {
  * Returns a function that calls `callee`, honouring `__call`. If the value is not callable, the
  * error is deferred until the arguments have been evaluated.
  */
-export function callable(callee: Value): LuaFunction {
+export function callable(callee: LuaValue): LuaFunction {
   if (typeof callee === 'function') return callee;
-  const method = metamethod(callee, '__call');
+  const method = getMetamethod(callee, '__call');
   if (typeof method === 'function') {
-    const { pausing } = method;
+    const { generator } = method;
     const call: LuaFunction = (...args) => {
       const words = wordsPerCallable + 2 * args.length;
-      enter(words);
+      reserveStack(words);
       const results = method(callee, ...args);
-      leave(words);
+      releaseStack(words);
       return results;
     };
-    if (pausing !== undefined) call.pausing = (...args) => pausing(callee, ...args);
+    if (generator !== undefined) call.generator = (...args) => generator(callee, ...args);
     return call;
   }
   return () => failCall(callee);
 }
 
 /** Calls a function whose last argument expands to multiple values. */
-export function callSpread(callee: LuaFunction, args: Value[], rest: Results): Results {
-  if (typeof rest !== 'object' || !isList(rest)) args.push(rest);
+export function callSpread(callee: LuaFunction, args: LuaValue[], rest: LuaResults): LuaResults {
+  if (typeof rest !== 'object' || !isResultList(rest)) args.push(rest);
   else for (const value of rest) args.push(value);
   const words = args.length;
-  machine.passed = words;
+  machine.lastArgCount = words;
   machine.depth += words;
-  if (machine.depth > depthMax) overflow();
+  if (machine.depth > maxDepth) overflow();
   const results = callee(...args);
   machine.depth -= words;
   return results;

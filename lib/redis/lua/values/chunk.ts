@@ -3,7 +3,7 @@
  * variable names. Instead, V8 reports the column at which an error occurred, and this table maps it
  * back to the source.
  */
-export interface Site {
+export interface SourceSite {
   readonly line: number;
   /** Descriptions of the operands or callee, such as `local 'x'` or `field 'y'`; '' if unnamed. */
   readonly names: readonly string[];
@@ -18,7 +18,7 @@ interface CallSite {
   readonly isTail: boolean;
 }
 
-export class Chunk {
+export class LuaChunk {
   /** The unique file name that identifies this chunk in V8 stack traces. */
   readonly file: string;
   /** The name used in error messages, such as `user_script`. */
@@ -26,30 +26,30 @@ export class Chunk {
   /** The name reported for uncaught errors, such as `@user_script`. */
   readonly source: string;
   /** True if the chunk's functions can run in coroutines. */
-  readonly pauses: boolean;
-  readonly #sites = new Map<number, Site>();
+  readonly canYield: boolean;
+  readonly #sites = new Map<number, SourceSite>();
 
-  static #made = 0;
+  static #count = 0;
 
-  constructor(source: string, pauses = false) {
-    this.pauses = pauses;
-    Chunk.#made += 1;
-    this.file = `lua:${Chunk.#made}`;
+  constructor(source: string, canYield = false) {
+    this.canYield = canYield;
+    LuaChunk.#count += 1;
+    this.file = `lua:${LuaChunk.#count}`;
     this.source = source;
     this.name = shortName(source);
   }
 
   /** Records the source location for a 1-based column of generated code. */
-  note(column: number, site: Site): void {
+  addSite(column: number, site: SourceSite): void {
     this.#sites.set(column, site);
   }
 
-  siteAt(column: number): Site | undefined {
+  siteAt(column: number): SourceSite | undefined {
     return this.#sites.get(column);
   }
 }
 
-const nameBytesMax = 60;
+const maxNameBytes = 60;
 
 /**
  * Abbreviates a chunk name as Lua does: `=name` is used literally, `@file` keeps its end, and
@@ -57,11 +57,11 @@ const nameBytesMax = 60;
  */
 function shortName(source: string): string {
   const rest = source.slice(1);
-  if (source.startsWith('=')) return rest.slice(0, nameBytesMax - 1);
+  if (source.startsWith('=')) return rest.slice(0, maxNameBytes - 1);
   if (source.startsWith('@')) {
-    const room = nameBytesMax - 8;
-    return rest.length > room ? `...${rest.slice(-room)}` : rest;
+    const maxLength = maxNameBytes - 8;
+    return rest.length > maxLength ? `...${rest.slice(-maxLength)}` : rest;
   }
-  const line = /^[^\r\n]*/.exec(source)?.[0].slice(0, nameBytesMax - 17) ?? '';
+  const line = /^[^\r\n]*/.exec(source)?.[0].slice(0, maxNameBytes - 17) ?? '';
   return `[string "${line}${line.length < source.length ? '...' : ''}"]`;
 }

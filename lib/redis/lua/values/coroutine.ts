@@ -4,29 +4,29 @@
  * metamethod, such a function runs to completion and must not yield. Lua 5.1 has the same
  * restriction.
  */
-import { enter } from './call.ts';
-import { exhausted, machine, spend, Thread } from './machine.ts';
+import { reserveStack } from './call.ts';
+import { machine, markExhausted, spendFuel, Thread } from './machine.ts';
 import {
   all,
   LuaError,
   type LuaFunction,
+  type LuaGenerator,
+  type LuaResults,
+  type LuaValue,
   none,
-  type Pausing,
-  type Results,
-  type Value,
 } from './value.ts';
 
 const stepsPerResume = 20;
 /** Stack cost of `resume` itself, in words. */
 const wordsPerResume = 100;
 /** Maximum depth of coroutines resuming one another. */
-const nestedMax = 200;
+const maxNesting = 200;
 
 /**
  * Wraps a compiled generator as a Lua function. A direct call runs it to completion with yielding
  * disabled.
  */
-export function pausable(pausing: NonNullable<LuaFunction['pausing']>): LuaFunction {
+export function pausable(pausing: NonNullable<LuaFunction['generator']>): LuaFunction {
   const run: LuaFunction = (...args) => {
     const { mayPause } = machine;
     machine.mayPause = false;
@@ -36,19 +36,19 @@ export function pausable(pausing: NonNullable<LuaFunction['pausing']>): LuaFunct
       machine.mayPause = mayPause;
     }
   };
-  run.pausing = pausing;
+  run.generator = pausing;
   return run;
 }
 
 /** An iterator that has already finished with the given result. */
-class Ended implements Pausing {
-  readonly #value: Results;
+class CompletedCall implements LuaGenerator {
+  readonly #value: LuaResults;
 
-  constructor(value: Results) {
+  constructor(value: LuaResults) {
     this.#value = value;
   }
 
-  next(): IteratorReturnResult<Results> {
+  next(): IteratorReturnResult<LuaResults> {
     return { done: true, value: this.#value };
   }
 
@@ -58,43 +58,50 @@ class Ended implements Pausing {
 }
 
 /** Starts a call from a function that can yield. Returns an iterator for `yield*`. */
-export function started(callee: LuaFunction, args: Value[]): Pausing {
-  if (callee.pausing !== undefined) return callee.pausing(...args);
+export function started(callee: LuaFunction, args: LuaValue[]): LuaGenerator {
+  if (callee.generator !== undefined) return callee.generator(...args);
   const { depth } = machine;
-  machine.passed = args.length;
-  enter(args.length);
+  machine.lastArgCount = args.length;
+  reserveStack(args.length);
   const results = callee(...args);
   machine.depth = depth;
-  return new Ended(results);
+  return new CompletedCall(results);
 }
 
 /** Like `started`, but the last argument expands to multiple values. */
-export function startedSpread(callee: LuaFunction, args: Value[], rest: Results): Pausing {
+export function startedSpread(
+  callee: LuaFunction,
+  args: LuaValue[],
+  rest: LuaResults,
+): LuaGenerator {
   for (const value of all(rest)) args.push(value);
   return started(callee, args);
 }
 
-function failPause(): never {
+function failYield(): never {
   throw new LuaError('attempt to yield across metamethod/C-call boundary');
 }
 
 /** Implements coroutine.yield. */
-export const pause: LuaFunction = () => failPause();
-pause.pausing = function* (...args) {
-  return machine.mayPause ? yield args : failPause();
+export const coroutineYield: LuaFunction = () => failYield();
+coroutineYield.generator = function* (...args) {
+  return machine.mayPause ? yield args : failYield();
 };
 
 /** Do not rename: `call-stack.ts` finds this frame by name. */
-function continueCoroutine(steps: Pausing, args: Value[]): IteratorResult<Results, Results> {
-  return steps.next(args);
+function continueCoroutine(
+  iterator: LuaGenerator,
+  args: LuaValue[],
+): IteratorResult<LuaResults, LuaResults> {
+  return iterator.next(args);
 }
 
 export class Coroutine extends Thread {
   status: Thread['status'] = 'suspended';
   readonly #body: LuaFunction;
-  #steps: Pausing | undefined;
+  #iterator: LuaGenerator | undefined;
   /** Stack words used by the suspended frames, charged again on each resume. */
-  #words = 0;
+  #stackWords = 0;
 
   constructor(body: LuaFunction) {
     super();
@@ -105,23 +112,23 @@ export class Coroutine extends Thread {
    * Runs the coroutine until it yields or returns, and returns those values. Errors propagate to
    * the caller.
    */
-  resume(args: Value[]): Results {
+  resume(args: LuaValue[]): LuaResults {
     const { coroutine, mayPause, depth, nested } = machine;
-    if (nested >= nestedMax) throw new LuaError(exhausted('C stack overflow'));
-    spend(stepsPerResume + this.#words);
-    enter(wordsPerResume + this.#words);
+    if (nested >= maxNesting) throw new LuaError(markExhausted('C stack overflow'));
+    spendFuel(stepsPerResume + this.#stackWords);
+    reserveStack(wordsPerResume + this.#stackWords);
     if (coroutine !== undefined) coroutine.status = 'normal';
     Object.assign(machine, { coroutine: this, mayPause: true, nested: nested + 1 });
     this.status = 'running';
-    let isOver = true;
+    let isDone = true;
     try {
-      this.#steps ??= this.#body.pausing?.(...args) ?? new Ended(none);
-      const { done = false, value } = continueCoroutine(this.#steps, args);
-      isOver = done;
-      this.#words = machine.depth - depth - wordsPerResume;
+      this.#iterator ??= this.#body.generator?.(...args) ?? new CompletedCall(none);
+      const { done = false, value } = continueCoroutine(this.#iterator, args);
+      isDone = done;
+      this.#stackWords = machine.depth - depth - wordsPerResume;
       return value;
     } finally {
-      this.status = isOver ? 'dead' : 'suspended';
+      this.status = isDone ? 'dead' : 'suspended';
       if (coroutine !== undefined) coroutine.status = 'running';
       Object.assign(machine, { coroutine, mayPause, depth, nested });
     }

@@ -6,20 +6,20 @@
  * has a main node, and a colliding key takes the last free node. When no node is free, the table is
  * rehashed with space for its live keys plus the new one.
  */
-import { spend } from './machine.ts';
+import { spendFuel } from './machine.ts';
 
 /** A table key, an array index, or undefined for a free slot. */
 type Slot<Key> = Key | number | undefined;
 
 /** Read access to the table whose layout is being tracked. */
-interface Held<Key> {
+interface TableView<Key> {
   get(key: Key): unknown;
 }
 
 /** Stands in for a table of which no key has been cleared. */
-const noneCleared: Held<unknown> = { get: (key) => (key === undefined ? undefined : true) };
+const noneCleared: TableView<unknown> = { get: (key) => (key === undefined ? undefined : true) };
 
-export class Layout<Key> {
+export class TableLayout<Key> {
   /** Size of the array part, which holds the keys from 1 to this number. */
   slots: number;
   /**
@@ -28,7 +28,7 @@ export class Layout<Key> {
    */
   keys: Slot<Key>[];
   /** Maps keys to nodes. Built on the first lookup, since plain iteration does not need it. */
-  #places: Map<Slot<Key>, number> | undefined;
+  #nodeByKey: Map<Slot<Key>, number> | undefined;
   /** All nodes at or above this index are occupied. */
   #free: number;
 
@@ -41,47 +41,47 @@ export class Layout<Key> {
   }
 
   /** Returns the node that holds `key`, or -1. */
-  placeOf(key: Slot<Key>): number {
-    if (this.#places === undefined) {
-      this.#places = new Map();
-      for (const [node, known] of this.keys.entries()) {
-        if (known !== undefined) this.#places.set(known, node);
+  nodeOf(key: Slot<Key>): number {
+    if (this.#nodeByKey === undefined) {
+      this.#nodeByKey = new Map();
+      for (const [node, entry] of this.keys.entries()) {
+        if (entry !== undefined) this.#nodeByKey.set(entry, node);
       }
     }
-    return this.#places.get(key) ?? -1;
+    return this.#nodeByKey.get(key) ?? -1;
   }
 
   /** Registers a key that is new or was previously cleared. */
-  insert(key: Slot<Key>, held: Held<Slot<Key>>): void {
-    if (!this.#isSlot(key) && this.placeOf(key) < 0) this.#add(key, held);
+  insert(key: Slot<Key>, table: TableView<Slot<Key>>): void {
+    if (!this.#isSlot(key) && this.nodeOf(key) < 0) this.#add(key, table);
   }
 
   /** Assigns a node to a key that does not have one. */
-  #add(key: Slot<Key>, held: Held<Slot<Key>>): void {
+  #add(key: Slot<Key>, table: TableView<Slot<Key>>): void {
     if (this.#isSlot(key)) return;
     const main = mainNode(key, this.keys.length);
-    const holder = this.keys[main];
-    if (this.keys.length > 0 && held.get(holder) === undefined) {
-      if (holder !== undefined) this.#places?.delete(holder);
+    const occupant = this.keys[main];
+    if (this.keys.length > 0 && table.get(occupant) === undefined) {
+      if (occupant !== undefined) this.#nodeByKey?.delete(occupant);
       this.#put(key, main);
       return;
     }
     const free = this.#takeFree();
-    if (free < 0) this.#renew(key, held);
-    else if (mainNode(holder, this.keys.length) === main) this.#put(key, free);
+    if (free < 0) this.#rehash(key, table);
+    else if (mainNode(occupant, this.keys.length) === main) this.#put(key, free);
     else {
-      this.#put(holder, free);
+      this.#put(occupant, free);
       this.#put(key, main);
     }
   }
 
   #isSlot(key: Slot<Key>): boolean {
-    return isIndex(key) && key <= this.slots;
+    return isArrayIndex(key) && key <= this.slots;
   }
 
   #put(key: Slot<Key>, node: number): void {
     this.keys[node] = key;
-    this.#places?.set(key, node);
+    this.#nodeByKey?.set(key, node);
   }
 
   #takeFree(): number {
@@ -92,23 +92,23 @@ export class Layout<Key> {
     return -1;
   }
 
-  #renew(key: Slot<Key>, held: Held<Slot<Key>>): void {
+  #rehash(key: Slot<Key>, table: TableView<Slot<Key>>): void {
     const { slots, keys } = this;
-    const isLive = (known: Slot<Key>): boolean => held.get(known) !== undefined;
-    spend(slots + keys.length);
+    const isLive = (entry: Slot<Key>): boolean => table.get(entry) !== undefined;
+    spendFuel(slots + keys.length);
     const items = Array.from({ length: slots }, (_, at) => at + 1).filter(isLive);
     const entries = keys.filter(isLive);
     const all = [...items, ...entries, key];
-    this.slots = slotsFor(all.filter(isIndex));
-    this.keys = nodesFor(all.filter((known) => !this.#isSlot(known)).length);
-    this.#places = undefined;
+    this.slots = slotsFor(all.filter(isArrayIndex));
+    this.keys = nodesFor(all.filter((entry) => !this.#isSlot(entry)).length);
+    this.#nodeByKey = undefined;
     this.#free = this.keys.length;
-    for (const known of [...items, ...entries.reverse(), key]) this.#add(known, noneCleared);
+    for (const entry of [...items, ...entries.reverse(), key]) this.#add(entry, noneCleared);
   }
 }
 
 /** True if the key is eligible for the array part. */
-export function isIndex(key: unknown): key is number {
+export function isArrayIndex(key: unknown): key is number {
   return typeof key === 'number' && key >= 1 && key <= 2 ** 26 && Number.isInteger(key);
 }
 

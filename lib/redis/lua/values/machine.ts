@@ -5,7 +5,7 @@
  * out, the host's checkpoint decides whether the script may continue. Any operation that uses time
  * or memory without consuming fuel can hang the server.
  */
-import type { Chunk } from './chunk.ts';
+import type { LuaChunk } from './chunk.ts';
 
 /** Fuel units between checkpoints, equivalent to at most about a millisecond. */
 const stepsPerCheck = 50_000;
@@ -16,11 +16,11 @@ const bytesPerStep = 32;
  * Maximum stack usage of a script in words, about two thirds of the JavaScript stack. The host
  * needs the rest to run a command called at maximum depth.
  */
-export const depthMax = 80_000;
+export const maxDepth = 80_000;
 /** Maximum length of a Lua string, analogous to the limit that Redis puts on client values. */
-export const stringBytesMax = 64 * 1024 * 1024;
+export const maxLuaStringBytes = 64 * 1024 * 1024;
 /** Maximum number of entries in a Lua table. */
-export const entriesMax = 2 ** 25;
+export const maxTableEntries = 2 ** 25;
 
 class Machine {
   /** Fuel remaining until the next checkpoint. */
@@ -28,18 +28,18 @@ class Machine {
   /** Current stack usage in words. */
   depth = 0;
   /** Argument count of the last call whose count was not known at compile time. */
-  passed = 0;
+  lastArgCount = 0;
   /** State of the `math.random` generator, or undefined until it is first used. */
   random: bigint | undefined;
   /** Supplies the initial state for `math.random`. */
-  chance: { readonly seed: number } = { seed: 0 };
+  seedSource: { readonly seed: number } = { seed: 0 };
   /** Fake addresses that `tostring` has assigned to tables and functions. Created lazily. */
   addresses: Map<object, string> | undefined;
   /** True while the host is executing a command for the script. */
-  isAtHost = false;
+  isInHostCall = false;
   /** True if the script has hit a memory or stack limit, even if it caught the error. */
   wasExhausted = false;
-  chunks: Chunk[] = [];
+  chunks: LuaChunk[] = [];
   /** The running coroutine, or undefined in the main script. */
   coroutine: Thread | undefined;
   /** Current nesting depth of resumed coroutines. */
@@ -48,13 +48,13 @@ class Machine {
   mayPause = false;
   checkpoint: () => void = () => {};
 
-  start(chunk: Chunk, chance: Machine['chance'], checkpoint: () => void): void {
+  start(chunk: LuaChunk, seedSource: Machine['seedSource'], checkpoint: () => void): void {
     this.fuel = stepsPerCheck;
     this.depth = 0;
     this.random = undefined;
-    this.chance = chance;
+    this.seedSource = seedSource;
     this.addresses = undefined;
-    this.isAtHost = false;
+    this.isInHostCall = false;
     this.wasExhausted = false;
     this.chunks = [chunk];
     this.coroutine = undefined;
@@ -76,18 +76,18 @@ export function refuel(): void {
   machine.fuel = stepsPerCheck;
 }
 
-export function step(): void {
+export function spendOneFuel(): void {
   machine.fuel -= 1;
   if (machine.fuel < 0) refuel();
 }
 
-export function spend(steps: number): void {
+export function spendFuel(steps: number): void {
   machine.fuel -= steps;
   if (machine.fuel < 0) refuel();
 }
 
-export function spendBytes(bytes: number): void {
-  spend(bytes / bytesPerStep);
+export function spendFuelForBytes(bytes: number): void {
+  spendFuel(bytes / bytesPerStep);
 }
 
 /** Base class of coroutines, implemented in coroutine.ts. */
@@ -95,10 +95,10 @@ export abstract class Thread {
   abstract status: 'suspended' | 'running' | 'normal' | 'dead';
 }
 
-export const noMemory = 'not enough memory';
+export const outOfMemoryMessage = 'not enough memory';
 
 /** Records that the script hit a memory or stack limit, and returns `message` unchanged. */
-export function exhausted(message: string): string {
+export function markExhausted(message: string): string {
   machine.wasExhausted = true;
   return message;
 }

@@ -1,45 +1,45 @@
 /** Lua's conversions between numbers and strings. Long strings consume fuel. */
 import * as doubles from '../../../base/double-text.ts';
-import { spend, spendBytes } from './machine.ts';
-import type { Value } from './value.ts';
+import { spendFuel, spendFuelForBytes } from './machine.ts';
+import type { LuaValue } from './value.ts';
 
 const stepsPerText = 10;
 const shortChars = 1000;
 /** Fuel charged for formatting a number with hundreds of digits. */
 const stepsPerLongText = 500;
 /** Integers below this have at most 14 digits, so `%.14g` prints them exactly. */
-const plainMax = 1e14;
+const maxPlain = 1e14;
 
 /** Formats a number like `tostring`, which uses `%.14g`. */
-export function numberText(value: number): string {
-  if (value > -plainMax && value < plainMax && Math.floor(value) === value) {
+export function formatLuaNumber(value: number): string {
+  if (value > -maxPlain && value < maxPlain && Math.floor(value) === value) {
     return value === 0 && 1 / value < 0 ? '-0' : `${value}`;
   }
-  return general(value, 14);
+  return formatLuaGeneral(value, 14);
 }
 
 /** Formats like `%.<digits>g`. `keepZeros` retains trailing zeros, like the `#` flag. */
-export function general(value: number, digits: number, isWhole = false): string {
-  spend(stepsPerText);
-  return doubles.formatGeneral(value, digits, isWhole);
+export function formatLuaGeneral(value: number, digits: number, keepZeros = false): string {
+  spendFuel(stepsPerText);
+  return doubles.formatGeneral(value, digits, keepZeros);
 }
 
 /** Formats like `%.<digits>f`. */
-export function fixed(value: number, digits: number): string {
-  if (Math.abs(value) >= doubles.fixedNotationLimit) spend(stepsPerLongText);
+export function formatLuaFixed(value: number, digits: number): string {
+  if (Math.abs(value) >= doubles.fixedNotationLimit) spendFuel(stepsPerLongText);
   return doubles.formatFixed(value, digits);
 }
 
 /** Returns undefined if the text is not a number. */
-export function parseNumber(text: string): number | undefined {
-  const short = text.length < 10 ? shortInteger(text) : -1;
+export function parseLuaNumber(text: string): number | undefined {
+  const short = text.length < 10 ? parseShortInteger(text) : -1;
   if (short >= 0) return short;
-  if (text.length > shortChars) spendBytes(8 * text.length);
-  return doubles.parseDouble(withoutSpace(text));
+  if (text.length > shortChars) spendFuelForBytes(8 * text.length);
+  return doubles.parseDouble(trimSpace(text));
 }
 
 /** Trims whitespace as defined by C's isspace. */
-function withoutSpace(text: string): string {
+function trimSpace(text: string): string {
   let start = 0;
   let end = text.length;
   while (isSpace(text.charCodeAt(start))) start += 1;
@@ -52,7 +52,7 @@ function isSpace(code: number): boolean {
 }
 
 /** Parses a string of decimal digits. Returns -1 for any other input. */
-function shortInteger(text: string): number {
+function parseShortInteger(text: string): number {
   let value = text === '' ? -1 : 0;
   for (let at = 0; at < text.length; at += 1) {
     const digit = text.charCodeAt(at) - 48;
@@ -63,16 +63,16 @@ function shortInteger(text: string): number {
 }
 
 /** Coerces a number or numeric string to a number. Returns undefined for other values. */
-export function toNumber(value: Value): number | undefined {
+export function toNumber(value: LuaValue): number | undefined {
   if (typeof value === 'number') return value;
-  return typeof value === 'string' ? parseNumber(value) : undefined;
+  return typeof value === 'string' ? parseLuaNumber(value) : undefined;
 }
 
 /** True for a string, or for a number, which Lua coerces to a string. */
-export function isText(value: Value): value is string | number {
+export function isStringLike(value: LuaValue): value is string | number {
   return typeof value === 'string' || typeof value === 'number';
 }
 
-export function textOf(value: string | number): string {
-  return typeof value === 'string' ? value : numberText(value);
+export function toLuaString(value: string | number): string {
+  return typeof value === 'string' ? value : formatLuaNumber(value);
 }

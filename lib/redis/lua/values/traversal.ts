@@ -1,37 +1,44 @@
 /** Iterators for `for ... in`. Tables are traversed directly, without a Lua call per iteration. */
-import { callable, enter, leave } from './call.ts';
+import { callable, releaseStack, reserveStack } from './call.ts';
 import { failType } from './failure.ts';
-import { step } from './machine.ts';
-import { failOperation, isList, type LuaFunction, none, Table, type Value } from './value.ts';
+import { spendOneFuel } from './machine.ts';
+import {
+  failOperation,
+  isResultList,
+  type LuaFunction,
+  type LuaValue,
+  none,
+  Table,
+} from './value.ts';
 
 /** Stack cost of calling an iterator function, in words. */
 const wordsPerStep = 30;
 
 /** A loop iterator: `next` advances it and stores the current key and value. */
 export interface Traversal {
-  key: Value;
-  value: Value;
+  key: LuaValue;
+  value: LuaValue;
   /** All values of the current iteration, for loops with more than two variables. */
-  readonly values: readonly Value[];
+  readonly values: readonly LuaValue[];
   next(): boolean;
 }
 
 /** Implements iteration with `pairs`. */
-class Pairs implements Traversal {
-  key: Value = undefined;
-  value: Value = undefined;
+class PairsIterator implements Traversal {
+  key: LuaValue = undefined;
+  value: LuaValue = undefined;
   readonly #table: Table;
   #itemsEnd = 0;
-  #nodes: readonly Value[] = none;
-  #place = 0;
+  #nodes: readonly LuaValue[] = none;
+  #position = 0;
 
   /** Starts after `key`, or at the beginning if `key` is nil. */
-  constructor(table: Table, key: Value) {
+  constructor(table: Table, key: LuaValue) {
     this.#table = table;
-    this.#goBehind(key);
+    this.#seekAfter(key);
   }
 
-  get values(): readonly Value[] {
+  get values(): readonly LuaValue[] {
     return [this.key, this.value];
   }
 
@@ -39,48 +46,48 @@ class Pairs implements Traversal {
     const table = this.#table;
     const { list } = table;
     const isSame = table.itemsEnd === this.#itemsEnd && table.nodes === this.#nodes;
-    if (!isSame) this.#goBehind(this.key);
-    while (this.#place < this.#itemsEnd) {
-      const at = this.#place;
-      this.#place += 1;
+    if (!isSame) this.#seekAfter(this.key);
+    while (this.#position < this.#itemsEnd) {
+      const at = this.#position;
+      this.#position += 1;
       this.value = at < list.length ? list[at] : table.get(at + 1);
       if (this.value !== undefined) {
         this.key = at + 1;
         return true;
       }
-      step();
+      spendOneFuel();
     }
-    while (this.#place < this.#itemsEnd + this.#nodes.length) {
-      this.key = this.#nodes[this.#place - this.#itemsEnd];
-      this.#place += 1;
+    while (this.#position < this.#itemsEnd + this.#nodes.length) {
+      this.key = this.#nodes[this.#position - this.#itemsEnd];
+      this.#position += 1;
       this.value = table.get(this.key);
       if (this.value !== undefined) return true;
-      step();
+      spendOneFuel();
     }
     return false;
   }
 
   /** Positions the iterator after `key`. Also used when the loop body has caused a rehash. */
-  #goBehind(key: Value): void {
+  #seekAfter(key: LuaValue): void {
     const table = this.#table;
-    this.#place = table.placeOf(key);
+    this.#position = table.positionOf(key);
     this.#itemsEnd = table.itemsEnd;
     this.#nodes = table.nodes;
-    if (this.#place < 0) failOperation("invalid key to 'next'");
+    if (this.#position < 0) failOperation("invalid key to 'next'");
   }
 }
 
 /** Implements iteration with `ipairs`. */
-class Items implements Traversal {
+class IpairsIterator implements Traversal {
   key = 0;
-  value: Value = undefined;
+  value: LuaValue = undefined;
   readonly #table: Table;
 
   constructor(table: Table) {
     this.#table = table;
   }
 
-  get values(): readonly Value[] {
+  get values(): readonly LuaValue[] {
     return [this.key, this.value];
   }
 
@@ -95,14 +102,14 @@ class Items implements Traversal {
 /**
  * The generic protocol: calls an iterator function with its state and the previous control value.
  */
-class Steps implements Traversal {
-  key: Value;
-  value: Value = undefined;
-  values: readonly Value[] = none;
+class GenericIterator implements Traversal {
+  key: LuaValue;
+  value: LuaValue = undefined;
+  values: readonly LuaValue[] = none;
   readonly #next: LuaFunction;
-  readonly #state: Value;
+  readonly #state: LuaValue;
 
-  constructor(next: LuaFunction, state: Value, key: Value) {
+  constructor(next: LuaFunction, state: LuaValue, key: LuaValue) {
     this.#next = next;
     this.#state = state;
     this.key = key;
@@ -110,10 +117,10 @@ class Steps implements Traversal {
 
   next(): boolean {
     const next = this.#next;
-    enter(wordsPerStep);
+    reserveStack(wordsPerStep);
     const results = next(this.#state, this.key);
-    leave(wordsPerStep);
-    if (typeof results === 'object' && isList(results)) {
+    releaseStack(wordsPerStep);
+    if (typeof results === 'object' && isResultList(results)) {
       this.key = results[0];
       this.value = results[1];
       this.values = results;
@@ -126,18 +133,18 @@ class Steps implements Traversal {
   }
 }
 
-export function pairsOf(table: Value): Traversal {
-  return new Pairs(table instanceof Table ? table : failType(1, 'table', table), undefined);
+export function pairsOf(table: LuaValue): Traversal {
+  return new PairsIterator(table instanceof Table ? table : failType(1, 'table', table), undefined);
 }
 
-export function itemsOf(table: Value): Traversal {
-  return new Items(table instanceof Table ? table : failType(1, 'table', table));
+export function itemsOf(table: LuaValue): Traversal {
+  return new IpairsIterator(table instanceof Table ? table : failType(1, 'table', table));
 }
 
 export const next: LuaFunction = (table, key) => {
   if (!(table instanceof Table)) return failType(1, 'table', table);
-  step();
-  const steps = new Pairs(table, key);
+  spendOneFuel();
+  const steps = new PairsIterator(table, key);
   return steps.next() ? [steps.key, steps.value] : undefined;
 };
 
@@ -145,8 +152,8 @@ export const next: LuaFunction = (table, key) => {
  * Creates an iterator from the three values of a generic `for`: function, state and initial control
  * value.
  */
-export function stepsOf(callee: Value, state: Value, key: Value): Traversal {
+export function stepsOf(callee: LuaValue, state: LuaValue, key: LuaValue): Traversal {
   if (callee === next && key === undefined && state instanceof Table)
-    return new Pairs(state, undefined);
-  return new Steps(callable(callee), state, key);
+    return new PairsIterator(state, undefined);
+  return new GenericIterator(callable(callee), state, key);
 }

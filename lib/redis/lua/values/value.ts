@@ -11,23 +11,45 @@
  * Values, tables and errors are defined in terms of each other, so they share this file.
  */
 import { maxHashedChars } from '../../../base/hashable.ts';
-import { type Level, levels, operation, originOf, position } from './call-stack.ts';
-import { isIndex, Layout } from './layout.ts';
-import { entriesMax, exhausted, noMemory, spend, spendBytes, Thread } from './machine.ts';
+import {
+  captureLuaStack,
+  currentOperatorSite,
+  errorPositionPrefix,
+  formatFrameOrigin,
+  type LuaStackFrame,
+} from './call-stack.ts';
+import { isArrayIndex, TableLayout } from './layout.ts';
+import {
+  markExhausted,
+  maxTableEntries,
+  outOfMemoryMessage,
+  spendFuel,
+  spendFuelForBytes,
+  Thread,
+} from './machine.ts';
 
-export type Value = undefined | boolean | number | string | Table | LuaFunction | Userdata | Thread;
-export type Results = Value | readonly Value[];
+export type LuaValue =
+  | undefined
+  | boolean
+  | number
+  | string
+  | Table
+  | LuaFunction
+  | Userdata
+  | Thread;
+export type LuaResults = LuaValue | readonly LuaValue[];
 export interface LuaFunction {
-  (...args: Value[]): Results;
+  (...args: LuaValue[]): LuaResults;
   /** The generator form of the function, present if it can yield (coroutine.ts). */
-  pausing?: (...args: Value[]) => Pausing;
+  generator?: (...args: LuaValue[]) => LuaGenerator;
 }
 
 /**
  * A resumable call. Each step receives the arguments of `resume` and produces the yielded values.
  */
-export interface Pausing extends Iterator<readonly Value[], Results, readonly Value[]> {
-  [Symbol.iterator](): Pausing;
+export interface LuaGenerator
+  extends Iterator<readonly LuaValue[], LuaResults, readonly LuaValue[]> {
+  [Symbol.iterator](): LuaGenerator;
 }
 
 /** An opaque value that scripts can only pass around, such as `cjson.null`. */
@@ -39,26 +61,26 @@ export class Userdata {
 }
 
 /** The empty result list. */
-export const none: readonly Value[] = Object.freeze([]);
+export const none: readonly LuaValue[] = Object.freeze([]);
 
-export function isList(results: Results): results is readonly Value[] {
+export function isResultList(results: LuaResults): results is readonly LuaValue[] {
   return Array.isArray(results);
 }
 
-export function first(results: Results): Value {
-  return typeof results === 'object' && isList(results) ? results[0] : results;
+export function first(results: LuaResults): LuaValue {
+  return typeof results === 'object' && isResultList(results) ? results[0] : results;
 }
 
-export function all(results: Results): readonly Value[] {
-  return typeof results === 'object' && isList(results) ? results : [results];
+export function all(results: LuaResults): readonly LuaValue[] {
+  return typeof results === 'object' && isResultList(results) ? results : [results];
 }
 
-export function isTrue(value: Value): boolean {
+export function isTruthy(value: LuaValue): boolean {
   return value !== undefined && value !== false;
 }
 
 /** Returns the type name that Lua's `type` function reports. */
-export function typeName(value: Value): string {
+export function typeName(value: LuaValue): string {
   if (value === undefined) return 'nil';
   if (typeof value !== 'object') return typeof value;
   if (value instanceof Userdata) return 'userdata';
@@ -72,38 +94,41 @@ const stepsPerError = 200;
  * trace.
  */
 export class LuaError {
-  readonly value: Value;
+  readonly value: LuaValue;
   /**
    * Source location reported for an uncaught error, or undefined if it was raised outside script
    * code.
    */
   readonly origin: string | undefined;
 
-  constructor(value: Value, origin = originOf(levels()[0])) {
+  constructor(value: LuaValue, origin = formatFrameOrigin(captureLuaStack()[0])) {
     this.value = value;
     this.origin = origin;
-    spend(stepsPerError);
+    spendFuel(stepsPerError);
   }
 }
 
 /**
  * Raises an error using an already captured stack, since capturing is the main cost of an error.
  */
-export function failAt(near: readonly Level[], message: string, level = 1): never {
-  throw new LuaError(position(level, near) + message, originOf(near[0]));
+export function failAt(frames: readonly LuaStackFrame[], message: string, level = 1): never {
+  throw new LuaError(errorPositionPrefix(level, frames) + message, formatFrameOrigin(frames[0]));
 }
 
 /**
  * Raises an error from a Lua operator. The message includes the source position if the operation is
  * in script code.
  */
-export function failOperation(message: string, near: readonly Level[] = levels()): never {
-  if (operation(near) !== undefined) failAt(near, message);
-  throw new LuaError(message, originOf(near[0]));
+export function failOperation(
+  message: string,
+  frames: readonly LuaStackFrame[] = captureLuaStack(),
+): never {
+  if (currentOperatorSite(frames) !== undefined) failAt(frames, message);
+  throw new LuaError(message, formatFrameOrigin(frames[0]));
 }
 
 /** Up to this many keys, a linear search is faster than a `Map`. */
-const searchedMax = 8;
+const maxLinearSearchKeys = 8;
 const comparisonBytes = 1024;
 const shortChars = 1000;
 
@@ -119,30 +144,30 @@ const shortChars = 1000;
  */
 export class Table {
   /** `list[n - 1]` holds `t[n]`. The list may contain nils. */
-  readonly list: Value[];
+  readonly list: LuaValue[];
   /** The keys outside the list, in insertion order. */
-  keys: Value[] = none as Value[];
-  #values: Value[] = none as Value[];
-  #index: Map<Value, number> | undefined;
+  keys: LuaValue[] = none as LuaValue[];
+  #values: LuaValue[] = none as LuaValue[];
+  #index: Map<LuaValue, number> | undefined;
   metatable: Table | undefined = undefined;
   /** True if scripts may not modify the table. */
-  sealed = false;
+  isReadOnly = false;
   /** True if the list has holes or there are integer keys beyond it. Undefined until computed. */
   #isSparse: boolean | undefined;
   /** Initial array and hash sizes for the layout, used until it has been computed. */
   #slots: number;
   readonly #nodes: number;
-  #layout: Layout<Value> | undefined;
+  #layout: TableLayout<LuaValue> | undefined;
 
   /** `nodes` is the number of hash entries that Lua would preallocate. */
-  constructor(list: Value[] = [], nodes = 0) {
+  constructor(list: LuaValue[] = [], nodes = 0) {
     this.list = list;
     this.#slots = list.length;
     this.#nodes = nodes;
   }
 
   /** Creates a table with the layout that Lua would have after appending the items one by one. */
-  static filled(items: Value[]): Table {
+  static fromItems(items: LuaValue[]): Table {
     if (items.includes(undefined)) {
       const table = new Table();
       for (const [at, item] of items.entries()) table.set(at + 1, item);
@@ -153,7 +178,7 @@ export class Table {
     return table;
   }
 
-  get(key: Value): Value {
+  get(key: LuaValue): LuaValue {
     if (typeof key === 'number') {
       const { list } = this;
       if ((key | 0) === key && key > 0 && key <= list.length) return list[key - 1];
@@ -162,12 +187,12 @@ export class Table {
   }
 
   /** Like `get`, but skips the list. Use it for non-numeric keys. */
-  field(name: Value): Value {
+  field(name: LuaValue): LuaValue {
     const at = this.#find(name);
     return at < 0 ? undefined : this.#values[at];
   }
 
-  set(key: Value, value: Value): void {
+  set(key: LuaValue, value: LuaValue): void {
     if (typeof key === 'number') {
       const { list } = this;
       if ((key | 0) === key && key > 0 && key <= list.length) {
@@ -217,7 +242,7 @@ export class Table {
   }
 
   /** Keys of the hash part, which iteration visits after the array part. */
-  get nodes(): readonly Value[] {
+  get nodes(): readonly LuaValue[] {
     return this.#layout?.keys ?? this.keys;
   }
 
@@ -225,11 +250,11 @@ export class Table {
    * Returns a key's 1-based position in iteration order, 0 for nil, or -1 if the key does not
    * exist.
    */
-  placeOf(key: Value): number {
-    if (this.keys.length > 1) this.#layOut();
+  positionOf(key: LuaValue): number {
+    if (this.keys.length > 1) this.#ensureLayout();
     if (key === undefined) return 0;
-    if (isIndex(key) && key <= this.itemsEnd) return key;
-    const at = this.#layout ? this.#layout.placeOf(key) : this.keys.indexOf(key);
+    if (isArrayIndex(key) && key <= this.itemsEnd) return key;
+    const at = this.#layout ? this.#layout.nodeOf(key) : this.keys.indexOf(key);
     return at < 0 ? -1 : this.itemsEnd + at + 1;
   }
 
@@ -257,26 +282,26 @@ export class Table {
     }
   }
 
-  #append(value: Value): void {
+  #append(value: LuaValue): void {
     const { list } = this;
     if (value === undefined) {
       this.#put(list.length + 1, undefined);
       return;
     }
-    if (list.length >= entriesMax) failOperation(exhausted(noMemory));
+    if (list.length >= maxTableEntries) failOperation(markExhausted(outOfMemoryMessage));
     if (list.length >= this.#slots) this.#makeSlot(list.length + 1);
     list.push(value);
-    if (this.keys.length > 0) this.#takeFollowing();
+    if (this.keys.length > 0) this.#migrateToList();
   }
 
   #makeSlot(key: number): void {
     const hasNodes = this.#nodes > 0 || this.keys.length > 0;
-    if (hasNodes || this.#layout || this.#hasHoles()) this.#layOut().insert(key, this);
+    if (hasNodes || this.#layout || this.#hasHoles()) this.#ensureLayout().insert(key, this);
     else this.#slots = slotsUpTo(key);
   }
 
   /** Moves entries whose keys directly follow the list into the list. */
-  #takeFollowing(): void {
+  #migrateToList(): void {
     const { list } = this;
     const same = this.#find(list.length);
     if (same >= 0) this.#values[same] = undefined;
@@ -288,67 +313,67 @@ export class Table {
     }
   }
 
-  #put(key: Value, value: Value): void {
+  #put(key: LuaValue, value: LuaValue): void {
     const at = this.#find(key);
     if (at < 0) {
       // Lua allocates a node even when the key is set to nil.
-      if (value === undefined) this.#layOut().insert(key, this);
+      if (value === undefined) this.#ensureLayout().insert(key, this);
       else this.#insert(key, value);
       return;
     }
     // The node of a cleared key may have been reused for another key.
-    if (this.#values[at] === undefined) this.#layOut().insert(key, this);
-    else if (value === undefined) this.#layOut();
+    if (this.#values[at] === undefined) this.#ensureLayout().insert(key, this);
+    else if (value === undefined) this.#ensureLayout();
     this.#values[at] = value;
   }
 
-  #insert(key: Value, value: Value): void {
-    const isItem = isIndex(key);
-    if (this.#layout || this.#slots > 0 || isItem) this.#layOut().insert(key, this);
+  #insert(key: LuaValue, value: LuaValue): void {
+    const isItem = isArrayIndex(key);
+    if (this.#layout || this.#slots > 0 || isItem) this.#ensureLayout().insert(key, this);
     if (isItem) this.#isSparse = true;
     if (this.keys.length === 0) {
       this.keys = [key];
       this.#values = [value];
       return;
     }
-    if (this.keys.length >= searchedMax) this.#makeRoom();
+    if (this.keys.length >= maxLinearSearchKeys) this.#compact();
     this.#index?.set(key, this.keys.length);
     this.keys.push(key);
     this.#values.push(value);
   }
 
-  #layOut(): Layout<Value> {
+  #ensureLayout(): TableLayout<LuaValue> {
     if (this.#layout === undefined) {
-      this.#layout = new Layout(this.#slots, this.#nodes, this.keys);
+      this.#layout = new TableLayout(this.#slots, this.#nodes, this.keys);
       this.#slots = 0;
     }
     return this.#layout;
   }
 
   /** Drops cleared entries once they make up half of the total, and builds the index if needed. */
-  #makeRoom(): void {
+  #compact(): void {
     const { keys } = this;
     const values = this.#values;
     const isPower = (keys.length & (keys.length - 1)) === 0;
     if (this.#index !== undefined && !isPower) return;
-    if (keys.length >= entriesMax) failOperation(exhausted(noMemory));
+    if (keys.length >= maxTableEntries) failOperation(markExhausted(outOfMemoryMessage));
     const live = keys.filter((_, at) => values[at] !== undefined);
     if (live.length <= keys.length / 2) {
       this.#values = values.filter((value) => value !== undefined);
       this.keys = live;
       this.#index = undefined;
     }
-    if (this.#index === undefined && this.keys.length >= searchedMax) {
+    if (this.#index === undefined && this.keys.length >= maxLinearSearchKeys) {
       this.#index = new Map(this.keys.map((known, at) => [known, at]));
     }
   }
 
-  #find(key: Value): number {
+  #find(key: LuaValue): number {
     const { keys } = this;
     const index = this.#index;
     if (typeof key === 'string' && key.length > shortChars) {
       const isHashed = index !== undefined && key.length <= maxHashedChars;
-      spendBytes(isHashed ? key.length : keys.length * comparisonBytes + key.length);
+      spendFuelForBytes(isHashed ? key.length : keys.length * comparisonBytes + key.length);
     }
     if (index !== undefined) return index.get(key) ?? -1;
     for (let at = 0; at < keys.length; at += 1) if (keys[at] === key) return at;
