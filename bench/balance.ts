@@ -10,8 +10,8 @@
  * The tables are also written to results/balance.md, and the chart to results/balance.svg.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { type Change, nextLayout, planOf } from '../lib/model/ring/changes.ts';
-import { type Candidate, firstLayout } from '../lib/model/ring/claim.ts';
+import { type MembershipChange, nextLayout, planTransfers } from '../lib/model/ring/changes.ts';
+import { createInitialLayout, type MemberCandidate } from '../lib/model/ring/claim.ts';
 import { slotCount } from '../lib/model/ring/slots.ts';
 import { alike, memberId } from '../spec/model/ring/arbitraries.ts';
 import { stream } from '../spec/sim/seeded-random.ts';
@@ -70,7 +70,7 @@ const strategies: readonly Strategy[] = [
     name: '3: Redynamo',
     bytes: (each) => ownerBytes * n * partitionsPerToken * each,
     place: (each) => {
-      const layout = firstLayout(alike(nodesCount), partitionsPerToken * each, n);
+      const layout = createInitialLayout(alike(nodesCount), partitionsPerToken * each, n);
       return draws.map(() => arcsOfLayout(layout));
     },
   },
@@ -144,18 +144,18 @@ const partitionsGrown = 1024;
 
 /** Counts the partition moves while nodes join one by one and then leave in the same order. */
 function movementRow({ name, factsOf }: (typeof ringsGrown)[number]): readonly string[] {
-  const nodes = Array.from({ length: nodesMax }, (_, at): Candidate => {
+  const nodes = Array.from({ length: nodesMax }, (_, at): MemberCandidate => {
     return { id: memberId(at), ...factsOf(at) };
   });
-  const changes: readonly Change[] = [
-    ...nodes.slice(1).map((candidate): Change => ({ kind: 'join', candidate })),
-    ...nodes.slice(0, -1).map(({ id }): Change => ({ kind: 'leave', id })),
+  const changes: readonly MembershipChange[] = [
+    ...nodes.slice(1).map((candidate): MembershipChange => ({ kind: 'join', candidate })),
+    ...nodes.slice(0, -1).map(({ id }): MembershipChange => ({ kind: 'leave', id })),
   ];
-  let layout = firstLayout(nodes.slice(0, 1), partitionsGrown, n);
+  let layout = createInitialLayout(nodes.slice(0, 1), partitionsGrown, n);
   const plans = changes.map((change) => {
     const previous = layout;
     layout = nextLayout(previous, [change], n);
-    return planOf(previous, layout);
+    return planTransfers(previous, layout);
   });
   const moves = plans.reduce((sum, plan) => sum + plan.moves, 0);
   const fewest = plans.reduce((sum, plan) => sum + plan.lowerBound, 0);
@@ -171,10 +171,12 @@ const sizesTimed = [
 
 function timeRow({ partitions, nodes }: (typeof sizesTimed)[number]): readonly string[] {
   const candidates = alike(nodes + 1);
-  const first = (): ReturnType<typeof firstLayout> =>
-    firstLayout(candidates.slice(0, nodes), partitions, n);
+  const first = (): ReturnType<typeof createInitialLayout> =>
+    createInitialLayout(candidates.slice(0, nodes), partitions, n);
   const before = first();
-  const joins = candidates.slice(nodes).map((candidate): Change => ({ kind: 'join', candidate }));
+  const joins = candidates
+    .slice(nodes)
+    .map((candidate): MembershipChange => ({ kind: 'join', candidate }));
   const times = [leastMs(first), leastMs(() => nextLayout(before, joins, n))];
   return [String(partitions), `${nodes} + 1`, ...times.map((ms) => ms.toFixed(0))];
 }

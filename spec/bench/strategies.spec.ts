@@ -9,7 +9,7 @@ import {
   efficiencyOf,
   positionsCount,
 } from '../../bench/strategies.ts';
-import { firstLayout } from '../../lib/model/ring/claim.ts';
+import { createInitialLayout } from '../../lib/model/ring/claim.ts';
 import { alike } from '../model/ring/arbitraries.ts';
 import { stream } from '../sim/seeded-random.ts';
 
@@ -50,7 +50,7 @@ describe('partitioning strategies', () => {
     expect(requests.at(-1)).to.equal(10_000);
     const half = [{ end: positionsCount, owners: [0] }];
     expect(efficiencyOf(half, 2, requests)).to.equal(0.5);
-    const layout = arcsOfLayout(firstLayout(alike(4), 64, 2));
+    const layout = arcsOfLayout(createInitialLayout(alike(4), 64, 2));
     expect(efficiencyOf(layout, 4, requests)).to.be.within(0.95, 1);
     const drawn = arcsOfTokens(drawTokens(stream(1, 'tokens'), 4, 1), 2);
     expect(efficiencyOf(drawn, 4, requests)).to.be.below(0.9);

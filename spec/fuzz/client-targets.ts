@@ -1,6 +1,6 @@
 /** Fuzz targets for client input, including input from unauthenticated clients. */
 import { RedisError } from '../../lib/base/errors.ts';
-import { contextCodec } from '../../lib/model/causal/context.ts';
+import { createContextCodec } from '../../lib/model/causal/context.ts';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
 import { ProtocolError, type Request, RequestReader } from '../../lib/redis/resp/resp-reader.ts';
 import { encodeRequest } from '../support/raw-client.ts';
@@ -31,7 +31,7 @@ const inlines = [
   '\r\n  PING\n',
 ] as const;
 
-const contexts = contextCodec(ringKey, hashes);
+const contexts = createContextCodec(ringKey, hashes);
 const key = Buffer.from('cart:7');
 
 export const clientTargets: readonly Target[] = [

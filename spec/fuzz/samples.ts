@@ -6,7 +6,7 @@ import type { MemberFacts } from '../../lib/cluster/gossip/member-facts.ts';
 import type { Record } from '../../lib/model/causal/record.ts';
 import { siblingKind } from '../../lib/model/causal/record.ts';
 import type { VersionVector } from '../../lib/model/causal/version-vector.ts';
-import { firstLayout } from '../../lib/model/ring/claim.ts';
+import { createInitialLayout } from '../../lib/model/ring/claim.ts';
 import type { Layout } from '../../lib/model/ring/layout.ts';
 import type { Update } from '../../lib/model/strings/update.ts';
 import { Locator, type Place } from '../../lib/storage/records/place.ts';
@@ -64,7 +64,7 @@ export const facts: MemberFacts = {
 };
 
 export function layoutOf(members: number, partitions = 16, version = 1): Layout {
-  return { ...firstLayout(alike(members), partitions, 3), version };
+  return { ...createInitialLayout(alike(members), partitions, 3), version };
 }
 
 /** Creates members sorted by ID, as in a layout. */

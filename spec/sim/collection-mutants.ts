@@ -11,7 +11,7 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/key-elements.ts',
-        find: '{ vv: including(draft.vv, dot), siblings: [] }',
+        find: '{ vv: withDot(draft.vv, dot), siblings: [] }',
         replace: '{ vv: [], siblings: [] }',
       },
     ],
@@ -23,7 +23,7 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/coordinator/common/update-core.ts',
-        find: 'return elements.length === 0 ? vv : join(vv, elements);',
+        find: 'return elements.length === 0 ? vv : joinVectors(vv, elements);',
         replace: 'return vv;',
       },
     ],
@@ -71,7 +71,7 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/key-elements.ts',
-        find: 'this.#isOver() ? join(known, elements) : known;',
+        find: 'this.#isOver() ? joinVectors(known, elements) : known;',
         replace: 'known;',
       },
     ],
@@ -111,9 +111,7 @@ export const collectionMutants: readonly Mutant[] = [
         file: 'lib/storage/replica/collections/collection.ts',
         find: '    const value = row && this.#valueIn(row);\n',
         replace:
-          '    const isOld = row && versionVectorIn(row).every((dot) => covered(this.seen, dot));\n' +
-          '    if (isOld && !this.of(kind).has(name)) return;\n' +
-          '    const value = row && this.#valueIn(row);\n',
+          '    const isOld = row && versionVectorIn(row).every((dot) => coversDot(this.seen, dot));\n    if (isOld && !this.of(kind).has(name)) return;\n    const value = row && this.#valueIn(row);\n',
       },
     ],
   },
@@ -153,7 +151,7 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/reconciling.ts',
-        find: '    if (visible(others, nowMs) !== undefined) return others;\n',
+        find: '    if (visibleSibling(others, nowMs) !== undefined) return others;\n',
         replace: '',
       },
     ],

@@ -8,7 +8,7 @@
  *   I17  every node gives the same reply
  */
 import { emptyRecord, type Record } from '../../lib/model/causal/record.ts';
-import { covered } from '../../lib/model/causal/version-vector.ts';
+import { coversDot } from '../../lib/model/causal/version-vector.ts';
 import { withoutFlushed } from '../../lib/model/causal/visible.ts';
 import type { Clients } from './clients.ts';
 import { contentOf, dotName } from './dots.ts';
@@ -134,7 +134,7 @@ function checkAcknowledged(
     const writes = history.of(id);
     if (clients.isFlushed(writes) || writes.some((write) => copies.excused.has(write))) continue;
     if (writes.length === 0 && isOverlaid(ledger, clients, id, key)) continue;
-    const kept = writes.filter(({ dot }) => covered(record.vv, dot));
+    const kept = writes.filter(({ dot }) => coversDot(record.vv, dot));
     if (kept.length === 0) {
       complain('I1', `#${id} on ${key} was acknowledged but is missing from the version vector`);
     } else if (!kept.some((write) => isLive(write.dot) || history.explains(write, record.vv))) {
@@ -142,7 +142,7 @@ function checkAcknowledged(
     }
   }
   for (const context of clients.removed(key)) {
-    const risen = record.siblings.find(({ dot }) => covered(context, dot));
+    const risen = record.siblings.find(({ dot }) => coversDot(context, dot));
     if (risen !== undefined && !copies.excused.has(context)) {
       complain(
         'I5',

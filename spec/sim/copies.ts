@@ -2,10 +2,10 @@
  * Finds the replicas of each write by inspecting the simulated disks. Checkers use this to verify
  * acknowledgements, and fault injectors to avoid destroying more than the protocol can tolerate.
  */
-import { emptyRecord, merge, type Record } from '../../lib/model/causal/record.ts';
+import { emptyRecord, mergeRecords, type Record } from '../../lib/model/causal/record.ts';
 import {
   compareVersions,
-  covered,
+  coversDot,
   type VersionVector,
 } from '../../lib/model/causal/version-vector.ts';
 import type { StoredRecord } from '../../lib/storage/records/stored-record.ts';
@@ -32,7 +32,7 @@ export class Copies {
 
   /** Returns the nodes that hold a write, in a record or a hint. */
   holders(key: string, write: KnownWrite): number[] {
-    return nodesOf(this.#seen(key), ({ vv }) => covered(vv, write.dot));
+    return nodesOf(this.#seen(key), ({ vv }) => coversDot(vv, write.dot));
   }
 
   /** Returns the node's rows that hold a write: its record, and any hints that count toward W. */
@@ -40,7 +40,7 @@ export class Copies {
     return this.#rowsOf(node, key).filter((name) => {
       const stored = this.#storedIn(node, name);
       if (stored === undefined || stored.standing === 'courtesy') return false;
-      return covered(stored.record.vv, write.dot);
+      return coversDot(stored.record.vv, write.dot);
     });
   }
 
@@ -60,7 +60,7 @@ export class Copies {
     const { flushedUpTo } = this.#ledger;
     const { forgotten } = this.#ledger.historyOf(key);
     // Nodes need not retain dots that were flushed or purged.
-    const needed = context.filter((dot) => dot.stamp > flushedUpTo && !covered(forgotten, dot));
+    const needed = context.filter((dot) => dot.stamp > flushedUpTo && !coversDot(forgotten, dot));
     return nodesOf(this.#seen(key), (seen) => hasDeleted(seen, needed));
   }
 
@@ -94,7 +94,7 @@ export class Copies {
     const others = all.toSpliced(node, 1);
     return (
       history.writes.every(({ dot }) => {
-        return !covered(own.vv, dot) || others.some(({ vv }) => covered(vv, dot));
+        return !coversDot(own.vv, dot) || others.some(({ vv }) => coversDot(vv, dot));
       }) &&
       history.removals.every((context) => {
         return !hasDeleted(own, context) || others.some((seen) => hasDeleted(seen, context));
@@ -123,7 +123,7 @@ export class Copies {
     const name = this.#ledger.dataNameOf(key) ?? '';
     const { forgotten } = this.#ledger.historyOf(key);
     const needed = vv.filter((dot) => {
-      return dot.stamp > this.#ledger.flushedUpTo && !covered(forgotten, dot);
+      return dot.stamp > this.#ledger.flushedUpTo && !coversDot(forgotten, dot);
     });
     return nodes.every((node) => {
       const stored = this.#ledger.decode(name, this.#ring.at(node).disk.syncedRow(name));
@@ -137,10 +137,14 @@ export class Copies {
       const data = this.#ledger.dataNameOf(key);
       const names = data === undefined ? [] : [data, ...this.#ledger.hintNamesOf(data)];
       const rows = names.map((name) => this.#ledger.decode(name, disk.rows.get(name)));
-      const only = rows.reduce((seen, row) => merge(seen, row?.record ?? emptyRecord), emptyRecord);
+      const only = rows.reduce(
+        (seen, row) => mergeRecords(seen, row?.record ?? emptyRecord),
+        emptyRecord,
+      );
       const all = this.#seen(key);
       for (const write of history.writes) {
-        const isOnly = covered(only.vv, write.dot) && !all.some(({ vv }) => covered(vv, write.dot));
+        const isOnly =
+          coversDot(only.vv, write.dot) && !all.some(({ vv }) => coversDot(vv, write.dot));
         if (isOnly) this.excused.add(write);
       }
       for (const context of history.removals) {
@@ -159,7 +163,7 @@ export class Copies {
     for (const [key, history] of this.#ledger.keys) {
       const all = this.#seen(key);
       for (const write of history.writes) {
-        if (!all.some(({ vv }) => covered(vv, write.dot))) this.excused.add(write);
+        if (!all.some(({ vv }) => coversDot(vv, write.dot))) this.excused.add(write);
       }
       for (const context of history.removals) {
         if (!all.some((seen) => hasDeleted(seen, context))) this.excused.add(context);
@@ -174,7 +178,7 @@ export class Copies {
       if (!this.#ring.isPresent(node) || this.doomed.has(node)) return seen;
       for (const name of this.#rowsOf(node, key)) {
         const stored = this.#storedIn(node, name);
-        if (stored !== undefined) seen = merge(seen, stored.record);
+        if (stored !== undefined) seen = mergeRecords(seen, stored.record);
       }
       return seen;
     });
@@ -207,7 +211,7 @@ function nodesOf(seen: readonly Record[], holds: (seen: Record) => boolean): num
  * sibling covered by that context remains.
  */
 function hasDeleted({ vv, siblings }: Record, context: VersionVector): boolean {
-  return includes(vv, context) && !siblings.some(({ dot }) => covered(context, dot));
+  return includes(vv, context) && !siblings.some(({ dot }) => coversDot(context, dot));
 }
 
 function includes(vv: VersionVector, context: VersionVector): boolean {

@@ -8,12 +8,12 @@
  * and the checker accepts any loss that they might explain.
  */
 import type { Sibling } from '../../lib/model/causal/record.ts';
-import type { Stamp } from '../../lib/model/causal/stamp-clock.ts';
-import { covered, type Dot, type VersionVector } from '../../lib/model/causal/version-vector.ts';
+import type { Timestamp } from '../../lib/model/causal/stamp-clock.ts';
+import { coversDot, type Dot, type VersionVector } from '../../lib/model/causal/version-vector.ts';
 
 export interface KnownWrite {
   readonly dot: Dot;
-  readonly order: Stamp;
+  readonly order: Timestamp;
   readonly expireAtMs: number;
   /** The sibling's order, kind, expiry and value, on which all replicas must agree. */
   readonly content: string;
@@ -74,11 +74,11 @@ export class KeyHistory {
 
   /** True if a replica with version vector `vv` may legitimately lack this write's value. */
   explains(write: KnownWrite, vv: VersionVector): boolean {
-    if (this.removals.some((context) => covered(context, write.dot))) return true;
+    if (this.removals.some((context) => coversDot(context, write.dot))) return true;
     if (this.removers.some(({ endedAtMs }) => write.foundAtMs <= endedAtMs)) return true;
     return this.writes.some((other) => {
-      if (other === write || !covered(vv, other.dot)) return false;
-      return other.claims === undefined || covered(other.claims, write.dot);
+      if (other === write || !coversDot(vv, other.dot)) return false;
+      return other.claims === undefined || coversDot(other.claims, write.dot);
     });
   }
 

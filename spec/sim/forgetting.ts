@@ -6,7 +6,11 @@
  *   I5   no value that an owner has purged is live on any node, then or later
  */
 import { type Record, type Sibling, siblingKind } from '../../lib/model/causal/record.ts';
-import { covered, join, type VersionVector } from '../../lib/model/causal/version-vector.ts';
+import {
+  coversDot,
+  joinVectors,
+  type VersionVector,
+} from '../../lib/model/causal/version-vector.ts';
 import type { Copies } from './copies.ts';
 import { dotName, type KeyHistory } from './dots.ts';
 import type { Ledger } from './ledger.ts';
@@ -48,7 +52,7 @@ export class Forgetting {
 
   /** Checks that a sibling newly written to a disk does not resurrect a purged value. */
   appears(where: string, history: KeyHistory, sibling: Sibling): void {
-    if (!covered(history.forgotten, sibling.dot)) return;
+    if (!coversDot(history.forgotten, sibling.dot)) return;
     if (!this.#lives(sibling)) {
       this.#parties.mark('purged version received again');
       return;
@@ -62,11 +66,11 @@ export class Forgetting {
   #forget(host: string, key: string, gone: VersionVector): void {
     const { ledger, copies, complain } = this.#parties;
     const history = ledger.historyOf(key);
-    history.forgotten = join(history.forgotten, gone);
-    for (const write of history.writes) if (covered(gone, write.dot)) copies.excused.add(write);
+    history.forgotten = joinVectors(history.forgotten, gone);
+    for (const write of history.writes) if (coversDot(gone, write.dot)) copies.excused.add(write);
     for (const [node, record] of copies.recordsOf(key)) {
       const risen = record.siblings.find((sibling) => {
-        return covered(gone, sibling.dot) && this.#lives(sibling);
+        return coversDot(gone, sibling.dot) && this.#lives(sibling);
       });
       if (risen === undefined) continue;
       const where = `${dotName(risen.dot)} is still live on n${node + 1}`;

@@ -11,7 +11,7 @@
  *   watch  in a healthy ring, no two compare-and-set operations replace the same value
  *   scan   a complete scan returns every key that existed throughout, and no key twice
  */
-import { covered } from '../../lib/model/causal/version-vector.ts';
+import { coversDot } from '../../lib/model/causal/version-vector.ts';
 import { operationsIn } from './dots.ts';
 import { OrderJudge } from './order.ts';
 import { isOverlaid } from './overlaid.ts';
@@ -287,7 +287,7 @@ export class Judge {
           continue;
         const held = history
           .of(change.operation.id)
-          .filter(({ dot }) => !covered(history.forgotten, dot))
+          .filter(({ dot }) => !coversDot(history.forgotten, dot))
           .map((write) => copies.holders(key, write).length);
         const most = Math.max(0, ...held);
         if (held.length > 0 && most < count + 1) {

@@ -18,12 +18,12 @@ import {
   type Sibling,
   siblingKind,
 } from '../../lib/model/causal/record.ts';
-import type { Stamp } from '../../lib/model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../lib/model/causal/stamp-clock.ts';
 import {
-  covered,
-  including,
-  join,
+  coversDot,
+  joinVectors,
   type VersionVector,
+  withDot,
 } from '../../lib/model/causal/version-vector.ts';
 import { decodeBatchRow } from '../../lib/storage/engine/batch-row.ts';
 import { families, metaKey, parseDataKey } from '../../lib/storage/engine/keys.ts';
@@ -65,10 +65,10 @@ interface Watched {
    * The timestamp ceiling on the disk when it was opened. The node's own writes up to this
    * timestamp may have been lost locally and later restored by peers.
    */
-  floor: Stamp;
-  lastStamp: Stamp;
+  floor: Timestamp;
+  lastStamp: Timestamp;
   /** The value of `lastTimestamp` before the current batch. */
-  stampBefore: Stamp;
+  stampBefore: Timestamp;
 }
 
 export interface LedgerOptions {
@@ -105,7 +105,7 @@ export class Ledger {
   /** Hosts that have been cloned. Peers that talked to the clone treat them as stale backups. */
   readonly copied = new Set<string>();
   /** The highest flush timestamp submitted to any disk. */
-  flushedUpTo: Stamp = 0;
+  flushedUpTo: Timestamp = 0;
 
   constructor(
     issued: Issued,
@@ -136,7 +136,7 @@ export class Ledger {
     };
   }
 
-  #ceilingOf({ rows }: SimStorage): Stamp {
+  #ceilingOf({ rows }: SimStorage): Timestamp {
     let ceiling = 0;
     for (const [name, row] of rows) {
       if (!name.startsWith('b')) continue;
@@ -223,7 +223,7 @@ export class Ledger {
     }
     const where = `${watched.node} ${name.startsWith('h') ? 'hint of ' : ''}${key}`;
     for (const sibling of next.siblings) {
-      if (!covered(old.vv, sibling.dot)) this.#options.appears(where, history, sibling);
+      if (!coversDot(old.vv, sibling.dot)) this.#options.appears(where, history, sibling);
       const known = history.find(sibling.dot);
       if (known !== undefined && known.content !== contentOf(sibling)) {
         this.#complain(
@@ -239,7 +239,7 @@ export class Ledger {
       const isMine =
         after?.mine.actors.includes(sibling.dot.actor) === true &&
         (known === undefined || sibling.dot.stamp > watched.floor);
-      if (isMine && !covered(old.vv, sibling.dot)) {
+      if (isMine && !coversDot(old.vv, sibling.dot)) {
         write.host ??= watched.node;
         if (known === undefined) {
           this.#issue(watched, where, write);
@@ -316,14 +316,14 @@ export class Ledger {
     const context = this.#issued.contextOf(operations.at(-1) ?? -1);
     if (context === undefined) return;
     // The same batch may also contain siblings merged from other replicas.
-    const isAlone = next.siblings.filter(({ dot }) => !covered(old.vv, dot)).length === 1;
+    const isAlone = next.siblings.filter(({ dot }) => !coversDot(old.vv, dot)).length === 1;
     if (isAlone && after > Math.max(before, this.#options.siblingLimit)) {
       this.#complain(
         'I14',
         `${where}: a write raised the sibling count from ${before} to ${after}`,
       );
     }
-    if (old.siblings.filter(({ dot }) => covered(context, dot)).length >= 3) {
+    if (old.siblings.filter(({ dot }) => coversDot(context, dot)).length >= 3) {
       this.#options.mark('3 siblings merged by one write');
     }
   }
@@ -349,7 +349,8 @@ export class Ledger {
   ): void {
     const { actor } = write.dot;
     const earlier = history.before(write.dot);
-    const isKnown = earlier === undefined || covered(join(old.vv, history.forgotten), earlier);
+    const isKnown =
+      earlier === undefined || coversDot(joinVectors(old.vv, history.forgotten), earlier);
     if (!isKnown) {
       this.#complain(
         'I11',
@@ -359,7 +360,7 @@ export class Ledger {
     }
     const others = next.vv.filter((entry) => entry.actor !== actor);
     const own = old.vv.find((entry) => entry.actor === actor);
-    write.claims = own === undefined ? others : including(others, own);
+    write.claims = own === undefined ? others : withDot(others, own);
   }
 }
 

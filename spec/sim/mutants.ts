@@ -286,7 +286,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/leadership/ring-view.ts',
-        find: 'return this.#lists.sets(this.partitionOf(slot));',
+        find: 'return this.#lists.writeSets(this.partitionOf(slot));',
         replace: 'return [this.#lists.owners(this.partitionOf(slot))];',
       },
     ],

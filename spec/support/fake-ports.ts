@@ -26,9 +26,9 @@ import { Saves } from '../../lib/commands/dump-files/saves.ts';
 import type { Client, ClientUse, Traffic } from '../../lib/commands/session/clients.ts';
 import { Session } from '../../lib/commands/session/session.ts';
 import { Users } from '../../lib/commands/session/users.ts';
-import { contextCodec } from '../../lib/model/causal/context.ts';
-import { firstLayout } from '../../lib/model/ring/claim.ts';
-import { type SlotMap, slotMapOf } from '../../lib/model/ring/slot-map.ts';
+import { createContextCodec } from '../../lib/model/causal/context.ts';
+import { createInitialLayout } from '../../lib/model/ring/claim.ts';
+import { createSlotMap, type SlotMap } from '../../lib/model/ring/slot-map.ts';
 import {
   Bulk,
   ErrorReply,
@@ -141,8 +141,8 @@ export class Frame {
     queryLimitDisconnections: 0,
   };
   ring: Ring = { version: 1, transition: 0, members: [], selfId };
-  slotMap: SlotMap = slotMapOf(
-    firstLayout([{ id: selfId, weight: 1, zone: '' }], 1, 1),
+  slotMap: SlotMap = createSlotMap(
+    createInitialLayout([{ id: selfId, weight: 1, zone: '' }], 1, 1),
     [{ id: selfId, host: '127.0.0.1', port: 6379, peerPort: 16379, state: 'up' }],
     selfId,
   );
@@ -255,7 +255,7 @@ export class Frame {
           }),
           count: 0,
         },
-        contexts: contextCodec(Buffer.alloc(16, 7), system.hashes),
+        contexts: createContextCodec(Buffer.alloc(16, 7), system.hashes),
         keysInSlot: (slot) => this.keysInSlot(slot),
         lastLife: () => 0,
         prefetch: (keys) => this.prefetched.push(...keys.map(String)),

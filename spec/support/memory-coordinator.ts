@@ -8,11 +8,11 @@ import { mapKey, ownedCopy } from '../../lib/base/bytes.ts';
 import { andThen, Deferred, type MaybePromise } from '../../lib/base/later.ts';
 import type { AccessPath } from '../../lib/commands/metadata/command-metadata.ts';
 import { emptyRecord, type Record } from '../../lib/model/causal/record.ts';
-import { StampClock } from '../../lib/model/causal/stamp-clock.ts';
+import { HybridClock } from '../../lib/model/causal/stamp-clock.ts';
 import type { Dot, VersionVector } from '../../lib/model/causal/version-vector.ts';
-import { visible } from '../../lib/model/causal/visible.ts';
+import { visibleSibling } from '../../lib/model/causal/visible.ts';
 import { partitionOf, slotOf } from '../../lib/model/ring/slots.ts';
-import type { Update, Visible } from '../../lib/model/strings/update.ts';
+import type { Update, VisibleValue } from '../../lib/model/strings/update.ts';
 import {
   type Coordinator,
   type DatabaseCounts,
@@ -56,7 +56,7 @@ export class MemoryCoordinator implements Coordinator {
   readonly asked: { readonly r?: number; readonly w?: number; readonly context?: VersionVector }[] =
     [];
   readonly #records = new Map<number, Map<string, Record>>();
-  readonly #clock = new StampClock(0);
+  readonly #clock = new HybridClock(0);
   readonly #wallMs: () => number;
   readonly #n: number;
   #actor = 1;
@@ -71,8 +71,10 @@ export class MemoryCoordinator implements Coordinator {
     return { n: this.#n, r: majority, w: majority };
   }
 
-  read(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Visible | undefined> {
-    return andThen(this.readRecord(db, key, options), (record) => visible(record, this.#wallMs()));
+  read(db: number, key: Buffer, options?: ReadOptions): MaybePromise<VisibleValue | undefined> {
+    return andThen(this.readRecord(db, key, options), (record) =>
+      visibleSibling(record, this.#wallMs()),
+    );
   }
 
   readRecord(db: number, key: Buffer, options: ReadOptions = {}): MaybePromise<Record> {
@@ -89,7 +91,7 @@ export class MemoryCoordinator implements Coordinator {
   ): MaybePromise<UpdateResult> {
     this.asked.push(options);
     const owned = 'bytes' in update ? { ...update, bytes: ownedCopy(update.bytes) } : update;
-    const limits = { stringBytesMax: 512 * 1024 * 1024, siblingLimit: 100 };
+    const limits = { maxStringBytes: 512 * 1024 * 1024, siblingLimit: 100 };
     const kept = ownedCopy(key);
     return this.#answer(kept, readsNothing(update) ? 'overwrite' : 'change', () => {
       const decision = decideUpdate(this.#current(db, kept), owned, limits, options.context);
@@ -221,7 +223,7 @@ export class MemoryCoordinator implements Coordinator {
 
   #visibleKeys(db: number): Buffer[] {
     return [...(this.#records.get(db) ?? [])]
-      .filter(([, record]) => visible(record, this.#wallMs()) !== undefined)
+      .filter(([, record]) => visibleSibling(record, this.#wallMs()) !== undefined)
       .map(([text]) => Buffer.from(text, 'latin1'))
       .sort(Buffer.compare);
   }

@@ -59,7 +59,7 @@ export class MemoryUnits implements Units {
       {
         outside: data,
         locator,
-        limits: { stringBytesMax: 512 * 1024 * 1024, siblingLimit: 100 },
+        limits: { maxStringBytes: 512 * 1024 * 1024, siblingLimit: 100 },
         nowMs: this.#wallMs(),
         guess: (place) => standIn(place, this.#wallMs()),
         drawStamp: (unit, dbs) => {

@@ -25,7 +25,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { type ClientEndpoint, readEndpoint } from '../../model/ring/client-endpoint.ts';
 import { databasesMax, type FlushStamps } from '../../storage/records/flush-stamps.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
@@ -134,7 +134,7 @@ export class Pings {
     const complete = reader.varint();
     const trackers = { adopted, complete, reading: reader.varint(), oldest: reader.varint() };
     const disk = { nonce, opened: reader.u48(), synced: reader.u48() };
-    const flushStamps: Stamp[] = [];
+    const flushStamps: Timestamp[] = [];
     for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.timestamp());
     if (flushStamps.length > databasesMax) throw reader.error('has too many databases');
     const { abilities, term } = readAbilities(reader);

@@ -128,7 +128,7 @@ export class RingView {
    * needs W acknowledgements from every set.
    */
   ownerSets(slot: number): readonly (readonly number[])[] {
-    return this.#lists.sets(this.partitionOf(slot));
+    return this.#lists.writeSets(this.partitionOf(slot));
   }
 
   /** Returns the non-owners of the slot in fallback order. */
@@ -141,7 +141,7 @@ export class RingView {
    * them.
    */
   standInsOf(slot: number, owner: number): readonly number[] {
-    return this.#lists.standIns(this.partitionOf(slot), owner);
+    return this.#lists.hintHolders(this.partitionOf(slot), owner);
   }
 
   /** True if this node owns the slot in any active layout. */

@@ -6,10 +6,10 @@
 import type { ClientEndpoint } from '../../model/ring/client-endpoint.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import {
+  createSlotMap,
+  localMasterSlots,
   type SlotMap,
   type SlotMapMember,
-  slotMapOf,
-  slotsOfSelf,
 } from '../../model/ring/slot-map.ts';
 import type { SlotSet } from '../../model/ring/slot-set.ts';
 import type { Member } from '../gossip/member.ts';
@@ -63,14 +63,14 @@ export class SlotMaps {
     this.#layout = reading;
     this.#members = text;
     this.#slots = undefined;
-    this.#map = slotMapOf(reading, shown, members[self]?.id ?? '');
+    this.#map = createSlotMap(reading, shown, members[self]?.id ?? '');
     return this.#map;
   }
 
   /** Returns the slots for which cluster clients see this node as the master. */
   ofSelf(): SlotSet {
     const map = this.current();
-    this.#slots ??= slotsOfSelf(map);
+    this.#slots ??= localMasterSlots(map);
     return this.#slots;
   }
 

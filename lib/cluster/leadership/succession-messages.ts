@@ -5,7 +5,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { type System, sleepFor } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { nodeIdBytes } from '../membership/identity.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import type { Term } from './terms.ts';
@@ -75,7 +75,7 @@ async function tellOne(
  *   newest timestamp | term varint | varint count | count node ids
  */
 export interface Way {
-  readonly newest: Stamp;
+  readonly newest: Timestamp;
   readonly term: Term;
   /** The other members that the replying node can reach. */
   readonly there: readonly PeerId[];

@@ -30,7 +30,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { NotCoordinator } from '../../base/errors.ts';
 import { Deferred, type MaybePromise, noop } from '../../base/later.ts';
 import { sleepFor, type Timer, waitAtMost } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { Fitness, type FitnessPorts } from './fitness.ts';
 import { finishMs, GivingWay } from './giving-way.ts';
@@ -85,7 +85,7 @@ export interface SuccessionPorts
    */
   mayServe(): boolean;
   /** The highest HLC timestamp that this node has seen. */
-  newest(): Stamp;
+  newest(): Timestamp;
 }
 
 export class Succession {

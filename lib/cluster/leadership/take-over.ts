@@ -8,7 +8,7 @@
  */
 import { Deferred } from '../../base/later.ts';
 import { sleepFor, waitAtMost } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { finishMs, type GivingWay, type GivingWayPorts } from './giving-way.ts';
 import { successionKinds } from './peer-kinds.ts';
@@ -24,7 +24,7 @@ export interface TakeOverPorts extends ToldMembers, GivingWayPorts {
   /** True if the member sees this node as up. */
   isSeenBy(id: PeerId): boolean;
   /** Advances the clock so that all later writes have a higher timestamp than the given one. */
-  follow(stamp: Stamp): void;
+  follow(stamp: Timestamp): void;
 }
 
 export class TakeOver {

@@ -10,7 +10,7 @@ import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
 import { type Deferred, noop } from '../../base/later.ts';
 import { type System, sleepFor, type Timer } from '../../base/runtime/ports.ts';
-import { firstLayout } from '../../model/ring/claim.ts';
+import { createInitialLayout } from '../../model/ring/claim.ts';
 import type { OpenReport } from '../../storage/engine/first-open.ts';
 import type { SmallFiles } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -269,7 +269,7 @@ export class Founding {
   async #upgrade(identity: Identity): Promise<RingTable> {
     const id = identity.nodeId.toString('hex');
     const { host, ...facts } = this.#factsOf(id);
-    const layout = firstLayout([{ id, ...facts }], identity.partitions, 1);
+    const layout = createInitialLayout([{ id, ...facts }], identity.partitions, 1);
     const members = [{ id, host: host || hostOfAlone, ...facts }];
     const ring = { layouts: [layout], reading: layout.version, pending: [], members };
     await rememberAlone(this.#store, { identity, ring }, this.#ports.system);

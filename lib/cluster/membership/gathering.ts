@@ -21,7 +21,7 @@ import { withoutPrefix } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, type MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { firstLayout } from '../../model/ring/claim.ts';
+import { createInitialLayout } from '../../model/ring/claim.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Member } from '../gossip/member.ts';
 import type { MemberFacts } from '../gossip/member-facts.ts';
@@ -301,7 +301,7 @@ export class Gathering implements Phase {
     if (candidates.length === 1 && this.#seeds.needsDiscovery && expectedNodes === 0) {
       log.warning('the seed names list only this node; set bootstrap-expect to wait for others');
     }
-    const layout = firstLayout(candidates, settings.partitions, settings.n);
+    const layout = createInitialLayout(candidates, settings.partitions, settings.n);
     const byId = new Map(candidates.map((member) => [member.id, member]));
     const members = layout.members.flatMap((id) => byId.get(id) ?? []);
     const ring = { layouts: [layout], reading: layout.version, pending: [], members };

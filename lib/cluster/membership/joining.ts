@@ -12,7 +12,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Deferred, MaybePromise } from '../../base/later.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
-import type { Change } from '../../model/ring/changes.ts';
+import type { MembershipChange } from '../../model/ring/changes.ts';
 import type { Member } from '../gossip/member.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import { checkAgainst, IdentityError } from './identity.ts';
@@ -218,7 +218,7 @@ export class Joining {
 
   #propose(candidates: readonly Candidate[]): Deferred<void> {
     const { newest } = this.#ports.topology;
-    const changes = candidates.flatMap(({ member, replaces }): readonly Change[] => {
+    const changes = candidates.flatMap(({ member, replaces }): readonly MembershipChange[] => {
       const { id, weight, zone } = member;
       const candidate = { id, weight, zone };
       if (replaces === undefined) return [{ kind: 'join', candidate }];

@@ -1,7 +1,12 @@
 import { isUnavailable, RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { type Change, nextLayout, type Plan, planOf } from '../../model/ring/changes.ts';
+import {
+  type MembershipChange,
+  nextLayout,
+  planTransfers,
+  type TransferPlan,
+} from '../../model/ring/changes.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import type { Member, Verdict } from '../gossip/member.ts';
 import type { PeerId } from '../transport/transport.ts';
@@ -50,7 +55,7 @@ export class RingChanges {
 
   /** Removes a dead member. With `force`, does so even if no majority is reachable. */
   remove(node: string, force: boolean): Deferred<void> {
-    const change = (): Change => {
+    const change = (): MembershipChange => {
       const { id, name } = this.#removableOf(node);
       if (id === this.#ports.topology.selfId || this.#ports.gossiped(id) !== 'down') {
         throw new RedisError(`ERR ${name} is alive: use DYN.RING LEAVE, or stop it first`);
@@ -72,12 +77,12 @@ export class RingChanges {
    * Computes the partition moves that a change would cause. Throws a `RedisError` if the change is
    * invalid.
    */
-  plan(change: PlannedChange): Plan {
+  plan(change: PlannedChange): TransferPlan {
     const { newest } = this.#ports.topology;
-    return planOf(newest, this.#layoutAfter([this.#resolved(change)]));
+    return planTransfers(newest, this.#layoutAfter([this.#resolved(change)]));
   }
 
-  #resolved(change: PlannedChange): Change {
+  #resolved(change: PlannedChange): MembershipChange {
     if (change.kind === 'remove') return { ...change, id: this.#removableOf(change.node).id };
     if (change.kind !== 'join') return { ...change, id: this.#memberOf(change.node).id };
     const { hashes } = this.#ports.system;
@@ -115,7 +120,7 @@ export class RingChanges {
     return topology.isKnown(id) && !topology.isActive(id) && gossiped(id) === 'down';
   }
 
-  #change(make: () => Change): Deferred<void> {
+  #change(make: () => MembershipChange): Deferred<void> {
     return this.agree(() => [make()], []);
   }
 
@@ -123,7 +128,7 @@ export class RingChanges {
    * Proposes the changes and resolves once they are agreed. `newMembers` describes any joining
    * nodes.
    */
-  agree(make: () => readonly Change[], news: readonly Member[]): Deferred<void> {
+  agree(make: () => readonly MembershipChange[], news: readonly Member[]): Deferred<void> {
     const { ballots } = this.#ports;
     const refused = new Deferred<void>();
     try {
@@ -155,7 +160,7 @@ export class RingChanges {
     }
   }
 
-  #proposal(changes: readonly Change[], news: readonly Member[] = []): Proposal {
+  #proposal(changes: readonly MembershipChange[], news: readonly Member[] = []): Proposal {
     const { system, topology } = this.#ports;
     const layout = this.#layoutAfter(changes);
     const facts = new Map([...topology.members, ...news].map((member) => [member.id, member]));
@@ -166,7 +171,7 @@ export class RingChanges {
     return { id: system.random.bytes(proposalIdBytes), layout, members };
   }
 
-  #layoutAfter(changes: readonly Change[]): Layout {
+  #layoutAfter(changes: readonly MembershipChange[]): Layout {
     const { newest, identity } = this.#ports.topology;
     try {
       return nextLayout(newest, changes, identity.n);

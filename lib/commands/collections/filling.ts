@@ -6,8 +6,8 @@
 
 import { runTimeSliced } from '../../base/runtime/in-turns.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
-import { crated } from '../../model/collections/copying.ts';
-import type { CrateWriter } from '../../model/collections/crates.ts';
+import { buildChunkedCollection } from '../../model/collections/copying.ts';
+import type { ChunkWriter } from '../../model/collections/crates.ts';
 import type { Elements } from '../../model/collections/elements.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { Key, Unit } from '../../replication/transactions/unit.ts';
@@ -37,9 +37,10 @@ export function fillNow(
   elements: Iterable<readonly [name: string, value: string]>,
 ): void {
   const destination = target.newDestination();
-  for (const _ of crated(elements, { ...destination, order: undefined })) unit.goesOn();
+  for (const _ of buildChunkedCollection(elements, { ...destination, order: undefined }))
+    unit.goesOn();
   const fill = target.newFill();
-  unit.store(db, key, { fill, first: 0, crates: destination.crates.take() });
+  unit.store(db, key, { fill, first: 0, crates: destination.chunks.take() });
   if (target.fill(fill, destination.into)) return;
   // A node with a fast clock has flushed the database, which hides the snapshot. Fall back to
   // individual records, although the flush hides them too.
@@ -64,7 +65,13 @@ export async function fillAhead(
 ): Promise<Fill> {
   const dot = target.newFill();
   const destination = target.newDestination();
-  await storeAhead(call, to, dot, destination.crates, crated(elements, destination));
+  await storeAhead(
+    call,
+    to,
+    dot,
+    destination.chunks,
+    buildChunkedCollection(elements, destination),
+  );
   return { kind: target.kind, dot, elements: destination.into };
 }
 
@@ -73,7 +80,7 @@ export async function storeAhead(
   { ports, session }: Call,
   { db, key }: Key,
   fill: Dot,
-  writer: CrateWriter,
+  writer: ChunkWriter,
   steps: Iterator<void>,
 ): Promise<void> {
   const { units } = ports.keyspace;
@@ -82,7 +89,7 @@ export async function storeAhead(
   let first = 0;
   let isDone = false;
   function* untilFull(): Generator<void> {
-    while (!isDone && writer.ready < cratesAtOnce) {
+    while (!isDone && writer.readyCount < cratesAtOnce) {
       isDone = steps.next().done === true;
       yield;
     }

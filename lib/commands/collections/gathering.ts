@@ -11,7 +11,7 @@ import type { MaybePromise } from '../../base/later.ts';
 import { forEachConcurrently } from '../../base/runtime/side-by-side.ts';
 import { Elements } from '../../model/collections/elements.ts';
 import type { Element } from '../../model/collections/ordering.ts';
-import { valueOfScore } from '../../model/collections/scores.ts';
+import { encodeScore } from '../../model/collections/scores.ts';
 import {
   Bulk,
   DoubleReply,
@@ -145,7 +145,7 @@ function textOf(name: Reply): string {
  * non-member.
  */
 function valueIn(answer: Reply | undefined): string | undefined {
-  if (answer instanceof DoubleReply) return valueOfScore(answer.value);
+  if (answer instanceof DoubleReply) return encodeScore(answer.value);
   return answer === 1 ? '' : undefined;
 }
 

@@ -4,7 +4,7 @@
  * command is not atomic: other clients' writes may interleave.
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import { scoreOfValue } from '../../model/collections/scores.ts';
+import { decodeScore } from '../../model/collections/scores.ts';
 import { ErrorReply, NullArray, nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
 import type { Call, Handler } from '../core/command.ts';
@@ -91,7 +91,7 @@ async function replaceAt(
   noteWrite(call, call.session.db, key);
   const words = elements.flatMap(([name, value]) => {
     const member = Buffer.from(name, 'latin1');
-    return kind === 'set' ? [member] : [Buffer.from(String(scoreOfValue(value))), member];
+    return kind === 'set' ? [member] : [Buffer.from(String(decodeScore(value))), member];
   });
   const add = [Buffer.from(kind === 'set' ? 'SADD' : 'ZADD'), key, ...words];
   const commands = [[Buffer.from('DEL'), key], ...(words.length === 0 ? [] : [add])];

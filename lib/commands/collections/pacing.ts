@@ -4,7 +4,7 @@
  */
 import { heartbeatMinItems } from '../../base/long-turns.ts';
 import type { Element } from '../../model/collections/ordering.ts';
-import type { Ranked } from '../../model/collections/ranked.ts';
+import type { RankIndex } from '../../model/collections/ranked.ts';
 import type { Call } from '../core/command.ts';
 
 /** Like `Array.from`, but sends heartbeats during long loops. */
@@ -18,10 +18,10 @@ export function listPaced<T>(call: Call, items: Iterable<T>): T[] {
   return mapPaced(call, items, (item) => item);
 }
 
-/** Like `Ranked.slice`, but sends heartbeats for large ranges. */
+/** Like `RankIndex.slice`, but sends heartbeats for large ranges. */
 export function slicePaced(
   call: Call,
-  ranked: Ranked,
+  ranked: RankIndex,
   [from, to]: readonly [from: number, to: number],
   reverse = false,
 ): readonly Element[] {

@@ -14,8 +14,8 @@ import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import type { Refusal } from '../../cluster/membership/standing.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { ContextCodec } from '../../model/causal/context.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
-import type { Plan } from '../../model/ring/changes.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
+import type { TransferPlan } from '../../model/ring/changes.ts';
 import type { SlotMap } from '../../model/ring/slot-map.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import type { KeyWaits } from '../../replication/transactions/key-waits.ts';
@@ -57,7 +57,7 @@ export interface RingChanges {
   weight(node: string, weight: number): MaybePromise<void>;
   /** With `force`, the member is removed even without a majority. */
   remove(node: string, force: boolean): MaybePromise<void>;
-  plan(change: PlannedChange): Plan;
+  plan(change: PlannedChange): TransferPlan;
 }
 
 /** A snapshot of the process for INFO. */
@@ -89,7 +89,7 @@ export interface KeyspacePort {
    * Returns the last timestamp of a deleted key whose tombstone was purged immediately, as on a
    * single node. Otherwise returns 0.
    */
-  lastLife(db: number, key: Buffer): Stamp;
+  lastLife(db: number, key: Buffer): Timestamp;
   /** The size of a key's record, or undefined if the record is not in memory. */
   storedBytes(db: number, key: Buffer): number | undefined;
   /** Reads ahead for requests that are about to run. The keys are borrowed. */

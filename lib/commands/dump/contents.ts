@@ -1,7 +1,7 @@
 /** Converts between a collection's elements and its RDB representation. */
 import type { Element } from '../../model/collections/ordering.ts';
-import { itemsFrom } from '../../model/collections/positions.ts';
-import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
+import { assignListPositions } from '../../model/collections/positions.ts';
+import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import type { RdbCollection, RdbGroup, RdbStream } from '../../redis/rdb/value.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
@@ -37,7 +37,7 @@ export function contentsOf(call: Call, elements: KeyElements): RdbCollection {
       const members = elements.ranked('value').range();
       return {
         type: 'sortedSet',
-        members: mapPaced(call, members, ({ name, value }) => [name, scoreOfValue(value)]),
+        members: mapPaced(call, members, ({ name, value }) => [name, decodeScore(value)]),
       };
     }
     case 'stream':
@@ -76,11 +76,14 @@ export function elementsFor(call: Call, value: RdbCollection): Contents {
     case 'set':
       return { kind, elements: value.members.map((member) => [member, '']) };
     case 'list':
-      return { kind, elements: listPaced(call, itemsFrom(value.items, wallMsOf(call), mark)) };
+      return {
+        kind,
+        elements: listPaced(call, assignListPositions(value.items, wallMsOf(call), mark)),
+      };
     case 'sortedSet':
       return {
         kind,
-        elements: mapPaced(call, value.members, ([member, score]) => [member, valueOfScore(score)]),
+        elements: mapPaced(call, value.members, ([member, score]) => [member, encodeScore(score)]),
       };
     case 'stream':
       return { kind, elements: streamElements(call, value) };

@@ -6,7 +6,7 @@ import { CodecError } from '../../base/byte-reader.ts';
 import { ownedCopy } from '../../base/bytes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
-import { unconditionally } from '../../model/strings/update.ts';
+import { noExpireCondition } from '../../model/strings/update.ts';
 import { decodeDump, encodeDump, isValidDump } from '../../redis/rdb/dump.ts';
 import { UnsupportedValue } from '../../redis/rdb/extensions.ts';
 import type { RdbCollection, RdbValue } from '../../redis/rdb/value.ts';
@@ -171,7 +171,7 @@ function write(
   requireUnit(call, key, 'RESTORE');
   return andThen(restoreElements(call, key, value), () => {
     if (expireAtMs === 0) return ok;
-    const change = { kind: 'expire', expireAtMs, condition: unconditionally } as const;
+    const change = { kind: 'expire', expireAtMs, condition: noExpireCondition } as const;
     return andThen(update(call, key, change, call.session.db, []), () => ok);
   });
 }

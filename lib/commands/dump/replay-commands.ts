@@ -7,7 +7,7 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import { andThen } from '../../base/later.ts';
 import { maxValueOf } from '../../base/lists.ts';
-import { valueOfScore } from '../../model/collections/scores.ts';
+import { encodeScore } from '../../model/collections/scores.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
@@ -145,7 +145,7 @@ const storeCounts = together(
     }
     const members = [...totals.values()]
       .filter(({ sets }) => name === 'zunionstore' || sets === keys.length)
-      .map(({ member, score }) => [member, valueOfScore(score)] as const);
+      .map(({ member, score }) => [member, encodeScore(score)] as const);
     return replaceElements(call, argument(args, 1), 'sortedSet', members, { letter: 'z', name });
   },
 );

@@ -10,8 +10,8 @@ import type { OpenedContext } from '../../model/causal/context.ts';
 import {
   compareVersions,
   describeVersions,
-  join,
-  nothingSeen,
+  emptyVersionVector,
+  joinVectors,
 } from '../../model/causal/version-vector.ts';
 import { ok } from '../../redis/resp/reply.ts';
 import type { Call, Command, Handler } from '../core/command.ts';
@@ -27,7 +27,7 @@ const get: Handler = (call, args) => {
   const { db, r } = session;
   const key = ownedCopy(argument(args, 2));
   return andThen(coordinator.readRecord(db, key, r === undefined ? {} : { r }), (record) =>
-    ports.keyspace.contexts.seal(db, key, record?.vv ?? nothingSeen),
+    ports.keyspace.contexts.seal(db, key, record?.vv ?? emptyVersionVector),
   );
 };
 
@@ -37,7 +37,7 @@ function openAll(call: Call, texts: readonly Buffer[]): readonly OpenedContext[]
     .map((text) => call.ports.keyspace.contexts.open(text))
     .filter((context) => context !== undefined);
   const [first] = opened;
-  if (opened.every(({ place }) => first?.place.equals(place))) return opened;
+  if (opened.every(({ keyHash }) => first?.keyHash.equals(keyHash))) return opened;
   throw new RedisError(otherKeys);
 }
 
@@ -45,20 +45,22 @@ const merge: Handler = (call, args) => {
   const opened = openAll(call, args.slice(2));
   const [first] = opened;
   if (first === undefined) return '';
-  const merged = opened.reduce((vv, context) => join(vv, context.vv), nothingSeen);
-  return call.ports.keyspace.contexts.sealPlace(first.place, merged);
+  const merged = opened.reduce((vv, context) => joinVectors(vv, context.vv), emptyVersionVector);
+  return call.ports.keyspace.contexts.sealWithKeyHash(first.keyHash, merged);
 };
 
 const compare: Handler = (call, args) => {
   const texts = args.slice(2);
   openAll(call, texts);
-  const [a, b] = texts.map((text) => call.ports.keyspace.contexts.open(text)?.vv ?? nothingSeen);
-  return compareVersions(a ?? nothingSeen, b ?? nothingSeen);
+  const [a, b] = texts.map(
+    (text) => call.ports.keyspace.contexts.open(text)?.vv ?? emptyVersionVector,
+  );
+  return compareVersions(a ?? emptyVersionVector, b ?? emptyVersionVector);
 };
 
 const describe: Handler = (call, args) => {
   const opened = call.ports.keyspace.contexts.open(argument(args, 2));
-  return describeVersions(opened?.vv ?? nothingSeen);
+  return describeVersions(opened?.vv ?? emptyVersionVector);
 };
 
 const track: Handler = ({ session }, args) => {

@@ -5,7 +5,7 @@
 import { fromMapKey, mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
-import type { Visible } from '../../model/strings/update.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import type { Explanation } from '../../replication/coordinator/common/coordinator.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
@@ -50,7 +50,7 @@ export function namesElement(args: readonly Buffer[]): boolean {
   return args.length === 4 && isWord(args[2], 'field');
 }
 
-function kindOf(shown: Visible | undefined): ElementKind {
+function kindOf(shown: VisibleValue | undefined): ElementKind {
   if (shown === undefined) throw new RedisError('ERR no such key');
   const kind = elementsIn(shown);
   if (kind !== undefined) return kind;

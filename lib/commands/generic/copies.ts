@@ -4,7 +4,7 @@
  */
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Update } from '../../model/strings/update.ts';
-import { unconditionally } from '../../model/strings/update.ts';
+import { noExpireCondition } from '../../model/strings/update.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { type Key, keyText } from '../../replication/transactions/unit.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
@@ -45,7 +45,7 @@ export function copyElements(call: Call, copying: Copying): MaybePromise<boolean
     if (source !== undefined && !copyAhead(call, copying, source, target)) {
       copyNow(call, to, target, source);
     }
-    if (expireAtMs !== 0) change({ kind: 'expire', expireAtMs, condition: unconditionally });
+    if (expireAtMs !== 0) change({ kind: 'expire', expireAtMs, condition: noExpireCondition });
     notify(call, to.db, to.key, [keyEvents.new, ...events]);
     return true;
   });
@@ -85,7 +85,7 @@ function copyAhead(
       const fill = target.newFill();
       const copy = source.copyFor(target);
       const { destination } = copy.elements;
-      await storeAhead(call, to, fill, destination.crates, copy.elements.make());
+      await storeAhead(call, to, fill, destination.chunks, copy.elements.run());
       return { copy, fill };
     });
     // Keep the copy open until commit, because the source may change before a retry of the

@@ -3,7 +3,7 @@
  * clock, and a time in the past deletes the key. The key's coordinator evaluates NX, XX, GT and LT.
  */
 import { andThen, mapResult } from '../../base/later.ts';
-import type { Visible } from '../../model/strings/update.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import { type Command, type Handler, wallMsOf } from '../core/command.ts';
 import { lookUpAny, update } from '../keyspace/access.ts';
 import { firstArgument } from '../metadata/command-metadata.ts';
@@ -60,7 +60,7 @@ const withoutExpiry = -1;
  */
 function toldExpiry(told: (expireAtMs: number, nowMs: number) => number): Handler {
   return (call, args) => {
-    const shape = (shown: Visible | undefined): number => {
+    const shape = (shown: VisibleValue | undefined): number => {
       if (shown === undefined) return missing;
       return shown.expireAtMs === 0 ? withoutExpiry : told(shown.expireAtMs, wallMsOf(call));
     };

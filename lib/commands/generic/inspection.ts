@@ -6,7 +6,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/later.ts';
 import { recordBytes } from '../../model/causal/record-codec.ts';
-import { visible } from '../../model/causal/visible.ts';
+import { visibleSibling } from '../../model/causal/visible.ts';
 import { parseInt64 } from '../../model/strings/integers.ts';
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
@@ -102,7 +102,7 @@ const usage: Handler = (call, args) => {
   const owned = ownAll(args);
   const key = argument(owned, 2);
   return andThen(call.coordinator.readRecord(call.session.db, key), (record) => {
-    const shown = record && visible(record, wallMsOf(call));
+    const shown = record && visibleSibling(record, wallMsOf(call));
     if (record === undefined || shown === undefined) return null;
     const keyBytes = storedKeyOverheadBytes + key.length + recordBytes(record);
     if (!isCollection(shown)) return keyBytes;

@@ -1,6 +1,6 @@
 /** DEL, UNLINK, EXISTS, TOUCH and TYPE. Each key in a request is a separate operation. */
 import { andThen } from '../../base/later.ts';
-import type { Visible } from '../../model/strings/update.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import { SimpleString } from '../../redis/resp/reply.ts';
 import type { Command, Handler } from '../core/command.ts';
 import { lookUpAny, remove } from '../keyspace/access.ts';
@@ -35,7 +35,7 @@ const exists: Handler = (call, args) => {
   );
 };
 
-function oneIfShown(shown: Visible | undefined): number {
+function oneIfShown(shown: VisibleValue | undefined): number {
   return shown === undefined ? 0 : 1;
 }
 

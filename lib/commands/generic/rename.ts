@@ -8,8 +8,8 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { hasCode, RedisError, StoreError } from '../../base/errors.ts';
 import { andThen, Deferred, type MaybePromise, runWithCallbacks } from '../../base/later.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import { visible } from '../../model/causal/visible.ts';
-import type { Update, Visible } from '../../model/strings/update.ts';
+import { visibleSibling } from '../../model/causal/visible.ts';
+import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Key } from '../../replication/transactions/unit.ts';
 import { countLook } from '../collections/elements.ts';
@@ -33,7 +33,7 @@ const moveEvents = [keyEvents.moveFrom, keyEvents.moveTo] as const;
 
 interface Source {
   readonly from: Key;
-  readonly shown: Visible;
+  readonly shown: VisibleValue;
   /** The version vector that was read, so that the delete spares concurrent writes. */
   readonly seen: VersionVector;
 }
@@ -47,7 +47,7 @@ function readSource(call: Call, key: Buffer): MaybePromise<Source | undefined> {
   const from = { db: session.db, key: ownedCopy(key) };
   const options = session.r === undefined ? {} : { r: session.r };
   return andThen(coordinator.readRecord(from.db, from.key, options), (record) => {
-    const shown = record && visible(record, wallMsOf(call));
+    const shown = record && visibleSibling(record, wallMsOf(call));
     return record && shown && { from, shown, seen: record.vv };
   });
 }

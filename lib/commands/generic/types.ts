@@ -1,6 +1,6 @@
 /** Type names as used by TYPE and the TYPE option of SCAN. */
 
-import type { Visible } from '../../model/strings/update.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { elementsIn } from '../keyspace/access.ts';
 
@@ -12,7 +12,7 @@ const collectionTypes: { readonly [kind in ElementKind]: string } = {
   stream: 'stream',
 };
 
-export function typeNameOf(shown: Visible | undefined): string {
+export function typeNameOf(shown: VisibleValue | undefined): string {
   if (shown === undefined) return 'none';
   const kind = elementsIn(shown);
   return kind === undefined ? 'string' : collectionTypes[kind];

@@ -3,7 +3,7 @@
  */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
+import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import {
@@ -42,7 +42,7 @@ function readPlacements(args: readonly Buffer[]) {
   const placements: Placement[] = [];
   for (let at = first; at < args.length; at += 3) {
     const position = readPosition(argument(args, at), argument(args, at + 1));
-    const value = valueOfScore(scoreOfPosition(position));
+    const value = encodeScore(scoreOfPosition(position));
     placements.push({ name: mapKey(argument(args, at + 2)), value });
   }
   return { flags, placements };
@@ -67,7 +67,7 @@ const geoadd: Handler = onFirstKey((call, args) => {
 
 function positionOf(members: KeyElements, name: string): Position | undefined {
   const value = members.get(name);
-  return value === undefined ? undefined : positionOfScore(scoreOfValue(value));
+  return value === undefined ? undefined : positionOfScore(decodeScore(value));
 }
 
 /**

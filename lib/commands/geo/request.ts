@@ -5,7 +5,7 @@
 import { mapKey } from '../../base/bytes.ts';
 import { formatFixed } from '../../base/double-text.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { scoreOfValue } from '../../model/collections/scores.ts';
+import { decodeScore } from '../../model/collections/scores.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { clampedInteger, double, isWord, Options } from '../protocol/arguments.ts';
 import { limits, type Position, positionOfScore } from './cells.ts';
@@ -129,7 +129,7 @@ export function readOptions(
 export function centreAt(members: KeyElements, member: Buffer): Position {
   const value = members.get(mapKey(member));
   if (value === undefined) throw new RedisError('ERR could not decode requested zset member');
-  return positionOfScore(scoreOfValue(value));
+  return positionOfScore(decodeScore(value));
 }
 
 export function circle(

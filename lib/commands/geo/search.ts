@@ -6,7 +6,7 @@ import { fromMapKey } from '../../base/bytes.ts';
 import { formatFixed } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';
 import { heartbeatMinItems } from '../../base/long-turns.ts';
-import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
+import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import { DecimalReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { elementsToRead, onFirstKey, storeElements, together } from '../collections/elements.ts';
@@ -46,7 +46,7 @@ function membersWithin(
 ): Found[] {
   const ranked = members.ranked('value');
   const rankOf = (score: number): number =>
-    ranked.rankOf({ name: '', value: valueOfScore(score), hash: 0 });
+    ranked.rankOf({ name: '', value: encodeScore(score), hash: 0 });
   const found: Found[] = [];
   const searched = new Set<number>();
   for (const cell of cellsOver(shape)) {
@@ -57,7 +57,7 @@ function membersWithin(
     searched.add(from);
     for (const { name, value } of ranked.range(rankOf(from), rankOf(to))) {
       if (members.size >= heartbeatMinItems) ports.health.goesOn();
-      const score = scoreOfValue(value);
+      const score = decodeScore(value);
       const distance = distanceWithin(shape, positionOfScore(score));
       if (distance === undefined) continue;
       found.push({ name, score, distance });
@@ -116,7 +116,7 @@ function finish(
   const found = isThere ? resultsOf(call, members, { centre, ...extent }, request) : [];
   if (target === undefined) return mapPaced(call, found, (member) => memberReply(member, request));
   const elements = mapPaced(call, found, ({ name, score, distance }) => {
-    return [name, valueOfScore(storesDistances ? distance / unit : score)] as const;
+    return [name, encodeScore(storesDistances ? distance / unit : score)] as const;
   });
   return storeElements(call, target, 'sortedSet', elements, sortedSetEvent(event));
 }

@@ -7,7 +7,7 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
 import { siblingKind } from '../../model/causal/record.ts';
-import type { Update, Visible } from '../../model/strings/update.ts';
+import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { ownUpdate } from '../../replication/coordinator/common/borrowed.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
@@ -34,21 +34,21 @@ export function lookUp(
   call: Call,
   key: Buffer,
   borrows = false,
-): MaybePromise<Visible | undefined> {
+): MaybePromise<VisibleValue | undefined> {
   return andThen(lookUpAny(call, key, borrows), onlyString);
 }
 
 /** True if the key holds a collection, whose elements are stored as separate records. */
-export function isCollection(shown: Visible | undefined): boolean {
+export function isCollection(shown: VisibleValue | undefined): boolean {
   return shown?.kind === siblingKind.collection;
 }
 
 /** Returns the collection's type, or undefined for a string or a missing key. */
-export function elementsIn(shown: Visible | undefined): ElementKind | undefined {
+export function elementsIn(shown: VisibleValue | undefined): ElementKind | undefined {
   return isCollection(shown) ? elementKindOf(shown?.bytes[0]) : undefined;
 }
 
-function onlyString(shown: Visible | undefined): Visible | undefined {
+function onlyString(shown: VisibleValue | undefined): VisibleValue | undefined {
   if (isCollection(shown)) throw new RedisError(wrongType);
   return shown;
 }
@@ -58,7 +58,7 @@ export function lookUpAny(
   call: Call,
   key: Buffer,
   borrows = false,
-): MaybePromise<Visible | undefined> {
+): MaybePromise<VisibleValue | undefined> {
   return orTellMiss(call, key, counted(call.statistics, glance(call, key, borrows)));
 }
 
@@ -67,7 +67,7 @@ export function lookUpToWrite(
   call: Call,
   key: Buffer,
   borrows = false,
-): MaybePromise<Visible | undefined> {
+): MaybePromise<VisibleValue | undefined> {
   return andThen(glance(call, key, borrows), onlyString);
 }
 
@@ -76,7 +76,7 @@ export function glance(
   call: Call,
   key: Buffer,
   borrows = false,
-): MaybePromise<Visible | undefined> {
+): MaybePromise<VisibleValue | undefined> {
   const { db, r } = call.session;
   return call.coordinator.read(
     db,
@@ -93,16 +93,20 @@ export function readValue(
   call: Call,
   key: Buffer,
   borrows = false,
-): MaybePromise<Visible | undefined> {
+): MaybePromise<VisibleValue | undefined> {
   return andThen(readAny(call, key, borrows), onlyString);
 }
 
 /** Like `readValue`, but treats keys of other types as missing, as MGET does. */
-export function readString(call: Call, key: Buffer): MaybePromise<Visible | undefined> {
+export function readString(call: Call, key: Buffer): MaybePromise<VisibleValue | undefined> {
   return andThen(readAny(call, key, false), (shown) => (isCollection(shown) ? undefined : shown));
 }
 
-function readAny(call: Call, key: Buffer, borrows: boolean): MaybePromise<Visible | undefined> {
+function readAny(
+  call: Call,
+  key: Buffer,
+  borrows: boolean,
+): MaybePromise<VisibleValue | undefined> {
   const { contexts } = call.session;
   if (contexts === undefined) return lookUpAny(call, key, borrows);
   return orTellMiss(call, key, counted(call.statistics, trackedRead(call, key, contexts)));
@@ -112,8 +116,8 @@ function readAny(call: Call, key: Buffer, borrows: boolean): MaybePromise<Visibl
 export function orTellMiss(
   call: Call,
   key: Buffer,
-  found: MaybePromise<Visible | undefined>,
-): MaybePromise<Visible | undefined> {
+  found: MaybePromise<VisibleValue | undefined>,
+): MaybePromise<VisibleValue | undefined> {
   if (!call.notifier.isOn) return found;
   const owned = ownedCopy(key);
   const { db } = call.session;
@@ -124,7 +128,7 @@ export function orTellMiss(
 }
 
 /** Returns the value as a bulk reply, or null for a missing key. */
-export function bytesOrNull(shown: Visible | undefined): Reply {
+export function bytesOrNull(shown: VisibleValue | undefined): Reply {
   return shown === undefined ? null : shown.bytes;
 }
 
@@ -199,7 +203,7 @@ export function remove(
   call: Call,
   key: Buffer,
   deletion: Deletion = plainDeletion,
-): MaybePromise<Visible | undefined> {
+): MaybePromise<VisibleValue | undefined> {
   const { contexts } = call.session;
   return contexts === undefined
     ? andThen(update(call, key, deletion), shownBefore)
@@ -220,8 +224,8 @@ export function stringsOnly({ ports }: Call): { readonly onlyString?: true } {
 /** Counts a read result as a keyspace hit or miss, and returns it unchanged. */
 export function counted(
   statistics: Statistics,
-  found: MaybePromise<Visible | undefined>,
-): MaybePromise<Visible | undefined> {
+  found: MaybePromise<VisibleValue | undefined>,
+): MaybePromise<VisibleValue | undefined> {
   if (isPromise(found)) return countedLater(statistics, found);
   if (found === undefined) statistics.miss();
   else statistics.hit();
@@ -231,7 +235,7 @@ export function counted(
 /** Separate from `countHitOrMiss`, so that a cache hit allocates no closure. */
 function countedLater(
   statistics: Statistics,
-  found: PromiseLike<Visible | undefined>,
-): PromiseLike<Visible | undefined> {
+  found: PromiseLike<VisibleValue | undefined>,
+): PromiseLike<VisibleValue | undefined> {
   return found.then((value) => counted(statistics, value));
 }

@@ -5,9 +5,13 @@
 import { ownedCopy } from '../../base/bytes.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { emptyRecord, type Record } from '../../model/causal/record.ts';
-import { covered, nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
-import { holdsCollection, visible } from '../../model/causal/visible.ts';
-import type { Update, Visible } from '../../model/strings/update.ts';
+import {
+  coversDot,
+  emptyVersionVector,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
+import { holdsCollection, visibleSibling } from '../../model/causal/visible.ts';
+import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { PutRequest, UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import type { Key } from '../../replication/transactions/unit.ts';
 import { type Call, wallMsOf } from '../core/command.ts';
@@ -50,7 +54,7 @@ export function trackedRead(
   call: Call,
   key: Buffer,
   contexts: SeenContexts,
-): MaybePromise<Visible | undefined> {
+): MaybePromise<VisibleValue | undefined> {
   const { session, coordinator } = call;
   const { db, r } = session;
   const target = { db, key: ownedCopy(key) };
@@ -58,8 +62,8 @@ export function trackedRead(
     contexts.admit(target);
     const record = coordinator.readRecord(db, target.key, r === undefined ? {} : { r });
     return andThen(record, (found) => {
-      contexts.remember(target, found?.vv ?? nothingSeen);
-      return found && visible(found, wallMsOf(call));
+      contexts.remember(target, found?.vv ?? emptyVersionVector);
+      return found && visibleSibling(found, wallMsOf(call));
     });
   });
 }
@@ -95,7 +99,7 @@ export function trackedRemove(
   key: Buffer,
   deletion: Deletion,
   contexts: SeenContexts,
-): MaybePromise<Visible | undefined> {
+): MaybePromise<VisibleValue | undefined> {
   const { db } = call.session;
   noteWrite(call, db, key);
   const target = { db, key: ownedCopy(key) };
@@ -112,7 +116,7 @@ function deleteWholeKey(
   target: Key,
   deletion: Deletion,
   contexts: SeenContexts,
-): MaybePromise<Visible | undefined> {
+): MaybePromise<VisibleValue | undefined> {
   return andThen(trackedUpdate(call, target, deletion, contexts), (result) => {
     const events = result.applied && call.notifier.isOn ? eventsOfUpdate(deletion, result) : [];
     if (events.length > 0) notify(call, target.db, target.key, events);
@@ -122,7 +126,7 @@ function deleteWholeKey(
 
 export type Deletion = Extract<Update, { kind: 'delete' }>;
 
-export function shownBefore({ before }: UpdateResult): Visible | undefined {
+export function shownBefore({ before }: UpdateResult): VisibleValue | undefined {
   return before;
 }
 
@@ -137,7 +141,11 @@ interface Removal {
  * Deletes the siblings that the connection has seen, locking the key between the read and the
  * delete.
  */
-function removeSeen(call: Call, target: Key, removal: Removal): MaybePromise<Visible | undefined> {
+function removeSeen(
+  call: Call,
+  target: Key,
+  removal: Removal,
+): MaybePromise<VisibleValue | undefined> {
   const { db, key } = target;
   const removed = call.coordinator.exclusive(db, [key], (inside) =>
     andThen(inside.readRecord(db, key), (record = emptyRecord) => ({
@@ -153,12 +161,12 @@ function removeFrom(
   call: Call,
   target: Key,
   { deletion, context, contexts }: Removal,
-): MaybePromise<Visible | undefined> {
+): MaybePromise<VisibleValue | undefined> {
   if (holdsCollection(record)) {
     return deleteWholeKey(call, target, deletion, contexts);
   }
-  const siblings = record.siblings.filter(({ dot }) => covered(context, dot));
-  const shown = visible({ vv: context, siblings }, wallMsOf(call));
+  const siblings = record.siblings.filter(({ dot }) => coversDot(context, dot));
+  const shown = visibleSibling({ vv: context, siblings }, wallMsOf(call));
   return andThen(removeCovered(call, target, context), (seen) => {
     contexts.remember(target, seen);
     return shown;

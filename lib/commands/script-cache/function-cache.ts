@@ -11,7 +11,7 @@
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/later.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
-import type { Visible } from '../../model/strings/update.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import { loadLibrary } from '../../redis/lua/function-library.ts';
 import type { FunctionLibrary } from '../../redis/lua/host.ts';
 import { type Coordinator, pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
@@ -157,7 +157,7 @@ export class FunctionCache {
     return found;
   }
 
-  async #sourceOf(name: string, coordinator: Coordinator): Promise<Visible | undefined> {
+  async #sourceOf(name: string, coordinator: Coordinator): Promise<VisibleValue | undefined> {
     try {
       const shown = await coordinator.read(functionsDb, Buffer.from(name, 'latin1'));
       this.corrupt.delete(name);

@@ -7,7 +7,7 @@ import { collatorOf } from '../../base/collation.ts';
 import { notAnInteger, RedisError, wrongType } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Element } from '../../model/collections/ordering.ts';
-import { itemsFrom } from '../../model/collections/positions.ts';
+import { assignListPositions } from '../../model/collections/positions.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { anyElementsOf, bulkOf, countLook, storeElements } from '../collections/elements.ts';
@@ -246,7 +246,7 @@ function store(
   const values = rows.map((row) => row ?? '');
   const items = listPaced(
     call,
-    itemsFrom(values, wallMsOf(call), () => random.u48()),
+    assignListPositions(values, wallMsOf(call), () => random.u48()),
   );
   return storeElements(call, key, 'list', items, listEvent('sortstore'));
 }

@@ -1,7 +1,7 @@
 /** ZADD and ZINCRBY, including the conditional flags NX, XX, GT and LT. */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
+import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import { DoubleReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { changed, elementsToChange } from '../collections/elements.ts';
@@ -67,12 +67,12 @@ function add(members: KeyElements, call: Call, key: Buffer, request: Request): R
   let latest: number | undefined;
   for (const { name, score: given } of additions) {
     const value = members.get(name);
-    const before = value === undefined ? undefined : scoreOfValue(value);
+    const before = value === undefined ? undefined : decodeScore(value);
     latest = scoreAfter(before, given, flags);
     if (latest === undefined) continue;
     // In a ring, write even an unchanged score, so that this ZADD wins over a concurrent removal.
     if (latest !== before || call.ports.cluster.severalMembers)
-      members.set(name, valueOfScore(latest));
+      members.set(name, encodeScore(latest));
     if (before === undefined) added += 1;
     else if (latest !== before) updated += 1;
   }

@@ -5,8 +5,8 @@
 
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
-import { scoreOfValue, valueOfScore } from '../../model/collections/scores.ts';
-import type { Visible } from '../../model/strings/update.ts';
+import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
 import { elementKinds } from '../../storage/engine/element-keys.ts';
 import { elementsToRead, storeElements, together } from '../collections/elements.ts';
@@ -95,7 +95,7 @@ function weighted(value: string, weight: number): number {
  * of an intersection resets the sum to 0.
  */
 function product(value: string, weight: number): number {
-  return weight * (value === '' ? 1 : scoreOfValue(value));
+  return weight * (value === '' ? 1 : decodeScore(value));
 }
 
 function numberOr0(score: number): number {
@@ -130,7 +130,7 @@ function fetched(
 
 function kindOf({ coordinator, session }: Call, key: Buffer): 'set' | 'sortedSet' {
   // Inside a transaction, reads return synchronously.
-  const shown = coordinator.read(session.db, key, { borrows: true }) as Visible | undefined;
+  const shown = coordinator.read(session.db, key, { borrows: true }) as VisibleValue | undefined;
   return isCollection(shown) && shown?.bytes[0] === elementKinds.set ? 'set' : 'sortedSet';
 }
 
@@ -171,7 +171,7 @@ function combine(
   const operation: Operation = operations[name];
   const found = mapPaced(call, operation(weighed, aggregate as Aggregate), ([member, score]) => ({
     name: member,
-    value: valueOfScore(score),
+    value: encodeScore(score),
     score,
   }));
   return { found, withScores };

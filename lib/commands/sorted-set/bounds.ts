@@ -6,13 +6,13 @@ import { mapKey } from '../../base/bytes.ts';
 import { parseDouble } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
-import type { Ranked } from '../../model/collections/ranked.ts';
-import { valueOfScore } from '../../model/collections/scores.ts';
+import type { RankIndex } from '../../model/collections/ranked.ts';
+import { encodeScore } from '../../model/collections/scores.ts';
 import { clampedInteger } from '../protocol/arguments.ts';
 
 /** The half-open range of ranks [from, to). It is empty if `to` <= `from`. */
 export type Span = readonly [from: number, to: number];
-export type Range = (ranked: Ranked) => Span;
+export type Range = (ranked: RankIndex) => Span;
 
 export type RangeKind = 'rank' | 'score' | 'lex';
 
@@ -48,7 +48,7 @@ function scoreEdge(bound: Buffer, exclusiveSide: 'before' | 'behind'): Element {
   const isExclusive = bound[0] === openBracket;
   const score = boundScore(mapKey(isExclusive ? bound.subarray(1) : bound));
   const isBehind = isExclusive === (exclusiveSide === 'behind');
-  return { name: isBehind ? behindNames : '', value: valueOfScore(score), hash: 0 };
+  return { name: isBehind ? behindNames : '', value: encodeScore(score), hash: 0 };
 }
 
 const openBracket = 0x28;
@@ -88,7 +88,7 @@ function lexRange(least: Buffer, most: Buffer, isReverse = false): Range {
  * Returns the first contiguous run of names within the bounds. The range is empty if the last name
  * is below the minimum or the first is above the maximum.
  */
-function walkedRange(ranked: Ranked, from: LexEdge, to: LexEdge, isReverse: boolean): Span {
+function walkedRange(ranked: RankIndex, from: LexEdge, to: LexEdge, isReverse: boolean): Span {
   const names = Array.from(ranked.range(), ({ name }) => name);
   const isAbove = (name = ''): boolean => isBehind(name, from);
   const isBelow = (name = ''): boolean => !isBehind(name, to);
@@ -122,7 +122,7 @@ function lexEdge(bound: string, signBehind: '(' | '['): LexEdge {
   return { name: sign === signBehind ? `${name}\0` : name };
 }
 
-function lexRank(ranked: Ranked, edge: LexEdge): number {
+function lexRank(ranked: RankIndex, edge: LexEdge): number {
   if (edge === '-') return 0;
   if (edge === '+') return ranked.size;
   return ranked.rankOf({ name: edge.name, value: ranked.at(0)?.value ?? '', hash: 0 });

@@ -1,7 +1,7 @@
 /** ZREM, ZSCORE, ZMSCORE, ZRANK, ZRANDMEMBER and ZSCAN. */
 import { mapKey } from '../../base/bytes.ts';
 import { formatDouble } from '../../base/double-text.ts';
-import { scoreOfValue } from '../../model/collections/scores.ts';
+import { decodeScore } from '../../model/collections/scores.ts';
 import { Bulk } from '../../redis/resp/reply.ts';
 import { bulkOf, changed, namesFrom, type OnElements, scans } from '../collections/elements.ts';
 import { pick, pickRepeating } from '../collections/picks.ts';
@@ -48,7 +48,7 @@ export const zrandmember: OnElements = (members, call, args) => {
 export const zscan: Handler = scans(
   'sortedSet',
   (members) => (members.size <= shortMembersMax ? members.ranked('value').range() : undefined),
-  ({ name, value }) => [new Bulk(name), Buffer.from(scannedScore(scoreOfValue(value)))],
+  ({ name, value }) => [new Bulk(name), Buffer.from(scannedScore(decodeScore(value)))],
 );
 
 /** Formats a ZSCAN score. Large integers have no exponent, matching small sorted sets in Redis. */

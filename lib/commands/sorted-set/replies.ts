@@ -1,6 +1,6 @@
 /** Builds Redis replies from sorted set members and scores. */
 import type { Element } from '../../model/collections/ordering.ts';
-import { scoreOfValue } from '../../model/collections/scores.ts';
+import { decodeScore } from '../../model/collections/scores.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
 import { mapPaced } from '../collections/pacing.ts';
 import type { Call } from '../core/command.ts';
@@ -9,7 +9,7 @@ import type { Call } from '../core/command.ts';
 export type Member = Pick<Element, 'name' | 'value'>;
 
 export function scoreReply(value: string | undefined): Reply {
-  return value === undefined ? null : new DoubleReply(scoreOfValue(value));
+  return value === undefined ? null : new DoubleReply(decodeScore(value));
 }
 
 export function memberWithScore({ name, value }: Member): readonly [Reply, Reply] {

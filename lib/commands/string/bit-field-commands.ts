@@ -3,9 +3,9 @@ import { emptyBytes, pooledCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { maxValueOf } from '../../base/lists.ts';
-import { ringStringBytesMax } from '../../model/strings/apply.ts';
+import { maxRingStringBytes } from '../../model/strings/apply.ts';
 import { numberIfExact, parseInt64 } from '../../model/strings/integers.ts';
-import type { Visible } from '../../model/strings/update.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import type { Call, Command, Handler } from '../core/command.ts';
@@ -115,7 +115,7 @@ function readFields(
  * fields are written. As in Redis, the string is extended first, even if every write then fails.
  */
 function changeFields(call: Call, key: Buffer, operations: readonly Operation[]): readonly Reply[] {
-  let bytes = (lookUpToWrite(call, key, true) as Visible | undefined)?.bytes ?? emptyBytes;
+  let bytes = (lookUpToWrite(call, key, true) as VisibleValue | undefined)?.bytes ?? emptyBytes;
   let events: readonly KeyEvent[] = [setbitEvent];
   const write = (offset: number, part: Buffer, told: readonly KeyEvent[]): void => {
     const change = { kind: 'set-range', offset, bytes: part } as const;
@@ -126,7 +126,7 @@ function changeFields(call: Call, key: Buffer, operations: readonly Operation[])
     kind === 'get' ? 0 : Math.ceil((offset + type.bits) / 8),
   );
   const grows = length > bytes.length;
-  if (grows && call.ports.cluster.severalMembers && length > ringStringBytesMax) {
+  if (grows && call.ports.cluster.severalMembers && length > maxRingStringBytes) {
     throw new RedisError(noOffset);
   }
   if (grows) write(length - 1, zeroByte, []);

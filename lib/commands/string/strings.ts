@@ -5,7 +5,7 @@
  */
 import { andThen, mapResult } from '../../base/later.ts';
 import type { Update } from '../../model/strings/update.ts';
-import { unconditionally } from '../../model/strings/update.ts';
+import { noExpireCondition } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
@@ -180,7 +180,7 @@ const getex: Handler = (call, args) => {
       : {
           kind: 'expire',
           expireAtMs: instantOf(call, expiry, 'getex'),
-          condition: unconditionally,
+          condition: noExpireCondition,
           ...only,
         };
   const done = update(call, key, change);

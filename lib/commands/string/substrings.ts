@@ -2,7 +2,7 @@
 import { emptyBytes, pooledCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, mapResult } from '../../base/later.ts';
-import type { Visible } from '../../model/strings/update.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import { MapReply, type Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import type { Command, Handler } from '../core/command.ts';
@@ -30,7 +30,7 @@ function lengthAfter(result: UpdateResult): Reply {
   return lengthOf(result.after);
 }
 
-function lengthOf(shown: Visible | undefined): number {
+function lengthOf(shown: VisibleValue | undefined): number {
   return shown === undefined ? 0 : shown.bytes.length;
 }
 

@@ -6,9 +6,9 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Record } from '../../model/causal/record.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
-import { covered, type VersionVector } from '../../model/causal/version-vector.ts';
-import { holdsCollection, liveSiblings, visible } from '../../model/causal/visible.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
+import { coversDot, type VersionVector } from '../../model/causal/version-vector.ts';
+import { holdsCollection, liveSiblings, visibleSibling } from '../../model/causal/visible.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { type Call, type Handler, wallMsOf } from '../core/command.ts';
 import { readEach } from '../keyspace/fan-out.ts';
@@ -27,14 +27,14 @@ export function versionNow(call: Call, db: number, key: Buffer): MaybePromise<st
     const lastLife = record.vv.length === 0 ? call.ports.keyspace.lastLife(db, owned) : 0;
     if (lastLife > 0) return isGone + lastLife;
     const nowMs = wallMsOf(call);
-    if (!holdsCollection(record) || visible(record, nowMs) === undefined) {
+    if (!holdsCollection(record) || visibleSibling(record, nowMs) === undefined) {
       return versionText(record, nowMs);
     }
     const { unit } = call;
     if (unit === undefined) return andThen(version(apart(call, db), [commandName, owned]), String);
     const elements = unit.anyElements(db, owned);
     // Ignore writes to earlier generations of the key, which only some owners may still remember.
-    const writes = elements?.seen.filter((dot) => !covered(record.vv, dot)) ?? [];
+    const writes = elements?.seen.filter((dot) => !coversDot(record.vv, dot)) ?? [];
     return `${versionText(record, nowMs)} ${elements?.size ?? 0}|${textOf(writes)}`;
   });
 }
@@ -49,7 +49,7 @@ function differ(before: string, now = ''): boolean {
   const isMissing = before.startsWith(nothingLives) && now.startsWith(nothingLives);
   if (isMissing) return newestIn(now) > newestIn(before);
   const [was, is] = [partsOf(before), partsOf(now)];
-  return was.state !== is.state || !is.writes.every((dot) => covered(was.writes, dot));
+  return was.state !== is.state || !is.writes.every((dot) => coversDot(was.writes, dot));
 }
 
 /**
@@ -65,7 +65,7 @@ function partsOf(version: string): { readonly state: string; readonly writes: Ve
   return { state, writes };
 }
 
-function newestIn(version: string): Stamp {
+function newestIn(version: string): Timestamp {
   return Math.max(0, ...[...version.matchAll(/:(\d+)/g)].map(([, stamp]) => Number(stamp)));
 }
 
@@ -94,7 +94,7 @@ function versionText(record: Record, nowMs: number): string {
   const seen = textOf(record.vv);
   if (liveSiblings(record, nowMs).length === 0) return nothingLives + seen;
   const held = textOf(record.siblings.map(({ dot }) => dot));
-  return `${seen} ${held} ${visible(record, nowMs) !== undefined}`;
+  return `${seen} ${held} ${visibleSibling(record, nowMs) !== undefined}`;
 }
 
 function textOf(dots: VersionVector): string {

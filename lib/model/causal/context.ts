@@ -10,13 +10,13 @@
  * string encodes the empty vector and is valid for every key.
  */
 import { RedisError } from '../../base/errors.ts';
-import { faultOf } from './record.ts';
+import { findRecordViolation } from './record.ts';
 import { dotBytes, readDot, writeDots } from './record-codec.ts';
-import { type Dot, nothingSeen, type VersionVector } from './version-vector.ts';
+import { type Dot, emptyVersionVector, type VersionVector } from './version-vector.ts';
 
 export interface OpenedContext {
   /** Keyed hash of (db, key). All contexts of the same key have the same hash. */
-  readonly place: Buffer;
+  readonly keyHash: Buffer;
   readonly vv: VersionVector;
 }
 
@@ -28,7 +28,7 @@ export interface ContextCodec {
    */
   seal(db: number, key: Buffer, vv: VersionVector): string;
   /** Like `seal`, but takes the key hash from an existing context (for DYN.CONTEXT MERGE). */
-  sealPlace(place: Buffer, vv: VersionVector): string;
+  sealWithKeyHash(keyHash: Buffer, vv: VersionVector): string;
   /**
    * Verifies and decodes a context. Throws a BADCONTEXT error if it is corrupt or was issued by
    * another ring. Returns undefined for the empty string, which is valid for every key.
@@ -50,91 +50,92 @@ export interface ContextHashes {
 }
 
 const contextFormat = 1;
-const placeAt = 5;
+const keyHashAt = 5;
 const dotsAt = 13;
 const macBytes = 16;
-const textBytesMax = 65_536;
-const dotsMax = Math.floor(((textBytesMax / 4) * 3 - dotsAt - macBytes) / dotBytes);
+const maxTextBytes = 65_536;
+const maxDots = Math.floor(((maxTextBytes / 4) * 3 - dotsAt - macBytes) / dotBytes);
 
 /** Domain separation prefixes, needed because the ring key is used for three different HMACs. */
-const ringUse = Buffer.from('ring\0');
-const placeUse = Buffer.from('place\0');
-const macUse = Buffer.from('context\0');
+const ringDomain = Buffer.from('ring\0');
+const keyHashDomain = Buffer.from('place\0');
+const macDomain = Buffer.from('context\0');
 
-const damaged = 'BADCONTEXT the context is corrupt';
-const otherRing = 'BADCONTEXT the context was issued by another ring';
-const otherKey = 'BADCONTEXT the context belongs to another key';
+const corruptMessage = 'BADCONTEXT the context is corrupt';
+const wrongRingMessage = 'BADCONTEXT the context was issued by another ring';
+const wrongKeyMessage = 'BADCONTEXT the context belongs to another key';
 
-export function contextCodec(ringKey: Buffer, hashes: ContextHashes): ContextCodec {
-  const ringId = hashes.hmacSha256(ringKey, ringUse).subarray(0, placeAt - 1);
+export function createContextCodec(ringKey: Buffer, hashes: ContextHashes): ContextCodec {
+  const ringId = hashes.hmacSha256(ringKey, ringDomain).subarray(0, keyHashAt - 1);
 
-  function placeOf(db: number, key: Buffer): Buffer {
+  function hashKey(db: number, key: Buffer): Buffer {
     const dbBytes = Buffer.alloc(4);
     dbBytes.writeUInt32BE(db);
-    return hashes.hmacSha256(ringKey, placeUse, dbBytes, key).subarray(0, dotsAt - placeAt);
+    return hashes.hmacSha256(ringKey, keyHashDomain, dbBytes, key).subarray(0, dotsAt - keyHashAt);
   }
 
-  function macOf(body: Buffer): Buffer {
-    return hashes.hmacSha256(ringKey, macUse, body).subarray(0, macBytes);
+  function computeMac(body: Buffer): Buffer {
+    return hashes.hmacSha256(ringKey, macDomain, body).subarray(0, macBytes);
   }
 
-  function sealPlace(place: Buffer, vv: VersionVector): string {
+  function sealWithKeyHash(keyHash: Buffer, vv: VersionVector): string {
     if (vv.length === 0) return '';
-    if (vv.length > dotsMax) {
+    if (vv.length > maxDots) {
       throw new RedisError(
-        `ERR a context can hold at most ${dotsMax} actors, but this one has ${vv.length}`,
+        `ERR a context can hold at most ${maxDots} actors, but this one has ${vv.length}`,
       );
     }
     const bytes = Buffer.alloc(dotsAt + vv.length * dotBytes + macBytes);
     bytes[0] = contextFormat;
     bytes.set(ringId, 1);
-    bytes.set(place, placeAt);
+    bytes.set(keyHash, keyHashAt);
     const macAt = writeDots(bytes, vv, dotsAt);
-    bytes.set(macOf(bytes.subarray(0, macAt)), macAt);
+    bytes.set(computeMac(bytes.subarray(0, macAt)), macAt);
     return bytes.toString('base64url');
   }
 
   function open(text: Buffer): OpenedContext | undefined {
     if (text.length === 0) return undefined;
-    const bytes = fromText(text);
+    const bytes = decodeText(text);
     if (bytes[0] !== contextFormat) {
       throw new RedisError(`BADCONTEXT format ${bytes[0]} is not supported by this version`);
     }
-    if (!bytes.subarray(1, placeAt).equals(ringId)) throw new RedisError(otherRing);
+    if (!bytes.subarray(1, keyHashAt).equals(ringId)) throw new RedisError(wrongRingMessage);
     const macAt = bytes.length - macBytes;
-    if (!hashes.equal(macOf(bytes.subarray(0, macAt)), bytes.subarray(macAt))) {
-      throw new RedisError(damaged);
+    if (!hashes.equal(computeMac(bytes.subarray(0, macAt)), bytes.subarray(macAt))) {
+      throw new RedisError(corruptMessage);
     }
-    return { place: bytes.subarray(placeAt, dotsAt), vv: readVector(bytes, macAt) };
+    return { keyHash: bytes.subarray(keyHashAt, dotsAt), vv: readVector(bytes, macAt) };
   }
 
   return {
-    sealPlace,
+    sealWithKeyHash,
     open,
-    seal: (db, key, vv) => sealPlace(placeOf(db, key), vv),
+    seal: (db, key, vv) => sealWithKeyHash(hashKey(db, key), vv),
     openFor(db, key, text) {
       const opened = open(text);
-      if (opened === undefined) return nothingSeen;
-      if (!opened.place.equals(placeOf(db, key))) throw new RedisError(otherKey);
+      if (opened === undefined) return emptyVersionVector;
+      if (!opened.keyHash.equals(hashKey(db, key))) throw new RedisError(wrongKeyMessage);
       return opened.vv;
     },
   };
 }
 
 /** Decodes the base64url text. Rejects non-canonical input, such as nonzero padding bits. */
-function fromText(text: Buffer): Buffer {
-  if (text.length > textBytesMax) throw new RedisError(damaged);
+function decodeText(text: Buffer): Buffer {
+  if (text.length > maxTextBytes) throw new RedisError(corruptMessage);
   const latin = text.toString('latin1');
   const bytes = Buffer.from(latin, 'base64url');
   const dotsBytes = bytes.length - dotsAt - macBytes;
-  const whole = dotsBytes > 0 && dotsBytes % dotBytes === 0;
-  if (!whole || bytes.toString('base64url') !== latin) throw new RedisError(damaged);
+  const hasValidLength = dotsBytes > 0 && dotsBytes % dotBytes === 0;
+  if (!hasValidLength || bytes.toString('base64url') !== latin)
+    throw new RedisError(corruptMessage);
   return bytes;
 }
 
 function readVector(bytes: Buffer, end: number): VersionVector {
   const vv: Dot[] = [];
   for (let at = dotsAt; at < end; at += dotBytes) vv.push(readDot(bytes, at));
-  if (faultOf({ vv, siblings: [] }) !== undefined) throw new RedisError(damaged);
+  if (findRecordViolation({ vv, siblings: [] }) !== undefined) throw new RedisError(corruptMessage);
   return vv;
 }

@@ -26,8 +26,14 @@ import {
   writeU48,
   writeVarint,
 } from '../../base/bytes.ts';
-import { faultOf, type Record, type Sibling, type SiblingKind, siblingKind } from './record.ts';
-import type { Stamp } from './stamp-clock.ts';
+import {
+  findRecordViolation,
+  type Record,
+  type Sibling,
+  type SiblingKind,
+  siblingKind,
+} from './record.ts';
+import type { Timestamp } from './stamp-clock.ts';
 import type { Dot, VersionVector } from './version-vector.ts';
 
 export const recordFormat = 1;
@@ -36,7 +42,7 @@ export const dotBytes = actorBytes + timestampBytes;
 /**
  * Encoded size of a sibling with an empty value: actor index, timestamp, kind and flags, length.
  */
-const siblingBytesMin = 1 + timestampBytes + 1 + 1;
+const minSiblingBytes = 1 + timestampBytes + 1 + 1;
 
 /** Sibling kinds, indexed by their stored code. */
 const kinds: readonly (SiblingKind | undefined)[] = Array.from({ length: 64 }, (_, code) =>
@@ -54,7 +60,11 @@ export function recordBytes({ vv, siblings }: Record): number {
   for (const sibling of siblings) {
     const length = sibling.bytes.length;
     total +=
-      varintBytes(placeOf(vv, sibling.dot)) + timestampBytes + 1 + varintBytes(length) + length;
+      varintBytes(indexOfActor(vv, sibling.dot)) +
+      timestampBytes +
+      1 +
+      varintBytes(length) +
+      length;
     if (sibling.order !== sibling.dot.stamp) total += timestampBytes;
     if (sibling.expireAtMs !== 0) total += timestampBytes;
   }
@@ -103,14 +113,14 @@ export function decodeRecord(source: Buffer, start = 0, end: number = source.len
   checkFormat(reader.byte());
   const actors = reader.varint();
   const count = reader.varint();
-  reader.ensureAvailable(actors * dotBytes + count * siblingBytesMin);
+  reader.ensureAvailable(actors * dotBytes + count * minSiblingBytes);
   const vv = readDots(reader, actors);
   const siblings = new Array<Sibling>(count);
   for (let at = 0; at < count; at += 1) siblings[at] = readSibling(reader, vv);
   reader.expectEnd();
   const record = { vv, siblings };
-  const fault = faultOf(record);
-  if (fault !== undefined) throw new CodecError(fault);
+  const violation = findRecordViolation(record);
+  if (violation !== undefined) throw new CodecError(violation);
   return record;
 }
 
@@ -129,7 +139,7 @@ export function decodeVersionVector(source: Buffer, start: number): VersionVecto
 /** Allocates the array at its final length, because growing an array over-allocates. */
 function readDots(reader: ByteReader, count: number): VersionVector {
   const dots = new Array<Dot>(count);
-  for (let at = 0; at < count; at += 1) dots[at] = dotFrom(reader);
+  for (let at = 0; at < count; at += 1) dots[at] = readNextDot(reader);
   return dots;
 }
 
@@ -171,9 +181,9 @@ export function peekWinner(source: Buffer, start: number, into: WinnerView): Win
   const vvAt = countAt + varintBytes(into.siblings);
   let at = vvAt + actors * dotBytes;
   for (let index = 0; index < into.siblings; index += 1) {
-    const place = varintAt(source, at);
-    at += varintBytes(place);
-    const actor = readU48(source, vvAt + place * dotBytes);
+    const actorIndex = varintAt(source, at);
+    at += varintBytes(actorIndex);
+    const actor = readU48(source, vvAt + actorIndex * dotBytes);
     const stamp = readTimestamp(source, at);
     const flags = byteAt(source, at + timestampBytes);
     at += timestampBytes + 1;
@@ -202,23 +212,23 @@ export function peekWinner(source: Buffer, start: number, into: WinnerView): Win
  * Encodes a record's causal state: its version vector and the dots of its siblings. Values are
  * omitted because a dot uniquely identifies its value.
  */
-export function stateOf({ vv, siblings }: Record): Buffer {
+export function encodeCausalState({ vv, siblings }: Record): Buffer {
   let total = varintBytes(vv.length) + vv.length * dotBytes;
-  for (const { dot } of siblings) total += varintBytes(placeOf(vv, dot)) + timestampBytes;
+  for (const { dot } of siblings) total += varintBytes(indexOfActor(vv, dot)) + timestampBytes;
   const bytes = allocPooled(total);
   let at = writeDots(bytes, vv, writeVarint(bytes, vv.length, 0));
   for (const { dot } of siblings) {
-    at = writeTimestamp(bytes, dot.stamp, writeVarint(bytes, placeOf(vv, dot), at));
+    at = writeTimestamp(bytes, dot.stamp, writeVarint(bytes, indexOfActor(vv, dot), at));
   }
   return bytes;
 }
 
 /** Returns an upper bound on the number of bytes that `peekCausalState` writes. */
-export function stateBytes(source: Buffer, start: number): number {
+export function maxCausalStateBytes(source: Buffer, start: number): number {
   const actors = varintAt(source, start + 1);
   const siblings = varintAt(source, start + 1 + varintBytes(actors));
-  const placeBytes = varintBytes(actors);
-  return placeBytes + actors * dotBytes + siblings * (placeBytes + timestampBytes);
+  const indexBytes = varintBytes(actors);
+  return indexBytes + actors * dotBytes + siblings * (indexBytes + timestampBytes);
 }
 
 /**
@@ -227,10 +237,10 @@ export function stateBytes(source: Buffer, start: number): number {
  * record. The input must be a locally written record with a valid checksum, and `target` needs
  * `maxCausalStateBytes` of space.
  */
-export function peekState(
+export function peekCausalState(
   source: Buffer,
   start: number,
-  flushStamp: Stamp,
+  flushStamp: Timestamp,
   target: Buffer,
   offset: number,
 ): number {
@@ -240,14 +250,14 @@ export function peekState(
   const siblings = varintAt(source, countAt);
   const vvAt = countAt + varintBytes(siblings);
   const vvEnd = vvAt + actors * dotBytes;
-  let known = false;
-  for (let at = vvAt; at < vvEnd && !known; at += dotBytes) {
-    known = !isFlushed(source, at + actorBytes, flushStamp);
+  let survivesFlush = false;
+  for (let at = vvAt; at < vvEnd && !survivesFlush; at += dotBytes) {
+    survivesFlush = !isFlushed(source, at + actorBytes, flushStamp);
   }
   let to = copyBytes(source, vvAt, vvEnd, target, writeVarint(target, actors, offset));
   let at = vvEnd;
   for (let index = 0; index < siblings; index += 1) {
-    const placeAt = at;
+    const indexAt = at;
     at += varintBytes(varintAt(source, at)) + timestampBytes;
     const dotEnd = at;
     const flags = byteAt(source, at);
@@ -258,17 +268,17 @@ export function peekState(
     const length = varintAt(source, at);
     at += varintBytes(length) + length;
     if (isFlushed(source, orderAt, flushStamp)) continue;
-    known = true;
-    to = copyBytes(source, placeAt, dotEnd, target, to);
+    survivesFlush = true;
+    to = copyBytes(source, indexAt, dotEnd, target, to);
   }
-  return known || flushStamp === 0 ? to : offset;
+  return survivesFlush || flushStamp === 0 ? to : offset;
 }
 
 /**
  * True if the timestamp at `stampAt` is at or before the last flush. Skips the read in the common
  * case that the database was never flushed.
  */
-function isFlushed(source: Buffer, stampAt: number, flushStamp: Stamp): boolean {
+function isFlushed(source: Buffer, stampAt: number, flushStamp: Timestamp): boolean {
   return flushStamp !== 0 && readTimestamp(source, stampAt) <= flushStamp;
 }
 
@@ -298,20 +308,20 @@ function wins(
   return actor > best.dotActor;
 }
 
-function placeOf(vv: VersionVector, dot: Dot): number {
-  let place = 0;
+function indexOfActor(vv: VersionVector, dot: Dot): number {
+  let actorIndex = 0;
   for (const { actor } of vv) {
     if (actor >= dot.actor) break;
-    place += 1;
+    actorIndex += 1;
   }
-  return place;
+  return actorIndex;
 }
 
 function writeSibling(target: Buffer, offset: number, vv: VersionVector, sibling: Sibling): number {
   const { dot, order, kind, expireAtMs, bytes } = sibling;
   const ordered = order === dot.stamp ? 0 : hasOrder;
   const expiring = expireAtMs === 0 ? 0 : hasExpiry;
-  let at = writeTimestamp(target, dot.stamp, writeVarint(target, placeOf(vv, dot), offset));
+  let at = writeTimestamp(target, dot.stamp, writeVarint(target, indexOfActor(vv, dot), offset));
   target[at] = kind | ordered | expiring;
   at += 1;
   if (ordered !== 0) at = writeTimestamp(target, order, at);
@@ -321,7 +331,7 @@ function writeSibling(target: Buffer, offset: number, vv: VersionVector, sibling
   return at + bytes.length;
 }
 
-function dotFrom(reader: ByteReader): Dot {
+function readNextDot(reader: ByteReader): Dot {
   return { actor: reader.u48(), stamp: reader.timestamp() };
 }
 
@@ -331,7 +341,7 @@ function readSibling(reader: ByteReader, vv: VersionVector): Sibling {
     throw new CodecError('sibling refers to an actor that is not in the version vector');
   const stamp = reader.timestamp();
   const flags = reader.byte();
-  const kind = kindOf(flags & kindMask);
+  const kind = decodeKind(flags & kindMask);
   const order = (flags & hasOrder) === 0 ? stamp : reader.timestamp();
   if ((flags & hasOrder) !== 0 && order === stamp) throw reader.notCanonical();
   const expireAtMs = (flags & hasExpiry) === 0 ? 0 : reader.timestamp();
@@ -342,7 +352,7 @@ function readSibling(reader: ByteReader, vv: VersionVector): Sibling {
   return { dot, order, kind, expireAtMs, bytes };
 }
 
-function kindOf(code: number): SiblingKind {
+function decodeKind(code: number): SiblingKind {
   const kind = kinds[code];
   if (kind !== undefined) return kind;
   throw new CodecError(`sibling kind ${code} is not supported by this version`);

@@ -18,17 +18,17 @@
  */
 import { assert } from '../../base/assert.ts';
 import { maxU48 } from '../../base/bytes.ts';
-import type { Stamp } from './stamp-clock.ts';
+import type { Timestamp } from './stamp-clock.ts';
 import {
   compareDots,
-  covered,
+  coversDot,
   type Dot,
-  including,
+  emptyVersionVector,
   isDot,
-  isStamp,
-  join,
-  nothingSeen,
+  isTimestamp,
+  joinVectors,
   type VersionVector,
+  withDot,
 } from './version-vector.ts';
 
 /**
@@ -48,7 +48,7 @@ export interface Sibling {
    * Timestamp of the write that produced the value, used to rank siblings. EXPIRE, PERSIST and
    * GETEX preserve it.
    */
-  readonly order: Stamp;
+  readonly order: Timestamp;
   readonly kind: SiblingKind;
   /** Expiry time in Unix milliseconds (a u48), or 0 for no expiry. */
   readonly expireAtMs: number;
@@ -62,15 +62,15 @@ export interface Record {
   readonly siblings: readonly Sibling[];
 }
 
-export const emptyRecord: Record = { vv: nothingSeen, siblings: [] };
+export const emptyRecord: Record = { vv: emptyVersionVector, siblings: [] };
 
 /**
  * Merges two copies of a record. Returns `a` itself if `b` adds nothing, so callers can detect a
  * no-op by identity.
  */
-export function merge(a: Record, b: Record): Record {
+export function mergeRecords(a: Record, b: Record): Record {
   if (a === b) return a;
-  const vv = join(a.vv, b.vv);
+  const vv = joinVectors(a.vv, b.vv);
   const siblings: Sibling[] = [];
   let i = 0;
   let j = 0;
@@ -80,21 +80,21 @@ export function merge(a: Record, b: Record): Record {
     const order = x === undefined ? 1 : y === undefined ? -1 : compareDots(x.dot, y.dot);
     if (order <= 0) i += 1;
     if (order >= 0) j += 1;
-    if (order === 0 && x !== undefined && y !== undefined) siblings.push(oneOf(x, y));
-    else if (order < 0 && x !== undefined && !covered(b.vv, x.dot)) siblings.push(x);
-    else if (order > 0 && y !== undefined && !covered(a.vv, y.dot)) siblings.push(y);
+    if (order === 0 && x !== undefined && y !== undefined) siblings.push(breakTie(x, y));
+    else if (order < 0 && x !== undefined && !coversDot(b.vv, x.dot)) siblings.push(x);
+    else if (order > 0 && y !== undefined && !coversDot(a.vv, y.dot)) siblings.push(y);
   }
   const unchanged =
     vv === a.vv &&
     siblings.length === a.siblings.length &&
     siblings.every((sibling, index) => sibling === a.siblings[index]);
-  return unchanged ? a : checked({ vv, siblings });
+  return unchanged ? a : assertValid({ vv, siblings });
 }
 
 /** Adds `sibling` and removes the siblings that `context` covers. Concurrent siblings are kept. */
-export function put(record: Record, context: VersionVector, sibling: Sibling): Record {
-  const vv = including(join(record.vv, context), sibling.dot);
-  return checked({ vv, siblings: withSibling(uncovered(record, context), sibling) });
+export function putSibling(record: Record, context: VersionVector, sibling: Sibling): Record {
+  const vv = withDot(joinVectors(record.vv, context), sibling.dot);
+  return assertValid({ vv, siblings: withSibling(concurrentSiblings(record, context), sibling) });
 }
 
 /** The sibling that a plain SET creates. */
@@ -107,20 +107,20 @@ export function plainSibling(dot: Dot, bytes: Buffer, expireAtMs = 0): Sibling {
  * context.
  */
 export function putCoveringAll(record: Pick<Record, 'vv'>, sibling: Sibling): Record {
-  assert(isStamp(sibling.order), 'sibling order must be a valid timestamp');
+  assert(isTimestamp(sibling.order), 'sibling order must be a valid timestamp');
   assert(isExpiry(sibling.expireAtMs), 'expiry must be a u48, or 0 for none');
-  return { vv: including(record.vv, sibling.dot), siblings: [sibling] };
+  return { vv: withDot(record.vv, sibling.dot), siblings: [sibling] };
 }
 
 /**
  * Deletes the siblings that `context` covers. No new dot is needed, because the vector still covers
  * their dots.
  */
-export function remove(record: Record, context: VersionVector): Record {
-  const vv = join(record.vv, context);
-  const siblings = uncovered(record, context);
+export function removeSiblings(record: Record, context: VersionVector): Record {
+  const vv = joinVectors(record.vv, context);
+  const siblings = concurrentSiblings(record, context);
   const unchanged = vv === record.vv && siblings.length === record.siblings.length;
-  return unchanged ? record : checked({ vv, siblings });
+  return unchanged ? record : assertValid({ vv, siblings });
 }
 
 /**
@@ -129,10 +129,13 @@ export function remove(record: Record, context: VersionVector): Record {
  * covers the old dot, so any replica that merges this record treats the missing sibling as
  * superseded.
  */
-export function replace(record: Record, oldDot: Dot, sibling: Sibling): Record {
+export function replaceSibling(record: Record, oldDot: Dot, sibling: Sibling): Record {
   const others = record.siblings.filter(({ dot }) => compareDots(dot, oldDot) !== 0);
   assert(others.length < record.siblings.length, 'the sibling to replace must be in the record');
-  return checked({ vv: including(record.vv, sibling.dot), siblings: withSibling(others, sibling) });
+  return assertValid({
+    vv: withDot(record.vv, sibling.dot),
+    siblings: withSibling(others, sibling),
+  });
 }
 
 /**
@@ -140,17 +143,17 @@ export function replace(record: Record, oldDot: Dot, sibling: Sibling): Record {
  * holds exactly this record and no older copy exists, because merging an older copy would resurrect
  * its values.
  */
-export function pruned(record: Record): Record {
+export function pruneRecord(record: Record): Record {
   const { vv, siblings } = record;
-  if (isUncrated(record)) return record;
+  if (overridesChunk(record)) return record;
   const actors = new Set(siblings.map(({ dot }) => dot.actor));
-  return checked({ vv: vv.filter(({ actor }) => actors.has(actor)), siblings });
+  return assertValid({ vv: vv.filter(({ actor }) => actors.has(actor)), siblings });
 }
 
 /** Returns the version vector entries of the actors that no longer have a sibling in the record. */
-export function pastOf(record: Record): VersionVector {
+export function prunableDots(record: Record): VersionVector {
   const { vv, siblings } = record;
-  if (isUncrated(record)) return nothingSeen;
+  if (overridesChunk(record)) return emptyVersionVector;
   const actors = new Set(siblings.map(({ dot }) => dot.actor));
   return vv.filter(({ actor }) => !actors.has(actor));
 }
@@ -160,22 +163,25 @@ export function pastOf(record: Record): VersionVector {
  * superseded on every owner and no older copy exists, because merging an older copy would resurrect
  * its values.
  */
-export function withoutPast(record: Record, past: VersionVector): Record {
-  const vv = record.vv.filter((entry) => !covered(past, entry));
-  if (vv.length === record.vv.length || isUncrated(record)) return record;
-  return checked({ vv, siblings: record.siblings.filter(({ dot }) => !covered(past, dot)) });
+export function pruneDots(record: Record, prunable: VersionVector): Record {
+  const vv = record.vv.filter((entry) => !coversDot(prunable, entry));
+  if (vv.length === record.vv.length || overridesChunk(record)) return record;
+  return assertValid({
+    vv,
+    siblings: record.siblings.filter(({ dot }) => !coversDot(prunable, dot)),
+  });
 }
 
 /**
  * True if this element record overrides a copy in a chunk. Its vector must not be pruned: the
  * vector identifies the superseded chunks, whose copy of the element would otherwise reappear.
  */
-function isUncrated({ siblings }: Record): boolean {
+function overridesChunk({ siblings }: Record): boolean {
   return siblings.some(({ kind }) => kind === siblingKind.uncrated);
 }
 
 /** Describes how the record violates the invariant, or returns undefined if it is valid. */
-export function faultOf({ vv, siblings }: Record): string | undefined {
+export function findRecordViolation({ vv, siblings }: Record): string | undefined {
   let previous: Dot | undefined;
   for (const entry of vv) {
     if (!isDot(entry)) return 'version vector has an invalid dot';
@@ -188,7 +194,7 @@ export function faultOf({ vv, siblings }: Record): string | undefined {
   let at = 0;
   for (const { dot, order, expireAtMs } of siblings) {
     if (!isDot(dot)) return 'sibling has an invalid dot';
-    if (!isStamp(order)) return 'sibling has an invalid order timestamp';
+    if (!isTimestamp(order)) return 'sibling has an invalid order timestamp';
     if (!isExpiry(expireAtMs)) return 'sibling has an invalid expiry';
     if (previous !== undefined && compareDots(dot, previous) <= 0)
       return 'siblings are out of order';
@@ -206,15 +212,15 @@ function isExpiry(expireAtMs: number): boolean {
   return Number.isInteger(expireAtMs) && expireAtMs >= 0 && expireAtMs <= maxU48;
 }
 
-function checked(record: Record): Record {
-  const fault = faultOf(record);
-  assert(fault === undefined, fault ?? '');
+function assertValid(record: Record): Record {
+  const violation = findRecordViolation(record);
+  assert(violation === undefined, violation ?? '');
   return record;
 }
 
-function uncovered(record: Record, context: VersionVector): readonly Sibling[] {
+function concurrentSiblings(record: Record, context: VersionVector): readonly Sibling[] {
   if (context === record.vv) return [];
-  return record.siblings.filter(({ dot }) => !covered(context, dot));
+  return record.siblings.filter(({ dot }) => !coversDot(context, dot));
 }
 
 function withSibling(siblings: readonly Sibling[], sibling: Sibling): readonly Sibling[] {
@@ -227,7 +233,7 @@ function withSibling(siblings: readonly Sibling[], sibling: Sibling): readonly S
  * corruption makes them differ, all replicas must still converge, so the greater (order, kind,
  * expiry, bytes) wins.
  */
-function oneOf(a: Sibling, b: Sibling): Sibling {
+function breakTie(a: Sibling, b: Sibling): Sibling {
   if (a === b) return a;
   const difference =
     a.order - b.order ||

@@ -17,7 +17,7 @@ import { assert } from '../../base/assert.ts';
 /**
  * A hybrid logical clock timestamp: (ms since 2020-01-01) * 4096 + counter. Always a safe integer.
  */
-export type Stamp = number;
+export type Timestamp = number;
 
 /** 2020-01-01T00:00:00Z in ms since 1970. */
 const epochAtMs = 1_577_836_800_000;
@@ -26,42 +26,42 @@ const ticksPerMs = 4096;
  * Maximum distance ahead of the local wall clock to which a remote timestamp may advance this
  * clock.
  */
-const aheadMsMax = 1000;
+const maxSkewMs = 1000;
 
 /** Converts a duration in milliseconds to a difference between timestamps. */
-export function ticksIn(ms: number): number {
+export function msToClockTicks(ms: number): number {
   return ms * ticksPerMs;
 }
 
 /** Returns the first HLC timestamp of a Unix millisecond, or 0 for a time before 2020. */
-export function stampOf(wallMs: number): Stamp {
+export function timestampFromMs(wallMs: number): Timestamp {
   return Math.max(0, (wallMs - epochAtMs) * ticksPerMs);
 }
 
 /** Converts an HLC timestamp to Unix milliseconds, for display to operators. */
-export function wallMsOf(stamp: Stamp): number {
+export function timestampToMs(stamp: Timestamp): number {
   return epochAtMs + Math.floor(stamp / ticksPerMs);
 }
 
-export class StampClock {
-  #last: Stamp;
+export class HybridClock {
+  #last: Timestamp;
 
   /** Every timestamp issued will be greater than `floor`. */
-  constructor(atLeast: Stamp) {
+  constructor(floor: Timestamp) {
     assert(
-      Number.isSafeInteger(atLeast) && atLeast >= 0,
+      Number.isSafeInteger(floor) && floor >= 0,
       'the initial timestamp must be a non-negative safe integer',
     );
-    this.#last = atLeast;
+    this.#last = floor;
   }
 
   /** The highest timestamp issued or observed so far. */
-  get last(): Stamp {
+  get last(): Timestamp {
     return this.#last;
   }
 
-  tick(wallMs: number): Stamp {
-    this.#last = Math.max(this.#last + 1, stampOf(wallMs));
+  tick(wallMs: number): Timestamp {
+    this.#last = Math.max(this.#last + 1, timestampFromMs(wallMs));
     assert(Number.isSafeInteger(this.#last), 'the hybrid clock has run out of timestamps');
     return this.#last;
   }
@@ -70,9 +70,9 @@ export class StampClock {
    * Advances the clock to a remote timestamp. Returns false, without advancing, if the timestamp is
    * more than a second ahead.
    */
-  observe(stamp: Stamp, wallMs: number): boolean {
+  observe(stamp: Timestamp, wallMs: number): boolean {
     if (stamp <= this.#last) return true;
-    if (stamp > stampOf(wallMs + aheadMsMax)) return false;
+    if (stamp > timestampFromMs(wallMs + maxSkewMs)) return false;
     this.#last = stamp;
     return true;
   }
@@ -81,7 +81,7 @@ export class StampClock {
    * Advances the clock without the skew limit. Used for a flush, whose timestamp all later writes
    * must exceed.
    */
-  lift(stamp: Stamp): void {
+  advanceTo(stamp: Timestamp): void {
     assert(Number.isSafeInteger(stamp), 'timestamp must be a safe integer');
     if (stamp > this.#last) this.#last = stamp;
   }

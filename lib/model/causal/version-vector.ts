@@ -12,7 +12,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { maxU48 } from '../../base/bytes.ts';
-import { type Stamp, wallMsOf } from './stamp-clock.ts';
+import { type Timestamp, timestampToMs } from './stamp-clock.ts';
 
 /** The 48-bit ID under which a node writes a key. Assigned in storage/records/actor-rule.ts. */
 export type Actor = number;
@@ -20,7 +20,7 @@ export type Actor = number;
 /** Uniquely identifies a write. */
 export interface Dot {
   readonly actor: Actor;
-  readonly stamp: Stamp;
+  readonly stamp: Timestamp;
 }
 
 /**
@@ -29,16 +29,16 @@ export interface Dot {
  */
 export type VersionVector = readonly Dot[];
 
-export const nothingSeen: VersionVector = [];
+export const emptyVersionVector: VersionVector = [];
 
-export type Comparison = 'equal' | 'before' | 'after' | 'concurrent';
+export type CausalOrder = 'equal' | 'before' | 'after' | 'concurrent';
 
 /** Compares dots in canonical order: by actor, then by timestamp. */
 export function compareDots(a: Dot, b: Dot): number {
   return a.actor - b.actor || a.stamp - b.stamp;
 }
 
-export function covered(vv: VersionVector, dot: Dot): boolean {
+export function coversDot(vv: VersionVector, dot: Dot): boolean {
   for (const entry of vv) {
     if (entry.actor >= dot.actor) return entry.actor === dot.actor && entry.stamp >= dot.stamp;
   }
@@ -48,7 +48,7 @@ export function covered(vv: VersionVector, dot: Dot): boolean {
 /**
  * Returns the causal order of `a` relative to `b`; 'before' means that `b` strictly dominates `a`.
  */
-export function compareVersions(a: VersionVector, b: VersionVector): Comparison {
+export function compareVersions(a: VersionVector, b: VersionVector): CausalOrder {
   let aHasMore = false;
   let bHasMore = false;
   let i = 0;
@@ -77,7 +77,7 @@ export function compareVersions(a: VersionVector, b: VersionVector): Comparison 
  * Returns the pointwise maximum. The result is `a` itself if it covers `b`, otherwise `b` itself if
  * it covers `a`.
  */
-export function join(a: VersionVector, b: VersionVector): VersionVector {
+export function joinVectors(a: VersionVector, b: VersionVector): VersionVector {
   if (a === b) return a;
   const comparison = compareVersions(a, b);
   if (comparison === 'before') return b;
@@ -104,23 +104,23 @@ export function join(a: VersionVector, b: VersionVector): VersionVector {
 }
 
 /** Returns the vector extended with `dot`, which it must not already cover. */
-export function including(vv: VersionVector, dot: Dot): VersionVector {
+export function withDot(vv: VersionVector, dot: Dot): VersionVector {
   let at = 0;
   for (const entry of vv) {
     if (entry.actor >= dot.actor) break;
     at += 1;
   }
-  const same = vv[at];
-  if (same?.actor !== dot.actor) return vv.length === 0 ? [dot] : vv.toSpliced(at, 0, dot);
+  const existing = vv[at];
+  if (existing?.actor !== dot.actor) return vv.length === 0 ? [dot] : vv.toSpliced(at, 0, dot);
   assert(
-    dot.stamp > same.stamp,
+    dot.stamp > existing.stamp,
     'a write must have a timestamp above all earlier writes of its actor to the key',
   );
   return vv.length === 1 ? [dot] : vv.with(at, dot);
 }
 
 /** Returns the entries that are identical in both vectors. */
-export function common(a: VersionVector, b: VersionVector): VersionVector {
+export function commonDots(a: VersionVector, b: VersionVector): VersionVector {
   const stamps = new Map(b.map(({ actor, stamp }) => [actor, stamp]));
   return a.filter(({ actor, stamp }) => stamps.get(actor) === stamp);
 }
@@ -140,10 +140,10 @@ export function makeVersionVector(dots: readonly Dot[]): VersionVector {
 }
 
 export function isDot({ actor, stamp }: Dot): boolean {
-  return Number.isInteger(actor) && actor >= 0 && actor <= maxU48 && isStamp(stamp);
+  return Number.isInteger(actor) && actor >= 0 && actor <= maxU48 && isTimestamp(stamp);
 }
 
-export function isStamp(stamp: number): boolean {
+export function isTimestamp(stamp: number): boolean {
   return Number.isSafeInteger(stamp) && stamp > 0;
 }
 
@@ -152,5 +152,5 @@ export function isStamp(stamp: number): boolean {
  * milliseconds.
  */
 export function describeVersions(vv: VersionVector): readonly (readonly [string, number])[] {
-  return vv.map(({ actor, stamp }) => [actor.toString(16).padStart(12, '0'), wallMsOf(stamp)]);
+  return vv.map(({ actor, stamp }) => [actor.toString(16).padStart(12, '0'), timestampToMs(stamp)]);
 }

@@ -8,23 +8,23 @@
  * wins.
  */
 import { emptyRecord, type Record, type Sibling, siblingKind } from './record.ts';
-import type { Stamp } from './stamp-clock.ts';
+import type { Timestamp } from './stamp-clock.ts';
 import { compareDots } from './version-vector.ts';
 
 function compareSiblings(a: Sibling, b: Sibling): number {
   const { collection } = siblingKind;
-  const first = Number(a.kind === collection) - Number(b.kind === collection);
-  if (first !== 0) return first;
-  const longer = a.kind === collection ? lifeOf(a) - lifeOf(b) : 0;
-  return longer || a.order - b.order || a.dot.stamp - b.dot.stamp || a.dot.actor - b.dot.actor;
+  const byKind = Number(a.kind === collection) - Number(b.kind === collection);
+  if (byKind !== 0) return byKind;
+  const byExpiry = a.kind === collection ? effectiveExpiry(a) - effectiveExpiry(b) : 0;
+  return byExpiry || a.order - b.order || a.dot.stamp - b.dot.stamp || a.dot.actor - b.dot.actor;
 }
 
 /** Returns the expiry time for comparison, with "no expiry" sorting last. */
-function lifeOf({ expireAtMs }: Sibling): number {
+function effectiveExpiry({ expireAtMs }: Sibling): number {
   return expireAtMs === 0 ? Number.MAX_SAFE_INTEGER : expireAtMs;
 }
 
-export function winner(siblings: readonly Sibling[]): Sibling | undefined {
+export function winningSibling(siblings: readonly Sibling[]): Sibling | undefined {
   let best: Sibling | undefined;
   for (const sibling of siblings) {
     if (best === undefined || compareSiblings(sibling, best) > 0) best = sibling;
@@ -33,8 +33,8 @@ export function winner(siblings: readonly Sibling[]): Sibling | undefined {
 }
 
 /** True if both records have the same winning sibling, or both have no siblings. */
-export function showsSame(a: Record, b: Record): boolean {
-  const [one, other] = [winner(a.siblings), winner(b.siblings)];
+export function haveSameWinner(a: Record, b: Record): boolean {
+  const [one, other] = [winningSibling(a.siblings), winningSibling(b.siblings)];
   if (one === undefined || other === undefined) return one === other;
   return compareDots(one.dot, other.dot) === 0;
 }
@@ -62,8 +62,8 @@ export function withoutCollections(record: Record): Record {
 /**
  * Returns the sibling that a plain GET sees: the winner, unless it is a tombstone or has expired.
  */
-export function visible(record: Record, nowMs: number): Sibling | undefined {
-  const best = winner(record.siblings);
+export function visibleSibling(record: Record, nowMs: number): Sibling | undefined {
+  const best = winningSibling(record.siblings);
   return best !== undefined && isLive(best, nowMs) ? best : undefined;
 }
 
@@ -78,8 +78,8 @@ export function liveSiblings(record: Record, nowMs: number): readonly Sibling[] 
  * Applies a database flush to a record by dropping the siblings ordered at or before the flush
  * timestamp. The version vector is dropped too if the flush covers the whole record.
  */
-export function withoutFlushed(record: Record, flushStamp: Stamp): Record {
-  if (isForgotten(record, flushStamp)) return emptyRecord;
+export function withoutFlushed(record: Record, flushStamp: Timestamp): Record {
+  if (isFullyFlushed(record, flushStamp)) return emptyRecord;
   if (record.siblings.every(({ order }) => order > flushStamp)) return record;
   return { vv: record.vv, siblings: record.siblings.filter(({ order }) => order > flushStamp) };
 }
@@ -88,7 +88,7 @@ export function withoutFlushed(record: Record, flushStamp: Stamp): Record {
  * True if the flush timestamp covers every write that the record has seen. A replica can then drop
  * the record, because another replica's copy cannot resurrect anything.
  */
-export function isForgotten({ vv, siblings }: Record, flushStamp: Stamp): boolean {
+export function isFullyFlushed({ vv, siblings }: Record, flushStamp: Timestamp): boolean {
   return (
     flushStamp !== 0 &&
     vv.every(({ stamp }) => stamp <= flushStamp) &&

@@ -9,11 +9,11 @@ import { readLatin1 } from '../../base/bytes.ts';
 import type { Element } from './ordering.ts';
 
 /** A chunk of this size takes a few milliseconds to decode. */
-const usualBytes = 64 * 1024;
+const targetChunkBytes = 64 * 1024;
 
-export class CrateWriter {
+export class ChunkWriter {
   readonly #kind: number;
-  #crates: Buffer[] = [];
+  #chunks: Buffer[] = [];
   #text = '';
 
   /** `kind` is the stored code of the collection type. */
@@ -22,19 +22,19 @@ export class CrateWriter {
   }
 
   /** Number of completed chunks that `take` would return. */
-  get ready(): number {
-    return this.#crates.length;
+  get readyCount(): number {
+    return this.#chunks.length;
   }
 
   take(): readonly Buffer[] {
-    const crates = this.#crates;
-    this.#crates = [];
-    return crates;
+    const chunks = this.#chunks;
+    this.#chunks = [];
+    return chunks;
   }
 
   add(name: string, value: string): void {
     this.#text += varintText(name.length) + varintText(value.length) + name + value;
-    if (this.#text.length >= usualBytes) this.#close();
+    if (this.#text.length >= targetChunkBytes) this.#close();
   }
 
   /** Completes the final, possibly partial, chunk. */
@@ -43,37 +43,37 @@ export class CrateWriter {
   }
 
   #close(): void {
-    const crate = Buffer.allocUnsafeSlow(1 + this.#text.length);
-    crate[0] = this.#kind;
-    crate.write(this.#text, 1, 'latin1');
-    this.#crates.push(crate);
+    const chunk = Buffer.allocUnsafeSlow(1 + this.#text.length);
+    chunk[0] = this.#kind;
+    chunk.write(this.#text, 1, 'latin1');
+    this.#chunks.push(chunk);
     this.#text = '';
   }
 }
 
-export function kindOf(crate: Buffer): number {
-  return crate[0] as number;
+export function chunkKind(chunk: Buffer): number {
+  return chunk[0] as number;
 }
 
 /** Yields the name and value of each element in a chunk. */
-export function* elementsIn(crate: Buffer): Generator<Pick<Element, 'name' | 'value'>> {
+export function* decodeChunk(chunk: Buffer): Generator<Pick<Element, 'name' | 'value'>> {
   let at = 1;
   const length = (): number => {
     let value = 0;
     for (let scale = 1; ; scale *= 128) {
-      const byte = crate[at] as number;
+      const byte = chunk[at] as number;
       at += 1;
       value += (byte & 127) * scale;
       if (byte < 128) return value;
     }
   };
-  while (at < crate.length) {
+  while (at < chunk.length) {
     const nameBytes = length();
     const valueBytes = length();
-    const middle = at + nameBytes;
-    const name = readLatin1(crate, at, middle);
-    at = middle + valueBytes;
-    yield { name, value: readLatin1(crate, middle, at) };
+    const valueStart = at + nameBytes;
+    const name = readLatin1(chunk, at, valueStart);
+    at = valueStart + valueBytes;
+    yield { name, value: readLatin1(chunk, valueStart, at) };
   }
 }
 

@@ -1,5 +1,5 @@
 /** Hashes an element name. `seed` is secret, so clients cannot craft collisions. */
-export function hashOf(name: string, seed: number): number {
+export function hashElementName(name: string, seed: number): number {
   let hash = seed;
   for (let at = 0; at < name.length; at += 1) {
     hash = Math.imul(hash ^ name.charCodeAt(at), 0x5bd1e995);

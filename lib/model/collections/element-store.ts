@@ -2,7 +2,7 @@
  * In-memory storage for a collection's elements: a map of objects for small collections, or byte
  * slabs for large ones. `T` is a handle to a stored element.
  */
-import type { Element, Order, Ordering } from './ordering.ts';
+import type { Element, ElementOrder, Ordering } from './ordering.ts';
 
 export interface ElementStore<T> extends Iterable<T> {
   readonly size: number;
@@ -16,14 +16,14 @@ export interface ElementStore<T> extends Iterable<T> {
   read(item: T): Element;
   /** Adds an element whose name must not exist yet. The store may retain the object. */
   add(element: Element): T;
-  change(item: T, value: string): void;
+  update(item: T, value: string): void;
   remove(item: T): void;
-  ordering(order: Order): Ordering<T>;
+  ordering(order: ElementOrder): Ordering<T>;
   /** Returns the elements whose hashes are in [from, to). */
-  within(from: number, to: number): readonly Element[];
+  inHashRange(from: number, to: number): readonly Element[];
   /**
    * Returns up to `count` distinct elements, chosen uniformly at random. `randomBelow` must return
    * a random integer in [0, limit).
    */
-  sample(count: number, below: (limit: number) => number): readonly Element[];
+  sample(count: number, randomBelow: (limit: number) => number): readonly Element[];
 }

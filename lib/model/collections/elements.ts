@@ -6,22 +6,22 @@
  * first use and maintained from then on.
  */
 import { maxHashedChars } from '../../base/hashable.ts';
-import { hashOf } from './element-hash.ts';
+import { hashElementName } from './element-hash.ts';
 import type { ElementStore } from './element-store.ts';
 import { MapStore } from './map-store.ts';
-import type { Element, Order } from './ordering.ts';
-import { Ranked } from './ranked.ts';
+import type { Element, ElementOrder } from './ordering.ts';
+import { RankIndex } from './ranked.ts';
 import { SlabStore } from './slab-store.ts';
 
 /**
  * A collection moves to slabs above this many elements, and back to a map below one eighth of it.
  */
-const usualMapMax = 4096;
+const defaultMaxMapSize = 4096;
 /** Lower threshold that applies once a name has been too long for a `Map` to hash. */
-const unhashedMapMax = 64;
+const maxMapSizeWithLongNames = 64;
 
 /** A slab store is rebuilt when it shrinks below this fraction of its peak size. */
-const shrunkTo = 1 / 64;
+const shrinkRatio = 1 / 64;
 
 /**
  * Approximate memory used by a sorted index over a `MapStore`. A `SlabStore` accounts for its own
@@ -30,34 +30,34 @@ const shrunkTo = 1 / 64;
 const orderBaseBytes = 1500;
 const orderItemBytes = 24;
 
-const hashes = 2 ** 32;
+const hashSpace = 2 ** 32;
 
 /**
  * Maximum number of changed names that a watcher tracks. Beyond this, it must examine every
  * element.
  */
-export const changedMax = 5000;
+export const maxTrackedChanges = 5000;
 
 export class Elements {
   readonly #seed: number;
-  #mapMax: number;
+  #maxMapSize: number;
   #store: ElementStore<unknown> = new MapStore();
   #isInSlabs = false;
-  #mostInStore = 0;
-  #serials = 0;
-  #orders: { [order in Order]?: Ranked } = {};
+  #peakSize = 0;
+  #nextSerial = 0;
+  #indexByOrder: { [order in ElementOrder]?: RankIndex } = {};
   /** The same indexes as an array, for updates that touch all of them. */
-  #kept: readonly Ranked[] = [];
+  #indexes: readonly RankIndex[] = [];
   /** Caches the last lookup, because most updates directly follow a lookup of the same name. */
   #lastName: string | undefined;
   #lastItem: unknown;
   /** Sets that collect the names of changed elements; see `watch`. */
-  #watching: readonly Set<string>[] = [];
+  #watchers: readonly Set<string>[] = [];
 
   /** `seed` is the secret seed for hashing element names. */
-  constructor(seed = 0, mapMax = usualMapMax) {
+  constructor(seed = 0, maxMapSize = defaultMaxMapSize) {
     this.#seed = seed;
-    this.#mapMax = mapMax;
+    this.#maxMapSize = maxMapSize;
   }
 
   get size(): number {
@@ -67,7 +67,7 @@ export class Elements {
   /** Approximate memory usage in bytes. */
   get bytes(): number {
     const orderBytes = this.#isInSlabs ? 0 : orderBaseBytes + this.size * orderItemBytes;
-    return this.#store.bytes + this.#kept.length * orderBytes;
+    return this.#store.bytes + this.#indexes.length * orderBytes;
   }
 
   has(name: string): boolean {
@@ -88,10 +88,10 @@ export class Elements {
     }
     const before = store.valueOf(item);
     if (before === value) return before;
-    if (this.#watching.length > 0) this.#note(name);
-    const byValue = this.#orders.value;
+    if (this.#watchers.length > 0) this.#recordChange(name);
+    const byValue = this.#indexByOrder.value;
     byValue?.remove(item, { name, value: before, hash: 0 });
-    store.change(item, value);
+    store.update(item, value);
     byValue?.add(item, { name, value, hash: 0 });
     return before;
   }
@@ -100,14 +100,15 @@ export class Elements {
    * Like `set`, for a name known to be absent. Pass `serial` to restore an element to its original
    * position.
    */
-  add(name: string, value: string, serial: number = this.#serials++): void {
-    if (this.#watching.length > 0) this.#note(name);
-    if (name.length > maxHashedChars) this.#mapMax = Math.min(this.#mapMax, unhashedMapMax);
-    if (!this.#isInSlabs && this.size >= this.#mapMax) this.#changeStore(true);
-    const element = { name, value, hash: hashOf(name, this.#seed), serial };
+  add(name: string, value: string, serial: number = this.#nextSerial++): void {
+    if (this.#watchers.length > 0) this.#recordChange(name);
+    if (name.length > maxHashedChars)
+      this.#maxMapSize = Math.min(this.#maxMapSize, maxMapSizeWithLongNames);
+    if (!this.#isInSlabs && this.size >= this.#maxMapSize) this.#rebuildStore(true);
+    const element = { name, value, hash: hashElementName(name, this.#seed), serial };
     const item = this.#store.add(element);
     this.#lastName = undefined;
-    for (const order of this.#kept) order.add(item, element);
+    for (const order of this.#indexes) order.add(item, element);
   }
 
   /** Removes an element and returns its value, or undefined if it did not exist. */
@@ -126,16 +127,16 @@ export class Elements {
     const store = this.#store;
     const item = this.#find(name);
     if (item === undefined) return undefined;
-    if (this.#watching.length > 0) this.#note(name);
+    if (this.#watchers.length > 0) this.#recordChange(name);
     const element = store.read(item);
-    this.#mostInStore = Math.max(this.#mostInStore, store.size);
-    for (const order of this.#kept) order.remove(item, element);
+    this.#peakSize = Math.max(this.#peakSize, store.size);
+    for (const order of this.#indexes) order.remove(item, element);
     store.remove(item);
     this.#lastName = undefined;
     // Rebuild a sparse store: random sampling slows down, and its memory is only freed by replacing
     // it.
-    const fewest = Math.max(this.#mapMax / 8, Math.floor(this.#mostInStore * shrunkTo));
-    if (this.#isInSlabs && this.size < fewest) this.#changeStore(this.size >= this.#mapMax);
+    const minSize = Math.max(this.#maxMapSize / 8, Math.floor(this.#peakSize * shrinkRatio));
+    if (this.#isInSlabs && this.size < minSize) this.#rebuildStore(this.size >= this.#maxMapSize);
     return element;
   }
 
@@ -144,17 +145,17 @@ export class Elements {
    * `maxTrackedChanges`.
    */
   watch(changed: Set<string>): void {
-    this.#watching = [...this.#watching, changed];
+    this.#watchers = [...this.#watchers, changed];
   }
 
   unwatch(changed: Set<string>): void {
-    this.#watching = this.#watching.filter((one) => one !== changed);
+    this.#watchers = this.#watchers.filter((watcher) => watcher !== changed);
   }
 
-  #note(name: string): void {
-    for (const changed of this.#watching) {
+  #recordChange(name: string): void {
+    for (const changed of this.#watchers) {
       changed.add(name);
-      if (changed.size > changedMax) this.unwatch(changed);
+      if (changed.size > maxTrackedChanges) this.unwatch(changed);
     }
   }
 
@@ -172,47 +173,47 @@ export class Elements {
    * other changes.
    */
   page(from: number, count: number): { readonly next: number; readonly page: readonly Element[] } {
-    const width = Math.ceil((hashes * count) / this.size);
+    const width = Math.ceil((hashSpace * count) / this.size);
     let page: readonly Element[] = [];
     let next = from;
-    while (page.length === 0 && next < hashes) {
+    while (page.length === 0 && next < hashSpace) {
       const start = next;
-      next = Math.min(start + width, hashes);
-      page = this.#store.within(start, next);
+      next = Math.min(start + width, hashSpace);
+      page = this.#store.inHashRange(start, next);
     }
-    return { next: next < hashes ? next : 0, page };
+    return { next: next < hashSpace ? next : 0, page };
   }
 
-  isRanked(order: Order): boolean {
-    return this.#orders[order] !== undefined;
+  hasIndex(order: ElementOrder): boolean {
+    return this.#indexByOrder[order] !== undefined;
   }
 
   /**
    * Returns the sorted index for `order`, building it if necessary. The result is valid until the
    * next modification.
    */
-  ranked(order: Order): Ranked {
-    const known = this.#orders[order];
-    if (known !== undefined) return known;
-    for (const _ of this.rank(order));
-    return this.#orders[order] as Ranked;
+  ranked(order: ElementOrder): RankIndex {
+    const existing = this.#indexByOrder[order];
+    if (existing !== undefined) return existing;
+    for (const _ of this.buildIndex(order));
+    return this.#indexByOrder[order] as RankIndex;
   }
 
   /**
    * Builds a sorted index incrementally. The collection must not change until the generator
    * finishes.
    */
-  *rank(order: Order): Generator<void> {
-    this.#orders[order] = yield* Ranked.of(this.#store.ordering(order), this.#store);
-    this.#kept = Object.values(this.#orders);
+  *buildIndex(order: ElementOrder): Generator<void> {
+    this.#indexByOrder[order] = yield* RankIndex.build(this.#store.ordering(order), this.#store);
+    this.#indexes = Object.values(this.#indexByOrder);
   }
 
   /**
    * Returns up to `count` distinct elements, chosen uniformly at random. `randomBelow` must return
    * a random integer in [0, limit).
    */
-  sample(count: number, below: (limit: number) => number): readonly Element[] {
-    return this.#store.sample(count, below);
+  sample(count: number, randomBelow: (limit: number) => number): readonly Element[] {
+    return this.#store.sample(count, randomBelow);
   }
 
   *[Symbol.iterator](): IterableIterator<Element> {
@@ -220,16 +221,16 @@ export class Elements {
     for (const item of store) yield store.read(item);
   }
 
-  #changeStore(isInSlabs: boolean): void {
+  #rebuildStore(isInSlabs: boolean): void {
     const elements = [...this];
     this.#isInSlabs = isInSlabs;
-    this.#mostInStore = 0;
+    this.#peakSize = 0;
     this.#store = this.#isInSlabs ? new SlabStore(this.#seed) : new MapStore();
     for (const { name, value, hash } of elements) {
-      this.#store.add({ name, value, hash, serial: this.#serials++ });
+      this.#store.add({ name, value, hash, serial: this.#nextSerial++ });
     }
-    this.#orders = {};
-    this.#kept = [];
+    this.#indexByOrder = {};
+    this.#indexes = [];
     this.#lastName = undefined;
   }
 }

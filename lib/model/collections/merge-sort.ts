@@ -5,30 +5,30 @@
 type Compare = (a: number, b: number) => number;
 
 /** Number of values merged or numerically sorted per step. */
-const sortedAtOnce = 8192;
+const numericStepSize = 8192;
 /**
  * Number of values sorted per step with a comparator, which is slower. A run of this length needs
  * about ten comparisons per value.
  */
-const comparedAtOnce = 1024;
+const comparatorStepSize = 1024;
 
 /**
  * Sorts by `compare`, or numerically if it is omitted. The result may be the input array itself.
  */
-export function* sortedNumbers(
+export function* mergeSortNumbers(
   numbers: Float64Array<ArrayBuffer>,
   compare?: Compare,
 ): Generator<void, Float64Array<ArrayBuffer>> {
-  const pieceLength = compare === undefined ? sortedAtOnce : comparedAtOnce;
-  for (let from = 0; from < numbers.length; from += pieceLength) {
-    numbers.subarray(from, from + pieceLength).sort(compare);
+  const initialRunLength = compare === undefined ? numericStepSize : comparatorStepSize;
+  for (let from = 0; from < numbers.length; from += initialRunLength) {
+    numbers.subarray(from, from + initialRunLength).sort(compare);
     yield;
   }
   let source = numbers;
-  let target = new Float64Array(numbers.length > pieceLength ? numbers.length : 0);
-  for (let piece = pieceLength; piece < numbers.length; piece *= 2) {
-    for (let from = 0; from < numbers.length; from += 2 * piece) {
-      yield* merge(source, target, from, piece, compare);
+  let target = new Float64Array(numbers.length > initialRunLength ? numbers.length : 0);
+  for (let runLength = initialRunLength; runLength < numbers.length; runLength *= 2) {
+    for (let from = 0; from < numbers.length; from += 2 * runLength) {
+      yield* merge(source, target, from, runLength, compare);
     }
     [source, target] = [target, source];
   }
@@ -40,11 +40,11 @@ function* merge(
   source: Float64Array,
   target: Float64Array,
   from: number,
-  piece: number,
+  runLength: number,
   compare: Compare = (a, b) => a - b,
 ): Generator<void> {
-  const middle = Math.min(from + piece, source.length);
-  const end = Math.min(middle + piece, source.length);
+  const middle = Math.min(from + runLength, source.length);
+  const end = Math.min(middle + runLength, source.length);
   if (middle === end || compare(source[middle - 1] as number, source[middle] as number) <= 0) {
     target.set(source.subarray(from, end), from);
     yield;
@@ -54,7 +54,7 @@ function* merge(
   let right = middle;
   for (let stop = from; stop < end; ) {
     const start = stop;
-    stop = Math.min(stop + sortedAtOnce, end);
+    stop = Math.min(stop + numericStepSize, end);
     for (let at = start; at < stop; at += 1) {
       const isLeft =
         left < middle &&

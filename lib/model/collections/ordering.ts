@@ -19,7 +19,7 @@ export interface Element {
   readonly serial?: number;
 }
 
-export type Order = 'name' | 'value';
+export type ElementOrder = 'name' | 'value';
 
 /** Comparison and access functions for one sort order. `T` is a handle to a stored element. */
 export interface Ordering<T> {
@@ -36,21 +36,22 @@ export interface Ordering<T> {
   /** Tests the item's value without materializing the element. */
   hasValue(item: T, value: string): boolean;
   /** Loads the memory that `read` will access into the CPU cache (base/prefetch.ts). */
-  fetch(items: readonly T[]): void;
+  prefetch(items: readonly T[]): void;
 }
 
-export function compareTexts(a: string, b: string): number {
+export function compareStrings(a: string, b: string): number {
   return a < b ? -1 : a === b ? 0 : 1;
 }
 
-export const prefixes: { readonly [order in Order]: (element: Element) => number } = {
-  name: ({ name }) => firstBits(name),
-  value: ({ value }) => firstBits(value),
-};
+export const sortPrefixByOrder: { readonly [order in ElementOrder]: (element: Element) => number } =
+  {
+    name: ({ name }) => sortPrefix(name),
+    value: ({ value }) => sortPrefix(value),
+  };
 
 /** Returns the first 53 bits of the string, the most that a double holds exactly. */
-function firstBits(text: string): number {
-  return bitsOf(
+function sortPrefix(text: string): number {
+  return packPrefix(
     codeAt(text, 0),
     codeAt(text, 1),
     codeAt(text, 2),
@@ -66,12 +67,12 @@ function codeAt(text: string, at: number): number {
 }
 
 /** Like `sortPrefix`, for a range of a buffer. */
-export function firstBitsIn(bytes: Buffer, start: number, end: number): number {
+export function sortPrefixOfBytes(bytes: Buffer, start: number, end: number): number {
   const byteAt = (at: number): number => (start + at < end ? (bytes[start + at] as number) : 0);
-  return bitsOf(byteAt(0), byteAt(1), byteAt(2), byteAt(3), byteAt(4), byteAt(5), byteAt(6));
+  return packPrefix(byteAt(0), byteAt(1), byteAt(2), byteAt(3), byteAt(4), byteAt(5), byteAt(6));
 }
 
-function bitsOf(
+function packPrefix(
   a: number,
   b: number,
   c: number,

@@ -15,59 +15,60 @@
  */
 import { allocPooled, mapKey, timestampBytes, writeTimestamp, writeU48 } from '../../base/bytes.ts';
 
-const stepBytes = timestampBytes + 6;
+const segmentBytes = timestampBytes + 6;
 /** Upper bound on the absolute value of a segment number. */
-const numberMax = 2 ** 52;
+const maxNumber = 2 ** 52;
 /** Positions run ahead of the clock only if a node pushes more than 256 items per millisecond. */
 const numbersPerMs = 256;
 /** Preferred gap between an inserted item and its neighbour. */
-const distance = 2 ** 20;
+const insertGap = 2 ** 20;
 
 /**
  * Returns the position for an item pushed at the tail. `last` is undefined if the list is empty.
  */
-export function positionAfter(last: string | undefined, nowMs: number, mark: number): string {
+export function positionAfter(last: string | undefined, nowMs: number, nonce: number): string {
   const now = nowMs * numbersPerMs;
-  return step(last === undefined ? now : Math.max(now, numberAt(last, 0) + 1), mark);
+  return encodeSegment(last === undefined ? now : Math.max(now, numberAt(last, 0) + 1), nonce);
 }
 
 /** Assigns positions to the items of a new list, calling `nonce` once per item. */
-export function* itemsFrom(
+export function* assignListPositions(
   items: readonly string[],
   nowMs: number,
-  mark: () => number,
+  nonce: () => number,
 ): Generator<readonly [position: string, item: string]> {
   let last: string | undefined;
   for (const item of items) {
-    last = positionAfter(last, nowMs, mark());
+    last = positionAfter(last, nowMs, nonce());
     yield [last, item];
   }
 }
 
 /** Returns the position for an item pushed at the head. */
-export function positionBefore(first: string | undefined, nowMs: number, mark: number): string {
+export function positionBefore(first: string | undefined, nowMs: number, nonce: number): string {
   const now = -nowMs * numbersPerMs;
-  return step(first === undefined ? now : Math.min(now, numberAt(first, 0) - 1), mark);
+  return encodeSegment(first === undefined ? now : Math.min(now, numberAt(first, 0) - 1), nonce);
 }
 
 /** Returns a position that sorts strictly between `left` and `right`, which must differ. */
-export function positionBetween(left: string, right: string, mark: number): string {
+export function positionBetween(left: string, right: string, nonce: number): string {
   let at = 0;
-  while (left.length > at && left.startsWith(right.slice(at, at + stepBytes), at)) at += stepBytes;
+  while (left.length > at && left.startsWith(right.slice(at, at + segmentBytes), at))
+    at += segmentBytes;
   const path = left.slice(0, at);
   const to = numberAt(right, at);
-  if (left.length === at) return path + step(to - distance, mark);
+  if (left.length === at) return path + encodeSegment(to - insertGap, nonce);
   const from = numberAt(left, at);
   const free = Math.floor((to - from) / 2);
-  if (free > 0) return path + step(from + Math.min(free, distance), mark);
-  const next = at + stepBytes;
-  const number = left.length === next ? 0 : numberAt(left, next) + distance;
-  return left.slice(0, next) + step(number, mark);
+  if (free > 0) return path + encodeSegment(from + Math.min(free, insertGap), nonce);
+  const next = at + segmentBytes;
+  const number = left.length === next ? 0 : numberAt(left, next) + insertGap;
+  return left.slice(0, next) + encodeSegment(number, nonce);
 }
 
-function step(number: number, mark: number): string {
-  const bytes = allocPooled(stepBytes);
-  writeU48(bytes, mark, writeTimestamp(bytes, number + numberMax, 0));
+function encodeSegment(number: number, nonce: number): string {
+  const bytes = allocPooled(segmentBytes);
+  writeU48(bytes, nonce, writeTimestamp(bytes, number + maxNumber, 0));
   return mapKey(bytes);
 }
 
@@ -76,5 +77,5 @@ function numberAt(position: string, at: number): number {
   for (let next = at; next < at + timestampBytes; next += 1) {
     number = number * 256 + position.charCodeAt(next);
   }
-  return number - numberMax;
+  return number - maxNumber;
 }

@@ -4,7 +4,7 @@
  */
 import type { Element } from './ordering.ts';
 
-export class Sampler {
+export class ElementSampler {
   readonly #elements: Element[];
 
   constructor(elements: Iterable<Element>) {
@@ -26,16 +26,16 @@ export class Sampler {
    */
   sample(
     count: number,
-    below: (limit: number) => number,
-    isThere: (element: Element) => boolean,
+    randomBelow: (limit: number) => number,
+    isLive: (element: Element) => boolean,
   ): readonly Element[] {
     const elements = this.#elements;
     // Partial Fisher-Yates shuffle: drawn elements move to the front.
     let drawn = 0;
     while (drawn < count && drawn < elements.length) {
-      const at = drawn + below(elements.length - drawn);
+      const at = drawn + randomBelow(elements.length - drawn);
       const element = elements[at] as Element;
-      if (isThere(element)) {
+      if (isLive(element)) {
         elements[at] = elements[drawn] as Element;
         elements[drawn] = element;
         drawn += 1;

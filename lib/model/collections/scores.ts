@@ -12,19 +12,19 @@ const bytes = Buffer.alloc(8);
 const signBit = 0x80;
 
 /** Normalizes -0 to 0, which is the same score. `score` must not be NaN. */
-export function valueOfScore(score: number): string {
+export function encodeScore(score: number): string {
   bytes.writeDoubleBE(score + 0);
-  turn(byteAt(0) >= signBit);
+  flipBits(byteAt(0) >= signBit);
   return readLatin1(bytes, 0, bytes.length);
 }
 
-export function scoreOfValue(value: string): number {
+export function decodeScore(value: string): number {
   for (let at = 0; at < bytes.length; at += 1) bytes[at] = value.charCodeAt(at);
-  turn(byteAt(0) < signBit);
+  flipBits(byteAt(0) < signBit);
   return bytes.readDoubleBE();
 }
 
-function turn(isNegative: boolean): void {
+function flipBits(isNegative: boolean): void {
   if (isNegative) for (let at = 0; at < bytes.length; at += 1) bytes[at] = ~byteAt(at);
   else bytes[0] = byteAt(0) ^ signBit;
 }

@@ -5,176 +5,184 @@
  */
 import { OffsetIndex } from '../../base/place-index.ts';
 import { consumePrefetched } from '../../base/prefetch.ts';
-import { hashOf } from './element-hash.ts';
+import { hashElementName } from './element-hash.ts';
 import type { ElementStore } from './element-store.ts';
-import { type Element, firstBitsIn, type Order, type Ordering, prefixes } from './ordering.ts';
-import { Slabs } from './slabs.ts';
+import {
+  type Element,
+  type ElementOrder,
+  type Ordering,
+  sortPrefixByOrder,
+  sortPrefixOfBytes,
+} from './ordering.ts';
+import { SlabAllocator } from './slabs.ts';
 
 /** The hash index is sharded by the top bits of the hash, so that no single resize takes long. */
 const indexShift = 24;
 const indexCount = 2 ** (32 - indexShift);
 const indexHashes = 2 ** indexShift;
-const firstPairs = 32;
+const initialIndexCapacity = 32;
 /** Approximate memory per element for its hash index entry, ID and sorted index entry. */
 const overheadBytes = 50;
-const firstNumbers = 4096;
-const nowhere = 2 ** 32 - 1;
-const lastBytesMax = 4096;
+const initialIdCapacity = 4096;
+const noAddress = 2 ** 32 - 1;
+const maxCachedBytes = 4096;
 
 export class SlabStore implements ElementStore<number> {
   readonly #seed: number;
-  readonly #slabs: Slabs;
-  readonly #indexes = Array.from({ length: indexCount }, () => new OffsetIndex(firstPairs));
+  readonly #slabs: SlabAllocator;
+  readonly #indexes = Array.from(
+    { length: indexCount },
+    () => new OffsetIndex(initialIndexCapacity),
+  );
   /** Slab address of each element, indexed by ID. */
-  #places = new Uint32Array(firstNumbers);
+  #addresses = new Uint32Array(initialIdCapacity);
   /** Number of IDs allocated so far, including freed ones. */
-  #numbers = 0;
-  readonly #freeNumbers: number[] = [];
+  #idCount = 0;
+  readonly #freeIds: number[] = [];
   /**
    * Caches the last element read or added, if it is small. A pop removes it next, and a push
    * derives the next position from it.
    */
   #last: Element | undefined;
-  #lastNumber = -1;
+  #lastId = -1;
 
   /** `seed` is the seed for hashing element names. */
   constructor(seed: number) {
     this.#seed = seed;
-    this.#slabs = new Slabs({
-      isAt: (number, place) => this.#places[number] === place,
-      moved: (number, hash, from, to) => this.#move(number, hash, from, to),
+    this.#slabs = new SlabAllocator({
+      isAt: (id, address) => this.#addresses[id] === address,
+      onMove: (id, hash, from, to) => this.#move(id, hash, from, to),
     });
   }
 
   get size(): number {
-    return this.#numbers - this.#freeNumbers.length;
+    return this.#idCount - this.#freeIds.length;
   }
 
   get bytes(): number {
-    return this.#slabs.bytes + this.#numbers * overheadBytes;
+    return this.#slabs.bytes + this.#idCount * overheadBytes;
   }
 
   find(name: string): number | undefined {
-    if (this.#last?.name === name) return this.#lastNumber;
-    const place = this.#placeOf(name);
-    return place < 0 ? undefined : this.#slabs.numberAt(place);
+    if (this.#last?.name === name) return this.#lastId;
+    const address = this.#findAddress(name);
+    return address < 0 ? undefined : this.#slabs.idAt(address);
   }
 
   get(name: string): string | undefined {
-    const place = this.#placeOf(name);
-    return place < 0 ? undefined : this.#slabs.valueAt(place);
+    const address = this.#findAddress(name);
+    return address < 0 ? undefined : this.#slabs.valueAt(address);
   }
 
-  valueOf(number: number): string {
-    return this.#slabs.valueAt(this.#places[number] as number);
+  valueOf(id: number): string {
+    return this.#slabs.valueAt(this.#addresses[id] as number);
   }
 
-  read(number: number): Element {
-    if (this.#last !== undefined && number === this.#lastNumber) return this.#last;
-    return this.#remember(number, this.#slabs.read(this.#places[number] as number));
+  read(id: number): Element {
+    if (this.#last !== undefined && id === this.#lastId) return this.#last;
+    return this.#cacheLast(id, this.#slabs.read(this.#addresses[id] as number));
   }
 
-  #remember(number: number, element: Element): Element {
-    this.#last = element.name.length + element.value.length > lastBytesMax ? undefined : element;
-    this.#lastNumber = number;
+  #cacheLast(id: number, element: Element): Element {
+    this.#last = element.name.length + element.value.length > maxCachedBytes ? undefined : element;
+    this.#lastId = id;
     return element;
   }
 
   add(element: Element): number {
-    const number = this.#freeNumbers.pop() ?? this.#numbers++;
-    if (number === this.#places.length) {
-      const longer = new Uint32Array(2 * number);
-      longer.set(this.#places);
-      this.#places = longer;
+    const id = this.#freeIds.pop() ?? this.#idCount++;
+    if (id === this.#addresses.length) {
+      const longer = new Uint32Array(2 * id);
+      longer.set(this.#addresses);
+      this.#addresses = longer;
     }
-    const place = this.#slabs.put(number, element);
-    this.#places[number] = place;
-    this.#indexOf(element.hash).insert(element.hash, place);
-    this.#slabs.tidy();
-    this.#remember(number, element);
-    return number;
+    const address = this.#slabs.put(id, element);
+    this.#addresses[id] = address;
+    this.#indexOf(element.hash).insert(element.hash, address);
+    this.#slabs.compact();
+    this.#cacheLast(id, element);
+    return id;
   }
 
-  change(number: number, value: string): void {
+  update(id: number, value: string): void {
     this.#last = undefined;
-    const place = this.#places[number] as number;
-    if (this.#slabs.replaceValue(place, value)) return;
-    const element = { ...this.#slabs.read(place), value };
-    this.#move(number, element.hash, place, this.#slabs.put(number, element));
-    this.#slabs.free(place);
-    this.#slabs.tidy();
+    const address = this.#addresses[id] as number;
+    if (this.#slabs.replaceValue(address, value)) return;
+    const element = { ...this.#slabs.read(address), value };
+    this.#move(id, element.hash, address, this.#slabs.put(id, element));
+    this.#slabs.free(address);
+    this.#slabs.compact();
   }
 
-  remove(number: number): void {
+  remove(id: number): void {
     this.#last = undefined;
-    const place = this.#places[number] as number;
-    const hash = this.#slabs.hashAt(place);
+    const address = this.#addresses[id] as number;
+    const hash = this.#slabs.hashAt(address);
     const index = this.#indexOf(hash);
-    index.removeAt(index.cellOf(hash, place));
-    this.#places[number] = nowhere;
-    this.#freeNumbers.push(number);
-    this.#slabs.free(place);
-    this.#slabs.tidy();
+    index.removeAt(index.cellOf(hash, address));
+    this.#addresses[id] = noAddress;
+    this.#freeIds.push(id);
+    this.#slabs.free(address);
+    this.#slabs.compact();
   }
 
-  ordering(order: Order): Ordering<number> {
-    const placeOf = (number: number): number => this.#places[number] as number;
+  ordering(order: ElementOrder): Ordering<number> {
+    const addressOf = (id: number): number => this.#addresses[id] as number;
     const slabs = this.#slabs;
-    const compareNames = (number: number, { name }: Element): number =>
-      slabs.compare(placeOf(number), 'name', name);
+    const compareNames = (id: number, { name }: Element): number =>
+      slabs.compare(addressOf(id), 'name', name);
     const common = {
-      prefixOf: prefixes[order],
-      read: (number: number) => this.read(number),
-      hasValue: (number: number, value: string) => slabs.hasValue(placeOf(number), value),
-      fetch: (numbers: readonly number[]) => this.#fetch(numbers),
+      prefixOf: sortPrefixByOrder[order],
+      read: (id: number) => this.read(id),
+      hasValue: (id: number, value: string) => slabs.hasValue(addressOf(id), value),
+      prefetch: (ids: readonly number[]) => this.#prefetch(ids),
     };
     return {
       ...common,
-      prefixAt: (number) => slabs.look(placeOf(number), order, firstBitsIn),
+      prefixAt: (id) => slabs.withBytes(addressOf(id), order, sortPrefixOfBytes),
       compare:
         order === 'name'
           ? compareNames
-          : (number, element) =>
-              slabs.compare(placeOf(number), 'value', element.value) ||
-              compareNames(number, element),
+          : (id, element) =>
+              slabs.compare(addressOf(id), 'value', element.value) || compareNames(id, element),
     };
   }
 
-  within(from: number, to: number): readonly Element[] {
+  inHashRange(from: number, to: number): readonly Element[] {
     const found: Element[] = [];
     for (let at = from >>> indexShift; at < indexCount && at * indexHashes < to; at += 1) {
-      for (const place of (this.#indexes[at] as OffsetIndex).inHashRange(from, to)) {
-        found.push(this.#slabs.read(place));
+      for (const address of (this.#indexes[at] as OffsetIndex).inHashRange(from, to)) {
+        found.push(this.#slabs.read(address));
       }
     }
     return found;
   }
 
-  sample(count: number, below: (limit: number) => number): readonly Element[] {
+  sample(count: number, randomBelow: (limit: number) => number): readonly Element[] {
     const { size } = this;
     if (count * 2 > size)
-      return shuffled([...this], count, below).map((number) => this.read(number));
+      return partialShuffle([...this], count, randomBelow).map((id) => this.read(id));
     const drawn = new Set<number>();
     while (drawn.size < count) {
-      const number = below(this.#numbers);
-      if (this.#places[number] !== nowhere) drawn.add(number);
+      const id = randomBelow(this.#idCount);
+      if (this.#addresses[id] !== noAddress) drawn.add(id);
     }
-    return Array.from(drawn, (number) => this.read(number));
+    return Array.from(drawn, (id) => this.read(id));
   }
 
   *[Symbol.iterator](): IterableIterator<number> {
-    for (let number = 0; number < this.#numbers; number += 1) {
-      if (this.#places[number] !== nowhere) yield number;
+    for (let id = 0; id < this.#idCount; id += 1) {
+      if (this.#addresses[id] !== noAddress) yield id;
     }
   }
 
   /** Returns the slab address of the named element, or -1 if it does not exist. */
-  #placeOf(name: string): number {
-    const hash = hashOf(name, this.#seed);
+  #findAddress(name: string): number {
+    const hash = hashElementName(name, this.#seed);
     const index = this.#indexOf(hash);
     for (let cell = index.first(hash); cell >= 0; cell = index.next(cell, hash)) {
-      const place = index.offsetAt(cell);
-      if (this.#slabs.isNamed(place, name)) return place;
+      const address = index.offsetAt(cell);
+      if (this.#slabs.hasName(address, name)) return address;
     }
     return -1;
   }
@@ -183,26 +191,30 @@ export class SlabStore implements ElementStore<number> {
     return this.#indexes[hash >>> indexShift] as OffsetIndex;
   }
 
-  #move(number: number, hash: number, from: number, to: number): void {
+  #move(id: number, hash: number, from: number, to: number): void {
     const index = this.#indexOf(hash);
     index.move(index.cellOf(hash, from), to);
-    this.#places[number] = to;
+    this.#addresses[id] = to;
   }
 
   /** Loads the elements into the CPU cache, since adjacent ranks are scattered in memory. */
-  #fetch(numbers: readonly number[]): void {
+  #prefetch(ids: readonly number[]): void {
     let sum = 0;
-    for (const number of numbers) sum ^= this.#places[number] as number;
+    for (const id of ids) sum ^= this.#addresses[id] as number;
     consumePrefetched(sum);
-    for (const number of numbers) sum ^= this.#slabs.hashAt(this.#places[number] as number);
+    for (const id of ids) sum ^= this.#slabs.hashAt(this.#addresses[id] as number);
     consumePrefetched(sum);
   }
 }
 
 /** Returns up to `count` items in uniformly random order (partial Fisher-Yates shuffle). */
-function shuffled<T>(all: T[], count: number, below: (limit: number) => number): readonly T[] {
+function partialShuffle<T>(
+  all: T[],
+  count: number,
+  randomBelow: (limit: number) => number,
+): readonly T[] {
   for (let at = 0; at < Math.min(count, all.length); at += 1) {
-    const from = at + below(all.length - at);
+    const from = at + randomBelow(all.length - at);
     [all[at], all[from]] = [all[from] as T, all[at] as T];
   }
   return all.slice(0, count);

@@ -11,15 +11,15 @@
  * Invariant: every partition has N distinct owners, with at most `maxPerZone` in any zone.
  */
 import { assert } from '../../base/assert.ts';
-import type { Candidate } from './claim.ts';
-import { faultOfLayout, faultOfMember, type Layout } from './layout.ts';
-import { Levelling } from './levelling.ts';
-import { goalOf, targetsOf } from './loads.ts';
-import { orderPlaces } from './places.ts';
-import { partitionsOf } from './preference-list.ts';
+import type { MemberCandidate } from './claim.ts';
+import { findLayoutProblem, findMemberProblem, type Layout } from './layout.ts';
+import { Rebalancer } from './levelling.ts';
+import { computePartitionTargets, createPlacementGoal } from './loads.ts';
+import { orderOwners } from './places.ts';
+import { countPartitions } from './preference-list.ts';
 
-export type Change =
-  | { readonly kind: 'join'; readonly candidate: Candidate }
+export type MembershipChange =
+  | { readonly kind: 'join'; readonly candidate: MemberCandidate }
   /** The member hands off its partitions and may rejoin later. */
   | { readonly kind: 'leave'; readonly id: string }
   /** The member is removed permanently. */
@@ -28,7 +28,7 @@ export type Change =
    * The member is removed permanently. The candidate inherits its partitions as far as weights,
    * zones and minimal movement allow.
    */
-  | { readonly kind: 'replace'; readonly id: string; readonly candidate: Candidate }
+  | { readonly kind: 'replace'; readonly id: string; readonly candidate: MemberCandidate }
   | { readonly kind: 'weight'; readonly id: string; readonly weight: number };
 
 /**
@@ -41,7 +41,7 @@ interface Transfer {
   readonly to: string;
 }
 
-export interface Plan {
+export interface TransferPlan {
   readonly moves: number;
   /** Minimum number of moves for any layout with the same loads that respects the zone limit. */
   readonly lowerBound: number;
@@ -54,19 +54,23 @@ type Row = readonly number[];
  * Applies the changes in order and returns a single new layout version. `n` is the desired
  * replication factor. Throws a RangeError if a change is invalid.
  */
-export function nextLayout(previous: Layout, changes: readonly Change[], n: number): Layout {
-  const crew = new Crew(previous);
-  for (const change of changes) crew.apply(change);
-  const members = crew.members();
+export function nextLayout(
+  previous: Layout,
+  changes: readonly MembershipChange[],
+  n: number,
+): Layout {
+  const memberSet = new MemberSet(previous);
+  for (const change of changes) memberSet.apply(change);
+  const members = memberSet.members();
   if (members.length === 0) throw new RangeError('the last member cannot leave or be removed');
-  const goal = goalOf(members, previous.partitions, n);
-  const before = rowsBefore(previous, crew.heirs());
-  const targets = targetsOf(goal, heldIn(before, members.length));
-  const stayers = new Set(previous.members);
-  const isStayer = members.map(({ id }) => stayers.has(id));
-  const kept = before.map((row) => row.filter((owner) => isStayer[owner]));
-  const heirs = before.map((row) => row.filter((owner) => !isStayer[owner]));
-  const rows = new Levelling(goal, targets, kept, heirs).run();
+  const goal = createPlacementGoal(members, previous.partitions, n);
+  const before = previousOwners(previous, memberSet.heirs());
+  const targets = computePartitionTargets(goal, countHeld(before, members.length));
+  const previousIds = new Set(previous.members);
+  const wasMember = members.map(({ id }) => previousIds.has(id));
+  const retained = before.map((row) => row.filter((owner) => wasMember[owner]));
+  const heirs = before.map((row) => row.filter((owner) => !wasMember[owner]));
+  const rows = new Rebalancer(goal, targets, retained, heirs).run();
   const layout = {
     version: previous.version + 1,
     n: goal.replicas,
@@ -74,11 +78,11 @@ export function nextLayout(previous: Layout, changes: readonly Change[], n: numb
     members: members.map(({ id }) => id),
     weights: goal.weights,
     zones: members.map(({ zone }) => zone),
-    removed: crew.removed(),
-    owners: Uint16Array.from(orderPlaces(rows, goal, firstsOf(rows, before)).flat()),
+    removed: memberSet.removed(),
+    owners: Uint16Array.from(orderOwners(rows, goal, proposeCoordinators(rows, before)).flat()),
   };
-  const fault = faultOfLayout(layout);
-  assert(fault === undefined, `the new layout is invalid: ${fault}`);
+  const problem = findLayoutProblem(layout);
+  assert(problem === undefined, `the new layout is invalid: ${problem}`);
   return layout;
 }
 
@@ -86,7 +90,7 @@ export function nextLayout(previous: Layout, changes: readonly Change[], n: numb
  * Returns each partition's previous owners, in order, as indexes into the new member list. Departed
  * members are omitted.
  */
-function rowsBefore(previous: Layout, heirs: readonly (number | undefined)[]): readonly Row[] {
+function previousOwners(previous: Layout, heirs: readonly (number | undefined)[]): readonly Row[] {
   return rowsOf(previous).map((row) => row.flatMap((owner) => heirs[owner] ?? []));
 }
 
@@ -96,7 +100,7 @@ function rowsOf({ n, partitions, owners }: Layout): readonly Row[] {
   );
 }
 
-function heldIn(rows: readonly Row[], membersCount: number): readonly number[] {
+function countHeld(rows: readonly Row[], membersCount: number): readonly number[] {
   const held = new Array<number>(membersCount).fill(0);
   for (const row of rows) for (const member of row) held[member] = (held[member] ?? 0) + 1;
   return held;
@@ -106,39 +110,39 @@ function heldIn(rows: readonly Row[], membersCount: number): readonly number[] {
  * Proposes a preferred coordinator for each partition: the previous one if it is still an owner,
  * otherwise a new owner, otherwise any owner.
  */
-function firstsOf(rows: readonly Row[], before: readonly Row[]): Row {
+function proposeCoordinators(rows: readonly Row[], before: readonly Row[]): Row {
   return rows.map((row, partition) => {
     const owners = before[partition] ?? [];
     const first = owners[0];
     if (first !== undefined && row.includes(first)) return first;
-    const taker = row.find((owner) => !owners.includes(owner));
-    return taker ?? row[0] ?? 0;
+    const newOwner = row.find((owner) => !owners.includes(owner));
+    return newOwner ?? row[0] ?? 0;
   });
 }
 
 /** Lists the partition transfers needed to go from one layout to the next. */
-export function planOf(previous: Layout, next: Layout): Plan {
+export function planTransfers(previous: Layout, next: Layout): TransferPlan {
   const indexes = indexesOf(next.members);
   const heirs = previous.members.map((id) => indexes.get(id));
   const nextRows = rowsOf(next);
   const transfers = rowsOf(previous).flatMap((owners, partition): readonly Transfer[] => {
     const row = nextRows[partition] ?? [];
-    const left = owners.filter((owner) => !row.includes(heirs[owner] ?? -1));
-    const came = row.filter((owner) => !owners.some((other) => heirs[other] === owner));
-    return came.map((owner, index) => {
-      const from = previous.members[left[index] ?? -1];
+    const departed = owners.filter((owner) => !row.includes(heirs[owner] ?? -1));
+    const added = row.filter((owner) => !owners.some((other) => heirs[other] === owner));
+    return added.map((owner, index) => {
+      const from = previous.members[departed[index] ?? -1];
       return { partition, from, to: next.members[owner] ?? '' };
     });
   });
-  const lowerBound = fewestMoves(rowsBefore(previous, heirs), next);
+  const lowerBound = minMoves(previousOwners(previous, heirs), next);
   return { moves: transfers.length, lowerBound, transfers };
 }
 
-function fewestMoves(before: readonly Row[], next: Layout): number {
+function minMoves(before: readonly Row[], next: Layout): number {
   const { weights, zones, partitions, n } = next;
   const members = weights.map((weight, index) => ({ weight, zone: zones[index] ?? '' }));
-  const goal = goalOf(members, partitions, n);
-  const rows = new Levelling(goal, partitionsOf(next).owned, before, []).run();
+  const goal = createPlacementGoal(members, partitions, n);
+  const rows = new Rebalancer(goal, countPartitions(next).owned, before, []).run();
   return rows.reduce((moves, row, partition) => {
     const owners = before[partition] ?? [];
     return moves + row.filter((owner) => !owners.includes(owner)).length;
@@ -150,8 +154,8 @@ function indexesOf(ids: readonly string[]): ReadonlyMap<string, number> {
 }
 
 /** The mutable member set to which a batch of changes is applied. */
-class Crew {
-  readonly #members = new Map<string, Candidate>();
+class MemberSet {
+  readonly #members = new Map<string, MemberCandidate>();
   readonly #removed: Set<string>;
   /** Maps each previous member index to the ID of that member or its replacement. */
   readonly #heirs: string[];
@@ -165,26 +169,26 @@ class Crew {
     }
   }
 
-  apply(change: Change): void {
+  apply(change: MembershipChange): void {
     switch (change.kind) {
       case 'join':
         this.#add(change.candidate);
         break;
       case 'leave':
-        this.#members.delete(this.#known(change.id).id);
+        this.#members.delete(this.#requireMember(change.id).id);
         break;
       case 'remove':
         this.#remove(change.id);
         break;
       case 'replace':
-        this.#remove(this.#known(change.id).id);
+        this.#remove(this.#requireMember(change.id).id);
         this.#add(change.candidate);
         for (const [index, heir] of this.#heirs.entries()) {
           if (heir === change.id) this.#heirs[index] = change.candidate.id;
         }
         break;
       case 'weight':
-        this.#put({ ...this.#known(change.id), weight: change.weight });
+        this.#put({ ...this.#requireMember(change.id), weight: change.weight });
         break;
       default:
         change satisfies never;
@@ -192,7 +196,7 @@ class Crew {
   }
 
   /** Returns the members sorted by ID, as in a layout. */
-  members(): readonly Candidate[] {
+  members(): readonly MemberCandidate[] {
     return [...this.#members.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   }
 
@@ -206,13 +210,13 @@ class Crew {
     return this.#heirs.map((id) => indexes.get(id));
   }
 
-  #known(id: string): Candidate {
+  #requireMember(id: string): MemberCandidate {
     const member = this.#members.get(id);
     if (member === undefined) throw new RangeError(`${id} is not a member`);
     return member;
   }
 
-  #add({ id, weight, zone }: Candidate): void {
+  #add({ id, weight, zone }: MemberCandidate): void {
     if (this.#members.has(id)) throw new RangeError(`${id} is already a member`);
     if (this.#removed.has(id)) throw new RangeError(`${id} was removed and cannot rejoin`);
     this.#put({ id, weight, zone });
@@ -224,9 +228,9 @@ class Crew {
     this.#removed.add(id);
   }
 
-  #put(member: Candidate): void {
-    const fault = faultOfMember(member.id, member.weight, member.zone);
-    if (fault !== undefined) throw new RangeError(`a member ${fault}`);
+  #put(member: MemberCandidate): void {
+    const problem = findMemberProblem(member.id, member.weight, member.zone);
+    if (problem !== undefined) throw new RangeError(`a member ${problem}`);
     this.#members.set(member.id, member);
   }
 }

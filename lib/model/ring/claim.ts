@@ -14,10 +14,10 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { Layout } from './layout.ts';
-import { goalOf, targetsOf } from './loads.ts';
-import { orderPlaces } from './places.ts';
+import { computePartitionTargets, createPlacementGoal } from './loads.ts';
+import { orderOwners } from './places.ts';
 
-export interface Candidate {
+export interface MemberCandidate {
   /** Node ID, as 40 hex digits. */
   readonly id: string;
   /** Relative share of partitions; at least 1. */
@@ -27,18 +27,18 @@ export interface Candidate {
 }
 
 /** Creates the layout of a new ring. N is capped at the number of candidates. */
-export function firstLayout(
-  candidates: readonly Candidate[],
+export function createInitialLayout(
+  candidates: readonly MemberCandidate[],
   partitions: number,
   n: number,
 ): Layout {
   assert(candidates.length > 0, 'a ring must have at least one member');
   const members = [...candidates].sort((a, b) => (a.id < b.id ? -1 : 1));
-  const goal = goalOf(members, partitions, n);
+  const goal = createPlacementGoal(members, partitions, n);
   const held = members.map(() => 0);
-  const dealer = new Dealer(targetsOf(goal, held), goal.zones, goal.zoneMax);
-  const rows = Array.from({ length: partitions }, (_, dealt) =>
-    dealer.deal(goal.replicas, partitions - dealt),
+  const assigner = new Assigner(computePartitionTargets(goal, held), goal.zones, goal.maxPerZone);
+  const rows = Array.from({ length: partitions }, (_, assigned) =>
+    assigner.assignNext(goal.replicas, partitions - assigned),
   );
   return {
     version: 1,
@@ -48,105 +48,113 @@ export function firstLayout(
     weights: goal.weights,
     zones: members.map(({ zone }) => zone),
     removed: [],
-    owners: Uint16Array.from(orderPlaces(rows, goal).flat()),
+    owners: Uint16Array.from(orderOwners(rows, goal).flat()),
   };
 }
 
-interface Hand {
+interface MemberState {
   readonly member: number;
-  readonly zone: ZoneHand;
+  readonly zone: ZoneState;
   readonly target: number;
   /** Number of partitions shared with each other member. */
-  readonly met: number[];
-  left: number;
+  readonly shared: number[];
+  remaining: number;
   /**
    * Number of partitions shared with the owners chosen so far for this partition, normalized by
    * their targets.
    */
-  familiarity: number;
+  overlap: number;
 }
 
-interface ZoneHand {
-  left: number;
+interface ZoneState {
+  remaining: number;
   /**
    * `taken` is the zone's replica count for the current partition, and `required` is the minimum it
    * must reach.
    */
   taken: number;
-  least: number;
+  required: number;
 }
 
 /**
  * Chooses owners one partition at a time, tracking how many partitions each member and zone still
  * needs.
  */
-class Dealer {
-  readonly #hands: readonly Hand[];
-  readonly #zones: readonly ZoneHand[];
-  readonly #zoneMax: number;
+class Assigner {
+  readonly #members: readonly MemberState[];
+  readonly #zones: readonly ZoneState[];
+  readonly #maxPerZone: number;
 
-  constructor(targets: readonly number[], zones: readonly (readonly number[])[], zoneMax: number) {
-    this.#zoneMax = zoneMax;
+  constructor(
+    targets: readonly number[],
+    zones: readonly (readonly number[])[],
+    maxPerZone: number,
+  ) {
+    this.#maxPerZone = maxPerZone;
     this.#zones = zones.map((zone) => ({
-      left: zone.reduce((total, member) => total + (targets[member] ?? 0), 0),
+      remaining: zone.reduce((total, member) => total + (targets[member] ?? 0), 0),
       taken: 0,
-      least: 0,
+      required: 0,
     }));
-    const zoneOf = new Map<number, ZoneHand>();
+    const zoneOf = new Map<number, ZoneState>();
     for (const [index, zone] of this.#zones.entries()) {
       for (const member of zones[index] ?? []) zoneOf.set(member, zone);
     }
-    this.#hands = targets.map((target, member) => {
+    this.#members = targets.map((target, member) => {
       const zone = zoneOf.get(member);
       assert(zone !== undefined, 'every member must belong to a zone');
-      const met = new Array<number>(targets.length).fill(0);
-      return { member, zone, target, met, left: target, familiarity: 0 };
+      const shared = new Array<number>(targets.length).fill(0);
+      return { member, zone, target, shared, remaining: target, overlap: 0 };
     });
   }
 
   /** Chooses the owners of the next partition. `partitionsLeft` includes that partition. */
-  deal(replicas: number, partitionsLeft: number): number[] {
+  assignNext(replicas: number, partitionsLeft: number): number[] {
     for (const zone of this.#zones) {
       zone.taken = 0;
-      zone.least = zone.left - this.#zoneMax * (partitionsLeft - 1);
+      zone.required = zone.remaining - this.#maxPerZone * (partitionsLeft - 1);
     }
-    for (const hand of this.#hands) hand.familiarity = 0;
-    const row: Hand[] = [];
-    for (const hand of this.#hands) if (hand.left === partitionsLeft) this.#take(hand, row);
+    for (const state of this.#members) state.overlap = 0;
+    const row: MemberState[] = [];
+    for (const state of this.#members)
+      if (state.remaining === partitionsLeft) this.#addOwner(state, row);
     while (row.length < replicas) {
-      const owed = this.#best((hand) => hand.zone.taken < hand.zone.least, row);
-      const next = owed ?? this.#best((hand) => hand.zone.taken < this.#zoneMax, row);
+      const forced = this.#pickBest((state) => state.zone.taken < state.zone.required, row);
+      const next = forced ?? this.#pickBest((state) => state.zone.taken < this.#maxPerZone, row);
       assert(next !== undefined, 'no member can take the partition within its target');
-      this.#take(next, row);
+      this.#addOwner(next, row);
     }
     return row.map(({ member }) => member);
   }
 
-  #best(allowed: (hand: Hand) => boolean, row: readonly Hand[]): Hand | undefined {
-    let best: Hand | undefined;
-    for (const hand of this.#hands) {
-      if (hand.left === 0 || !allowed(hand) || row.includes(hand)) continue;
-      if (best === undefined || isBetter(hand, best)) best = hand;
+  #pickBest(
+    allowed: (state: MemberState) => boolean,
+    row: readonly MemberState[],
+  ): MemberState | undefined {
+    let best: MemberState | undefined;
+    for (const state of this.#members) {
+      if (state.remaining === 0 || !allowed(state) || row.includes(state)) continue;
+      if (best === undefined || isBetter(state, best)) best = state;
     }
     return best;
   }
 
-  #take(hand: Hand, row: Hand[]): void {
+  #addOwner(state: MemberState, row: MemberState[]): void {
     for (const other of row) {
-      hand.met[other.member] = (hand.met[other.member] ?? 0) + 1;
-      other.met[hand.member] = (other.met[hand.member] ?? 0) + 1;
+      state.shared[other.member] = (state.shared[other.member] ?? 0) + 1;
+      other.shared[state.member] = (other.shared[state.member] ?? 0) + 1;
     }
-    hand.left -= 1;
-    hand.zone.left -= 1;
-    hand.zone.taken += 1;
-    row.push(hand);
-    for (const other of this.#hands) {
-      other.familiarity += (other.met[hand.member] ?? 0) / (other.target * hand.target);
+    state.remaining -= 1;
+    state.zone.remaining -= 1;
+    state.zone.taken += 1;
+    row.push(state);
+    for (const other of this.#members) {
+      other.overlap += (other.shared[state.member] ?? 0) / (other.target * state.target);
     }
   }
 }
 
-function isBetter(a: Hand, b: Hand): boolean {
-  if (a.familiarity !== b.familiarity) return a.familiarity < b.familiarity;
-  return a.left / a.target > b.left / b.target;
+function isBetter(a: MemberState, b: MemberState): boolean {
+  if (a.overlap !== b.overlap) return a.overlap < b.overlap;
+  return a.remaining / a.target > b.remaining / b.target;
 }

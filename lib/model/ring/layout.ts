@@ -36,16 +36,16 @@ export interface Layout {
 const layoutFormat = 2;
 const idBytes = 20;
 /** Member indexes are encoded in 16 bits. */
-const membersMax = 65_535;
-const weightMax = 65_535;
-const zoneBytesMax = 255;
+const maxMembers = 65_535;
+const maxWeight = 65_535;
+const maxZoneBytes = 255;
 const fingerprintBytes = 8;
 
 export function encodeLayout(layout: Layout): Buffer {
   const { members, weights, zones, removed, owners } = layout;
   const memberBytes = idBytes + 8;
-  const roomBytes = 32 + members.length * memberBytes + removed.length * idBytes;
-  const writer = new ByteWriter(roomBytes + owners.length * 2)
+  const estimatedBytes = 32 + members.length * memberBytes + removed.length * idBytes;
+  const writer = new ByteWriter(estimatedBytes + owners.length * 2)
     .byte(layoutFormat)
     .varint(layout.version)
     .byte(layout.n)
@@ -84,8 +84,8 @@ export function decodeLayout(bytes: Buffer): Layout {
     owners[at] = ((table[at * 2] ?? 0) << 8) | (table[at * 2 + 1] ?? 0);
   }
   const layout = { version, n, partitions, members, weights, zones, removed, owners };
-  const fault = faultOfLayout(layout);
-  if (fault !== undefined) throw reader.error(`is invalid: ${fault}`);
+  const problem = findLayoutProblem(layout);
+  if (problem !== undefined) throw reader.error(`is invalid: ${problem}`);
   return layout;
 }
 
@@ -115,36 +115,36 @@ export function layoutFingerprint(layout: Layout, sha256: (bytes: Buffer) => Buf
 }
 
 /** Describes why the layout is invalid, or returns undefined if it is valid. */
-export function faultOfLayout(layout: Layout): string | undefined {
+export function findLayoutProblem(layout: Layout): string | undefined {
   const { version, partitions } = layout;
   if (!Number.isSafeInteger(version) || version < 1) return `version ${version}`;
   if (!Number.isInteger(Math.log2(partitions)) || partitions < 1 || partitions > slotCount) {
     return `${partitions} partitions`;
   }
-  return faultOfMembers(layout) ?? faultOfOwners(layout);
+  return findMemberListProblem(layout) ?? findOwnerProblem(layout);
 }
 
-function faultOfMembers({ members, weights, zones, removed }: Layout): string | undefined {
+function findMemberListProblem({ members, weights, zones, removed }: Layout): string | undefined {
   const count = members.length;
-  if (count < 1 || count > membersMax) return `${count} members`;
+  if (count < 1 || count > maxMembers) return `${count} members`;
   if (weights.length !== count) return `${weights.length} weights for ${count} members`;
   if (zones.length !== count) return `${zones.length} zones for ${count} members`;
   for (const [index, id] of members.entries()) {
-    const fault = faultOfMember(id, weights[index] ?? 0, zones[index] ?? '');
-    if (fault !== undefined) return `a member ${fault}`;
+    const problem = findMemberProblem(id, weights[index] ?? 0, zones[index] ?? '');
+    if (problem !== undefined) return `a member ${problem}`;
   }
   if (!removed.every(isId)) return 'a removed member has an invalid node ID';
   const known = new Set(members);
   if (removed.some((id) => known.has(id))) return 'a removed member is still listed as a member';
-  return faultOfOrder(members) ?? faultOfOrder(removed);
+  return findOrderProblem(members) ?? findOrderProblem(removed);
 }
 
-export function faultOfMember(id: string, weight: number, zone: string): string | undefined {
+export function findMemberProblem(id: string, weight: number, zone: string): string | undefined {
   if (!isId(id)) return 'has an invalid node ID';
-  if (!Number.isInteger(weight) || weight < 1 || weight > weightMax)
+  if (!Number.isInteger(weight) || weight < 1 || weight > maxWeight)
     return `has invalid weight ${weight}`;
   const bytes = Buffer.from(zone);
-  if (bytes.length > zoneBytesMax) return `has a zone name longer than ${zoneBytesMax} bytes`;
+  if (bytes.length > maxZoneBytes) return `has a zone name longer than ${maxZoneBytes} bytes`;
   return bytes.toString() === zone ? undefined : 'has a zone name that is not valid UTF-8';
 }
 
@@ -153,7 +153,7 @@ function isId(id: string): boolean {
 }
 
 /** IDs must be sorted to keep the encoding canonical. */
-function faultOfOrder(ids: readonly string[]): string | undefined {
+function findOrderProblem(ids: readonly string[]): string | undefined {
   for (const [index, id] of ids.entries()) {
     const before = ids[index - 1] ?? '';
     if (id === before) return 'a member is listed twice';
@@ -162,7 +162,7 @@ function faultOfOrder(ids: readonly string[]): string | undefined {
   return undefined;
 }
 
-function faultOfOwners({ n, partitions, members, owners }: Layout): string | undefined {
+function findOwnerProblem({ n, partitions, members, owners }: Layout): string | undefined {
   if (!Number.isInteger(n) || n < 1 || n > members.length) {
     return `${n} replicas with ${members.length} members`;
   }

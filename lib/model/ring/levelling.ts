@@ -20,7 +20,7 @@
  * Invariant: a partition's owners are distinct, with at most `maxPerZone` in any zone.
  */
 import { assert } from '../../base/assert.ts';
-import type { Goal } from './loads.ts';
+import type { PlacementGoal } from './loads.ts';
 
 /** The owners of each partition, in any order. */
 type Rows = readonly (readonly number[])[];
@@ -30,14 +30,14 @@ const goldenRatio = 0.618;
 const held = 0;
 const inherited = 1;
 const foreign = 2;
-const far = Number.POSITIVE_INFINITY;
+const infinity = Number.POSITIVE_INFINITY;
 /** Maximum number of candidate partitions compared per move. More barely improve the result. */
-const comparedMax = 256;
+const maxCandidates = 256;
 
-export class Levelling {
+export class Rebalancer {
   readonly #partitions: number;
   readonly #replicas: number;
-  readonly #zoneMax: number;
+  readonly #maxPerZone: number;
   readonly #zonesCount: number;
   /**
    * The member count, which doubles as the index of the virtual member that holds unassigned
@@ -60,31 +60,31 @@ export class Levelling {
   readonly #surplus: Int32Array;
   readonly #targets: readonly number[];
   /** Number of partitions shared by each pair of members. */
-  readonly #met: Int32Array;
+  readonly #shared: Int32Array;
   readonly #prices: Float64Array;
   /**
    * Per-round state for each member: its hop count from the overloaded members, and the next
    * recipient to try.
    */
-  readonly #steps: Float64Array;
-  readonly #tried: Int32Array;
+  readonly #hops: Float64Array;
+  readonly #nextRecipient: Int32Array;
   #holdings: readonly number[][] = [];
 
   /**
    * `before` lists each partition's previous owners. `heirs` lists the replacement nodes, which are
    * preferred over other new owners.
    */
-  constructor(goal: Goal, targets: readonly number[], before: Rows, heirs: Rows) {
-    const { partitions, replicas, zones, zoneMax } = goal;
+  constructor(goal: PlacementGoal, targets: readonly number[], before: Rows, heirs: Rows) {
+    const { partitions, replicas, zones, maxPerZone } = goal;
     const members = targets.length;
     this.#partitions = partitions;
     this.#replicas = replicas;
-    this.#zoneMax = zoneMax;
+    this.#maxPerZone = maxPerZone;
     this.#zonesCount = zones.length;
     this.#unassigned = members;
     this.#zoneOf = new Int32Array(members + 1).fill(-1);
-    for (const [zone, inside] of zones.entries()) {
-      for (const member of inside) this.#zoneOf[member] = zone;
+    for (const [zone, zoneMembers] of zones.entries()) {
+      for (const member of zoneMembers) this.#zoneOf[member] = zone;
     }
     this.#owners = new Int32Array(partitions * replicas).fill(members);
     this.#holds = new Uint8Array(partitions * members);
@@ -94,13 +94,13 @@ export class Levelling {
     this.#costs = [0, move - 1, move];
     this.#inZone = new Uint8Array(partitions * zones.length);
     this.#targets = targets;
-    this.#met = new Int32Array(members * members);
+    this.#shared = new Int32Array(members * members);
     this.#surplus = new Int32Array(members + 1);
     for (const [member, target] of targets.entries()) this.#surplus[member] = -target;
     this.#surplus[members] = partitions * replicas;
     this.#prices = new Float64Array(members + 1);
-    this.#steps = new Float64Array(members + 1);
-    this.#tried = new Int32Array(members + 1);
+    this.#hops = new Float64Array(members + 1);
+    this.#nextRecipient = new Int32Array(members + 1);
     for (const [partition, row] of heirs.entries()) {
       for (const member of row) this.#kinds[partition * members + member] = inherited;
     }
@@ -112,7 +112,7 @@ export class Levelling {
     let free = this.#replicas;
     for (const member of row) {
       this.#kinds[partition * this.#unassigned + member] = held;
-      if (free === 0 || !this.#mayGo(partition, this.#unassigned, member)) continue;
+      if (free === 0 || !this.#canMove(partition, this.#unassigned, member)) continue;
       this.#move(partition, this.#unassigned, member);
       free -= 1;
     }
@@ -120,7 +120,7 @@ export class Levelling {
 
   /** Rebalances until every member is at its target, and returns the owners of each partition. */
   run(): Rows {
-    while (this.#surplus.some((units) => units > 0)) this.#round();
+    while (this.#surplus.some((units) => units > 0)) this.#runRound();
     return Array.from({ length: this.#partitions }, (_, partition) =>
       Array.from(this.#row(partition)),
     );
@@ -131,15 +131,15 @@ export class Levelling {
   }
 
   /** Moves partitions along all cheapest paths that have the fewest hops. */
-  #round(): void {
-    this.#measure();
+  #runRound(): void {
+    this.#computeDistances();
     this.#holdings = this.#listHoldings();
-    this.#tried.fill(0);
+    this.#nextRecipient.fill(0);
     let moved = false;
-    let givers = [...this.#surplus.keys()];
-    while (givers.length > 0) {
-      givers = givers.filter((giver) => (this.#surplus[giver] ?? 0) > 0 && this.#passOn(giver));
-      if (givers.length > 0) moved = true;
+    let donors = [...this.#surplus.keys()];
+    while (donors.length > 0) {
+      donors = donors.filter((donor) => (this.#surplus[donor] ?? 0) > 0 && this.#augment(donor));
+      if (donors.length > 0) moved = true;
     }
     assert(moved, 'rebalancing made no progress toward the targets');
   }
@@ -148,9 +148,9 @@ export class Levelling {
   #listHoldings(): readonly number[][] {
     const holdings = Array.from(this.#surplus, (): number[] => []);
     const stride = Math.floor(this.#partitions * goldenRatio) | 1;
-    for (let turn = 0; turn < this.#partitions; turn += 1) {
+    for (let index = 0; index < this.#partitions; index += 1) {
       // An odd stride visits every partition once, because the partition count is a power of two.
-      const partition = (turn * stride) % this.#partitions;
+      const partition = (index * stride) % this.#partitions;
       for (const owner of this.#row(partition)) holdings[owner]?.push(partition);
     }
     return holdings;
@@ -160,27 +160,31 @@ export class Levelling {
    * Moves one partition from `donor` along an augmenting path. Returns false if no path reaches an
    * underloaded member.
    */
-  #passOn(giver: number): boolean {
-    for (let taker = this.#tried[giver] ?? 0; taker < this.#unassigned; taker += 1) {
-      this.#tried[giver] = taker;
+  #augment(donor: number): boolean {
+    for (
+      let recipient = this.#nextRecipient[donor] ?? 0;
+      recipient < this.#unassigned;
+      recipient += 1
+    ) {
+      this.#nextRecipient[donor] = recipient;
       for (;;) {
-        if (this.#steps[taker] !== (this.#steps[giver] ?? 0) + 1) break;
-        const partition = this.#best(giver, taker);
+        if (this.#hops[recipient] !== (this.#hops[donor] ?? 0) + 1) break;
+        const partition = this.#pickPartition(donor, recipient);
         if (partition === undefined) break;
-        if ((this.#surplus[taker] ?? 0) >= 0 && !this.#passOn(taker)) break;
+        if ((this.#surplus[recipient] ?? 0) >= 0 && !this.#augment(recipient)) break;
         // Another hop on this path may already have moved the same partition.
-        if (!this.#mayGo(partition, giver, taker)) continue;
-        this.#move(partition, giver, taker);
-        this.#strike(partition, giver);
+        if (!this.#canMove(partition, donor, recipient)) continue;
+        this.#move(partition, donor, recipient);
+        this.#removeHolding(partition, donor);
         return true;
       }
     }
-    this.#tried[giver] = this.#unassigned;
+    this.#nextRecipient[donor] = this.#unassigned;
     return false;
   }
 
-  #strike(partition: number, giver: number): void {
-    const holdings = this.#holdings[giver] ?? [];
+  #removeHolding(partition: number, donor: number): void {
+    const holdings = this.#holdings[donor] ?? [];
     const last = holdings.pop() ?? partition;
     if (last !== partition) holdings[holdings.indexOf(partition)] = last;
   }
@@ -189,36 +193,36 @@ export class Levelling {
    * Picks the partition to move, preferring one whose other owners share the fewest partitions with
    * the recipient.
    */
-  #best(giver: number, taker: number): number | undefined {
+  #pickPartition(donor: number, recipient: number): number | undefined {
     let best: number | undefined;
-    let least = far;
+    let minOverlap = infinity;
     let compared = 0;
-    for (const partition of this.#holdings[giver] ?? []) {
-      if (compared === comparedMax) break;
-      if (!this.#leadsOn(partition, giver, taker)) continue;
+    for (const partition of this.#holdings[donor] ?? []) {
+      if (compared === maxCandidates) break;
+      if (!this.#isAdmissible(partition, donor, recipient)) continue;
       compared += 1;
-      let familiarity = 0;
+      let overlap = 0;
       const end = (partition + 1) * this.#replicas;
       for (let at = end - this.#replicas; at < end; at += 1) {
-        const other = this.#owners[at] ?? giver;
-        if (other === giver) continue;
-        familiarity += this.#familiarity(taker, other) - this.#familiarity(giver, other);
+        const other = this.#owners[at] ?? donor;
+        if (other === donor) continue;
+        overlap += this.#overlap(recipient, other) - this.#overlap(donor, other);
       }
-      if (familiarity < least) [best, least] = [partition, familiarity];
+      if (overlap < minOverlap) [best, minOverlap] = [partition, overlap];
     }
     return best;
   }
 
   /** Returns the number of partitions that two members share, normalized by their targets. */
-  #familiarity(one: number, other: number): number {
+  #overlap(one: number, other: number): number {
     const targets = (this.#targets[one] ?? 0) * (this.#targets[other] ?? 0);
-    return targets === 0 ? 0 : (this.#met[one * this.#unassigned + other] ?? 0) / targets;
+    return targets === 0 ? 0 : (this.#shared[one * this.#unassigned + other] ?? 0) / targets;
   }
 
-  #leadsOn(partition: number, giver: number, taker: number): boolean {
-    if (!this.#mayGo(partition, giver, taker)) return false;
-    const cost = this.#cost(partition, taker) - this.#cost(partition, giver);
-    return cost + (this.#prices[giver] ?? 0) === this.#prices[taker];
+  #isAdmissible(partition: number, donor: number, recipient: number): boolean {
+    if (!this.#canMove(partition, donor, recipient)) return false;
+    const cost = this.#cost(partition, recipient) - this.#cost(partition, donor);
+    return cost + (this.#prices[donor] ?? 0) === this.#prices[recipient];
   }
 
   #cost(partition: number, member: number): number {
@@ -226,18 +230,18 @@ export class Levelling {
     return this.#costs[this.#kinds[partition * this.#unassigned + member] ?? held] ?? 0;
   }
 
-  #mayGo(partition: number, giver: number, taker: number): boolean {
-    if (this.#holds[partition * this.#unassigned + taker] === 1) return false;
-    const zone = this.#zoneOf[taker] ?? 0;
-    const isFull = (this.#inZone[partition * this.#zonesCount + zone] ?? 0) >= this.#zoneMax;
-    if (isFull && this.#zoneOf[giver] !== zone) return false;
-    return this.#isIn(partition, giver);
+  #canMove(partition: number, donor: number, recipient: number): boolean {
+    if (this.#holds[partition * this.#unassigned + recipient] === 1) return false;
+    const zone = this.#zoneOf[recipient] ?? 0;
+    const isFull = (this.#inZone[partition * this.#zonesCount + zone] ?? 0) >= this.#maxPerZone;
+    if (isFull && this.#zoneOf[donor] !== zone) return false;
+    return this.#isOwner(partition, donor);
   }
 
   /**
    * True if `member` owns the partition. For the virtual member, true if a replica is unassigned.
    */
-  #isIn(partition: number, member: number): boolean {
+  #isOwner(partition: number, member: number): boolean {
     const end = (partition + 1) * this.#replicas;
     for (let at = end - this.#replicas; at < end; at += 1) {
       if (this.#owners[at] === member) return true;
@@ -245,17 +249,17 @@ export class Levelling {
     return false;
   }
 
-  #move(partition: number, giver: number, taker: number): void {
+  #move(partition: number, donor: number, recipient: number): void {
     const row = this.#row(partition);
-    const place = row.indexOf(giver);
-    row[place] = this.#unassigned;
-    this.#enter(partition, giver, -1);
-    this.#enter(partition, taker, 1);
-    row[place] = taker;
+    const position = row.indexOf(donor);
+    row[position] = this.#unassigned;
+    this.#updateCounts(partition, donor, -1);
+    this.#updateCounts(partition, recipient, 1);
+    row[position] = recipient;
   }
 
   /** Updates the counters when a member gains (1) or loses (-1) a partition. */
-  #enter(partition: number, member: number, change: 1 | -1): void {
+  #updateCounts(partition: number, member: number, change: 1 | -1): void {
     const members = this.#unassigned;
     this.#surplus[member] = (this.#surplus[member] ?? 0) + change;
     if (member === members) return;
@@ -265,7 +269,7 @@ export class Levelling {
     for (const other of this.#row(partition)) {
       if (other === members) continue;
       for (const pair of [member * members + other, other * members + member]) {
-        this.#met[pair] = (this.#met[pair] ?? 0) + change;
+        this.#shared[pair] = (this.#shared[pair] ?? 0) + change;
       }
     }
   }
@@ -274,23 +278,23 @@ export class Levelling {
    * Runs Dijkstra's algorithm from all overloaded members, then records hop counts and updates the
    * potentials.
    */
-  #measure(): void {
+  #computeDistances(): void {
     const size = this.#unassigned + 1;
-    const cheapest = this.#cheapestSteps();
-    const distances = Float64Array.from(this.#surplus, (units) => (units > 0 ? 0 : far));
+    const cheapest = this.#cheapestMoves();
+    const distances = Float64Array.from(this.#surplus, (units) => (units > 0 ? 0 : infinity));
     const isDone = new Uint8Array(size);
     let farthest = 0;
     for (;;) {
       let from = -1;
       for (let at = 0; at < size; at += 1) {
-        if (isDone[at] === 1 || distances[at] === far) continue;
+        if (isDone[at] === 1 || distances[at] === infinity) continue;
         if (from === -1 || (distances[at] ?? 0) < (distances[from] ?? 0)) from = at;
       }
       if (from === -1) break;
       isDone[from] = 1;
       farthest = distances[from] ?? 0;
       for (let to = 0; to < size; to += 1) {
-        const cost = cheapest[from * size + to] ?? far;
+        const cost = cheapest[from * size + to] ?? infinity;
         const price = cost + (this.#prices[from] ?? 0) - (this.#prices[to] ?? 0);
         // A path has fewer than `size` hops, so the hop count only breaks ties between equal costs.
         const distance = farthest + price * size + 1;
@@ -300,21 +304,22 @@ export class Levelling {
     for (const [member, distance] of distances.entries()) {
       const raise = Math.floor(Math.min(distance, farthest) / size);
       this.#prices[member] = (this.#prices[member] ?? 0) + raise;
-      this.#steps[member] = distance === far ? far : distance % size;
+      this.#hops[member] = distance === infinity ? infinity : distance % size;
     }
   }
 
   /** Returns the cost of the cheapest move for each (donor, recipient) pair. */
-  #cheapestSteps(): Float64Array {
+  #cheapestMoves(): Float64Array {
     const size = this.#unassigned + 1;
-    const cheapest = new Float64Array(size * size).fill(far);
+    const cheapest = new Float64Array(size * size).fill(infinity);
     for (let partition = 0; partition < this.#partitions; partition += 1) {
-      for (const giver of this.#row(partition)) {
-        const saved = this.#cost(partition, giver);
-        for (let taker = 0; taker < this.#unassigned; taker += 1) {
-          const step = giver * size + taker;
-          const cost = this.#cost(partition, taker) - saved;
-          if (cost >= (cheapest[step] ?? far) || !this.#mayGo(partition, giver, taker)) continue;
+      for (const donor of this.#row(partition)) {
+        const saved = this.#cost(partition, donor);
+        for (let recipient = 0; recipient < this.#unassigned; recipient += 1) {
+          const step = donor * size + recipient;
+          const cost = this.#cost(partition, recipient) - saved;
+          if (cost >= (cheapest[step] ?? infinity) || !this.#canMove(partition, donor, recipient))
+            continue;
           cheapest[step] = cost;
         }
       }

@@ -9,7 +9,7 @@
  * closer to its share.
  */
 import { assert } from '../../base/assert.ts';
-import { type Goal, isWhole, poured } from './loads.ts';
+import { distributeByWeight, isNearInteger, type PlacementGoal } from './loads.ts';
 
 /** The member indexes of one partition's owners. */
 type Row = readonly number[];
@@ -19,22 +19,26 @@ type PerMember = readonly number[];
  * Returns each partition's owners (`rows`) in preference order. `initial` proposes a coordinator
  * for each partition.
  */
-export function orderPlaces(
+export function orderOwners(
   rows: readonly Row[],
-  { weights, loads }: Goal,
-  begin?: readonly number[],
+  { weights, loads }: PlacementGoal,
+  initial?: readonly number[],
 ): readonly Row[] {
-  const vessels = weights.map((weight, member) => ({ weight, max: loads[member] ?? 0 }));
-  const shares = poured(vessels, rows.length);
-  const firsts = new FirstPlaces(rows, begin ?? dealFirsts(rows, shares), shares);
-  firsts.level();
-  const followers = new Followers(loads);
+  const buckets = weights.map((weight, member) => ({ weight, max: loads[member] ?? 0 }));
+  const shares = distributeByWeight(buckets, rows.length);
+  const coordinators = new CoordinatorBalancer(
+    rows,
+    initial ?? assignCoordinators(rows, shares),
+    shares,
+  );
+  coordinators.balance();
+  const backups = new BackupCounts(loads);
   return rows.map((row, partition) => {
-    const first = firsts.of(partition);
+    const first = coordinators.of(partition);
     const rest = row
       .filter((member) => member !== first)
-      .sort((a, b) => followers.share(first, a) - followers.share(first, b));
-    followers.add(first, rest[0]);
+      .sort((a, b) => backups.share(first, a) - backups.share(first, b));
+    backups.add(first, rest[0]);
     return [first, ...rest];
   });
 }
@@ -43,31 +47,31 @@ export function orderPlaces(
  * Greedily assigns each partition to the owner that is furthest below its share of coordinator
  * roles.
  */
-function dealFirsts(rows: readonly Row[], shares: PerMember): number[] {
+function assignCoordinators(rows: readonly Row[], shares: PerMember): number[] {
   const counts = new Array<number>(shares.length).fill(0);
-  const followers = new Followers(shares);
+  const backups = new BackupCounts(shares);
   return rows.map((row) => {
     let first = row[0] ?? 0;
     let second = row[1];
-    let least = Number.POSITIVE_INFINITY;
+    let minLoad = Number.POSITIVE_INFINITY;
     for (const a of row) {
       const share = shares[a] ?? 1;
       for (const b of row) {
         if (a === b) continue;
-        const pairs = followers.share(a, b) * rows.length;
-        const had = ((counts[a] ?? 0) + pairs) / share;
-        if (had >= least) continue;
-        [first, second, least] = [a, b, had];
+        const pairs = backups.share(a, b) * rows.length;
+        const load = ((counts[a] ?? 0) + pairs) / share;
+        if (load >= minLoad) continue;
+        [first, second, minLoad] = [a, b, load];
       }
     }
     counts[first] = (counts[first] ?? 0) + 1;
-    followers.add(first, second);
+    backups.add(first, second);
     return first;
   });
 }
 
 /** Counts how often each member is second in the preference list after each other member. */
-class Followers {
+class BackupCounts {
   readonly #sizes: PerMember;
   readonly #counts: Uint32Array;
 
@@ -89,42 +93,46 @@ class Followers {
   }
 }
 
-class FirstPlaces {
+class CoordinatorBalancer {
   readonly #rows: readonly Row[];
-  readonly #firsts: number[];
+  readonly #coordinators: number[];
   readonly #counts: number[];
-  readonly #least: PerMember;
-  readonly #most: PerMember;
+  readonly #minCounts: PerMember;
+  readonly #maxCounts: PerMember;
 
-  constructor(rows: readonly Row[], firsts: readonly number[], shares: PerMember) {
+  constructor(rows: readonly Row[], coordinators: readonly number[], shares: PerMember) {
     this.#rows = rows;
-    this.#firsts = [...firsts];
-    this.#least = shares.map((share) => (isWhole(share) ? Math.round(share) : Math.floor(share)));
-    this.#most = shares.map((share) => (isWhole(share) ? Math.round(share) : Math.ceil(share)));
+    this.#coordinators = [...coordinators];
+    this.#minCounts = shares.map((share) =>
+      isNearInteger(share) ? Math.round(share) : Math.floor(share),
+    );
+    this.#maxCounts = shares.map((share) =>
+      isNearInteger(share) ? Math.round(share) : Math.ceil(share),
+    );
     this.#counts = new Array<number>(shares.length).fill(0);
-    for (const first of firsts) this.#counts[first] = (this.#counts[first] ?? 0) + 1;
+    for (const first of coordinators) this.#counts[first] = (this.#counts[first] ?? 0) + 1;
   }
 
   of(partition: number): number {
-    return this.#firsts[partition] ?? 0;
+    return this.#coordinators[partition] ?? 0;
   }
 
   /**
    * Moves coordinator roles away from members above their maximum, then toward members below their
    * minimum.
    */
-  level(): void {
-    while (this.#passOn(this.#most));
-    while (this.#passOn(this.#least));
+  balance(): void {
+    while (this.#augment(this.#maxCounts));
+    while (this.#augment(this.#minCounts));
   }
 
   /**
    * Moves one coordinator role along a path from a member above `bound` to a member below it.
    * Returns false if there is no such path.
    */
-  #passOn(bound: PerMember): boolean {
+  #augment(bound: PerMember): boolean {
     const size = this.#counts.length;
-    const steps = this.#steps();
+    const edges = this.#edges();
     const cameFrom = new Int32Array(size).fill(-1);
     const queue: number[] = [];
     for (const [member, count] of this.#counts.entries()) {
@@ -132,15 +140,15 @@ class FirstPlaces {
       cameFrom[member] = member;
       queue.push(member);
     }
-    for (const giver of queue) {
-      if ((this.#counts[giver] ?? 0) < (bound[giver] ?? 0)) {
-        this.#follow(giver, cameFrom, steps);
+    for (const donor of queue) {
+      if ((this.#counts[donor] ?? 0) < (bound[donor] ?? 0)) {
+        this.#applyPath(donor, cameFrom, edges);
         return true;
       }
-      for (let taker = 0; taker < size; taker += 1) {
-        if (cameFrom[taker] !== -1 || steps[giver * size + taker] === -1) continue;
-        cameFrom[taker] = giver;
-        queue.push(taker);
+      for (let recipient = 0; recipient < size; recipient += 1) {
+        if (cameFrom[recipient] !== -1 || edges[donor * size + recipient] === -1) continue;
+        cameFrom[recipient] = donor;
+        queue.push(recipient);
       }
     }
     return false;
@@ -150,27 +158,27 @@ class FirstPlaces {
    * Returns a matrix whose entry [a * members + b] is a partition that a coordinates and b also
    * owns, or -1.
    */
-  #steps(): Int32Array {
+  #edges(): Int32Array {
     const size = this.#counts.length;
-    const steps = new Int32Array(size * size).fill(-1);
+    const edges = new Int32Array(size * size).fill(-1);
     for (const [partition, row] of this.#rows.entries()) {
-      for (const member of row) steps[this.of(partition) * size + member] = partition;
+      for (const member of row) edges[this.of(partition) * size + member] = partition;
     }
-    return steps;
+    return edges;
   }
 
-  #follow(end: number, cameFrom: Int32Array, steps: Int32Array): void {
+  #applyPath(end: number, cameFrom: Int32Array, edges: Int32Array): void {
     const size = this.#counts.length;
-    let taker = end;
-    let giver = cameFrom[taker] ?? taker;
+    let recipient = end;
+    let donor = cameFrom[recipient] ?? recipient;
     this.#counts[end] = (this.#counts[end] ?? 0) + 1;
-    while (giver !== taker) {
-      const partition = steps[giver * size + taker] ?? -1;
+    while (donor !== recipient) {
+      const partition = edges[donor * size + recipient] ?? -1;
       assert(partition >= 0, 'each hop of the path must have a partition');
-      this.#firsts[partition] = taker;
-      taker = giver;
-      giver = cameFrom[taker] ?? taker;
+      this.#coordinators[partition] = recipient;
+      recipient = donor;
+      donor = cameFrom[recipient] ?? recipient;
     }
-    this.#counts[taker] = (this.#counts[taker] ?? 0) - 1;
+    this.#counts[recipient] = (this.#counts[recipient] ?? 0) - 1;
   }
 }

@@ -26,9 +26,9 @@ export class PreferenceLists {
   /** The owner table of each active layout. */
   readonly #writing: readonly (readonly Members[])[];
   /** Computed lazily, because most entries are never needed. */
-  readonly #sets: (readonly Members[] | undefined)[];
+  readonly #writeSets: (readonly Members[] | undefined)[];
   /** Interns single-set results so that partitions with the same owners share them. */
-  readonly #alone = new Map<Members, readonly Members[]>();
+  readonly #singleSets = new Map<Members, readonly Members[]>();
   readonly #fallbacks: (Members | undefined)[];
   readonly #members: readonly { readonly number: number; readonly seed: number }[];
 
@@ -36,7 +36,7 @@ export class PreferenceLists {
   constructor({ layouts, reading }: ActiveLayouts, numberOf: (id: string) => number) {
     this.#writing = layouts.map((layout) => rowsOf(layout, numberOf));
     this.#reading = this.#writing[layouts.indexOf(reading)] ?? [];
-    this.#sets = this.#reading.map(() => undefined);
+    this.#writeSets = this.#reading.map(() => undefined);
     this.#fallbacks = this.#reading.map(() => undefined);
     const ids = new Set(layouts.flatMap(({ members }) => members));
     this.#members = [...ids].map((id) => ({
@@ -56,25 +56,25 @@ export class PreferenceLists {
   }
 
   /** Returns the distinct owner sets that a write must reach, at most one per active layout. */
-  sets(partition: number): readonly Members[] {
-    const known = this.#sets[partition];
-    if (known !== undefined) return known;
+  writeSets(partition: number): readonly Members[] {
+    const cached = this.#writeSets[partition];
+    if (cached !== undefined) return cached;
     const [first = noMembers, ...others] = this.#writing.map(
       (rows) => rows[partition] ?? noMembers,
     );
-    let sets = this.#alone.get(first) ?? [first];
-    this.#alone.set(first, sets);
+    let writeSets = this.#singleSets.get(first) ?? [first];
+    this.#singleSets.set(first, writeSets);
     for (const owners of others) {
-      if (!sets.some((set) => isSameSet(set, owners))) sets = [...sets, owners];
+      if (!writeSets.some((set) => isSameSet(set, owners))) writeSets = [...writeSets, owners];
     }
-    this.#sets[partition] = sets;
-    return sets;
+    this.#writeSets[partition] = writeSets;
+    return writeSets;
   }
 
   fallbacks(partition: number): Members {
-    const known = this.#fallbacks[partition];
-    if (known !== undefined) return known;
-    const owners = new Set(this.sets(partition).flat());
+    const cached = this.#fallbacks[partition];
+    if (cached !== undefined) return cached;
+    const owners = new Set(this.writeSets(partition).flat());
     const others = this.#members
       .filter(({ number }) => !owners.has(number))
       .map(({ number, seed }) => ({ number, rank: mix(seed, partition) }))
@@ -88,13 +88,13 @@ export class PreferenceLists {
    * Returns the members that may store a hint for `owner`, adding a copy to its owner set. An owner
    * that lost the partition after the write started can be a fallback, but not for itself.
    */
-  standIns(partition: number, owner: number): Members {
+  hintHolders(partition: number, owner: number): Members {
     const fallbacks = this.fallbacks(partition);
     const before = this.coordinators(partition);
     if (before.includes(owner)) return fallbacks;
-    const its = this.sets(partition).filter((set) => set.includes(owner));
-    const going = before.filter((member) => !its.some((set) => set.includes(member)));
-    return [...fallbacks, ...going].filter((member) => member !== owner);
+    const ownerSets = this.writeSets(partition).filter((set) => set.includes(owner));
+    const outgoing = before.filter((member) => !ownerSets.some((set) => set.includes(member)));
+    return [...fallbacks, ...outgoing].filter((member) => member !== owner);
   }
 }
 
@@ -102,12 +102,12 @@ const noMembers: Members = [];
 
 function rowsOf({ partitions, n, members, owners }: Layout, numberOf: (id: string) => number) {
   const numbers = members.map(numberOf);
-  const known = new Map<string, Members>();
+  const cached = new Map<string, Members>();
   return Array.from({ length: partitions }, (_, partition): Members => {
     const indexes = owners.subarray(partition * n, (partition + 1) * n);
     const name = indexes.join();
-    const row = known.get(name) ?? Array.from(indexes, (index) => numbers[index] ?? -1);
-    known.set(name, row);
+    const row = cached.get(name) ?? Array.from(indexes, (index) => numbers[index] ?? -1);
+    cached.set(name, row);
     return row;
   });
 }
@@ -134,7 +134,7 @@ export interface PartitionCounts {
   readonly first: readonly number[];
 }
 
-export function partitionsOf({ n, members, owners }: Layout): PartitionCounts {
+export function countPartitions({ n, members, owners }: Layout): PartitionCounts {
   const owned = new Array<number>(members.length).fill(0);
   const first = new Array<number>(members.length).fill(0);
   for (const [index, owner] of owners.entries()) {

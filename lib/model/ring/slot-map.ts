@@ -44,41 +44,46 @@ export interface SlotMap {
 }
 
 /** `members` must include every member of the layout and may include other nodes to report. */
-export function slotMapOf(
+export function createSlotMap(
   layout: Layout,
   members: readonly SlotMapMember[],
   selfId: string,
 ): SlotMap {
   const sorted = [...members].sort((a, b) => (a.id < b.id ? -1 : 1));
   const indexes = new Map(sorted.map(({ id }, index) => [id, index]));
-  const named = layout.members.map((id) => {
+  const memberIndexes = layout.members.map((id) => {
     const index = indexes.get(id);
     assert(index !== undefined, 'the slot map must include every member of the layout');
     return index;
   });
   const isDown = (index: number): boolean => sorted[index]?.state === 'down';
   const self = indexes.get(selfId) ?? -1;
-  return { version: layout.version, self, members: sorted, runs: runsOf(layout, named, isDown) };
+  return {
+    version: layout.version,
+    self,
+    members: sorted,
+    runs: buildRuns(layout, memberIndexes, isDown),
+  };
 }
 
-function runsOf(
+function buildRuns(
   { partitions, n, owners }: Layout,
-  named: readonly number[],
+  memberIndexes: readonly number[],
   isDown: (member: number) => boolean,
 ): readonly SlotRun[] {
-  const slotsEach = slotCount / partitions;
+  const slotsPerPartition = slotCount / partitions;
   const runs: SlotRun[] = [];
   for (let partition = 0; partition < partitions; partition += 1) {
     const row = Array.from(
       owners.subarray(partition * n, (partition + 1) * n),
-      (owner) => named[owner] ?? -1,
+      (owner) => memberIndexes[owner] ?? -1,
     );
     const shown = downLast(row, isDown);
-    const end = (partition + 1) * slotsEach - 1;
+    const end = (partition + 1) * slotsPerPartition - 1;
     const before = runs.at(-1);
     if (before !== undefined && isSameRow(before.owners, shown)) {
       runs[runs.length - 1] = { ...before, end };
-    } else runs.push({ start: partition * slotsEach, end, owners: shown });
+    } else runs.push({ start: partition * slotsPerPartition, end, owners: shown });
   }
   return runs;
 }
@@ -90,7 +95,7 @@ function downLast(row: readonly number[], isDown: (member: number) => boolean): 
 }
 
 function isSameRow(a: readonly number[], b: readonly number[]): boolean {
-  return a.length === b.length && a.every((owner, place) => owner === b[place]);
+  return a.length === b.length && a.every((owner, rank) => owner === b[rank]);
 }
 
 /**
@@ -110,6 +115,6 @@ export function rangesByMaster({ runs, members }: SlotMap): readonly (readonly S
 }
 
 /** Returns the slots for which this node is reported as the master. */
-export function slotsOfSelf(map: SlotMap): SlotSet {
+export function localMasterSlots(map: SlotMap): SlotSet {
   return SlotSet.of(rangesByMaster(map)[map.self] ?? []);
 }

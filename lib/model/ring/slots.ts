@@ -22,7 +22,7 @@ export function slotOf(key: Buffer): number {
   for (let at = 0; at < key.length; at += 1) {
     const byte = key[at] as number;
     if (byte === openBrace) return slotOfTag(key, at + 1);
-    crc = crc16After(crc, byte);
+    crc = updateCrc16(crc, byte);
   }
   return crc % slotCount;
 }
@@ -34,7 +34,7 @@ function slotOfTag(key: Buffer, start: number): number {
   const hasTag = end > start && end < key.length;
   const stop = hasTag ? end : key.length;
   let crc = 0;
-  for (let at = hasTag ? start : 0; at < stop; at += 1) crc = crc16After(crc, key[at] as number);
+  for (let at = hasTag ? start : 0; at < stop; at += 1) crc = updateCrc16(crc, key[at] as number);
   return crc % slotCount;
 }
 
@@ -43,6 +43,6 @@ export function partitionOf(slot: number, partitions: number): number {
   return Math.floor((slot * partitions) / slotCount);
 }
 
-function crc16After(crc: number, byte: number): number {
+function updateCrc16(crc: number, byte: number): number {
   return ((crc << 8) & 0xffff) ^ (crcTable[(crc >> 8) ^ byte] as number);
 }

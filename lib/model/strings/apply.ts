@@ -11,94 +11,95 @@ import { emptyBytes, fromMapKeyPooled } from '../../base/bytes.ts';
 import { notAnInteger } from '../../base/errors.ts';
 import { fitsInt64, parseInt64 } from './integers.ts';
 import { addLongDoubles, formatLongDouble, parseLongDouble } from './long-double.ts';
-import type { Effect, ExpireCondition, Update, UpdateKind, Visible } from './update.ts';
+import type { ExpireCondition, Update, UpdateEffect, UpdateKind, VisibleValue } from './update.ts';
 
 export interface ApplyLimits {
   /**
    * Maximum size to which a string may grow. A string that is already larger can still be modified
    * in place.
    */
-  readonly stringBytesMax: number;
+  readonly maxStringBytes: number;
 }
 
 /**
  * Maximum size to which a string may grow in a multi-node ring. Without this limit, a short request
  * could create a string large enough to stall all its owners until their peers consider them down.
  */
-export const ringStringBytesMax: number = 64 * 1024 * 1024;
+export const maxRingStringBytes: number = 64 * 1024 * 1024;
 
-interface Setting {
-  readonly current: Visible | undefined;
+interface ApplyContext {
+  readonly current: VisibleValue | undefined;
   readonly nowMs: number;
-  readonly stringBytesMax: number;
+  readonly maxStringBytes: number;
 }
 
 type UpdateOf = { readonly [U in Update as U['kind']]: U };
 type Rules = {
-  readonly [K in UpdateKind]: (update: UpdateOf[K], setting: Setting) => Effect;
+  readonly [K in UpdateKind]: (update: UpdateOf[K], context: ApplyContext) => UpdateEffect;
 };
 
-const none: Effect = { kind: 'none' };
-const remove: Effect = { kind: 'delete' };
+const none: UpdateEffect = { kind: 'none' };
+const remove: UpdateEffect = { kind: 'delete' };
 const zeroText = Buffer.from('0');
 
 const tooLong = error('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
 const badBitOffset = error('ERR bit offset is not an integer or out of range');
-const noInteger = error(notAnInteger);
+const notIntegerError = error(notAnInteger);
 const overflow = error('ERR increment or decrement would overflow');
-const noFloat = error('ERR value is not a valid float');
+const notFloatError = error('ERR value is not a valid float');
 const notFinite = error('ERR increment would produce NaN or Infinity');
 
 const rules: Rules = {
   set({ bytes, expireAtMs, condition }, { current }) {
     if (condition === (current === undefined ? 'xx' : 'nx')) return none;
-    const kept = current?.expireAtMs ?? 0;
-    return { kind: 'value', bytes, expireAtMs: expireAtMs === 'keep' ? kept : expireAtMs };
+    const oldExpiry = current?.expireAtMs ?? 0;
+    return { kind: 'value', bytes, expireAtMs: expireAtMs === 'keep' ? oldExpiry : expireAtMs };
   },
 
-  append({ bytes }, { current, stringBytesMax }) {
+  append({ bytes }, { current, maxStringBytes }) {
     if (current === undefined) return { kind: 'value', bytes, expireAtMs: 0 };
-    if (current.bytes.length + bytes.length > stringBytesMax) return tooLong;
-    return changed(current, Buffer.concat([current.bytes, bytes]));
+    if (current.bytes.length + bytes.length > maxStringBytes) return tooLong;
+    return replaceValue(current, Buffer.concat([current.bytes, bytes]));
   },
 
-  'set-range'({ offset, bytes }, { current, stringBytesMax }) {
+  'set-range'({ offset, bytes }, { current, maxStringBytes }) {
     if (bytes.length === 0) return none;
-    if (offset + bytes.length > stringBytesMax) return tooLong;
-    const result = grown(current, offset + bytes.length);
+    if (offset + bytes.length > maxStringBytes) return tooLong;
+    const result = zeroPadded(current, offset + bytes.length);
     result.set(bytes, offset);
-    return changed(current, result);
+    return replaceValue(current, result);
   },
 
-  'set-bit'({ offset, bit }, { current, stringBytesMax }) {
+  'set-bit'({ offset, bit }, { current, maxStringBytes }) {
     const at = Math.floor(offset / 8);
-    if (at >= stringBytesMax) return badBitOffset;
+    if (at >= maxStringBytes) return badBitOffset;
     const old = current?.bytes[at];
     const mask = 128 >> (offset % 8);
     const byte = bit === 1 ? (old ?? 0) | mask : (old ?? 0) & ~mask;
     if (byte === old) return none;
-    const result = grown(current, at + 1);
+    const result = zeroPadded(current, at + 1);
     result[at] = byte;
-    return changed(current, result);
+    return replaceValue(current, result);
   },
 
   increment({ by }, { current }) {
     const value = parseInt64(current?.bytes ?? zeroText);
-    if (value === undefined) return noInteger;
+    if (value === undefined) return notIntegerError;
     const sum = value + by;
-    return fitsInt64(sum) ? changed(current, fromMapKeyPooled(sum.toString())) : overflow;
+    return fitsInt64(sum) ? replaceValue(current, fromMapKeyPooled(sum.toString())) : overflow;
   },
 
   'increment-float'({ by }, { current }) {
     const value = parseLongDouble(current?.bytes ?? zeroText);
     const increment = parseLongDouble(Buffer.from(by, 'latin1'));
-    if (value === undefined || increment === undefined) return noFloat;
+    if (value === undefined || increment === undefined) return notFloatError;
     const text = formatLongDouble(addLongDoubles(value, increment));
-    return text === undefined ? notFinite : changed(current, Buffer.from(text));
+    return text === undefined ? notFinite : replaceValue(current, Buffer.from(text));
   },
 
   expire({ expireAtMs, condition }, { current, nowMs }) {
-    if (current === undefined || !holds(condition, current.expireAtMs, expireAtMs)) return none;
+    if (current === undefined || !meetsCondition(condition, current.expireAtMs, expireAtMs))
+      return none;
     return expireAtMs <= nowMs ? remove : { kind: 'expiry', expireAtMs };
   },
 
@@ -118,36 +119,40 @@ const rules: Rules = {
  */
 export function applyUpdate(
   update: Update,
-  current: Visible | undefined,
+  current: VisibleValue | undefined,
   nowMs: number,
   limits: ApplyLimits,
-): Effect {
-  const stringBytesMax = Math.max(limits.stringBytesMax, current?.bytes.length ?? 0);
-  return run(update.kind, update, { current, nowMs, stringBytesMax });
+): UpdateEffect {
+  const maxStringBytes = Math.max(limits.maxStringBytes, current?.bytes.length ?? 0);
+  return run(update.kind, update, { current, nowMs, maxStringBytes });
 }
 
-function run<K extends UpdateKind>(kind: K, update: UpdateOf[K], setting: Setting): Effect {
-  return rules[kind](update, setting);
+function run<K extends UpdateKind>(
+  kind: K,
+  update: UpdateOf[K],
+  context: ApplyContext,
+): UpdateEffect {
+  return rules[kind](update, context);
 }
 
-function error(text: string): Effect {
+function error(text: string): UpdateEffect {
   return { kind: 'error', text };
 }
 
 /** Returns an effect that replaces the value and preserves its expiry. */
-function changed(current: Visible | undefined, bytes: Buffer): Effect {
+function replaceValue(current: VisibleValue | undefined, bytes: Buffer): UpdateEffect {
   return { kind: 'value', bytes, expireAtMs: current?.expireAtMs ?? 0 };
 }
 
 /** Returns a copy of the value, zero-padded to the given minimum length. */
-function grown(current: Visible | undefined, bytesMin: number): Buffer {
+function zeroPadded(current: VisibleValue | undefined, minBytes: number): Buffer {
   const old = current?.bytes ?? emptyBytes;
-  const result = Buffer.alloc(Math.max(old.length, bytesMin));
+  const result = Buffer.alloc(Math.max(old.length, minBytes));
   result.set(old);
   return result;
 }
 
-function holds(condition: ExpireCondition, oldAtMs: number, newAtMs: number): boolean {
+function meetsCondition(condition: ExpireCondition, oldAtMs: number, newAtMs: number): boolean {
   const { nx, xx, gt, lt } = condition;
   if (nx && oldAtMs !== 0) return false;
   if (xx && oldAtMs === 0) return false;

@@ -7,8 +7,8 @@ export const int64Min: bigint = -(2n ** 63n);
 export const int64Max: bigint = 2n ** 63n - 1n;
 
 /** Any number with this many digits is a safe integer. */
-const shortDigitsMax = 15;
-const longDigitsMax = 19;
+const maxShortDigits = 15;
+const maxLongDigits = 19;
 const minus = 0x2d;
 const zero = 0x30;
 const nine = 0x39;
@@ -35,9 +35,9 @@ export function numberIfExact(value: bigint): number | bigint {
 function parseDigits(text: Uint8Array): number | bigint | undefined {
   const digitsAt = text[0] === minus ? 1 : 0;
   const digits = text.length - digitsAt;
-  if (digits < 1 || digits > longDigitsMax) return undefined;
+  if (digits < 1 || digits > maxLongDigits) return undefined;
   if (text[digitsAt] === zero && text.length > 1) return undefined;
-  const short = Math.min(text.length, digitsAt + shortDigitsMax);
+  const short = Math.min(text.length, digitsAt + maxShortDigits);
   let value = 0;
   for (let at = digitsAt; at < short; at += 1) {
     const digit = digitAt(text, at);
@@ -45,14 +45,14 @@ function parseDigits(text: Uint8Array): number | bigint | undefined {
     value = value * 10 + digit;
   }
   if (short === text.length) return digitsAt === 1 ? -value : value;
-  let whole = BigInt(value);
+  let big = BigInt(value);
   for (let at = short; at < text.length; at += 1) {
     const digit = digitAt(text, at);
     if (digit < 0) return undefined;
-    whole = whole * 10n + BigInt(digit);
+    big = big * 10n + BigInt(digit);
   }
-  if (digitsAt === 1) whole = -whole;
-  return fitsInt64(whole) ? whole : undefined;
+  if (digitsAt === 1) big = -big;
+  return fitsInt64(big) ? big : undefined;
 }
 
 export function fitsInt64(value: bigint): boolean {

@@ -15,24 +15,24 @@ export type LongDouble =
   | { readonly kind: 'infinite' };
 
 const mantissaBits = 64;
-const exponentMin = -16445;
+const minExponent = -16445;
 /** Values of 2^16384 and above are infinite. */
-const magnitudeBitsMax = 16384;
+const maxMagnitudeBits = 16384;
 const fractionDigits = 17;
 /** Size of the parse buffer in Redis, including the NUL terminator. */
-const textBytesMax = 5 * 1024;
+const maxTextBytes = 5 * 1024;
 /**
  * Decimal exponents safely outside the representable range. Input beyond them overflows or
  * underflows without being computed.
  */
-const decimalPlacesMax = 4940;
-const decimalPlacesMin = -4960;
+const maxDecimalPlaces = 4940;
+const minDecimalPlaces = -4960;
 
 const decimalText = /^([+-]?)(\d+(?:\.\d*)?|\.\d+)(?:e([+-]?\d+))?$/i;
 const hexText = /^([+-]?)0x([\da-f]+(?:\.[\da-f]*)?|\.[\da-f]+)(?:p([+-]?\d+))?$/i;
 const infiniteText = /^[+-]?inf(inity)?$/i;
 
-const nought: LongDouble = { kind: 'finite', mantissa: 0n, exponent: 0 };
+const zero: LongDouble = { kind: 'finite', mantissa: 0n, exponent: 0 };
 const infinite: LongDouble = { kind: 'infinite' };
 
 /**
@@ -40,7 +40,7 @@ const infinite: LongDouble = { kind: 'infinite' };
  * infinity is accepted.
  */
 export function parseLongDouble(bytes: Uint8Array): LongDouble | undefined {
-  if (bytes.length >= textBytesMax) return undefined;
+  if (bytes.length >= maxTextBytes) return undefined;
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
   if (infiniteText.test(text)) return infinite;
   const decimal = decimalText.exec(text);
@@ -49,7 +49,7 @@ export function parseLongDouble(bytes: Uint8Array): LongDouble | undefined {
   const [, sign, digits = '', exponent = '0'] = parts;
   const [whole = '', fraction = ''] = digits.split('.');
   const significant = (whole + fraction).replace(/^0+/, '');
-  if (significant === '') return nought;
+  if (significant === '') return zero;
   const value =
     decimal === null
       ? fromHex(significant, Number(exponent) - 4 * fraction.length)
@@ -67,8 +67,8 @@ export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble {
   const exponent = Math.min(a.exponent, b.exponent);
   const sum =
     (a.mantissa << BigInt(a.exponent - exponent)) + (b.mantissa << BigInt(b.exponent - exponent));
-  if (sum >= 0n) return rounded(sum, exponent);
-  const value = rounded(-sum, exponent);
+  if (sum >= 0n) return round(sum, exponent);
+  const value = round(-sum, exponent);
   return value.kind === 'finite' ? { ...value, mantissa: -value.mantissa } : value;
 }
 
@@ -79,7 +79,7 @@ export function formatLongDouble(value: LongDouble): string | undefined {
   const negative = mantissa < 0n;
   const scaled = (negative ? -mantissa : mantissa) * 10n ** BigInt(fractionDigits);
   const units =
-    exponent >= 0 ? scaled << BigInt(exponent) : shiftedRight(scaled, BigInt(-exponent));
+    exponent >= 0 ? scaled << BigInt(exponent) : shiftRightRounded(scaled, BigInt(-exponent));
   if (units === 0n) return '0';
   const text = units.toString().padStart(fractionDigits + 1, '0');
   const whole = text.slice(0, -fractionDigits);
@@ -90,45 +90,45 @@ export function formatLongDouble(value: LongDouble): string | undefined {
 /** Returns digits * 10^exponent. `digits` must have no leading zeros. */
 function fromDecimal(digits: string, exponent: number): LongDouble {
   const places = digits.length + exponent;
-  if (places > decimalPlacesMax) return infinite;
-  if (places < decimalPlacesMin) return nought;
+  if (places > maxDecimalPlaces) return infinite;
+  if (places < minDecimalPlaces) return zero;
   const whole = BigInt(digits);
-  if (exponent >= 0) return rounded(whole * 10n ** BigInt(exponent), 0);
+  if (exponent >= 0) return round(whole * 10n ** BigInt(exponent), 0);
   // Compute extra quotient bits and append a sticky bit for the remainder, so that rounding is
   // correct.
   const divisor = 10n ** BigInt(-exponent);
-  const shift = Math.max(0, mantissaBits + 2 + bitsOf(divisor) - bitsOf(whole));
+  const shift = Math.max(0, mantissaBits + 2 + bitLength(divisor) - bitLength(whole));
   const dividend = whole << BigInt(shift);
   const remainder = dividend % divisor === 0n ? 0n : 1n;
-  return rounded((dividend / divisor) * 2n + remainder, -shift - 1);
+  return round((dividend / divisor) * 2n + remainder, -shift - 1);
 }
 
 /** Returns digits * 2^exponent. `digits` is hexadecimal and must have no leading zeros. */
 function fromHex(digits: string, exponent: number): LongDouble {
   const bits = 4 * digits.length + exponent;
-  if (bits > magnitudeBitsMax + 4) return infinite;
-  if (bits < exponentMin - 4) return nought;
-  return rounded(BigInt(`0x${digits}`), exponent);
+  if (bits > maxMagnitudeBits + 4) return infinite;
+  if (bits < minExponent - 4) return zero;
+  return round(BigInt(`0x${digits}`), exponent);
 }
 
 /** Rounds mantissa * 2^exponent to the nearest long double. `mantissa` must not be negative. */
-function rounded(mantissa: bigint, exponent: number): LongDouble {
-  const shift = Math.max(bitsOf(mantissa) - mantissaBits, exponentMin - exponent, 0);
-  const kept = shiftedRight(mantissa, BigInt(shift));
-  if (bitsOf(kept) + exponent + shift > magnitudeBitsMax) return infinite;
-  return { kind: 'finite', mantissa: kept, exponent: exponent + shift };
+function round(mantissa: bigint, exponent: number): LongDouble {
+  const shift = Math.max(bitLength(mantissa) - mantissaBits, minExponent - exponent, 0);
+  const shifted = shiftRightRounded(mantissa, BigInt(shift));
+  if (bitLength(shifted) + exponent + shift > maxMagnitudeBits) return infinite;
+  return { kind: 'finite', mantissa: shifted, exponent: exponent + shift };
 }
 
 /** Divides a non-negative value by 2^shift, rounding to nearest with ties to even. */
-function shiftedRight(value: bigint, shift: bigint): bigint {
+function shiftRightRounded(value: bigint, shift: bigint): bigint {
   if (shift === 0n) return value;
-  const kept = value >> shift;
-  const rest = value - (kept << shift);
+  const shifted = value >> shift;
+  const rest = value - (shifted << shift);
   const half = 1n << (shift - 1n);
-  const up = rest > half || (rest === half && (kept & 1n) === 1n);
-  return up ? kept + 1n : kept;
+  const up = rest > half || (rest === half && (shifted & 1n) === 1n);
+  return up ? shifted + 1n : shifted;
 }
 
-function bitsOf(value: bigint): number {
+function bitLength(value: bigint): number {
   return value === 0n ? 0 : value.toString(2).length;
 }

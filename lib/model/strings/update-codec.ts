@@ -22,7 +22,7 @@ import type { ExpireCondition, Update, UpdateKind } from './update.ts';
 
 type UpdateOf = { readonly [U in Update as U['kind']]: U };
 
-interface Form<U extends Update> {
+interface KindCodec<U extends Update> {
   readonly code: number;
   /** Returns the encoded size, excluding the kind byte. */
   bytes(update: U): number;
@@ -42,20 +42,20 @@ interface OnlyString {
   readonly onlyString?: boolean;
 }
 
-const onlyStringForm = {
+const onlyStringCodec = {
   bytes: ({ onlyString }: OnlyString) => (onlyString === true ? 1 : 0),
   write: (target: Buffer, offset: number, { onlyString }: OnlyString) =>
     onlyString === true ? target.writeUInt8(1, offset) : offset,
 };
 
-const forms: { readonly [K in UpdateKind]: Form<UpdateOf[K]> } = {
+const codecs: { readonly [K in UpdateKind]: KindCodec<UpdateOf[K]> } = {
   set: {
     code: 1,
     bytes: ({ bytes, expireAtMs }) =>
-      1 + (hasInstant(expireAtMs) ? timestampBytes : 0) + bytes.length,
+      1 + (hasExpiryTime(expireAtMs) ? timestampBytes : 0) + bytes.length,
     write(target, offset, update) {
-      let at = target.writeUInt8(flagsOf(update), offset);
-      if (hasInstant(update.expireAtMs)) at = writeTimestamp(target, update.expireAtMs, at);
+      let at = target.writeUInt8(encodeSetFlags(update), offset);
+      if (hasExpiryTime(update.expireAtMs)) at = writeTimestamp(target, update.expireAtMs, at);
       return writeBytes(target, update.bytes, at);
     },
     read: readSet,
@@ -110,34 +110,34 @@ const forms: { readonly [K in UpdateKind]: Form<UpdateOf[K]> } = {
   },
 
   persist: {
-    ...onlyStringForm,
+    ...onlyStringCodec,
     code: 8,
     read: (reader) => ({ kind: 'persist', ...readOnlyString(reader) }),
   },
 
   delete: {
-    ...onlyStringForm,
+    ...onlyStringCodec,
     code: 9,
     read: (reader) => ({ kind: 'delete', ...readOnlyString(reader) }),
   },
 };
 
-const formOfCode: readonly (Form<Update> | undefined)[] = Object.values(forms).reduce<
-  (Form<Update> | undefined)[]
->((byCode, form) => {
-  byCode[form.code] = form as Form<Update>;
+const codecByCode: readonly (KindCodec<Update> | undefined)[] = Object.values(codecs).reduce<
+  (KindCodec<Update> | undefined)[]
+>((byCode, codec) => {
+  byCode[codec.code] = codec as KindCodec<Update>;
   return byCode;
 }, []);
 
 /** Returns the exact number of bytes that `writeUpdate` will write. */
 export function updateBytes(update: Update): number {
-  return 1 + formOf(update).bytes(update);
+  return 1 + codecFor(update).bytes(update);
 }
 
 /** Encodes an update into `target`, copying its values. Returns the offset after the update. */
 export function writeUpdate(target: Buffer, offset: number, update: Update): number {
-  const form = formOf(update);
-  const end = form.write(target, target.writeUInt8(form.code, offset), update);
+  const codec = codecFor(update);
+  const end = codec.write(target, target.writeUInt8(codec.code, offset), update);
   assert(end <= target.length, 'the buffer is too small for the update');
   return end;
 }
@@ -149,17 +149,17 @@ export function writeUpdate(target: Buffer, offset: number, update: Update): num
 export function decodeUpdate(source: Buffer, start = 0, end: number = source.length): Update {
   const reader = new ByteReader('an update', source, start, end);
   const code = reader.byte();
-  const form = formOfCode[code];
-  if (form === undefined)
+  const codec = codecByCode[code];
+  if (codec === undefined)
     throw new CodecError(`update kind ${code} is not supported by this version`);
-  const update = form.read(reader);
+  const update = codec.read(reader);
   reader.expectEnd();
   return update;
 }
 
 /** The cast is needed because TypeScript cannot correlate a union's kind with its table entry. */
-function formOf({ kind }: Update): Form<Update> {
-  return forms[kind] as Form<Update>;
+function codecFor({ kind }: Update): KindCodec<Update> {
+  return codecs[kind] as KindCodec<Update>;
 }
 
 function readOnlyString(reader: ByteReader): OnlyString {
@@ -171,16 +171,16 @@ function readOnlyString(reader: ByteReader): OnlyString {
 function readExpire(reader: ByteReader): UpdateOf['expire'] {
   const expireAtMs = reader.timeMs();
   const bits = reader.byte();
-  const condition = conditionOf(reader, bits & ~conditionFlags.onlyString);
+  const condition = decodeCondition(reader, bits & ~conditionFlags.onlyString);
   const isOnly = (bits & conditionFlags.onlyString) !== 0;
   return { kind: 'expire', expireAtMs, condition, ...(isOnly && { onlyString: true }) };
 }
 
-function hasInstant(expireAtMs: number | 'keep'): expireAtMs is number {
+function hasExpiryTime(expireAtMs: number | 'keep'): expireAtMs is number {
   return expireAtMs !== 'keep' && expireAtMs !== 0;
 }
 
-function flagsOf({ expireAtMs, condition, readsOld }: UpdateOf['set']): number {
+function encodeSetFlags({ expireAtMs, condition, readsOld }: UpdateOf['set']): number {
   let flags = 0;
   if (expireAtMs === 'keep') flags |= setFlags.keepsExpiry;
   else if (expireAtMs !== 0) flags |= setFlags.expiresAt;
@@ -219,7 +219,7 @@ function conditionBits({ nx, xx, gt, lt }: ExpireCondition): number {
   );
 }
 
-function conditionOf(reader: ByteReader, bits: number): ExpireCondition {
+function decodeCondition(reader: ByteReader, bits: number): ExpireCondition {
   if (bits > conditionFlags.all) throw reader.notCanonical();
   return {
     nx: (bits & conditionFlags.nx) !== 0,

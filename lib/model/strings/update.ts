@@ -5,7 +5,7 @@
  */
 
 /** A key's value as a reader sees it, with its expiry time in Unix milliseconds (0 for none). */
-export interface Visible {
+export interface VisibleValue {
   readonly bytes: Buffer;
   readonly expireAtMs: number;
   /** The kind of the sibling (model/causal/record.ts), if it was read from a record. */
@@ -19,7 +19,7 @@ export type ExpireCondition = {
   readonly lt: boolean;
 };
 
-export const unconditionally: ExpireCondition = { nx: false, xx: false, gt: false, lt: false };
+export const noExpireCondition: ExpireCondition = { nx: false, xx: false, gt: false, lt: false };
 
 export type Update =
   /**
@@ -59,7 +59,7 @@ export type Update =
 export type UpdateKind = Update['kind'];
 
 /** The effect of an update on a record. `expiry` preserves the value and its order timestamp. */
-export type Effect =
+export type UpdateEffect =
   | { readonly kind: 'none' }
   | { readonly kind: 'value'; readonly bytes: Buffer; readonly expireAtMs: number }
   | { readonly kind: 'expiry'; readonly expireAtMs: number }

@@ -17,7 +17,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { type Hash64, halfSipHash64 } from '../../base/keyed-hash.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { RecordHash } from '../../storage/records/record-hash.ts';
 import type { Hashed, RecordFollower } from '../../storage/replica/rows/record-follower.ts';
@@ -83,7 +83,7 @@ export class HashTrees implements RecordFollower {
     key: Buffer,
     before: Buffer | undefined,
     row: Buffer | undefined,
-    flushStamp: Stamp,
+    flushStamp: Timestamp,
   ): void {
     change.low = 0;
     change.high = 0;
@@ -133,7 +133,7 @@ export class HashTrees implements RecordFollower {
     this.#isDoubted = false;
   }
 
-  found({ slot, hash32, db }: Hashed, key: Buffer, row: Buffer, flushStamp: Stamp): void {
+  found({ slot, hash32, db }: Hashed, key: Buffer, row: Buffer, flushStamp: Timestamp): void {
     if (this.#census === undefined || this.#flushed.has(db)) return;
     this.weigh(this.#found, key, undefined, row, flushStamp);
     addTo(leavesOf(this.#census, db), leafOf(slot, hash32), this.#found);
@@ -156,7 +156,7 @@ export class HashTrees implements RecordFollower {
    * Returns the hash of a checksummed row, or 0 if a flush hides the whole record. Works even when
    * the trees are disabled.
    */
-  hashOf(key: Buffer, row: Buffer, flushStamp: Stamp): Hash64 {
+  hashOf(key: Buffer, row: Buffer, flushStamp: Timestamp): Hash64 {
     const hash = { low: 0, high: 0 };
     this.#include(hash, key, row, flushStamp);
     return hash;
@@ -202,7 +202,7 @@ export class HashTrees implements RecordFollower {
     return this.#hashOf(this.#slots.subarray(from * 2, to * 2));
   }
 
-  #include(change: Hash64, key: Buffer, row: Buffer, flushStamp: Stamp): void {
+  #include(change: Hash64, key: Buffer, row: Buffer, flushStamp: Timestamp): void {
     assert(this.#hash !== undefined, 'the ring key must be set before records are hashed');
     const { low, high } = this.#hash.take(key, row, flushStamp);
     change.low ^= low;

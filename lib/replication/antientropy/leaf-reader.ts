@@ -6,7 +6,7 @@
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
-import { wallMsOf } from '../../model/causal/stamp-clock.ts';
+import { timestampToMs } from '../../model/causal/stamp-clock.ts';
 import {
   databaseOf,
   dataRange,
@@ -176,7 +176,7 @@ function entryOf(place: Place, row: Buffer, hash: Hash64, nowMs: number): LeafEn
   return {
     ...hash,
     place,
-    isFresh: Math.abs(wallMsOf(newestStampIn(row)) - nowMs) < freshMs,
+    isFresh: Math.abs(timestampToMs(newestStampIn(row)) - nowMs) < freshMs,
     isDead: isDead(row, nowMs),
   };
 }

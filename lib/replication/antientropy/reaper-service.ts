@@ -5,11 +5,11 @@ import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import { noop } from '../../base/later.ts';
 import type { Handler } from '../../cluster/transport/transport.ts';
-import { pastOf } from '../../model/causal/record.ts';
+import { prunableDots } from '../../model/causal/record.ts';
 import {
-  common,
-  join,
-  nothingSeen,
+  commonDots,
+  emptyVersionVector,
+  joinVectors,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { collectionIn, fillsOf } from '../../storage/records/head-row.ts';
@@ -90,8 +90,10 @@ export class ReaperService {
     if (dead === undefined) return undefined;
     const { found, ended, fills } = dead;
     const seen =
-      ended === undefined ? nothingSeen : join(fills, await this.#ports.seenBelow(place));
-    if (ended !== undefined && join(ended, seen) !== ended) {
+      ended === undefined
+        ? emptyVersionVector
+        : joinVectors(fills, await this.#ports.seenBelow(place));
+    if (ended !== undefined && joinVectors(ended, seen) !== ended) {
       return { ...found, deed: 'end', seen, hasNoPast: false };
     }
     return (await this.#ports.isEmpty(place)) ? found : undefined;
@@ -104,7 +106,7 @@ export class ReaperService {
   async findPast(place: Place, before: VersionVector): Promise<Found | undefined> {
     if (this.#remembersElements(place)) return undefined;
     return this.#read(place, (row) => {
-      const seen = common(pastOf(readRecord(row)), before);
+      const seen = commonDots(prunableDots(readRecord(row)), before);
       const found: Found = { low: 0, high: 0, deed: 'trim', place, seen, hasNoPast: false };
       return seen.length === 0 ? undefined : found;
     });
@@ -137,9 +139,11 @@ export class ReaperService {
       const { place, deed, seen } = entry;
       const isStill = (row: Buffer): boolean =>
         hash64Equals(this.hashRow(place, row), entry) && this.#mayGo(deed, row);
-      if (deed === 'trim') await replica.upkeep.forgetPast(place, seen ?? nothingSeen, waitMs);
+      if (deed === 'trim')
+        await replica.upkeep.forgetPast(place, seen ?? emptyVersionVector, waitMs);
       else if (deed === 'prune') await replica.upkeep.prune(place, isStill);
-      else if (deed === 'end') await replica.upkeep.cover(place, seen ?? nothingSeen, isStill);
+      else if (deed === 'end')
+        await replica.upkeep.cover(place, seen ?? emptyVersionVector, isStill);
       // An element may have arrived since. Purging the tombstone that covers it would resurrect it.
       else if (this.#remembersElements(place) && !(await this.#ports.isEmpty(place))) return;
       else if (await replica.upkeep.drop(place, isStill)) this.reaped += 1;
@@ -229,9 +233,10 @@ export class ReaperService {
 
   async #holds(entry: Condemned): Promise<boolean> {
     const { place, deed, seen } = entry;
-    const past = seen ?? nothingSeen;
+    const past = seen ?? emptyVersionVector;
     const holds = await this.#read(place, (row) => {
-      if (deed === 'trim') return common(pastOf(readRecord(row)), past).length === past.length;
+      if (deed === 'trim')
+        return commonDots(prunableDots(readRecord(row)), past).length === past.length;
       if (hash64Equals(this.hashRow(place, row), entry)) return this.#mayGo(deed, row);
       return deed === 'leave' && supersedes(readRecord(row), past);
     });

@@ -14,7 +14,7 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { addVersionVector, readVersionVector } from '../../model/causal/message-codec.ts';
-import { nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
+import { emptyVersionVector, type VersionVector } from '../../model/causal/version-vector.ts';
 import { type Place, readPlace } from '../../storage/records/place.ts';
 import { leafCount } from './leaves.ts';
 import { addHash, readHash } from './sync-messages.ts';
@@ -73,7 +73,8 @@ export function encodeCondemned(version: number, entries: readonly Condemned[]):
   for (const entry of entries) {
     writer.byte(deeds.indexOf(entry.deed));
     addHash(writer, entry).lengthPrefixed(entry.place.storageKey);
-    if (deedsWithVector.includes(entry.deed)) addVersionVector(writer, entry.seen ?? nothingSeen);
+    if (deedsWithVector.includes(entry.deed))
+      addVersionVector(writer, entry.seen ?? emptyVersionVector);
   }
   return writer.finish();
 }

@@ -8,7 +8,7 @@ import type { MaybePromise } from '../../base/later.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { slotOf } from '../../model/ring/slots.ts';
-import type { Update, Visible } from '../../model/strings/update.ts';
+import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
 import { ownRequest, ownUpdate } from './common/borrowed.ts';
 import type {
@@ -70,7 +70,11 @@ export class GatedCoordinator implements Coordinator {
     return this.#inside.quorum(db);
   }
 
-  read(db: number, key: Buffer, options?: PlainReadOptions): MaybePromise<Visible | undefined> {
+  read(
+    db: number,
+    key: Buffer,
+    options?: PlainReadOptions,
+  ): MaybePromise<VisibleValue | undefined> {
     if (this.#gates.areOpen) return this.#inside.read(db, key, options);
     const kept = ownedCopy(key);
     return this.#gates.pass(slotOf(kept), () => this.#inside.read(db, kept, options));

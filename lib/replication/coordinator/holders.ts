@@ -1,9 +1,9 @@
 /** Implements WAIT for one key: computes a lower bound on the number of up-to-date replicas. */
 import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/later.ts';
-import { emptyRecord, merge, type Record } from '../../model/causal/record.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
-import { covered } from '../../model/causal/version-vector.ts';
+import { emptyRecord, mergeRecords, type Record } from '../../model/causal/record.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
+import { coversDot } from '../../model/causal/version-vector.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
 import type { Place } from '../../storage/records/place.ts';
 import { askAll } from './common/ask-all.ts';
@@ -34,7 +34,7 @@ export async function holders(parts: HolderParts, place: Place, w: number): Prom
   const known = answers.flatMap(({ answer }) => (answer === undefined ? [] : [answer]));
   const held = answers.filter(({ member }) => owners.includes(member));
   if (held.length === 0) throw new RedisError('CLUSTERDOWN need 1 replica, 0 reachable');
-  const whole = known.reduce(merge, emptyRecord);
+  const whole = known.reduce(mergeRecords, emptyRecord);
   const isComplete = (record: Record): boolean =>
     holdsAllOf(whole, record, replica.flushed.of(place.db));
   const count = held.filter(({ answer }) => answer !== undefined && isComplete(answer)).length;
@@ -46,8 +46,8 @@ export async function holders(parts: HolderParts, place: Place, w: number): Prom
  * True if `record` is up to date with `merged`, the merge of all replicas. Flushed siblings are
  * ignored, because owners drop them at different times.
  */
-function holdsAllOf(whole: Record, record: Record, flushStamp: Stamp): boolean {
-  const hasSeenAll = whole.vv.every((dot) => dot.stamp <= flushStamp || covered(record.vv, dot));
+function holdsAllOf(whole: Record, record: Record, flushStamp: Timestamp): boolean {
+  const hasSeenAll = whole.vv.every((dot) => dot.stamp <= flushStamp || coversDot(record.vv, dot));
   const count = (one: Record): number => withoutFlushed(one, flushStamp).siblings.length;
   return hasSeenAll && count(record) === count(whole);
 }

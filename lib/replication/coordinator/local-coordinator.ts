@@ -8,7 +8,7 @@ import { andThen, isPromise, type MaybePromise, noop, runWithCallbacks } from '.
 import type { Record } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { partitionOf } from '../../model/ring/slots.ts';
-import type { Update, Visible } from '../../model/strings/update.ts';
+import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
 import type { Locator } from '../../storage/records/place.ts';
 import { tallyExpiring, tallyLive } from '../../storage/records/tallies.ts';
@@ -83,7 +83,11 @@ export class LocalCoordinator implements Coordinator {
     return alone;
   }
 
-  read(db: number, key: Buffer, options?: PlainReadOptions): MaybePromise<Visible | undefined> {
+  read(
+    db: number,
+    key: Buffer,
+    options?: PlainReadOptions,
+  ): MaybePromise<VisibleValue | undefined> {
     this.#counts.reads += 1;
     const row = this.#replica.cached(this.#locator.hashOf(key), db, key);
     if (row !== undefined) return this.#replica.plainReader.visibleIn(db, row, options?.borrows);

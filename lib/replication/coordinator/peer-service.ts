@@ -6,7 +6,7 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { andThen } from '../../base/later.ts';
 import type { Handler, PeerId } from '../../cluster/transport/transport.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { Gates } from './common/gates.ts';
 import { peerKinds } from './common/peer-kinds.ts';
 import { ownKnowledge } from './explain.ts';
@@ -39,7 +39,7 @@ interface PeerServiceDeps
     KeepServiceDeps,
     ReadServiceDeps,
     ElementServiceDeps {
-  readonly newestStamp: () => Stamp;
+  readonly newestStamp: () => Timestamp;
 }
 
 /** The category of a peer request: read data, store a copy, or coordinate a write. */

@@ -16,9 +16,9 @@ import { timesAnew } from '../../cluster/leadership/succession.ts';
 import type { Cohort, UnderWay } from '../../cluster/leadership/under-way.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import type { Update, Visible } from '../../model/strings/update.ts';
+import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Locator, Place } from '../../storage/records/place.ts';
@@ -83,7 +83,7 @@ export interface RingCoordinatorDeps {
   /** A hash keyed with the ring key, so that clients cannot craft digest collisions. */
   readonly mac: (bytes: Buffer) => Buffer;
   /** Returns the highest timestamp that this node has seen. */
-  readonly newestStamp: () => Stamp;
+  readonly newestStamp: () => Timestamp;
   /** Fetches and adopts the layouts of a member that has a newer one. */
   readonly catchUp: (member: number) => MaybePromise<void>;
   readonly settings: () => OperationSettings;
@@ -177,7 +177,11 @@ export class RingCoordinator implements Coordinator {
     return this.#parts.settings().quorum(db);
   }
 
-  read(db: number, key: Buffer, options?: PlainReadOptions): MaybePromise<Visible | undefined> {
+  read(
+    db: number,
+    key: Buffer,
+    options?: PlainReadOptions,
+  ): MaybePromise<VisibleValue | undefined> {
     const { counts, locator, throttle } = this.#parts;
     counts.reads += 1;
     const place = locator.locate(db, key);

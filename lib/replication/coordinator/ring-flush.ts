@@ -7,7 +7,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { RedisError } from '../../base/errors.ts';
-import { type Stamp, stampOf } from '../../model/causal/stamp-clock.ts';
+import { type Timestamp, timestampFromMs } from '../../model/causal/stamp-clock.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { askAll } from './common/ask-all.ts';
@@ -17,13 +17,13 @@ import { peerKinds } from './common/peer-kinds.ts';
 import { tooFew } from './common/unanswered.ts';
 
 export interface FlushRequest {
-  readonly stamp: Stamp;
+  readonly stamp: Timestamp;
   readonly dbs: readonly number[];
 }
 
 interface FlushParts extends AskingParts {
   readonly counts: OperationCounts;
-  readonly newestStamp: () => Stamp;
+  readonly newestStamp: () => Timestamp;
   readonly replica: Replica;
   readonly store: Store;
 }
@@ -43,7 +43,7 @@ export async function flushRing(parts: FlushParts, dbs: readonly number[]): Prom
  * Returns the highest timestamp that any member can issue before a flush sent now reaches it.
  * Throws if too few members are up to flush these databases.
  */
-export async function newestOfRing(parts: FlushParts, dbs: readonly number[]): Promise<Stamp> {
+export async function newestOfRing(parts: FlushParts, dbs: readonly number[]): Promise<Timestamp> {
   const { ring, store, counts, settings, system } = parts;
   if (store.state === 'fenced') {
     throw new RedisError('CLUSTERDOWN this node is not accepting writes; nothing was flushed');
@@ -63,7 +63,7 @@ export async function newestOfRing(parts: FlushParts, dbs: readonly number[]): P
   // Use a future timestamp only if all members responded. A partitioned member would lose writes
   // that it accepts after the flush returns.
   const areAll = newest.length >= ring.active.length;
-  const ahead = areAll ? stampOf(system.clock.wallMs() + onItsWayMs) : 0;
+  const ahead = areAll ? timestampFromMs(system.clock.wallMs() + onItsWayMs) : 0;
   return Math.max(ahead, ...newest.map(({ answer }) => answer));
 }
 
@@ -100,10 +100,10 @@ export function decodeFlush(body: Buffer): FlushRequest {
   return { stamp, dbs: [...reader.bytes(reader.varint())] };
 }
 
-export function encodeStamp(stamp: Stamp): Buffer {
+export function encodeStamp(stamp: Timestamp): Buffer {
   return new ByteWriter(8).timestamp(stamp).finish();
 }
 
-function decodeStamp(body: Buffer): Stamp {
+function decodeStamp(body: Buffer): Timestamp {
   return new ByteReader('a timestamp', body).timestamp();
 }

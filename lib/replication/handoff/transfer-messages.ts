@@ -17,7 +17,7 @@ import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../model/causal/record-codec.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { type Place, placeOfStorageKey, readPlace } from '../../storage/records/place.ts';
 import type { Slots } from '../../storage/replica/record-pages.ts';
@@ -40,7 +40,7 @@ export interface TransferredRecord {
 
 export interface TransferPage {
   /** The sender's flush timestamp for each database. */
-  readonly flushStamps: readonly Stamp[];
+  readonly flushStamps: readonly Timestamp[];
   readonly next: Buffer | undefined;
   readonly records: readonly TransferredRecord[];
 }
@@ -97,7 +97,7 @@ export function encodePage({ flushStamps, next, records }: TransferPage): Buffer
 /** Values are views of `body`. */
 export function decodePage(body: Buffer): TransferPage {
   const reader = new ByteReader('a transfer page', body);
-  const flushStamps: Stamp[] = [];
+  const flushStamps: Timestamp[] = [];
   for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.timestamp());
   const next = keyOf(reader.bytes(reader.varint()));
   const records: TransferredRecord[] = [];

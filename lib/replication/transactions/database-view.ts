@@ -4,7 +4,7 @@
  */
 import { hashableKey } from '../../base/hashable.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
-import { visible } from '../../model/causal/visible.ts';
+import { visibleSibling } from '../../model/causal/visible.ts';
 import type { Draft } from '../../storage/replica/draft.ts';
 import type { Coordinator, DatabaseCounts, Page } from '../coordinator/common/coordinator.ts';
 
@@ -78,8 +78,8 @@ export class DatabaseView {
     let keysMore = 0;
     let expiresMore = 0;
     for (const draft of changed) {
-      const before = visible(draft.stored.record, nowMs);
-      const now = visible(draft.record, nowMs);
+      const before = visibleSibling(draft.stored.record, nowMs);
+      const now = visibleSibling(draft.record, nowMs);
       keysMore += Number(now !== undefined) - Number(before !== undefined);
       expiresMore += Number((now?.expireAtMs ?? 0) !== 0) - Number((before?.expireAtMs ?? 0) !== 0);
     }
@@ -95,7 +95,7 @@ export class DatabaseView {
     const { changed, nowMs } = this.#changes;
     return new Map(
       changed.map(({ place: { key }, record }) => {
-        return [hashableKey(key), { key, isThere: visible(record, nowMs) !== undefined }];
+        return [hashableKey(key), { key, isThere: visibleSibling(record, nowMs) !== undefined }];
       }),
     );
   }

@@ -11,7 +11,7 @@ import {
   type Record,
   siblingKind,
 } from '../../model/causal/record.ts';
-import { type Actor, covered, join } from '../../model/causal/version-vector.ts';
+import { type Actor, coversDot, joinVectors } from '../../model/causal/version-vector.ts';
 import { fillActor } from '../../storage/records/fills.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { Draft } from '../../storage/replica/draft.ts';
@@ -39,7 +39,7 @@ export function mayCoverAll(head: Draft, owners: Owners | undefined, count: numb
   if (owners === undefined) return true;
   const own = owners.ownActor();
   const { seen, fills } = head.collection;
-  if (seen.every((dot) => isOf(own, dot.actor) || covered(head.vv, dot))) return true;
+  if (seen.every((dot) => isOf(own, dot.actor) || coversDot(head.vv, dot))) return true;
   return (count > fewMax || fills.length > 0) && owners.doOverlap(head.place);
 }
 
@@ -57,7 +57,7 @@ export function deletedAlone(head: Draft, owners: Owners): Record | undefined {
     ...plainSibling(head.issue(head.vv), emptyBytes),
     kind: siblingKind.tombstone,
   };
-  return putCoveringAll({ vv: join(head.vv, owned) }, tombstone);
+  return putCoveringAll({ vv: joinVectors(head.vv, owned) }, tombstone);
 }
 
 function isOf(own: Actor, actor: Actor): boolean {

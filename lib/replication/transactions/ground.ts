@@ -1,6 +1,6 @@
 /** The data source beneath a transaction's view: either a single node or a ring. */
 
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Locator, Place } from '../../storage/records/place.ts';
 import type { Draft } from '../../storage/replica/draft.ts';
@@ -23,7 +23,7 @@ export interface Ground {
    * Returns a timestamp for flushing `dbs`. The flush takes effect at commit and hides all records
    * in `read`.
    */
-  drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Stamp;
+  drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Timestamp;
   /**
    * Called for each step and change, so that a long transaction does not make the node appear dead.
    */

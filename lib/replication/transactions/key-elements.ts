@@ -20,19 +20,19 @@ import {
 } from '../../model/causal/record.ts';
 import {
   compareVersions,
-  covered,
+  coversDot,
   type Dot,
-  including,
-  join,
-  nothingSeen,
+  emptyVersionVector,
+  joinVectors,
   type VersionVector,
+  withDot,
 } from '../../model/causal/version-vector.ts';
-import { holdsCollection, visible } from '../../model/causal/visible.ts';
-import { type Destination, ElementsCopy } from '../../model/collections/copying.ts';
-import { CrateWriter } from '../../model/collections/crates.ts';
+import { holdsCollection, visibleSibling } from '../../model/causal/visible.ts';
+import { type CopyDestination, ElementsCopy } from '../../model/collections/copying.ts';
+import { ChunkWriter } from '../../model/collections/crates.ts';
 import { Elements } from '../../model/collections/elements.ts';
-import type { Element, Order } from '../../model/collections/ordering.ts';
-import type { Ranked } from '../../model/collections/ranked.ts';
+import type { Element, ElementOrder } from '../../model/collections/ordering.ts';
+import type { RankIndex } from '../../model/collections/ranked.ts';
 import { crateKey, type ElementKind, elementKinds } from '../../storage/engine/element-keys.ts';
 import { valuesUnder, valueUnder } from '../../storage/records/element-values.ts';
 import { collectionValue, fillActor } from '../../storage/records/fills.ts';
@@ -129,7 +129,7 @@ export class KeyElements {
   /** True if any command of this transaction created the current generation of the key. */
   get isRenewed(): boolean {
     const { isChanged, shown, stored, nowMs } = this.#head;
-    return isChanged && shown?.order !== visible(stored.record, nowMs)?.order;
+    return isChanged && shown?.order !== visibleSibling(stored.record, nowMs)?.order;
   }
 
   /** Returns `isNew` on the first call, and false afterwards. */
@@ -263,7 +263,7 @@ export class KeyElements {
     const record =
       dot === undefined
         ? besideFills(draft, collection, true, undefined)
-        : { vv: including(draft.vv, dot), siblings: [] };
+        : { vv: withDot(draft.vv, dot), siblings: [] };
     const before = elements.take(name) as Element;
     const { gone } = collection.watermark;
     this.#change(draft, record, dot, () => elements.putBack(before));
@@ -287,7 +287,7 @@ export class KeyElements {
   /** Returns a new dot to identify a snapshot whose chunks this node will write. */
   newFill(): Dot {
     const place = placeOfCrate(this.#head.place, noFill, 0);
-    const { actor, stamp } = this.#changes.openElement(place).issue(nothingSeen);
+    const { actor, stamp } = this.#changes.openElement(place).issue(emptyVersionVector);
     return { actor: fillActor(actor), stamp };
   }
 
@@ -297,7 +297,7 @@ export class KeyElements {
    */
   fill(fill: Dot, elements: Elements): boolean {
     const collection = this.#full();
-    if (covered(this.#head.vv, fill) || collection.flushStamp >= fill.stamp) return false;
+    if (coversDot(this.#head.vv, fill) || collection.flushStamp >= fill.stamp) return false;
     if (this.#changes.ringOwners() === undefined && !this.#hasCratesOf(fill)) return false;
     this.#begin(0, [fill]);
     collection.fill(elementKinds[this.kind], elements, fill);
@@ -314,10 +314,10 @@ export class KeyElements {
   }
 
   /** Returns a builder for the elements of a snapshot; see `installSnapshot`. */
-  newDestination(): Destination {
+  newDestination(): CopyDestination {
     const kind = elementKinds[this.kind];
     const into = new Elements(this.#head.place.hash32);
-    return { into, crates: new CrateWriter(kind), order: orders.get(kind) };
+    return { into, chunks: new ChunkWriter(kind), order: orders.get(kind) };
   }
 
   /** Starts an incremental copy of the elements for `target`. */
@@ -334,7 +334,7 @@ export class KeyElements {
     // The source may have been evicted and reloaded without changing.
     const isSame = compareVersions(seen, source.seen) === 'equal';
     const changed =
-      elements.changedIn(source.#full().of(elementKinds[source.kind])) ??
+      elements.changedNames(source.#full().of(elementKinds[source.kind])) ??
       (isSame ? new Set<string>() : undefined);
     if (changed === undefined || !this.fill(fill, elements.destination.into)) return false;
     for (const name of changed) {
@@ -357,7 +357,7 @@ export class KeyElements {
    */
   #coverGone({ actor, gone }: Watermark): void {
     const { vv, siblings } = this.#head.record;
-    const covering = join(vv, [{ actor, stamp: gone }]);
+    const covering = joinVectors(vv, [{ actor, stamp: gone }]);
     this.#changes.change(this.#head, { vv: covering, siblings });
   }
 
@@ -369,7 +369,7 @@ export class KeyElements {
     const collection = this.#collection();
     const { place } = draft;
     const { seen, watermark } = collection;
-    collection.seen = join(seen, record.vv);
+    collection.seen = joinVectors(seen, record.vv);
     if (over !== undefined) {
       const isRemoved = record.siblings.length === 0;
       const { dots } = draft;
@@ -424,9 +424,10 @@ export class KeyElements {
   }
 
   /** Returns the elements sorted by `order`, with rank access. Valid until the next change. */
-  ranked(order: Order): Ranked {
+  ranked(order: ElementOrder): RankIndex {
     const elements = this.#elements() ?? noElements;
-    if (!elements.isRanked(order)) for (const _ of elements.rank(order)) this.#changes.goesOn();
+    if (!elements.hasIndex(order))
+      for (const _ of elements.buildIndex(order)) this.#changes.goesOn();
     return elements.ranked(order);
   }
 
@@ -454,8 +455,8 @@ export class KeyElements {
     return elements.size < heartbeatMinItems ? elements[Symbol.iterator]() : this.#paced(elements);
   }
 
-  /** Like `Ranked.range`, but sends heartbeats during a long iteration. */
-  range(order: Order, from: number, to: number, reverse = false): IterableIterator<Element> {
+  /** Like `RankIndex.range`, but sends heartbeats during a long iteration. */
+  range(order: ElementOrder, from: number, to: number, reverse = false): IterableIterator<Element> {
     const elements = this.ranked(order).range(from, to, reverse);
     return to - from < heartbeatMinItems ? elements : this.#paced(elements);
   }
@@ -525,7 +526,7 @@ export class KeyElements {
   #begin(expireAtMs = 0, fills: readonly Dot[] = []): void {
     this.#isNew = true;
     const { vv: known, elements } = this.#head;
-    const vv = this.#isOver() ? join(known, elements) : known;
+    const vv = this.#isOver() ? joinVectors(known, elements) : known;
     const dot = this.#head.issue(vv);
     const bytes = collectionValue(elementKinds[this.kind], fills);
     const sibling = { ...plainSibling(dot, bytes), kind: siblingKind.collection, expireAtMs };

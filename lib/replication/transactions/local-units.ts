@@ -4,7 +4,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { type MaybePromise, noop, runWithCallbacks, unwrapIfSettled } from '../../base/later.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { Locator, Place } from '../../storage/records/place.ts';
 import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
 import { doesWithout, type LookUp } from '../../storage/replica/look-up.ts';
@@ -101,7 +101,7 @@ class LocalGround implements UnitGround {
     runWithCallbacks(() => answers, goOn, goOn);
   }
 
-  drawStamp(): Stamp {
+  drawStamp(): Timestamp {
     return this.#options.replica.issuers.clock.tick(this.nowMs);
   }
 

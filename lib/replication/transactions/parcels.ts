@@ -16,8 +16,8 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { hasCode, RedisError } from '../../base/errors.ts';
 import { type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
-import { unconditionally } from '../../model/strings/update.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
+import { noExpireCondition } from '../../model/strings/update.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
@@ -46,7 +46,7 @@ const overdueMs = 200;
 
 interface ParcelParts extends AskingParts {
   readonly counts: OperationCounts;
-  readonly newestStamp: () => Stamp;
+  readonly newestStamp: () => Timestamp;
   readonly replica: Replica;
   readonly store: Store;
   readonly succession: LeadershipView;
@@ -55,7 +55,7 @@ interface ParcelParts extends AskingParts {
 interface Contents {
   readonly taken: readonly Taken[];
   /** An upper bound on the elements' timestamps. A later flush would have deleted them. */
-  readonly stamp: Stamp;
+  readonly stamp: Timestamp;
 }
 
 interface Kept extends Contents {
@@ -208,7 +208,7 @@ export class Parcels {
     return true;
   }
 
-  #stampOf([first]: readonly Taken[]): Stamp {
+  #stampOf([first]: readonly Taken[]): Timestamp {
     const { newestStamp, replica } = this.#parts;
     return Math.max(newestStamp(), replica.flushed.of(first?.place.db ?? 0));
   }
@@ -367,7 +367,7 @@ function putBack(unit: Unit, taken: readonly Taken[]): number {
       count += 1;
     }
     if (!expires) continue;
-    const expiry = { kind: 'expire', expireAtMs, condition: unconditionally } as const;
+    const expiry = { kind: 'expire', expireAtMs, condition: noExpireCondition } as const;
     unit.once(() => unit.coordinator.update(place.db, place.key, expiry));
   }
   return count;

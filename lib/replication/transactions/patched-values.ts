@@ -21,7 +21,7 @@ export interface Patch {
 export function patchOf(
   update: Update,
   key: { readonly shown: Sibling | undefined },
-  { stringBytesMax }: ApplyLimits,
+  { maxStringBytes: stringBytesMax }: ApplyLimits,
 ): Patch | undefined {
   if (update.kind !== 'append' && update.kind !== 'set-range') return undefined;
   const { shown } = key;

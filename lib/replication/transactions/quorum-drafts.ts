@@ -6,9 +6,9 @@ import { NotCoordinator, StoreError } from '../../base/errors.ts';
 import { andThen, awaitAll, type MaybePromise } from '../../base/later.ts';
 import { fastFlatMap } from '../../base/lists.ts';
 import type { LastMessages } from '../../cluster/leadership/last-messages.ts';
-import { merge, type Record } from '../../model/causal/record.ts';
-import { covered, nothingSeen } from '../../model/causal/version-vector.ts';
-import { holdsCollection, showsSame, withoutFlushed } from '../../model/causal/visible.ts';
+import { mergeRecords, type Record } from '../../model/causal/record.ts';
+import { coversDot, emptyVersionVector } from '../../model/causal/version-vector.ts';
+import { haveSameWinner, holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { OpenDraft } from '../../storage/replica/draft.ts';
@@ -98,8 +98,8 @@ export class QuorumDrafts {
           // An earlier transaction in the same tick may have flushed the database.
           const stamp = Math.max(flushedBy, replica.flushed.of(place.db));
           const left = withoutFlushed(replica.forgotten.takeOut(place, record), stamp);
-          const whole = merge(draft.record, left);
-          draft.learn(whole, showsSame(whole, record));
+          const whole = mergeRecords(draft.record, left);
+          draft.learn(whole, haveSameWinner(whole, record));
         }
         return draft;
       };
@@ -207,7 +207,7 @@ export class QuorumDrafts {
     const { replica } = this.#parts;
     if (!holdsCollection(record) && !replica.rows.mayHoldElements(place)) return false;
     const row = replica.glance(place);
-    const own = row === undefined ? nothingSeen : replica.held(place, row).vv;
-    return !record.vv.every((dot) => covered(own, dot));
+    const own = row === undefined ? emptyVersionVector : replica.held(place, row).vv;
+    return !record.vv.every((dot) => coversDot(own, dot));
   }
 }

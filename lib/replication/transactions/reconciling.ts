@@ -10,14 +10,18 @@
  */
 import {
   plainSibling,
-  put,
+  putSibling,
   type Record,
   type Sibling,
   siblingKind,
 } from '../../model/causal/record.ts';
-import { compareVersions, join, nothingSeen } from '../../model/causal/version-vector.ts';
-import { holdsCollection, visible, withoutCollections } from '../../model/causal/visible.ts';
-import type { Visible } from '../../model/strings/update.ts';
+import {
+  compareVersions,
+  emptyVersionVector,
+  joinVectors,
+} from '../../model/causal/version-vector.ts';
+import { holdsCollection, visibleSibling, withoutCollections } from '../../model/causal/visible.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import {
   type ElementKind,
   elementKindOf,
@@ -36,8 +40,8 @@ export function remedyFor(draft: Draft): Remedy {
   const { shown, record, nowMs } = draft;
   if (holdsCollection(record)) {
     if (draft.collection.size > 0) return withoutEmptied(draft);
-    const others = { ...withoutCollections(record), vv: join(record.vv, draft.elements) };
-    if (visible(others, nowMs) !== undefined) return others;
+    const others = { ...withoutCollections(record), vv: joinVectors(record.vv, draft.elements) };
+    if (visibleSibling(others, nowMs) !== undefined) return others;
     // An empty stream is valid, unless it was deleted concurrently.
     const mayStay = shown?.bytes[0] === elementKinds.stream && others.siblings.length === 0;
     return shown === undefined || mayStay ? undefined : 'delete';
@@ -47,7 +51,7 @@ export function remedyFor(draft: Draft): Remedy {
   // Other owners may have a newer string that supersedes the elements.
   if (kind === 0 || compareVersions(draft.stored.vv, record.vv) !== 'equal') return undefined;
   const life = plainSibling(draft.issue(record.vv), collectionValue(kind, []));
-  return put(record, nothingSeen, { ...life, kind: siblingKind.collection });
+  return putSibling(record, emptyVersionVector, { ...life, kind: siblingKind.collection });
 }
 
 /**
@@ -67,7 +71,7 @@ export function withoutEmptied({ collection, collectionShown, record }: Draft): 
  * delete did not supersede. Those elements are visible immediately, so the key must appear to exist
  * before it is recreated.
  */
-export function unseenCollection(draft: Draft): Visible | undefined {
+export function unseenCollection(draft: Draft): VisibleValue | undefined {
   const kind = draft.knownCollection?.anyKind ?? 0;
   if (kind === 0 || draft.shown !== undefined || holdsCollection(draft.record)) return undefined;
   return { bytes: Buffer.of(kind), expireAtMs: 0, kind: siblingKind.collection };

@@ -7,7 +7,7 @@ import { hasCode, NotCoordinator } from '../../base/errors.ts';
 import { Deferred, type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
 import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { UnderWay } from '../../cluster/leadership/under-way.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Locator, Place } from '../../storage/records/place.ts';
 import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
@@ -226,12 +226,12 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
    * Returns a flush timestamp above every member's, and above any newer write that the transaction
    * has read.
    */
-  drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Stamp {
+  drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Timestamp {
     const { replica, system, newestStamp } = this.#parts;
     const newest = unit.once(() => newestOfRing(this.#parts, dbs));
     const { clock } = replica.issuers;
     for (const { vv } of read) replica.peerStamps.observe(vv);
-    clock.lift(Math.max(newest, newestStamp()));
+    clock.advanceTo(Math.max(newest, newestStamp()));
     return clock.tick(system.clock.wallMs());
   }
 }

@@ -12,7 +12,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { families, familyRange, numbered } from '../../storage/engine/keys.ts';
 import { sealFact } from '../../storage/engine/meta.ts';
 import { bodyEnd, bodyStart, isSound } from '../../storage/engine/row.ts';
@@ -23,7 +23,7 @@ import { decodeTaken, encodeTaken, type NumberedTaken } from './parcel-messages.
 
 export interface StoredParcel extends NumberedTaken {
   /** An upper bound on the timestamps of the popped elements. */
-  readonly stamp: Stamp;
+  readonly stamp: Timestamp;
 }
 
 const version = 1;

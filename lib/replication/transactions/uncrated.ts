@@ -8,17 +8,17 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import {
   plainSibling,
-  put,
+  putSibling,
   type Record,
   type SiblingKind,
   siblingKind,
 } from '../../model/causal/record.ts';
 import {
-  covered,
-  including,
-  join,
-  nothingSeen,
+  coversDot,
+  emptyVersionVector,
+  joinVectors,
   type VersionVector,
+  withDot,
 } from '../../model/causal/version-vector.ts';
 import type { Draft } from '../../storage/replica/draft.ts';
 
@@ -38,22 +38,22 @@ export function besideFills(
   isThere: boolean,
   value: Buffer | undefined,
 ): Record {
-  let record: Record = { vv: join(draft.vv, fills), siblings: [] };
+  let record: Record = { vv: joinVectors(draft.vv, fills), siblings: [] };
   const add = (kind: SiblingKind, bytes: Buffer): void => {
     const sibling = { ...plainSibling(draft.issue(record.vv), bytes), kind };
-    record = put(record, nothingSeen, sibling);
+    record = putSibling(record, emptyVersionVector, sibling);
   };
   const isCrated = isInCrate(draft.record, { fills, cleared }, isThere);
   if (isCrated) add(siblingKind.uncrated, emptyBytes);
   if (value !== undefined) add(siblingKind.value, value);
-  else if (!isCrated) return { ...record, vv: including(record.vv, draft.issue(record.vv)) };
+  else if (!isCrated) return { ...record, vv: withDot(record.vv, draft.issue(record.vv)) };
   return record;
 }
 
 function isInCrate(record: Record, { fills, cleared }: Fills, isThere: boolean): boolean {
-  const own = record.siblings.filter(({ dot }) => !covered(cleared, dot));
+  const own = record.siblings.filter(({ dot }) => !coversDot(cleared, dot));
   // Without a sibling of its own, a visible element must come from a chunk.
   if (own.length === 0) return isThere;
-  const hasSeenAll = fills.every((dot) => covered(record.vv, dot));
+  const hasSeenAll = fills.every((dot) => coversDot(record.vv, dot));
   return !hasSeenAll || own.some(({ kind }) => kind === siblingKind.uncrated);
 }

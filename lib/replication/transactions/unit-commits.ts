@@ -7,7 +7,7 @@ import { andThen, Deferred, type MaybePromise, noop, runWithCallbacks } from '..
 import { mapDefined } from '../../base/lists.ts';
 import { heartbeatMinItems } from '../../base/long-turns.ts';
 import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Waiter } from '../../storage/engine/write-batch.ts';
@@ -39,7 +39,7 @@ export interface Life {
 }
 
 export interface CommitParts extends WriteParts {
-  readonly newestStamp: () => Stamp;
+  readonly newestStamp: () => Timestamp;
   readonly store: Store;
 }
 

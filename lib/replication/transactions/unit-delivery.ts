@@ -12,7 +12,7 @@
  */
 import type { RedisError } from '../../base/errors.ts';
 import { Deferred, type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
-import { merge } from '../../model/causal/record.ts';
+import { mergeRecords } from '../../model/causal/record.ts';
 import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import type { Waiter } from '../../storage/engine/write-batch.ts';
@@ -245,5 +245,8 @@ function bytesOf({ records, parcel }: Share): number {
 
 /** Merges two writes to the same record, as an owner would. */
 function merged(earlier: UnitRecord, { head, record }: UnitRecord): UnitRecord {
-  return { head, record: encodeRecord(merge(decodeRecord(earlier.record), decodeRecord(record))) };
+  return {
+    head,
+    record: encodeRecord(mergeRecords(decodeRecord(earlier.record), decodeRecord(record))),
+  };
 }

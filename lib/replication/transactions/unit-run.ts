@@ -4,7 +4,7 @@
  */
 import { RedisError } from '../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise, mapResult } from '../../base/later.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { Place } from '../../storage/records/place.ts';
 import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
 import type { Ground } from './ground.ts';
@@ -45,7 +45,7 @@ export interface UnitGround extends Ground {
 export interface Outcome {
   readonly changed: readonly Draft[];
   readonly drafts: readonly Draft[];
-  readonly flushes: ReadonlyMap<number, Stamp>;
+  readonly flushes: ReadonlyMap<number, Timestamp>;
   /** The popped elements, if the transaction did nothing but pop. */
   readonly taken: readonly Taken[];
   /** See `Transaction.failOnStall`. */
@@ -54,7 +54,7 @@ export interface Outcome {
 
 const readOnly = {
   changed: [],
-  flushes: new Map<number, Stamp>(),
+  flushes: new Map<number, Timestamp>(),
   taken: [],
   comesFirst: false,
 } as const;

@@ -10,10 +10,10 @@ import { maxBorrowedBytes, pooledCopy, sameBytes } from '../../base/bytes.ts';
 import type { MaybePromise } from '../../base/later.ts';
 import { mapDefined } from '../../base/lists.ts';
 import { plainSibling, type Record, siblingKind } from '../../model/causal/record.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import { visible } from '../../model/causal/visible.ts';
-import type { Update, Visible } from '../../model/strings/update.ts';
+import { visibleSibling } from '../../model/causal/visible.ts';
+import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import {
   type Element,
   type ElementKind,
@@ -67,7 +67,7 @@ function draftIfLast({ draft, before, record }: Change): Draft | undefined {
 const fewKeys = 4;
 /** Copying a shorter value again is cheaper than remembering its copy. */
 const sharedCopyBytesMin = 1024;
-const noFlushes: ReadonlyMap<number, Stamp> = new Map();
+const noFlushes: ReadonlyMap<number, Timestamp> = new Map();
 const noDrafts: readonly Draft[] = [];
 const noneTaken: readonly Taken[] = [];
 
@@ -93,7 +93,7 @@ export class UnitView implements Coordinator, UnitChanges {
   /** An index of `#elements`, built only when there are many. */
   #elementsById: Map<string, Draft> | undefined;
   /** The flush timestamp of each database that the transaction has flushed. */
-  flushes: ReadonlyMap<number, Stamp> = noFlushes;
+  flushes: ReadonlyMap<number, Timestamp> = noFlushes;
   #missingMax: number;
   /** The changes in order, so that those of a failed command can be undone. */
   #changes: Change[] = [];
@@ -164,7 +164,7 @@ export class UnitView implements Coordinator, UnitChanges {
   }
 
   anyElements(db: number, key: Buffer): KeyElements | undefined {
-    const shown = visible(this.#open(db, key).record, this.#ground.nowMs);
+    const shown = visibleSibling(this.#open(db, key).record, this.#ground.nowMs);
     if (shown?.kind !== siblingKind.collection) return undefined;
     const kind = elementKindOf(shown.bytes[0]);
     return kind && this.elements(db, key, kind);
@@ -182,9 +182,9 @@ export class UnitView implements Coordinator, UnitChanges {
     return this.#ground.outside.quorum(db);
   }
 
-  read(db: number, key: Buffer, options?: PlainReadOptions): Visible | undefined {
+  read(db: number, key: Buffer, options?: PlainReadOptions): VisibleValue | undefined {
     const draft = this.#open(db, key);
-    const shown = visible(draft.record, this.#ground.nowMs);
+    const shown = visibleSibling(draft.record, this.#ground.nowMs);
     if (shown === undefined) return unseenCollection(draft);
     const { bytes, expireAtMs, kind } = shown;
     const isLasting = bytes.length > maxBorrowedBytes && this.#patched?.has(bytes) !== true;

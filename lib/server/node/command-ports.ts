@@ -23,7 +23,7 @@ import { withAofSupport } from '../../commands/dump/loading.ts';
 import type { Saves } from '../../commands/dump-files/saves.ts';
 import { keyEvents } from '../../commands/notifications/notifier.ts';
 import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
-import { contextCodec } from '../../model/causal/context.ts';
+import { createContextCodec } from '../../model/causal/context.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { Unit } from '../../replication/transactions/unit.ts';
 import { parseDataKey } from '../../storage/engine/keys.ts';
@@ -121,7 +121,7 @@ function portsOf(components: Components, ports: Host, saves: Saves): Ports {
       waits: operations.waits,
       parcels: operations.parcels,
       coordinator: operations.coordinator,
-      contexts: contextCodec(topology.identity.ringKey, system.hashes),
+      contexts: createContextCodec(topology.identity.ringKey, system.hashes),
       keysInSlot: (slot) => coordination.keysInSlot(slot),
       lastLife: (db, key) => coordination.lastLife(db, key),
       prefetch: (keys) => coordination.prefetch(keys),

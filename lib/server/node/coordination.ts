@@ -18,7 +18,7 @@ import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { RingPeers } from '../../cluster/pubsub/ring-peers.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Ring } from '../../commands/core/ports.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { HashTrees } from '../../replication/antientropy/hash-trees.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import { keysInSlot, OwnSlots } from '../../replication/coordinator/own-slots.ts';
@@ -236,7 +236,7 @@ export class Coordination {
    * change, or 0 if there is none since the last flush. Always 0 in a multi-node ring, where
    * tombstones outlive any WATCH.
    */
-  lastLife(db: number, key: Buffer): Stamp {
+  lastLife(db: number, key: Buffer): Timestamp {
     const { replica, locator } = this.#parts;
     if (this.severalMembers) return 0;
     const last = replica.pastLives.lastOf(locator.locate(db, key));

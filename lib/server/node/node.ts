@@ -27,7 +27,7 @@ import { Saves } from '../../commands/dump-files/saves.ts';
 import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
 import type { Clients, Traffic } from '../../commands/session/clients.ts';
 import type { Users } from '../../commands/session/users.ts';
-import { StampClock } from '../../model/causal/stamp-clock.ts';
+import { HybridClock } from '../../model/causal/stamp-clock.ts';
 import { HashTrees } from '../../replication/antientropy/hash-trees.ts';
 import { restoreTrees, type Shelf, saveTrees } from '../../replication/antientropy/saved-trees.ts';
 import { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
@@ -70,7 +70,7 @@ interface Anatomy {
   readonly losses: Losses;
   readonly libraryNames: KeptNames;
   /** Issues the timestamps of writes. */
-  readonly clock: StampClock;
+  readonly clock: HybridClock;
   readonly background: AdmissionController;
   readonly longWaits: WaitTracker;
   readonly trees: HashTrees;
@@ -128,7 +128,7 @@ export interface Node {
 export async function createNode(config: Config, outer: NodePorts): Promise<Node> {
   const ports = inRingTime(outer);
   const { system, storage, transport } = ports;
-  const clock = new StampClock(0);
+  const clock = new HybridClock(0);
   const filter = new KeyFilter();
   const background = new AdmissionController(system);
   const trees = new HashTrees();
@@ -149,7 +149,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
     onReopened: () => reopened(),
   });
   const report = await store.open();
-  clock.lift(report.ceiling);
+  clock.advanceTo(report.ceiling);
   const foundingPorts = { system, transport, files: storage.files };
   const founding = new Founding(store, foundingPorts, foundingOptions(config, ports));
   const belonging = await belong({ founding, store, transport }, isReady, report, config);

@@ -4,7 +4,7 @@
  */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import { ringStringBytesMax } from '../../model/strings/apply.ts';
+import { maxRingStringBytes } from '../../model/strings/apply.ts';
 import type { OperationSettings, Quorum } from '../../replication/coordinator/common/parts.ts';
 import type { Config } from '../config/config.ts';
 import { databaseQuorums } from '../config/database-quorums.ts';
@@ -28,7 +28,7 @@ class Settings implements OperationSettings {
     this.strict = config.flag('quorum-strict');
     const stringBytesMax = config.number('proto-max-bulk-len');
     this.limits = {
-      stringBytesMax: ring.n > 1 ? Math.min(stringBytesMax, ringStringBytesMax) : stringBytesMax,
+      maxStringBytes: ring.n > 1 ? Math.min(stringBytesMax, maxRingStringBytes) : stringBytesMax,
       siblingLimit: config.number('sibling-limit'),
     };
     this.#usual = capped(defaultQuorum(config, copies), ring);

@@ -6,11 +6,11 @@ import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { MemberView, Ring } from '../../commands/core/ports.ts';
 import type { Layout } from '../../model/ring/layout.ts';
-import { partitionsOf, partitionsOwned } from '../../model/ring/preference-list.ts';
+import { countPartitions, partitionsOwned } from '../../model/ring/preference-list.ts';
 
 export function ringStatus(ring: RingView, topology: Topology, gossip: Gossip): Ring {
   const { newest, isChanging, selfId } = topology;
-  const { owned, first } = partitionsOf(newest);
+  const { owned, first } = countPartitions(newest);
   const members = shown(ring, topology, gossip).flatMap((number): MemberView[] => {
     const member = ring.members[number];
     if (member === undefined) return [];

@@ -12,7 +12,7 @@
 import { assert } from '../../base/assert.ts';
 import { readTimestamp, timestampBytes, writeTimestamp } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { bodyEnd, bodyStart, type Crc32, isSound, sealRow } from './row.ts';
 import type { RowChange } from './storage.ts';
 
@@ -31,7 +31,7 @@ export interface BatchRow {
   readonly low: number;
   readonly high: number;
   /** Upper bound on the timestamps in this and all earlier batches. It is synced ahead of use. */
-  readonly ceiling: Stamp;
+  readonly ceiling: Timestamp;
   readonly tallies: ReadonlyMap<number, number>;
 }
 

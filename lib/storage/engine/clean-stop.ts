@@ -16,14 +16,14 @@
 import { readTimestamp, timestampBytes, writeTimestamp } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { bodyEnd, bodyStart, type Crc32, isSound, sealRow } from './row.ts';
 import type { SmallFiles } from './storage.ts';
 
 export interface CleanStop {
   readonly epoch: number;
   readonly lastBatch: number;
-  readonly lastStamp: Stamp;
+  readonly lastStamp: Timestamp;
   readonly bootNonce: number;
 }
 

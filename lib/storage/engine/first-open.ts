@@ -4,7 +4,7 @@
  */
 import { StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { aloneName, type CleanStop, readRemains, removeMarker } from './clean-stop.ts';
 import { checkBatchRows, type OpenCheck } from './open-check.ts';
 import { damagedFileError } from './open-failure.ts';
@@ -14,7 +14,7 @@ export interface OpenReport {
   readonly created: boolean;
   readonly lastBatch: number;
   /** Upper bound on every timestamp that this node has issued. */
-  readonly ceiling: Stamp;
+  readonly ceiling: Timestamp;
   /**
    * Number of acknowledged batches that are missing. `Store.verified` reports the loss of
    * individual records.

@@ -13,7 +13,7 @@ import { StoreError } from '../../base/errors.ts';
 import { Deferred, noop } from '../../base/later.ts';
 import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import { type Stamp, stampOf } from '../../model/causal/stamp-clock.ts';
+import { type Timestamp, timestampFromMs } from '../../model/causal/stamp-clock.ts';
 import {
   type BatchRow,
   batchRowsMax,
@@ -35,7 +35,7 @@ const everysecMs = 1000;
  * The persisted timestamp ceiling reserves ten seconds of timestamps and is renewed when half are
  * used.
  */
-const ceilingAhead: Stamp = 10_000 * 4096;
+const ceilingAhead: Timestamp = 10_000 * 4096;
 /**
  * After a restart the clock starts at the ceiling and advances by one per write until wall time
  * catches up. In that state the ceiling is set only this many writes ahead, so that rapid restarts
@@ -46,7 +46,7 @@ const writesAhead = 1_000_000;
 export interface GroupCommitOptions {
   readonly appendfsync: Appendfsync;
   /** Returns the highest timestamp issued so far. */
-  lastStamp(): Stamp;
+  lastStamp(): Timestamp;
   /** Called before a batch is written. */
   beforeBatch?(): void;
   /** Returns a promise if the next batch must wait for it. */
@@ -285,16 +285,16 @@ export class GroupCommit {
     );
   }
 
-  #nextCeiling(): Stamp {
+  #nextCeiling(): Timestamp {
     const last = this.#options.lastStamp();
-    const inTime = Math.min(last, stampOf(this.#system.clock.wallMs()));
-    const ahead = (part: number): Stamp =>
+    const inTime = Math.min(last, timestampFromMs(this.#system.clock.wallMs()));
+    const ahead = (part: number): Timestamp =>
       Math.max(inTime + ceilingAhead * part, last + writesAhead * part);
     const { ceiling } = this.#committed;
     return ahead(1 / 2) > ceiling ? ahead(1) : ceiling;
   }
 
-  #rowAfter(batch: WriteBatch, ceiling: Stamp): BatchRow {
+  #rowAfter(batch: WriteBatch, ceiling: Timestamp): BatchRow {
     const before = this.#committed;
     const number = before.number + 1;
     const sums = new RowSum(before);

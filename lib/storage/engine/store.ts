@@ -18,7 +18,7 @@ import { Deferred, type MaybePromise, noop } from '../../base/later.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { Census } from './background-scan.ts';
 import { Ballast } from './ballast.ts';
 import type { Change, Sums, TallyChange } from './batch-row.ts';
@@ -42,7 +42,7 @@ export interface StoreOptions {
   /** Opens storage even if its last batches went missing after a clean shutdown. */
   readonly salvages?: boolean;
   /** Returns the highest timestamp issued so far. */
-  lastStamp(): Stamp;
+  lastStamp(): Timestamp;
   /** Paces the background scan. */
   readonly background: BackgroundThrottle;
   readonly longWaits?: WaitTracker;
@@ -340,12 +340,12 @@ export class Store {
    * Waits for pending writes and closes storage. If `stop` is given and no batch has failed, writes
    * the clean shutdown marker. Later calls fail with `closed`.
    */
-  close(stop?: { readonly epoch: number; readonly lastStamp: Stamp }): Promise<void> {
+  close(stop?: { readonly epoch: number; readonly lastStamp: Timestamp }): Promise<void> {
     this.#closing ??= this.#close(stop);
     return this.#closing;
   }
 
-  async #close(stop: { epoch: number; lastStamp: Stamp } | undefined): Promise<void> {
+  async #close(stop: { epoch: number; lastStamp: Timestamp } | undefined): Promise<void> {
     const last = this.#commit.sync();
     this.#commit.refuse(new StoreError('closed'));
     const written = await last.then(
@@ -363,7 +363,7 @@ export class Store {
     await this.#storage.close();
   }
 
-  async #leaveMarker(stop: { epoch: number; lastStamp: Stamp }): Promise<void> {
+  async #leaveMarker(stop: { epoch: number; lastStamp: Timestamp }): Promise<void> {
     const marker = { ...stop, lastBatch: this.lastBatch, bootNonce: this.bootNonce };
     try {
       await writeMarker(this.#storage.files, marker, this.#system.hashes.crc32);

@@ -19,8 +19,8 @@
 import { assert } from '../../base/assert.ts';
 import type { Random } from '../../base/runtime/ports.ts';
 import type { Record } from '../../model/causal/record.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
-import { type Actor, covered, type VersionVector } from '../../model/causal/version-vector.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
+import { type Actor, coversDot, type VersionVector } from '../../model/causal/version-vector.ts';
 
 export interface Mine {
   /** The epoch in which these actors were created, or 0 if there are none. */
@@ -68,7 +68,7 @@ export class ActorRule {
     const known = mine.epoch === this.#newest ? mine : { epoch: this.#newest, actors };
     for (const actor of known.actors) {
       const dot = { actor, stamp };
-      const used = covered(held.vv, dot) || covered(context, dot);
+      const used = coversDot(held.vv, dot) || coversDot(context, dot);
       const seen = context === held.vv || !hasUnseen(held.record, actor, context);
       if (!used && seen) return { actor, mine: known };
     }
@@ -124,13 +124,13 @@ export class ElementActors implements Pick<ActorRule, 'choose'> {
   ): { readonly actor: Actor; readonly mine: Mine } {
     const dot = { actor: this.#actors.epoch, stamp };
     // Another node with a faster clock has written under the same actor ID.
-    if (covered(held.vv, dot) || covered(context, dot)) this.#actors.renew();
+    if (coversDot(held.vv, dot) || coversDot(context, dot)) this.#actors.renew();
     return { actor: this.#actors.epoch, mine: noActors };
   }
 }
 
 /** Derives the ID of a new actor from the epoch and the timestamp of its first write. */
-export function actorFor(stamp: Stamp, epoch: number): Actor {
+export function actorFor(stamp: Timestamp, epoch: number): Actor {
   const low = (stamp ^ epoch) >>> 0;
   const high = (Math.floor(stamp / 2 ** 32) ^ Math.floor(epoch / 2 ** 32)) & 0xffff;
   // 0 is not a valid actor ID. Fall back to the epoch, which is never 0.
@@ -138,5 +138,5 @@ export function actorFor(stamp: Stamp, epoch: number): Actor {
 }
 
 function hasUnseen({ siblings }: Record, actor: Actor, context: VersionVector): boolean {
-  return siblings.some(({ dot }) => dot.actor === actor && !covered(context, dot));
+  return siblings.some(({ dot }) => dot.actor === actor && !coversDot(context, dot));
 }

@@ -5,13 +5,17 @@
 import { allocPooled, copyIfBorrowed, view } from '../../base/bytes.ts';
 import { emptyRecord, type Record } from '../../model/causal/record.ts';
 import {
+  maxCausalStateBytes,
   newWinnerView,
-  peekState,
+  peekCausalState,
   peekWinner,
-  stateBytes,
 } from '../../model/causal/record-codec.ts';
-import type { Stamp, StampClock } from '../../model/causal/stamp-clock.ts';
-import { type Dot, nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
+import type { HybridClock, Timestamp } from '../../model/causal/stamp-clock.ts';
+import {
+  type Dot,
+  emptyVersionVector,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
 import { withoutFlushed } from '../../model/causal/visible.ts';
 import { bodyEnd } from '../engine/row.ts';
 import { type ActorRule, type Mine, noActors } from './actor-rule.ts';
@@ -36,7 +40,7 @@ export interface Current {
 /** Supplies the actor and the timestamp of new dots. */
 export interface Issuers {
   readonly actors: Pick<ActorRule, 'choose'>;
-  readonly clock: StampClock;
+  readonly clock: HybridClock;
 }
 
 /**
@@ -45,12 +49,12 @@ export interface Issuers {
  */
 export class HeldRow {
   protected readonly row: Buffer | undefined;
-  protected readonly flushStamp: Stamp;
+  protected readonly flushStamp: Timestamp;
   #vv: VersionVector | undefined;
   #record: Record | undefined;
 
   /** `row` is undefined if the key is absent. */
-  constructor(row: Buffer | undefined, flushStamp: Stamp) {
+  constructor(row: Buffer | undefined, flushStamp: Timestamp) {
     this.row = row;
     this.flushStamp = flushStamp;
   }
@@ -89,8 +93,8 @@ export class HeldRow {
     const row = this.row;
     if (row === undefined) return nothingHeld;
     const start = recordStart(row);
-    const state = allocPooled(stateBytes(row, start));
-    const end = peekState(row, start, this.flushStamp, state, 0);
+    const state = allocPooled(maxCausalStateBytes(row, start));
+    const end = peekCausalState(row, start, this.flushStamp, state, 0);
     return end === 0 ? nothingHeld : view(state, 0, end);
   }
 
@@ -102,7 +106,7 @@ export class HeldRow {
 
   #readVersionVector(): VersionVector {
     const row = this.row;
-    return row === undefined ? nothingSeen : versionVectorIn(row);
+    return row === undefined ? emptyVersionVector : versionVectorIn(row);
   }
 
   #readRecord(): Record {
@@ -114,7 +118,7 @@ export class HeldRow {
   }
 }
 
-function recordOf(row: Buffer, flushStamp: Stamp): Record {
+function recordOf(row: Buffer, flushStamp: Timestamp): Record {
   return withoutFlushed(readRecord(row), flushStamp);
 }
 
@@ -125,12 +129,12 @@ const nothingHeld: Buffer = Buffer.of(0);
 
 export class CurrentRow extends HeldRow implements Current {
   readonly nowMs: number;
-  elements: VersionVector = nothingSeen;
+  elements: VersionVector = emptyVersionVector;
   readonly #issuers: Issuers;
   #mine: Mine | undefined;
 
   /** `row` is a borrowed buffer, valid only during the current tick. */
-  constructor(row: Buffer | undefined, flushStamp: Stamp, nowMs: number, issuers: Issuers) {
+  constructor(row: Buffer | undefined, flushStamp: Timestamp, nowMs: number, issuers: Issuers) {
     super(row, flushStamp);
     this.nowMs = nowMs;
     this.#issuers = issuers;

@@ -4,8 +4,8 @@
  */
 import { mapKey } from '../../base/bytes.ts';
 import { type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
-import { covered, type VersionVector } from '../../model/causal/version-vector.ts';
-import { liveSiblings, winner } from '../../model/causal/visible.ts';
+import { coversDot, type VersionVector } from '../../model/causal/version-vector.ts';
+import { liveSiblings, winningSibling } from '../../model/causal/visible.ts';
 
 /** Returns all concurrent values of an element as strings, with the winning value first. */
 export function valuesUnder(cleared: VersionVector, { vv, siblings }: Record): readonly string[] {
@@ -23,9 +23,9 @@ export function shownUnder(
   cleared: VersionVector,
   siblings: readonly Sibling[],
 ): Sibling | undefined {
-  return winner(valuesIn(cleared, siblings));
+  return winningSibling(valuesIn(cleared, siblings));
 }
 
 function valuesIn(cleared: VersionVector, siblings: readonly Sibling[]): readonly Sibling[] {
-  return siblings.filter(({ dot, kind }) => kind === siblingKind.value && !covered(cleared, dot));
+  return siblings.filter(({ dot, kind }) => kind === siblingKind.value && !coversDot(cleared, dot));
 }

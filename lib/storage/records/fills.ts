@@ -13,10 +13,10 @@ import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts
 import {
   type Actor,
   compareDots,
-  covered,
+  coversDot,
   type Dot,
+  emptyVersionVector,
   makeVersionVector,
-  nothingSeen,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { fillOf } from '../engine/element-keys.ts';
@@ -38,8 +38,8 @@ export function fillsIn({ vv, siblings }: Record): VersionVector {
     if (kind !== siblingKind.collection) continue;
     for (let at = 1; at < bytes.length; at += dotBytes) fills.push(readDot(bytes, at));
   }
-  if (fills.length === 0) return nothingSeen;
-  return makeVersionVector(fills.filter((fill) => !covered(vv, fill)));
+  if (fills.length === 0) return emptyVersionVector;
+  return makeVersionVector(fills.filter((fill) => !coversDot(vv, fill)));
 }
 
 /** True if the chunk with this storage key belongs to one of the snapshots. */

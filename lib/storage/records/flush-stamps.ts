@@ -7,7 +7,7 @@
  *   stored form = 7 bytes per database
  */
 import { readTimestamp, timestampBytes, writeTimestamp } from '../../base/bytes.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 
 /**
  * Metadata row names for the current flush timestamps (stored twice) and for the flushes already
@@ -20,30 +20,30 @@ export const reclaimedMetaName = 'reclaimed';
 export const databasesMax = 256;
 
 export class FlushStamps {
-  readonly #stamps: readonly Stamp[];
+  readonly #stamps: readonly Timestamp[];
 
-  constructor(stamps: readonly Stamp[]) {
+  constructor(stamps: readonly Timestamp[]) {
     this.#stamps = stamps;
   }
 
   static none(databases: number): FlushStamps {
-    return new FlushStamps(new Array<Stamp>(databases).fill(0));
+    return new FlushStamps(new Array<Timestamp>(databases).fill(0));
   }
 
   static decode(bytes: Buffer): FlushStamps {
-    const stamps: Stamp[] = [];
+    const stamps: Timestamp[] = [];
     for (let at = 0; at + timestampBytes <= bytes.length; at += timestampBytes) {
       stamps.push(readTimestamp(bytes, at));
     }
     return new FlushStamps(stamps);
   }
 
-  of(db: number): Stamp {
+  of(db: number): Timestamp {
     return this.#stamps[db] ?? 0;
   }
 
   /** Returns the timestamps after a flush of `dbs` at `timestamp`. Later flushes are preserved. */
-  raise(dbs: readonly number[], stamp: Stamp): FlushStamps {
+  raise(dbs: readonly number[], stamp: Timestamp): FlushStamps {
     const length = Math.min(Math.max(-1, ...dbs) + 1, databasesMax);
     const raised = Array.from({ length }, (_, db) => (dbs.includes(db) ? stamp : 0));
     return this.join(new FlushStamps(raised));
@@ -62,7 +62,7 @@ export class FlushStamps {
   }
 
   /** Returns the timestamps by database, without trailing zeros. */
-  toArray(): readonly Stamp[] {
+  toArray(): readonly Timestamp[] {
     return this.#stamps.slice(0, this.#stamps.findLastIndex((stamp) => stamp > 0) + 1);
   }
 

@@ -2,8 +2,12 @@
 import { timestampBytes } from '../../base/bytes.ts';
 import { siblingKind } from '../../model/causal/record.ts';
 import { dotBytes, kindMask, newWinnerView, peekWinner } from '../../model/causal/record-codec.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
-import { covered, nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
+import {
+  coversDot,
+  emptyVersionVector,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
 import { isExpired } from '../../model/causal/visible.ts';
 import { fillsIn } from './fills.ts';
 import { readRecord, recordStart, versionVectorIn } from './stored-record.ts';
@@ -31,7 +35,7 @@ export function collectionIn(row: Buffer): number {
  * Returns the kind code of the collection that readers see. Returns 0 if they see no collection, or
  * if the row must be decoded to find out.
  */
-export function collectionShownIn(row: Buffer, flushStamp: Stamp, nowMs: number): number {
+export function collectionShownIn(row: Buffer, flushStamp: Timestamp, nowMs: number): number {
   const code = collectionIn(row);
   if (code === 0) return 0;
   const { order, expireAtMs } = winnerView;
@@ -40,9 +44,9 @@ export function collectionShownIn(row: Buffer, flushStamp: Stamp, nowMs: number)
 
 /** Like `activeSnapshots`, but takes a stored row and usually avoids decoding it. */
 export function fillsOf(row: Buffer): VersionVector {
-  if (collectionIn(row) === 0) return nothingSeen;
+  if (collectionIn(row) === 0) return emptyVersionVector;
   const { siblings, valueStart, valueEnd } = winnerView;
-  if (siblings === 1 && valueEnd - valueStart === 1) return nothingSeen;
+  if (siblings === 1 && valueEnd - valueStart === 1) return emptyVersionVector;
   return fillsIn(readRecord(row));
 }
 
@@ -65,9 +69,9 @@ export function isSameLife(before: Buffer, row: Buffer | undefined): boolean {
  * True if every write to the element is covered by the metadata row's version vector or hidden by
  * the flush timestamp.
  */
-export function covers(head: Buffer, element: Buffer, flushStamp: Stamp = 0): boolean {
+export function covers(head: Buffer, element: Buffer, flushStamp: Timestamp = 0): boolean {
   const vv = versionVectorIn(head);
-  return versionVectorIn(element).every((dot) => dot.stamp <= flushStamp || covered(vv, dot));
+  return versionVectorIn(element).every((dot) => dot.stamp <= flushStamp || coversDot(vv, dot));
 }
 
 /**
@@ -77,7 +81,7 @@ export function covers(head: Buffer, element: Buffer, flushStamp: Stamp = 0): bo
 export function coversMore(before: Buffer, row: Buffer): boolean {
   const { dotActor: own } = peekWinner(row, recordStart(row), winnerView);
   const known = versionVectorIn(before);
-  return versionVectorIn(row).some((dot) => dot.actor !== own && !covered(known, dot));
+  return versionVectorIn(row).some((dot) => dot.actor !== own && !coversDot(known, dot));
 }
 
 /**

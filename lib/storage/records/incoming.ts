@@ -4,11 +4,11 @@
  */
 import { ownedCopy } from '../../base/bytes.ts';
 import type { MaybePromise } from '../../base/later.ts';
-import { merge, type Record } from '../../model/causal/record.ts';
+import { mergeRecords, type Record } from '../../model/causal/record.ts';
 import {
   compareDots,
   compareVersions,
-  covered,
+  coversDot,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 
@@ -43,7 +43,7 @@ export function mergeInto(
   incoming: Record,
 ): Record | undefined {
   if (supersedes(incoming, held.vv)) return incoming;
-  const merged = merge(held.record, incoming);
+  const merged = mergeRecords(held.record, incoming);
   return merged === held.record ? undefined : merged;
 }
 
@@ -53,7 +53,9 @@ export function mergeInto(
  * second condition, a value removed locally by a delete without a dot would be resurrected.
  */
 export function supersedes({ vv, siblings }: Record, held: VersionVector): boolean {
-  return compareVersions(held, vv) === 'before' && siblings.every(({ dot }) => !covered(held, dot));
+  return (
+    compareVersions(held, vv) === 'before' && siblings.every(({ dot }) => !coversDot(held, dot))
+  );
 }
 
 /**

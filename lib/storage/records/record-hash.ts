@@ -9,8 +9,8 @@
  * too.
  */
 import { type Hash64, halfSipHash64 } from '../../base/keyed-hash.ts';
-import { peekState, stateBytes } from '../../model/causal/record-codec.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import { maxCausalStateBytes, peekCausalState } from '../../model/causal/record-codec.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { crateNumberBytes, isCrate } from '../engine/element-keys.ts';
 import { bodyEnd } from '../engine/row.ts';
 import { recordStart } from './stored-record.ts';
@@ -34,13 +34,13 @@ export class RecordHash implements Hash64 {
   }
 
   /** Hashes a stored row, whose checksum must already be verified. */
-  take(storageKey: Buffer, row: Buffer, flushStamp: Stamp): this {
+  take(storageKey: Buffer, row: Buffer, flushStamp: Timestamp): this {
     const start = recordStart(row);
     const bytesMost = placeBytes + crateNumberBytes + bodyEnd(row) - start;
     if (bytesMost > this.#scratch.length) this.#makeRoom(row, start);
     const scratch = this.#scratch;
     for (let at = 0; at < placeBytes; at += 1) scratch[at] = storageKey[placeFrom + at] as number;
-    const end = peekState(row, start, flushStamp, scratch, placeBytes);
+    const end = peekCausalState(row, start, flushStamp, scratch, placeBytes);
     if (end === placeBytes) this.clear();
     else halfSipHash64(this.#key, scratch, end + this.#addNumber(storageKey, end), this);
     return this;
@@ -57,7 +57,7 @@ export class RecordHash implements Hash64 {
 
   /** Grows the scratch buffer if needed. Values are not hashed, so even large rows usually fit. */
   #makeRoom(row: Buffer, start: number): void {
-    const bytes = placeBytes + crateNumberBytes + stateBytes(row, start);
+    const bytes = placeBytes + crateNumberBytes + maxCausalStateBytes(row, start);
     if (bytes > this.#scratch.length) this.#scratch = Buffer.alloc(bytes * 2);
   }
 

@@ -3,7 +3,7 @@
  * stores its state (stored-record.ts).
  */
 import { type Record, siblingKind } from '../../model/causal/record.ts';
-import { liveSiblings, winner } from '../../model/causal/visible.ts';
+import { liveSiblings, winningSibling } from '../../model/causal/visible.ts';
 
 /** These codes are stored on disk. Add new ones, but never change existing ones. */
 export const standingCodes = {
@@ -53,7 +53,7 @@ export function isOver(standing: Standing): boolean {
 }
 
 export function standingOf(record: Record, nowMs: number): Noted {
-  const first = winner(record.siblings);
+  const first = winningSibling(record.siblings);
   if (first !== undefined && first.kind !== siblingKind.tombstone) {
     const { expireAtMs } = first;
     if (expireAtMs === 0 || expireAtMs > nowMs) return liveUntil(expireAtMs);

@@ -19,13 +19,13 @@ import {
   recordBytes,
   writeRecord,
 } from '../../model/causal/record-codec.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import {
+  findActorIndex,
+  overwriteBytes,
   type PlainWrite,
-  placeOfActor,
-  soleDot,
-  successorBytes,
-  writeSuccessor,
+  peekSingleExpiringDot,
+  writeOverwrite,
 } from '../../model/causal/successor.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { isExpired } from '../../model/causal/visible.ts';
@@ -99,13 +99,13 @@ export function sealEncoded(
 }
 
 /**
- * Returns the version vector index of this node's first actor for the key (see `placeOfActor`), or
+ * Returns the version vector index of this node's first actor for the key (see `findActorIndex`), or
  * -1 if there is none or the record must be decoded.
  */
-export function placeOfWriter(row: Buffer, last: Stamp): number {
+export function placeOfWriter(row: Buffer, last: Timestamp): number {
   if (row[bodyStart + actorCountAt] === 0) return -1;
   const actor = readU48(row, bodyStart + headBytes);
-  return placeOfActor(row, recordStart(row), actor, last);
+  return findActorIndex(row, recordStart(row), actor, last);
 }
 
 export function epochOf(row: Buffer): number {
@@ -121,9 +121,9 @@ export function sealSuccessor(
   crc32: Crc32,
 ): Buffer {
   const recordAt = recordStart(previous);
-  const row = newRow(recordAt - bodyStart + successorBytes(previous, recordAt, write));
+  const row = newRow(recordAt - bodyStart + overwriteBytes(previous, recordAt, write));
   startRow(row, noted, previous, recordAt);
-  writeSuccessor(row, recordAt, previous, recordAt, write);
+  writeOverwrite(row, recordAt, previous, recordAt, write);
   seal(key, row, crc32);
   return row;
 }
@@ -153,7 +153,7 @@ export function versionVectorIn(row: Buffer): VersionVector {
 }
 
 /** Returns the highest timestamp in the row's version vector. */
-export function newestStampIn(row: Buffer): Stamp {
+export function newestStampIn(row: Buffer): Timestamp {
   let newest = 0;
   for (const { stamp } of versionVectorIn(row)) newest = Math.max(newest, stamp);
   return newest;
@@ -193,7 +193,7 @@ export function recordStart(row: Buffer): number {
  * actor created for that write.
  */
 export function isOnlyWrite(row: Buffer): boolean {
-  const dot = soleDot(recordIn(row));
+  const dot = peekSingleExpiringDot(recordIn(row));
   return dot !== undefined && dot.actor === actorFor(dot.stamp, epochOf(row));
 }
 

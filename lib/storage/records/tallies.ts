@@ -4,7 +4,7 @@
  * indexes are stored on disk and must never change.
  */
 import { peekWinner, type WinnerView } from '../../model/causal/record-codec.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { Count } from '../engine/background-scan.ts';
 import type { TallyChange } from '../engine/batch-row.ts';
 import type { Standing } from './standing.ts';
@@ -40,7 +40,11 @@ export function tallied(db: number, standing: Standing | undefined): readonly nu
 }
 
 /** Returns the state in which a row is counted, or undefined if the flush timestamp hides it. */
-export function countedAs(row: Buffer, flushStamp: Stamp, view: WinnerView): Standing | undefined {
+export function countedAs(
+  row: Buffer,
+  flushStamp: Timestamp,
+  view: WinnerView,
+): Standing | undefined {
   const { standing } = readStanding(row);
   if (flushStamp === 0 || standing === 'deleted' || standing === 'expired') return standing;
   const { order } = peekWinner(row, recordStart(row), view);

@@ -13,8 +13,12 @@ import type { MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { forEachConcurrently } from '../../base/runtime/side-by-side.ts';
 import { WeightedSemaphore } from '../../base/runtime/weighted-gate.ts';
-import { type Stamp, wallMsOf } from '../../model/causal/stamp-clock.ts';
-import { join, nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
+import { type Timestamp, timestampToMs } from '../../model/causal/stamp-clock.ts';
+import {
+  emptyVersionVector,
+  joinVectors,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
 import { crateRange, elementRange, fillOf, isCrate } from '../engine/element-keys.ts';
 import type { Put } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
@@ -154,9 +158,11 @@ export class DeadElements {
       const places = rows.map(({ key }) => placeOfStorageKey(key));
       const { done } = await this.#replica.upkeep.removeRows([head, ...places], (find) => {
         const row = find(head);
-        const fills = row === undefined ? nothingSeen : fillsOf(row);
+        const fills = row === undefined ? emptyVersionVector : fillsOf(row);
         const ahead = places.filter(({ storageKey }) => !isNamed(fills, storageKey));
-        const left = ahead.filter(({ storageKey }) => wallMsOf(fillOf(storageKey).stamp) < untilMs);
+        const left = ahead.filter(
+          ({ storageKey }) => timestampToMs(fillOf(storageKey).stamp) < untilMs,
+        );
         if (left.length < ahead.length) this.#replica.elements.noteAhead(head);
         return left;
       });
@@ -254,14 +260,14 @@ export class DeadElements {
   }
 
   async #readSeen(head: Place): Promise<VersionVector> {
-    let seen = nothingSeen;
+    let seen = emptyVersionVector;
     const { rows } = this.#replica;
     if (!rows.mayHoldElements(head)) return seen;
     const atHand = rows.glanceElements(head);
     if (atHand !== undefined) return seenIn(atHand);
     for await (const page of this.#pagesOf(head)) {
       const sound = page.rows.filter(({ key, value }) => this.#store.sound(key, value));
-      seen = join(seen, seenIn(sound));
+      seen = joinVectors(seen, seenIn(sound));
       if (page.rows.some(({ key }) => isCrate(key))) break;
     }
     return seen;
@@ -312,7 +318,10 @@ export class DeadElements {
 
 function seenIn(rows: readonly Put[]): VersionVector {
   const elements = rows.filter(({ key }) => !isCrate(key));
-  return elements.reduce((seen, { value }) => join(seen, versionVectorIn(value)), nothingSeen);
+  return elements.reduce(
+    (seen, { value }) => joinVectors(seen, versionVectorIn(value)),
+    emptyVersionVector,
+  );
 }
 
 /**
@@ -323,7 +332,7 @@ function isOver(
   head: Buffer | undefined,
   { storageKey }: Place,
   element: Buffer | undefined,
-  { endsAll, flushStamp }: { readonly endsAll: boolean; readonly flushStamp: Stamp },
+  { endsAll, flushStamp }: { readonly endsAll: boolean; readonly flushStamp: Timestamp },
 ): boolean {
   if (element === undefined || head === undefined) return element === undefined;
   const isAhead = isCrate(storageKey) && !isNamed(fillsOf(head), storageKey);

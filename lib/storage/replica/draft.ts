@@ -5,9 +5,13 @@
  */
 import { assert } from '../../base/assert.ts';
 import { emptyRecord, type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
-import { type Dot, nothingSeen, type VersionVector } from '../../model/causal/version-vector.ts';
-import { holdsCollection, visible } from '../../model/causal/visible.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
+import {
+  type Dot,
+  emptyVersionVector,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
+import { holdsCollection, visibleSibling } from '../../model/causal/visible.ts';
 import { type Mine, noActors } from '../records/actor-rule.ts';
 import type { Current } from '../records/current.ts';
 import { collectionIn } from '../records/head-row.ts';
@@ -27,7 +31,7 @@ export interface StoredKey extends Current {
  * Opens a key for a transaction, or returns undefined if its row must be loaded first. `flushedBy`
  * is the timestamp of a flush made earlier in the same transaction.
  */
-export type OpenDraft = (place: Place, flushedBy?: Stamp) => Draft | undefined;
+export type OpenDraft = (place: Place, flushedBy?: Timestamp) => Draft | undefined;
 
 /** Looks up a key's cached collection (collections.ts). */
 interface FindCollection {
@@ -106,7 +110,7 @@ export class Draft implements Current {
 
   get elements(): VersionVector {
     const isPlain = this.#collection === undefined && !this.#holdsCollection();
-    return isPlain ? nothingSeen : this.collection.seen;
+    return isPlain ? emptyVersionVector : this.collection.seen;
   }
 
   /** This runs for every plain write, so the common case avoids decoding the row. */
@@ -150,7 +154,7 @@ export class Draft implements Current {
     const { record } = this;
     if (record !== this.#shownOf) {
       this.#shownOf = record;
-      this.#shown = visible(record, this.nowMs);
+      this.#shown = visibleSibling(record, this.nowMs);
     }
     return this.#shown;
   }
@@ -196,7 +200,7 @@ const noElements: FindCollection = { find: () => new Collection(0) };
  */
 export function standIn(place: Place, nowMs: number, record: Record = emptyRecord): Draft {
   const issue = (): Dot => ({ actor: 1, stamp: 1 });
-  const held = { ...record, nowMs, record, elements: nothingSeen };
+  const held = { ...record, nowMs, record, elements: emptyVersionVector };
   const stored = { ...held, mine: noActors, issue };
   return new Draft(place, undefined, { ...stored, issueFor: issue }, noElements);
 }

@@ -15,7 +15,7 @@ import {
 import { fastFlatMap, mapDefined } from '../../base/lists.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Record } from '../../model/causal/record.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
 import { elementKinds, parseElement } from '../engine/element-keys.ts';
 import { CurrentRow } from '../records/current.ts';
@@ -161,7 +161,7 @@ export class Drafts {
    * Opens one key synchronously. Returns undefined if its row or elements are not immediately
    * available.
    */
-  open(place: Place, nowMs: number, flushedBy?: Stamp): Draft | undefined {
+  open(place: Place, nowMs: number, flushedBy?: Timestamp): Draft | undefined {
     const found = place.isNew ? emptyBytes : this.#rows.find(place);
     const isLong = found !== undefined && found.length > maxBorrowedBytes;
     if (isLong && this.#rows.isBusy(place)) return undefined;

@@ -5,7 +5,7 @@
  */
 import type { MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { Stamp, StampClock } from '../../model/causal/stamp-clock.ts';
+import type { HybridClock, Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { Change } from '../engine/batch-row.ts';
 import { copiesOf, readMeta, sealCopies } from '../engine/meta.ts';
 import type { Store } from '../engine/store.ts';
@@ -17,7 +17,7 @@ import { clusterDatabase, type SlotCounts } from './rows/slot-counts.ts';
 export interface FlushesOptions {
   readonly databases: number;
   /** Returns an upper bound on the timestamps of all locally stored records. */
-  readonly newest: () => Stamp;
+  readonly newest: () => Timestamp;
   /** Called synchronously when a flush takes effect. */
   readonly onFlush: () => void;
   readonly follower: RecordFollower | undefined;
@@ -35,14 +35,14 @@ export function sealFlushStamps(stamps: FlushStamps, { hashes }: System): readon
 export class Flushes {
   readonly #store: Store;
   readonly #system: System;
-  readonly #clock: StampClock;
+  readonly #clock: HybridClock;
   readonly #options: FlushesOptions;
   #inForce: FlushStamps;
   #durable: FlushStamps;
   /** The commit of the latest flush, or undefined if all flushes are committed. */
   #underWay: PromiseLike<void> | undefined;
 
-  constructor(store: Store, system: System, clock: StampClock, options: FlushesOptions) {
+  constructor(store: Store, system: System, clock: HybridClock, options: FlushesOptions) {
     this.#store = store;
     this.#system = system;
     this.#clock = clock;
@@ -67,10 +67,10 @@ export class Flushes {
    * Hides everything in `dbs` up to timestamp `given` (by default, now) and resolves on commit. All
    * later writes on this node get higher timestamps.
    */
-  flush(dbs: readonly number[], given?: Stamp): MaybePromise<void> {
+  flush(dbs: readonly number[], given?: Timestamp): MaybePromise<void> {
     const newest = this.#options.newest();
     const stamp = given ?? this.#clock.tick(this.#system.clock.wallMs());
-    this.#clock.lift(stamp);
+    this.#clock.advanceTo(stamp);
     const raised = dbs.filter((db) => stamp > this.#inForce.of(db));
     if (raised.length === 0) return this.#underWay;
     const stamps = this.#inForce.raise(raised, stamp);
@@ -103,7 +103,7 @@ export class Flushes {
   }
 
   /** Applies a flush reported by a peer, unless it is already known. */
-  hear(db: number, stamp: Stamp): MaybePromise<void> {
+  hear(db: number, stamp: Timestamp): MaybePromise<void> {
     return stamp > this.#inForce.of(db) ? this.flush([db], stamp) : this.#underWay;
   }
 

@@ -7,8 +7,8 @@
 import { ownedCopy } from '../../base/bytes.ts';
 import { LinkedMap } from '../../base/linked-map.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
-import { type Record, withoutPast } from '../../model/causal/record.ts';
-import { join, type VersionVector } from '../../model/causal/version-vector.ts';
+import { pruneDots, type Record } from '../../model/causal/record.ts';
+import { joinVectors, type VersionVector } from '../../model/causal/version-vector.ts';
 import type { Place } from '../records/place.ts';
 
 interface Forgotten {
@@ -42,7 +42,7 @@ export class ForgottenActors {
     const isSame = known?.storageKey.equals(storageKey) === true;
     this.#records.set(memoryHash, {
       storageKey: ownedCopy(storageKey),
-      past: isSame ? join(known.past, past) : past,
+      past: isSame ? joinVectors(known.past, past) : past,
       untilMs: nowMs + forMs,
     });
   }
@@ -57,7 +57,7 @@ export class ForgottenActors {
     if (this.#records.size === 0) return incoming;
     const known = this.#records.get(memoryHash);
     if (known === undefined || known.untilMs <= this.#clock.monotonicMs()) return incoming;
-    return known.storageKey.equals(storageKey) ? withoutPast(incoming, known.past) : incoming;
+    return known.storageKey.equals(storageKey) ? pruneDots(incoming, known.past) : incoming;
   }
 
   /** Removes recently pruned actors from a client's causal context. */

@@ -15,8 +15,8 @@ import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { merge, type Record } from '../../model/causal/record.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import { mergeRecords, type Record } from '../../model/causal/record.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { withoutFlushed } from '../../model/causal/visible.ts';
 import { hintKey, hintRange, hintsFrom, parseHintKey } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
@@ -153,7 +153,7 @@ export class HintStore {
       merged = andThen(merged, (held) =>
         andThen(this.#readOne(target, place), (found) => {
           if (held === undefined || found === undefined) return held ?? found;
-          return merge(held, found);
+          return mergeRecords(held, found);
         }),
       );
     }
@@ -237,11 +237,11 @@ export class HintStore {
     });
   }
 
-  #flushStamp({ db }: Place): Stamp {
+  #flushStamp({ db }: Place): Timestamp {
     return this.#replica.flushed.of(db);
   }
 
-  #current(row: Buffer | undefined, flushStamp: Stamp): CurrentRow {
+  #current(row: Buffer | undefined, flushStamp: Timestamp): CurrentRow {
     return new CurrentRow(row, flushStamp, this.#system.clock.wallMs(), this.#replica.issuers);
   }
 

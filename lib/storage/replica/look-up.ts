@@ -5,7 +5,7 @@
  */
 import type { Record } from '../../model/causal/record.ts';
 import { compareVersions } from '../../model/causal/version-vector.ts';
-import { showsSame } from '../../model/causal/visible.ts';
+import { haveSameWinner } from '../../model/causal/visible.ts';
 import { fillsIn } from '../records/fills.ts';
 import type { Draft } from './draft.ts';
 
@@ -74,6 +74,6 @@ export function doesWithoutIn(known: ReadonlyMap<string, Record>, lookUp: LookUp
   return (head) => {
     const record = known.get(head.place.id);
     if (record === undefined || compareVersions(record.vv, head.vv) !== 'equal') return false;
-    return showsSame(record, head.record) && doesWithout[lookUp](head);
+    return haveSameWinner(record, head.record) && doesWithout[lookUp](head);
   };
 }

@@ -4,7 +4,7 @@
  * number of buckets, so occasional false positives are possible.
  */
 
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { Place } from '../records/place.ts';
 
 const sharesMax = 2 ** 14;
@@ -13,7 +13,7 @@ export class PastLives {
   readonly #stamps = new Float64Array(sharesMax);
 
   /** Records the purge of a key that was last written at `timestamp`. */
-  note(place: Place, stamp: Stamp): void {
+  note(place: Place, stamp: Timestamp): void {
     const at = shareOf(place);
     this.#stamps[at] = Math.max(this.#stamps[at] ?? 0, stamp);
   }
@@ -22,7 +22,7 @@ export class PastLives {
    * Returns an upper bound on the last write timestamp of the key's purged records, or 0 if there
    * were none.
    */
-  lastOf(place: Place): Stamp {
+  lastOf(place: Place): Timestamp {
     return this.#stamps[shareOf(place)] ?? 0;
   }
 }

@@ -6,7 +6,12 @@
  */
 
 import type { System } from '../../base/runtime/ports.ts';
-import { type Stamp, type StampClock, stampOf, wallMsOf } from '../../model/causal/stamp-clock.ts';
+import {
+  type HybridClock,
+  type Timestamp,
+  timestampFromMs,
+  timestampToMs,
+} from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 
 const logPeriodMs = 60_000;
@@ -18,19 +23,19 @@ const restartAheadMs = 15_000;
 
 export class PeerStamps {
   readonly #system: System;
-  readonly #clock: StampClock;
-  #highestWild: Stamp = 0;
+  readonly #clock: HybridClock;
+  #highestWild: Timestamp = 0;
   #loggedAtMs = Number.NEGATIVE_INFINITY;
   /** Number of records received with a skewed timestamp since startup. */
   wild = 0;
 
-  constructor(system: System, clock: StampClock) {
+  constructor(system: System, clock: HybridClock) {
     this.#system = system;
     this.#clock = clock;
   }
 
   /** The highest timestamp issued or seen, including skewed ones. */
-  get newest(): Stamp {
+  get newest(): Timestamp {
     return Math.max(this.#clock.last, this.#highestWild);
   }
 
@@ -38,8 +43,8 @@ export class PeerStamps {
    * The timestamp that a flush must exceed. Like `newest`, but capped at the skew that a restart
    * can explain: a killed process resumes up to ten seconds ahead.
    */
-  get credible(): Stamp {
-    const limit = stampOf(this.#system.clock.wallMs() + restartAheadMs);
+  get credible(): Timestamp {
+    const limit = timestampFromMs(this.#system.clock.wallMs() + restartAheadMs);
     return Math.max(this.#clock.last, Math.min(this.#highestWild, limit));
   }
 
@@ -47,7 +52,7 @@ export class PeerStamps {
    * Observes only the highest timestamp of a version vector. Returns false if it is skewed; the
    * caller must then use `observe`.
    */
-  observeNewest(stamp: Stamp): boolean {
+  observeNewest(stamp: Timestamp): boolean {
     return this.#clock.observe(stamp, this.#system.clock.wallMs());
   }
 
@@ -55,8 +60,10 @@ export class PeerStamps {
    * Advances the local clock to that of a coordinator this node is replacing, so that new writes
    * sort after the old coordinator's. The jump is capped at the skew that a restart can explain.
    */
-  follow(stamp: Stamp): void {
-    this.#clock.lift(Math.min(stamp, stampOf(this.#system.clock.wallMs() + restartAheadMs)));
+  follow(stamp: Timestamp): void {
+    this.#clock.advanceTo(
+      Math.min(stamp, timestampFromMs(this.#system.clock.wallMs() + restartAheadMs)),
+    );
   }
 
   observe(vv: VersionVector): void {
@@ -68,16 +75,16 @@ export class PeerStamps {
     if (wildest > 0) this.#note(wildest, nowMs);
   }
 
-  #note(stamp: Stamp, nowMs: number): void {
+  #note(stamp: Timestamp, nowMs: number): void {
     this.wild += 1;
     const isNews = stamp > this.#highestWild;
     this.#highestWild = Math.max(this.#highestWild, stamp);
-    if (!isNews || stamp <= stampOf(nowMs + restartAheadMs)) return;
+    if (!isNews || stamp <= timestampFromMs(nowMs + restartAheadMs)) return;
     const { clock, log } = this.#system;
     if (clock.monotonicMs() - this.#loggedAtMs < logPeriodMs) return;
     this.#loggedAtMs = clock.monotonicMs();
     log.warning('received a record with a timestamp far ahead of the local clock', {
-      aheadMs: wallMsOf(stamp) - nowMs,
+      aheadMs: timestampToMs(stamp) - nowMs,
       records: this.wild,
     });
   }

@@ -6,9 +6,9 @@ import { maxBorrowedBytes, pooledCopy, view } from '../../base/bytes.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
 import { siblingKind } from '../../model/causal/record.ts';
 import { newWinnerView, peekWinner, type WinnerView } from '../../model/causal/record-codec.ts';
-import type { Stamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { isExpired } from '../../model/causal/visible.ts';
-import type { Visible } from '../../model/strings/update.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import { newestStampIn, recordStart } from '../records/stored-record.ts';
 
 /**
@@ -20,12 +20,12 @@ export interface Rank {
    * The winning sibling's order, or the highest timestamp in the version vector if there are no
    * siblings.
    */
-  readonly order: Stamp;
+  readonly order: Timestamp;
   /**
    * The winning sibling's timestamp. A record without siblings uses the maximum value so that it
    * outranks the writes it has seen.
    */
-  readonly stamp: Stamp;
+  readonly stamp: Timestamp;
   readonly visible: boolean;
 }
 
@@ -33,12 +33,12 @@ type WallClock = Pick<Clock, 'wallMs'>;
 
 export class PlainReader {
   readonly #clock: WallClock;
-  readonly #flushStampOf: (db: number) => Stamp;
+  readonly #flushStampOf: (db: number) => Timestamp;
   readonly #winner = newWinnerView();
   /** The number of reads that found more than one sibling, since the start. */
   readsWithSiblings = 0;
 
-  constructor(clock: WallClock, flushStampOf: (db: number) => Stamp) {
+  constructor(clock: WallClock, flushStampOf: (db: number) => Timestamp) {
     this.#clock = clock;
     this.#flushStampOf = flushStampOf;
   }
@@ -47,7 +47,12 @@ export class PlainReader {
    * Returns the row's visible value, if any. An empty row means that the key is absent. With
    * `borrows`, the value may share memory with the row. `clock` determines expiry.
    */
-  visibleIn(db: number, row: Buffer, borrows = false, clock = this.#clock): Visible | undefined {
+  visibleIn(
+    db: number,
+    row: Buffer,
+    borrows = false,
+    clock = this.#clock,
+  ): VisibleValue | undefined {
     const winner = row.length === 0 ? undefined : this.#peek(db, row, clock);
     if (winner === undefined) return undefined;
     if (winner.siblings > 1) this.readsWithSiblings += 1;

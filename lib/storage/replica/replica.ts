@@ -13,10 +13,10 @@ import type { AdmissionController } from '../../base/runtime/admission-controlle
 import { runTimeSliced } from '../../base/runtime/in-turns.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { plainSibling, putCoveringAll, type Record } from '../../model/causal/record.ts';
-import type { Stamp, StampClock } from '../../model/causal/stamp-clock.ts';
-import { expiryIn, newestSeen, successorStamp } from '../../model/causal/successor.ts';
+import type { HybridClock, Timestamp } from '../../model/causal/stamp-clock.ts';
+import { overwriteTimestamp, peekExpiry, peekMaxTimestamp } from '../../model/causal/successor.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
-import type { Visible } from '../../model/strings/update.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Store } from '../engine/store.ts';
 import { ActorRule } from '../records/actor-rule.ts';
 import { notedOver } from '../records/agenda.ts';
@@ -99,7 +99,7 @@ export class Replica {
   readonly drafts: Drafts;
   readonly #changes: RowChanges;
 
-  constructor(store: Store, system: System, clock: StampClock, options: ReplicaOptions) {
+  constructor(store: Store, system: System, clock: HybridClock, options: ReplicaOptions) {
     const { databases, follower, slotCounts } = options;
     this.#system = system;
     this.#space = store.space;
@@ -111,7 +111,7 @@ export class Replica {
     this.rows = new Rows(store, options);
     this.issuers = { actors: this.actors, clock };
     this.peerStamps = new PeerStamps(system, clock);
-    const newest = (): Stamp => this.peerStamps.newest;
+    const newest = (): Timestamp => this.peerStamps.newest;
     this.#flushes = new Flushes(store, system, clock, {
       onFlush: () => this.elements.onFlush(),
       databases,
@@ -168,7 +168,7 @@ export class Replica {
   }
 
   /** Returns the value that GET would return, waiting for it to commit if necessary. */
-  readVisible(place: Place): MaybePromise<Visible | undefined> {
+  readVisible(place: Place): MaybePromise<VisibleValue | undefined> {
     return this.rows.read(place, (row) => {
       return row && this.plainReader.visibleIn(place.db, row);
     });
@@ -301,7 +301,7 @@ export class Replica {
    * `value` may be borrowed. Returns undefined if the row is not in memory, the key is a collection
    * or the value has already expired; use `mutate` then.
    */
-  overwrite(place: Place, value: Visible): Pending | undefined {
+  overwrite(place: Place, value: VisibleValue): Pending | undefined {
     const found = this.#isPast(value.expireAtMs) ? undefined : this.rows.atHand(place);
     if (found === undefined) return undefined;
     const held = nonEmpty(found);
@@ -319,7 +319,7 @@ export class Replica {
   #successorOf(
     place: Place,
     held: Buffer | undefined,
-    { bytes, expireAtMs }: Visible,
+    { bytes, expireAtMs }: VisibleValue,
     noted: Noted,
   ): Buffer | undefined {
     const { actors } = this;
@@ -327,14 +327,14 @@ export class Replica {
     const writer = held === undefined ? -1 : placeOfWriter(held, clock.last);
     if (held === undefined || writer < 0 || epochOf(held) !== actors.epoch) return undefined;
     const stamp = clock.tick(this.#system.clock.wallMs());
-    const write = { place: writer, stamp, expireAtMs, bytes };
+    const write = { actorIndex: writer, stamp, expireAtMs, bytes };
     return sealSuccessor(place.storageKey, held, write, noted, this.#system.hashes.crc32);
   }
 
   #rowOver(
     place: Place,
     held: Buffer | undefined,
-    { bytes, expireAtMs }: Visible,
+    { bytes, expireAtMs }: VisibleValue,
     noted: Noted,
   ): Buffer {
     const current = this.#changes.current(place, held);
@@ -398,11 +398,11 @@ export class Replica {
     const found = this.forgotten.has(place) ? undefined : this.rows.atHand(place);
     if (found === undefined) return undefined;
     const held = nonEmpty(found);
-    const stamp = successorStamp(record, held, held === undefined ? 0 : recordStart(held));
+    const stamp = overwriteTimestamp(record, held, held === undefined ? 0 : recordStart(held));
     if (stamp <= this.flushed.of(place.db)) return undefined;
-    const expireAtMs = expiryIn(record);
+    const expireAtMs = peekExpiry(record);
     if (this.#isPast(expireAtMs)) return undefined;
-    if (!this.peerStamps.observeNewest(newestSeen(record))) return undefined;
+    if (!this.peerStamps.observeNewest(peekMaxTimestamp(record))) return undefined;
     const noted = notedOver(held && readStanding(held), liveUntil(expireAtMs));
     const row = sealEncoded(place.storageKey, record, noted, held, this.#system.hashes.crc32);
     return this.#changes.store(this.rows, place, held, row, noted);
@@ -432,7 +432,7 @@ export class Replica {
   }
 
   /** Hides everything written to these databases so far, and resolves on commit. */
-  flush(dbs: readonly number[], stamp?: Stamp): MaybePromise<void> {
+  flush(dbs: readonly number[], stamp?: Timestamp): MaybePromise<void> {
     return this.#flushes.flush(dbs, stamp);
   }
 
@@ -440,12 +440,12 @@ export class Replica {
    * Applies a flush reported by a peer. It takes effect immediately, and the result resolves on
    * commit.
    */
-  raiseFlush(db: number, stamp: Stamp): MaybePromise<void> {
+  raiseFlush(db: number, stamp: Timestamp): MaybePromise<void> {
     return this.#flushes.hear(db, stamp);
   }
 
   /** Like `raiseFlush`, but does not wait. Later writes commit with the flush or after it. */
-  hearFlush(db: number, stamp: Stamp): void {
+  hearFlush(db: number, stamp: Timestamp): void {
     if (stamp <= this.flushed.of(db)) return;
     runWithCallbacks(() => this.raiseFlush(db, stamp), noop, noop);
   }

@@ -7,8 +7,8 @@ import type { Hash64 } from '../../base/keyed-hash.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
-import type { StampClock } from '../../model/causal/stamp-clock.ts';
-import { nothingSeen } from '../../model/causal/version-vector.ts';
+import type { HybridClock } from '../../model/causal/stamp-clock.ts';
+import { emptyVersionVector } from '../../model/causal/version-vector.ts';
 import type { Change } from '../engine/batch-row.ts';
 import { type ActorRule, ElementActors } from '../records/actor-rule.ts';
 import { addAgenda, notedOver } from '../records/agenda.ts';
@@ -33,7 +33,7 @@ import type { RowSink } from './rows/row-batch.ts';
 
 export interface RowChangesOptions {
   readonly system: System;
-  readonly clock: StampClock;
+  readonly clock: HybridClock;
   readonly actors: ActorRule;
   readonly crowded: CrowdedRecords;
   readonly follower: RecordFollower | undefined;
@@ -77,7 +77,7 @@ export class RowChanges {
     if (row !== undefined && collectionIn(row) !== 0) {
       const { collections } = this.#elements;
       const collection = collections.find(place, row) ?? collections.findSummarized(place);
-      current.elements = collection?.seen ?? nothingSeen;
+      current.elements = collection?.seen ?? emptyVersionVector;
     }
     return current;
   }

@@ -5,10 +5,10 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import type { MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { pruned, remove, withoutPast } from '../../model/causal/record.ts';
-import { soleExpiry } from '../../model/causal/successor.ts';
+import { pruneDots, pruneRecord, removeSiblings } from '../../model/causal/record.ts';
+import { peekSingleValueExpiry } from '../../model/causal/successor.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import { isExpired, isForgotten } from '../../model/causal/visible.ts';
+import { isExpired, isFullyFlushed } from '../../model/causal/visible.ts';
 import type { FlushStamps } from '../records/flush-stamps.ts';
 import type { Place } from '../records/place.ts';
 import { type Noted, standingOf } from '../records/standing.ts';
@@ -61,7 +61,10 @@ export class Upkeep {
       const none = { pending: undefined, result: undefined };
       const stored = row && readStored(row);
       const flushStamp = this.#options.flushed().of(place.db);
-      const upkeep = decide(stored, stored !== undefined && isForgotten(stored.record, flushStamp));
+      const upkeep = decide(
+        stored,
+        stored !== undefined && isFullyFlushed(stored.record, flushStamp),
+      );
       if (row === undefined || stored === undefined || upkeep === 'keep') return none;
       const restood = {
         ...stored,
@@ -83,7 +86,7 @@ export class Upkeep {
     const { standing, agendaAtMs } = readStanding(row);
     if (standing !== 'expiring' || agendaAtMs !== dueAtMs) return undefined;
     const record = recordIn(row);
-    const expiredAtMs = soleExpiry(record);
+    const expiredAtMs = peekSingleValueExpiry(record);
     if (expiredAtMs === 0 || !this.#isPast(expiredAtMs)) return undefined;
     if (forget && !place.isElement && this.#rows.mayHoldElements(place)) return undefined;
     if (forget) return this.#changes.store(this.#rows, place, row, undefined, undefined);
@@ -111,7 +114,7 @@ export class Upkeep {
   prune(place: Place, isStill: (row: Buffer) => boolean): MaybePromise<boolean> {
     return this.#changeIf(place, isStill, (row) => {
       const stored = readStored(row);
-      return { ...stored, record: pruned(stored.record) };
+      return { ...stored, record: pruneRecord(stored.record) };
     });
   }
 
@@ -126,7 +129,7 @@ export class Upkeep {
   ): MaybePromise<boolean> {
     return this.#changeIf(place, isStill, (row) => {
       const stored = readStored(row);
-      return { ...stored, record: remove(stored.record, seen) };
+      return { ...stored, record: removeSiblings(stored.record, seen) };
     });
   }
 
@@ -152,7 +155,7 @@ export class Upkeep {
     this.#options.forgotten.note(place, past, forMs);
     return this.#rows.change(place, 'change', (row, pending) => {
       const stored = row && readStored(row);
-      const record = stored && withoutPast(stored.record, past);
+      const record = stored && pruneDots(stored.record, past);
       if (stored === undefined || record === undefined || record === stored.record) {
         return { pending, result: undefined };
       }

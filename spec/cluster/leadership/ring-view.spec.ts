@@ -5,8 +5,8 @@ import { type Abilities, ownAbilities } from '../../../lib/cluster/leadership/ca
 import { RingView } from '../../../lib/cluster/leadership/ring-view.ts';
 import { readMemory } from '../../../lib/cluster/membership/ring-rows.ts';
 import { Topology } from '../../../lib/cluster/membership/topology.ts';
-import { type Change, nextLayout } from '../../../lib/model/ring/changes.ts';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
+import { type MembershipChange, nextLayout } from '../../../lib/model/ring/changes.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
 import { alike, memberId } from '../../model/ring/arbitraries.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
@@ -18,7 +18,7 @@ const partitions = 16;
 const slots = Array.from({ length: partitions }, (_, partition) => partition * 1024 + 5);
 
 describe('RingView', () => {
-  const first = firstLayout(alike(4), partitions, 3);
+  const first = createInitialLayout(alike(4), partitions, 3);
   const [self = '', b = '', c = '', d = ''] = first.members;
   let time: VirtualTime;
   let topology: Topology;
@@ -53,7 +53,7 @@ describe('RingView', () => {
     });
   });
 
-  async function change(...changes: readonly Change[]): Promise<Layout> {
+  async function change(...changes: readonly MembershipChange[]): Promise<Layout> {
     const next = nextLayout(topology.newest, changes, 3);
     await time.run(topology.adopt(next, membersOf(next)));
     await time.run(topology.filled(topology.pending));

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { MemberState } from '../../../lib/cluster/leadership/ring-view.ts';
 import { type ShownRing, SlotMaps } from '../../../lib/cluster/leadership/slot-maps.ts';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
 import { alike, memberId } from '../../model/ring/arbitraries.ts';
 
@@ -18,7 +18,7 @@ class FakeRing implements ShownRing {
   }));
   readonly states: MemberState[] = ['up', 'up', 'up'];
   active = [0, 1, 2];
-  reading = firstLayout(alike(3), 8, 2);
+  reading = createInitialLayout(alike(3), 8, 2);
   #tell = (): void => {};
 
   stateOf(member: number): MemberState {
@@ -62,7 +62,7 @@ describe('SlotMapCache', () => {
     const maps = new SlotMaps(ring);
     const slots = maps.ofSelf();
     expect(slots.nextFrom(0)).to.be.below(slotCount);
-    ring.reading = { ...firstLayout(alike(1), 8, 1), version: 2 };
+    ring.reading = { ...createInitialLayout(alike(1), 8, 1), version: 2 };
     ring.changed();
     expect(maps.current().version).to.equal(2);
     expect(maps.ofSelf().nextFrom(0), 'the node no longer owns any slots').to.equal(slotCount);

@@ -14,7 +14,7 @@ import {
   encodeState,
   type Proposal,
 } from '../../../lib/cluster/membership/ballot-messages.ts';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { memberId, wanted } from '../../model/ring/arbitraries.ts';
 import { membersOf } from './voters.ts';
 
@@ -26,7 +26,7 @@ function proposals(version: number): fc.Arbitrary<Proposal> {
   return fc
     .tuple(wanted(fc.integer({ min: 1, max: 9 })), ids)
     .map(([{ candidates, partitions, n }, id]) => {
-      const layout = { ...firstLayout(candidates, partitions, n), version };
+      const layout = { ...createInitialLayout(candidates, partitions, n), version };
       return { id, layout, members: membersOf(layout) };
     });
 }

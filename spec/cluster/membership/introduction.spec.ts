@@ -18,7 +18,7 @@ import {
   type JoinRequest,
 } from '../../../lib/cluster/membership/introduction.ts';
 import type { RingMembership } from '../../../lib/cluster/membership/ring-rows.ts';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { wanted } from '../../model/ring/arbitraries.ts';
 
 const text = fc.string({ unit: 'grapheme', maxLength: 20 });
@@ -60,7 +60,7 @@ const joins: fc.Arbitrary<JoinRequest> = fc.record({
 const offers: fc.Arbitrary<RingMembership> = fc
   .tuple(wanted(fc.integer({ min: 1, max: 9 })), facts)
   .map(([{ candidates, partitions, n }, said]) => {
-    const layout = firstLayout(candidates, partitions, n);
+    const layout = createInitialLayout(candidates, partitions, n);
     return {
       identity: {
         clusterName: 'carts',

@@ -18,7 +18,7 @@ import {
   encodeRing,
   type RingTable,
 } from '../../../lib/cluster/membership/ring-table.ts';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { sealMeta } from '../../../lib/storage/engine/meta.ts';
 import { alike, memberId } from '../../model/ring/arbitraries.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
@@ -30,7 +30,7 @@ const identity: Identity = { ...settings, nodeId, ringKey: Buffer.alloc(32, 7) }
 
 /** Builds a table with `count` members, of which the first `among` are in the layout. */
 function tableOf(count: number, version = 1, among = count): RingTable {
-  const layout = { ...firstLayout(alike(among), 16, 3), version };
+  const layout = { ...createInitialLayout(alike(among), 16, 3), version };
   const members = alike(count)
     .map(({ id }, index) => ({
       id,

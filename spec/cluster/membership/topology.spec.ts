@@ -5,8 +5,8 @@ import { readMemory, rememberRing } from '../../../lib/cluster/membership/ring-r
 import type { RingTable } from '../../../lib/cluster/membership/ring-table.ts';
 import { Topology, type Trackers } from '../../../lib/cluster/membership/topology.ts';
 import type { PeerId } from '../../../lib/cluster/transport/transport.ts';
-import { type Change, nextLayout } from '../../../lib/model/ring/changes.ts';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
+import { type MembershipChange, nextLayout } from '../../../lib/model/ring/changes.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
 import { partitionsOwned } from '../../../lib/model/ring/preference-list.ts';
 import { alike, memberId } from '../../model/ring/arbitraries.ts';
@@ -18,7 +18,7 @@ import { membersOf } from './voters.ts';
 const partitions = 16;
 const n = 3;
 
-function candidate(index: number): Change {
+function candidate(index: number): MembershipChange {
   return { kind: 'join', candidate: { id: memberId(index), weight: 1, zone: '' } };
 }
 
@@ -77,7 +77,7 @@ class Walker {
 }
 
 describe('Topology', () => {
-  const first = firstLayout(alike(3), partitions, n);
+  const first = createInitialLayout(alike(3), partitions, n);
   const [self = '', b = '', c = ''] = first.members;
   const second = nextLayout(first, [candidate(3)], n);
   const newcomer = memberId(3);
@@ -288,7 +288,7 @@ describe('Topology', () => {
   });
 
   it('keeps a layout complete if it completes while the next is being persisted', async () => {
-    const six = firstLayout(alike(6), partitions, n);
+    const six = createInitialLayout(alike(6), partitions, n);
     const five = nextLayout(six, [{ kind: 'leave', id: b }], n);
     const four = nextLayout(five, [{ kind: 'leave', id: c }], n);
     const one = new Walker(time, self);
@@ -358,7 +358,7 @@ describe('Topology', () => {
 
   it('reports a single-node ring only when no other node is joining or leaving', async () => {
     const alone = new Walker(time, self);
-    const one = firstLayout([{ id: self, weight: 1, zone: '' }], partitions, n);
+    const one = createInitialLayout([{ id: self, weight: 1, zone: '' }], partitions, n);
     await alone.start(atRest(one));
     expect(alone.topology.isAlone).to.equal(true);
     await time.run(alone.adopt(nextLayout(one, [candidate(3)], n)));
@@ -380,7 +380,7 @@ class Party {
 
   private constructor(seed: number, count: number) {
     this.time = new VirtualTime(seed);
-    this.newest = firstLayout(alike(count), partitions, n);
+    this.newest = createInitialLayout(alike(count), partitions, n);
   }
 
   static async of(seed: number, count: number): Promise<Party> {
@@ -413,7 +413,7 @@ class Party {
   }
 
   /** Makes one member adopt the next layout, as if it had been agreed but not yet broadcast. */
-  async change(change: Change): Promise<void> {
+  async change(change: MembershipChange): Promise<void> {
     const next = nextLayout(this.newest, [change], n);
     const proposer = this.pick(this.mayPropose.filter(({ id }) => next.members.includes(id)));
     this.#layouts.set(next.version, next);
@@ -512,7 +512,7 @@ class Party {
 describe('randomized layout changes', () => {
   const kinds = ['join', 'leave', 'weight', 'remove'] as const;
 
-  function changeOf(party: Party, kind: (typeof kinds)[number], fresh: number): Change {
+  function changeOf(party: Party, kind: (typeof kinds)[number], fresh: number): MembershipChange {
     const { members } = party.newest;
     const id = members[party.time.random.below(members.length)] ?? '';
     if (kind === 'join' || members.length < 3) return candidate(fresh);

@@ -9,7 +9,7 @@ import { Ballots } from '../../../lib/cluster/membership/ballots.ts';
 import { readMemory, rememberRing } from '../../../lib/cluster/membership/ring-rows.ts';
 import { PeerTransport } from '../../../lib/cluster/transport/peer-transport.ts';
 import type { PeerId } from '../../../lib/cluster/transport/transport.ts';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { encodeLayout, type Layout } from '../../../lib/model/ring/layout.ts';
 import { alike } from '../../model/ring/arbitraries.ts';
 import { SimNetwork } from '../../sim/sim-network.ts';
@@ -56,7 +56,7 @@ export class Parliament {
   constructor(seed: number, count: number) {
     this.time = new VirtualTime(seed);
     this.network = new SimNetwork(this.time.timers(), this.time.stream('network'));
-    const layout = firstLayout(alike(count), partitions, 3);
+    const layout = createInitialLayout(alike(count), partitions, 3);
     this.voters = layout.members.map((id) => new Voter(this, id, layout));
   }
 

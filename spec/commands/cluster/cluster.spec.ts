@@ -2,7 +2,11 @@ import { expect } from 'chai';
 import { clusterCommands } from '../../../lib/commands/cluster/cluster.ts';
 import type { Command } from '../../../lib/commands/core/command.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
-import { type SlotMap, type SlotMapMember, slotMapOf } from '../../../lib/model/ring/slot-map.ts';
+import {
+  createSlotMap,
+  type SlotMap,
+  type SlotMapMember,
+} from '../../../lib/model/ring/slot-map.ts';
 import { PreparedReply, type Reply } from '../../../lib/redis/resp/reply.ts';
 import { OutputPages, ReplyWriter } from '../../../lib/redis/resp/resp-writer.ts';
 import { Frame } from '../../support/fake-ports.ts';
@@ -34,7 +38,7 @@ function mapWith(states: { readonly [id: string]: SlotMapMember['state'] }, show
     peerPort: 17_001 + index,
     state: states[id] ?? 'up',
   }));
-  return slotMapOf(layout, members, a);
+  return createSlotMap(layout, members, a);
 }
 
 function clusterOf(map: SlotMap): Frame {
@@ -65,7 +69,7 @@ function named(rows: readonly Command[], parent = ''): string[] {
 }
 
 describe('the advertised address of a node that identifies itself as 127.0.0.1', () => {
-  const alone = slotMapOf(
+  const alone = createSlotMap(
     { ...layout, n: 1, members: [a], owners: new Uint16Array(4) },
     [{ id: a, host: '127.0.0.1', port: 7001, peerPort: 17_001, state: 'up' }],
     a,

@@ -1,7 +1,7 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { contextCodec } from '../../../lib/model/causal/context.ts';
+import { createContextCodec } from '../../../lib/model/causal/context.ts';
 import { makeVersionVector } from '../../../lib/model/causal/version-vector.ts';
 import { anyVector } from './arbitraries.ts';
 
@@ -14,8 +14,8 @@ const hashes = {
   equal: (a: Uint8Array, b: Uint8Array) => timingSafeEqual(a, b),
 };
 
-const codec = contextCodec(Buffer.from('the key of this ring'), hashes);
-const stranger = contextCodec(Buffer.from('the key of another ring'), hashes);
+const codec = createContextCodec(Buffer.from('the key of this ring'), hashes);
+const stranger = createContextCodec(Buffer.from('the key of another ring'), hashes);
 const key = Buffer.from('cart:7');
 const vv = makeVersionVector([
   { actor: 1, stamp: 77 },
@@ -42,8 +42,10 @@ describe('causal context codec', () => {
   it('gives all contexts of a key the same key hash, which can seal new contexts', () => {
     const opened = codec.open(Buffer.from(codec.seal(0, key, vv)));
     const other = codec.open(Buffer.from(codec.seal(0, key, [{ actor: 5, stamp: 5 }])));
-    expect(opened?.place).to.deep.equal(other?.place);
-    expect(codec.sealPlace(opened?.place ?? Buffer.alloc(8), vv)).to.equal(codec.seal(0, key, vv));
+    expect(opened?.keyHash).to.deep.equal(other?.keyHash);
+    expect(codec.sealWithKeyHash(opened?.keyHash ?? Buffer.alloc(8), vv)).to.equal(
+      codec.seal(0, key, vv),
+    );
   });
 
   it('rejects a context for another key or database', () => {

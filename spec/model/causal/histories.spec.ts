@@ -8,22 +8,22 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import {
   emptyRecord,
-  merge,
-  put,
+  mergeRecords,
   putCoveringAll,
+  putSibling,
   type Record,
-  remove,
-  replace,
+  removeSiblings,
+  replaceSibling,
   type Sibling,
   siblingKind,
 } from '../../../lib/model/causal/record.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../../lib/model/causal/record-codec.ts';
-import { StampClock } from '../../../lib/model/causal/stamp-clock.ts';
+import { HybridClock } from '../../../lib/model/causal/stamp-clock.ts';
 import {
   compareVersions,
-  covered,
-  join,
-  nothingSeen,
+  coversDot,
+  emptyVersionVector,
+  joinVectors,
   type VersionVector,
 } from '../../../lib/model/causal/version-vector.ts';
 
@@ -49,12 +49,12 @@ interface Context {
 
 interface Replica {
   actor: number;
-  readonly clock: StampClock;
+  readonly clock: HybridClock;
   known: Known;
 }
 
 const nobody: Known = { record: emptyRecord, seen: new Set(), deletes: [] };
-const nothing: Context = { vv: nothingSeen, seen: new Set() };
+const nothing: Context = { vv: emptyVersionVector, seen: new Set() };
 
 const union = (...sets: readonly Seen[]): Seen => new Set(sets.flatMap((set) => [...set]));
 const isIn = (a: Seen, b: Seen) => [...a].every((id) => b.has(id));
@@ -69,7 +69,7 @@ class World {
   constructor(replicas: number) {
     this.#replicas = Array.from({ length: replicas }, (_, actor) => ({
       actor,
-      clock: new StampClock(0),
+      clock: new HybridClock(0),
       known: nobody,
     }));
     this.#nextActor = replicas;
@@ -92,14 +92,14 @@ class World {
         break;
       case 2: // Merge two contexts.
         this.#contexts.push({
-          vv: join(context.vv, record.vv),
+          vv: joinVectors(context.vv, record.vv),
           seen: union(context.seen, seen),
         });
         break;
       case 3: {
         const sibling = this.#write(replica, context.seen, wallMs);
         const more = [context.seen, this.#itself(sibling)];
-        this.#learn(replica, put(record, context.vv, sibling), more, deletes);
+        this.#learn(replica, putSibling(record, context.vv, sibling), more, deletes);
         break;
       }
       case 4: {
@@ -110,7 +110,7 @@ class World {
       case 5: // Delete using a saved context.
         this.#learn(
           replica,
-          remove(record, context.vv),
+          removeSiblings(record, context.vv),
           [context.seen],
           [...deletes, context.seen],
         );
@@ -120,7 +120,7 @@ class World {
         const old = record.siblings[which % Math.max(1, record.siblings.length)];
         if (old === undefined) break;
         const sibling = this.#write(replica, this.#itself(old), wallMs);
-        const replaced = replace(record, old.dot, sibling);
+        const replaced = replaceSibling(record, old.dot, sibling);
         this.#learn(replica, replaced, [this.#itself(sibling)], deletes);
         break;
       }
@@ -151,7 +151,7 @@ class World {
     const record = decodeRecord(bytes);
     for (const { stamp } of record.vv) replica.clock.observe(stamp, wallMs);
     replica.known = {
-      record: merge(mine.record, record),
+      record: mergeRecords(mine.record, record),
       seen: union(mine.seen, sent.seen),
       deletes: [...new Set([...mine.deletes, ...sent.deletes])],
     };
@@ -183,7 +183,7 @@ class World {
     const live = [...seen].filter((id) => !gone.has(id));
     expect(record.siblings.map((sibling) => this.#idOf(sibling))).to.have.members(live);
     this.#writes.forEach(({ sibling }, id) => {
-      expect(covered(record.vv, sibling.dot)).to.equal(seen.has(id));
+      expect(coversDot(record.vv, sibling.dot)).to.equal(seen.has(id));
     });
     for (const context of this.#contexts.slice(-3)) {
       const [inC, inMine] = [isIn(seen, context.seen), isIn(context.seen, seen)];
@@ -230,16 +230,16 @@ describe('record operations over random histories', () => {
       const sibling = { dot, order: dot.stamp, kind: siblingKind.value, expireAtMs: 0 };
       const written = putCoveringAll(emptyRecord, { ...sibling, bytes: Buffer.from(`${index}`) });
       // A third of the actors have seen a neighbour's write and superseded it.
-      return index % 3 === 0 ? remove(written, [dotOf((index * 31 + 1) % 500)]) : written;
+      return index % 3 === 0 ? removeSiblings(written, [dotOf((index * 31 + 1) % 500)]) : written;
     });
-    const all = encoded(records.reduce(merge));
+    const all = encoded(records.reduce(mergeRecords));
     fc.assert(
       fc.property(fc.shuffledSubarray(records, { minLength: 500 }), fc.nat(), (order, seed) => {
         const heap = [...order];
         for (let turn = seed; heap.length > 1; turn += 7919) {
           const [a] = heap.splice(turn % heap.length, 1);
           const [b] = heap.splice((turn * 31) % heap.length, 1);
-          if (a !== undefined && b !== undefined) heap.push(merge(a, b));
+          if (a !== undefined && b !== undefined) heap.push(mergeRecords(a, b));
         }
         expect(encoded(heap[0] ?? emptyRecord).equals(all)).to.equal(true);
       }),
@@ -248,14 +248,14 @@ describe('record operations over random histories', () => {
   });
 
   it('keeps 100 blind writes as 100 siblings until a write supersedes them all', () => {
-    const clock = new StampClock(0);
+    const clock = new HybridClock(0);
     let record = emptyRecord;
     const write = (context: VersionVector) => {
       const dot = { actor: 7, stamp: clock.tick(1_800_000_000_000) };
       const sibling = { dot, order: dot.stamp, kind: siblingKind.value, expireAtMs: 0 };
-      record = put(record, context, { ...sibling, bytes: Buffer.from('x') });
+      record = putSibling(record, context, { ...sibling, bytes: Buffer.from('x') });
     };
-    for (let count = 0; count < 100; count += 1) write(nothingSeen);
+    for (let count = 0; count < 100; count += 1) write(emptyVersionVector);
     expect(record.siblings).to.have.length(100);
     write(record.vv);
     expect(record.siblings).to.have.length(1);

@@ -1,16 +1,21 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
-import { emptyRecord, merge, type Record, siblingKind } from '../../../lib/model/causal/record.ts';
+import {
+  emptyRecord,
+  mergeRecords,
+  type Record,
+  siblingKind,
+} from '../../../lib/model/causal/record.ts';
 import {
   decodeRecord,
+  encodeCausalState,
   newWinnerView,
   peekWinner,
   recordBytes,
-  stateOf,
   writeRecord,
 } from '../../../lib/model/causal/record-codec.ts';
-import { winner } from '../../../lib/model/causal/visible.ts';
+import { winningSibling } from '../../../lib/model/causal/visible.ts';
 import { anyRecord, closeRecord } from './arbitraries.ts';
 
 function encode(record: Record, before = 0, behind = 0): Buffer {
@@ -66,9 +71,12 @@ describe('record codec', () => {
   it('encodes two records identically if and only if they are equal', () => {
     fc.assert(
       fc.property(closeRecord(), closeRecord(), closeRecord(), (a, b, c) => {
-        const [left, right] = [merge(merge(a, b), c), merge(c, merge(b, a))];
+        const [left, right] = [
+          mergeRecords(mergeRecords(a, b), c),
+          mergeRecords(c, mergeRecords(b, a)),
+        ];
         expect(encode(left).equals(encode(right))).to.equal(true);
-        const same = merge(a, b) === a && merge(b, a) === b;
+        const same = mergeRecords(a, b) === a && mergeRecords(b, a) === b;
         expect(encode(a).equals(encode(b))).to.equal(same);
       }),
     );
@@ -87,7 +95,7 @@ describe('record codec', () => {
       fc.property(fc.oneof(anyRecord, closeRecord()), fc.nat({ max: 9 }), (record, before) => {
         const bytes = encode(record, before, 3);
         expect(peekWinner(bytes, before, view)).to.equal(view);
-        const best = winner(record.siblings);
+        const best = winningSibling(record.siblings);
         expect(view.siblings).to.equal(record.siblings.length);
         if (best === undefined) return;
         expect({ actor: view.dotActor, stamp: view.dotStamp }).to.deep.equal(best.dot);
@@ -181,8 +189,8 @@ describe('record codec', () => {
   it('derives the causal state from the version vector and sibling dots, ignoring values', () => {
     fc.assert(
       fc.property(closeRecord(), closeRecord(), (a, b) => {
-        const same = merge(a, b) === a && merge(b, a) === b;
-        expect(stateOf(a).equals(stateOf(b))).to.equal(same);
+        const same = mergeRecords(a, b) === a && mergeRecords(b, a) === b;
+        expect(encodeCausalState(a).equals(encodeCausalState(b))).to.equal(same);
         const masked = {
           vv: a.vv,
           siblings: a.siblings.map((sibling) => ({
@@ -191,7 +199,7 @@ describe('record codec', () => {
             bytes: Buffer.of(1),
           })),
         };
-        expect(stateOf(masked)).to.deep.equal(stateOf(a));
+        expect(encodeCausalState(masked)).to.deep.equal(encodeCausalState(a));
       }),
     );
   });

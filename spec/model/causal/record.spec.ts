@@ -2,18 +2,18 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import {
   emptyRecord,
-  faultOf,
-  merge,
-  pastOf,
-  put,
+  findRecordViolation,
+  mergeRecords,
+  prunableDots,
+  pruneDots,
   putCoveringAll,
+  putSibling,
   type Record,
-  remove,
-  replace,
+  removeSiblings,
+  replaceSibling,
   type Sibling,
-  withoutPast,
 } from '../../../lib/model/causal/record.ts';
-import { common, covered, join } from '../../../lib/model/causal/version-vector.ts';
+import { commonDots, coversDot, joinVectors } from '../../../lib/model/causal/version-vector.ts';
 import { closeRecord, closeVector, siblingOf } from './arbitraries.ts';
 
 const record = closeRecord();
@@ -28,7 +28,7 @@ const dotsOf = (siblings: readonly Sibling[]) =>
  * dot.
  */
 function stateOf({ vv, siblings }: Record, dot: { actor: number; stamp: number }): number {
-  if (!covered(vv, dot)) return 0;
+  if (!coversDot(vv, dot)) return 0;
   return dotsOf(siblings).includes(`${dot.actor}/${dot.stamp}`) ? 1 : 2;
 }
 
@@ -39,9 +39,11 @@ describe('record', () => {
       const any = closeRecord(variants);
       fc.assert(
         fc.property(any, any, any, (a, b, c) => {
-          expect(merge(a, b)).to.deep.equal(merge(b, a));
-          expect(merge(a, merge(b, c))).to.deep.equal(merge(merge(a, b), c));
-          expect(merge(a, { ...a })).to.equal(a);
+          expect(mergeRecords(a, b)).to.deep.equal(mergeRecords(b, a));
+          expect(mergeRecords(a, mergeRecords(b, c))).to.deep.equal(
+            mergeRecords(mergeRecords(a, b), c),
+          );
+          expect(mergeRecords(a, { ...a })).to.equal(a);
         }),
         { numRuns: 500 },
       );
@@ -51,7 +53,7 @@ describe('record', () => {
   it('merges each dot to the later of its two states (unseen, live, superseded)', () => {
     fc.assert(
       fc.property(record, record, (a, b) => {
-        const merged = merge(a, b);
+        const merged = mergeRecords(a, b);
         for (let actor = 0; actor < 4; actor += 1) {
           for (let stamp = 1; stamp < 6; stamp += 1) {
             const dot = { actor, stamp };
@@ -65,10 +67,10 @@ describe('record', () => {
   it('returns the first record itself when a merge adds nothing', () => {
     fc.assert(
       fc.property(record, record, (a, b) => {
-        const merged = merge(a, b);
-        expect(merge(merged, b)).to.equal(merged);
-        expect(merge(merged, a)).to.equal(merged);
-        expect(merge(a, emptyRecord)).to.equal(a);
+        const merged = mergeRecords(a, b);
+        expect(mergeRecords(merged, b)).to.equal(merged);
+        expect(mergeRecords(merged, a)).to.equal(merged);
+        expect(mergeRecords(a, emptyRecord)).to.equal(a);
       }),
     );
   });
@@ -76,9 +78,9 @@ describe('record', () => {
   it('preserves the record invariant across puts and removes', () => {
     fc.assert(
       fc.property(record, closeVector, fresh, (start, context, sibling) => {
-        expect(faultOf(put(start, context, sibling))).to.equal(undefined);
-        expect(faultOf(putCoveringAll(start, sibling))).to.equal(undefined);
-        expect(faultOf(remove(start, context))).to.equal(undefined);
+        expect(findRecordViolation(putSibling(start, context, sibling))).to.equal(undefined);
+        expect(findRecordViolation(putCoveringAll(start, sibling))).to.equal(undefined);
+        expect(findRecordViolation(removeSiblings(start, context))).to.equal(undefined);
       }),
     );
   });
@@ -86,10 +88,10 @@ describe('record', () => {
   it('drops siblings covered by the context of a put and keeps concurrent ones', () => {
     fc.assert(
       fc.property(record, closeVector, fresh, (start, context, sibling) => {
-        const after = put(start, context, sibling);
-        const rest = start.siblings.filter(({ dot }) => !covered(context, dot));
+        const after = putSibling(start, context, sibling);
+        const rest = start.siblings.filter(({ dot }) => !coversDot(context, dot));
         expect(dotsOf(after.siblings)).to.have.members(dotsOf([...rest, sibling]));
-        expect(after.vv).to.deep.equal(join(join(start.vv, context), [sibling.dot]));
+        expect(after.vv).to.deep.equal(joinVectors(joinVectors(start.vv, context), [sibling.dot]));
       }),
     );
   });
@@ -97,8 +99,10 @@ describe('record', () => {
   it('treats putCoveringAll as a put with the current version vector as context', () => {
     fc.assert(
       fc.property(record, fresh, (start, sibling) => {
-        expect(putCoveringAll(start, sibling)).to.deep.equal(put(start, start.vv, sibling));
-        expect(putCoveringAll(start, sibling)).to.deep.equal(put(start, [...start.vv], sibling));
+        expect(putCoveringAll(start, sibling)).to.deep.equal(putSibling(start, start.vv, sibling));
+        expect(putCoveringAll(start, sibling)).to.deep.equal(
+          putSibling(start, [...start.vv], sibling),
+        );
       }),
     );
   });
@@ -106,12 +110,12 @@ describe('record', () => {
   it('removes exactly the siblings that a delete covers and does not resurrect them on merge', () => {
     fc.assert(
       fc.property(record, closeVector, (start, context) => {
-        const after = remove(start, context);
-        const rest = start.siblings.filter(({ dot }) => !covered(context, dot));
+        const after = removeSiblings(start, context);
+        const rest = start.siblings.filter(({ dot }) => !coversDot(context, dot));
         expect(after.siblings).to.deep.equal(rest);
-        expect(after.vv).to.deep.equal(join(start.vv, context));
-        expect(remove(after, context)).to.equal(after);
-        expect(merge(after, start)).to.equal(after);
+        expect(after.vv).to.deep.equal(joinVectors(start.vv, context));
+        expect(removeSiblings(after, context)).to.equal(after);
+        expect(mergeRecords(after, start)).to.equal(after);
       }),
     );
   });
@@ -122,31 +126,35 @@ describe('record', () => {
       siblingOf({ actor: 1, stamp: 3 }),
       siblingOf({ actor: 2, stamp: 4 }),
     ];
-    const start = put(put(put(emptyRecord, [], earlier), [], old), [], other);
+    const start = putSibling(putSibling(putSibling(emptyRecord, [], earlier), [], old), [], other);
     const renewed = siblingOf({ actor: 3, stamp: 9 });
-    const after = replace(start, old.dot, renewed);
+    const after = replaceSibling(start, old.dot, renewed);
     expect(dotsOf(after.siblings)).to.deep.equal(['1/3', '2/4', '3/9']);
-    expect(merge(start, after)).to.deep.equal(after);
-    const ahead = put(start, [], siblingOf({ actor: 1, stamp: 7 }));
-    expect(dotsOf(merge(ahead, after).siblings)).to.deep.equal(['1/3', '1/7', '2/4', '3/9']);
+    expect(mergeRecords(start, after)).to.deep.equal(after);
+    const ahead = putSibling(start, [], siblingOf({ actor: 1, stamp: 7 }));
+    expect(dotsOf(mergeRecords(ahead, after).siblings)).to.deep.equal(['1/3', '1/7', '2/4', '3/9']);
   });
 
   it('throws when replacing a sibling that is not in the record', () => {
-    const start = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+    const start = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     const renewed = siblingOf({ actor: 3, stamp: 9 });
-    expect(() => replace(start, { actor: 1, stamp: 4 }, renewed)).to.throw('must be in the record');
+    expect(() => replaceSibling(start, { actor: 1, stamp: 4 }, renewed)).to.throw(
+      'must be in the record',
+    );
   });
 
   it('rejects a write whose dot is already covered by the record or the context', () => {
-    const start = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+    const start = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     const context = [{ actor: 1, stamp: 8 }];
     for (const stamp of [4, 5]) {
       const stale = siblingOf({ actor: 1, stamp });
-      expect(() => put(start, [], stale)).to.throw('above all');
+      expect(() => putSibling(start, [], stale)).to.throw('above all');
       expect(() => putCoveringAll(start, stale)).to.throw('above all');
-      expect(() => replace(start, { actor: 1, stamp: 5 }, stale)).to.throw('above all');
+      expect(() => replaceSibling(start, { actor: 1, stamp: 5 }, stale)).to.throw('above all');
     }
-    expect(() => put(start, context, siblingOf({ actor: 1, stamp: 8 }))).to.throw('above all');
+    expect(() => putSibling(start, context, siblingOf({ actor: 1, stamp: 8 }))).to.throw(
+      'above all',
+    );
   });
 
   it('describes the violation when a record breaks the invariant', () => {
@@ -166,21 +174,21 @@ describe('record', () => {
       [{ vv: [one], siblings: [{ ...siblingOf(one), order: 0 }] }, 'invalid order'],
       [{ vv: [one], siblings: [{ ...siblingOf(one), expireAtMs: 2 ** 53 }] }, 'invalid expiry'],
     ];
-    for (const [broken, text] of faults) expect(faultOf(broken)).to.contain(text);
+    for (const [broken, text] of faults) expect(findRecordViolation(broken)).to.contain(text);
   });
 
   it('merges to the same siblings after pruning entries that are superseded on both sides', () => {
     fc.assert(
       fc.property(record, record, (a, b) => {
-        const past = common(pastOf(a), pastOf(b));
-        const forgotten = withoutPast(merge(a, b), past);
-        expect(faultOf(forgotten)).to.equal(undefined);
-        expect(forgotten.siblings).to.deep.equal(merge(a, b).siblings);
-        expect(merge(withoutPast(a, past), withoutPast(b, past))).to.deep.equal(forgotten);
+        const past = commonDots(prunableDots(a), prunableDots(b));
+        const forgotten = pruneDots(mergeRecords(a, b), past);
+        expect(findRecordViolation(forgotten)).to.equal(undefined);
+        expect(forgotten.siblings).to.deep.equal(mergeRecords(a, b).siblings);
+        expect(mergeRecords(pruneDots(a, past), pruneDots(b, past))).to.deep.equal(forgotten);
         // If one replica has not pruned yet, the vector entries reappear but no values do.
-        const late = merge(withoutPast(a, past), b);
+        const late = mergeRecords(pruneDots(a, past), b);
         expect(late.siblings).to.deep.equal(forgotten.siblings);
-        expect(withoutPast(late, past)).to.deep.equal(forgotten);
+        expect(pruneDots(late, past)).to.deep.equal(forgotten);
       }),
       { numRuns: 1000 },
     );

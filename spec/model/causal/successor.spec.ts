@@ -1,9 +1,18 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { maxU48 } from '../../../lib/base/bytes.ts';
-import { merge, plainSibling, put, type Record } from '../../../lib/model/causal/record.ts';
+import {
+  mergeRecords,
+  plainSibling,
+  putSibling,
+  type Record,
+} from '../../../lib/model/causal/record.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../../lib/model/causal/record-codec.ts';
-import { expiryIn, newestSeen, successorStamp } from '../../../lib/model/causal/successor.ts';
+import {
+  overwriteTimestamp,
+  peekExpiry,
+  peekMaxTimestamp,
+} from '../../../lib/model/causal/successor.ts';
 import { supersedes } from '../../../lib/storage/records/incoming.ts';
 import { closeRecord, siblingOf } from './arbitraries.ts';
 
@@ -17,7 +26,7 @@ function encode(record: Record, room = 0): Buffer {
 function writtenOver(seen: Record, actor: number, expireAtMs = 0): Record {
   const stamp = Math.max(0, ...seen.vv.map((dot) => dot.stamp)) + 1;
   const bytes = Buffer.from('value');
-  return put(seen, seen.vv, plainSibling({ actor, stamp }, bytes, expireAtMs));
+  return putSibling(seen, seen.vv, plainSibling({ actor, stamp }, bytes, expireAtMs));
 }
 
 describe('overwrite fast path', () => {
@@ -25,11 +34,13 @@ describe('overwrite fast path', () => {
     fc.assert(
       fc.property(closeRecord(), fc.nat(4), fc.nat(9), fc.nat(1), (held, actor, room, expiry) => {
         const next = writtenOver(held, actor, expiry * maxU48);
-        const stamp = successorStamp(encode(next), encode(held, room), room);
+        const stamp = overwriteTimestamp(encode(next), encode(held, room), room);
         expect(stamp).to.equal(next.siblings[0]?.order);
-        expect(successorStamp(encode(next), undefined, 0)).to.equal(stamp);
-        expect(expiryIn(encode(next))).to.equal(expiry * maxU48);
-        expect(newestSeen(encode(next))).to.equal(Math.max(...next.vv.map((dot) => dot.stamp)));
+        expect(overwriteTimestamp(encode(next), undefined, 0)).to.equal(stamp);
+        expect(peekExpiry(encode(next))).to.equal(expiry * maxU48);
+        expect(peekMaxTimestamp(encode(next))).to.equal(
+          Math.max(...next.vv.map((dot) => dot.stamp)),
+        );
       }),
     );
   });
@@ -38,7 +49,7 @@ describe('overwrite fast path', () => {
     const dots = Array.from({ length: 200 }, (_, at) => ({ actor: 1, stamp: at + 1 }));
     const siblings = dots.map((dot) => siblingOf(dot));
     const held: Record = { vv: [{ actor: 1, stamp: 200 }], siblings };
-    expect(successorStamp(encode(writtenOver(held, 1)), encode(held), 0)).to.equal(0);
+    expect(overwriteTimestamp(encode(writtenOver(held, 1)), encode(held), 0)).to.equal(0);
   });
 
   it('accepts randomly mutated input only if it is valid and supersedes the stored record', () => {
@@ -47,16 +58,16 @@ describe('overwrite fast path', () => {
     const changes = fc.array(change, { maxLength: 2 });
     fc.assert(
       fc.property(closeRecord(), closeRecord(), fc.nat(9), changes, (held, seen, actor, edits) => {
-        const written = writtenOver(merge(held, seen), actor, (actor % 2) * maxU48);
+        const written = writtenOver(mergeRecords(held, seen), actor, (actor % 2) * maxU48);
         const bytes = encode(actor > 4 ? seen : written);
         for (const [at, value] of edits) bytes[at % bytes.length] = value;
-        const stamp = successorStamp(bytes, encode(held), 0);
+        const stamp = overwriteTimestamp(bytes, encode(held), 0);
         if (stamp === 0) return;
         found += 1;
         const incoming = decodeRecord(bytes);
         expect(supersedes(incoming, held.vv)).to.equal(true);
         expect(incoming.siblings).to.have.length(1);
-        const expireAtMs = expiryIn(bytes);
+        const expireAtMs = peekExpiry(bytes);
         expect(incoming.siblings[0]).to.include({ order: stamp, kind: 1, expireAtMs });
       }),
       { numRuns: 5000 },

@@ -1,15 +1,15 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { stampOf } from '../../../lib/model/causal/stamp-clock.ts';
+import { timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
 import {
   compareVersions,
-  covered,
+  coversDot,
   type Dot,
   describeVersions,
-  including,
-  join,
+  joinVectors,
   makeVersionVector,
   type VersionVector,
+  withDot,
 } from '../../../lib/model/causal/version-vector.ts';
 import { anyDot, anyVector, closeVector } from './arbitraries.ts';
 
@@ -29,7 +29,7 @@ describe('version vector', () => {
     fc.assert(
       fc.property(closeVector, closeVector, (a, b) => {
         const union = new Set([...history(a), ...history(b)]);
-        expect(history(join(a, b))).to.deep.equal(union);
+        expect(history(joinVectors(a, b))).to.deep.equal(union);
       }),
     );
   });
@@ -37,9 +37,9 @@ describe('version vector', () => {
   it('joins commutatively, associatively and idempotently', () => {
     fc.assert(
       fc.property(anyVector, anyVector, anyVector, (a, b, c) => {
-        expect(join(a, b)).to.deep.equal(join(b, a));
-        expect(join(a, join(b, c))).to.deep.equal(join(join(a, b), c));
-        expect(join(a, [...a])).to.equal(a);
+        expect(joinVectors(a, b)).to.deep.equal(joinVectors(b, a));
+        expect(joinVectors(a, joinVectors(b, c))).to.deep.equal(joinVectors(joinVectors(a, b), c));
+        expect(joinVectors(a, [...a])).to.equal(a);
       }),
     );
   });
@@ -47,9 +47,9 @@ describe('version vector', () => {
   it('returns the dominating vector from a join without allocating', () => {
     fc.assert(
       fc.property(closeVector, closeVector, (a, b) => {
-        const both = join(a, b);
-        expect(join(both, a)).to.equal(both);
-        if (a.length > 0) expect(join(a, both)).to.deep.equal(both);
+        const both = joinVectors(a, b);
+        expect(joinVectors(both, a)).to.equal(both);
+        if (a.length > 0) expect(joinVectors(a, both)).to.deep.equal(both);
       }),
     );
   });
@@ -68,7 +68,7 @@ describe('version vector', () => {
     const dot = fc.record({ actor: fc.nat({ max: 4 }), stamp: fc.integer({ min: 1, max: 6 }) });
     fc.assert(
       fc.property(closeVector, dot, (vv, { actor, stamp }) => {
-        expect(covered(vv, { actor, stamp })).to.equal(history(vv).has(`${actor}/${stamp}`));
+        expect(coversDot(vv, { actor, stamp })).to.equal(history(vv).has(`${actor}/${stamp}`));
       }),
     );
   });
@@ -79,7 +79,7 @@ describe('version vector', () => {
         const vv = makeVersionVector(dots);
         const rotated = [...dots.slice(at % 11), ...dots.slice(0, at % 11)].reverse();
         expect(makeVersionVector(rotated)).to.deep.equal(vv);
-        for (const dot of dots) expect(covered(vv, dot)).to.equal(true);
+        for (const dot of dots) expect(coversDot(vv, dot)).to.equal(true);
         vv.forEach((entry, index) => {
           const next = vv[index + 1];
           if (next !== undefined) expect(next.actor).to.be.above(entry.actor);
@@ -105,16 +105,14 @@ describe('version vector', () => {
       { actor: 1, stamp: 5 },
       { actor: 3, stamp: 5 },
     ]);
-    expect(including(vv, { actor: 2, stamp: 1 }).map(({ actor }) => actor)).to.deep.equal([
-      1, 2, 3,
-    ]);
-    expect(including(vv, { actor: 3, stamp: 6 })[1]).to.deep.equal({ actor: 3, stamp: 6 });
-    expect(() => including(vv, { actor: 3, stamp: 5 })).to.throw('above all');
+    expect(withDot(vv, { actor: 2, stamp: 1 }).map(({ actor }) => actor)).to.deep.equal([1, 2, 3]);
+    expect(withDot(vv, { actor: 3, stamp: 6 })[1]).to.deep.equal({ actor: 3, stamp: 6 });
+    expect(() => withDot(vv, { actor: 3, stamp: 5 })).to.throw('above all');
   });
 
   it('formats each entry as an actor ID and a wall clock time', () => {
     const wallMs = Date.UTC(2026, 0, 1);
-    const vv = [{ actor: 0xbeef, stamp: stampOf(wallMs) + 4095 }];
+    const vv = [{ actor: 0xbeef, stamp: timestampFromMs(wallMs) + 4095 }];
     expect(describeVersions(vv)).to.deep.equal([['00000000beef', wallMs]]);
   });
 });

@@ -9,8 +9,8 @@ import {
 import {
   isExpired,
   liveSiblings,
-  visible,
-  winner,
+  visibleSibling,
+  winningSibling,
   withoutFlushed,
 } from '../../../lib/model/causal/visible.ts';
 import { anyRecord } from './arbitraries.ts';
@@ -35,19 +35,23 @@ const text = (sibling: Sibling | undefined) => sibling?.bytes.toString();
 describe('sibling visibility', () => {
   it('picks the winning sibling by order, then timestamp, then actor', () => {
     const late = { dot: { actor: 1, stamp: 99 } };
-    expect(text(visible(recordOf({ order: 11 }, late), nowMs))).to.equal('0');
-    expect(text(visible(recordOf({}, late, {}), nowMs))).to.equal('1');
-    expect(text(visible(recordOf({}, {}, {}), nowMs))).to.equal('2');
-    expect(visible(emptyRecord, nowMs)).to.equal(undefined);
+    expect(text(visibleSibling(recordOf({ order: 11 }, late), nowMs))).to.equal('0');
+    expect(text(visibleSibling(recordOf({}, late, {}), nowMs))).to.equal('1');
+    expect(text(visibleSibling(recordOf({}, {}, {}), nowMs))).to.equal('2');
+    expect(visibleSibling(emptyRecord, nowMs)).to.equal(undefined);
   });
 
   it('reads a key as missing when a tombstone or an expired value wins', () => {
-    expect(visible(recordOf({}, { order: 11, kind: siblingKind.tombstone }), nowMs)).to.equal(
+    expect(
+      visibleSibling(recordOf({}, { order: 11, kind: siblingKind.tombstone }), nowMs),
+    ).to.equal(undefined);
+    expect(visibleSibling(recordOf({}, { order: 11, expireAtMs: nowMs }), nowMs)).to.equal(
       undefined,
     );
-    expect(visible(recordOf({}, { order: 11, expireAtMs: nowMs }), nowMs)).to.equal(undefined);
-    expect(text(visible(recordOf({}, { order: 11, expireAtMs: nowMs + 1 }), nowMs))).to.equal('1');
-    expect(text(visible(recordOf({}, { order: 9, expireAtMs: 1 }), nowMs))).to.equal('0');
+    expect(
+      text(visibleSibling(recordOf({}, { order: 11, expireAtMs: nowMs + 1 }), nowMs)),
+    ).to.equal('1');
+    expect(text(visibleSibling(recordOf({}, { order: 9, expireAtMs: 1 }), nowMs))).to.equal('0');
   });
 
   it('expires a value exactly at its expiry time and treats 0 as no expiry', () => {
@@ -60,13 +64,13 @@ describe('sibling visibility', () => {
     fc.assert(
       fc.property(anyRecord, (record) => {
         const live = liveSiblings(record, nowMs);
-        const best = winner(record.siblings);
+        const best = winningSibling(record.siblings);
         live.forEach((sibling, index) => {
-          expect(winner(live.slice(index))).to.equal(sibling);
+          expect(winningSibling(live.slice(index))).to.equal(sibling);
           expect(sibling.kind).to.equal(siblingKind.value);
           expect(isExpired(sibling.expireAtMs, nowMs)).to.equal(false);
         });
-        if (visible(record, nowMs) !== undefined) expect(live[0]).to.equal(best);
+        if (visibleSibling(record, nowMs) !== undefined) expect(live[0]).to.equal(best);
         else expect(live.includes(best as Sibling)).to.equal(false);
       }),
     );

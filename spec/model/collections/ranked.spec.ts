@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { Elements } from '../../../lib/model/collections/elements.ts';
-import type { Element, Order } from '../../../lib/model/collections/ordering.ts';
+import type { Element, ElementOrder } from '../../../lib/model/collections/ordering.ts';
 
-const orders: { readonly [order in Order]: (a: Element, b: Element) => boolean } = {
+const orders: { readonly [order in ElementOrder]: (a: Element, b: Element) => boolean } = {
   name: (a, b) => a.name < b.name,
   value: (a, b) => a.value < b.value || (a.value === b.value && a.name < b.name),
 };
@@ -26,7 +26,7 @@ const steps = fc.array(
 const mapMax = fc.constantFrom(100, 10_000);
 
 describe('rank index', () => {
-  for (const order of Object.keys(orders) as Order[]) {
+  for (const order of Object.keys(orders) as ElementOrder[]) {
     it(`behaves like an array sorted by ${order}`, () => {
       fc.assert(
         fc.property(steps, fc.nat(4000), fc.nat(4000), mapMax, (changes, a, b, most) => {
@@ -44,7 +44,7 @@ describe('rank index', () => {
           const sorted = [...elements].sort((x, y) => (orders[order](x, y) ? -1 : 1));
           expect(ranked.size).to.equal(sorted.length);
           expect([...ranked.range()]).to.deep.equal(sorted);
-          for (const _ of elements.rank(order));
+          for (const _ of elements.buildIndex(order));
           expect([...elements.ranked(order).range()]).to.deep.equal(sorted);
           const [from, to] = a < b ? [a, b] : [b, a];
           expect([...ranked.range(from, to)]).to.deep.equal(sorted.slice(from, to));

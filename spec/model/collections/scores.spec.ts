@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { scoreOfValue, valueOfScore } from '../../../lib/model/collections/scores.ts';
+import { decodeScore, encodeScore } from '../../../lib/model/collections/scores.ts';
 
 const score = fc.double({ noNaN: true });
 
@@ -8,8 +8,8 @@ describe('sorted set score encoding', () => {
   it('sorts encoded scores in numeric order', () => {
     fc.assert(
       fc.property(score, score, (a, b) => {
-        expect(valueOfScore(a) < valueOfScore(b)).to.equal(a < b);
-        expect(valueOfScore(a) === valueOfScore(b)).to.equal(a === b);
+        expect(encodeScore(a) < encodeScore(b)).to.equal(a < b);
+        expect(encodeScore(a) === encodeScore(b)).to.equal(a === b);
       }),
     );
   });
@@ -17,14 +17,14 @@ describe('sorted set score encoding', () => {
   it('round-trips scores and normalizes -0 to 0', () => {
     fc.assert(
       fc.property(score, (value) => {
-        expect(Object.is(scoreOfValue(valueOfScore(value)), value + 0)).to.equal(true);
+        expect(Object.is(decodeScore(encodeScore(value)), value + 0)).to.equal(true);
       }),
     );
   });
 
   it('produces the exact bytes of the storage format', () => {
     const stored = [-Infinity, -1, 0, 1, 1.5, Infinity].map((value) =>
-      Buffer.from(valueOfScore(value), 'latin1').toString('hex'),
+      Buffer.from(encodeScore(value), 'latin1').toString('hex'),
     );
     expect(stored).to.deep.equal([
       '000fffffffffffff',

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import {
-  compareTexts,
+  compareStrings,
   type Element,
   type Ordering,
-  prefixes,
+  sortPrefixByOrder,
 } from '../../../lib/model/collections/ordering.ts';
-import { sorted } from '../../../lib/model/collections/sorting.ts';
+import { sortElements } from '../../../lib/model/collections/sorting.ts';
 
 const count = 50_000;
 /** One step sorts about a thousand elements or merges a few thousand. */
@@ -14,14 +14,14 @@ const comparisonsMax = 20_000;
 /** Orders elements by name and calls `onCompare` for each comparison. */
 function byName(compared: () => void): Ordering<Element> {
   return {
-    prefixOf: prefixes.name,
-    prefixAt: prefixes.name,
+    prefixOf: sortPrefixByOrder.name,
+    prefixAt: sortPrefixByOrder.name,
     hasValue: (item, value) => item.value === value,
     read: (element) => element,
-    fetch: () => {},
+    prefetch: () => {},
     compare: (a, b) => {
       compared();
-      return compareTexts(a.name, b.name);
+      return compareStrings(a.name, b.name);
     },
   };
 }
@@ -34,7 +34,7 @@ describe('incremental sort', () => {
         return beginning + String((at * 7919) % count).padStart(6, '0');
       });
       let comparisons = 0;
-      const steps = sorted(
+      const steps = sortElements(
         byName(() => {
           comparisons += 1;
         }),

@@ -1,6 +1,6 @@
 /** fast-check generators for small ring configurations. */
 import fc from 'fast-check';
-import type { Candidate } from '../../../lib/model/ring/claim.ts';
+import type { MemberCandidate } from '../../../lib/model/ring/claim.ts';
 
 /** Returns a 40-digit hex node ID whose sort order is unrelated to `index`. */
 export function memberId(index: number): string {
@@ -9,7 +9,7 @@ export function memberId(index: number): string {
 }
 
 export interface Wanted {
-  readonly candidates: readonly Candidate[];
+  readonly candidates: readonly MemberCandidate[];
   readonly partitions: number;
   readonly n: number;
 }
@@ -26,7 +26,7 @@ export function wanted(weights: fc.Arbitrary<number>): fc.Arbitrary<Wanted> {
 }
 
 /** Returns `count` candidates with the same weight and zone. */
-export function alike(count: number): readonly Candidate[] {
+export function alike(count: number): readonly MemberCandidate[] {
   return Array.from({ length: count }, (_, index) => ({
     id: memberId(index),
     weight: 1,

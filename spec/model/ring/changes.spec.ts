@@ -4,10 +4,14 @@
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { type Change, nextLayout, planOf } from '../../../lib/model/ring/changes.ts';
-import { type Candidate, firstLayout } from '../../../lib/model/ring/claim.ts';
-import { encodeLayout, faultOfLayout, type Layout } from '../../../lib/model/ring/layout.ts';
-import { partitionsOf } from '../../../lib/model/ring/preference-list.ts';
+import {
+  type MembershipChange,
+  nextLayout,
+  planTransfers,
+} from '../../../lib/model/ring/changes.ts';
+import { createInitialLayout, type MemberCandidate } from '../../../lib/model/ring/claim.ts';
+import { encodeLayout, findLayoutProblem, type Layout } from '../../../lib/model/ring/layout.ts';
+import { countPartitions } from '../../../lib/model/ring/preference-list.ts';
 import { alike, memberId } from './arbitraries.ts';
 import {
   expectFair,
@@ -29,14 +33,14 @@ interface Shape {
 }
 
 interface Step {
-  readonly kind: Change['kind'];
+  readonly kind: MembershipChange['kind'];
   readonly pick: number;
   readonly weight: number;
   readonly zone: string;
 }
 
 interface History {
-  readonly candidates: readonly Candidate[];
+  readonly candidates: readonly MemberCandidate[];
   readonly partitions: number;
   readonly n: number;
   readonly batches: readonly (readonly Step[])[];
@@ -64,16 +68,16 @@ function histories(shape: Shape): fc.Arbitrary<History> {
 
 interface Stage {
   readonly previous: Layout;
-  readonly changes: readonly Change[];
+  readonly changes: readonly MembershipChange[];
   readonly next: Layout;
 }
 
 function stagesOf({ candidates, partitions, n, batches }: History): readonly Stage[] {
-  let previous = firstLayout(candidates, partitions, n);
+  let previous = createInitialLayout(candidates, partitions, n);
   let born = candidates.length;
   return batches.map((batch) => {
     const ids = [...previous.members];
-    const changes = batch.flatMap((step): readonly Change[] => {
+    const changes = batch.flatMap((step): readonly MembershipChange[] => {
       const id = ids[step.pick % ids.length] ?? '';
       const { kind, weight, zone } = step;
       if (kind === 'weight') return [{ kind, id, weight }];
@@ -92,7 +96,7 @@ function stagesOf({ candidates, partitions, n, batches }: History): readonly Sta
 }
 
 function expectSound(next: Layout): void {
-  expect(faultOfLayout(next)).to.equal(undefined);
+  expect(findLayoutProblem(next)).to.equal(undefined);
   expectSpread(next);
   expectFair(next);
 }
@@ -101,7 +105,7 @@ function expectSound(next: Layout): void {
 function simpleBound(previous: Layout, next: Layout): number {
   const before = rowsOf(previous).map((row) => row.map((owner) => previous.members[owner] ?? ''));
   const had = (id: string): number => before.filter((row) => row.includes(id)).length;
-  const { owned } = partitionsOf(next);
+  const { owned } = countPartitions(next);
   return next.members.reduce((all, id, at) => all + Math.max(0, (owned[at] ?? 0) - had(id)), 0);
 }
 
@@ -115,7 +119,7 @@ function fewestMoves(previous: Layout, next: Layout): number {
   const rows = subsets(next.members.length, next.n).filter((row) =>
     next.zones.every((zone) => row.filter((at) => next.zones[at] === zone).length <= zoneMax),
   );
-  const left = [...partitionsOf(next).owned];
+  const left = [...countPartitions(next).owned];
   let fewest = Number.POSITIVE_INFINITY;
   const fill = (partition: number, moves: number): void => {
     if (moves >= fewest) return;
@@ -197,7 +201,7 @@ describe('layout changes', () => {
     fc.assert(
       fc.property(histories(small), (history) => {
         for (const { previous, next } of stagesOf(history)) {
-          const { moves, lowerBound } = planOf(previous, next);
+          const { moves, lowerBound } = planTransfers(previous, next);
           expect(lowerBound).to.be.at.least(simpleBound(previous, next));
           expect(moves).to.equal(lowerBound);
         }
@@ -211,7 +215,7 @@ describe('layout changes', () => {
       fc.property(histories({ ...small, zones: 1, weight: 1 }), ({ batches, ...history }) => {
         const joins = batches.flat().map((step): readonly Step[] => [{ ...step, kind: 'join' }]);
         for (const { previous, next } of stagesOf({ ...history, batches: joins })) {
-          expect(planOf(previous, next).moves).to.equal(simpleBound(previous, next));
+          expect(planTransfers(previous, next).moves).to.equal(simpleBound(previous, next));
         }
       }),
       { numRuns: 200 },
@@ -224,7 +228,7 @@ describe('layout changes', () => {
       fc.property(histories(tiny), (history) => {
         for (const { previous, next } of stagesOf({ ...history, n: Math.min(history.n, 3) })) {
           if (next.members.length > 5) continue;
-          expect(planOf(previous, next).lowerBound).to.equal(fewestMoves(previous, next));
+          expect(planTransfers(previous, next).lowerBound).to.equal(fewestMoves(previous, next));
         }
       }),
       { numRuns: 300 },
@@ -253,7 +257,7 @@ describe('layout changes', () => {
   });
 
   it('keeps the number of partitions shared by each pair of members even after many joins', () => {
-    let layout = firstLayout(alike(3), 1024, 3);
+    let layout = createInitialLayout(alike(3), 1024, 3);
     for (let born = 3; born < 10; born += 1) {
       const candidate = { id: memberId(born), weight: 1, zone: '' };
       layout = nextLayout(layout, [{ kind: 'join', candidate }], 3);
@@ -268,9 +272,9 @@ describe('layout changes', () => {
   });
 
   it('reassigns close to the minimum number of preferred coordinators on a join or leave', () => {
-    const ten = firstLayout(alike(10), 1024, 3);
+    const ten = createInitialLayout(alike(10), 1024, 3);
     const candidate = { id: memberId(10), weight: 1, zone: '' };
-    const changes: readonly Change[] = [
+    const changes: readonly MembershipChange[] = [
       { kind: 'join', candidate },
       { kind: 'leave', id: memberId(3) },
     ];
@@ -283,7 +287,7 @@ describe('layout changes', () => {
   });
 
   it('gives a replacement node all partitions of its predecessor and moves nothing else', () => {
-    const before = firstLayout(sixOfThreeZones, 256, 3);
+    const before = createInitialLayout(sixOfThreeZones, 256, 3);
     const id = memberId(2);
     const candidate = { id: memberId(9), weight: 2, zone: 'a' };
     const next = nextLayout(before, [{ kind: 'replace', id, candidate }], 3);
@@ -296,17 +300,17 @@ describe('layout changes', () => {
       expect(named(next, row)[0]).to.equal(old[0]);
       expect(named(next, row)).to.have.members([...old]);
     }
-    const { moves, lowerBound, transfers } = planOf(before, next);
+    const { moves, lowerBound, transfers } = planTransfers(before, next);
     expect(moves).to.equal(lowerBound);
     for (const { from, to } of transfers) expect([from, to]).to.deep.equal([id, candidate.id]);
   });
 
   it('only adds replicas while the ring has fewer than N members', () => {
-    let layout = firstLayout(alike(1), 64, 3);
+    let layout = createInitialLayout(alike(1), 64, 3);
     for (const count of [2, 3]) {
       const candidate = { id: memberId(count), weight: 1, zone: '' };
       const next = nextLayout(layout, [{ kind: 'join', candidate }], 3);
-      const { moves, transfers } = planOf(layout, next);
+      const { moves, transfers } = planTransfers(layout, next);
       expect(next.n).to.equal(count);
       expect(moves).to.equal(64);
       for (const { from, to } of transfers)
@@ -319,7 +323,7 @@ describe('layout changes', () => {
     fc.assert(
       fc.property(fc.shuffledSubarray([...sixOfThreeZones], { minLength: 6 }), (joining) => {
         const [founder, ...others] = joining;
-        let layout = firstLayout(founder === undefined ? [] : [founder], 256, 3);
+        let layout = createInitialLayout(founder === undefined ? [] : [founder], 256, 3);
         for (const candidate of others) {
           layout = nextLayout(layout, [{ kind: 'join', candidate }], 3);
           expectSound(layout);
@@ -331,8 +335,8 @@ describe('layout changes', () => {
   });
 
   it('applies a batch of changes in order as a single layout version', () => {
-    const two = firstLayout(alike(2), 64, 3);
-    const joins = [2, 3, 4].map((at): Change => {
+    const two = createInitialLayout(alike(2), 64, 3);
+    const joins = [2, 3, 4].map((at): MembershipChange => {
       return { kind: 'join', candidate: { id: memberId(at), weight: 1, zone: '' } };
     });
     const next = nextLayout(two, [...joins, { kind: 'weight', id: memberId(4), weight: 2 }], 3);
@@ -345,10 +349,10 @@ describe('layout changes', () => {
 
   it('rejects invalid membership changes', () => {
     const [a, b, c] = [memberId(0), memberId(1), memberId(2)];
-    const fresh: Candidate = { id: c, weight: 1, zone: '' };
-    const two = firstLayout(alike(2), 8, 3);
+    const fresh: MemberCandidate = { id: c, weight: 1, zone: '' };
+    const two = createInitialLayout(alike(2), 8, 3);
     const without = nextLayout(two, [{ kind: 'remove', id: b }], 3);
-    const refused: readonly [Layout, readonly Change[], string][] = [
+    const refused: readonly [Layout, readonly MembershipChange[], string][] = [
       [two, [{ kind: 'leave', id: c }], `${c} is not a member`],
       [two, [{ kind: 'weight', id: c, weight: 2 }], `${c} is not a member`],
       [two, [{ kind: 'replace', id: c, candidate: fresh }], `${c} is not a member`],

@@ -1,9 +1,9 @@
 /** Checks that the initial layout is valid, balanced, spread over zones and deterministic. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
-import { encodeLayout, faultOfLayout } from '../../../lib/model/ring/layout.ts';
-import { partitionsOf } from '../../../lib/model/ring/preference-list.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
+import { encodeLayout, findLayoutProblem } from '../../../lib/model/ring/layout.ts';
+import { countPartitions } from '../../../lib/model/ring/preference-list.ts';
 import { alike, wanted } from './arbitraries.ts';
 import {
   expectFair,
@@ -22,8 +22,8 @@ describe('initial layout', () => {
   it('gives each partition N distinct owners, or all members if there are fewer than N', () => {
     fc.assert(
       fc.property(wanted(weights), ({ candidates, partitions, n }) => {
-        const layout = firstLayout(candidates, partitions, n);
-        expect(faultOfLayout(layout)).to.equal(undefined);
+        const layout = createInitialLayout(candidates, partitions, n);
+        expect(findLayoutProblem(layout)).to.equal(undefined);
         expect(layout).to.include({ version: 1, partitions, n: Math.min(n, candidates.length) });
         expect(layout.removed).to.deep.equal([]);
         const listed = layout.members.map((id, index) => {
@@ -45,7 +45,7 @@ describe('initial layout', () => {
     fc.assert(
       fc.property(shuffled, ({ candidates, again, partitions, n }) => {
         const [one, other] = [candidates, again].map((each) =>
-          encodeLayout(firstLayout(each, partitions, n)).toString('hex'),
+          encodeLayout(createInitialLayout(each, partitions, n)).toString('hex'),
         );
         expect(one).to.equal(other);
       }),
@@ -55,7 +55,7 @@ describe('initial layout', () => {
   it('minimizes the number of replicas of a partition in any one zone', () => {
     fc.assert(
       fc.property(wanted(weights), ({ candidates, partitions, n }) => {
-        expectSpread(firstLayout(candidates, partitions, n));
+        expectSpread(createInitialLayout(candidates, partitions, n));
       }),
       runs,
     );
@@ -64,7 +64,7 @@ describe('initial layout', () => {
   it('assigns partitions by weight, within one, where the zone limit allows', () => {
     fc.assert(
       fc.property(wanted(weights), ({ candidates, partitions, n }) => {
-        expectFair(firstLayout(candidates, partitions, n));
+        expectFair(createInitialLayout(candidates, partitions, n));
       }),
       runs,
     );
@@ -73,7 +73,7 @@ describe('initial layout', () => {
   it('spreads preferred coordinators evenly over equal-weight members regardless of zones', () => {
     fc.assert(
       fc.property(wanted(fc.constant(3)), ({ candidates, partitions, n }) => {
-        const { first } = partitionsOf(firstLayout(candidates, partitions, n));
+        const { first } = countPartitions(createInitialLayout(candidates, partitions, n));
         expect(spreadOf(first)).to.be.at.most(1);
       }),
       runs,
@@ -85,19 +85,19 @@ describe('initial layout', () => {
     fc.assert(
       fc.property(free, ({ candidates: drawn, partitions, n }) => {
         const candidates = drawn.map((candidate) => ({ ...candidate, zone: '' }));
-        expectFirstsByWeight(firstLayout(candidates, partitions, n));
+        expectFirstsByWeight(createInitialLayout(candidates, partitions, n));
       }),
       runs,
     );
   });
 
   it('balances three zones with nodes of weights 1 and 2 to within one partition', () => {
-    expectSixOfThreeZones(firstLayout(sixOfThreeZones, 1024, 3));
+    expectSixOfThreeZones(createInitialLayout(sixOfThreeZones, 1024, 3));
   });
 
   for (const count of [1, 2, 3, 4, 5, 7, 10]) {
     it(`balances partitions and coordinator roles to within one across ${count} identical members`, () => {
-      const { owned, first } = partitionsOf(firstLayout(alike(count), 1024, 3));
+      const { owned, first } = countPartitions(createInitialLayout(alike(count), 1024, 3));
       expect(spreadOf(owned)).to.be.at.most(1);
       expect(spreadOf(first)).to.be.at.most(1);
     });
@@ -105,7 +105,7 @@ describe('initial layout', () => {
 
   for (const count of [3, 4, 5, 7, 10]) {
     it(`spreads the failover load of each coordinator over the other ${count - 1} members`, () => {
-      const { n, owners, partitions } = firstLayout(alike(count), 1024, 3);
+      const { n, owners, partitions } = createInitialLayout(alike(count), 1024, 3);
       const follows = Array.from({ length: count }, () => new Array<number>(count).fill(0));
       for (let at = 0; at < partitions * n; at += n) {
         const row = follows[owners[at] ?? 0] ?? [];

@@ -1,8 +1,8 @@
 /** Assertions about layout balance, written independently of the claim algorithm. */
 import { expect } from 'chai';
-import type { Candidate } from '../../../lib/model/ring/claim.ts';
+import type { MemberCandidate } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
-import { partitionsOf } from '../../../lib/model/ring/preference-list.ts';
+import { countPartitions } from '../../../lib/model/ring/preference-list.ts';
 import { memberId } from './arbitraries.ts';
 
 /** Returns the smallest feasible limit on replicas of a partition per zone. */
@@ -36,7 +36,7 @@ export function expectSpread(layout: Layout): void {
  */
 export function expectFair(layout: Layout): void {
   const { partitions, weights, zones } = layout;
-  const { owned } = partitionsOf(layout);
+  const { owned } = countPartitions(layout);
   const zoneMax = zoneMaxOf(layout) * partitions;
   const heldBy = (zone: string): number =>
     owned.reduce((all, held, at) => all + (zones[at] === zone ? held : 0), 0);
@@ -63,7 +63,7 @@ export function isFree(candidates: readonly { readonly weight: number }[], n: nu
 export function expectFirstsByWeight(layout: Layout): void {
   const { partitions, weights } = layout;
   const total = weights.reduce((sum, weight) => sum + weight, 0);
-  for (const [member, first] of partitionsOf(layout).first.entries()) {
+  for (const [member, first] of countPartitions(layout).first.entries()) {
     const share = (partitions * (weights[member] ?? 1)) / total;
     expect(Math.abs(first - share), `partitions coordinated by member ${member}`).to.be.below(1);
   }
@@ -74,7 +74,7 @@ export function expectFirstsByWeight(layout: Layout): void {
  * to an underloaded one.
  */
 export function expectFirstsLevel(layout: Layout): void {
-  const { first } = partitionsOf(layout);
+  const { first } = countPartitions(layout);
   const share = layout.partitions / first.length;
   const reaches = first.map((_, member) => new Set([member]));
   for (const row of rowsOf(layout)) for (const owner of row) reaches[row[0] ?? 0]?.add(owner);
@@ -97,7 +97,7 @@ export function spreadOf(counts: readonly number[]): number {
 }
 
 /** Three zones, each with one node of weight 1 and one of weight 2. */
-export const sixOfThreeZones: readonly Candidate[] = ['a', 'b', 'c'].flatMap((zone, at) =>
+export const sixOfThreeZones: readonly MemberCandidate[] = ['a', 'b', 'c'].flatMap((zone, at) =>
   [1, 2].map((weight) => ({ id: memberId(at * 2 + weight), weight, zone })),
 );
 
@@ -105,7 +105,7 @@ export function expectSixOfThreeZones(layout: Layout): void {
   for (const row of rowsOf(layout)) {
     expect(new Set(row.map((owner) => layout.zones[owner])).size).to.equal(3);
   }
-  const { owned } = partitionsOf(layout);
+  const { owned } = countPartitions(layout);
   for (const [member, weight] of layout.weights.entries()) {
     expect(owned[member]).to.be.within(
       Math.floor((layout.partitions * weight) / 3),

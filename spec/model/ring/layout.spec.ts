@@ -3,11 +3,11 @@ import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import {
   decodeLayout,
   encodeLayout,
-  faultOfLayout,
+  findLayoutProblem,
   type Layout,
   layoutFingerprint,
 } from '../../../lib/model/ring/layout.ts';
@@ -18,7 +18,7 @@ const gone = fc.uniqueArray(fc.integer({ min: 100, max: 200 }).map(memberId), { 
 const layouts = fc
   .tuple(wanted(fc.integer({ min: 1, max: 10 })), gone)
   .map(([{ candidates, partitions, n }, removed]) => ({
-    ...firstLayout(candidates, partitions, n),
+    ...createInitialLayout(candidates, partitions, n),
     removed: removed.sort(),
   }));
 
@@ -32,7 +32,7 @@ describe('ring layout', () => {
   });
 
   it('rejects a truncated layout, trailing bytes and an unknown format', () => {
-    const bytes = encodeLayout(firstLayout(alike(4), 8, 3));
+    const bytes = encodeLayout(createInitialLayout(alike(4), 8, 3));
     for (let length = 0; length < bytes.length; length += 1) {
       expect(() => decodeLayout(bytes.subarray(0, length)), `${length}`).to.throw(CodecError);
     }
@@ -44,7 +44,7 @@ describe('ring layout', () => {
   });
 
   it('either decodes a valid layout or throws a CodecError when any byte is changed', () => {
-    const sound = firstLayout(alike(4), 8, 3);
+    const sound = createInitialLayout(alike(4), 8, 3);
     const zones = ['rack', '\u00e4', '', 'rack'];
     const bytes = encodeLayout({ ...sound, zones, removed: [memberId(9)] });
     fc.assert(
@@ -62,7 +62,7 @@ describe('ring layout', () => {
   });
 
   it('describes the problem with an invalid layout', () => {
-    const sound = firstLayout(alike(4), 8, 3);
+    const sound = createInitialLayout(alike(4), 8, 3);
     const twice = Uint16Array.from(sound.owners);
     twice[1] = twice[0] ?? 0;
     const stranger = Uint16Array.from(sound.owners);
@@ -92,14 +92,14 @@ describe('ring layout', () => {
       [{ owners: stranger }, /partition 1 is owned by a non-member/],
       [{ owners: twice }, /partition 0 has a duplicate owner/],
     ];
-    expect(faultOfLayout(sound)).to.equal(undefined);
+    expect(findLayoutProblem(sound)).to.equal(undefined);
     for (const [change, fault] of faults) {
-      expect(faultOfLayout({ ...sound, ...change })).to.match(fault);
+      expect(findLayoutProblem({ ...sound, ...change })).to.match(fault);
     }
   });
   it('changes the fingerprint when any field of the layout changes', () => {
     const sha256 = (bytes: Buffer): Buffer => createHash('sha256').update(bytes).digest();
-    const sound = firstLayout(alike(4), 8, 3);
+    const sound = createInitialLayout(alike(4), 8, 3);
     const others: readonly Partial<Layout>[] = [
       {},
       { version: 2 },

@@ -1,13 +1,13 @@
 /** Tests the order of owners and fallbacks, both in a stable ring and during a layout change. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { type Change, nextLayout } from '../../../lib/model/ring/changes.ts';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
+import { type MembershipChange, nextLayout } from '../../../lib/model/ring/changes.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
 import {
   type ActiveLayouts,
+  countPartitions,
   PreferenceLists,
-  partitionsOf,
   partitionsOwned,
 } from '../../../lib/model/ring/preference-list.ts';
 import { alike, memberId, wanted } from './arbitraries.ts';
@@ -26,7 +26,7 @@ function atRest(layout: Layout): ActiveLayouts {
   return { layouts: [layout], reading: layout };
 }
 
-function newcomer(index: number): Change {
+function newcomer(index: number): MembershipChange {
   return { kind: 'join', candidate: { id: memberId(index), weight: 1, zone: '' } };
 }
 
@@ -34,12 +34,12 @@ describe('preference lists', () => {
   it('lists each member once, with the owners in layout order before the fallbacks', () => {
     fc.assert(
       fc.property(wanted(fc.constant(1)), ({ candidates, partitions, n }) => {
-        const layout = firstLayout(candidates, partitions, n);
+        const layout = createInitialLayout(candidates, partitions, n);
         const lists = new PreferenceLists(atRest(layout), numberOf);
         for (let partition = 0; partition < partitions; partition += 1) {
           const owners = lists.owners(partition);
           expect(owners).to.deep.equal(numbersAt(layout, partition));
-          expect(lists.sets(partition)).to.deep.equal([owners]);
+          expect(lists.writeSets(partition)).to.deep.equal([owners]);
           expect(lists.coordinators(partition)).to.deep.equal(owners);
           const all = [...owners, ...lists.fallbacks(partition)].sort((a, b) => a - b);
           expect(all).to.deep.equal(candidates.map((_, index) => index));
@@ -49,14 +49,14 @@ describe('preference lists', () => {
   });
 
   it('includes the owners of both layouts during a change and excludes them from the fallbacks', () => {
-    const anyChange = fc.constantFrom<readonly Change[]>(
+    const anyChange = fc.constantFrom<readonly MembershipChange[]>(
       [newcomer(50)],
       [newcomer(50), newcomer(51)],
       [{ kind: 'weight', id: memberId(0), weight: 3 }],
     );
     fc.assert(
       fc.property(wanted(fc.constant(1)), anyChange, fc.boolean(), (before, changes, isRead) => {
-        const older = firstLayout(before.candidates, before.partitions, before.n);
+        const older = createInitialLayout(before.candidates, before.partitions, before.n);
         const newest = nextLayout(older, changes, before.n);
         const layouts = [older, newest];
         const reading = isRead ? newest : older;
@@ -66,7 +66,7 @@ describe('preference lists', () => {
           expect(lists.coordinators(partition)).to.deep.equal(was);
           expect(lists.owners(partition)).to.deep.equal(isRead ? will : was);
           const isSame = [...was].sort().join() === [...will].sort().join();
-          expect(lists.sets(partition)).to.deep.equal(isSame ? [was] : [was, will]);
+          expect(lists.writeSets(partition)).to.deep.equal(isSame ? [was] : [was, will]);
           const all = [...was, ...will, ...lists.fallbacks(partition)];
           const ids = new Set(layouts.flatMap(({ members }) => members));
           expect(new Set(all)).to.deep.equal(new Set([...ids].map(numberOf)));
@@ -77,7 +77,7 @@ describe('preference lists', () => {
   });
 
   it('preserves the order of fallbacks across a layout change', () => {
-    const older = firstLayout(alike(9), 64, 3);
+    const older = createInitialLayout(alike(9), 64, 3);
     const newest = nextLayout(older, [{ kind: 'leave', id: memberId(4) }], 3);
     const [before, later] = [older, newest].map(
       (layout) => new PreferenceLists(atRest(layout), numberOf),
@@ -90,7 +90,7 @@ describe('preference lists', () => {
   });
 
   it('lets outgoing owners hold hints for incoming owners', () => {
-    const older = firstLayout(alike(3), 64, 3);
+    const older = createInitialLayout(alike(3), 64, 3);
     const joins = alike(5)
       .slice(3)
       .map((candidate) => ({ kind: 'join', candidate }) as const);
@@ -103,16 +103,16 @@ describe('preference lists', () => {
       for (const owner of [...was, ...will]) {
         const more = was.includes(owner) ? [] : going;
         const others = [...during.fallbacks(partition), ...more];
-        expect(during.standIns(partition, owner)).to.deep.equal(others);
+        expect(during.hintHolders(partition, owner)).to.deep.equal(others);
       }
       for (const owner of will) {
-        expect(later.standIns(partition, owner)).to.deep.equal(later.fallbacks(partition));
+        expect(later.hintHolders(partition, owner)).to.deep.equal(later.fallbacks(partition));
       }
     }
   });
 
   it('never lets a former owner hold a hint for itself', () => {
-    const older = firstLayout(alike(3), 64, 3);
+    const older = createInitialLayout(alike(3), 64, 3);
     const joins = alike(6)
       .slice(3)
       .map((candidate) => ({ kind: 'join', candidate }) as const);
@@ -121,21 +121,21 @@ describe('preference lists', () => {
     for (let partition = 0; partition < 64; partition += 1) {
       for (const owner of numbersAt(older, partition)) {
         if (later.fallbacks(partition).includes(owner)) givenUp += 1;
-        expect(later.standIns(partition, owner)).not.to.include(owner);
+        expect(later.hintHolders(partition, owner)).not.to.include(owner);
       }
     }
     expect(givenUp).to.be.above(0);
   });
 
   it('returns the same cached arrays on repeated lookups', () => {
-    const lists = new PreferenceLists(atRest(firstLayout(alike(6), 16, 3)), numberOf);
+    const lists = new PreferenceLists(atRest(createInitialLayout(alike(6), 16, 3)), numberOf);
     expect(lists.owners(7)).to.equal(lists.owners(7));
-    expect(lists.sets(7)).to.equal(lists.sets(7));
+    expect(lists.writeSets(7)).to.equal(lists.writeSets(7));
     expect(lists.fallbacks(7)).to.equal(lists.fallbacks(7));
   });
 
   it('spreads the fallback load for a failed member over all other members', () => {
-    const layout = firstLayout(alike(10), 1024, 3);
+    const layout = createInitialLayout(alike(10), 1024, 3);
     const lists = new PreferenceLists(atRest(layout), numberOf);
     const standsIn = new Array<number>(10).fill(0);
     for (let partition = 0; partition < 1024; partition += 1) {
@@ -150,8 +150,8 @@ describe('preference lists', () => {
 
 describe('partitions owned by a member', () => {
   it('lists owned partitions in ascending order, and none for a non-member', () => {
-    const layout = firstLayout(alike(5), 64, 3);
-    const { owned, first } = partitionsOf(layout);
+    const layout = createInitialLayout(alike(5), 64, 3);
+    const { owned, first } = countPartitions(layout);
     for (const [index, id] of layout.members.entries()) {
       const partitions = partitionsOwned(layout, id);
       expect(partitions).to.have.length(owned[index] ?? 0);

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import {
+  createSlotMap,
+  localMasterSlots,
   rangesByMaster,
   type SlotMap,
   type SlotMapMember,
-  slotMapOf,
-  slotsOfSelf,
 } from '../../../lib/model/ring/slot-map.ts';
 import { type SlotRange, SlotSet } from '../../../lib/model/ring/slot-set.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
@@ -39,10 +39,10 @@ const world = fc
   .map((given) => {
     const members = given.states.map((state, index) => memberOf(index, state));
     const candidates = members.map(({ id }) => ({ id, weight: 1, zone: '' }));
-    const layout = firstLayout(candidates, given.partitions, given.n);
+    const layout = createInitialLayout(candidates, given.partitions, given.n);
     const shown = given.joining ? [memberOf(members.length, 'joining'), ...members] : members;
     const selfId = idOf(given.self % shown.length);
-    return { layout, members: shown, selfId, map: slotMapOf(layout, shown, selfId) };
+    return { layout, members: shown, selfId, map: createSlotMap(layout, shown, selfId) };
   });
 
 type World = typeof world extends fc.Arbitrary<infer T> ? T : never;
@@ -125,7 +125,7 @@ describe('slot map', () => {
     fc.assert(
       fc.property(world, ({ layout, members, map }) => {
         for (const { id } of members) {
-          const theirs = slotMapOf(layout, [...members].reverse(), id);
+          const theirs = createSlotMap(layout, [...members].reverse(), id);
           expect({ ...theirs, self: 0 }).to.deep.equal({ ...map, self: 0 });
           expect(theirs.members[theirs.self]?.id).to.equal(id);
         }
@@ -138,7 +138,7 @@ describe('slot map', () => {
       fc.property(world, ({ layout, members }) => {
         const owned = new Uint8Array(slotCount);
         for (const { id, state } of members) {
-          const slots = slotsOfSelf(slotMapOf(layout, members, id));
+          const slots = localMasterSlots(createSlotMap(layout, members, id));
           if (state === 'joining') expect(slots.nextFrom(0)).to.equal(slotCount);
           for (let slot = 0; slot < slotCount; slot += 1) {
             if (slots.has(slot)) owned[slot] = (owned[slot] ?? 0) + 1;

@@ -1,22 +1,22 @@
 import { expect } from 'chai';
 import { applyUpdate } from '../../../lib/model/strings/apply.ts';
 import type {
-  Effect,
   ExpireCondition,
   Update,
-  Visible,
+  UpdateEffect,
+  VisibleValue,
 } from '../../../lib/model/strings/update.ts';
 
 const nowMs = 1_800_000_000_000;
 const laterMs = nowMs + 60_000;
-const limits = { stringBytesMax: 1000 };
+const limits = { maxStringBytes: 1000 };
 
-const held = (text: string, expireAtMs = 0): Visible => ({
+const held = (text: string, expireAtMs = 0): VisibleValue => ({
   bytes: Buffer.from(text, 'latin1'),
   expireAtMs,
 });
 
-function apply(update: Update, current?: Visible): Effect {
+function apply(update: Update, current?: VisibleValue): UpdateEffect {
   const before = current === undefined ? undefined : Buffer.from(current.bytes);
   const effect = applyUpdate(update, current, nowMs, limits);
   if (before !== undefined) expect(current?.bytes.equals(before)).to.equal(true);
@@ -24,7 +24,7 @@ function apply(update: Update, current?: Visible): Effect {
 }
 
 /** Formats an effect for comparison: `abc@0`, `none`, `delete`, `@60000` (expiry) or `-ERR ...`. */
-function shown(effect: Effect): string {
+function shown(effect: UpdateEffect): string {
   switch (effect.kind) {
     case 'value':
       return `${effect.bytes.toString('latin1')}@${effect.expireAtMs}`;
@@ -65,7 +65,12 @@ const overflow = '-ERR increment or decrement would overflow';
 
 const missing = undefined;
 
-function rule(title: string, update: Update, current: Visible | undefined, effect: string): void {
+function rule(
+  title: string,
+  update: Update,
+  current: VisibleValue | undefined,
+  effect: string,
+): void {
   it(title, () => {
     expect(shown(apply(update, current))).to.equal(effect);
   });

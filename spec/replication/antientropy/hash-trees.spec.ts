@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { type MaybePromise, noop, runWithCallbacks } from '../../../lib/base/later.ts';
-import { type Record, remove } from '../../../lib/model/causal/record.ts';
+import { type Record, removeSiblings } from '../../../lib/model/causal/record.ts';
 import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
 import { LeafReader } from '../../../lib/replication/antientropy/leaf-reader.ts';
 import { leafOf, leavesPerSlot } from '../../../lib/replication/antientropy/leaves.ts';
@@ -56,7 +56,7 @@ async function take(rig: ReplicaRig, step: Step): Promise<void> {
 
 /** Returns the record as DYN.DEL leaves it when the context covers all siblings. */
 function deleted(record: Record): Record {
-  return remove(record, record.vv);
+  return removeSiblings(record, record.vv);
 }
 
 const slots = new Set(names.map((key) => placeOf(key).slot));

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { winner } from '../../../lib/model/causal/visible.ts';
+import { winningSibling } from '../../../lib/model/causal/visible.ts';
 import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
@@ -32,7 +32,7 @@ describe('batched forwarding', () => {
     expect(countOf(world, peerKinds.forward)).to.equal(0);
     const { locator } = world.node('a').parts;
     for (const key of keys) {
-      const held = winner((await world.wholeOf(locator.locate(0, key))).siblings);
+      const held = winningSibling((await world.wholeOf(locator.locate(0, key))).siblings);
       expect(held?.bytes.toString()).to.equal('new');
     }
     await world.end();

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import type { Record } from '../../../lib/model/causal/record.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
-import { type Stamp, stampOf } from '../../../lib/model/causal/stamp-clock.ts';
-import { winner } from '../../../lib/model/causal/visible.ts';
+import { type Timestamp, timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
+import { winningSibling } from '../../../lib/model/causal/visible.ts';
 import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import type { Place } from '../../../lib/storage/records/place.ts';
@@ -24,7 +24,7 @@ function setAll(
 }
 
 /** Returns a record written by another node whose clock is ahead. */
-function writtenAt(stamp: Stamp): Record {
+function writtenAt(stamp: Timestamp): Record {
   const dot = { actor: 7, stamp };
   const bytes = Buffer.from('ahead');
   return {
@@ -36,7 +36,7 @@ function writtenAt(stamp: Stamp): Record {
 async function valuesOf(world: SmallWorld, place: Place): Promise<readonly (string | undefined)[]> {
   const held: (string | undefined)[] = [];
   for (const node of world.nodes.values()) {
-    held.push(winner((await node.read(place)).siblings)?.bytes.toString());
+    held.push(winningSibling((await node.read(place)).siblings)?.bytes.toString());
   }
   return held;
 }
@@ -61,7 +61,7 @@ describe('batched replication', () => {
     const world = await SmallWorld.of(1, 'abc');
     const [place] = places as [Place];
     world.spreadMs = 600;
-    const stamp = stampOf(world.time.wallMs + 500);
+    const stamp = timestampFromMs(world.time.wallMs + 500);
     for (const name of ['b', 'c']) await world.node(name).absorb(place, writtenAt(stamp));
     await setAll(world, places);
     await world.time.advance(100);
@@ -74,7 +74,7 @@ describe('batched replication', () => {
     const world = await SmallWorld.of(1, 'abc');
     const place = placeOf('fast', 0);
     world.spreadMs = 600;
-    const stamp = stampOf(world.time.wallMs + 500);
+    const stamp = timestampFromMs(world.time.wallMs + 500);
     for (const name of ['b', 'c']) await world.node(name).absorb(place, writtenAt(stamp));
     const { operations, parts } = world.node('a');
     const set = { kind: 'set', bytes: Buffer.from('new'), expireAtMs: 0 } as const;
@@ -102,7 +102,9 @@ describe('batched replication', () => {
     for (const place of places) {
       const owners = [...world.nodes.values()].filter((node) => node.owns(place));
       for (const owner of owners) {
-        expect(winner((await owner.read(place)).siblings)?.bytes.toString()).to.equal('new');
+        expect(winningSibling((await owner.read(place)).siblings)?.bytes.toString()).to.equal(
+          'new',
+        );
       }
     }
     await world.end();

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { Deferred } from '../../../lib/base/later.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
-import { visible } from '../../../lib/model/causal/visible.ts';
-import type { Visible } from '../../../lib/model/strings/update.ts';
+import { visibleSibling } from '../../../lib/model/causal/visible.ts';
+import type { VisibleValue } from '../../../lib/model/strings/update.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { compared } from '../../../lib/replication/coordinator/reads/read-messages.ts';
@@ -23,14 +23,14 @@ function readAll(
   { parts }: SmallNode,
   places: readonly Place[],
   r: number,
-): Promise<readonly (Visible | undefined)[]> {
+): Promise<readonly (VisibleValue | undefined)[]> {
   const reads = new DigestReads(parts);
   return world.time.run(Promise.all(places.map((place) => reads.read(place, r))));
 }
 
 /** Returns the value that GET would return for `record`. */
-function shown(record: Record, nowMs: number): Visible | undefined {
-  const winner = visible(record, nowMs);
+function shown(record: Record, nowMs: number): VisibleValue | undefined {
+  const winner = visibleSibling(record, nowMs);
   return winner && { bytes: winner.bytes, expireAtMs: winner.expireAtMs };
 }
 
@@ -40,7 +40,7 @@ function written(stamp: number): Record {
   return { vv: [dot], siblings: [plainSibling(dot, Buffer.from(`${stamp}`))] };
 }
 
-function bare(seen: Visible | undefined): Visible | undefined {
+function bare(seen: VisibleValue | undefined): VisibleValue | undefined {
   return seen && { bytes: seen.bytes, expireAtMs: seen.expireAtMs };
 }
 

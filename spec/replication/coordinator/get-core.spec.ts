@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { merge, type Record } from '../../../lib/model/causal/record.ts';
+import { mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
 import { GetCore } from '../../../lib/replication/coordinator/common/get-core.ts';
 import { versionOf } from '../../../lib/replication/coordinator/reads/read-messages.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
@@ -31,7 +31,7 @@ describe('ReadQuorumTracker', () => {
             state = core.state();
           }
           if (state.kind !== 'reached') throw new Error(state.kind);
-          const all = held.reduce(merge);
+          const all = held.reduce(mergeRecords);
           expect(versioned(state.record)).to.deep.equal(versioned(all));
           const stale = held.flatMap((record, member) =>
             versioned(record).equals(versioned(all)) ? [] : [member],

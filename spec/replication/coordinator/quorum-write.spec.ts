@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
-import { stampOf } from '../../../lib/model/causal/stamp-clock.ts';
-import { winner } from '../../../lib/model/causal/visible.ts';
+import { timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
+import { winningSibling } from '../../../lib/model/causal/visible.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { SmallWorld } from './small-world.ts';
 
@@ -68,7 +68,7 @@ describe('a plain SET', () => {
       [50, 'theirs'],
     ] as const) {
       const world = await SmallWorld.of(1, 'abc');
-      const dot = { actor: 1, stamp: stampOf(world.time.wallMs + laterMs) + 1 };
+      const dot = { actor: 1, stamp: timestampFromMs(world.time.wallMs + laterMs) + 1 };
       const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('theirs'))] };
       for (const name of ['b', 'c']) await world.node(name).absorb(place, record);
       const { operations } = world.node('a');
@@ -76,7 +76,7 @@ describe('a plain SET', () => {
         Promise.resolve(operations.update(place, update, { w: 3, r: 1 }, undefined)),
       );
       const { siblings } = await world.wholeOf(place);
-      expect(winner(siblings)?.bytes.toString()).to.equal(kept);
+      expect(winningSibling(siblings)?.bytes.toString()).to.equal(kept);
       await world.end();
     }
   });
@@ -84,7 +84,7 @@ describe('a plain SET', () => {
   it('skips the second round and returns UNCERTAIN if the coordinator has stalled', async () => {
     const place = placeOf('k', 0);
     const world = await SmallWorld.of(1, 'abc');
-    const dot = { actor: 1, stamp: stampOf(world.time.wallMs + 5) + 1 };
+    const dot = { actor: 1, stamp: timestampFromMs(world.time.wallMs + 5) + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('theirs'))] };
     for (const name of ['b', 'c']) await world.node(name).absorb(place, record);
     const { operations, parts } = world.node('a');
@@ -98,7 +98,7 @@ describe('a plain SET', () => {
     hasStoodStill = true;
     expect(await world.time.run(told)).to.match(/^UNCERTAIN /);
     const { siblings } = await world.wholeOf(place);
-    expect(winner(siblings)?.bytes.toString()).to.equal('theirs');
+    expect(winningSibling(siblings)?.bytes.toString()).to.equal('theirs');
     await world.end();
   });
 });
@@ -122,7 +122,7 @@ describe('plain writes to the same key', () => {
     parts.ring.changed();
     await world.time.run(Promise.all([first, set('second')]));
     const { siblings } = await world.wholeOf(place);
-    expect(winner(siblings)?.bytes.toString()).to.equal('second');
+    expect(winningSibling(siblings)?.bytes.toString()).to.equal('second');
     await world.end();
   });
 });

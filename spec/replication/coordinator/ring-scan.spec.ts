@@ -1,5 +1,10 @@
 import { expect } from 'chai';
-import { emptyRecord, put, type Record, remove } from '../../../lib/model/causal/record.ts';
+import {
+  emptyRecord,
+  putSibling,
+  type Record,
+  removeSiblings,
+} from '../../../lib/model/causal/record.ts';
 import { countRing, scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
 import { parseDataKey } from '../../../lib/storage/engine/keys.ts';
 import type { Place } from '../../../lib/storage/records/place.ts';
@@ -9,7 +14,7 @@ import { join, SmallWorld } from './small-world.ts';
 
 const places = Array.from({ length: 30 }, (_, index) => placeOf(`k${index}`));
 const nameOf = ({ storageKey }: Place): string => String(parseDataKey(storageKey).key);
-const value: Record = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+const value: Record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
 
 async function shown(world: SmallWorld, name: string): Promise<readonly string[]> {
   const { parts } = world.node(name);
@@ -60,13 +65,13 @@ describe('ring-wide SCAN', () => {
     const world = await SmallWorld.of(2, 'abcd', { n: 2, w: 2 });
     const held = places.filter((place) => !world.node('a').owns(place));
     for (const place of held) {
-      const deleted = remove(value, value.vv);
+      const deleted = removeSiblings(value, value.vv);
       for (const node of world.nodes.values()) {
         if (node.owns(place)) await node.absorb(place, deleted);
       }
       // A leftover record that the non-owner has not dropped, newer than anything on the owners.
       const wild = { ...siblingOf({ actor: 2, stamp: 9 }), kind: 1 as const, expireAtMs: 0 };
-      await world.node('a').absorb(place, put(emptyRecord, [], { ...wild, order: 9 }));
+      await world.node('a').absorb(place, putSibling(emptyRecord, [], { ...wild, order: 9 }));
     }
     expect(await world.node('a').stored()).to.have.length(held.length);
     expect(await shown(world, 'a')).to.deep.equal([]);

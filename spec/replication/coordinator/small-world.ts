@@ -23,9 +23,9 @@ import {
   type Request,
   type Transport,
 } from '../../../lib/cluster/transport/transport.ts';
-import { emptyRecord, merge, type Record } from '../../../lib/model/causal/record.ts';
-import { type Change, nextLayout } from '../../../lib/model/ring/changes.ts';
-import { type Candidate, firstLayout } from '../../../lib/model/ring/claim.ts';
+import { emptyRecord, mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
+import { type MembershipChange, nextLayout } from '../../../lib/model/ring/changes.ts';
+import { createInitialLayout, type MemberCandidate } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
 import { Damage } from '../../../lib/replication/coordinator/common/damage.ts';
@@ -60,11 +60,14 @@ export function idOf(name: string): PeerId {
   return name.repeat(40);
 }
 
-export function candidate(name: string): Candidate {
+export function candidate(name: string): MemberCandidate {
   return { id: idOf(name), weight: 1, zone: '' };
 }
 
-export const join = (name: string): Change => ({ kind: 'join', candidate: candidate(name) });
+export const join = (name: string): MembershipChange => ({
+  kind: 'join',
+  candidate: candidate(name),
+});
 
 function memberOf(id: PeerId): Member {
   const address = { host: id.slice(0, 1), port: 1, peerPort: 1 };
@@ -94,7 +97,7 @@ export class SmallWorld {
   /** Creates a stable ring with one member for each character of `names`. */
   static async of(seed: number, names: string, quorum = { n: 3, w: 2 }): Promise<SmallWorld> {
     const world = new SmallWorld(seed, quorum);
-    const layout = firstLayout([...names].map(candidate), partitions, quorum.n);
+    const layout = createInitialLayout([...names].map(candidate), partitions, quorum.n);
     for (const name of names) await world.#add(name, layout);
     return world;
   }
@@ -112,7 +115,7 @@ export class SmallWorld {
     await this.#add(name, any.topology.newest);
   }
 
-  next(...changes: readonly Change[]): Layout {
+  next(...changes: readonly MembershipChange[]): Layout {
     const newest = [...this.nodes.values()].map(({ topology }) => topology.newest);
     newest.sort((a, b) => b.version - a.version);
     return nextLayout(newest[0] as Layout, changes, this.n);
@@ -146,7 +149,7 @@ export class SmallWorld {
   async wholeOf(place: Place): Promise<Record> {
     let whole = emptyRecord;
     for (const { rig } of this.nodes.values()) {
-      whole = merge(whole, await this.time.run(rig.replica.readRecord(place)));
+      whole = mergeRecords(whole, await this.time.run(rig.replica.readRecord(place)));
     }
     return whole;
   }
@@ -220,7 +223,7 @@ export class SmallNode {
     const settings: OperationSettings = {
       timeoutMs: 500,
       strict: false,
-      limits: { stringBytesMax: 1e6, siblingLimit: 100 },
+      limits: { maxStringBytes: 1e6, siblingLimit: 100 },
       quorum: () => ({ n: world.n, r: world.w, w: world.w, wanted: world.w }),
     };
     this.parts = {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { merge, type Record } from '../../../lib/model/causal/record.ts';
+import { mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import type { Place } from '../../../lib/storage/records/place.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
@@ -148,7 +148,7 @@ describe('partition bootstrap', () => {
     await world.until(() => topology.pending.length === 0);
     for (const place of places) {
       const old = [await world.node('a').read(place), await world.node('b').read(place)] as const;
-      expect(await world.node('d').read(place)).to.deep.equal(merge(...old));
+      expect(await world.node('d').read(place)).to.deep.equal(mergeRecords(...old));
     }
     await world.end();
   });

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import type { Record } from '../../../lib/model/causal/record.ts';
-import type { Change } from '../../../lib/model/ring/changes.ts';
+import type { MembershipChange } from '../../../lib/model/ring/changes.ts';
 import type { Place } from '../../../lib/storage/records/place.ts';
 import type { HintKind } from '../../../lib/storage/records/standing.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
@@ -58,7 +58,7 @@ describe('hinted handoff', () => {
     await world.end();
   });
 
-  const changes: { readonly [what: string]: Change } = {
+  const changes: { readonly [what: string]: MembershipChange } = {
     'was removed': { kind: 'remove', id: idOf('b') },
     'has left': { kind: 'leave', id: idOf('b') },
   };

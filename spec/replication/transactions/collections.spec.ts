@@ -177,11 +177,11 @@ describe('collection elements', () => {
   });
 
   it('are sorted before a sorted set grows large', async () => {
-    const { rank } = Elements.prototype;
+    const { buildIndex } = Elements.prototype;
     const sizes: number[] = [];
-    Elements.prototype.rank = function (order) {
+    Elements.prototype.buildIndex = function (order) {
       sizes.push(this.size);
-      return rank.call(this, order);
+      return buildIndex.call(this, order);
     };
     try {
       await carts.rig.run(
@@ -192,7 +192,7 @@ describe('collection elements', () => {
         }),
       );
     } finally {
-      Elements.prototype.rank = rank;
+      Elements.prototype.buildIndex = buildIndex;
     }
     expect(Math.max(...sizes)).to.be.at.most(10_000);
   });

@@ -6,9 +6,9 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { noop } from '../../../lib/base/later.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
-import { CrateWriter } from '../../../lib/model/collections/crates.ts';
+import { ChunkWriter } from '../../../lib/model/collections/crates.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
-import type { Visible } from '../../../lib/model/strings/update.ts';
+import type { VisibleValue } from '../../../lib/model/strings/update.ts';
 import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import type { Unit } from '../../../lib/replication/transactions/unit.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
@@ -48,7 +48,7 @@ class Owner extends LocalBench {
         for (const [name, value] of Object.entries(fields)) cart.set(name, value);
         return;
       }
-      const writer = new CrateWriter(elementKinds.hash);
+      const writer = new ChunkWriter(elementKinds.hash);
       const elements = new Elements();
       for (const [name, value] of Object.entries(fields)) {
         writer.add(name, value);
@@ -189,7 +189,7 @@ describe('elements added concurrently with a delete on another owner', () => {
     const [here] = owners;
     const kind = await here.cart((unit) => {
       expect(unit.elements(0, key, 'hash').size).to.equal(1);
-      return (unit.coordinator.read(0, key) as Visible | undefined)?.kind;
+      return (unit.coordinator.read(0, key) as VisibleValue | undefined)?.kind;
     });
     expect(kind).to.equal(siblingKind.collection);
   });

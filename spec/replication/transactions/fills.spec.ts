@@ -5,7 +5,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { fillNow } from '../../../lib/commands/collections/filling.ts';
-import { CrateWriter } from '../../../lib/model/collections/crates.ts';
+import { ChunkWriter } from '../../../lib/model/collections/crates.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import type { Unit } from '../../../lib/replication/transactions/unit.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
@@ -42,7 +42,7 @@ class Carts extends LocalBench {
    */
   async prepare(fields: Fields): Promise<() => Promise<boolean>> {
     const fill = await this.cart((unit) => unit.elements(0, key, 'hash').newFill());
-    const writer = new CrateWriter(elementKinds.hash);
+    const writer = new ChunkWriter(elementKinds.hash);
     for (const [name, value] of Object.entries(fields)) writer.add(name, value);
     writer.end();
     const crates = writer.take();

@@ -11,7 +11,7 @@ import { Locator } from '../../../lib/storage/records/place.ts';
 import type { ReplicaRig } from '../../storage/replica/replica-rig.ts';
 
 export const locator = new Locator(Buffer.alloc(32, 7));
-const limits = { stringBytesMax: 2 ** 29, siblingLimit: 100 };
+const limits = { maxStringBytes: 2 ** 29, siblingLimit: 100 };
 
 export class LocalBench {
   readonly rig: ReplicaRig;

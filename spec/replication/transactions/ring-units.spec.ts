@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { winner } from '../../../lib/model/causal/visible.ts';
+import { winningSibling } from '../../../lib/model/causal/visible.ts';
 import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
@@ -277,7 +277,8 @@ describe('a ring transaction', () => {
       expect(answer).to.equal('it is new');
       let holders = 0;
       for (const node of world.nodes.values()) {
-        if (winner((await node.read(place)).siblings)?.bytes.toString() === 'new') holders += 1;
+        if (winningSibling((await node.read(place)).siblings)?.bytes.toString() === 'new')
+          holders += 1;
       }
       expect(holders).to.be.at.least(2);
       await world.end();
@@ -312,7 +313,7 @@ describe('a ring transaction', () => {
     expect(await world.time.run(Promise.resolve(told))).to.equal('it is new');
     const held = new Set<string | undefined>();
     for (const node of world.nodes.values()) {
-      held.add(winner((await node.read(place)).siblings)?.bytes.toString());
+      held.add(winningSibling((await node.read(place)).siblings)?.bytes.toString());
     }
     expect([...held]).to.deep.equal(['new']);
     await world.end();
@@ -394,7 +395,8 @@ describe('a ring transaction', () => {
       let holders = 0;
       for (const owner of owners) {
         const node = world.nodes.get(first.parts.ring.idOf(owner)) as SmallNode;
-        if (winner((await node.read(place)).siblings)?.bytes.toString() === 'new') holders += 1;
+        if (winningSibling((await node.read(place)).siblings)?.bytes.toString() === 'new')
+          holders += 1;
       }
       expect(holders).to.be.at.least(2);
     }

@@ -1,7 +1,7 @@
 /** Tests how the configured R and W are adjusted to the size of the ring. */
 import { expect } from 'chai';
 import type { RingView } from '../../../lib/cluster/leadership/ring-view.ts';
-import { firstLayout } from '../../../lib/model/ring/claim.ts';
+import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { Config } from '../../../lib/server/config/config.ts';
 import { followSettings, leastW } from '../../../lib/server/node/ring-settings.ts';
 import { alike } from '../../model/ring/arbitraries.ts';
@@ -21,8 +21,8 @@ class Shape {
   }
 
   get view(): Pick<RingView, 'n' | 'layouts' | 'onChange'> {
-    const layouts = (): ReturnType<typeof firstLayout>[] =>
-      this.#counts.map((count) => firstLayout(alike(count), 16, 3));
+    const layouts = (): ReturnType<typeof createInitialLayout>[] =>
+      this.#counts.map((count) => createInitialLayout(alike(count), 16, 3));
     return {
       get layouts() {
         return layouts();
@@ -86,11 +86,11 @@ describe('ring operation settings', () => {
     const shape = new Shape(1);
     const config = configured();
     const settings = followSettings(config, shape.view, 3);
-    expect(settings().limits.stringBytesMax).to.equal(512 * 1024 * 1024);
+    expect(settings().limits.maxStringBytes).to.equal(512 * 1024 * 1024);
     shape.become(3);
-    expect(settings().limits.stringBytesMax).to.equal(64 * 1024 * 1024);
+    expect(settings().limits.maxStringBytes).to.equal(64 * 1024 * 1024);
     config.set([['proto-max-bulk-len', '2mb']]);
-    expect(settings().limits.stringBytesMax).to.equal(2 * 1024 * 1024);
+    expect(settings().limits.maxStringBytes).to.equal(2 * 1024 * 1024);
   });
 
   it('caches the settings until a directive or the ring changes', () => {

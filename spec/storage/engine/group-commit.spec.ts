@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { stampOf } from '../../../lib/model/causal/stamp-clock.ts';
+import { timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
 import { batchRowsMax, beforeFirstBatch } from '../../../lib/storage/engine/batch-row.ts';
 import { type Appendfsync, GroupCommit } from '../../../lib/storage/engine/group-commit.ts';
 import { batchKey } from '../../../lib/storage/engine/keys.ts';
@@ -119,7 +119,7 @@ describe('group commit', () => {
   it('keeps the timestamp ceiling close to wall time across rapid restarts', async () => {
     let last = 0;
     const { time, commit } = await started('no', () => last);
-    const nowStamp = stampOf(time.system().clock.wallMs());
+    const nowStamp = timestampFromMs(time.system().clock.wallMs());
     for (let restarts = 0; restarts < 20; restarts += 1) {
       last = Math.max(nowStamp, commit.committed.ceiling) + 1;
       await time.run(commit.write([change('a')], []));

@@ -1,9 +1,15 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
-import { emptyRecord, merge, put, type Record, remove } from '../../../lib/model/causal/record.ts';
+import {
+  emptyRecord,
+  mergeRecords,
+  putSibling,
+  type Record,
+  removeSiblings,
+} from '../../../lib/model/causal/record.ts';
 import { recordBytes, writeRecord } from '../../../lib/model/causal/record-codec.ts';
-import { stampOf } from '../../../lib/model/causal/stamp-clock.ts';
+import { timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
 import { bodyStart } from '../../../lib/storage/engine/row.ts';
 import { borrowing, mergeInto } from '../../../lib/storage/records/incoming.ts';
 import { tallyLive } from '../../../lib/storage/records/tallies.ts';
@@ -35,7 +41,7 @@ describe('merging a record from a peer', () => {
     fc.assert(
       fc.property(closeRecord(), closeRecord(), (held, incoming) => {
         const merged = mergeInto({ vv: held.vv, record: held }, incoming);
-        expect(merged ?? held).to.deep.equal(merge(held, incoming));
+        expect(merged ?? held).to.deep.equal(mergeRecords(held, incoming));
       }),
       { numRuns: 2000 },
     );
@@ -43,10 +49,10 @@ describe('merging a record from a peer', () => {
 
   it('does not resurrect a value that was deleted without a tombstone', () => {
     const dot = { actor: 1, stamp: 5 };
-    const written = put(emptyRecord, [], siblingOf(dot));
-    const deleted = remove(written, written.vv);
+    const written = putSibling(emptyRecord, [], siblingOf(dot));
+    const deleted = removeSiblings(written, written.vv);
     const other = { actor: 2, stamp: 9 };
-    const stale = put(written, [], siblingOf(other));
+    const stale = putSibling(written, [], siblingOf(other));
     const merged = mergeInto({ vv: deleted.vv, record: deleted }, stale);
     expect(merged?.siblings.map((sibling) => sibling.dot)).to.deep.equal([other]);
   });
@@ -62,8 +68,8 @@ describe('merging a record from a peer', () => {
           let expected = emptyRecord;
           for (const record of records) {
             // About half of the records come from a node that has seen the local state.
-            const next = record.vv.length % 2 === 0 ? record : merge(expected, record);
-            expected = merge(expected, next);
+            const next = record.vv.length % 2 === 0 ? record : mergeRecords(expected, record);
+            expected = mergeRecords(expected, next);
             await rig.run(rig.replica.absorb(place, next));
             const succeeded = other.replica.applySuccessor(place, stored(next));
             if (succeeded !== undefined) {
@@ -99,7 +105,7 @@ describe('merging a record from a peer', () => {
           const repeated = again.map((index) => records[index % records.length] ?? emptyRecord);
           let expected = emptyRecord;
           const answers = [...records, ...repeated].map((record) => {
-            expected = merge(expected, record);
+            expected = mergeRecords(expected, record);
             return [rig.replica.absorb(place, borrowed(record)), expected] as const;
           });
           for (const [answer, now] of answers) {
@@ -128,20 +134,20 @@ describe('merging a record from a peer', () => {
 
   it('returns copied values when the local record has siblings that the peer did not send', async () => {
     const rig = await ReplicaRig.started(3);
-    const first = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
-    const second = put(emptyRecord, [], siblingOf({ actor: 2, stamp: 5 }));
+    const first = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+    const second = putSibling(emptyRecord, [], siblingOf({ actor: 2, stamp: 5 }));
     // Incoming buffers are reused only if the local row needs no asynchronous disk read.
     rig.disk.get = () => undefined;
     const one = await rig.run(rig.replica.absorb(place, first));
     expect(one.siblings[0]?.bytes).to.equal(first.siblings[0]?.bytes);
     const both = await rig.run(rig.replica.absorb(place, second));
     await rig.run(rig.replica.mutate(place, setting('x'.repeat(20))));
-    expect(both).to.deep.equal(merge(first, second));
+    expect(both).to.deep.equal(mergeRecords(first, second));
     await rig.end();
   });
 
   it('copies a borrowed record only when it is used asynchronously', () => {
-    const record = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+    const record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     let take = (): Record => emptyRecord;
     const begun = borrowing(record, (later) => {
       take = later;
@@ -156,7 +162,7 @@ describe('merging a record from a peer', () => {
 
   it('waits for the pending commit of a duplicate record instead of writing it again', async () => {
     const rig = await ReplicaRig.started(4);
-    const record = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+    const record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     let first = false;
     const writing = rig.run(rig.replica.absorb(place, record)).then(() => {
       first = true;
@@ -171,7 +177,11 @@ describe('merging a record from a peer', () => {
   it('keeps the local actor of a key after merging a remote write', async () => {
     const rig = await ReplicaRig.started(5);
     const own = await rig.run(rig.replica.mutate(place, setting('1')));
-    const foreign = put(own, own.vv, siblingOf({ actor: 1, stamp: stampOf(rig.time.wallMs) }));
+    const foreign = putSibling(
+      own,
+      own.vv,
+      siblingOf({ actor: 1, stamp: timestampFromMs(rig.time.wallMs) }),
+    );
     await rig.run(rig.replica.absorb(place, foreign));
     const next = await rig.run(rig.replica.mutate(place, setting('2')));
     expect(next.siblings[0]?.dot.actor).to.equal(own.siblings[0]?.dot.actor);
@@ -247,7 +257,7 @@ describe('merging a record from a peer', () => {
     await rig.run(rig.store.verified);
     rig.disk.failBatches = 1;
     rig.disk.failedBatches = 'lose';
-    const record = put(held, held.vv, siblingOf({ actor: 1, stamp: 5 }));
+    const record = putSibling(held, held.vv, siblingOf({ actor: 1, stamp: 5 }));
     expect(await failureOf(rig.run(rig.replica.absorb(place, record)))).to.be.instanceOf(
       StoreError,
     );
@@ -258,18 +268,18 @@ describe('merging a record from a peer', () => {
     await rig.awaitFenceLifted();
     expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(held);
     await rig.run(rig.replica.absorb(place, record));
-    expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(merge(held, record));
+    expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(mergeRecords(held, record));
     await rig.end();
   });
 
   it('advances the clock to peer timestamps, but only counts those far in the future', async () => {
     const rig = await ReplicaRig.started(8);
-    const near = stampOf(rig.time.wallMs + 900);
-    const wild = stampOf(rig.time.wallMs + 60_000);
+    const near = timestampFromMs(rig.time.wallMs + 900);
+    const wild = timestampFromMs(rig.time.wallMs + 60_000);
     const record = [
       { actor: 1, stamp: near },
       { actor: 2, stamp: wild },
-    ].reduce((all, dot) => put(all, [], siblingOf(dot)), emptyRecord);
+    ].reduce((all, dot) => putSibling(all, [], siblingOf(dot)), emptyRecord);
     await rig.run(rig.replica.absorb(place, record));
     expect([rig.clock.last, rig.replica.peerStamps.wild]).to.deep.equal([near, 1]);
     expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(record);
@@ -281,20 +291,23 @@ describe('merging a record from a peer', () => {
   it('raises the flush timestamp for peer clock skew only as far as a restart can explain', async () => {
     const rig = await ReplicaRig.started(8);
     const { peerStamps } = rig.replica;
-    const restarted = stampOf(rig.time.wallMs + 9_000);
-    const wild = stampOf(rig.time.wallMs + 3_600_000);
-    const from = (stamp: number) => put(emptyRecord, [], siblingOf({ actor: 1, stamp }));
+    const restarted = timestampFromMs(rig.time.wallMs + 9_000);
+    const wild = timestampFromMs(rig.time.wallMs + 3_600_000);
+    const from = (stamp: number) => putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp }));
     await rig.run(rig.replica.absorb(place, from(restarted)));
     expect(rig.clock.last).to.be.below(restarted);
     expect(peerStamps.credible).to.equal(restarted);
     await rig.run(rig.replica.absorb(place, from(wild)));
-    expect(peerStamps.credible).to.be.within(restarted + 1, stampOf(rig.time.wallMs + 15_000));
+    expect(peerStamps.credible).to.be.within(
+      restarted + 1,
+      timestampFromMs(rig.time.wallMs + 15_000),
+    );
     await rig.end();
   });
 
   it('stores a replicated record in the normal row format with no local actors', async () => {
     const rig = await ReplicaRig.started(9);
-    const record = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+    const record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     await rig.run(rig.replica.absorb(place, record));
     const row = await rig.run(rig.store.get(place.storageKey));
     // An all-zero header: live, with no cleanup time, epoch or actors.

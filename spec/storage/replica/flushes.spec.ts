@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
-import { emptyRecord, put, remove } from '../../../lib/model/causal/record.ts';
-import { type Stamp, stampOf } from '../../../lib/model/causal/stamp-clock.ts';
+import { emptyRecord, putSibling, removeSiblings } from '../../../lib/model/causal/record.ts';
+import { type Timestamp, timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
 import { FlushStamps } from '../../../lib/storage/records/flush-stamps.ts';
 import { tallyLive } from '../../../lib/storage/records/tallies.ts';
 import { removeFlushed } from '../../../lib/storage/replica/flushed-records.ts';
@@ -16,7 +16,7 @@ async function keysOf(rig: ReplicaRig, db = 0): Promise<string[]> {
   return page.keys.map(String).sort();
 }
 
-function valueAt(actor: number, stamp: Stamp) {
+function valueAt(actor: number, stamp: Timestamp) {
   return { ...siblingOf({ actor, stamp }), order: stamp, kind: 1 as const, expireAtMs: 0 };
 }
 
@@ -25,8 +25,8 @@ describe('FLUSHDB on a replica', () => {
     it(`persists a flush before acknowledging a write from ${sender} that the flush hides`, async () => {
       const rig = await ReplicaRig.started(1);
       const { replica } = rig;
-      const stamp = stampOf(rig.time.wallMs);
-      const [place, record] = [placeOf('k'), put(emptyRecord, [], valueAt(1, stamp - 1))];
+      const stamp = timestampFromMs(rig.time.wallMs);
+      const [place, record] = [placeOf('k'), putSibling(emptyRecord, [], valueAt(1, stamp - 1))];
       await rig.run(rig.store.sync());
       rig.disk.slowness = 1000;
       replica.hearFlush(0, stamp);
@@ -44,7 +44,7 @@ describe('FLUSHDB on a replica', () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), heard, async (seed, flushes) => {
         const rig = await ReplicaRig.started(seed);
-        const base = stampOf(rig.time.wallMs);
+        const base = timestampFromMs(rig.time.wallMs);
         const highest = [0, 0, 0];
         for (const { db, ahead } of flushes) {
           highest[db] = Math.max(highest[db] ?? 0, base + ahead);
@@ -130,11 +130,11 @@ describe('FLUSHDB on a replica', () => {
 
   it('purges a flushed record only if its whole version vector predates the flush', async () => {
     const rig = await ReplicaRig.started(4);
-    const old = put(emptyRecord, [], valueAt(1, 40));
-    const newer = put(old, [], valueAt(2, 60));
+    const old = putSibling(emptyRecord, [], valueAt(1, 40));
+    const newer = putSibling(old, [], valueAt(2, 60));
     // A post-flush write that was deleted by context, so only the version vector records it.
-    const deleted = remove(newer, [{ actor: 2, stamp: 60 }]);
-    const tombstone = put(old, old.vv, { ...valueAt(3, 45), kind: 2 });
+    const deleted = removeSiblings(newer, [{ actor: 2, stamp: 60 }]);
+    const tombstone = putSibling(old, old.vv, { ...valueAt(3, 45), kind: 2 });
     const records = { old, newer, deleted, tombstone };
     for (const [name, record] of Object.entries(records)) {
       await rig.run(rig.replica.absorb(placeOf(name), record));
@@ -181,7 +181,7 @@ describe('Sweeper in a multi-node ring', () => {
     sweeper.start(FlushStamps.none(3));
     for (let key = 0; key < 30; key += 1) {
       const value = { ...valueAt(1, 40), expireAtMs: Math.floor(rig.time.wallMs) + 500 };
-      await rig.run(rig.replica.absorb(placeOf(`k${key}`), put(emptyRecord, [], value)));
+      await rig.run(rig.replica.absorb(placeOf(`k${key}`), putSibling(emptyRecord, [], value)));
       const gone = { vv: [{ actor: 1, stamp: 5 }], siblings: [] };
       await rig.run(rig.replica.absorb(placeOf(`d${key}`), gone));
     }

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Record } from '../../../lib/model/causal/record.ts';
-import { pastOf } from '../../../lib/model/causal/record.ts';
+import { prunableDots } from '../../../lib/model/causal/record.ts';
 import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
 
 const place = placeOf('busy');
@@ -21,7 +21,7 @@ const actorsOf = async (rig: ReplicaRig): Promise<number> =>
 describe('version vector pruning', () => {
   it('prunes retired actors despite an intervening write and keeps the value', async () => {
     const rig = await ReplicaRig.started(1);
-    const past = pastOf(await crowded(rig));
+    const past = prunableDots(await crowded(rig));
     expect(past).to.have.length(4);
     await rig.run(rig.replica.mutate(place, setting('new')));
     await rig.run(rig.replica.upkeep.forgetPast(place, past, forMs));
@@ -33,7 +33,7 @@ describe('version vector pruning', () => {
   it('strips pruned actors from incoming records until the grace period ends', async () => {
     const rig = await ReplicaRig.started(2);
     const before = await crowded(rig);
-    const past = pastOf(before);
+    const past = prunableDots(before);
     await rig.run(rig.replica.upkeep.forgetPast(place, past, forMs));
     await rig.run(rig.replica.absorb(place, before));
     expect(await actorsOf(rig)).to.equal(1);
@@ -50,7 +50,7 @@ describe('version vector pruning', () => {
   it('strips pruned actors from the records of a replicated transaction', async () => {
     const rig = await ReplicaRig.started(4);
     const record = await crowded(rig);
-    await rig.run(rig.replica.upkeep.forgetPast(place, pastOf(record), forMs));
+    await rig.run(rig.replica.upkeep.forgetPast(place, prunableDots(record), forMs));
     await rig.run(rig.replica.drafts.absorb([{ place, record }], () => undefined, 'another'));
     expect(await actorsOf(rig)).to.equal(1);
     await rig.end();
@@ -59,7 +59,7 @@ describe('version vector pruning', () => {
   it('does not strip actors pruned for one key from other keys', async () => {
     const rig = await ReplicaRig.started(3);
     const before = await crowded(rig);
-    await rig.run(rig.replica.upkeep.forgetPast(place, pastOf(before), forMs));
+    await rig.run(rig.replica.upkeep.forgetPast(place, prunableDots(before), forMs));
     await rig.run(rig.replica.absorb(placeOf('other'), before));
     expect((await rig.run(rig.replica.readRecord(placeOf('other')))).vv).to.have.length(5);
     await rig.end();

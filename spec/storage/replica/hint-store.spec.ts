@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
-import { emptyRecord, merge, type Record } from '../../../lib/model/causal/record.ts';
+import { emptyRecord, mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
 import { familyRange } from '../../../lib/storage/engine/keys.ts';
 import type { HintKind } from '../../../lib/storage/records/standing.ts';
 import { failureOf } from '../../contract/storage-contract.ts';
@@ -34,7 +34,7 @@ describe('HintStore', () => {
         let expected: Record = emptyRecord;
         const kept = records.map((record) => {
           const before = expected;
-          expected = merge(before, record);
+          expected = mergeRecords(before, record);
           return rig.hints.keep(a, place, record, 'courtesy');
         });
         expect(await rig.run(Promise.all(kept).then((all) => all.at(-1)))).to.deep.equal(expected);
@@ -54,7 +54,7 @@ describe('HintStore', () => {
         await rig.run(rig.hints.keep(a, place, first, 'load-bearing'));
         await rig.run(rig.hints.keep(b, place, second, 'courtesy'));
         const read = await rig.run(rig.hints.read([a, nodeId(2), b], place));
-        expect(read).to.deep.equal(merge(first, second));
+        expect(read).to.deep.equal(mergeRecords(first, second));
         expect(await rig.run(rig.hints.list(place, [b, nodeId(2), a]))).to.deep.equal([
           [b, 'courtesy'],
           [a, 'load-bearing'],
@@ -176,7 +176,7 @@ describe('HintStore', () => {
         const row = hint?.row ?? Buffer.alloc(0);
         const kept = rig.hints.keep(a, place, second, 'courtesy');
         const removed = rig.hints.removeIfUnchanged(a, place, row);
-        const merged = merge(first, second);
+        const merged = mergeRecords(first, second);
         const unchanged = merged === first;
         expect(await rig.run(removed)).to.equal(unchanged);
         await rig.run(kept);

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { merge } from '../../../lib/model/causal/record.ts';
+import { mergeRecords } from '../../../lib/model/causal/record.ts';
 import { supersedes } from '../../../lib/storage/records/incoming.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 
@@ -9,7 +9,7 @@ describe('supersedes', () => {
     fc.assert(
       fc.property(closeRecord(), closeRecord(), (held, copy) => {
         fc.pre(supersedes(held, copy.vv));
-        expect(merge(held, copy)).to.equal(held);
+        expect(mergeRecords(held, copy)).to.equal(held);
       }),
       { numRuns: 500 },
     );

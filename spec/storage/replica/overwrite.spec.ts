@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { plainSibling, put } from '../../../lib/model/causal/record.ts';
+import { plainSibling, putSibling } from '../../../lib/model/causal/record.ts';
 import type { Current } from '../../../lib/storage/records/current.ts';
 import { tallyExpiring, tallyLive } from '../../../lib/storage/records/tallies.ts';
 import type { Decision } from '../../../lib/storage/replica/replica.ts';
@@ -28,7 +28,7 @@ type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 /** A DYN.PUT with an empty context, which creates a sibling. */
 function putBeside(current: Current): Decision<void> {
   const sibling = plainSibling(current.issue([]), Buffer.from('beside'));
-  return { record: put(current.record, [], sibling), result: undefined };
+  return { record: putSibling(current.record, [], sibling), result: undefined };
 }
 
 /** Applies any step except `set`, for which the two replicas use different code paths. */

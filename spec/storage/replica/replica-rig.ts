@@ -4,7 +4,7 @@
 
 import type { MaybePromise } from '../../../lib/base/later.ts';
 import { plainSibling, putCoveringAll, type Record } from '../../../lib/model/causal/record.ts';
-import { StampClock } from '../../../lib/model/causal/stamp-clock.ts';
+import { HybridClock } from '../../../lib/model/causal/stamp-clock.ts';
 import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
 import { readMeta } from '../../../lib/storage/engine/meta.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
@@ -56,7 +56,7 @@ export class ReplicaRig {
   #life = 0;
   #parts: {
     readonly store: Store;
-    readonly clock: StampClock;
+    readonly clock: HybridClock;
     readonly replica: Replica;
     readonly hints: HintStore;
     readonly scanner: Scanner;
@@ -81,7 +81,7 @@ export class ReplicaRig {
     return this.#parts.store;
   }
 
-  get clock(): StampClock {
+  get clock(): HybridClock {
     return this.#parts.clock;
   }
 
@@ -136,7 +136,7 @@ export class ReplicaRig {
       this.warnings.push([message, fields]);
     const log = { ...silentLog, warning };
     const system = { ...this.time.system(() => life === this.#life), log };
-    const clock = new StampClock(0);
+    const clock = new HybridClock(0);
     const filter = new KeyFilter();
     const slotCounts = new SlotCounts();
     const trees = new HashTrees();
@@ -170,7 +170,7 @@ export class ReplicaRig {
   async #open(): Promise<void> {
     const { store, clock, replica, hints } = this.#parts;
     const { ceiling } = await this.run(store.open());
-    clock.lift(ceiling);
+    clock.advanceTo(ceiling);
     const bytes = await this.run(readMeta(store, flushMetaName));
     replica.restoreFlushed(bytes ? FlushStamps.decode(bytes) : FlushStamps.none(databases));
     hints.start();

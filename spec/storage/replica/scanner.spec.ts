@@ -1,7 +1,12 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { emptyRecord, put, type Record, remove } from '../../../lib/model/causal/record.ts';
-import { visible } from '../../../lib/model/causal/visible.ts';
+import {
+  emptyRecord,
+  putSibling,
+  type Record,
+  removeSiblings,
+} from '../../../lib/model/causal/record.ts';
+import { visibleSibling } from '../../../lib/model/causal/visible.ts';
 import { SlotSet } from '../../../lib/model/ring/slot-set.ts';
 import { positionOf, positionStep } from '../../../lib/storage/engine/keys.ts';
 import type { RingEntry, RingPage } from '../../../lib/storage/replica/scanner.ts';
@@ -57,7 +62,7 @@ describe('replica pages for a ring-wide SCAN', () => {
         for (const { key, position, visible: shown } of entries) {
           const record = held.get(String(key)) ?? emptyRecord;
           expect(position).to.equal(positionOf(placeOf(String(key)).storageKey));
-          expect(shown).to.equal(visible(record, rig.time.wallMs) !== undefined);
+          expect(shown).to.equal(visibleSibling(record, rig.time.wallMs) !== undefined);
         }
         await rig.end();
       }),
@@ -126,13 +131,16 @@ describe('replica pages for a ring-wide SCAN', () => {
   it('ranks deletes and TTL changes above the write that they replace', async () => {
     const rig = await ReplicaRig.started(2);
     const value = { ...siblingOf({ actor: 1, stamp: 5 }), order: 5 };
-    const written = put(emptyRecord, [], value);
+    const written = putSibling(emptyRecord, [], value);
     const kept = { ...value, dot: { actor: 2, stamp: 8 }, order: 5 };
     const cases = {
       written,
-      deleted: remove(written, written.vv),
-      tombstone: put(written, written.vv, { ...siblingOf({ actor: 1, stamp: 8 }), order: 8 }),
-      persisted: put(written, written.vv, kept),
+      deleted: removeSiblings(written, written.vv),
+      tombstone: putSibling(written, written.vv, {
+        ...siblingOf({ actor: 1, stamp: 8 }),
+        order: 8,
+      }),
+      persisted: putSibling(written, written.vv, kept),
     };
     for (const [name, record] of Object.entries(cases)) {
       await rig.run(rig.replica.absorb(placeOf(name), record));
@@ -156,7 +164,7 @@ describe('replica pages for a ring-wide SCAN', () => {
 describe('scanning a small database next to a large one', () => {
   it('finds the only key of a small database in one SCAN page and with RANDOMKEY', async () => {
     const rig = await ReplicaRig.started(3);
-    const written = put(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+    const written = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     for (let n = 0; n < 1000; n += 1) await rig.run(rig.replica.absorb(placeOf(`k${n}`), written));
     await rig.run(rig.replica.absorb(placeOf('only', 1), written));
     const page = await rig.run(rig.scanner.page(1, 0, 10));

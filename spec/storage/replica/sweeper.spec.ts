@@ -2,11 +2,11 @@ import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import {
   plainSibling,
-  put,
   putCoveringAll,
+  putSibling,
   siblingKind,
 } from '../../../lib/model/causal/record.ts';
-import { nothingSeen } from '../../../lib/model/causal/version-vector.ts';
+import { emptyVersionVector } from '../../../lib/model/causal/version-vector.ts';
 import { agendaRange } from '../../../lib/storage/engine/keys.ts';
 import type { Current } from '../../../lib/storage/records/current.ts';
 import { FlushStamps } from '../../../lib/storage/records/flush-stamps.ts';
@@ -20,8 +20,8 @@ const place = placeOf('k');
 /** Returns a write with an empty causal context, which creates a sibling. */
 function beside(expireAtMs: number): (current: Current) => Decision<undefined> {
   return (current) => {
-    const sibling = plainSibling(current.issue(nothingSeen), Buffer.from('w'), expireAtMs);
-    return { record: put(current.record, nothingSeen, sibling), result: undefined };
+    const sibling = plainSibling(current.issue(emptyVersionVector), Buffer.from('w'), expireAtMs);
+    return { record: putSibling(current.record, emptyVersionVector, sibling), result: undefined };
   };
 }
 

@@ -9,7 +9,7 @@
 import type { MaybePromise } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
-import type { Update, Visible } from '../../../model/strings/update.ts';
+import type { Update, VisibleValue } from '../../../model/strings/update.ts';
 import type { Element } from '../../../storage/engine/element-keys.ts';
 
 export interface ReadOptions {
@@ -42,12 +42,12 @@ export interface UpdateResult {
    * The value before the update. Undefined where no command needs it: for `append`, `set-range`,
    * the increments, and an unconditional `set` that does not return the old value.
    */
-  readonly before: Visible | undefined;
+  readonly before: VisibleValue | undefined;
   /**
    * The value after the update. Undefined for `set-bit` and an unconditional `set`. The bytes are
    * omitted if only the expiry changed.
    */
-  readonly after: Visible | undefined;
+  readonly after: VisibleValue | undefined;
   /** The caller's new causal context: its previous context plus this write. */
   readonly vv: VersionVector;
 }
@@ -120,7 +120,7 @@ export interface Coordinator {
   quorum(db: number): { readonly n: number; readonly r: number; readonly w: number };
 
   /** Returns the value that GET would return. */
-  read(db: number, key: Buffer, options?: PlainReadOptions): MaybePromise<Visible | undefined>;
+  read(db: number, key: Buffer, options?: PlainReadOptions): MaybePromise<VisibleValue | undefined>;
   /**
    * Returns the merged record, including expired siblings and tombstones but not flushed siblings.
    * Returns undefined for a LOCAL read on a node that does not own the key.

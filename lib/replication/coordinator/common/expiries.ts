@@ -7,7 +7,7 @@
 import { Deferred, type MaybePromise } from '../../../base/later.ts';
 import type { Clock, System } from '../../../base/runtime/ports.ts';
 import type { Sibling } from '../../../model/causal/record.ts';
-import type { Visible } from '../../../model/strings/update.ts';
+import type { VisibleValue } from '../../../model/strings/update.ts';
 
 export class Expiries {
   /**
@@ -29,7 +29,7 @@ export class Expiries {
    * Returns `value` unless it has expired locally. If it has, waits until it has expired on all
    * members and returns undefined.
    */
-  told(shown: Visible | undefined): MaybePromise<Visible | undefined> {
+  told(shown: VisibleValue | undefined): MaybePromise<VisibleValue | undefined> {
     if (shown === undefined || shown.expireAtMs === 0) return shown;
     if (shown.expireAtMs > this.#system.clock.wallMs()) return shown;
     return this.#overAt(shown.expireAtMs).then(() => undefined);

@@ -5,8 +5,8 @@
  * toward R, and a non-owner without a hint does not count (rule: corruption is not absence).
  */
 import { sameBytes } from '../../../base/bytes.ts';
-import { merge, type Record } from '../../../model/causal/record.ts';
-import { showsSame } from '../../../model/causal/visible.ts';
+import { mergeRecords, type Record } from '../../../model/causal/record.ts';
+import { haveSameWinner } from '../../../model/causal/visible.ts';
 
 /**
  * Returns the smallest R with R + W > N (Dynamo 4.5). Any R owners then include a copy of each
@@ -88,7 +88,7 @@ export class GetCore {
     return this.#answers
       .filter(({ version }) => {
         const held = this.#answers.find((one) => one.record && one.version.equals(version));
-        return held?.record === undefined || !showsSame(held.record, merged);
+        return held?.record === undefined || !haveSameWinner(held.record, merged);
       })
       .map(({ member }) => member);
   }
@@ -127,7 +127,7 @@ export class GetCore {
   whole(): Record | undefined {
     let whole: Record | undefined;
     for (const { record } of this.#answers) {
-      if (record !== undefined) whole = whole === undefined ? record : merge(whole, record);
+      if (record !== undefined) whole = whole === undefined ? record : mergeRecords(whole, record);
     }
     return whole;
   }

@@ -14,7 +14,7 @@ import { ByteWriter } from '../../../base/byte-writer.ts';
 import { RedisError } from '../../../base/errors.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { isRefusedWith } from '../../../cluster/transport/transport.ts';
-import type { Stamp } from '../../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
 import { type Place, readPlace } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 
@@ -28,7 +28,7 @@ export interface Head {
    * from.
    */
   readonly layout: number;
-  readonly flushStamp: Stamp;
+  readonly flushStamp: Timestamp;
 }
 
 /** Returns a writer that contains the header and has capacity for `restBytes` more. */

@@ -1,7 +1,7 @@
 /** Describes one replica's version of a key or element, for DYN.EXPLAIN. */
 import { andThen, type MaybePromise } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
-import { stateOf } from '../../../model/causal/record-codec.ts';
+import { encodeCausalState } from '../../../model/causal/record-codec.ts';
 import { fillsIn } from '../../../storage/records/fills.ts';
 import { headPlaceOf, type Place } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
@@ -23,7 +23,10 @@ export function holdingOf(replica: Replica, hash: Hash, place: Place): MaybeProm
 
 function holdingIn(record: Record, hash: Hash): Holding {
   if (record.vv.length === 0) return nothingHeld;
-  return { version: hash(stateOf(record)).toString('hex'), siblings: record.siblings.length };
+  return {
+    version: hash(encodeCausalState(record)).toString('hex'),
+    siblings: record.siblings.length,
+  };
 }
 
 /**

@@ -8,33 +8,33 @@ import { assert } from '../../../base/assert.ts';
 import { copyIfBorrowed, emptyBytes } from '../../../base/bytes.ts';
 import { RedisError, wrongType } from '../../../base/errors.ts';
 import {
-  merge,
+  mergeRecords,
   plainSibling,
-  put,
   putCoveringAll,
+  putSibling,
   type Record,
-  remove,
-  replace,
+  removeSiblings,
+  replaceSibling,
   type Sibling,
   siblingKind,
 } from '../../../model/causal/record.ts';
 import {
   compareDots,
-  covered,
+  coversDot,
   type Dot,
-  including,
-  join,
+  joinVectors,
   type VersionVector,
+  withDot,
 } from '../../../model/causal/version-vector.ts';
 import {
   holdsCollection,
   liveSiblings,
-  visible,
-  winner,
+  visibleSibling,
+  winningSibling,
   withoutCollections,
 } from '../../../model/causal/visible.ts';
 import { type ApplyLimits, applyUpdate } from '../../../model/strings/apply.ts';
-import type { Effect, Update, Visible } from '../../../model/strings/update.ts';
+import type { Update, UpdateEffect, VisibleValue } from '../../../model/strings/update.ts';
 import { type Current, HeldRow } from '../../../storage/records/current.ts';
 import { collectionValue, fillsIn } from '../../../storage/records/fills.ts';
 import type { Decision } from '../../../storage/replica/replica.ts';
@@ -66,7 +66,7 @@ export function decideUpdate(
   // A client's context does not cover the elements of a collection.
   const context = given && !holdsCollection(current.record) ? given : undefined;
   if (context === undefined && readsNothing(update)) return overwrite(current, update);
-  const seen = visible(current.record, current.nowMs);
+  const seen = visibleSibling(current.record, current.nowMs);
   if (seen?.kind === siblingKind.collection && !mayMeetCollection(update)) {
     throw new RedisError(wrongType);
   }
@@ -110,23 +110,23 @@ export function decidePut(
     after: undefined,
     vv,
   });
-  const shown = visible(current.record, current.nowMs);
+  const shown = visibleSibling(current.record, current.nowMs);
   if (shown?.kind === siblingKind.collection) throw new RedisError(noSiblings);
   // Drop even an expired collection, along with its elements, because it would hide the new value.
   const held = { ...withoutCollections(current.record), vv: allSeen(current) };
   if (value === undefined) {
-    const record = remove(holdsCollection(current.record) ? held : current.record, context);
+    const record = removeSiblings(holdsCollection(current.record) ? held : current.record, context);
     const result = seen(context);
     return record === current.record ? { result } : { record, result };
   }
   const fresh = newSibling(current, context);
-  const record = put(held, context, {
+  const record = putSibling(held, context, {
     ...fresh,
     expireAtMs: request.expireAtMs,
     bytes: value,
   });
   checkSiblings(current, record, siblingLimit);
-  return { record, result: seen(including(context, fresh.dot)) };
+  return { record, result: seen(withDot(context, fresh.dot)) };
 }
 
 /**
@@ -141,9 +141,9 @@ export function decideCovering(
   unseen: readonly Record[],
   apart: number,
 ): Decision<UpdateResult> {
-  const record = unseen.reduce(merge, current.record);
+  const record = unseen.reduce(mergeRecords, current.record);
   const result = { applied: true, before: undefined, after: first, vv: record.vv };
-  const latest = winner(record.siblings);
+  const latest = winningSibling(record.siblings);
   const isOutrun = latest !== undefined && latest.order > first.order + apart;
   if (isOutrun || isSuperseded(record, first.dot)) return { record, result };
   const dot = current.issue(record.vv);
@@ -154,7 +154,7 @@ export function decideCovering(
 
 /** True if a later write has seen and replaced the write identified by `dot`. */
 function isSuperseded({ vv, siblings }: Record, dot: Dot): boolean {
-  return covered(vv, dot) && !siblings.some((sibling) => compareDots(sibling.dot, dot) === 0);
+  return coversDot(vv, dot) && !siblings.some((sibling) => compareDots(sibling.dot, dot) === 0);
 }
 
 /** Enforces the sibling limit on the coordinator. Merges on replicas are never rejected. */
@@ -178,20 +178,20 @@ function seenBy(
 ): VersionVector {
   if (record === undefined) return current.record.vv;
   if (context === undefined) return record.vv;
-  const own = record.siblings.find(({ dot }) => !covered(current.record.vv, dot));
-  return own === undefined ? context : including(context, own.dot);
+  const own = record.siblings.find(({ dot }) => !coversDot(current.record.vv, dot));
+  return own === undefined ? context : withDot(context, own.dot);
 }
 
 function write(
   current: Current,
   update: Update,
-  effect: Effect,
+  effect: UpdateEffect,
   context: VersionVector | undefined,
 ): Record | undefined {
   if (effect.kind === 'none' || effect.kind === 'error') return undefined;
   const fresh = newSibling(current, context);
   if (effect.kind === 'expiry' || update.kind === 'expire') {
-    const old = visible(current.record, current.nowMs);
+    const old = visibleSibling(current.record, current.nowMs);
     assert(old !== undefined, 'an expiry can only be set on an existing value');
     const next: Sibling =
       effect.kind === 'expiry'
@@ -202,7 +202,7 @@ function write(
       (one) => one === old || one.kind !== siblingKind.collection,
     );
     const vv = next.kind === siblingKind.tombstone ? allSeen(current) : current.record.vv;
-    return replace({ vv, siblings }, old.dot, next);
+    return replaceSibling({ vv, siblings }, old.dot, next);
   }
   const next: Sibling =
     effect.kind === 'delete'
@@ -210,7 +210,7 @@ function write(
       : plainSibling(fresh.dot, effect.bytes, effect.expireAtMs);
   return context === undefined
     ? putCoveringAll({ vv: allSeen(current) }, next)
-    : put(current.record, context, next);
+    : putSibling(current.record, context, next);
 }
 
 /** A collection recreated on both sides of a network partition keeps the snapshots of both. */
@@ -233,7 +233,7 @@ function endLosers(current: Current, update: Update): Record | undefined {
 
 /** Returns a version vector that covers the key and all its elements on this replica. */
 function allSeen({ vv, elements }: Pick<Current, 'elements' | 'vv'>): VersionVector {
-  return elements.length === 0 ? vv : join(vv, elements);
+  return elements.length === 0 ? vv : joinVectors(vv, elements);
 }
 
 /** True if Redis allows the command on a key of any type. */
@@ -294,7 +294,7 @@ function answersOld(update: Update): boolean {
   }
 }
 
-function seenAfter(effect: Effect, seen: Sibling | undefined): Visible | undefined {
+function seenAfter(effect: UpdateEffect, seen: Sibling | undefined): VisibleValue | undefined {
   switch (effect.kind) {
     case 'value':
       return effect;

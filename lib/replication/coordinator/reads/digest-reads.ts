@@ -11,10 +11,10 @@ import type { ByteReader } from '../../../base/byte-reader.ts';
 import type { ByteWriter } from '../../../base/byte-writer.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
 import { Deferred, isPromise, type MaybePromise } from '../../../base/later.ts';
-import { emptyRecord, merge, type Record } from '../../../model/causal/record.ts';
+import { emptyRecord, mergeRecords, type Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
-import { showsSame, visible, withoutFlushed } from '../../../model/causal/visible.ts';
-import type { Visible } from '../../../model/strings/update.ts';
+import { haveSameWinner, visibleSibling, withoutFlushed } from '../../../model/causal/visible.ts';
+import type { VisibleValue } from '../../../model/strings/update.ts';
 import type { Place } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { type Asked, type Bundled, Bundles } from '../common/bundles.ts';
@@ -56,7 +56,7 @@ export interface Known {
 
 export class DigestReads {
   readonly #parts: DigestParts;
-  readonly #plain: Look<Visible | undefined>;
+  readonly #plain: Look<VisibleValue | undefined>;
   readonly #whole: Look<Record>;
   readonly #known: Look<Known>;
   readonly #questions: Bundles;
@@ -89,7 +89,7 @@ export class DigestReads {
   }
 
   /** Reads the value for GET from R nodes. Fails with `-CLUSTERDOWN`. */
-  read(place: Place, r: number): MaybePromise<Visible | undefined> {
+  read(place: Place, r: number): MaybePromise<VisibleValue | undefined> {
     return this.#read(place, r, this.#plain);
   }
 
@@ -224,11 +224,11 @@ class DigestRead<T> implements Bundled {
     const flushStamp = replica.flushed.of(place.db);
     const own = row.length === 0 ? emptyRecord : replica.held(place, row).copy();
     const records = others.map(({ bytes }) => withoutFlushed(decodeRecord(bytes), flushStamp));
-    const whole = records.reduce(merge, own);
+    const whole = records.reduce(mergeRecords, own);
     const behind = others
-      .filter((_, at) => !showsSame(records[at] ?? emptyRecord, whole))
+      .filter((_, at) => !haveSameWinner(records[at] ?? emptyRecord, whole))
       .map(({ member }) => member);
-    if (this.#isOwner && !showsSame(own, whole)) behind.push(ring.self, ...this.#same);
+    if (this.#isOwner && !haveSameWinner(own, whole)) behind.push(ring.self, ...this.#same);
     const isHeld = behind.length === 0;
     const settle = (): void => this.#tell(look.merged(whole, isHeld));
     if (isHeld || !look.mustBeHeld) settle();
@@ -264,16 +264,16 @@ function readQuorum<T>(
 export function shownOf(
   parts: { readonly expiries: Expiries; readonly replica: Replica },
   record: Record,
-): MaybePromise<Visible | undefined> {
+): MaybePromise<VisibleValue | undefined> {
   return parts.expiries.told(certainlyShown(parts, record));
 }
 
 function certainlyShown(
   parts: { readonly expiries: Expiries; readonly replica: Replica },
   record: Record,
-): Visible | undefined {
+): VisibleValue | undefined {
   countSiblings(parts, record);
-  return visible(record, parts.expiries.latest.wallMs());
+  return visibleSibling(record, parts.expiries.latest.wallMs());
 }
 
 export function countSiblings(

@@ -7,7 +7,7 @@ import { hash64Equals } from '../../../base/keyed-hash.ts';
 import type { MaybePromise } from '../../../base/later.ts';
 import type { PeerId } from '../../../cluster/transport/transport.ts';
 import { encodeRecord } from '../../../model/causal/record-codec.ts';
-import type { Stamp } from '../../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
 import { withoutFlushed } from '../../../model/causal/visible.ts';
 import { elementRange } from '../../../storage/engine/element-keys.ts';
 import { justAbove } from '../../../storage/engine/keys.ts';
@@ -158,7 +158,7 @@ function bytesOf({ key, value }: Put): number {
 }
 
 /** Returns the encoded record of a row, without flushed siblings. */
-function recordUnder(flushStamp: Stamp, row: Buffer): Buffer {
+function recordUnder(flushStamp: Timestamp, row: Buffer): Buffer {
   if (flushStamp === 0) return recordIn(row);
   return encodeRecord(withoutFlushed(readRecord(row), flushStamp));
 }

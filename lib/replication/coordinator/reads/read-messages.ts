@@ -14,7 +14,11 @@ import { ByteWriter } from '../../../base/byte-writer.ts';
 import { pooledCopy } from '../../../base/bytes.ts';
 import { addRecord } from '../../../model/causal/message-codec.ts';
 import type { Record } from '../../../model/causal/record.ts';
-import { decodeRecord, recordBytes, stateOf } from '../../../model/causal/record-codec.ts';
+import {
+  decodeRecord,
+  encodeCausalState,
+  recordBytes,
+} from '../../../model/causal/record-codec.ts';
 import { type Place, viewPlace } from '../../../storage/records/place.ts';
 import { decodeHead, type Head, messageWith } from '../common/heads.ts';
 
@@ -147,10 +151,10 @@ const plainVersionBytesMax = 64;
 
 /** Returns a digest that is equal for two replicas exactly when they hold the same state. */
 export function versionOf(record: Record, hash: (bytes: Buffer) => Buffer): Buffer {
-  return versionOfState(stateOf(record), hash);
+  return versionOfState(encodeCausalState(record), hash);
 }
 
-/** Like `recordDigest`, for a `state` already computed by `stateOf`. */
+/** Like `recordDigest`, for a `state` already computed by `encodeCausalState`. */
 export function versionOfState(state: Buffer, hash: (bytes: Buffer) => Buffer): Buffer {
   return state.length <= plainVersionBytesMax ? state : hash(state);
 }

@@ -4,7 +4,7 @@ import { sameBytes } from '../../../base/bytes.ts';
 import { andThen, type MaybePromise } from '../../../base/later.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../../model/causal/record.ts';
-import { recordBytes, stateOf } from '../../../model/causal/record-codec.ts';
+import { encodeCausalState, recordBytes } from '../../../model/causal/record-codec.ts';
 import type { HeldRow } from '../../../storage/records/current.ts';
 import type { Place } from '../../../storage/records/place.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
@@ -102,13 +102,13 @@ export class ReadService {
 /** The local copy of a record. Its fields may be decoded lazily. */
 interface Copy {
   readonly record: Record;
-  /** The record's version vector and dots; see `stateOf`. */
+  /** The record's version vector and dots; see `encodeCausalState`. */
   readonly state: Buffer;
   readonly bytes: number;
 }
 
 function copyOf(record: Record): Copy {
-  return { record, state: stateOf(record), bytes: recordBytes(record) };
+  return { record, state: encodeCausalState(record), bytes: recordBytes(record) };
 }
 
 function answerTo({ mode, version }: ReadRequest, held: Copy, hash: Hash): ReadAnswer {

@@ -8,7 +8,7 @@ import { ByteWriter } from '../../../base/byte-writer.ts';
 import { addVersionVector, readVersionVector } from '../../../model/causal/message-codec.ts';
 import { dotBytes } from '../../../model/causal/record-codec.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
-import type { Update, Visible } from '../../../model/strings/update.ts';
+import type { Update, VisibleValue } from '../../../model/strings/update.ts';
 import { decodeUpdate, updateBytes, writeUpdate } from '../../../model/strings/update-codec.ts';
 import type { PutRequest, UpdateResult } from '../common/coordinator.ts';
 import { decodeHead, type Head, headBytesMax, messageWith } from '../common/heads.ts';
@@ -113,7 +113,7 @@ export function decodeUpdateResult(body: Buffer): UpdateResult {
   return { applied: (flags & 1) !== 0, before, after, vv };
 }
 
-function readVisible(reader: ByteReader): Visible {
+function readVisible(reader: ByteReader): VisibleValue {
   const expireAtMs = reader.timeMs();
   return { expireAtMs, bytes: reader.copy(reader.varint()) };
 }

@@ -13,8 +13,8 @@ import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { type PeerId, type Request, refusalText } from '../../../cluster/transport/transport.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
-import { compareDots, covered } from '../../../model/causal/version-vector.ts';
-import { winner } from '../../../model/causal/visible.ts';
+import { compareDots, coversDot } from '../../../model/causal/version-vector.ts';
+import { winningSibling } from '../../../model/causal/visible.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
@@ -167,8 +167,8 @@ export class KeepService {
  * `write` has itself been superseded (rule: sequential write order).
  */
 function unseenBy(write: Record, merged: Record): Record | undefined {
-  const best = winner(merged.siblings);
-  if (best === undefined || covered(write.vv, best.dot)) return undefined;
+  const best = winningSibling(merged.siblings);
+  if (best === undefined || coversDot(write.vv, best.dot)) return undefined;
   const isThere = write.siblings.every(({ dot }) =>
     merged.siblings.some((sibling) => compareDots(sibling.dot, dot) === 0),
   );

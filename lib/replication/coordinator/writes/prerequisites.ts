@@ -6,7 +6,7 @@
 import { RedisError, StoreError } from '../../../base/errors.ts';
 import type { Deferred } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
-import { covered } from '../../../model/causal/version-vector.ts';
+import { coversDot } from '../../../model/causal/version-vector.ts';
 import { holdsCollection } from '../../../model/causal/visible.ts';
 import type { Current } from '../../../storage/records/current.ts';
 import type { Place } from '../../../storage/records/place.ts';
@@ -103,7 +103,7 @@ export class Prerequisites {
   #lacksKey({ record }: Current): boolean {
     const { context } = this.#plan;
     if (context === undefined || this.#knowsKey) return false;
-    return holdsCollection(record) || !context.every((dot) => covered(record.vv, dot));
+    return holdsCollection(record) || !context.every((dot) => coversDot(record.vv, dot));
   }
 
   /**

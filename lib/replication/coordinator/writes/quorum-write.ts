@@ -15,10 +15,10 @@ import { assert } from '../../../base/assert.ts';
 import { NotCoordinator, RedisError, StoreError } from '../../../base/errors.ts';
 import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
 import type { Cohort } from '../../../cluster/leadership/under-way.ts';
-import { merge, type Record, type Sibling } from '../../../model/causal/record.ts';
+import { mergeRecords, type Record, type Sibling } from '../../../model/causal/record.ts';
 import { encodeRecord, recordBytes } from '../../../model/causal/record-codec.ts';
-import { ticksIn } from '../../../model/causal/stamp-clock.ts';
-import { showsSame } from '../../../model/causal/visible.ts';
+import { msToClockTicks } from '../../../model/causal/stamp-clock.ts';
+import { haveSameWinner } from '../../../model/causal/visible.ts';
 import type { Current } from '../../../storage/records/current.ts';
 import type { Place } from '../../../storage/records/place.ts';
 import type { Decision } from '../../../storage/replica/replica.ts';
@@ -193,7 +193,7 @@ export class QuorumWrite implements WaitLimit {
     const decision = this.#answered(all);
     if (decision.record !== undefined) return decision;
     this.#untouched = all.record.siblings;
-    const isHeld = known.isHeld && showsSame(all.record, known.record);
+    const isHeld = known.isHeld && haveSameWinner(all.record, known.record);
     return isHeld ? decision : { record: all.record, result: decision.result };
   }
 
@@ -297,7 +297,7 @@ export function coverUnseen(
   const [sibling] = first.delivery.record.siblings;
   assert(sibling !== undefined, 'a plain write must have a value');
   tools.parts.counts.secondRounds += 1;
-  const apart = ticksIn(tools.parts.expiries.spreadMs());
+  const apart = msToClockTicks(tools.parts.expiries.spreadMs());
   const decide = (current: Current) => {
     const held = unseen.map((record) => tools.parts.replica.forgotten.takeOut(place, record));
     return decideCovering(current, sibling, held, apart);
@@ -324,7 +324,7 @@ function shareOf({ ring }: WriteParts, { slot }: Place): number {
 
 /** Merges the result of a quorum read into the local state. */
 function mergedWith(current: Current, known: Record): Current {
-  const record = merge(current.record, known);
+  const record = mergeRecords(current.record, known);
   return {
     nowMs: current.nowMs,
     vv: record.vv,

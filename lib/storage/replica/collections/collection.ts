@@ -13,18 +13,18 @@ import {
   newWinnerView,
   peekWinner,
 } from '../../../model/causal/record-codec.ts';
-import type { Stamp } from '../../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
 import {
   compareVersions,
-  covered,
+  coversDot,
   type Dot,
-  join,
-  nothingSeen,
+  emptyVersionVector,
+  joinVectors,
   type VersionVector,
 } from '../../../model/causal/version-vector.ts';
 import { withoutFlushed } from '../../../model/causal/visible.ts';
 import { Elements } from '../../../model/collections/elements.ts';
-import type { Order } from '../../../model/collections/ordering.ts';
+import type { ElementOrder } from '../../../model/collections/ordering.ts';
 import { elementKinds } from '../../engine/element-keys.ts';
 import { shownUnder, valueUnder } from '../../records/element-values.ts';
 import { fillsOf } from '../../records/head-row.ts';
@@ -47,7 +47,7 @@ export class Collection {
   /**
    * Version vector of all element writes that this replica has seen, including those since deleted.
    */
-  seen: VersionVector = nothingSeen;
+  seen: VersionVector = emptyVersionVector;
   /**
    * The most recently changed element, until it commits. Commits are ordered, so waiting for it
    * covers all earlier changes.
@@ -64,10 +64,10 @@ export class Collection {
   /** Set if the elements were evicted. `of` must not be called then. */
   summary: Summary | undefined;
   /** The database's flush timestamp at the time the elements were loaded. */
-  readonly flushStamp: Stamp;
+  readonly flushStamp: Timestamp;
   readonly #seed: number;
   /** The key's version vector. Elements that it covers are dead. */
-  #cleared: VersionVector = nothingSeen;
+  #cleared: VersionVector = emptyVersionVector;
   /**
    * Live elements by kind code. There are several kinds only if the sides of a network partition
    * wrote different types.
@@ -82,10 +82,10 @@ export class Collection {
 
   /** `seed` is the key's hash, which is the same on all nodes. */
   constructor(
-    flushStamp: Stamp,
+    flushStamp: Timestamp,
     seed = 0,
-    cleared: VersionVector = nothingSeen,
-    fills: VersionVector = nothingSeen,
+    cleared: VersionVector = emptyVersionVector,
+    fills: VersionVector = emptyVersionVector,
   ) {
     this.flushStamp = flushStamp;
     this.#seed = seed;
@@ -176,7 +176,7 @@ export class Collection {
   fill(kind: number, elements: Elements, fill: Dot): void {
     this.#kinds = new Map([[kind, elements]]);
     this.#fills = [fill];
-    this.seen = join(this.seen, this.#fills);
+    this.seen = joinVectors(this.seen, this.#fills);
   }
 
   /** Like `applyRow`, for the initial load, when no earlier row of the element has been applied. */
@@ -187,7 +187,7 @@ export class Collection {
       const record = withoutFlushed(readRecord(row), this.flushStamp);
       const shown = shownUnder(this.#cleared, record.siblings);
       if (this.#opened.read(name, kind, record.vv, shown)) {
-        this.seen = join(this.seen, record.vv);
+        this.seen = joinVectors(this.seen, record.vv);
         return;
       }
     }
@@ -196,7 +196,7 @@ export class Collection {
   }
 
   #hasSeenFills(vv: VersionVector): boolean {
-    return this.#fills.every((dot) => covered(vv, dot));
+    return this.#fills.every((dot) => coversDot(vv, dot));
   }
 
   /** True if the change only deletes an element row that already had no visible value. */
@@ -214,7 +214,7 @@ export class Collection {
       if (!this.#hasSeenFills(vv)) {
         // The row is from an earlier generation of the key or from the other side of a network
         // partition.
-        if (!vv.every((dot) => covered(this.#cleared, dot))) this.isDoubtful = true;
+        if (!vv.every((dot) => coversDot(this.#cleared, dot))) this.isDoubtful = true;
         return;
       }
     }
@@ -249,15 +249,15 @@ export class Collection {
     );
     // Avoid a full decode in the common case, since decoding dominates the load time.
     if (siblings > 1 || this.flushStamp !== 0) return this.#decodedValueIn(row);
-    this.seen = join(this.seen, decodeVersionVector(row, start));
+    this.seen = joinVectors(this.seen, decodeVersionVector(row, start));
     if (siblings === 0 || kind !== siblingKind.value) return undefined;
-    if (covered(this.#cleared, { actor: dotActor, stamp: dotStamp })) return undefined;
+    if (coversDot(this.#cleared, { actor: dotActor, stamp: dotStamp })) return undefined;
     return readLatin1(row, valueStart, valueEnd);
   }
 
   #decodedValueIn(row: Buffer): string | undefined {
     const record = withoutFlushed(readRecord(row), this.flushStamp);
-    this.seen = join(this.seen, record.vv);
+    this.seen = joinVectors(this.seen, record.vv);
     return valueUnder(this.#cleared, record);
   }
 
@@ -270,7 +270,7 @@ export class Collection {
     this.#opened = undefined;
     for (const [kind, elements] of this.#kinds) {
       const order = orders.get(kind);
-      if (order !== undefined && elements.size >= quicklyRanked) yield* elements.rank(order);
+      if (order !== undefined && elements.size >= quicklyRanked) yield* elements.buildIndex(order);
     }
   }
 
@@ -298,7 +298,7 @@ export class Collection {
     if (clears) {
       this.#kinds = new Map();
       this.summary = undefined;
-      this.#fills = nothingSeen;
+      this.#fills = emptyVersionVector;
       this.watermark = noWatermark;
     }
     this.#cleared = vv;
@@ -309,7 +309,7 @@ export class Collection {
    * Returns the empty collection that remains after a flush, or undefined if some elements may be
    * newer than the flush. `isGone` means that the metadata row has been removed too.
    */
-  flushedBy(stamp: Stamp, isGone = false): Collection | undefined {
+  flushedBy(stamp: Timestamp, isGone = false): Collection | undefined {
     const isOlder = stamp < this.flushStamp;
     if (isOlder || this.isDoubtful || this.seen.some((dot) => dot.stamp > stamp)) return undefined;
     const left = isGone
@@ -338,7 +338,7 @@ function nameIn(storageKey: Buffer, headEnd: number): string {
   return readLatin1(storageKey, headEnd + 1, storageKey.length);
 }
 
-function stampOf(vv: VersionVector, actor: number): Stamp {
+function stampOf(vv: VersionVector, actor: number): Timestamp {
   return vv.find((entry) => entry.actor === actor)?.stamp ?? 0;
 }
 
@@ -346,7 +346,7 @@ function stampOf(vv: VersionVector, actor: number): Stamp {
 const quicklyRanked = 10_000;
 
 /** The sort order that commands need for each collection kind. */
-export const orders: ReadonlyMap<number, Order> = new Map([
+export const orders: ReadonlyMap<number, ElementOrder> = new Map([
   [elementKinds.sortedSet, 'value'],
   [elementKinds.list, 'name'],
   [elementKinds.stream, 'name'],

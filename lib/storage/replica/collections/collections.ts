@@ -6,7 +6,7 @@ import { ownedCopy } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { type MaybePromise, noop, runWithCallbacks } from '../../../base/later.ts';
 import { LinkedMap } from '../../../base/linked-map.ts';
-import type { Stamp } from '../../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
 import { isCrate } from '../../engine/element-keys.ts';
 import type { Store } from '../../engine/store.ts';
 import { isNamed } from '../../records/fills.ts';
@@ -341,7 +341,7 @@ export class Collections {
 function collectionUnder(
   { hash32 }: Place,
   row: Buffer | undefined,
-  flushStamp: Stamp,
+  flushStamp: Timestamp,
 ): Collection {
   const vv = row && versionVectorIn(row);
   return new Collection(flushStamp, hash32, vv, row && fillsOf(row));

@@ -7,7 +7,7 @@ import { noop } from '../../../base/later.ts';
 import type { Random } from '../../../base/runtime/ports.ts';
 import {
   compareVersions,
-  covered,
+  coversDot,
   type VersionVector,
 } from '../../../model/causal/version-vector.ts';
 import { elementKinds, isCrate } from '../../engine/element-keys.ts';
@@ -187,7 +187,7 @@ export class ElementWatch {
     const row = place.isElement ? this.#options.glance(headPlaceOf(place)) : undefined;
     if (row === undefined || row.length === 0) return false;
     const seen = versionVectorIn(row);
-    return vv.every((dot) => covered(seen, dot));
+    return vv.every((dot) => coversDot(seen, dot));
   }
 
   #shownRow(head: Place): Buffer | undefined {

@@ -6,8 +6,8 @@
  */
 import { mapKey } from '../../../base/bytes.ts';
 import type { Sibling } from '../../../model/causal/record.ts';
-import { covered, type Dot, type VersionVector } from '../../../model/causal/version-vector.ts';
-import { elementsIn, kindOf } from '../../../model/collections/crates.ts';
+import { coversDot, type Dot, type VersionVector } from '../../../model/causal/version-vector.ts';
+import { chunkKind, decodeChunk } from '../../../model/collections/crates.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
 
 interface Opened {
@@ -34,9 +34,9 @@ export class OpenedFills {
 
   /** Decodes a chunk into its snapshot, yielding periodically. */
   *open(fill: Dot, crate: Buffer): Generator<void> {
-    const { elements } = this.#find(fill) ?? this.#begin(fill, kindOf(crate));
+    const { elements } = this.#find(fill) ?? this.#begin(fill, chunkKind(crate));
     let count = 0;
-    for (const { name, value } of elementsIn(crate)) {
+    for (const { name, value } of decodeChunk(crate)) {
       elements.add(name, value);
       count += 1;
       if (count % stepElements === 0) yield;
@@ -63,7 +63,7 @@ export class OpenedFills {
     const opened = this.#opened.filter((one) => one.kind === kind);
     const newest = opened.at(-1);
     if (newest === undefined) return false;
-    for (const { fill, elements } of opened) if (covered(seen, fill)) elements.delete(name);
+    for (const { fill, elements } of opened) if (coversDot(seen, fill)) elements.delete(name);
     if (shown === undefined) return true;
     const isLater = ({ fill, elements }: Opened): boolean =>
       fill.stamp > shown.order && elements.has(name);

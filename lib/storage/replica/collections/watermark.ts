@@ -12,14 +12,14 @@
  * (rule: actor lifetime). It is reset when a remote write arrives.
  */
 
-import type { Stamp } from '../../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
 import type { Actor, Dot } from '../../../model/causal/version-vector.ts';
 
 export interface Watermark {
   readonly actor: Actor;
   /** No element written by `actor` at or before this timestamp is still live. */
-  readonly gone: Stamp;
-  readonly mark: Stamp;
+  readonly gone: Timestamp;
+  readonly mark: Timestamp;
   /** Number of elements that were live at the mark and are still unchanged. */
   readonly left: number;
   /** Numbers of removed elements whose rows are not purged yet, before and after the mark. */

@@ -3,7 +3,7 @@
  * Merkle trees implement it from a higher layer (replication/antientropy/hash-trees.ts).
  */
 import type { Hash64 } from '../../../base/keyed-hash.ts';
-import type { Stamp } from '../../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
 
 /** A record's position in the hash space. */
 export interface Hashed {
@@ -21,7 +21,7 @@ export interface RecordFollower {
     key: Buffer,
     before: Buffer | undefined,
     row: Buffer | undefined,
-    flushStamp: Stamp,
+    flushStamp: Timestamp,
   ): void;
   /** Called with the hash delta once the change is committed. */
   committed(place: Hashed, change: Hash64): void;
@@ -32,6 +32,6 @@ export interface RecordFollower {
   /** Called in the tick in which the recount takes its snapshot, while no batch is in flight. */
   beginCensus(): void;
   /** Called for each intact row in the recount's snapshot. */
-  found(place: Hashed, key: Buffer, row: Buffer, flushStamp: Stamp): void;
+  found(place: Hashed, key: Buffer, row: Buffer, flushStamp: Timestamp): void;
   endCensus(): void;
 }
