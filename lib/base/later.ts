@@ -82,7 +82,7 @@ export function awaitAll<T>(
     remaining -= 1;
     if (remaining === 0) done.resolve();
   };
-  const reject = (error: unknown): void => done.fail(error);
+  const reject = (error: unknown): void => done.reject(error);
   if (remaining === 0) done.resolve();
   for (const item of items) runWithCallbacks(() => start(item), onItemDone, reject);
   return done;
@@ -188,7 +188,7 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
     return this as Deferred<unknown> as Deferred<U | E>;
   }
 
-  fail(error: unknown): void {
+  reject(error: unknown): void {
     if (!this.pending) return;
     if (this.#errorCallback) {
       this.#state = 'pending';
@@ -245,7 +245,7 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
     runWithCallbacks(
       start,
       (value) => this.resolve(value),
-      (error) => this.fail(error),
+      (error) => this.reject(error),
     );
   }
 
@@ -267,7 +267,7 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
       | undefined;
     this.#clearCallbacks();
     if (callback) this.#runCallback(callback, error);
-    else this.fail(error);
+    else this.reject(error);
   }
 
   #clearCallbacks(): void {
@@ -281,7 +281,7 @@ export class Deferred<T> implements PromiseLike<T>, Listener<never> {
       if (isPromise(next)) addListener(next, this as Listener<unknown>);
       else this.resolve(next);
     } catch (error) {
-      this.fail(error);
+      this.reject(error);
     }
   }
 }

@@ -23,7 +23,7 @@ describe('MaybePromise and Deferred', () => {
     const both = awaitAll([undefined, ...cells.slice(0, 2)], (cell) => cell);
     const all = awaitAll(cells, (cell) => cell);
     cells[0]?.resolve();
-    cells[2]?.fail(new Error('the third'));
+    cells[2]?.reject(new Error('the third'));
     expect(() => all.unwrapped).to.throw('the third');
     expect(both.pending).to.equal(true);
     cells[1]?.resolve();
@@ -67,7 +67,7 @@ describe('MaybePromise and Deferred', () => {
     cell.resolve(5);
     expect(heard).to.deep.equal(['callback 5', 'object 5']);
     const failed = new Deferred<number>();
-    failed.fail('late');
+    failed.reject('late');
     addListener(failed, listener);
     expect(heard.at(-1)).to.equal('object: late');
     addListener(Promise.resolve(7), listener);
@@ -80,10 +80,10 @@ describe('MaybePromise and Deferred', () => {
     const settled = new Deferred<number>();
     settled.resolve(1);
     settled.resolve(2);
-    settled.fail(new Error('too late'));
+    settled.reject(new Error('too late'));
     expect(await settled).to.equal(1);
     const failed = new Deferred<number>();
-    failed.fail(new Error('first'));
+    failed.reject(new Error('first'));
     failed.resolve(1);
     expect(await failed.then(undefined, String)).to.equal('Error: first');
   });
@@ -110,7 +110,7 @@ describe('MaybePromise and Deferred', () => {
   it('propagates a rejection to the first error handler in the chain', async () => {
     const cell = new Deferred<number>();
     const end = cell.then((value) => value + 1).then((value) => value + 1);
-    cell.fail(new Error('lost'));
+    cell.reject(new Error('lost'));
     let caught: unknown;
     try {
       await end;
@@ -135,8 +135,8 @@ describe('MaybePromise and Deferred', () => {
     }
     expect(heard).to.deep.equal([]);
     cells[0].confirm();
-    cells[0].fail('too late');
-    cells[1].fail('lost');
+    cells[0].reject('too late');
+    cells[1].reject('lost');
     cells[1].confirm();
     expect(heard).to.deep.equal([1, 'failed: lost']);
   });
@@ -151,7 +151,7 @@ describe('MaybePromise and Deferred', () => {
         expect: () => cell.expect('value'),
         confirm: () => cell.confirm(),
         settle: () => cell.resolve('value'),
-        fail: () => cell.fail('error'),
+        fail: () => cell.reject('error'),
         shape: () => (formed = formed[shapes]((value) => `(${value})`)),
         'shape with an error': () =>
           (formed = formed[shapes](

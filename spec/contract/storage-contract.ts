@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { StoreError } from '../../lib/base/errors.ts';
 import type { System } from '../../lib/base/runtime/ports.ts';
-import type { Cursor, Put, RowChange, Storage } from '../../lib/storage/engine/storage.ts';
+import type { Cursor, RowChange, Storage, StorageEntry } from '../../lib/storage/engine/storage.ts';
 import { SimFiles } from '../sim/sim-files.ts';
 
 export interface StorageRig {
@@ -39,11 +39,11 @@ export async function codeOf(work: () => PromiseLike<unknown> | unknown): Promis
   return failure instanceof StoreError ? failure.code : String(failure);
 }
 
-const text = (entries: readonly Put[]): string =>
+const text = (entries: readonly StorageEntry[]): string =>
   entries.map(({ key, value }) => `${key.toString('latin1')}=${value}`).join(' ');
 
 async function all(cursor: Cursor, count = 2): Promise<string> {
-  const entries: Put[] = [];
+  const entries: StorageEntry[] = [];
   for (;;) {
     const page = await cursor.next(count);
     if (page.length === 0) break;
@@ -214,7 +214,7 @@ export function storageContract(name: string, make: () => Promise<StorageRig>): 
       await rig.run(files.rename('new', 'old'));
       const pieces: string[] = [];
       const read = async (): Promise<void> => {
-        for await (const piece of files.pieces('old', 3)) pieces.push(piece.toString());
+        for await (const piece of files.readChunks('old', 3)) pieces.push(piece.toString());
       };
       await rig.run(read());
       expect(pieces).to.deep.equal(['new', 'er']);

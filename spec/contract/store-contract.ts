@@ -2,21 +2,21 @@
 import { expect } from 'chai';
 import { andThen, type Deferred } from '../../lib/base/later.ts';
 import type { System } from '../../lib/base/runtime/ports.ts';
-import type { Change } from '../../lib/storage/engine/batch-row.ts';
-import { agendaKey, dataKey, metaKey } from '../../lib/storage/engine/keys.ts';
-import { bodyEnd, bodyStart, sealRow } from '../../lib/storage/engine/row.ts';
+import type { StoreChange } from '../../lib/storage/engine/batch-row.ts';
+import { cleanupIndexKey, dataKey, nodeMetadataKey } from '../../lib/storage/engine/keys.ts';
+import { buildChecksummedRow, rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/row.ts';
 import { Store, type StoreOptions } from '../../lib/storage/engine/store.ts';
 import { codeOf, type StorageRig } from './storage-contract.ts';
 
 export const storeOptions: StoreOptions = {
   appendfsync: 'everysec',
   ballastBytes: 64 * 1024,
-  lastStamp: () => 0,
+  lastTimestamp: () => 0,
   background: { slice: () => Promise.resolve() },
   /** The first byte of each value selects the counter to increment. */
-  census: async () => ({
-    take: (_key, row, count, isSound) => {
-      if (isSound) count(row[bodyStart] ?? 0, 1);
+  startRecount: async () => ({
+    visit: (_key, row, count, isSound) => {
+      if (isSound) count(row[rowBodyStart] ?? 0, 1);
     },
     end: () => undefined,
   }),
@@ -30,7 +30,7 @@ export function keyOf(name: string): Buffer {
 
 export function sealed(key: Buffer, value: string, { hashes }: System): Buffer {
   const body = Buffer.from(value);
-  return sealRow(key, body.length, (target, at) => target.set(body, at), hashes.crc32);
+  return buildChecksummedRow(key, body.length, (target, at) => target.set(body, at), hashes.crc32);
 }
 
 /** Writes values by name and tracks the previous row that each write replaces. */
@@ -45,7 +45,7 @@ export class Writer {
     this.rows = new Map(rows);
   }
 
-  change(name: string, value: string | undefined): Change {
+  change(name: string, value: string | undefined): StoreChange {
     const key = keyOf(name);
     const previous = this.rows.get(name);
     const row = value === undefined ? undefined : sealed(key, value, this.#system);
@@ -60,7 +60,7 @@ export class Writer {
 }
 
 export function textOf(row: Buffer | undefined): string | undefined {
-  return row?.toString('utf8', bodyStart, bodyEnd(row));
+  return row?.toString('utf8', rowBodyStart, rowBodyEnd(row));
 }
 
 export function storeContract(name: string, make: () => Promise<StorageRig>): void {
@@ -79,7 +79,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       writer = new Writer(store, rig.system, writer?.rows);
       return store;
     };
-    const restart = async (stop?: { epoch: number; lastStamp: number }) => {
+    const restart = async (stop?: { epoch: number; lastTimestamp: number }) => {
       await rig.run(store.close(stop));
       return rig.run(start().open());
     };
@@ -108,7 +108,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
         marker: undefined,
       });
       expect(store.state).to.equal('checking');
-      expect(await rig.run(store.verified)).to.deep.equal({ sound: true });
+      expect(await rig.run(store.verified)).to.deep.equal({ intact: true });
       expect(store.state).to.equal('ok');
     });
 
@@ -186,11 +186,11 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
         ],
       );
       await rig.run(store.sync());
-      expect([store.tally(3), store.tally(9), store.tally(1)]).to.deep.equal([1, 2, 0]);
+      expect([store.counter(3), store.counter(9), store.counter(1)]).to.deep.equal([1, 2, 0]);
       await rig.run(store.close());
       start();
       await rig.run(store.open());
-      expect([store.tally(3), store.tally(9)]).to.deep.equal([1, 2]);
+      expect([store.counter(3), store.counter(9)]).to.deep.equal([1, 2]);
     });
 
     it('corrects counters during the background scan without reporting data loss', async () => {
@@ -199,9 +199,9 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
         store.write([writer.change('k', 'Av'), writer.change('l', 'Bv')], [{ index: 65, add: 7 }]),
       );
       await restart();
-      expect(await rig.run(store.verified)).to.deep.equal({ sound: true });
+      expect(await rig.run(store.verified)).to.deep.equal({ intact: true });
       await rig.run(store.sync());
-      expect([store.tally(65), store.tally(66)]).to.deep.equal([1, 1]);
+      expect([store.counter(65), store.counter(66)]).to.deep.equal([1, 1]);
       expect(store.lostRecords).to.equal(0);
     });
 
@@ -214,10 +214,10 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
         counted = resolve;
       });
       start({
-        census: async () => ({
-          take: (_key, row, count) => {
+        startRecount: async () => ({
+          visit: (_key, row, count) => {
             counted();
-            count(row[bodyStart] ?? 0, 1);
+            count(row[rowBodyStart] ?? 0, 1);
           },
           end: () => undefined,
         }),
@@ -227,7 +227,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       await rig.run(store.write([], [{ index: 65, reset: true }]));
       await rig.run(store.verified);
       await rig.run(store.sync());
-      expect(store.tally(65)).to.equal(0);
+      expect(store.counter(65)).to.equal(0);
     });
 
     it('continues batch numbering and passes verification across restarts', async () => {
@@ -237,12 +237,12 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
         writer.write(`k${round}`, undefined);
         store.write([
           {
-            key: metaKey('fact'),
-            row: sealed(metaKey('fact'), 'x', rig.system),
+            key: nodeMetadataKey('fact'),
+            row: sealed(nodeMetadataKey('fact'), 'x', rig.system),
             previous: undefined,
           },
           {
-            key: agendaKey('expires', round, keyOf('k')),
+            key: cleanupIndexKey('expires', round, keyOf('k')),
             row: Buffer.alloc(0),
             previous: undefined,
           },
@@ -253,7 +253,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
         expect(report).to.include({ created: false, lost: 0 });
         expect(report.lastBatch).to.be.at.least(lastBatch);
         expect(report.problems).to.deep.equal([]);
-        expect(await rig.run(store.verified)).to.deep.equal({ sound: true });
+        expect(await rig.run(store.verified)).to.deep.equal({ intact: true });
       }
       expect(store.records).to.equal(19);
     });
@@ -262,11 +262,11 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
       await rig.run(store.open());
       await rig.run(writer.write('k', 'v'));
       const nonce = store.bootNonce;
-      const report = await restart({ epoch: 77, lastStamp: 2 ** 50 + 1 });
+      const report = await restart({ epoch: 77, lastTimestamp: 2 ** 50 + 1 });
       expect(report.marker).to.deep.equal({
         epoch: 77,
         lastBatch: report.lastBatch,
-        lastStamp: 2 ** 50 + 1,
+        lastTimestamp: 2 ** 50 + 1,
         bootNonce: nonce,
       });
       // Let the abandoned store finish its writes first, or it would reopen the storage.
@@ -278,7 +278,7 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
 
     it('persists a clock ceiling above every issued timestamp', async () => {
       let lastStamp = 0;
-      start({ lastStamp: () => lastStamp });
+      start({ lastTimestamp: () => lastStamp });
       await rig.run(store.open());
       for (const stamp of [1000 * 4096, 100_000 * 4096, 100_001 * 4096]) {
         lastStamp = stamp;

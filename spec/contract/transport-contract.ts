@@ -178,7 +178,7 @@ class HandMade {
         }
       },
       onClose: (reason) => {
-        this.ready.fail(new Error(reason));
+        this.ready.reject(new Error(reason));
         this.closed.resolve(reason);
       },
     });
@@ -326,7 +326,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const [a, b] = await pair();
       const failing = (error: Error): Deferred<Buffer> => {
         const answer = new Deferred<Buffer>();
-        answer.fail(error);
+        answer.reject(error);
         return answer;
       };
       b.transport.handle(2, () => {

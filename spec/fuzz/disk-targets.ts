@@ -7,20 +7,20 @@ import {
 } from '../../lib/cluster/membership/identity.ts';
 import { decodeBatchRow, encodeBatchRow } from '../../lib/storage/engine/batch-row.ts';
 import {
-  agendaKey,
   batchKey,
+  cleanupIndexKey,
   dataKey,
   hintKey,
-  parseAgendaKey,
+  parseCleanupIndexKey,
   parseDataKey,
   parseHintKey,
 } from '../../lib/storage/engine/keys.ts';
-import { isSound } from '../../lib/storage/engine/row.ts';
-import { FlushStamps } from '../../lib/storage/records/flush-stamps.ts';
+import { isRowIntact } from '../../lib/storage/engine/row.ts';
+import { FlushTimestamps } from '../../lib/storage/records/flush-stamps.ts';
 import {
-  readStored,
+  decodeRecordRow,
+  encodeRecordRow,
   type StoredRecord,
-  sealStored,
 } from '../../lib/storage/records/stored-record.ts';
 import { memberId } from '../model/ring/arbitraries.ts';
 import { hashes, many, placeOf, records, ringKey } from './samples.ts';
@@ -33,9 +33,9 @@ const keyErrors = [StoreError];
 
 const stored = records.map(
   (record, index): StoredRecord => ({
-    standing: 'live',
-    agendaAtMs: 0,
-    mine: { epoch: 5, actors: many(index % 3, (actor) => actor + 1) },
+    state: 'live',
+    dueAtMs: 0,
+    localActors: { epoch: 5, actors: many(index % 3, (actor) => actor + 1) },
     record,
   }),
 );
@@ -45,15 +45,15 @@ const batch = { number: 9, first: 2, count: -3, low: 4, high: 5, ceiling: 6 };
 export const diskTargets: readonly Target[] = [
   sealed(
     'record row',
-    stored.map((one) => sealStored(storageKey, one, crc32)),
-    (row) => (isSound(storageKey, row, crc32) ? readStored(row) : undefined),
+    stored.map((one) => encodeRecordRow(storageKey, one, crc32)),
+    (row) => (isRowIntact(storageKey, row, crc32) ? decodeRecordRow(row) : undefined),
     [StoreError],
   ),
   sealed(
     'batch row',
     [0, 1, 40].map((count) => {
-      const tallies = new Map(many(count, (index) => [index, index + 1]));
-      return encodeBatchRow(batchKey(9), { ...batch, tallies }, crc32);
+      const counters = new Map(many(count, (index) => [index, index + 1]));
+      return encodeBatchRow(batchKey(9), { ...batch, counters }, crc32);
     }),
     (row) => decodeBatchRow(batchKey(9), row, crc32),
     [StoreError],
@@ -72,15 +72,15 @@ export const diskTargets: readonly Target[] = [
   }),
   codec('agenda key', {
     values: [{ atMs: 2 ** 40, dataKey: storageKey }],
-    write: (key) => agendaKey('expires', key.atMs, key.dataKey),
-    read: parseAgendaKey,
+    write: (key) => cleanupIndexKey('expires', key.atMs, key.dataKey),
+    read: parseCleanupIndexKey,
     errors: keyErrors,
   }),
   codec('flush stamps', {
-    values: [FlushStamps.none(16), new FlushStamps([1, 2 ** 52])],
+    values: [FlushTimestamps.none(16), new FlushTimestamps([1, 2 ** 52])],
     write: (stamps) => stamps.encode(),
-    read: FlushStamps.decode,
-    sized: (count) => new FlushStamps(many(count, (index) => index)),
+    read: FlushTimestamps.decode,
+    sized: (count) => new FlushTimestamps(many(count, (index) => index)),
   }),
   codec('identity', {
     values: ['', 'carts'].map((clusterName) => ({

@@ -40,7 +40,7 @@ export async function judgeNode(seed: number): Promise<Failure | undefined> {
   const { handlers, parts } = world.node('a');
   // Ignore flushes. A node trusts a far-future flush timestamp, which would hide all writes and
   // exhaust the clock.
-  parts.replica.hearFlush = () => undefined;
+  parts.replica.observeFlush = () => undefined;
   for (let left = requestsPerNode; left > 0; left -= 1) {
     const [kind, name] = random.pick(bodies);
     const target = peerTargets.find((one) => one.name === name);

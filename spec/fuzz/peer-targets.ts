@@ -87,7 +87,7 @@ import {
   encodePage,
   encodeTransfer,
 } from '../../lib/replication/handoff/transfer-messages.ts';
-import { FlushStamps } from '../../lib/storage/records/flush-stamps.ts';
+import { FlushTimestamps } from '../../lib/storage/records/flush-stamps.ts';
 import type { Replica } from '../../lib/storage/replica/replica.ts';
 import { clock, many, placeOf, recordOf, records, updates, vectorOf, vectors } from './samples.ts';
 import { codec, type Streamed, streamOf, type Target } from './target.ts';
@@ -168,7 +168,7 @@ function scannedOf(count: number) {
 }
 
 /** A stub replica, so that decoding a ping has no side effects. */
-const replica = { flushed: FlushStamps.none(16), hearFlush: () => undefined };
+const replica = { flushed: FlushTimestamps.none(16), observeFlush: () => undefined };
 const pings = new Pings(replica as unknown as Replica, new RingClock(clock), {
   bootNonce: 5,
   databases: { current: 16, raiseTo: () => undefined },

@@ -9,16 +9,16 @@ import type { VersionVector } from '../../lib/model/causal/version-vector.ts';
 import { createInitialLayout } from '../../lib/model/ring/claim.ts';
 import type { Layout } from '../../lib/model/ring/layout.ts';
 import type { Update } from '../../lib/model/strings/update.ts';
-import { Locator, type Place } from '../../lib/storage/records/place.ts';
+import { KeyLocator, type RecordKey } from '../../lib/storage/records/place.ts';
 import { anyRecord, anyVector } from '../model/causal/arbitraries.ts';
 import { alike, memberId } from '../model/ring/arbitraries.ts';
 import { silentLog } from '../support/logs.ts';
 
 export const { clock, hashes } = createRealSystem(silentLog);
 export const ringKey = Buffer.alloc(32, 7);
-const locator = new Locator(ringKey);
+const locator = new KeyLocator(ringKey);
 
-export function placeOf(index: number): Place {
+export function placeOf(index: number): RecordKey {
   return locator.locate(index % 3, Buffer.from(`cart:${index}`));
 }
 

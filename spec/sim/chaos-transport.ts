@@ -75,7 +75,7 @@ export class ChaosTransport implements Transport {
 
   /** Fails all pending requests, as the real transport does when it stops. */
   stop(): Promise<void> {
-    for (const answer of this.#expected) answer.fail(new PeerError('lost'));
+    for (const answer of this.#expected) answer.reject(new PeerError('lost'));
     return this.#inner.stop();
   }
 
@@ -171,7 +171,7 @@ export class ChaosTransport implements Transport {
     if (random.chance(chaos.lose)) this.#expire(answer, timeoutMs);
     else if (random.chance(chaos.loseAnswer)) {
       const lost = this.#inner.call(peer, kind, body, timeoutMs);
-      const breaks = (): void => answer.fail(new PeerError('lost'));
+      const breaks = (): void => answer.reject(new PeerError('lost'));
       // Fail early, like a broken connection, so that the sender has time to retry.
       if (forwards.has(kind) && random.chance(0.5)) lost.listen(breaks, breaks);
       this.#expire(answer, timeoutMs);
@@ -196,7 +196,7 @@ export class ChaosTransport implements Transport {
     this.#expected.add(answer);
     this.#timers.after(Math.min(timeoutMs, noticedMs), () => {
       this.#expected.delete(answer);
-      answer.fail(new PeerError('timeout'));
+      answer.reject(new PeerError('timeout'));
     });
   }
 }
@@ -204,6 +204,6 @@ export class ChaosTransport implements Transport {
 function follow(from: Deferred<Buffer>, to: Deferred<Buffer>): void {
   from.listen(
     (body) => to.resolve(body),
-    (error) => to.fail(error),
+    (error) => to.reject(error),
   );
 }

@@ -1,6 +1,6 @@
 /** Collections that outgrow `cache-bytes` together, on a single node and on a ring. */
 import { expect } from 'chai';
-import { CollectionReading } from '../../lib/storage/replica/collections/collection-reading.ts';
+import { CollectionLoader } from '../../lib/storage/replica/collections/collection-reading.ts';
 import { SeededRandom } from './seeded-random.ts';
 import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
@@ -107,21 +107,21 @@ function randomRequests(random: SeededRandom, n: number): readonly Request[] {
 
 for (const nodes of [1, 3]) {
   describe(`the collection cache with ${nodes} node(s)`, () => {
-    const { read } = CollectionReading.prototype;
+    const { read } = CollectionLoader.prototype;
     let ring: SimRing;
     let loads: number;
 
     beforeEach(async () => {
       ring = await new SimRing(1, { nodes }).found();
       loads = 0;
-      CollectionReading.prototype.read = function (pending) {
+      CollectionLoader.prototype.read = function (pending) {
         loads += 1;
         return read.call(this, pending);
       };
     });
 
     afterEach(() => {
-      CollectionReading.prototype.read = read;
+      CollectionLoader.prototype.read = read;
     });
 
     for (const [name, { add, count }] of Object.entries(types)) {

@@ -59,8 +59,8 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/replica/row-changes.ts',
-        find: 'this.#issuers = { actors, clock };',
-        replace: 'this.#issuers = { actors: new ElementActors(actors), clock };',
+        find: 'this.#dotSource = { actors, clock };',
+        replace: 'this.#dotSource = { actors: new ElementActorAllocator(actors), clock };',
       },
     ],
   },
@@ -97,8 +97,8 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/replica/dead-elements.ts',
-        find: "if (head.isElement || !this.#replica.rows.mayHoldElements(head)) return 'empty';",
-        replace: "if (head !== undefined) return 'empty';",
+        find: "if (meta.isElement || !this.#replica.rows.mayHoldElements(meta)) return 'empty';",
+        replace: "if (meta !== undefined) return 'empty';",
       },
     ],
   },
@@ -122,8 +122,8 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/records/actor-rule.ts',
-        find: '    return { actor: this.#actors.epoch, mine: noActors };',
-        replace: '    return { actor: 7, mine: noActors };',
+        find: '    return { actor: this.#actors.epoch, localActors: noActors };',
+        replace: '    return { actor: 7, localActors: noActors };',
       },
     ],
   },
@@ -139,8 +139,8 @@ export const collectionMutants: readonly Mutant[] = [
       },
       {
         file: 'lib/storage/replica/replica.ts',
-        find: 'damaged: () => this.actors.renew(),',
-        replace: 'damaged: () => undefined,',
+        find: 'onCorruption: () => this.actors.renew(),',
+        replace: 'onCorruption: () => undefined,',
       },
     ],
   },
@@ -187,7 +187,7 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/records/record-hash.ts',
-        find: 'if (!isCrate(storageKey)) return 0;',
+        find: 'if (!isChunkKey(storageKey)) return 0;',
         replace: 'if (at > 0) return 0;',
       },
     ],

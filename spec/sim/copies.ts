@@ -39,7 +39,7 @@ export class Copies {
   rowsWith(node: number, key: string, write: KnownWrite): string[] {
     return this.#rowsOf(node, key).filter((name) => {
       const stored = this.#storedIn(node, name);
-      if (stored === undefined || stored.standing === 'courtesy') return false;
+      if (stored === undefined || stored.state === 'courtesy') return false;
       return coversDot(stored.record.vv, write.dot);
     });
   }

@@ -1,6 +1,6 @@
 /** Recovery from one corrupt row of node metadata or of a function library. */
 import { expect } from 'chai';
-import { bodyStart } from '../../lib/storage/engine/row.ts';
+import { rowBodyStart } from '../../lib/storage/engine/row.ts';
 import { flipRow, lastRowOf, restart, runAll } from './rot.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -66,7 +66,7 @@ describe('a node with one corrupt metadata row', () => {
     const ring = await flushed(1);
     const { disk } = ring.at(0);
     const row = Buffer.from(disk.rows.get('mflush') ?? []);
-    row.writeUInt8(row.readUInt8(bodyStart) ^ 8, bodyStart);
+    row.writeUInt8(row.readUInt8(rowBodyStart) ^ 8, rowBodyStart);
     disk.revert(Buffer.from('mflush'), row);
     // A failed batch triggers a recount scan.
     disk.failBatches = 1;

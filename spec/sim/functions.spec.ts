@@ -1,13 +1,13 @@
 /** Function libraries after a restart of all nodes, and under concurrent loads. */
 import { expect } from 'chai';
-import { families, metaKey } from '../../lib/storage/engine/keys.ts';
+import { keyFamilies, nodeMetadataKey } from '../../lib/storage/engine/keys.ts';
 import { SimRing } from './sim-ring.ts';
 import type { SimStorage } from './sim-storage.ts';
 
 const library = (name: string): string =>
   `#!lua name=${name}\nredis.register_function('${name}', function() return '${name}' end)`;
 
-const isRowOfNames = (key: Buffer): boolean => key.equals(metaKey('libraries'));
+const isRowOfNames = (key: Buffer): boolean => key.equals(nodeMetadataKey('libraries'));
 
 for (const nodes of [1, 3]) {
   describe(`function libraries after all ${nodes} node(s) crash`, () => {
@@ -35,7 +35,7 @@ for (const nodes of [1, 3]) {
       for (const { disk } of ring.machines) {
         const cursor = disk.cursor.bind(disk);
         disk.cursor = (range) => {
-          if (range.from[0] === families.data) cursors += 1;
+          if (range.from[0] === keyFamilies.data) cursors += 1;
           return cursor(range);
         };
       }

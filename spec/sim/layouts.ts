@@ -15,14 +15,14 @@ import {
 } from '../../lib/cluster/membership/ring-rows.ts';
 import { encodeLayout, type Layout } from '../../lib/model/ring/layout.ts';
 import { partitionOf, slotOf } from '../../lib/model/ring/slots.ts';
-import { families, metaKey } from '../../lib/storage/engine/keys.ts';
-import { bodyEnd, bodyStart } from '../../lib/storage/engine/row.ts';
+import { keyFamilies, nodeMetadataKey } from '../../lib/storage/engine/keys.ts';
+import { rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/row.ts';
 import type { RowChange } from '../../lib/storage/engine/storage.ts';
 import type { SimRing } from './sim-ring.ts';
 
-const ringRows: readonly string[] = ringNames.map((name) => mapKey(metaKey(name)));
-const nodeRow = mapKey(metaKey('node'));
-const ballotName = mapKey(metaKey('ballot'));
+const ringRows: readonly string[] = ringNames.map((name) => mapKey(nodeMetadataKey(name)));
+const nodeRow = mapKey(nodeMetadataKey('node'));
+const ballotName = mapKey(nodeMetadataKey('ballot'));
 
 interface Adopted {
   readonly layout: Layout;
@@ -71,7 +71,7 @@ export class Layouts {
   /** Inspects a batch that a member, or a clone of one, is about to write. */
   note(host: string, changes: readonly RowChange[]): void {
     for (const { key, row } of changes) {
-      if (row === undefined || key[0] !== families.meta) continue;
+      if (row === undefined || key[0] !== keyFamilies.meta) continue;
       const name = mapKey(key);
       if (name === ballotName) this.#noteBallot(row);
       if (!ringRows.includes(name)) continue;
@@ -216,7 +216,7 @@ export class Layouts {
   }
 
   #noteBallot(row: Buffer): void {
-    const { promised } = decodeState(row.subarray(bodyStart, bodyEnd(row)));
+    const { promised } = decodeState(row.subarray(rowBodyStart, rowBodyEnd(row)));
     if (promised.round > 1) this.#options.mark('a ballot in several rounds');
   }
 
@@ -262,9 +262,9 @@ function remembered<T>(known: WeakMap<Buffer, T>, row: Buffer, read: (row: Buffe
 }
 
 function idIn(row: Buffer): string {
-  return row.subarray(bodyStart + 1, bodyEnd(row)).toString('hex');
+  return row.subarray(rowBodyStart + 1, rowBodyEnd(row)).toString('hex');
 }
 
 function tableIn(row: Buffer): Generation {
-  return decodeGeneration(row.subarray(bodyStart, bodyEnd(row)));
+  return decodeGeneration(row.subarray(rowBodyStart, rowBodyEnd(row)));
 }

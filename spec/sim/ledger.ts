@@ -26,11 +26,11 @@ import {
   withDot,
 } from '../../lib/model/causal/version-vector.ts';
 import { decodeBatchRow } from '../../lib/storage/engine/batch-row.ts';
-import { families, metaKey, parseDataKey } from '../../lib/storage/engine/keys.ts';
-import { bodyEnd, bodyStart, isSound } from '../../lib/storage/engine/row.ts';
+import { keyFamilies, nodeMetadataKey, parseDataKey } from '../../lib/storage/engine/keys.ts';
+import { isRowIntact, rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/row.ts';
 import type { RowChange } from '../../lib/storage/engine/storage.ts';
-import { FlushStamps, flushMetaName } from '../../lib/storage/records/flush-stamps.ts';
-import { readStored, type StoredRecord } from '../../lib/storage/records/stored-record.ts';
+import { FlushTimestamps, flushMetaName } from '../../lib/storage/records/flush-stamps.ts';
+import { decodeRecordRow, type StoredRecord } from '../../lib/storage/records/stored-record.ts';
 import { contentOf, dotName, KeyHistory, type KnownWrite } from './dots.ts';
 import type { SimStorage } from './sim-storage.ts';
 
@@ -47,7 +47,7 @@ export interface Issued {
 
 const hintTargetBytes = 20;
 const none: ReadonlySet<string> = new Set();
-const flushName = mapKey(metaKey(flushMetaName));
+const flushName = mapKey(nodeMetadataKey(flushMetaName));
 
 export interface WatchedMachine {
   readonly host: string;
@@ -171,8 +171,8 @@ export class Ledger {
 
   /** Decodes a row. Returns undefined if it is missing or corrupt. */
   decode(name: string, row: Buffer | undefined): StoredRecord | undefined {
-    if (row === undefined || !isSound(fromMapKey(name), row, this.#crc32)) return undefined;
-    return readStored(row);
+    if (row === undefined || !isRowIntact(fromMapKey(name), row, this.#crc32)) return undefined;
+    return decodeRecordRow(row);
   }
 
   #batch(watched: Watched, changes: readonly RowChange[]): void {
@@ -181,8 +181,8 @@ export class Ledger {
     watched.stampBefore = watched.lastStamp;
     for (const { key, row } of changes) {
       const family = key[0];
-      if (family === families.meta) this.#flush(mapKey(key), row);
-      if (family !== families.data && family !== families.hint) continue;
+      if (family === keyFamilies.meta) this.#flush(mapKey(key), row);
+      if (family !== keyFamilies.data && family !== keyFamilies.hint) continue;
       const name = mapKey(key);
       const before = newer.has(name) ? newer.get(name) : watched.disk.rows.get(name);
       newer.set(name, row);
@@ -201,7 +201,7 @@ export class Ledger {
 
   #flush(name: string, row: Buffer | undefined): void {
     if (name !== flushName || row === undefined) return;
-    const stamps = FlushStamps.decode(row.subarray(bodyStart, bodyEnd(row)));
+    const stamps = FlushTimestamps.decode(row.subarray(rowBodyStart, rowBodyEnd(row)));
     this.flushedUpTo = Math.max(this.flushedUpTo, stamps.of(0));
   }
 
@@ -237,7 +237,7 @@ export class Ledger {
       // A write from before the last reopen may have been lost here and restored by a peer. It is
       // then already known from that peer's disk, and is not a new local write.
       const isMine =
-        after?.mine.actors.includes(sibling.dot.actor) === true &&
+        after?.localActors.actors.includes(sibling.dot.actor) === true &&
         (known === undefined || sibling.dot.stamp > watched.floor);
       if (isMine && !coversDot(old.vv, sibling.dot)) {
         write.host ??= watched.node;
@@ -377,5 +377,5 @@ export function targetOf(hint: string): string {
 
 /** Returns the name of the data row that corresponds to a hint row. */
 function dataName(hint: string): string {
-  return String.fromCharCode(families.data) + hint.slice(1 + hintTargetBytes);
+  return String.fromCharCode(keyFamilies.data) + hint.slice(1 + hintTargetBytes);
 }

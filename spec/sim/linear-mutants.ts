@@ -97,8 +97,8 @@ export const linearMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/replica/draft.ts',
-        find: 'return !this.#isHeld && !this.isChanged;',
-        replace: 'return !this.#isHeld && this.isChanged;',
+        find: 'return !this.#isReplicated && !this.isChanged;',
+        replace: 'return !this.#isReplicated && this.isChanged;',
       },
     ],
   },

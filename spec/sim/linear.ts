@@ -193,7 +193,7 @@ class Link implements Connection {
   send(words: readonly string[]): Deferred<Reply> {
     const answer = new Deferred<Reply>();
     if (this.#isClosed) {
-      answer.fail(closed);
+      answer.reject(closed);
       return answer;
     }
     this.#waiting.add(answer);
@@ -203,7 +203,7 @@ class Link implements Connection {
           this.#waiting.delete(answer);
           answer.resolve(replyOf(reply));
         },
-        (error) => answer.fail(error),
+        (error) => answer.reject(error),
       );
     });
     return answer;
@@ -211,7 +211,7 @@ class Link implements Connection {
 
   close(): void {
     this.#isClosed = true;
-    for (const answer of this.#waiting) answer.fail(closed);
+    for (const answer of this.#waiting) answer.reject(closed);
     this.#waiting.clear();
   }
 }

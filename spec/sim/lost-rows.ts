@@ -2,7 +2,7 @@
  * Deletes or corrupts records on the disk of a stopped node. It picks only records that another
  * node also holds, so the damage stays within what the ring must tolerate.
  */
-import { recordIn } from '../../lib/storage/records/stored-record.ts';
+import { encodedRecordInRow } from '../../lib/storage/records/stored-record.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimRing } from './sim-ring.ts';
 
@@ -14,7 +14,7 @@ export function loseRows(ring: SimRing, node: number, random: SeededRandom): num
     name.startsWith('d') &&
     others.some(({ rows }) => {
       const copy = rows.get(name);
-      return copy !== undefined && recordIn(copy).equals(recordIn(row));
+      return copy !== undefined && encodedRecordInRow(copy).equals(encodedRecordInRow(row));
     });
   const share = random.pick([0.2, 0.5, 1]);
   const lost = [...disk.rows].filter(isSpare).filter(() => random.chance(share));

@@ -67,8 +67,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/records/flush-stamps.ts',
-        find: 'Math.max(this.#stamps.length, other.#stamps.length)',
-        replace: 'this.#stamps.length',
+        find: 'Math.max(this.#timestamps.length, other.#timestamps.length)',
+        replace: 'this.#timestamps.length',
       },
     ],
   },
@@ -80,8 +80,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/records/actor-rule.ts',
-        find: '    this.#random = random;\n    this.#newest = this.#draw();',
-        replace: '    this.#random = random;\n    this.#newest = 1;',
+        find: '    this.#random = random;\n    this.#current = this.#randomEpoch();',
+        replace: '    this.#random = random;\n    this.#current = 1;',
       },
     ],
   },
@@ -93,7 +93,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/engine/first-open.ts',
-        find: '    await removeMarker(files);\n',
+        find: '    await removeShutdownMarker(files);\n',
         replace: '',
       },
       {
@@ -115,8 +115,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/records/actor-rule.ts',
-        find: '    const actor = actorFor(stamp, known.epoch);',
-        replace: '    const actor = this.#newest;',
+        find: '    const actor = deriveActorId(timestamp, known.epoch);',
+        replace: '    const actor = this.#current;',
       },
     ],
   },
@@ -132,7 +132,7 @@ export const mutants: readonly Mutant[] = [
       },
       {
         file: 'lib/storage/replica/rows/rows.ts',
-        find: 'return isPromise(fetched) ? this.#queue.run(place.id, () => fetched) : fetched;',
+        find: 'return isPromise(fetched) ? this.#queue.run(recordKey.id, () => fetched) : fetched;',
         replace: 'return fetched;',
       },
     ],
@@ -338,9 +338,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/engine/store.ts',
-        find:
-          '    await this.#storage.close();\n' +
-          '    const { dropped } = await this.#openStorage(purpose);\n',
+        find: '    await this.#storage.close();\n    const { dropped } = await this.#openStorage(mode);\n',
         replace: '    const dropped: string[] = [];\n',
       },
     ],
@@ -417,10 +415,9 @@ export const mutants: readonly Mutant[] = [
       },
       {
         file: 'lib/storage/replica/upkeep.ts',
-        find: '    return this.drop(place, (held) => held.equals(row));',
+        find: '    return this.drop(recordKey, (current) => current.equals(row));',
         replace:
-          '    left.set(place.id, readMine(row));\n' +
-          '    return this.drop(place, (held) => held.equals(row));',
+          '    left.set(recordKey.id, readMine(row));\n    return this.drop(recordKey, (current) => current.equals(row));',
       },
       {
         file: 'lib/storage/replica/upkeep.ts',
@@ -429,20 +426,19 @@ export const mutants: readonly Mutant[] = [
       },
       {
         file: 'lib/storage/replica/upkeep.ts',
-        find: 'import type { RowChanges }',
-        replace: 'import { left, type RowChanges }',
+        find: 'import type { RecordWriter }',
+        replace: 'import { left, type RecordWriter }',
       },
       {
         file: 'lib/storage/replica/row-changes.ts',
-        find: 'export interface RowChangesOptions {',
-        replace: 'export const left = new Map();\n\nexport interface RowChangesOptions {',
+        find: 'export interface RecordWriterOptions {',
+        replace: 'export const left = new Map();\n\nexport interface RecordWriterOptions {',
       },
       {
         file: 'lib/storage/replica/row-changes.ts',
-        find: '    if (row !== undefined && collectionIn(row) !== 0) {',
+        find: '    if (row !== undefined && storedCollectionKind(row) !== 0) {',
         replace:
-          '    current.left = left.get(place.id);\n' +
-          '    if (row !== undefined && collectionIn(row) !== 0) {',
+          '    current.left = left.get(recordKey.id);\n    if (row !== undefined && storedCollectionKind(row) !== 0) {',
       },
       {
         file: 'lib/storage/records/current.ts',
@@ -451,8 +447,8 @@ export const mutants: readonly Mutant[] = [
       },
       {
         file: 'lib/storage/records/current.ts',
-        find: '  #mine: Mine | undefined;',
-        replace: '  left: Mine | undefined;\n  #mine: Mine | undefined;',
+        find: '  #localActors: LocalActors | undefined;',
+        replace: '  left: LocalActors | undefined;\n  #localActors: LocalActors | undefined;',
       },
     ],
   },

@@ -3,7 +3,7 @@
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { isElement } from '../../lib/storage/engine/element-keys.ts';
+import { isElementKey } from '../../lib/storage/engine/element-keys.ts';
 import { parseDataKey } from '../../lib/storage/engine/keys.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { SimNode } from './sim-node.ts';
@@ -249,7 +249,7 @@ describe('a single node', () => {
     const node = await new SimNode(6).start();
     await node.run('SADD', 'set', ...Array.from({ length: 300 }, (_, index) => `m${index}`));
     await node.stop();
-    const flipped = node.disk.flipBit((key) => key[0] === 0x64 && isElement(key));
+    const flipped = node.disk.flipBit((key) => key[0] === 0x64 && isElementKey(key));
     expect(flipped).not.to.equal(undefined);
     await node.start();
     await node.verified();

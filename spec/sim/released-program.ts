@@ -45,7 +45,7 @@ export async function releasedNode(): Promise<Program | undefined> {
         const answer = new Deferred<Reply>();
         reply.then(
           (value: unknown) => answer.resolve(translated(value)),
-          (error: unknown) => answer.fail(error),
+          (error: unknown) => answer.reject(error),
         );
         return answer;
       };

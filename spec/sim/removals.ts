@@ -7,7 +7,7 @@
 import { fromMapKey } from '../../lib/base/bytes.ts';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { siblingKind } from '../../lib/model/causal/record.ts';
-import { sealStored } from '../../lib/storage/records/stored-record.ts';
+import { encodeRecordRow } from '../../lib/storage/records/stored-record.ts';
 import { silentLog } from '../support/logs.ts';
 import type { Clients } from './clients.ts';
 import { askRing, type Hands, poison, type Status } from './people.ts';
@@ -195,12 +195,12 @@ export class Removals {
       expireAtMs: 0,
       bytes: poison,
     };
-    const row = sealStored(
+    const row = encodeRecordRow(
       fromMapKey(name),
       {
-        standing: 'live',
-        agendaAtMs: 0,
-        mine: { epoch: 0, actors: [] },
+        state: 'live',
+        dueAtMs: 0,
+        localActors: { epoch: 0, actors: [] },
         record: { vv: [dot], siblings: [sibling] },
       },
       hashes.crc32,

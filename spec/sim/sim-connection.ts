@@ -82,7 +82,7 @@ export class SimConnection {
     for (let first = this.#places[0]; first?.reply !== undefined; first = this.#places[0]) {
       this.#places.shift();
       if ('value' in first.reply) first.answer.resolve(first.reply.value);
-      else first.answer.fail(first.reply.error);
+      else first.answer.reject(first.reply.error);
     }
     if (this.#held.length > 0) this.#later(() => this.#start());
   }

@@ -4,7 +4,7 @@
  */
 import { ownedCopy } from '../../lib/base/bytes.ts';
 import type { Random } from '../../lib/base/runtime/ports.ts';
-import type { LogFile, SmallFiles } from '../../lib/storage/engine/storage.ts';
+import type { DataFiles, LogFile } from '../../lib/storage/engine/storage.ts';
 
 interface SimFile {
   readonly bytes: Buffer;
@@ -26,7 +26,7 @@ interface SimLog {
   inFlight: Buffer | undefined;
 }
 
-export class SimFiles implements SmallFiles {
+export class SimFiles implements DataFiles {
   readonly #random: Random;
   readonly #disk: SimDisk;
   readonly #files = new Map<string, SimFile>();
@@ -65,7 +65,7 @@ export class SimFiles implements SmallFiles {
     this.#files.set(name, file);
   }
 
-  async *pieces(name: string, bytes: number): AsyncGenerator<Buffer> {
+  async *readChunks(name: string, bytes: number): AsyncGenerator<Buffer> {
     const whole = (await this.read(name)) ?? Buffer.alloc(0);
     for (let at = 0; at < whole.length; at += bytes) yield whole.subarray(at, at + bytes);
   }

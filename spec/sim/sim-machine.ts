@@ -202,7 +202,7 @@ export class SimMachine {
     else {
       reply.then(
         (value) => answer.resolve(kept(value)),
-        (error: unknown) => answer.fail(error),
+        (error: unknown) => answer.reject(error),
       );
     }
     return answer;

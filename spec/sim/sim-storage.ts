@@ -14,12 +14,12 @@ import type { MaybePromise } from '../../lib/base/later.ts';
 import type { Random, Timers } from '../../lib/base/runtime/ports.ts';
 import type {
   Cursor,
-  Engine,
-  OpenNotes,
-  Put,
-  Range,
+  KeyRange,
+  OpenResult,
   RowChange,
   Snapshot,
+  StorageEngine,
+  StorageEntry,
 } from '../../lib/storage/engine/storage.ts';
 import { SimFiles } from './sim-files.ts';
 import { type FrozenMap, SortedMap } from './sorted-map.ts';
@@ -41,7 +41,7 @@ export interface SimStorageOptions {
   readonly delayMaxMs?: number;
 }
 
-export class SimStorage implements Engine {
+export class SimStorage implements StorageEngine {
   readonly files: SimFiles;
   readonly #timers: Timers;
   readonly #random: Random;
@@ -91,7 +91,7 @@ export class SimStorage implements Engine {
     });
   }
 
-  async open(): Promise<OpenNotes> {
+  async open(): Promise<OpenResult> {
     if (this.#isOpen) throw new StoreError('locked');
     this.#isOpen = true;
     await this.#wait();
@@ -181,7 +181,7 @@ export class SimStorage implements Engine {
     this.#mergeOldest();
   }
 
-  cursor(range: Range): Cursor {
+  cursor(range: KeyRange): Cursor {
     this.#assertOpen();
     return this.#cursorOf(this.#view.freeze(), range);
   }
@@ -217,7 +217,7 @@ export class SimStorage implements Engine {
   }
 
   /** Returns the total size of the batches written since the last open. */
-  async historyBytes(): Promise<number> {
+  async manifestBytes(): Promise<number> {
     return this.#historyBytes;
   }
 
@@ -231,7 +231,7 @@ export class SimStorage implements Engine {
     return this.#usedBytes() - this.files.bytes;
   }
 
-  async remainsBytes(): Promise<number> {
+  async orphanedBytes(): Promise<number> {
     return 0;
   }
 
@@ -410,15 +410,15 @@ export class SimStorage implements Engine {
     if (this.#usedBytes() + bytes > this.#budgetBytes) throw new StoreError('full');
   }
 
-  #cursorOf(view: FrozenMap, range: Range): Cursor {
+  #cursorOf(view: FrozenMap, range: KeyRange): Cursor {
     const life = this.#life;
     const names = view.range(mapKey(range.from), mapKey(range.to));
     if (range.reverse === true) names.reverse();
     let at = 0;
-    const next = async (count: number): Promise<readonly Put[]> => {
+    const next = async (count: number): Promise<readonly StorageEntry[]> => {
       await this.#wait();
       this.#assertAlive(life);
-      const page: Put[] = [];
+      const page: StorageEntry[] = [];
       for (; at < names.length && page.length < count; at += 1) {
         const name = names[at] ?? '';
         const key = fromMapKey(name);

@@ -10,10 +10,10 @@ import { HashTrees } from '../../lib/replication/antientropy/hash-trees.ts';
 import { leafCount } from '../../lib/replication/antientropy/leaves.ts';
 import { restoreTrees } from '../../lib/replication/antientropy/saved-trees.ts';
 import { decodeBatchRow } from '../../lib/storage/engine/batch-row.ts';
-import { metaKey } from '../../lib/storage/engine/keys.ts';
-import { bodyEnd, bodyStart } from '../../lib/storage/engine/row.ts';
-import { FlushStamps, flushMetaName } from '../../lib/storage/records/flush-stamps.ts';
-import { placeOfStorageKey } from '../../lib/storage/records/place.ts';
+import { nodeMetadataKey } from '../../lib/storage/engine/keys.ts';
+import { rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/row.ts';
+import { FlushTimestamps, flushMetaName } from '../../lib/storage/records/flush-stamps.ts';
+import { parseRecordKey } from '../../lib/storage/records/place.ts';
 import { silentLog } from '../support/logs.ts';
 import type { Referee } from './running.ts';
 
@@ -26,8 +26,8 @@ export async function checkTrees({ ring, complain, mark }: Referee, node: number
   const { disk, host } = ring.at(node);
   const names = [...disk.rows.keys()];
   const metaOf = (name: string): Buffer | undefined => {
-    const row = disk.rows.get(mapKey(metaKey(name)));
-    return row?.subarray(bodyStart, bodyEnd(row));
+    const row = disk.rows.get(mapKey(nodeMetadataKey(name)));
+    return row?.subarray(rowBodyStart, rowBodyEnd(row));
   };
   const identity = metaOf('identity');
   const last =
@@ -42,10 +42,10 @@ export async function checkTrees({ ring, complain, mark }: Referee, node: number
   const shelf = { files: disk.files, crc32, log: silentLog };
   await ring.time.run(restoreTrees(shelf, saved, sums, true));
   if (!saved.complete) return;
-  const flushed = FlushStamps.decode(metaOf(flushMetaName) ?? Buffer.alloc(0));
-  found.beginCensus();
+  const flushed = FlushTimestamps.decode(metaOf(flushMetaName) ?? Buffer.alloc(0));
+  found.beginRecount();
   for (const name of names.filter((one) => one.startsWith('d'))) {
-    const place = placeOfStorageKey(fromMapKey(name));
+    const place = parseRecordKey(fromMapKey(name));
     found.found(
       place,
       place.storageKey,
@@ -53,7 +53,7 @@ export async function checkTrees({ ring, complain, mark }: Referee, node: number
       flushed.of(place.db),
     );
   }
-  found.endCensus();
+  found.endRecount();
   mark('Merkle trees checked');
   if (!leavesOf(saved).equals(leavesOf(found))) {
     complain('I19', `the Merkle trees of ${host} do not match its records`);

@@ -9,27 +9,20 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/replica/rows/rows.ts',
-        find: 'fail: failed }, changes, tallies);',
-        replace: 'fail: failed }, changes, tallies, true);',
+        find: 'reject: failed }, changes, counters);',
+        replace: 'reject: failed }, changes, counters, true);',
       },
       {
         file: 'lib/storage/engine/store.ts',
-        find: '    this.#commit.writeFor(waiter, this.#reads.corrupt.complete(changes), tallies);',
+        find: '    this.#commit.writeFor(waiter, this.#reads.corrupt.withPreviousRows(changes), counters);',
         replace:
-          '    const all = this.#reads.corrupt.complete(changes);\n' +
-          '    const half = arguments[3] === true ? all.length >> 1 : 0;\n' +
-          '    const nobody = { settle() {}, fail() {} };\n' +
-          '    this.#commit.writeFor(nobody, all.slice(0, half), [], half > 0);\n' +
-          '    this.#commit.writeFor(waiter, all.slice(half), tallies);',
+          '    const all = this.#reads.corrupt.withPreviousRows(changes);\n    const half = arguments[3] === true ? all.length >> 1 : 0;\n    const nobody = { settle() {}, fail() {} };\n    this.#commit.writeFor(nobody, all.slice(0, half), [], half > 0);\n    this.#commit.writeFor(waiter, all.slice(half), counters);',
       },
       {
         file: 'lib/storage/engine/group-commit.ts',
-        find: '    else waiter.fail(this.#refusal);',
+        find: '    else waiter.reject(this.#rejection);',
         replace:
-          '    else waiter.fail(this.#refusal);\n' +
-          '    if (arguments[3] === true) {\n' +
-          '      this.#queue.push(new WriteBatch(this.#system.clock.monotonicMs()));\n' +
-          '    }',
+          '    else waiter.reject(this.#rejection);\n    if (arguments[3] === true) {\n      this.#queue.push(new WriteBatch(this.#system.clock.monotonicMs()));\n    }',
       },
     ],
   },
@@ -68,7 +61,7 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/unit-service.ts',
-        find: '    await this.#parts.replica.drafts.settled(places);\n',
+        find: '    await this.#parts.replica.staging.settled(places);\n',
         replace: '',
       },
     ],
@@ -119,8 +112,8 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/storage/replica/collections/watermark.ts',
-        find: 'gone: isWorthIt ? mark : gone,',
-        replace: 'gone: isWorthIt ? dot.stamp : gone,',
+        find: 'deadUpTo: shouldPurge ? mark : deadUpTo,',
+        replace: 'deadUpTo: shouldPurge ? dot.stamp : deadUpTo,',
       },
     ],
   },

@@ -30,7 +30,7 @@ import {
   decideUpdate,
   readsNothing,
 } from '../../lib/replication/coordinator/common/update-core.ts';
-import { positionStep } from '../../lib/storage/engine/keys.ts';
+import { scanCursorStep } from '../../lib/storage/engine/keys.ts';
 import { noActors } from '../../lib/storage/records/actor-rule.ts';
 import type { StoredKey } from '../../lib/storage/replica/draft.ts';
 
@@ -121,9 +121,9 @@ export class MemoryCoordinator implements Coordinator {
   scan(db: number, cursor: bigint, count: number): MaybePromise<Page> {
     expect(count).to.be.at.most(pageKeysMax);
     const keys = this.#visibleKeys(db);
-    const start = Number(cursor) / positionStep;
+    const start = Number(cursor) / scanCursorStep;
     const end = start + count;
-    const next = end < keys.length ? BigInt(end * positionStep) : 0n;
+    const next = end < keys.length ? BigInt(end * scanCursorStep) : 0n;
     return this.#later(() => ({ cursor: next, keys: keys.slice(start, end) }));
   }
 
@@ -209,7 +209,7 @@ export class MemoryCoordinator implements Coordinator {
       return { actor: this.#actor, stamp: this.#clock.tick(nowMs) };
     };
     const held = { record, vv: record.vv, elements: [], nowMs };
-    return { ...held, mine: noActors, issue, issueFor: issue };
+    return { ...held, localActors: noActors, issue, issueFor: issue };
   }
 
   #store<T>(db: number, key: Buffer, decision: { record?: Record; result: T }): T {
@@ -249,7 +249,7 @@ export class MemoryCoordinator implements Coordinator {
       const value = run();
       setImmediate(() => answer.resolve(value));
     } catch (error) {
-      setImmediate(() => answer.fail(error));
+      setImmediate(() => answer.reject(error));
     }
     return answer;
   }

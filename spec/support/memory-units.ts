@@ -4,11 +4,11 @@ import type { KeysCoordinator } from '../../lib/replication/coordinator/common/c
 import type { Unit, UnitNeeds, Units } from '../../lib/replication/transactions/unit.ts';
 import { UnitRun } from '../../lib/replication/transactions/unit-run.ts';
 import { parseDataKey } from '../../lib/storage/engine/keys.ts';
-import { Locator, type Place } from '../../lib/storage/records/place.ts';
-import { Draft, standIn } from '../../lib/storage/replica/draft.ts';
+import { KeyLocator, type RecordKey } from '../../lib/storage/records/place.ts';
+import { createPlaceholderRecord, StagedRecord } from '../../lib/storage/replica/draft.ts';
 import type { MemoryCoordinator } from './memory-coordinator.ts';
 
-const locator = new Locator(Buffer.alloc(16, 7));
+const locator = new KeyLocator(Buffer.alloc(16, 7));
 
 export class MemoryUnits implements Units {
   /** Keys (latin1) that behave as cache misses: a transaction must load them first. */
@@ -61,7 +61,7 @@ export class MemoryUnits implements Units {
         locator,
         limits: { maxStringBytes: 512 * 1024 * 1024, siblingLimit: 100 },
         nowMs: this.#wallMs(),
-        guess: (place) => standIn(place, this.#wallMs()),
+        guess: (place) => createPlaceholderRecord(place, this.#wallMs()),
         drawStamp: (unit, dbs) => {
           unit.once(() => data.flush(dbs));
           return 0;
@@ -72,11 +72,11 @@ export class MemoryUnits implements Units {
             const { db, key } = keyOf(place);
             const isLoaded = loaded.some(({ id }) => id === place.id);
             if (this.cold.has(key.toString('latin1')) && !isLoaded) return undefined;
-            return new Draft(place, undefined, data.open(db, key));
+            return new StagedRecord(place, undefined, data.open(db, key));
           });
         },
         commit: ({ changed }) => {
-          data.keep(changed.map(({ place, record }) => ({ ...keyOf(place), record })));
+          data.keep(changed.map(({ recordKey, record }) => ({ ...keyOf(recordKey), record })));
           return data.committed();
         },
       },
@@ -86,6 +86,6 @@ export class MemoryUnits implements Units {
   }
 }
 
-function keyOf(place: Place): { readonly db: number; readonly key: Buffer } {
+function keyOf(place: RecordKey): { readonly db: number; readonly key: Buffer } {
   return { db: place.db, key: parseDataKey(place.storageKey).key };
 }

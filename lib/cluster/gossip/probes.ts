@@ -151,7 +151,7 @@ export class Probes {
       },
       (error) => {
         if (error instanceof PeerError && error.code === 'refused') outcome.resolve();
-        else outcome.fail(error);
+        else outcome.reject(error);
       },
     );
     return outcome;

@@ -19,8 +19,8 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { metaKey } from '../../storage/engine/keys.ts';
-import { sealMeta } from '../../storage/engine/meta.ts';
+import { nodeMetadataKey } from '../../storage/engine/keys.ts';
+import { encodeNodeMetadata } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { damaged, readRow } from '../membership/kept-rows.ts';
 
@@ -118,7 +118,7 @@ const rowName = 'capabilities';
  * members advertise their capabilities again.
  */
 export async function readCommon(store: Store): Promise<Abilities> {
-  const found = await readRow(store, metaKey(rowName), (bytes) =>
+  const found = await readRow(store, nodeMetadataKey(rowName), (bytes) =>
     new ByteReader('a capability set', bytes).varint(),
   );
   return found === undefined || found === damaged ? 0 : found;
@@ -126,5 +126,5 @@ export async function readCommon(store: Store): Promise<Abilities> {
 
 export function rememberCommon(store: Store, { hashes }: System, common: Abilities): void {
   const bytes = new ByteWriter(8).varint(common).finish();
-  store.write([sealMeta(rowName, bytes, hashes.crc32)]).listen(noop, noop);
+  store.write([encodeNodeMetadata(rowName, bytes, hashes.crc32)]).listen(noop, noop);
 }

@@ -148,7 +148,7 @@ export class HoldBack {
     }
     if (this.#waiting.length > 0) this.#lookSoon();
     for (const { ticket, turn } of leaving) {
-      if (ticket.sinceMs < lateMs) turn.fail(new NotCoordinator());
+      if (ticket.sinceMs < lateMs) turn.reject(new NotCoordinator());
       else turn.resolve();
     }
   }

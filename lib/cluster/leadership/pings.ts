@@ -27,7 +27,7 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { type ClientEndpoint, readEndpoint } from '../../model/ring/client-endpoint.ts';
-import { databasesMax, type FlushStamps } from '../../storage/records/flush-stamps.ts';
+import { type FlushTimestamps, maxDatabases } from '../../storage/records/flush-stamps.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { DiskState } from '../membership/disk-memory.ts';
 import type { Said } from '../membership/membership.ts';
@@ -80,7 +80,7 @@ export class Pings {
   readonly #clock: RingClock;
   readonly #options: PingsOptions;
   #encoded: Buffer | undefined;
-  #encodedStamps: FlushStamps | undefined;
+  #encodedStamps: FlushTimestamps | undefined;
   #encodedDatabases = 0;
 
   constructor(replica: Replica, clock: RingClock, options: PingsOptions) {
@@ -136,7 +136,7 @@ export class Pings {
     const disk = { nonce, opened: reader.u48(), synced: reader.u48() };
     const flushStamps: Timestamp[] = [];
     for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.timestamp());
-    if (flushStamps.length > databasesMax) throw reader.error('has too many databases');
+    if (flushStamps.length > maxDatabases) throw reader.error('has too many databases');
     const { abilities, term } = readAbilities(reader);
     // Older members send no ring time and use their wall clocks.
     const ringMs = reader.isAtEnd ? wallMs : reader.u48();
@@ -150,7 +150,7 @@ export class Pings {
     const optional = reader.isAtEnd ? {} : { endpoint: readEndpoint(reader) };
     this.#options.heard(member, { disk, isEmptied, trackers, sentAfterMs });
     this.#options.databases.raiseTo(flushStamps.length);
-    for (const [db, stamp] of flushStamps.entries()) this.#replica.hearFlush(db, stamp);
+    for (const [db, stamp] of flushStamps.entries()) this.#replica.observeFlush(db, stamp);
     this.#clock.hear(member, { wallMs, ringMs, isServing: coordinatesIn(term) }, sentAfterMs);
     this.#options.announced(member, {
       nonce,

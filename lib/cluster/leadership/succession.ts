@@ -342,7 +342,7 @@ export class Succession {
     const turn = this.#turn;
     if (turn === undefined || this.#ports.mayServe()) return;
     this.#turn = new Deferred();
-    turn.fail(new NotCoordinator());
+    turn.reject(new NotCoordinator());
   }
 
   async #beginAgain(stoodStill: boolean): Promise<void> {
@@ -416,7 +416,7 @@ export class Succession {
     // Otherwise they would send those writes back here, and later writes would overtake them at the
     // next owner.
     await waitAtMost(this.#ports.system.timers, strayMs, told);
-    turn.fail(new NotCoordinator());
+    turn.reject(new NotCoordinator());
     this.isWaking = false;
     this.#endChange(change);
     await told;

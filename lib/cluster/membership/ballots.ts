@@ -102,9 +102,9 @@ export class Ballots {
     const { layout, busy } = this.#options.current();
     const isLate = proposal.layout.version !== layout.version + 1;
     if (busy || isLate || this.#proposing !== undefined || !this.#isRunning) {
-      outcome.fail(new RedisError(changeInProgress));
+      outcome.reject(new RedisError(changeInProgress));
     } else if (!layout.members.includes(this.#options.self)) {
-      outcome.fail(new RedisError('ERR this node is not a member of the ring'));
+      outcome.reject(new RedisError('ERR this node is not a member of the ring'));
     } else {
       outcome.resolveWith(() => this.#agree(proposal, layout.members));
     }

@@ -12,10 +12,10 @@ import { type Deferred, noop } from '../../base/later.ts';
 import { type System, sleepFor, type Timer } from '../../base/runtime/ports.ts';
 import { createInitialLayout } from '../../model/ring/claim.ts';
 import type { OpenReport } from '../../storage/engine/first-open.ts';
-import type { SmallFiles } from '../../storage/engine/storage.ts';
+import type { DataFiles } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { databasesMax } from '../../storage/records/flush-stamps.ts';
-import { tallyLive } from '../../storage/records/tallies.ts';
+import { maxDatabases } from '../../storage/records/flush-stamps.ts';
+import { liveKeysCounter } from '../../storage/records/tallies.ts';
 import type { MemberFacts } from '../gossip/member-facts.ts';
 import {
   type PeerAddress,
@@ -85,7 +85,7 @@ export interface FoundingOptions {
 
 export interface FoundingPorts {
   readonly system: System;
-  readonly files: SmallFiles;
+  readonly files: DataFiles;
   readonly transport: Transport;
 }
 
@@ -406,8 +406,8 @@ async function emptied(store: Store, system: System, databases: number): Promise
 }
 
 function refuseIfInUse(store: Store, databases: number): void {
-  for (let db = 0; db < databasesMax; db += 1) {
-    if (store.tally(tallyLive(db)) === 0) continue;
+  for (let db = 0; db < maxDatabases; db += 1) {
+    if (store.counter(liveKeysCounter(db)) === 0) continue;
     const way = db < databases ? 'FLUSHALL' : 'FUNCTION FLUSH';
     throw new RedisError(`ERR node is not empty: ${way}, ${whatElse}`);
   }

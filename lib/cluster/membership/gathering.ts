@@ -194,7 +194,7 @@ export class Gathering implements Phase {
     const isNews = this.#seeds.note(peer, introduction);
     const { ring } = introduction;
     if (ring?.removedYou === true) {
-      this.done.fail(
+      this.done.reject(
         new IdentityError(
           'this node was removed from its ring: restart it with an empty data directory',
         ),
@@ -246,7 +246,7 @@ export class Gathering implements Phase {
     this.#options.join(peer, request).listen(admitted, (error) => {
       if (!(error instanceof PeerError) || error.code !== 'refused') return;
       const reason = withoutPrefix(error.message);
-      if (isRefusedWith(error, 'generic')) this.done.fail(new IdentityError(reason));
+      if (isRefusedWith(error, 'generic')) this.done.reject(new IdentityError(reason));
       else this.#complain('the ring cannot admit this node yet', reason, peer);
     });
   }

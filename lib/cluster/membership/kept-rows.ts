@@ -7,9 +7,9 @@ import { CodecError } from '../../base/byte-reader.ts';
 import { StoreError } from '../../base/errors.ts';
 import { type Deferred, noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { Change } from '../../storage/engine/batch-row.ts';
-import { metaKey } from '../../storage/engine/keys.ts';
-import { copiesOf, readFact, sealCopies } from '../../storage/engine/meta.ts';
+import type { StoreChange } from '../../storage/engine/batch-row.ts';
+import { nodeMetadataKey } from '../../storage/engine/keys.ts';
+import { encodeMetadataCopies, metadataCopyNames, readFact } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { IdentityError } from './identity.ts';
 
@@ -18,16 +18,16 @@ export class LostFact extends IdentityError {}
 /** Marks a row that exists but cannot be read. */
 export const damaged = Symbol('damaged');
 
-export function sealKept(name: string, bytes: Buffer, { hashes }: System): readonly Change[] {
-  return sealCopies(name, bytes, hashes.crc32);
+export function sealKept(name: string, bytes: Buffer, { hashes }: System): readonly StoreChange[] {
+  return encodeMetadataCopies(name, bytes, hashes.crc32);
 }
 
-export function removeKept(name: string): readonly Change[] {
-  return copiesOf(name).map(removeRow);
+export function removeKept(name: string): readonly StoreChange[] {
+  return metadataCopyNames(name).map(removeRow);
 }
 
-export function removeRow(name: string): Change {
-  return { key: metaKey(name), row: undefined, previous: undefined };
+export function removeRow(name: string): StoreChange {
+  return { key: nodeMetadataKey(name), row: undefined, previous: undefined };
 }
 
 /**
@@ -43,7 +43,7 @@ export async function readKept<T>(
 ): Promise<T | undefined> {
   const read = (bytes: Buffer) => ({ bytes, fact: decode(bytes) });
   const copies = await Promise.all(
-    copiesOf(name).map((copy) => readRow(store, metaKey(copy), read)),
+    metadataCopyNames(name).map((copy) => readRow(store, nodeMetadataKey(copy), read)),
   );
   const [sound, second] = copies.filter((copy) => copy !== undefined && copy !== damaged);
   if (copies.includes(damaged)) {
@@ -81,7 +81,7 @@ export function damageOf(what: string): LostFact {
  * acknowledged before its sync could be lost in a power failure, and an empty node with a missing
  * batch refuses to start.
  */
-export function writeSynced(store: Store, changes: readonly Change[]): Deferred<void> {
+export function writeSynced(store: Store, changes: readonly StoreChange[]): Deferred<void> {
   store.write(changes).listen(noop, noop);
   return store.sync();
 }

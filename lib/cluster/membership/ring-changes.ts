@@ -143,7 +143,7 @@ export class RingChanges {
         if (!decided.id.equals(proposal.id)) throw new RedisError(changeInProgress);
       });
     } catch (error) {
-      refused.fail(error);
+      refused.reject(error);
       return refused;
     }
   }

@@ -22,9 +22,9 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { StoreError } from '../../base/errors.ts';
 import { type Deferred, noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { Change } from '../../storage/engine/batch-row.ts';
-import { aloneKey, metaKey } from '../../storage/engine/keys.ts';
-import { sealFact, sealMeta } from '../../storage/engine/meta.ts';
+import type { StoreChange } from '../../storage/engine/batch-row.ts';
+import { backupIdentityKey, nodeMetadataKey } from '../../storage/engine/keys.ts';
+import { encodeMetadataRow, encodeNodeMetadata } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { flushMetaName, reclaimedMetaName } from '../../storage/records/flush-stamps.ts';
 import {
@@ -88,7 +88,7 @@ const generations = new WeakMap<Store, number>();
  * `IdentityError` if a row is unreadable. `backup` is a fallback identity for a single-node ring.
  */
 export async function readMemory(store: Store, system: System, spare?: Identity): Promise<Memory> {
-  const kept = await readRow(store, aloneKey, decodeIdentity);
+  const kept = await readRow(store, backupIdentityKey, decodeIdentity);
   const alone = kept === damaged ? spare : (kept ?? spare);
   try {
     const memory = await readRows(store, system);
@@ -104,8 +104,8 @@ export async function readMemory(store: Store, system: System, spare?: Identity)
 }
 
 async function readRows(store: Store, system: System): Promise<Memory> {
-  const node = await readRow(store, metaKey(names.node), decodeNodeId);
-  const joining = await readRow(store, metaKey(names.joining), (bytes) => bytes.toString());
+  const node = await readRow(store, nodeMetadataKey(names.node), decodeNodeId);
+  const joining = await readRow(store, nodeMetadataKey(names.joining), (bytes) => bytes.toString());
   if (joining === damaged) throw damageOf('identity');
   const identity = await readKept(store, names.identity, decodeIdentity, system);
   const nodeId = node === damaged ? identity?.nodeId : node;
@@ -126,7 +126,7 @@ async function readGenerations(store: Store, system: System): Promise<Generation
   let newest: Generation | undefined;
   let bad: string | undefined;
   for (const name of ringNames) {
-    const found = await readRow(store, metaKey(name), decodeGeneration);
+    const found = await readRow(store, nodeMetadataKey(name), decodeGeneration);
     if (found === damaged) bad = name;
     else if (found !== undefined && found.generation > (newest?.generation ?? 0)) newest = found;
   }
@@ -169,10 +169,10 @@ export function rememberWhetherAlone(
   return store.write([sealAlone(membership, system)]);
 }
 
-function sealAlone({ identity, ring }: RingMembership, { hashes }: System): Change {
+function sealAlone({ identity, ring }: RingMembership, { hashes }: System): StoreChange {
   const isAlone = ring.layouts.every(({ members }) => members.length === 1);
-  if (!isAlone) return { key: aloneKey, row: undefined, previous: undefined };
-  return sealFact(aloneKey, encodeIdentity(identity), hashes.crc32);
+  if (!isAlone) return { key: backupIdentityKey, row: undefined, previous: undefined };
+  return encodeMetadataRow(backupIdentityKey, encodeIdentity(identity), hashes.crc32);
 }
 
 /** Stores a single-node ring. The node row ensures that a lost table is detected. */
@@ -195,8 +195,8 @@ export function forgetRing(store: Store, seed: string, { hashes }: System): Defe
     ...removeKept(ballotRow),
     ...removeKept(flushMetaName),
     ...[...ringNames, reclaimedMetaName].map(removeRow),
-    { key: aloneKey, row: undefined, previous: undefined },
-    sealMeta(names.joining, Buffer.from(seed), hashes.crc32),
+    { key: backupIdentityKey, row: undefined, previous: undefined },
+    encodeNodeMetadata(names.joining, Buffer.from(seed), hashes.crc32),
   ]);
 }
 
@@ -208,7 +208,9 @@ export function rememberSeeds(
   seeds: readonly string[],
   { hashes }: System,
 ): Deferred<void> {
-  return writeSynced(store, [sealMeta(names.joining, Buffer.from(seeds.join(',')), hashes.crc32)]);
+  return writeSynced(store, [
+    encodeNodeMetadata(names.joining, Buffer.from(seeds.join(',')), hashes.crc32),
+  ]);
 }
 
 /**
@@ -238,12 +240,16 @@ export function rememberBootEpoch(store: Store, epoch: number, system: System): 
   return writeSynced(store, sealKept(names.incarnation, row, system));
 }
 
-function sealNode(nodeId: Buffer, { hashes }: System): Change {
-  return sealMeta(names.node, Buffer.concat([Buffer.of(nodeFormat), nodeId]), hashes.crc32);
+function sealNode(nodeId: Buffer, { hashes }: System): StoreChange {
+  return encodeNodeMetadata(
+    names.node,
+    Buffer.concat([Buffer.of(nodeFormat), nodeId]),
+    hashes.crc32,
+  );
 }
 
 /** Returns the change that overwrites the older or corrupt ring row. The first write fills both. */
-function sealRing(store: Store, ring: RingTable, { hashes }: System): readonly Change[] {
+function sealRing(store: Store, ring: RingTable, { hashes }: System): readonly StoreChange[] {
   const last = generations.get(store);
   assert(last !== undefined, 'the ring rows must be read before they are written');
   const table = encodeRing(ring);
@@ -251,7 +257,7 @@ function sealRing(store: Store, ring: RingTable, { hashes }: System): readonly C
   generations.set(store, news.at(-1) ?? last);
   return news.map((generation) => {
     const row = new ByteWriter(table.length + 8).byte(ringFormat).varint(generation).bytes(table);
-    return sealMeta(ringNames[generation % 2 === 0 ? 0 : 1], row.finish(), hashes.crc32);
+    return encodeNodeMetadata(ringNames[generation % 2 === 0 ? 0 : 1], row.finish(), hashes.crc32);
   });
 }
 

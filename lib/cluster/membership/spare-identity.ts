@@ -8,20 +8,25 @@
  */
 import { StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { aloneName as fileName } from '../../storage/engine/clean-stop.ts';
-import { bodyEnd, bodyStart, isSound, sealRow } from '../../storage/engine/row.ts';
-import type { SmallFiles } from '../../storage/engine/storage.ts';
+import { singleNodeFileName as fileName } from '../../storage/engine/clean-stop.ts';
+import {
+  buildChecksummedRow,
+  isRowIntact,
+  rowBodyEnd,
+  rowBodyStart,
+} from '../../storage/engine/row.ts';
+import type { DataFiles } from '../../storage/engine/storage.ts';
 import { decodeIdentity, encodeIdentity, type Identity } from './identity.ts';
 import type { Topology } from './topology.ts';
 
 const fileKey = Buffer.from(fileName);
 
 export class SpareIdentity {
-  readonly #files: SmallFiles;
+  readonly #files: DataFiles;
   readonly #system: System;
   #last: Promise<void> = Promise.resolve();
 
-  constructor(files: SmallFiles, system: System) {
+  constructor(files: DataFiles, system: System) {
     this.#files = files;
     this.#system = system;
   }
@@ -29,8 +34,9 @@ export class SpareIdentity {
   /** Returns undefined if the file is missing or corrupt. */
   async read(): Promise<Identity | undefined> {
     const row = await this.#files.read(fileName);
-    if (row === undefined || !isSound(fileKey, row, this.#system.hashes.crc32)) return undefined;
-    return decodeIdentity(row.subarray(bodyStart, bodyEnd(row)));
+    if (row === undefined || !isRowIntact(fileKey, row, this.#system.hashes.crc32))
+      return undefined;
+    return decodeIdentity(row.subarray(rowBodyStart, rowBodyEnd(row)));
   }
 
   /**
@@ -71,6 +77,6 @@ export class SpareIdentity {
 
   #sealed(body: Buffer): Buffer {
     const { crc32 } = this.#system.hashes;
-    return sealRow(fileKey, body.length, (row, offset) => row.set(body, offset), crc32);
+    return buildChecksummedRow(fileKey, body.length, (row, offset) => row.set(body, offset), crc32);
   }
 }

@@ -47,7 +47,7 @@ export class Calls {
   }
 
   refuse(id: number, text: string): void {
-    this.#take(id)?.fail(new PeerError('refused', text));
+    this.#take(id)?.reject(new PeerError('refused', text));
   }
 
   /** Times out the overdue calls and returns the earliest remaining deadline. */
@@ -59,7 +59,7 @@ export class Calls {
       else earliestAtMs = Math.min(earliestAtMs, call.deadlineAtMs);
     }
     for (const call of this.#inOrder(due)) {
-      if (this.#unanswered.remove(call)) call.answer.fail(new PeerError('timeout'));
+      if (this.#unanswered.remove(call)) call.answer.reject(new PeerError('timeout'));
     }
     return earliestAtMs;
   }
@@ -67,7 +67,7 @@ export class Calls {
   /** Fails all calls with `lost`, in the order in which they were made. */
   lose(): void {
     const lost = new PeerError('lost');
-    for (const call of this.#inOrder(this.#unanswered.clear())) call.answer.fail(lost);
+    for (const call of this.#inOrder(this.#unanswered.clear())) call.answer.reject(lost);
   }
 
   /** Sorts calls oldest first, allowing for ID wraparound. */

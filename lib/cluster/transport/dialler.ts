@@ -240,6 +240,6 @@ export function addressText({ host, port }: PeerAddress): string {
 
 export function failed(code: PeerErrorCode, message?: string): Deferred<Buffer> {
   const answer = new Deferred<Buffer>();
-  answer.fail(new PeerError(code, message));
+  answer.reject(new PeerError(code, message));
   return answer;
 }

@@ -20,7 +20,7 @@ export class UnsentCalls {
     const answer = new Deferred<Buffer>();
     if (this.#calls.length < unansweredCallsMax) {
       this.#calls.push({ kind, body, deadlineAtMs, answer });
-    } else answer.fail(new PeerError('overloaded'));
+    } else answer.reject(new PeerError('overloaded'));
     return answer;
   }
 
@@ -54,5 +54,5 @@ export class UnsentCalls {
 }
 
 function failAll(calls: readonly UnsentCall[], code: PeerErrorCode): void {
-  for (const { answer } of calls) answer.fail(new PeerError(code));
+  for (const { answer } of calls) answer.reject(new PeerError(code));
 }

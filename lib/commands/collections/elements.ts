@@ -12,7 +12,7 @@ import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { Key } from '../../replication/transactions/unit.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import type { LookUp } from '../../storage/replica/look-up.ts';
+import type { PointLookupMode } from '../../storage/replica/look-up.ts';
 import type { Call, Command, Handler } from '../core/command.ts';
 import { noteWrite, notify, tellMiss } from '../keyspace/key-notes.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
@@ -36,7 +36,7 @@ type ByName = Required<Pick<Command, 'looksUp' | 'handler'>>;
  * Defines a command that gets or sets elements only by name, so it can run without loading the
  * whole collection.
  */
-export function byName(looksUp: LookUp, run: Handler): ByName {
+export function byName(looksUp: PointLookupMode, run: Handler): ByName {
   return { looksUp, handler: onceAllCan(onlyAsUnit(run, firstKey, looksUp)) };
 }
 

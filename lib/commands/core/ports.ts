@@ -22,7 +22,7 @@ import type { KeyWaits } from '../../replication/transactions/key-waits.ts';
 import type { Parcels } from '../../replication/transactions/parcels.ts';
 import type { ScriptExchange } from '../../replication/transactions/script-exchange.ts';
 import type { Units } from '../../replication/transactions/unit.ts';
-import type { SmallFiles } from '../../storage/engine/storage.ts';
+import type { DataFiles } from '../../storage/engine/storage.ts';
 import type { Saves } from '../dump-files/saves.ts';
 import type { KeptNames } from '../script-cache/function-cache.ts';
 import type { Clients, Traffic } from '../session/clients.ts';
@@ -162,7 +162,7 @@ export interface ConnectionsPort {
 /** The files that commands keep in the data directory. */
 export interface DiskPort {
   /** Files in the data directory, used for full dumps. */
-  readonly files: Pick<SmallFiles, 'names' | 'pieces' | 'create' | 'rename' | 'remove'>;
+  readonly files: Pick<DataFiles, 'names' | 'readChunks' | 'create' | 'rename' | 'remove'>;
   readonly saves: Saves;
   readonly libraryNames: KeptNames;
 }

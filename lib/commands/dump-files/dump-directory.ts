@@ -8,7 +8,7 @@
 import { isError, RedisError, StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { isDumpFile, isOwnDumpFile } from '../../redis/rdb/dump-file.ts';
-import type { SmallFiles } from '../../storage/engine/storage.ts';
+import type { DataFiles } from '../../storage/engine/storage.ts';
 import {
   decodeSaveRecord,
   dumpIdBytes,
@@ -35,11 +35,11 @@ const reservedName =
   /^(ballast|clean-(files|stop)|commit-log-\d+|hash-trees|identity|last-save|unread|watermark)$/;
 
 export class DumpDirectory {
-  readonly #files: SmallFiles;
+  readonly #files: DataFiles;
   readonly #system: System;
   #record: SaveRecord | undefined;
 
-  constructor(files: SmallFiles, system: System) {
+  constructor(files: DataFiles, system: System) {
     this.#files = files;
     this.#system = system;
   }
@@ -145,7 +145,7 @@ export class DumpDirectory {
 
   async #readHeader(name: string): Promise<Buffer> {
     try {
-      for await (const header of this.#files.pieces(name, headerBytes)) return header;
+      for await (const header of this.#files.readChunks(name, headerBytes)) return header;
       return Buffer.alloc(0);
     } catch (error) {
       if (!isError(error)) throw error;

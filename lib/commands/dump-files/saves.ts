@@ -2,7 +2,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { noop } from '../../base/later.ts';
 import type { Clock, System } from '../../base/runtime/ports.ts';
-import type { SmallFiles } from '../../storage/engine/storage.ts';
+import type { DataFiles } from '../../storage/engine/storage.ts';
 import { DumpDirectory, type DumpSource } from './dump-directory.ts';
 
 export class Saves {
@@ -18,14 +18,14 @@ export class Saves {
   #hasFailed = false;
   #completed = 0;
 
-  constructor(files: SmallFiles, system: System) {
+  constructor(files: DataFiles, system: System) {
     this.#clock = system.clock;
     this.#directory = new DumpDirectory(files, system);
     this.#startedAtMs = system.clock.wallMs();
   }
 
   /** Includes the saves of earlier processes. */
-  static async open(files: SmallFiles, system: System, dbfilename: string): Promise<Saves> {
+  static async open(files: DataFiles, system: System, dbfilename: string): Promise<Saves> {
     const saves = new Saves(files, system);
     await saves.#directory.recover(dbfilename);
     return saves;

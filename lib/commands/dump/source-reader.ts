@@ -31,7 +31,7 @@ export async function* readSource(
     const mayBeTruncated = path === paths.at(-1) && settings.number('aof-load-truncated') === 1;
     const parser = new FileParser(path, format);
     try {
-      for await (const piece of disk.files.pieces(path, pieceBytes)) yield* parser.take(piece);
+      for await (const piece of disk.files.readChunks(path, pieceBytes)) yield* parser.take(piece);
       yield* parser.finish(mayBeTruncated);
     } catch (error) {
       throw fileError(path, error);

@@ -174,7 +174,7 @@ async function list(
 
 async function readHead({ disk }: SourcePorts, path: string, bytes: number): Promise<Buffer> {
   try {
-    for await (const piece of disk.files.pieces(path, bytes)) return piece;
+    for await (const piece of disk.files.readChunks(path, bytes)) return piece;
     return emptyBytes;
   } catch (error) {
     throw fileError(path, error);

@@ -102,7 +102,7 @@ function removeSource(
   runWithCallbacks(
     () => removeCovered(call, from, seen, [event]),
     () => removed.resolve(true),
-    (error) => removed.fail(withTargetWritten(error)),
+    (error) => removed.reject(withTargetWritten(error)),
   );
   return removed;
 }

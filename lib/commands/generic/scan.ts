@@ -11,7 +11,7 @@ import { slotCount } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { type Page, pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
 import type { Unit } from '../../replication/transactions/unit.ts';
-import { positionStep } from '../../storage/engine/keys.ts';
+import { scanCursorStep } from '../../storage/engine/keys.ts';
 import type { Call, Command, Handler } from '../core/command.ts';
 import { readEach } from '../keyspace/fan-out.ts';
 import { argument, clampedInteger, Options, scanCursor } from '../protocol/arguments.ts';
@@ -30,7 +30,7 @@ const unitPageKeysMax = 5000;
 const walkedPast = new WeakMap<Unit, number>();
 /** The position after the last key: positions are slot * 2^32 + hash32. */
 const positionEnd = BigInt(slotCount) * 2n ** 32n;
-const step = BigInt(positionStep);
+const step = BigInt(scanCursorStep);
 
 const borrowing = { borrows: true } as const;
 const everything: Buffer = Buffer.from('*');
@@ -66,7 +66,7 @@ function nextSize(unit: Unit, count: number): number {
 }
 
 /**
- * Divides the position by `positionStep` so that the cursor fits into a 32-bit integer. Raw
+ * Divides the position by `scanCursorStep` so that the cursor fits into a 32-bit integer. Raw
  * positions are used until all members support this, because a client may request its next page
  * from any node.
  */

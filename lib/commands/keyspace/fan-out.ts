@@ -155,6 +155,6 @@ class FanOut<T> {
 
   #end(): void {
     if (this.#failures.length === 0) this.#whole.resolve(this.#answers);
-    else this.#whole.fail(this.#judge(this.#failures, this.#keys.length));
+    else this.#whole.reject(this.#judge(this.#failures, this.#keys.length));
   }
 }

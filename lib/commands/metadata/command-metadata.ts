@@ -2,7 +2,7 @@
  * Describes commands without reference to how they are executed. Sessions and diagnostics depend on
  * these types; `command.ts` adds the handlers.
  */
-import type { LookUp } from '../../storage/replica/look-up.ts';
+import type { PointLookupMode } from '../../storage/replica/look-up.ts';
 import { isWord } from '../protocol/arguments.ts';
 
 /** Redis command flags, as reported by COMMAND INFO. */
@@ -115,7 +115,7 @@ export interface CommandSpec {
    * The command accesses only the elements named in its arguments. `byName` sets this together with
    * the handler.
    */
-  readonly looksUp?: LookUp;
+  readonly looksUp?: PointLookupMode;
   /**
    * The command is not a write, but Redis propagates it to replicas, so CLIENT PAUSE WRITE blocks
    * it.

@@ -112,11 +112,11 @@ class ScriptLine {
       // One script can abort the whole batch. Nothing was written, so rerun them one by one.
       const isOfOne = scripts.length > 1 && hasCode(error, 'aborted');
       if (isOfOne) this.#suspects = scripts.length;
-      end(isOfOne ? 0 : scripts.length, (answer) => answer.fail(error));
+      end(isOfOne ? 0 : scripts.length, (answer) => answer.reject(error));
     };
     const heldUp = scripts.filter(({ sinceMs }) => call.ports.health.stoodStillSince(sinceMs));
     if (heldUp.length > 0) {
-      end(heldUp.length, (answer) => answer.fail(new NotCoordinator()));
+      end(heldUp.length, (answer) => answer.reject(new NotCoordinator()));
       return;
     }
     runWithCallbacks(

@@ -124,7 +124,7 @@ function join(line: Waiting[], call: Call, given: readonly Buffer[], handler: Ha
 function expire(line: Waiting[], waiting: Waiting): void {
   const at = line.indexOf(waiting);
   if (at >= 0) line.splice(at, 1);
-  release(waiting)?.fail(new RedisError(at >= 0 ? notBegun : notOver));
+  release(waiting)?.reject(new RedisError(at >= 0 ? notBegun : notOver));
 }
 
 /**
@@ -165,7 +165,7 @@ function answer(first: Waiting, all: readonly Waiting[]): Deferred<void> {
   runWithCallbacks(
     () => runTogether(first, all),
     (replies) => end((answer, at) => answer?.resolve(replies[at] ?? null)),
-    (error) => end((answer) => answer?.fail(error)),
+    (error) => end((answer) => answer?.reject(error)),
   );
   return done;
 }

@@ -6,7 +6,7 @@ import { andThen, type MaybePromise } from '../../base/later.ts';
 import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
 import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
 import type { Unit } from '../../replication/transactions/unit.ts';
-import { type LookUp, lookUpOfAll } from '../../storage/replica/look-up.ts';
+import { combineLookupModes, type PointLookupMode } from '../../storage/replica/look-up.ts';
 import type { Call, QueuedCommand } from '../core/command.ts';
 import { ReplyBudget } from '../core/reply-budget.ts';
 import { delegate, isOfRing, mayTravel } from '../forwarding/delegated.ts';
@@ -92,7 +92,7 @@ interface Batch {
   readonly used: readonly Buffer[];
 }
 
-function lookUpOf({ entry }: QueuedCommand): LookUp | undefined {
+function lookUpOf({ entry }: QueuedCommand): PointLookupMode | undefined {
   return entry.row.looksUp;
 }
 
@@ -106,7 +106,7 @@ function execTogether(
   const { r, w, user } = session;
   const keys = used.map((key) => ({ db, key }));
   const inTurn = session.queueMayStop ? untilTurnEnds(ports.system, queue) : undefined;
-  const looksUp = watched.length === 0 ? lookUpOfAll(queue, lookUpOf) : undefined;
+  const looksUp = watched.length === 0 ? combineLookupModes(queue, lookUpOf) : undefined;
   const overwrites = new Overwrites(db, () => queue, watched);
   const { ignores } = overwrites;
   const needs = { keys: [...watched, ...keys], r, w, looksUp, ignores, recipient: session };

@@ -8,7 +8,7 @@ import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import type { ErrorReply } from '../../redis/resp/reply.ts';
 import type { Key } from '../../replication/transactions/unit.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import type { QueuedCommand } from '../core/command.ts';
 import { isWord } from '../protocol/arguments.ts';
 
@@ -59,7 +59,7 @@ export class Overwrites {
     this.#watched = watched;
   }
 
-  readonly ignores = ({ db, key }: Place): boolean => {
+  readonly ignores = ({ db, key }: RecordKey): boolean => {
     this.#found ??= { read: keysReadBy(this.#commands(), this.#watched) };
     return db === this.#db && this.#found.read?.has(hashableKey(key)) === false;
   };

@@ -10,7 +10,7 @@ import { timesAnew } from '../../cluster/leadership/succession.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
 import { notHere, type Unit } from '../../replication/transactions/unit.ts';
-import type { LookUp } from '../../storage/replica/look-up.ts';
+import type { PointLookupMode } from '../../storage/replica/look-up.ts';
 import type { Call, CommandEntry, Handler, QueuedCommand } from '../core/command.ts';
 import { delegate } from '../forwarding/delegated.ts';
 import { noteWrite } from '../keyspace/key-notes.ts';
@@ -135,7 +135,7 @@ export function untilTurnEnds<T>(
 
 export interface UnitTerms {
   /** See `UnitNeeds`. */
-  readonly looksUp?: LookUp | undefined;
+  readonly looksUp?: PointLookupMode | undefined;
   /** Returns the destination key of a command whose other keys are only sources. */
   readonly targetOf?: (args: readonly Buffer[]) => Buffer;
   /**
@@ -197,7 +197,7 @@ function asQueue({ ownNames }: Call, args: readonly Buffer[]): readonly QueuedCo
 export function onlyAsUnit(
   handler: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
-  looksUp?: LookUp,
+  looksUp?: PointLookupMode,
 ): Handler {
   const apart = refusingApart(keysOf, noOwnerOfAll('command'));
   return asUnit(handler, keysOf, apart, { looksUp, travels: true });

@@ -13,7 +13,7 @@ import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import { mayPass, PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import { include, type LeafEntry, type LeafRecords, rangeOf } from './leaf-reader.ts';
 import { leavesPerSlot } from './leaves.ts';
 import { syncKinds } from './peer-kinds.ts';
@@ -154,7 +154,7 @@ export class Exchange {
   ): Promise<void> {
     const { background, reader, ring } = this.#ports;
     const byStretches = ring.knowsStretches(this.#peer);
-    const wanted: Place[] = [];
+    const wanted: RecordKey[] = [];
     for (const [at, offer] of offers.entries()) {
       const leaf = leaves[at];
       if (leaf === undefined) continue;
@@ -198,7 +198,7 @@ export class Exchange {
     await reader.confirm(leaf, whole, sum);
   }
 
-  async #tradeAll(wanted: readonly Place[]): Promise<void> {
+  async #tradeAll(wanted: readonly RecordKey[]): Promise<void> {
     for (let at = 0; at < wanted.length; at += tradesAtOnce) {
       await this.#ports.background.slice();
       await Promise.all(wanted.slice(at, at + tradesAtOnce).map((place) => this.#trade(place)));
@@ -209,7 +209,7 @@ export class Exchange {
     { entries, corrupt }: LeafRecords,
     offer: readonly OfferedRecord[],
     before: ReadonlyMap<string, string>,
-  ): Promise<readonly Place[]> {
+  ): Promise<readonly RecordKey[]> {
     const { mend } = this.#ports;
     const mended = await Promise.all(corrupt.map((place) => mend(place)));
     if (mended.includes(false)) this.#end = 'unfinished';
@@ -221,7 +221,7 @@ export class Exchange {
     );
   }
 
-  async #trade(place: Place): Promise<void> {
+  async #trade(place: RecordKey): Promise<void> {
     await this.#ports.trade(this.#peer, place);
     this.#ports.counts.recordsRepaired += 1;
   }

@@ -20,10 +20,10 @@ import { type Hash64, halfSipHash64 } from '../../base/keyed-hash.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { RecordHash } from '../../storage/records/record-hash.ts';
-import type { Hashed, RecordFollower } from '../../storage/replica/rows/record-follower.ts';
+import type { HashLocation, RecordObserver } from '../../storage/replica/rows/record-follower.ts';
 import { addTo, LateChanges, type Leaves, leafOf, leavesOf, leavesPerSlot } from './leaves.ts';
 
-export class HashTrees implements RecordFollower {
+export class HashTrees implements RecordObserver {
   /** Leaves by database. Empty databases have no entry. */
   #leaves = new Map<number, Leaves>();
   /** Committed changes not yet applied to `#leaves` or `#recountLeaves`. */
@@ -78,7 +78,7 @@ export class HashTrees implements RecordFollower {
     return this.#complete;
   }
 
-  weigh(
+  computeDelta(
     change: Hash64,
     key: Buffer,
     before: Buffer | undefined,
@@ -92,7 +92,7 @@ export class HashTrees implements RecordFollower {
     if (row !== undefined) this.#include(change, key, row, flushStamp);
   }
 
-  committed({ slot, hash32, db }: Hashed, change: Hash64): void {
+  committed({ slot, hash32, db }: HashLocation, change: Hash64): void {
     if ((change.low | change.high) === 0) return;
     const leaf = leafOf(slot, hash32);
     if (!this.#late.add(db, leaf, change)) {
@@ -121,25 +121,25 @@ export class HashTrees implements RecordFollower {
     this.#isTrue.fill(0);
   }
 
-  doubt(): void {
+  invalidate(): void {
     this.#complete = false;
     this.#isDoubted = true;
   }
 
-  beginCensus(): void {
+  beginRecount(): void {
     this.#catchUp();
     this.#census = new Map();
     this.#flushed.clear();
     this.#isDoubted = false;
   }
 
-  found({ slot, hash32, db }: Hashed, key: Buffer, row: Buffer, flushStamp: Timestamp): void {
+  found({ slot, hash32, db }: HashLocation, key: Buffer, row: Buffer, flushStamp: Timestamp): void {
     if (this.#census === undefined || this.#flushed.has(db)) return;
-    this.weigh(this.#found, key, undefined, row, flushStamp);
+    this.computeDelta(this.#found, key, undefined, row, flushStamp);
     addTo(leavesOf(this.#census, db), leafOf(slot, hash32), this.#found);
   }
 
-  endCensus(): void {
+  endRecount(): void {
     this.#catchUp();
     const isRight = this.#isKept && !this.#isDoubted;
     if (this.#census !== undefined && isRight) this.#replace(this.#census);
@@ -204,7 +204,7 @@ export class HashTrees implements RecordFollower {
 
   #include(change: Hash64, key: Buffer, row: Buffer, flushStamp: Timestamp): void {
     assert(this.#hash !== undefined, 'the ring key must be set before records are hashed');
-    const { low, high } = this.#hash.take(key, row, flushStamp);
+    const { low, high } = this.#hash.compute(key, row, flushStamp);
     change.low ^= low;
     change.high ^= high;
   }

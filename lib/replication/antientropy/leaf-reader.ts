@@ -10,20 +10,20 @@ import { timestampToMs } from '../../model/causal/stamp-clock.ts';
 import {
   databaseOf,
   dataRange,
-  justAbove,
-  positionOf,
+  keySuccessor,
+  scanPositionOf,
   slotRange,
 } from '../../storage/engine/keys.ts';
-import type { Cursor, Put, Range } from '../../storage/engine/storage.ts';
+import type { Cursor, KeyRange, StorageEntry } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { type Place, placeOfStorageKey } from '../../storage/records/place.ts';
-import { isDead, newestStampIn } from '../../storage/records/stored-record.ts';
+import { parseRecordKey, type RecordKey } from '../../storage/records/place.ts';
+import { isDeadRow, maxTimestampInRow } from '../../storage/records/stored-record.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { HashTrees } from './hash-trees.ts';
 import { leafPositions, leavesPerSlot } from './leaves.ts';
 
 export interface LeafEntry extends Hash64 {
-  readonly place: Place;
+  readonly place: RecordKey;
   /** True if the record's latest write may still be in flight to other owners. */
   readonly isFresh: boolean;
   /** True if the record has no live value, so its owners may be about to purge it. */
@@ -33,7 +33,7 @@ export interface LeafEntry extends Hash64 {
 export interface LeafRecords {
   readonly entries: readonly LeafEntry[];
   /** Keys of the rows that fail their checksum. */
-  readonly corrupt: readonly Place[];
+  readonly corrupt: readonly RecordKey[];
 }
 
 /** Consecutive records in storage order. `end` is the key at which the next segment starts. */
@@ -83,12 +83,12 @@ export class LeafReader {
   }
 
   /** Reads records from the start of `range`, up to the row limit. */
-  async stretch(range: Range, rowsMax: number = stretchRows): Promise<Stretch> {
+  async stretch(range: KeyRange, rowsMax: number = stretchRows): Promise<Stretch> {
     const entries: LeafEntry[] = [];
-    const corrupt: Place[] = [];
+    const corrupt: RecordKey[] = [];
     const nowMs = this.#clock.wallMs();
     const end = await this.#each(this.#store.cursor(range), rowsMax, ({ key, value }, hash) => {
-      const place = placeOfStorageKey(key);
+      const place = parseRecordKey(key);
       if (hash === undefined) corrupt.push(place);
       else if ((hash.low | hash.high) !== 0) entries.push(entryOf(place, value, hash, nowMs));
     });
@@ -96,7 +96,7 @@ export class LeafReader {
   }
 
   /** Hashes the first segment of `range` without retaining its rows. */
-  async sum(range: Range): Promise<Pick<Stretch, 'end'> & { readonly hash: Hash64 }> {
+  async sum(range: KeyRange): Promise<Pick<Stretch, 'end'> & { readonly hash: Hash64 }> {
     const sum = { low: 0, high: 0 };
     const end = await this.#each(this.#store.cursor(range), stretchRows, (_, hash) => {
       if (hash !== undefined) include(sum, hash);
@@ -119,17 +119,17 @@ export class LeafReader {
    * writes: the snapshot and the leaf hashes are taken in the same tick, with no batch in flight,
    * and only their difference is applied afterwards.
    */
-  async check(slot: number): Promise<readonly Place[]> {
+  async check(slot: number): Promise<readonly RecordKey[]> {
     await this.#store.write([]);
     const snapshot = this.#store.snapshot();
     try {
       const first = slot * leavesPerSlot;
       const sums = Array.from({ length: leavesPerSlot }, (_, at) => this.#trees.leaf(first + at));
-      const corrupt: Place[] = [];
+      const corrupt: RecordKey[] = [];
       const cursor = snapshot.cursor(slotRange(slot, slot + 1));
       await this.#each(cursor, Number.POSITIVE_INFINITY, ({ key }, hash) => {
-        const sum = sums[Math.floor(positionOf(key) / leafPositions) - first];
-        if (hash === undefined) corrupt.push(placeOfStorageKey(key));
+        const sum = sums[Math.floor(scanPositionOf(key) / leafPositions) - first];
+        if (hash === undefined) corrupt.push(parseRecordKey(key));
         else if (sum !== undefined) include(sum, hash);
       });
       for (const [at, by] of sums.entries()) {
@@ -150,7 +150,7 @@ export class LeafReader {
   async #each(
     cursor: Cursor,
     rowsMax: number,
-    show: (row: Put, hash: Hash64 | undefined) => void,
+    show: (row: StorageEntry, hash: Hash64 | undefined) => void,
   ): Promise<Buffer | undefined> {
     try {
       for (let count = 0; ; ) {
@@ -159,29 +159,29 @@ export class LeafReader {
         count += rows.length;
         const last = rows.at(-1);
         if (last === undefined) return undefined;
-        if (count >= rowsMax) return justAbove(last.key);
+        if (count >= rowsMax) return keySuccessor(last.key);
       }
     } finally {
       await cursor.close();
     }
   }
 
-  #hashOf({ key, value }: Put): Hash64 | undefined {
-    if (!this.#store.sound(key, value)) return undefined;
+  #hashOf({ key, value }: StorageEntry): Hash64 | undefined {
+    if (!this.#store.verify(key, value)) return undefined;
     return this.#trees.hashOf(key, value, this.#replica.flushed.of(databaseOf(key)));
   }
 }
 
-function entryOf(place: Place, row: Buffer, hash: Hash64, nowMs: number): LeafEntry {
+function entryOf(place: RecordKey, row: Buffer, hash: Hash64, nowMs: number): LeafEntry {
   return {
     ...hash,
     place,
-    isFresh: Math.abs(timestampToMs(newestStampIn(row)) - nowMs) < freshMs,
-    isDead: isDead(row, nowMs),
+    isFresh: Math.abs(timestampToMs(maxTimestampInRow(row)) - nowMs) < freshMs,
+    isDead: isDeadRow(row, nowMs),
   };
 }
 
-export function rangeOf(leaf: number): Range {
+export function rangeOf(leaf: number): KeyRange {
   return dataRange(leaf * leafPositions, (leaf + 1) * leafPositions);
 }
 

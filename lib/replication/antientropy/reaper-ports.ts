@@ -5,7 +5,7 @@ import type { System } from '../../base/runtime/ports.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { HashTrees } from './hash-trees.ts';
 
@@ -41,12 +41,12 @@ export interface ReaperPorts {
    */
   readonly waitMs: number;
   /** Removes the elements superseded by a dead key. Returns false if other elements remain. */
-  isEmpty(place: Place): MaybePromise<boolean>;
+  isEmpty(place: RecordKey): MaybePromise<boolean>;
   /**
    * Returns the joined version vectors of a key's local elements, live or dead, excluding elements
    * stored in chunks.
    */
-  seenBelow(place: Place): Promise<VersionVector>;
+  seenBelow(place: RecordKey): Promise<VersionVector>;
   /** Throws a RedisError if `peer` is not a ring member. */
   refuse(peer: PeerId): void;
   /**

@@ -12,16 +12,16 @@ import {
   joinVectors,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
-import { collectionIn, fillsOf } from '../../storage/records/head-row.ts';
+import { activeSnapshotsInRow, storedCollectionKind } from '../../storage/records/head-row.ts';
 import { supersedes } from '../../storage/records/incoming.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import {
-  isDead,
-  isOnlyWrite,
+  isDeadRow,
+  isSoleExpiringWrite,
   readRecord,
   versionVectorIn,
 } from '../../storage/records/stored-record.ts';
-import { tallyDeleted, tallyExpired } from '../../storage/records/tallies.ts';
+import { deletedRecordsCounter, expiredRecordsCounter } from '../../storage/records/tallies.ts';
 import { syncKinds } from './peer-kinds.ts';
 import type { ReaperPorts } from './reaper-ports.ts';
 import {
@@ -44,7 +44,7 @@ const deadUsual = 20_000;
 const workMsMax = 50;
 
 export interface Found extends Condemned {
-  /** True if the record holds a single expired write that superseded nothing (`isOnlyWrite`). */
+  /** True if the record holds a single expired write that superseded nothing (`isSoleExpiringWrite`). */
   readonly hasNoPast: boolean;
 }
 
@@ -76,16 +76,16 @@ export class ReaperService {
    * Returns a purge candidate for the local record, or undefined if it is missing or cannot be
    * purged.
    */
-  async findDead(place: Place): Promise<Found | undefined> {
+  async findDead(place: RecordKey): Promise<Found | undefined> {
     const dead = await this.#read(place, (row) => {
       if (!this.#isDead(row)) return undefined;
       const { low, high } = this.hashRow(place, row);
       // Records hidden by a flush are removed without consulting the other owners.
       if ((low | high) === 0) return undefined;
-      const hasNoPast = isOnlyWrite(row);
+      const hasNoPast = isSoleExpiringWrite(row);
       const found: Found = { low, high, deed: 'reap', place, seen: undefined, hasNoPast };
-      const ended = collectionIn(row) === 0 ? undefined : versionVectorIn(row);
-      return { found, ended, fills: fillsOf(row) };
+      const ended = storedCollectionKind(row) === 0 ? undefined : versionVectorIn(row);
+      return { found, ended, fills: activeSnapshotsInRow(row) };
     });
     if (dead === undefined) return undefined;
     const { found, ended, fills } = dead;
@@ -103,7 +103,7 @@ export class ReaperService {
    * Finds actors to trim from a record's version vector: actors that have no sibling left and have
    * not written since the vector was `before`.
    */
-  async findPast(place: Place, before: VersionVector): Promise<Found | undefined> {
+  async findPast(place: RecordKey, before: VersionVector): Promise<Found | undefined> {
     if (this.#remembersElements(place)) return undefined;
     return this.#read(place, (row) => {
       const seen = commonDots(prunableDots(readRecord(row)), before);
@@ -140,13 +140,13 @@ export class ReaperService {
       const isStill = (row: Buffer): boolean =>
         hash64Equals(this.hashRow(place, row), entry) && this.#mayGo(deed, row);
       if (deed === 'trim')
-        await replica.upkeep.forgetPast(place, seen ?? emptyVersionVector, waitMs);
-      else if (deed === 'prune') await replica.upkeep.prune(place, isStill);
+        await replica.maintenance.pruneActors(place, seen ?? emptyVersionVector, waitMs);
+      else if (deed === 'prune') await replica.maintenance.prune(place, isStill);
       else if (deed === 'end')
-        await replica.upkeep.cover(place, seen ?? emptyVersionVector, isStill);
+        await replica.maintenance.cover(place, seen ?? emptyVersionVector, isStill);
       // An element may have arrived since. Purging the tombstone that covers it would resurrect it.
       else if (this.#remembersElements(place) && !(await this.#ports.isEmpty(place))) return;
-      else if (await replica.upkeep.drop(place, isStill)) this.reaped += 1;
+      else if (await replica.maintenance.drop(place, isStill)) this.reaped += 1;
     };
     await Promise.all(this.timed(() => entries.map(forgetOne)));
     return emptyBytes;
@@ -213,7 +213,7 @@ export class ReaperService {
 
   get #dead(): number {
     const { store } = this.#ports;
-    return store.tally(tallyDeleted) + store.tally(tallyExpired);
+    return store.counter(deletedRecordsCounter) + store.counter(expiredRecordsCounter);
   }
 
   get #restShare(): number {
@@ -249,7 +249,7 @@ export class ReaperService {
    * True if the key may have element rows. Its version vector is then needed to tell which are
    * deleted.
    */
-  #remembersElements(place: Place): boolean {
+  #remembersElements(place: RecordKey): boolean {
     return !place.isElement && this.#ports.replica.rows.mayHoldElements(place);
   }
 
@@ -260,11 +260,11 @@ export class ReaperService {
 
   /** Uses the local clock, so that a node never purges a value that it still serves. */
   #isDead(row: Buffer): boolean {
-    return isDead(row, this.#ports.system.clock.wallMs());
+    return isDeadRow(row, this.#ports.system.clock.wallMs());
   }
 
   /** Applies `inspect` to the stored row. Returns undefined if the row is missing or corrupt. */
-  async #read<T>(place: Place, look: (row: Buffer) => T): Promise<T | undefined> {
+  async #read<T>(place: RecordKey, look: (row: Buffer) => T): Promise<T | undefined> {
     try {
       return await this.#ports.replica.rows.read(place, (row) => row && look(row));
     } catch (error) {
@@ -274,7 +274,7 @@ export class ReaperService {
   }
 
   /** Returns the hash of a record, excluding flushed siblings. */
-  hashRow(place: Place, row: Buffer): Hash64 {
+  hashRow(place: RecordKey, row: Buffer): Hash64 {
     const { replica, trees } = this.#ports;
     return trees.hashOf(place.storageKey, row, replica.flushed.of(place.db));
   }

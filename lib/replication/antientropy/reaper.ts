@@ -35,10 +35,10 @@
 import type { Timer } from '../../base/runtime/ports.ts';
 import { mayPass, type PeerId } from '../../cluster/transport/transport.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
-import { type Agenda, parseAgendaKey } from '../../storage/engine/keys.ts';
-import { type Place, placeOfStorageKey } from '../../storage/records/place.ts';
-import { attend } from '../../storage/replica/attend.ts';
-import { DueRows } from '../../storage/replica/due-rows.ts';
+import { type CleanupIndexKind, parseCleanupIndexKey } from '../../storage/engine/keys.ts';
+import { parseRecordKey, type RecordKey } from '../../storage/records/place.ts';
+import { processCleanupEntry } from '../../storage/replica/attend.ts';
+import { CleanupIndexReader } from '../../storage/replica/due-rows.ts';
 import type { Owners } from './owners.ts';
 import { syncKinds } from './peer-kinds.ts';
 import type { ReaperPorts } from './reaper-ports.ts';
@@ -77,7 +77,7 @@ interface Group {
 /** A record due for cleanup. `indexKey` is its row in the cleanup index, if it was found there. */
 interface Due {
   readonly agendaKey?: Buffer;
-  readonly place: Place;
+  readonly place: RecordKey;
 }
 
 const lookMs = 5000;
@@ -110,7 +110,7 @@ export class Reaper {
   #toRead: Due[] = [];
   /** Keyed by the owner ids and by whether the records skip the grace period. */
   #found = new Map<string, Group>();
-  #due: ReadonlyMap<Agenda, DueRows> = new Map();
+  #due: ReadonlyMap<CleanupIndexKind, CleanupIndexReader> = new Map();
   /** The layout version for which the pending confirmations are valid. */
   #version = -1;
   /** The nodes that could hold data when the confirmations were collected, as a list of ids. */
@@ -152,7 +152,7 @@ export class Reaper {
       await this.#confirm([], 1);
       const untilMs = system.clock.wallMs() - settledMs;
       for (const due of this.#due.values()) {
-        await due.each(untilMs, (agendaKeys) => this.#condemn(agendaKeys));
+        await due.forEachDue(untilMs, (agendaKeys) => this.#condemn(agendaKeys));
       }
       await this.#findDead();
       await this.#confirm(await this.#crowded(), 1);
@@ -180,9 +180,11 @@ export class Reaper {
     this.#brief = [];
     this.#toRead = [];
     this.#found = new Map();
-    replica.crowded.putBack();
+    replica.pruneCandidates.requeue();
     const agendas = ['expired', 'deleted'] as const;
-    this.#due = new Map(agendas.map((name) => [name, new DueRows(store, name, this.#lapMs)]));
+    this.#due = new Map(
+      agendas.map((name) => [name, new CleanupIndexReader(store, name, this.#lapMs)]),
+    );
   }
 
   /**
@@ -192,7 +194,7 @@ export class Reaper {
   async #condemn(agendaKeys: readonly Buffer[]): Promise<boolean> {
     const { ring } = this.#ports;
     for (const agendaKey of agendaKeys) {
-      const place = placeOfStorageKey(parseAgendaKey(agendaKey).dataKey);
+      const place = parseRecordKey(parseCleanupIndexKey(agendaKey).dataKey);
       if (ring.ownersOf(place.slot)[0] === ring.self) this.#toRead.push({ agendaKey, place });
     }
     if (this.#toRead.length >= askedAtOnce * entriesMax) await this.#findDead();
@@ -220,7 +222,7 @@ export class Reaper {
     const dead = await this.#service.findDead(place);
     // The key may have been written again, or the index row may be stale.
     if (dead === undefined && agendaKey !== undefined) {
-      await attend(replica, store, agendaKey, () => 'keep');
+      await processCleanupEntry(replica, store, agendaKey, () => 'keep');
     }
     return dead;
   }
@@ -229,9 +231,13 @@ export class Reaper {
   async #crowded(): Promise<readonly Found[]> {
     const { ring, replica } = this.#ports;
     if (!ring.canTrim) return [];
-    const records = replica.crowded.take(crowdedAtOnce, crowdedMs, this.#lapMs);
-    const own = records.filter(({ place }) => ring.ownersOf(place.slot)[0] === ring.self);
-    const found = await Promise.all(own.map(({ place, vv }) => this.#service.findPast(place, vv)));
+    const records = replica.pruneCandidates.take(crowdedAtOnce, crowdedMs, this.#lapMs);
+    const own = records.filter(
+      ({ recordKey: place }) => ring.ownersOf(place.slot)[0] === ring.self,
+    );
+    const found = await Promise.all(
+      own.map(({ recordKey: place, vv }) => this.#service.findPast(place, vv)),
+    );
     return found.filter((one) => one !== undefined);
   }
 
@@ -369,7 +375,7 @@ export class Reaper {
  * Records deleted at the same time are scattered across storage. Reading them in key order lets
  * LevelDB open each table only once (storage/engine/level/level-storage.ts).
  */
-function inStoredOrder(a: { readonly place: Place }, b: { readonly place: Place }): number {
+function inStoredOrder(a: { readonly place: RecordKey }, b: { readonly place: RecordKey }): number {
   return Buffer.compare(a.place.storageKey, b.place.storageKey);
 }
 

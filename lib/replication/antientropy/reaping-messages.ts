@@ -15,7 +15,7 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { addVersionVector, readVersionVector } from '../../model/causal/message-codec.ts';
 import { emptyVersionVector, type VersionVector } from '../../model/causal/version-vector.ts';
-import { type Place, readPlace } from '../../storage/records/place.ts';
+import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
 import { leafCount } from './leaves.ts';
 import { addHash, readHash } from './sync-messages.ts';
 
@@ -41,7 +41,7 @@ export const deedsOfDead: readonly Deed[] = ['reap', 'end'];
  */
 export interface Condemned extends Hash64 {
   readonly deed: Deed;
-  readonly place: Place;
+  readonly place: RecordKey;
   /**
    * For `leave`, the version vector of the copy to drop. For `trim`, the actors to remove. For
    * `end`, the joined version vectors of the elements.
@@ -84,7 +84,7 @@ export function decodeCondemned(body: Buffer): Entries<Condemned> {
     const deed = deeds[reader.byte()];
     if (deed === undefined) throw reader.error('has an unknown action');
     const { low, high } = readHash(reader);
-    const place = readPlace(reader);
+    const place = readRecordKey(reader);
     const seen = deedsWithVector.includes(deed) ? readVersionVector(reader) : undefined;
     return { low, high, deed, place, seen };
   });

@@ -11,9 +11,16 @@
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Log } from '../../base/runtime/ports.ts';
-import type { Sums } from '../../storage/engine/batch-row.ts';
-import { bodyEnd, bodyStart, type Crc32, isSound, newRow, seal } from '../../storage/engine/row.ts';
-import type { SmallFiles } from '../../storage/engine/storage.ts';
+import type { RowTotals } from '../../storage/engine/batch-row.ts';
+import {
+  allocateRow,
+  type Crc32,
+  isRowIntact,
+  rowBodyEnd,
+  rowBodyStart,
+  writeRowChecksum,
+} from '../../storage/engine/row.ts';
+import type { DataFiles } from '../../storage/engine/storage.ts';
 import type { HashTrees } from './hash-trees.ts';
 import { leafCount } from './leaves.ts';
 
@@ -24,18 +31,18 @@ const headBytes = 1 + 6 + 4 + 4 + 1;
 const treeBytes = leafCount * 2 * 4;
 
 export interface Shelf {
-  readonly files: SmallFiles;
+  readonly files: DataFiles;
   readonly crc32: Crc32;
   readonly log: Log;
 }
 
 /** A failure to save is harmless: the next start rebuilds the trees. */
-export async function saveTrees(shelf: Shelf, trees: HashTrees, sums: Sums): Promise<void> {
+export async function saveTrees(shelf: Shelf, trees: HashTrees, sums: RowTotals): Promise<void> {
   if (!trees.complete) return;
   const { leaves } = trees;
-  const row = newRow(headBytes + leaves.size * (1 + treeBytes));
-  row[bodyStart] = version;
-  let at = row.writeIntBE(sums.count, bodyStart + 1, 6);
+  const row = allocateRow(headBytes + leaves.size * (1 + treeBytes));
+  row[rowBodyStart] = version;
+  let at = row.writeIntBE(sums.count, rowBodyStart + 1, 6);
   at = row.writeInt32BE(sums.low, at);
   at = row.writeInt32BE(sums.high, at);
   // A count of 256 wraps to 0, so readers rely on the row length instead.
@@ -45,7 +52,7 @@ export async function saveTrees(shelf: Shelf, trees: HashTrees, sums: Sums): Pro
     row.set(new Uint8Array(tree.buffer, tree.byteOffset, tree.byteLength), at);
     at += treeBytes;
   }
-  seal(Buffer.from(fileName), row, shelf.crc32);
+  writeRowChecksum(Buffer.from(fileName), row, shelf.crc32);
   try {
     await shelf.files.write(fileName, row, false);
   } catch (error) {
@@ -59,17 +66,17 @@ export async function saveTrees(shelf: Shelf, trees: HashTrees, sums: Sums): Pro
 export async function restoreTrees(
   shelf: Shelf,
   trees: HashTrees,
-  sums: Sums,
+  sums: RowTotals,
   mayHoldCrates: boolean,
 ): Promise<void> {
   if (!trees.isRebuilding) return;
   const row = await shelf.files.read(fileName);
-  if (row === undefined || !isSound(Buffer.from(fileName), row, shelf.crc32)) return;
+  if (row === undefined || !isRowIntact(Buffer.from(fileName), row, shelf.crc32)) return;
   const versions = mayHoldCrates ? [version] : [version, versionWithoutCrates];
-  if (!versions.includes(row.readUInt8(bodyStart)) || !isOf(row, sums)) return;
+  if (!versions.includes(row.readUInt8(rowBodyStart)) || !isOf(row, sums)) return;
   const saved = new Map<number, Int32Array>();
-  let at = bodyStart + headBytes;
-  for (; at < bodyEnd(row); at += 1 + treeBytes) {
+  let at = rowBodyStart + headBytes;
+  for (; at < rowBodyEnd(row); at += 1 + treeBytes) {
     const tree = new Int32Array(leafCount * 2);
     new Uint8Array(tree.buffer).set(row.subarray(at + 1, at + 1 + treeBytes));
     saved.set(row.readUInt8(at), tree);
@@ -77,10 +84,10 @@ export async function restoreTrees(
   trees.restore(saved);
 }
 
-function isOf(row: Buffer, { count, low, high }: Sums): boolean {
+function isOf(row: Buffer, { count, low, high }: RowTotals): boolean {
   return (
-    row.readIntBE(bodyStart + 1, 6) === count &&
-    row.readInt32BE(bodyStart + 7) === low &&
-    row.readInt32BE(bodyStart + 11) === high
+    row.readIntBE(rowBodyStart + 1, 6) === count &&
+    row.readInt32BE(rowBodyStart + 7) === low &&
+    row.readInt32BE(rowBodyStart + 11) === high
   );
 }

@@ -7,7 +7,7 @@ import { StoreError } from '../../base/errors.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import type { HashTrees } from './hash-trees.ts';
 import type { LeafReader } from './leaf-reader.ts';
 
@@ -17,7 +17,7 @@ export interface ScrubPorts {
   readonly trees: HashTrees;
   readonly reader: LeafReader;
   /** Repairs a corrupt record from the other owners. Returns false if too few were reachable. */
-  mend(place: Place): Promise<boolean>;
+  mend(place: RecordKey): Promise<boolean>;
 }
 
 const weekMs = 7 * 24 * 3_600_000;

@@ -21,8 +21,8 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { allocPooled } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import type { Range } from '../../storage/engine/storage.ts';
-import { type Place, readPlace } from '../../storage/records/place.ts';
+import type { KeyRange } from '../../storage/engine/storage.ts';
+import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
 import { leafCount, leavesPerSlot } from './leaves.ts';
 
 export interface Hashed {
@@ -39,7 +39,7 @@ export interface HashRequest {
 
 /** The key, hash and status of one of the peer's records. */
 export interface OfferedRecord extends Hash64 {
-  readonly place: Place;
+  readonly place: RecordKey;
   readonly isFresh: boolean;
   readonly isDead: boolean;
   /** True if the peer's copy fails its checksum. */
@@ -47,7 +47,7 @@ export interface OfferedRecord extends Hash64 {
 }
 
 /** A key range within a leaf. `hash` covers the requester's records in that range. */
-export interface StretchRequest extends Range {
+export interface StretchRequest extends KeyRange {
   readonly version: number;
   readonly hash: Hash64;
 }
@@ -151,7 +151,7 @@ function readOffer(reader: ByteReader, count: number): readonly OfferedRecord[] 
     const bits = reader.byte();
     offer.push({
       ...readHash(reader),
-      place: readPlace(reader),
+      place: readRecordKey(reader),
       isFresh: (bits & flags.fresh) !== 0,
       isDead: (bits & flags.dead) !== 0,
       isCorrupt: (bits & flags.corrupt) !== 0,

@@ -3,7 +3,7 @@
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import type { HashTrees } from './hash-trees.ts';
 import type { LeafReader } from './leaf-reader.ts';
 
@@ -43,7 +43,7 @@ export interface SyncPorts {
    * Merges a record in both directions, so that both nodes hold the same version. Fails with a
    * PeerError.
    */
-  trade(peer: PeerId, place: Place): PromiseLike<unknown>;
+  trade(peer: PeerId, place: RecordKey): PromiseLike<unknown>;
   /** Repairs a corrupt record from the other owners. Returns false if too few were reachable. */
-  mend(place: Place): Promise<boolean>;
+  mend(place: RecordKey): Promise<boolean>;
 }

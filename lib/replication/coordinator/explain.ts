@@ -4,7 +4,7 @@
  */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import type { HintKind } from '../../storage/records/standing.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
@@ -40,7 +40,7 @@ export interface Knowledge {
 /** Returns the report of each member that responds. */
 export async function knowledgeOfAll(
   parts: AskingParts & KnowledgeParts,
-  place: Place,
+  place: RecordKey,
 ): Promise<ReadonlyMap<number, Knowledge>> {
   const answers = await askAll(parts, peerKinds.explain, requestFor(parts, place), {
     here: () => ownKnowledge(parts, place),
@@ -51,7 +51,7 @@ export async function knowledgeOfAll(
 
 export async function explain(
   parts: AskingParts & KnowledgeParts,
-  place: Place,
+  place: RecordKey,
 ): Promise<Explanation> {
   const { ring } = parts;
   const known = await knowledgeOfAll(parts, place);
@@ -75,7 +75,7 @@ export async function explain(
   };
 }
 
-export async function ownKnowledge(parts: KnowledgeParts, place: Place): Promise<Knowledge> {
+export async function ownKnowledge(parts: KnowledgeParts, place: RecordKey): Promise<Knowledge> {
   const { ring, replica, hints, trees } = parts;
   const targets = ring.members.map((_, member) => ring.idBytesOf(member));
   const { version, siblings } = ring.isOwner(place.slot)
@@ -93,7 +93,7 @@ export async function ownKnowledge(parts: KnowledgeParts, place: Place): Promise
 
 export function requestFor(
   parts: { readonly replica: Replica; readonly ring: RingView },
-  place: Place,
+  place: RecordKey,
 ): Buffer {
   return encodeRead(readHead(parts, place), 'whole', Buffer.alloc(0));
 }

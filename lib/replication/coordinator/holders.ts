@@ -5,7 +5,7 @@ import { emptyRecord, mergeRecords, type Record } from '../../model/causal/recor
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { coversDot } from '../../model/causal/version-vector.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import { askAll } from './common/ask-all.ts';
 import type { AskingParts } from './common/parts.ts';
 import { peerKinds } from './common/peer-kinds.ts';
@@ -19,7 +19,7 @@ type HolderParts = AskingParts & KnowledgeParts;
  * Counts the owners that have every write to the key known to any reachable member, including
  * hints. `w` is the quorum with which the key's elements were written.
  */
-export async function holders(parts: HolderParts, place: Place, w: number): Promise<number> {
+export async function holders(parts: HolderParts, place: RecordKey, w: number): Promise<number> {
   const { ring, replica, hints } = parts;
   const owners = ring.ownersOf(place.slot);
   const targets = owners.map((owner) => ring.idBytesOf(owner));
@@ -56,7 +56,7 @@ function holdsAllOf(whole: Record, record: Record, flushStamp: Timestamp): boole
  * A collection's metadata record does not reflect its elements, so this compares slot hashes
  * instead.
  */
-async function holdersOfElements(parts: HolderParts, place: Place, w: number): Promise<number> {
+async function holdersOfElements(parts: HolderParts, place: RecordKey, w: number): Promise<number> {
   const known = await knowledgeOfAll(parts, place);
   const owners = parts.ring.ownersOf(place.slot);
   const hashes = owners.flatMap((owner) => known.get(owner)?.slotHash ?? []);

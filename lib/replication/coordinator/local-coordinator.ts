@@ -10,10 +10,10 @@ import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { partitionOf } from '../../model/ring/slots.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
-import type { Locator } from '../../storage/records/place.ts';
-import { tallyExpiring, tallyLive } from '../../storage/records/tallies.ts';
+import type { KeyLocator } from '../../storage/records/place.ts';
+import { expiringKeysCounter, liveKeysCounter } from '../../storage/records/tallies.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { Scanner } from '../../storage/replica/scanner.ts';
+import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import { ownRequest, ownUpdate } from './common/borrowed.ts';
 import type {
   Coordinator,
@@ -41,7 +41,7 @@ export interface LocalCoordinatorOptions {
   /** The version of the layout. */
   readonly layout: () => number;
   readonly partitions: number;
-  readonly locator: Locator;
+  readonly locator: KeyLocator;
   /** A keyed hash for record versions; see `RingCoordinatorDeps`. */
   readonly mac: (bytes: Buffer) => Buffer;
   /** Reads one of the record counters maintained by storage/engine/store.ts. */
@@ -61,14 +61,14 @@ const emptyValue = { kind: 'set', bytes: emptyBytes, expireAtMs: 0 } as const;
 
 export class LocalCoordinator implements Coordinator {
   readonly #replica: Replica;
-  readonly #scanner: Scanner;
+  readonly #scanner: KeyScanner;
   readonly #counts: OperationCounts;
-  readonly #locator: Locator;
+  readonly #locator: KeyLocator;
   readonly #options: LocalCoordinatorOptions;
 
   constructor(
     replica: Replica,
-    scanner: Scanner,
+    scanner: KeyScanner,
     counts: OperationCounts,
     options: LocalCoordinatorOptions,
   ) {
@@ -90,7 +90,7 @@ export class LocalCoordinator implements Coordinator {
   ): MaybePromise<VisibleValue | undefined> {
     this.#counts.reads += 1;
     const row = this.#replica.cached(this.#locator.hashOf(key), db, key);
-    if (row !== undefined) return this.#replica.plainReader.visibleIn(db, row, options?.borrows);
+    if (row !== undefined) return this.#replica.valueReader.visibleIn(db, row, options?.borrows);
     return this.#replica.readVisible(this.#locator.locate(db, key));
   }
 
@@ -110,7 +110,7 @@ export class LocalCoordinator implements Coordinator {
     if (readsNothing(update) && options?.context === undefined) {
       this.#refuseUnlessAlone();
       const written = this.#replica.overwrite(place, update);
-      if (written !== undefined) return written.answer(new Overwritten(written.row));
+      if (written !== undefined) return written.afterCommit(new Overwritten(written.row));
     }
     const limits = this.#options.limits();
     const mutate = (change: Update): MaybePromise<UpdateResult> =>
@@ -182,8 +182,8 @@ export class LocalCoordinator implements Coordinator {
   counts(db: number): MaybePromise<DatabaseCounts> {
     const { tally, readable } = this.#options;
     return andThen(readable(), () => ({
-      keys: tally(tallyLive(db)),
-      expires: tally(tallyExpiring(db)),
+      keys: tally(liveKeysCounter(db)),
+      expires: tally(expiringKeysCounter(db)),
     }));
   }
 

@@ -13,14 +13,14 @@ import {
   type SlotCount,
   type SlotCounts,
 } from '../../storage/replica/rows/slot-counts.ts';
-import type { Scanner } from '../../storage/replica/scanner.ts';
+import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import type { Page } from './common/coordinator.ts';
 import { type ScanParts, scanRing } from './ring-scan.ts';
 
 /** Returns the number of local keys in a slot, even if another node is its master. */
 export function keysInSlot(
   counts: SlotCounts,
-  scanner: Scanner,
+  scanner: KeyScanner,
   slot: number,
 ): MaybePromise<number> {
   if (counts.complete) return counts.of(slot).keys;
@@ -44,7 +44,7 @@ export class OwnSlots {
   }
 
   /** Falls back to scanning the slots while the per-slot counters are being rebuilt. */
-  count({ scanner }: { readonly scanner: Scanner }): MaybePromise<SlotCount> {
+  count({ scanner }: { readonly scanner: KeyScanner }): MaybePromise<SlotCount> {
     const slots = this.#maps.ofSelf();
     return this.#counts.complete ? this.#counts.sum(slots) : scanner.count(clusterDatabase, slots);
   }

@@ -21,11 +21,11 @@ import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import type { Locator, Place } from '../../storage/records/place.ts';
+import type { KeyLocator, RecordKey } from '../../storage/records/place.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { clusterDatabase } from '../../storage/replica/rows/slot-counts.ts';
-import type { Scanner } from '../../storage/replica/scanner.ts';
+import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import { ownRequest, ownUpdate } from './common/borrowed.ts';
 import type {
   Coordinator,
@@ -76,9 +76,9 @@ export interface RingCoordinatorDeps {
   readonly ring: RingView;
   readonly replica: Replica;
   readonly hints: HintStore;
-  readonly scanner: Scanner;
+  readonly scanner: KeyScanner;
   readonly trees: SlotHashes;
-  readonly locator: Locator;
+  readonly locator: KeyLocator;
   readonly counts: OperationCounts;
   /** A hash keyed with the ring key, so that clients cannot craft digest collisions. */
   readonly mac: (bytes: Buffer) => Buffer;
@@ -142,7 +142,7 @@ type StartWrite<T> = (attempt: Attempt) => MaybePromise<T>;
 /** The state of a client write across its attempts. */
 interface Write<T> {
   readonly ticket: Ticket;
-  readonly place: Place;
+  readonly place: RecordKey;
   readonly start: StartWrite<T>;
   /** Number of times that the write may still be rerouted. */
   timesLeft: number;
@@ -215,12 +215,12 @@ export class RingCoordinator implements Coordinator {
    * Operations inside EXEC bypass the throttle. EXEC holds slot locks, so queuing behind operations
    * that wait for those locks would deadlock.
    */
-  #run<T>({ slot }: Place, start: () => MaybePromise<T>): MaybePromise<T> {
+  #run<T>({ slot }: RecordKey, start: () => MaybePromise<T>): MaybePromise<T> {
     const { throttle } = this.#parts;
     return this.#options.isBatched ? throttle.watch(slot, start()) : throttle.run(slot, start);
   }
 
-  #runWrite<T>(place: Place, start: StartWrite<T>): MaybePromise<T> {
+  #runWrite<T>(place: RecordKey, start: StartWrite<T>): MaybePromise<T> {
     const { holdBack, system } = this.#parts;
     if (this.#options.isBatched) {
       const sinceMs = system.clock.monotonicMs();
@@ -269,7 +269,7 @@ export class RingCoordinator implements Coordinator {
     });
   }
 
-  #recordOf(place: Place, r: number): MaybePromise<Record> {
+  #recordOf(place: RecordKey, r: number): MaybePromise<Record> {
     return this.#options.isBatched
       ? new QuorumRead(this.#parts, place, r).start()
       : this.#reads.readRecord(place, r);
@@ -373,7 +373,7 @@ export class RingCoordinator implements Coordinator {
    * synchronously. Returns undefined if it does not apply.
    */
   #overwrite(
-    place: Place,
+    place: RecordKey,
     update: Update,
     options: WriteOptions | undefined,
   ): MaybePromise<UpdateResult> | undefined {
@@ -386,7 +386,7 @@ export class RingCoordinator implements Coordinator {
   }
 
   #update(
-    place: Place,
+    place: RecordKey,
     update: Update,
     options: WriteOptions | undefined,
     attempt: Attempt,
@@ -409,7 +409,7 @@ export class RingCoordinator implements Coordinator {
     });
   }
 
-  #put(place: Place, request: PutRequest, attempt: Attempt): MaybePromise<VersionVector> {
+  #put(place: RecordKey, request: PutRequest, attempt: Attempt): MaybePromise<VersionVector> {
     const needs = this.#needs(place.db, request.w);
     return this.#write(place, {
       routes: () => allRoutes(this.#parts, place),
@@ -427,7 +427,7 @@ export class RingCoordinator implements Coordinator {
     return { r: usual.r, w: w ?? usual.wanted };
   }
 
-  #write<T>(place: Place, plan: ForwardPlan<T>): MaybePromise<T> {
+  #write<T>(place: RecordKey, plan: ForwardPlan<T>): MaybePromise<T> {
     const { counts, ring } = this.#parts;
     counts.writes += 1;
     const first = ring.coordinatorOf(place.slot) ?? plan.routes()[0];

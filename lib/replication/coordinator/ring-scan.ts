@@ -22,9 +22,13 @@ import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import { slotAt } from '../../storage/engine/keys.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { tallyExpiring, tallyLive } from '../../storage/records/tallies.ts';
-import type { Scanner } from '../../storage/replica/scanner.ts';
-import { positionEnd, type RingEntry, type RingPage } from '../../storage/replica/scanner.ts';
+import { expiringKeysCounter, liveKeysCounter } from '../../storage/records/tallies.ts';
+import type { KeyScanner } from '../../storage/replica/scanner.ts';
+import {
+  type ReplicaScanEntry,
+  type ReplicaScanPage,
+  scanPositionEnd,
+} from '../../storage/replica/scanner.ts';
 import { askAll, inTime } from './common/ask-all.ts';
 import type { DatabaseCounts, Page } from './common/coordinator.ts';
 import { overlappingR } from './common/get-core.ts';
@@ -33,7 +37,7 @@ import { peerKinds } from './common/peer-kinds.ts';
 import { tooFew } from './common/unanswered.ts';
 
 export interface ScanParts extends AskingParts {
-  readonly scanner: Scanner;
+  readonly scanner: KeyScanner;
 }
 
 export interface ScanRequest {
@@ -59,10 +63,10 @@ export async function scanRing(
   });
   // The layout has changed, and a new owner may have responded before it finished bootstrapping.
   if (ring.reading !== reading) return scanRing(parts, request, endMs);
-  const next = Math.min(...answers.map(({ answer }) => answer.next ?? positionEnd));
+  const next = Math.min(...answers.map(({ answer }) => answer.next ?? scanPositionEnd));
   const gap = gapIn(parts, request, { to: next, answered: answers.map(({ member }) => member) });
   if (gap !== undefined) throw gap;
-  const winners = new Map<string, RingEntry>();
+  const winners = new Map<string, ReplicaScanEntry>();
   for (const { member, answer } of answers) {
     for (const entry of answer.entries) {
       if (entry.position >= next) break;
@@ -75,21 +79,21 @@ export async function scanRing(
   const shown = [...winners.values()].filter(({ visible }) => visible);
   shown.sort((a, b) => a.position - b.position || Buffer.compare(a.key, b.key));
   return {
-    cursor: next >= positionEnd ? 0n : BigInt(next),
+    cursor: next >= scanPositionEnd ? 0n : BigInt(next),
     keys: shown.map(({ key }) => key),
   };
 }
 
 /** Returns this node's contribution to a SCAN page. */
 export function ownPage(
-  { scanner }: { readonly scanner: Scanner },
+  { scanner }: { readonly scanner: KeyScanner },
   request: ScanRequest,
-): Promise<RingPage> {
+): Promise<ReplicaScanPage> {
   const { db, from, count, slots } = request;
-  return scanner.ringPage(db, { from, to: positionEnd, slots }, count);
+  return scanner.ringPage(db, { from, to: scanPositionEnd, slots }, count);
 }
 
-function isNewer(a: RingEntry, b: RingEntry): boolean {
+function isNewer(a: ReplicaScanEntry, b: ReplicaScanEntry): boolean {
   if (a.order !== b.order) return a.order > b.order;
   return a.stamp !== b.stamp ? a.stamp > b.stamp : !a.visible;
 }
@@ -134,7 +138,7 @@ export async function countRing(
   const mayBeMore =
     answers.some(({ answer }) => answer.keys > 0) ||
     (answered.length < loads.size &&
-      gapIn(parts, { db, from: 0 }, { to: positionEnd, answered }) !== undefined);
+      gapIn(parts, { db, from: 0 }, { to: scanPositionEnd, answered }) !== undefined);
   return { keys: sum(({ keys }) => keys), expires: sum(({ expires }) => expires), mayBeMore };
 }
 
@@ -153,7 +157,10 @@ function loadsOf(layout: Layout): ReadonlyMap<string, number> {
 }
 
 export function ownCounts({ store }: { readonly store: Store }, db: number): DatabaseCounts {
-  return { keys: store.tally(tallyLive(db)), expires: store.tally(tallyExpiring(db)) };
+  return {
+    keys: store.counter(liveKeysCounter(db)),
+    expires: store.counter(expiringKeysCounter(db)),
+  };
 }
 
 /** Queries members in random order until one returns a key that it owns. */
@@ -192,9 +199,9 @@ export function decodeScan(body: Buffer): ScanRequest {
   return { ...request, slots: new SlotSet(ownedCopy(rest)) };
 }
 
-export function encodePage({ next, entries }: RingPage): Buffer {
+export function encodePage({ next, entries }: ReplicaScanPage): Buffer {
   const writer = new ByteWriter(64 * (1 + entries.length));
-  writer.timestamp(next ?? positionEnd).varint(entries.length);
+  writer.timestamp(next ?? scanPositionEnd).varint(entries.length);
   for (const { position, order, stamp, visible, key } of entries) {
     writer
       .timestamp(position)
@@ -206,11 +213,11 @@ export function encodePage({ next, entries }: RingPage): Buffer {
   return writer.finish();
 }
 
-export function decodePage(body: Buffer): RingPage {
+export function decodePage(body: Buffer): ReplicaScanPage {
   const reader = new ByteReader('a scan response', ownedCopy(body));
   const next = reader.timestamp();
   const count = reader.varint();
-  const entries: RingEntry[] = [];
+  const entries: ReplicaScanEntry[] = [];
   for (let index = 0; index < count; index += 1) {
     const position = reader.timestamp();
     const order = reader.timestamp();
@@ -218,7 +225,7 @@ export function decodePage(body: Buffer): RingPage {
     const visible = reader.byte() === 1;
     entries.push({ position, order, stamp, visible, key: reader.bytes(reader.varint()) });
   }
-  return { next: next >= positionEnd ? undefined : next, entries };
+  return { next: next >= scanPositionEnd ? undefined : next, entries };
 }
 
 /** Decodes the database number in a `count` or `randomKey` request. */

@@ -18,7 +18,7 @@ import { mayPass } from '../../cluster/transport/transport.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import type { Slots } from '../../storage/replica/record-pages.ts';
+import type { SlotInterval } from '../../storage/replica/record-pages.ts';
 import { type PullParts, pull } from './pull.ts';
 
 interface FillingParts extends PullParts {
@@ -154,7 +154,7 @@ export class Filling {
   }
 
   /** Copies all records in `slots` from one old owner. Returns true on success. */
-  async #pull(source: number, slots: Slots): Promise<boolean> {
+  async #pull(source: number, slots: SlotInterval): Promise<boolean> {
     const { ring, system } = this.#parts;
     const { version } = ring;
     const isOver = (): boolean => this.#stopped || ring.version !== version;

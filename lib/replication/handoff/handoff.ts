@@ -129,7 +129,7 @@ export class Handoff {
         const last = page.at(-1);
         if (last === undefined) return haveGone;
         if (this.#mayBeOld()) break;
-        from = last.place.storageKey;
+        from = last.recordKey.storageKey;
         const gone = await Promise.all(page.map(handOver));
         haveGone &&= gone.every((hasGone) => hasGone);
       }
@@ -144,7 +144,7 @@ export class Handoff {
   /** Sends a hint to its target. */
   async #deliver(member: number, hint: Hint): Promise<boolean> {
     const target = this.#parts.ring.idBytesOf(member);
-    if (allOwnersOf(this.#parts, hint.place.slot).includes(member)) {
+    if (allOwnersOf(this.#parts, hint.recordKey.slot).includes(member)) {
       try {
         await this.#handOver(target, hint, [member]);
         return true;
@@ -164,7 +164,7 @@ export class Handoff {
    */
   async #sendOn(member: number, target: Buffer, hint: Hint): Promise<boolean> {
     const { ring } = this.#parts;
-    const owners = allOwnersOf(this.#parts, hint.place.slot);
+    const owners = allOwnersOf(this.#parts, hint.recordKey.slot);
     if (owners.includes(member) && member !== ring.self) return true;
     if (owners.some((owner) => ring.isDown(owner))) return false;
     return this.#handOver(target, hint, owners).then(
@@ -179,7 +179,7 @@ export class Handoff {
   /** Sends the hint to these nodes and removes it once it is on their disks. */
   async #handOver(
     target: Buffer,
-    { place, record, row }: Hint,
+    { recordKey: place, record, row }: Hint,
     to: readonly number[],
   ): Promise<void> {
     const { hints, counts } = this.#parts;

@@ -14,8 +14,12 @@ import { forEachConcurrently } from '../../base/runtime/side-by-side.ts';
 import { mayPass } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import type { Place } from '../../storage/records/place.ts';
-import { type PagedRecord, RecordPages, type Slots } from '../../storage/replica/record-pages.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
+import {
+  type PagedRecord,
+  RecordPages,
+  type SlotInterval,
+} from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { AskingParts } from '../coordinator/common/parts.ts';
 import { allOwnersOf, pushSynced } from './synced-push.ts';
@@ -152,10 +156,10 @@ export class Offload {
   }
 
   /** Returns the slot ranges that this node does not own in any active layout. */
-  #foreignRuns(): readonly Slots[] {
+  #foreignRuns(): readonly SlotInterval[] {
     const { ring } = this.#parts;
     const slotsEach = slotCount / ring.reading.partitions;
-    const runs: Slots[] = [];
+    const runs: SlotInterval[] = [];
     for (let from = 0; from < slotCount; from += slotsEach) {
       if (ring.isOwner(from)) continue;
       const to = from + slotsEach;
@@ -168,7 +172,7 @@ export class Offload {
   }
 
   /** Hands off and drops the records in `slots`. Returns the number that remain. */
-  async #offload(slots: Slots): Promise<number> {
+  async #offload(slots: SlotInterval): Promise<number> {
     let left = 0;
     let behind: Buffer | undefined;
     do {
@@ -188,10 +192,10 @@ export class Offload {
    * Drops a corrupt record. Its owners can get it from each other, and keeping it would fail every
    * scan.
    */
-  async #giveUpCorrupt(place: Place): Promise<boolean> {
+  async #giveUpCorrupt(place: RecordKey): Promise<boolean> {
     const { ring, replica, system } = this.#parts;
     if (!this.#options.mayDrop() || ring.isOwner(place.slot)) return false;
-    const hasGone = await replica.upkeep.dropCorrupt(place);
+    const hasGone = await replica.maintenance.dropCorrupt(place);
     if (hasGone) {
       system.log.warning('dropped a corrupt record that this node no longer owns', {
         slot: place.slot,
@@ -240,7 +244,7 @@ export class Offload {
       if (changes !== this.#changes || !this.#options.mayDrop() || ring.isOwner(place.slot)) {
         return false;
       }
-      return await replica.upkeep.dropIfUnchanged(place, row);
+      return await replica.maintenance.dropIfUnchanged(place, row);
     } catch (error) {
       if (!mayPass(error)) throw error;
       system.log.debug('failed to hand off an unowned record', { reason: error.message });

@@ -9,7 +9,7 @@ import { sleepFor } from '../../base/runtime/ports.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import { PeerError } from '../../cluster/transport/transport.ts';
-import type { Slots } from '../../storage/replica/record-pages.ts';
+import type { SlotInterval } from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { SlotHashes } from '../coordinator/common/parts.ts';
 import { peerKinds } from '../coordinator/common/peer-kinds.ts';
@@ -41,7 +41,7 @@ const againMs = 500;
 export interface PullOptions {
   /** The layout version that the source must have adopted. */
   readonly version: number;
-  readonly slots: Slots;
+  readonly slots: SlotInterval;
   /** True if slots whose Merkle hashes match may be skipped. */
   readonly skipsEqual: boolean;
   isOver(): boolean;
@@ -65,11 +65,11 @@ export async function pull(
     await background.slice();
     if (options.isOver()) return false;
     const page = await pageBehind(behind, parts, source, options);
-    for (const [db, stamp] of page.flushStamps.entries()) replica.hearFlush(db, stamp);
+    for (const [db, stamp] of page.flushStamps.entries()) replica.observeFlush(db, stamp);
     for (let at = 0; at < page.records.length; at += recordsAtOnce) {
       const some = page.records.slice(at, at + recordsAtOnce);
       if (at > 0) await background.slice();
-      await Promise.all(some.map(({ place, record }) => replica.absorbIfFits(place, record)));
+      await Promise.all(some.map(({ place, record }) => replica.mergeIfFits(place, record)));
       if (onRecord !== undefined) for (const record of some) onRecord(record);
     }
     behind = page.next;

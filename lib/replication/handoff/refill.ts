@@ -23,10 +23,10 @@ import type { AdmissionController } from '../../base/runtime/admission-controlle
 import type { System } from '../../base/runtime/ports.ts';
 import { sleepFor } from '../../base/runtime/ports.ts';
 import { damaged, readRow, removeRow } from '../../cluster/membership/kept-rows.ts';
-import { familyRange, metaKey } from '../../storage/engine/keys.ts';
-import { sealMeta } from '../../storage/engine/meta.ts';
+import { familyRange, nodeMetadataKey } from '../../storage/engine/keys.ts';
+import { encodeNodeMetadata } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { placeOfStorageKey } from '../../storage/records/place.ts';
+import { parseRecordKey } from '../../storage/records/place.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { readPage } from '../../storage/replica/rows/row-pages.ts';
@@ -62,14 +62,14 @@ const openedName = 'old-disk';
  * number saved before it.
  */
 export async function openedBatch(store: Store): Promise<number> {
-  const kept = await readRow(store, metaKey(openedName), (bytes) => readU48(bytes, 0));
+  const kept = await readRow(store, nodeMetadataKey(openedName), (bytes) => readU48(bytes, 0));
   if (kept === undefined) return store.openedBatch;
   return kept === damaged ? 0 : Math.min(kept, store.openedBatch);
 }
 
 /** True if a previous process scheduled a wipe of this disk and did not finish it. */
 export async function isOldDisk(store: Store): Promise<boolean> {
-  return (await readRow(store, metaKey(openedName), () => true)) !== undefined;
+  return (await readRow(store, nodeMetadataKey(openedName), () => true)) !== undefined;
 }
 
 export class Refill {
@@ -91,7 +91,7 @@ export class Refill {
   begin(): void {
     if (this.#running !== undefined || this.#stopped) return;
     const { store } = this.#parts;
-    store.complain(
+    store.reportProblem(
       'the disk is missing previously synced writes; this node will be rebuilt from its peers',
     );
     this.#running = this.#run().finally(() => {
@@ -131,7 +131,7 @@ export class Refill {
     const { store, system } = this.#parts;
     const bytes = Buffer.alloc(6);
     writeU48(bytes, await openedBatch(store), 0);
-    await store.write([sealMeta(openedName, bytes, system.hashes.crc32)]);
+    await store.write([encodeNodeMetadata(openedName, bytes, system.hashes.crc32)]);
   }
 
   async #sourcesAreThere(): Promise<boolean> {
@@ -157,7 +157,7 @@ export class Refill {
       const { rows } = await readPage(store, range, rowsAtOnce);
       if (rows.length === 0) return removed;
       removed += rows.length;
-      await Promise.all(rows.map(({ key }) => replica.upkeep.remove(placeOfStorageKey(key))));
+      await Promise.all(rows.map(({ key }) => replica.maintenance.remove(parseRecordKey(key))));
     }
     return removed;
   }

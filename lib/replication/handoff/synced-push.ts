@@ -8,7 +8,7 @@ import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { accessOfLate, isCorruptThere } from '../coordinator/common/damage.ts';
 import { timeoutFor } from '../coordinator/common/deadlines.ts';
@@ -36,7 +36,7 @@ export function pushSynced(
     readonly store: Store;
     readonly transport: Transport;
   },
-  place: Place,
+  place: RecordKey,
   record: Record,
   owners: readonly number[],
 ): Promise<unknown> {
@@ -49,7 +49,7 @@ export function pushSynced(
     if (owner !== ring.self) return send(owner, body);
     const held = new Deferred<void>();
     held.resolveWith(() =>
-      andThen(replica.absorbIfFits(place, record, accessOfLate(ring)), () => store.sync()),
+      andThen(replica.mergeIfFits(place, record, accessOfLate(ring)), () => store.sync()),
     );
     return held;
   });

@@ -19,14 +19,14 @@ import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../model/causal/record-codec.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import { type Place, placeOfStorageKey, readPlace } from '../../storage/records/place.ts';
-import type { Slots } from '../../storage/replica/record-pages.ts';
+import { parseRecordKey, type RecordKey, readRecordKey } from '../../storage/records/place.ts';
+import type { SlotInterval } from '../../storage/replica/record-pages.ts';
 import { addHash, hashBytes, readHash } from '../antientropy/sync-messages.ts';
 
 export interface TransferRequest {
   /** The version of the layout being bootstrapped. */
   readonly version: number;
-  readonly slots: Slots;
+  readonly slots: SlotInterval;
   /** The storage key after which to continue. */
   readonly behind: Buffer | undefined;
   /** The requester's hashes of the remaining slots. Empty if its Merkle trees are incomplete. */
@@ -34,7 +34,7 @@ export interface TransferRequest {
 }
 
 export interface TransferredRecord {
-  readonly place: Place;
+  readonly place: RecordKey;
   readonly record: Record;
 }
 
@@ -46,8 +46,8 @@ export interface TransferPage {
 }
 
 /** Returns the slot at which a transfer starts or resumes. */
-export function firstSlot({ from }: Slots, behind: Buffer | undefined): number {
-  return behind === undefined ? from : Math.max(from, placeOfStorageKey(behind).slot);
+export function firstSlot({ from }: SlotInterval, behind: Buffer | undefined): number {
+  return behind === undefined ? from : Math.max(from, parseRecordKey(behind).slot);
 }
 
 export function encodeTransfer({ version, slots, behind, hashes }: TransferRequest): Buffer {
@@ -102,7 +102,7 @@ export function decodePage(body: Buffer): TransferPage {
   const next = keyOf(reader.bytes(reader.varint()));
   const records: TransferredRecord[] = [];
   for (let left = reader.varint(); left > 0; left -= 1) {
-    const place = readPlace(reader);
+    const place = readRecordKey(reader);
     const bytes = reader.bytes(reader.varint());
     records.push({ place, record: decodeRecord(bytes) });
   }

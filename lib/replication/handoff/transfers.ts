@@ -18,7 +18,7 @@ import {
   type PagedRecord,
   type RecordPage,
   RecordPages,
-  type Slots,
+  type SlotInterval,
 } from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { SlotHashes } from '../coordinator/common/parts.ts';
@@ -102,11 +102,11 @@ export class Transfers {
   }
 
   /** Returns the slot ranges whose hashes differ from the requester's, in order. */
-  #differing({ slots, behind, hashes }: TransferRequest): readonly Slots[] {
+  #differing({ slots, behind, hashes }: TransferRequest): readonly SlotInterval[] {
     const { trees } = this.#parts;
     if (hashes.length === 0 || !trees.complete) return [slots];
     const first = firstSlot(slots, behind);
-    const runs: Slots[] = [];
+    const runs: SlotInterval[] = [];
     for (const [at, { low, high }] of hashes.entries()) {
       const slot = first + at;
       const own = trees.slot(slot);

@@ -5,12 +5,12 @@
 import { hashableKey } from '../../base/hashable.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { visibleSibling } from '../../model/causal/visible.ts';
-import type { Draft } from '../../storage/replica/draft.ts';
+import type { StagedRecord } from '../../storage/replica/draft.ts';
 import type { Coordinator, DatabaseCounts, Page } from '../coordinator/common/coordinator.ts';
 
 export interface DatabaseChanges {
   /** The records that the transaction has written. */
-  readonly changed: readonly Draft[];
+  readonly changed: readonly StagedRecord[];
   /** True if the transaction flushed the database before those writes. */
   readonly isFlushed: boolean;
   readonly nowMs: number;
@@ -94,7 +94,7 @@ export class DatabaseView {
   #written(): ReadonlyMap<string, Written> {
     const { changed, nowMs } = this.#changes;
     return new Map(
-      changed.map(({ place: { key }, record }) => {
+      changed.map(({ recordKey: { key }, record }) => {
         return [hashableKey(key), { key, isThere: visibleSibling(record, nowMs) !== undefined }];
       }),
     );

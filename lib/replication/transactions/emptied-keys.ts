@@ -12,20 +12,20 @@ import {
   siblingKind,
 } from '../../model/causal/record.ts';
 import { type Actor, coversDot, joinVectors } from '../../model/causal/version-vector.ts';
-import { fillActor } from '../../storage/records/fills.ts';
-import type { Place } from '../../storage/records/place.ts';
-import type { Draft } from '../../storage/replica/draft.ts';
+import { snapshotActor } from '../../storage/records/fills.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
+import type { StagedRecord } from '../../storage/replica/draft.ts';
 
 /** The coordinator's view of the owners of its keys. */
 export interface Owners {
   /** Returns the actor under which this node writes elements. */
   ownActor(): Actor;
   /** True if all owners of the key are reachable. */
-  areThere(place: Place): boolean;
+  areThere(place: RecordKey): boolean;
   /** True if read and write quorums overlap (R + W > N). */
-  doOverlap(place: Place): boolean;
+  doOverlap(place: RecordKey): boolean;
   /** Schedules a check of the key's metadata against its elements on a quorum (reconciling.ts). */
-  reconcile(place: Place): void;
+  reconcile(place: RecordKey): void;
 }
 
 /** Up to this many elements can be removed individually without delaying other clients. */
@@ -35,12 +35,16 @@ const fewMax = 1000;
  * True if one tombstone covering all seen elements may replace `count` individual removals.
  * `owners` is undefined on a single node.
  */
-export function mayCoverAll(head: Draft, owners: Owners | undefined, count: number): boolean {
+export function mayCoverAll(
+  head: StagedRecord,
+  owners: Owners | undefined,
+  count: number,
+): boolean {
   if (owners === undefined) return true;
   const own = owners.ownActor();
-  const { seen, fills } = head.collection;
+  const { seen, snapshots } = head.collection;
   if (seen.every((dot) => isOf(own, dot.actor) || coversDot(head.vv, dot))) return true;
-  return (count > fewMax || fills.length > 0) && owners.doOverlap(head.place);
+  return (count > fewMax || snapshots.length > 0) && owners.doOverlap(head.recordKey);
 }
 
 /**
@@ -48,10 +52,10 @@ export function mayCoverAll(head: Draft, owners: Owners | undefined, count: numb
  * all removed individually. Returns undefined if the key must stay, because other nodes' chunks are
  * valid only while it references them.
  */
-export function deletedAlone(head: Draft, owners: Owners): Record | undefined {
+export function deletedAlone(head: StagedRecord, owners: Owners): Record | undefined {
   const own = owners.ownActor();
-  const { seen, fills } = head.collection;
-  if (fills.some(({ actor }) => !isOf(own, actor))) return undefined;
+  const { seen, snapshots } = head.collection;
+  if (snapshots.some(({ actor }) => !isOf(own, actor))) return undefined;
   const owned = seen.filter(({ actor }) => isOf(own, actor));
   const tombstone = {
     ...plainSibling(head.issue(head.vv), emptyBytes),
@@ -61,5 +65,5 @@ export function deletedAlone(head: Draft, owners: Owners): Record | undefined {
 }
 
 function isOf(own: Actor, actor: Actor): boolean {
-  return actor === own || actor === fillActor(own);
+  return actor === own || actor === snapshotActor(own);
 }

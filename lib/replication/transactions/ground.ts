@@ -2,8 +2,8 @@
 
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import type { Locator, Place } from '../../storage/records/place.ts';
-import type { Draft } from '../../storage/replica/draft.ts';
+import type { KeyLocator, RecordKey } from '../../storage/records/place.ts';
+import type { StagedRecord } from '../../storage/replica/draft.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
 import type { Owners } from './emptied-keys.ts';
@@ -11,19 +11,23 @@ import type { Unit } from './unit.ts';
 
 export interface Ground {
   readonly outside: Coordinator;
-  readonly locator: Locator;
+  readonly locator: KeyLocator;
   readonly limits: UpdateLimits;
   readonly nowMs: number;
   /**
    * Returns the locally known state of a key, for speculative runs, which only discover the keys
    * that they need.
    */
-  guess(place: Place): Draft;
+  guess(place: RecordKey): StagedRecord;
   /**
    * Returns a timestamp for flushing `dbs`. The flush takes effect at commit and hides all records
    * in `read`.
    */
-  drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Timestamp;
+  drawStamp(
+    unit: Pick<Unit, 'once'>,
+    dbs: readonly number[],
+    read: readonly StagedRecord[],
+  ): Timestamp;
   /**
    * Called for each step and change, so that a long transaction does not make the node appear dead.
    */
@@ -31,5 +35,7 @@ export interface Ground {
   /** Undefined on a single node. */
   readonly owners?: Owners | undefined;
   /** Removes from a client's context the actors that the key's owners have trimmed. */
-  readonly withoutForgotten?: ((place: Place, seen: VersionVector) => VersionVector) | undefined;
+  readonly withoutForgotten?:
+    | ((place: RecordKey, seen: VersionVector) => VersionVector)
+    | undefined;
 }

@@ -33,26 +33,36 @@ import { ChunkWriter } from '../../model/collections/crates.ts';
 import { Elements } from '../../model/collections/elements.ts';
 import type { Element, ElementOrder } from '../../model/collections/ordering.ts';
 import type { RankIndex } from '../../model/collections/ranked.ts';
-import { crateKey, type ElementKind, elementKinds } from '../../storage/engine/element-keys.ts';
-import { valuesUnder, valueUnder } from '../../storage/records/element-values.ts';
-import { collectionValue, fillActor } from '../../storage/records/fills.ts';
+import { chunkKey, type ElementKind, elementKinds } from '../../storage/engine/element-keys.ts';
 import {
-  type Place,
-  placeOfCrate,
-  placeOfElement,
-  placeOfStorageKey,
+  concurrentElementValues,
+  visibleElementValue,
+} from '../../storage/records/element-values.ts';
+import { encodeCollectionMeta, snapshotActor } from '../../storage/records/fills.ts';
+import {
+  chunkRecordKey,
+  elementRecordKey,
+  parseRecordKey,
+  type RecordKey,
 } from '../../storage/records/place.ts';
-import { type Collection, orders } from '../../storage/replica/collections/collection.ts';
-import { rankIn, type Summary, withElement } from '../../storage/replica/collections/summary.ts';
-import { afterChange, type Watermark } from '../../storage/replica/collections/watermark.ts';
-import type { Draft } from '../../storage/replica/draft.ts';
+import { type Collection, sortOrderByKind } from '../../storage/replica/collections/collection.ts';
+import {
+  type CollectionSummary,
+  rankInSummary,
+  summaryWithElement,
+} from '../../storage/replica/collections/summary.ts';
+import {
+  advanceWatermark,
+  type PurgeWatermark,
+} from '../../storage/replica/collections/watermark.ts';
+import type { StagedRecord } from '../../storage/replica/draft.ts';
 import { deletedAlone, mayCoverAll, type Owners } from './emptied-keys.ts';
 import { withoutEmptied } from './reconciling.ts';
 import { besideFills } from './uncrated.ts';
 
 /** Elements that a transaction has popped from one key for its client. */
 export interface Taken {
-  readonly place: Place;
+  readonly place: RecordKey;
   readonly kind: ElementKind;
   readonly elements: readonly { readonly name: string; readonly value: string }[];
   /** The key's expiry. Known only to the process that popped the elements. */
@@ -61,12 +71,12 @@ export interface Taken {
 
 /** The operations that the enclosing transaction provides (unit-view.ts). */
 export interface UnitChanges {
-  openElement(place: Place): Draft;
+  openElement(place: RecordKey): StagedRecord;
   /** Like `openElement`, but aborts the run if any record that it needs is not loaded yet. */
-  needElement(place: Place): Draft;
+  needElement(place: RecordKey): StagedRecord;
   /** Aborts the run, which is repeated with full collections in place of summaries. */
-  needFullCollection(head: Place): never;
-  change(draft: Draft, record: Record, undo?: () => void): void;
+  needFullCollection(head: RecordKey): never;
+  change(draft: StagedRecord, record: Record, undo?: () => void): void;
   endKey(db: number, key: Buffer): void;
   goesOn(): void;
   /** Returns undefined on a single node. */
@@ -79,7 +89,7 @@ export interface UnitChanges {
 export interface OpenKey {
   readonly db: number;
   readonly key: Buffer;
-  readonly draft: Draft;
+  readonly draft: StagedRecord;
 }
 
 /** A copy of a collection's elements, and their version vector when copying started. */
@@ -93,7 +103,7 @@ const noFill: Dot = { actor: 0, stamp: 1 };
 
 export class KeyElements {
   readonly #key: OpenKey;
-  readonly #head: Draft;
+  readonly #head: StagedRecord;
   readonly kind: ElementKind;
   readonly #changes: UnitChanges;
   /**
@@ -111,14 +121,14 @@ export class KeyElements {
     this.#head = head;
     this.kind = kind;
     this.#changes = changes;
-    const isOther = head.collectionShown !== elementKinds[kind];
-    if (isOther && head.shown !== undefined) throw new RedisError(wrongType);
-    this.#known = head.collectionAtHand;
+    const isOther = head.visibleCollectionKind !== elementKinds[kind];
+    if (isOther && head.visibleSibling !== undefined) throw new RedisError(wrongType);
+    this.#known = head.cachedCollection;
   }
 
   /** The key's expiry as a wall-clock time, or 0 if it has none. */
   get expireAtMs(): number {
-    return this.#head.shown?.expireAtMs ?? 0;
+    return this.#head.visibleSibling?.expireAtMs ?? 0;
   }
 
   /** True if the key was created by adding an element through this object. */
@@ -128,7 +138,7 @@ export class KeyElements {
 
   /** True if any command of this transaction created the current generation of the key. */
   get isRenewed(): boolean {
-    const { isChanged, shown, stored, nowMs } = this.#head;
+    const { isChanged, visibleSibling: shown, stored, nowMs } = this.#head;
     return isChanged && shown?.order !== visibleSibling(stored.record, nowMs)?.order;
   }
 
@@ -154,7 +164,7 @@ export class KeyElements {
   }
 
   #isShown(): boolean {
-    return this.#head.collectionShown !== 0;
+    return this.#head.visibleCollectionKind !== 0;
   }
 
   has(name: string): boolean {
@@ -170,15 +180,15 @@ export class KeyElements {
     return this.#elements()?.get(name) ?? (this.#head.mayLookUp ? this.#guess(name) : undefined);
   }
 
-  #getEvicted({ names }: Summary, name: string): string | undefined {
+  #getEvicted({ names }: CollectionSummary, name: string): string | undefined {
     if (names !== undefined) {
       if (name < names.first || name > names.last) return undefined;
       if (name === names.first && names.firstValue !== undefined) return names.firstValue;
     }
-    const { fills, cleared } = this.#collection();
+    const { snapshots, cleared } = this.#collection();
     // An element stored in a chunk has no row of its own.
-    if (fills.length > 0) this.#changes.needFullCollection(this.#head.place);
-    return valueUnder(cleared, this.#changes.openElement(this.#placeOf(name)).record);
+    if (snapshots.length > 0) this.#changes.needFullCollection(this.#head.recordKey);
+    return visibleElementValue(cleared, this.#changes.openElement(this.#placeOf(name)).record);
   }
 
   /**
@@ -191,7 +201,10 @@ export class KeyElements {
 
   #read(name: string): string | undefined {
     if (this.#isOver()) return undefined;
-    return valueUnder(this.#head.vv, this.#changes.openElement(this.#placeOf(name)).record);
+    return visibleElementValue(
+      this.#head.vv,
+      this.#changes.openElement(this.#placeOf(name)).record,
+    );
   }
 
   /** Returns the concurrent values of an element, starting with the value that `get` returns. */
@@ -199,7 +212,7 @@ export class KeyElements {
     const shown = this.get(name);
     if (shown === undefined) return [];
     const { record } = this.#changes.openElement(this.#placeOf(name));
-    const own = valuesUnder(this.#head.vv, record);
+    const own = concurrentElementValues(this.#head.vv, record);
     // If the visible value is not in the element's own record, it comes from a chunk.
     return own[0] === shown ? own : [shown, ...own];
   }
@@ -212,7 +225,7 @@ export class KeyElements {
   #write(name: string, value: string): string | undefined {
     assert(this.#isShown(), 'an element can only be written by name if its key is live');
     const draft = this.#changes.openElement(this.#placeOf(name));
-    const before = valueUnder(this.#head.vv, draft.record);
+    const before = visibleElementValue(this.#head.vv, draft.record);
     const sibling = plainSibling(draft.issue(draft.vv), fromMapKeyPooled(value));
     this.#changes.change(draft, putCoveringAll(draft, sibling));
     return before;
@@ -229,14 +242,14 @@ export class KeyElements {
     const collection = summary === undefined ? this.#full() : this.#collection();
     const draft = this.#changes.openElement(this.#placeOf(name, isNew));
     const bytes = fromMapKeyPooled(value);
-    const dot = collection.fills.length === 0 ? draft.issue(draft.vv) : undefined;
+    const dot = collection.snapshots.length === 0 ? draft.issue(draft.vv) : undefined;
     const record =
       dot === undefined
         ? besideFills(draft, collection, !isNew && this.has(name), bytes)
         : putCoveringAll(draft, plainSibling(dot, bytes));
     if (summary !== undefined) {
       const old = isNew ? undefined : this.#getEvicted(summary, name);
-      collection.summary = withElement(summary, name, value, old === undefined);
+      collection.summary = summaryWithElement(summary, name, value, old === undefined);
       this.#change(draft, record, old === undefined ? undefined : dot, () => {
         collection.summary = summary;
       });
@@ -245,7 +258,7 @@ export class KeyElements {
     const elements = collection.of(elementKinds[this.kind]);
     const before = isNew ? undefined : elements.set(name, value);
     if (isNew) elements.add(name, value);
-    collection.keepOrder(elementKinds[this.kind]);
+    collection.maintainIndex(elementKinds[this.kind]);
     this.#change(draft, record, before === undefined ? undefined : dot, () => {
       if (before === undefined) elements.delete(name);
       else elements.set(name, before);
@@ -259,16 +272,16 @@ export class KeyElements {
     if (elements?.has(name) !== true) return undefined;
     const draft = this.#changes.openElement(this.#placeOf(name));
     const collection = this.#collection();
-    const dot = collection.fills.length === 0 ? draft.issue(draft.vv) : undefined;
+    const dot = collection.snapshots.length === 0 ? draft.issue(draft.vv) : undefined;
     const record =
       dot === undefined
         ? besideFills(draft, collection, true, undefined)
         : { vv: withDot(draft.vv, dot), siblings: [] };
     const before = elements.take(name) as Element;
-    const { gone } = collection.watermark;
+    const { deadUpTo } = collection.watermark;
     this.#change(draft, record, dot, () => elements.putBack(before));
     if (elements.size === 0) this.#endEmptied();
-    else if (collection.watermark.gone > gone) this.#coverGone(collection.watermark);
+    else if (collection.watermark.deadUpTo > deadUpTo) this.#coverGone(collection.watermark);
     return before.value;
   }
 
@@ -280,15 +293,15 @@ export class KeyElements {
     }
     const otherType = this.#collection().size > 0 ? withoutEmptied(this.#head) : undefined;
     const record = otherType ?? deletedAlone(this.#head, owners);
-    if (record === undefined) owners.reconcile(this.#head.place);
+    if (record === undefined) owners.reconcile(this.#head.recordKey);
     else this.#changes.change(this.#head, record);
   }
 
   /** Returns a new dot to identify a snapshot whose chunks this node will write. */
   newFill(): Dot {
-    const place = placeOfCrate(this.#head.place, noFill, 0);
+    const place = chunkRecordKey(this.#head.recordKey, noFill, 0);
     const { actor, stamp } = this.#changes.openElement(place).issue(emptyVersionVector);
-    return { actor: fillActor(actor), stamp };
+    return { actor: snapshotActor(actor), stamp };
   }
 
   /**
@@ -297,10 +310,10 @@ export class KeyElements {
    */
   fill(fill: Dot, elements: Elements): boolean {
     const collection = this.#full();
-    if (coversDot(this.#head.vv, fill) || collection.flushStamp >= fill.stamp) return false;
+    if (coversDot(this.#head.vv, fill) || collection.flushTimestamp >= fill.stamp) return false;
     if (this.#changes.ringOwners() === undefined && !this.#hasCratesOf(fill)) return false;
     this.#begin(0, [fill]);
-    collection.fill(elementKinds[this.kind], elements, fill);
+    collection.installSnapshot(elementKinds[this.kind], elements, fill);
     return true;
   }
 
@@ -309,15 +322,15 @@ export class KeyElements {
    * longer show that they were superseded.
    */
   #hasCratesOf(fill: Dot): boolean {
-    const first = placeOfStorageKey(crateKey(this.#head.place.storageKey, fill, 0));
+    const first = parseRecordKey(chunkKey(this.#head.recordKey.storageKey, fill, 0));
     return this.#changes.needElement(first).record.siblings.length > 0;
   }
 
   /** Returns a builder for the elements of a snapshot; see `installSnapshot`. */
   newDestination(): CopyDestination {
     const kind = elementKinds[this.kind];
-    const into = new Elements(this.#head.place.hash32);
-    return { into, chunks: new ChunkWriter(kind), order: orders.get(kind) };
+    const into = new Elements(this.#head.recordKey.hash32);
+    return { into, chunks: new ChunkWriter(kind), order: sortOrderByKind.get(kind) };
   }
 
   /** Starts an incremental copy of the elements for `target`. */
@@ -348,16 +361,16 @@ export class KeyElements {
   /** Records that `elements` are being popped for the client. `remove` performs the removal. */
   take(elements: readonly Element[], remove: () => void): void {
     const { kind, expireAtMs } = this;
-    this.#changes.taking({ place: this.#head.place, kind, elements, expireAtMs }, remove);
+    this.#changes.taking({ place: this.#head.recordKey, kind, elements, expireAtMs }, remove);
   }
 
   /**
    * Advances the key's version vector to the watermark, so that owners can drop the rows of removed
    * elements.
    */
-  #coverGone({ actor, gone }: Watermark): void {
+  #coverGone({ actor, deadUpTo }: PurgeWatermark): void {
     const { vv, siblings } = this.#head.record;
-    const covering = joinVectors(vv, [{ actor, stamp: gone }]);
+    const covering = joinVectors(vv, [{ actor, stamp: deadUpTo }]);
     this.#changes.change(this.#head, { vv: covering, siblings });
   }
 
@@ -365,22 +378,22 @@ export class KeyElements {
    * Stages the record of an element that was changed in memory; `undo` reverts that change.
    * `overwriteDot` is the write's dot if it replaced or removed an existing element.
    */
-  #change(draft: Draft, record: Record, over: Dot | undefined, undo: () => void): void {
+  #change(draft: StagedRecord, record: Record, over: Dot | undefined, undo: () => void): void {
     const collection = this.#collection();
-    const { place } = draft;
+    const { recordKey: place } = draft;
     const { seen, watermark } = collection;
     collection.seen = joinVectors(seen, record.vv);
     if (over !== undefined) {
       const isRemoved = record.siblings.length === 0;
       const { dots } = draft;
-      collection.watermark = afterChange(watermark, over, dots, isRemoved, collection.size);
+      collection.watermark = advanceWatermark(watermark, over, dots, isRemoved, collection.size);
     }
-    place.changedIn = collection;
+    place.appliedTo = collection;
     this.#changes.change(draft, record, () => {
       collection.rolledBack();
       collection.seen = seen;
       collection.watermark = watermark;
-      place.changedIn = undefined;
+      place.appliedTo = undefined;
       undo();
     });
   }
@@ -400,7 +413,7 @@ export class KeyElements {
     const keptCount = this.size - length;
     const owners = this.#changes.ringOwners();
     const areAll = keptCount === 0 && length > 1;
-    const areMost = length > keptCount + spare && owners?.areThere(this.#head.place) !== false;
+    const areMost = length > keptCount + spare && owners?.areThere(this.#head.recordKey) !== false;
     if (!(areAll || areMost) || !mayCoverAll(this.#head, owners, length)) {
       for (const { name } of removed) this.delete(name);
     } else if (areAll) this.#clear();
@@ -440,7 +453,7 @@ export class KeyElements {
   /** The number of names that sort before this one, from the summary if possible. */
   rankOfName(name: string): number {
     const summary = this.#summary();
-    const rank = summary && rankIn(summary, name);
+    const rank = summary && rankInSummary(summary, name);
     return rank ?? this.ranked('name').rankOf({ name, value: '', hash: 0 });
   }
 
@@ -485,12 +498,12 @@ export class KeyElements {
   /** The collection with all its elements. Aborts the run if they have to be reloaded. */
   #full(): Collection {
     const collection = this.#collection();
-    if (collection.summary !== undefined) this.#changes.needFullCollection(this.#head.place);
+    if (collection.summary !== undefined) this.#changes.needFullCollection(this.#head.recordKey);
     return collection;
   }
 
   /** Defined if the key is live and its elements were evicted. */
-  #summary(): Summary | undefined {
+  #summary(): CollectionSummary | undefined {
     const summary = this.#known?.summary;
     if (summary === undefined) return undefined;
     return summary.kind === elementKinds[this.kind] && this.#isShown() ? summary : undefined;
@@ -509,15 +522,17 @@ export class KeyElements {
    */
   #isHollow(): boolean {
     const known = this.#known;
-    return !this.#isNew && this.kind !== 'stream' && known?.size === 0 && known.fills.length === 0;
+    return (
+      !this.#isNew && this.kind !== 'stream' && known?.size === 0 && known.snapshots.length === 0
+    );
   }
 
   #isOver(): boolean {
     return !this.#isShown() && holdsCollection(this.#head.record);
   }
 
-  #placeOf(name: string, isNew = false): Place {
-    return placeOfElement(this.#head.place, this.kind, name, isNew);
+  #placeOf(name: string, isNew = false): RecordKey {
+    return elementRecordKey(this.#head.recordKey, this.kind, name, isNew);
   }
 
   /**
@@ -528,7 +543,7 @@ export class KeyElements {
     const { vv: known, elements } = this.#head;
     const vv = this.#isOver() ? joinVectors(known, elements) : known;
     const dot = this.#head.issue(vv);
-    const bytes = collectionValue(elementKinds[this.kind], fills);
+    const bytes = encodeCollectionMeta(elementKinds[this.kind], fills);
     const sibling = { ...plainSibling(dot, bytes), kind: siblingKind.collection, expireAtMs };
     this.#changes.change(this.#head, putCoveringAll({ vv }, sibling));
   }

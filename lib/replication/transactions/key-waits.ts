@@ -5,8 +5,8 @@
  */
 import { noop } from '../../base/later.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
-import type { Locator } from '../../storage/records/place.ts';
-import { lastingPlace, type Place } from '../../storage/records/place.ts';
+import type { KeyLocator } from '../../storage/records/place.ts';
+import { copyRecordKey, type RecordKey } from '../../storage/records/place.ts';
 import type { AskingParts, LeadershipView, TermsView } from '../coordinator/common/parts.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import { PacedTries } from './paced-tries.ts';
@@ -52,7 +52,7 @@ export interface Wait {
 type Called = (at?: number) => void;
 
 interface Joined {
-  readonly place: Place;
+  readonly place: RecordKey;
   readonly key: Buffer;
   owner: number;
   /** True if the registration message may have been lost. */
@@ -75,7 +75,7 @@ interface Waiter {
 }
 
 interface WaitParts extends AskingParts {
-  readonly locator: Locator;
+  readonly locator: KeyLocator;
   readonly succession: LeadershipView;
   readonly terms: TermsView;
 }
@@ -110,7 +110,7 @@ export class KeyWaits {
     const waiter: Waiter = {
       number: this.#numbers,
       keys: keys.map((key) => {
-        const place = lastingPlace(locator.locate(db, key));
+        const place = copyRecordKey(locator.locate(db, key));
         return { place, key, owner: noOwner, isUnsure: false };
       }),
       line,
@@ -137,7 +137,7 @@ export class KeyWaits {
   }
 
   /** Handles a wakeup that a key's coordinator sent for a local client. */
-  call(number: number, from: string, place: Place): void {
+  call(number: number, from: string, place: RecordKey): void {
     const waiter = this.#waiters.get(number);
     if (waiter !== undefined) callFor(waiter, place);
     else this.#tell(from, unitKinds.leave, encodeLeave(number, place, false));
@@ -199,7 +199,7 @@ export class KeyWaits {
     }
   }
 
-  #leave({ number }: Waiter, place: Place, owner: number, hasTaken: boolean): void {
+  #leave({ number }: Waiter, place: RecordKey, owner: number, hasTaken: boolean): void {
     const { ring } = this.#parts;
     if (owner === ring.self) this.#room.leave(place.id, `:${number}`, hasTaken);
     else this.#tell(ring.idOf(owner), unitKinds.leave, encodeLeave(number, place, hasTaken));
@@ -253,7 +253,7 @@ export class KeyWaits {
     );
   }
 
-  #ownerOf(place: Place): number {
+  #ownerOf(place: RecordKey): number {
     const { ring } = this.#parts;
     return ownerRoutes(this.#parts, place)[0] ?? ring.self;
   }
@@ -265,7 +265,7 @@ export class KeyWaits {
   }
 }
 
-function callFor({ keys, called }: Waiter, { id }: Place): void {
+function callFor({ keys, called }: Waiter, { id }: RecordKey): void {
   const at = keys.findIndex(({ place }) => place.id === id);
   called(at < 0 ? undefined : at);
 }

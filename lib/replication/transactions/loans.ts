@@ -14,7 +14,7 @@ import { andThen, Deferred, type MaybePromise, noop } from '../../base/later.ts'
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { UnderWay } from '../../cluster/leadership/under-way.ts';
 import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import type { Gates } from '../coordinator/common/gates.ts';
 import type {
   AskingParts,
@@ -60,11 +60,11 @@ export interface LoanPorts {
    */
   readonly apart: Gates;
   /** Resolves once the local writes now pending on these keys have executed. */
-  settled(places: readonly Place[]): MaybePromise<void>;
+  settled(places: readonly RecordKey[]): MaybePromise<void>;
 }
 
 /** Locks the keys' slots on this node and returns a function that unlocks them. */
-async function holdHere({ lent, apart, settled }: LoanPorts, places: readonly Place[]) {
+async function holdHere({ lent, apart, settled }: LoanPorts, places: readonly RecordKey[]) {
   const isHeld = new Deferred<void>();
   const isOver = new Deferred<void>();
   const slots = places.map(({ slot }) => slot);
@@ -92,7 +92,7 @@ export interface Loan {
    */
   renew(): MaybePromise<unknown>;
   /** Returns the member that granted the lease on a key, and that executed its earlier writes. */
-  lenderOf(place: Place): number | undefined;
+  lenderOf(place: RecordKey): number | undefined;
   giveBack(): void;
 }
 
@@ -137,7 +137,7 @@ export class Borrower {
     this.#ports = ports;
   }
 
-  take(places: readonly Place[]): MaybePromise<Loan> {
+  take(places: readonly RecordKey[]): MaybePromise<Loan> {
     const only = places.length === 1 ? places[0] : undefined;
     return (only && this.#takeOwn(only, places)) ?? this.#takeInOrder(places);
   }
@@ -146,7 +146,7 @@ export class Borrower {
    * Fast path for a single unlocked key that this node coordinates. Returns undefined if it does
    * not apply.
    */
-  #takeOwn({ slot }: Place, places: readonly Place[]): MaybePromise<Loan> | undefined {
+  #takeOwn({ slot }: RecordKey, places: readonly RecordKey[]): MaybePromise<Loan> | undefined {
     const { ring, succession } = this.#parts;
     const { lent, apart, settled } = this.#ports;
     const isOwn = ring.coordinatorOf(slot) === ring.self && succession.isLending;
@@ -159,9 +159,9 @@ export class Borrower {
     });
   }
 
-  async #takeInOrder(places: readonly Place[]): Promise<Loan> {
+  async #takeInOrder(places: readonly RecordKey[]): Promise<Loan> {
     const { ring, succession, system, transport } = this.#parts;
-    const byOwner = new Map<number, Place[]>();
+    const byOwner = new Map<number, RecordKey[]>();
     for (const place of places) {
       const owner = ownerRoutes(this.#parts, place)[0] ?? ring.self;
       const lent = byOwner.get(owner);
@@ -220,7 +220,7 @@ export class Borrower {
   }
 
   /** Requests a lease from `owner` and returns a lower bound on its expiry time. */
-  async #borrow(owner: number, id: number, places: readonly Place[]): Promise<number> {
+  async #borrow(owner: number, id: number, places: readonly RecordKey[]): Promise<number> {
     const { ring, transport, settings, system } = this.#parts;
     const askedAtMs = system.clock.monotonicMs();
     const body = encodeLend(id, places);
@@ -294,7 +294,7 @@ export class Lender {
   }
 
   /** Grants a lease and resolves with the time spent waiting for the keys, in milliseconds. */
-  async lend(to: PeerId, loan: number, places: readonly Place[]): Promise<number> {
+  async lend(to: PeerId, loan: number, places: readonly RecordKey[]): Promise<number> {
     const { settings, system, underWay } = this.#parts;
     const { clock } = system;
     const lending = underWay.begin();

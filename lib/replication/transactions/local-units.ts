@@ -5,9 +5,9 @@ import { RedisError } from '../../base/errors.ts';
 import { type MaybePromise, noop, runWithCallbacks, unwrapIfSettled } from '../../base/later.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import type { Locator, Place } from '../../storage/records/place.ts';
-import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
-import { doesWithout, type LookUp } from '../../storage/replica/look-up.ts';
+import type { KeyLocator, RecordKey } from '../../storage/records/place.ts';
+import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/draft.ts';
+import { canSkipLoad, type PointLookupMode } from '../../storage/replica/look-up.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
 import type { Gates } from '../coordinator/common/gates.ts';
@@ -19,7 +19,7 @@ import { type Outcome, type UnitGround, UnitRun } from './unit-run.ts';
 
 export interface LocalUnitsOptions {
   readonly replica: Replica;
-  readonly locator: Locator;
+  readonly locator: KeyLocator;
   readonly clock: Clock;
   readonly outside: Coordinator;
   readonly gates: Gates;
@@ -63,14 +63,14 @@ class LocalGround implements UnitGround {
   usesSummaries = true;
   readonly limits: UpdateLimits;
   readonly outside: Coordinator;
-  readonly locator: Locator;
+  readonly locator: KeyLocator;
   readonly #options: LocalUnitsOptions;
-  readonly #looksUp: LookUp | undefined;
+  readonly #looksUp: PointLookupMode | undefined;
   readonly #recipient: Recipient | undefined;
 
   constructor(
     options: LocalUnitsOptions,
-    looksUp: LookUp | undefined,
+    looksUp: PointLookupMode | undefined,
     recipient: Recipient | undefined,
   ) {
     this.#recipient = recipient;
@@ -83,15 +83,15 @@ class LocalGround implements UnitGround {
   }
 
   /** Undefined while any slot is locked. */
-  get openNow(): OpenDraft | undefined {
+  get openNow(): OpenStagedRecord | undefined {
     const { replica, gates } = this.#options;
     const { nowMs } = this;
     if (!gates.areOpen) return undefined;
-    return (place, flushedBy) => replica.drafts.open(place, nowMs, flushedBy);
+    return (place, flushedBy) => replica.staging.open(place, nowMs, flushedBy);
   }
 
-  guess(place: Place): Draft {
-    return this.#options.replica.drafts.guess(place, this.nowMs);
+  guess(place: RecordKey): StagedRecord {
+    return this.#options.replica.staging.openSpeculative(place, this.nowMs);
   }
 
   awaits(answers: MaybePromise<void>): void {
@@ -102,25 +102,25 @@ class LocalGround implements UnitGround {
   }
 
   drawStamp(): Timestamp {
-    return this.#options.replica.issuers.clock.tick(this.nowMs);
+    return this.#options.replica.dotSource.clock.tick(this.nowMs);
   }
 
   /** Loads the records, first waiting for any locks on their slots. */
-  together<A>(places: readonly Place[], turn: (open: OpenDraft) => A): MaybePromise<A> {
+  together<A>(places: readonly RecordKey[], turn: (open: OpenStagedRecord) => A): MaybePromise<A> {
     const { replica, gates } = this.#options;
     const { nowMs } = this;
     if (gates.areOpen) {
       const looksUp = this.#looksUp;
       const { usesSummaries } = this;
-      return replica.drafts.together(places, nowMs, turn, {
-        doesWithout: looksUp && doesWithout[looksUp],
+      return replica.staging.withKeys(places, nowMs, turn, {
+        canSkipLoad: looksUp && canSkipLoad[looksUp],
         usesSummaries,
         isRerun: !usesSummaries,
       });
     }
     const slots = new Set(places.map(({ slot }) => slot));
     return gates.hold([...slots], () =>
-      replica.drafts.together(places, nowMs, (open) =>
+      replica.staging.withKeys(places, nowMs, (open) =>
         turn((place, flushedBy) => (slots.has(place.slot) ? open(place, flushedBy) : undefined)),
       ),
     );
@@ -128,26 +128,26 @@ class LocalGround implements UnitGround {
 
   commit({ changed, drafts, flushes, taken }: Outcome): MaybePromise<void> {
     const { replica } = this.#options;
-    if (changed.length + flushes.size === 0) return replica.drafts.committed(drafts);
+    if (changed.length + flushes.size === 0) return replica.staging.committed(drafts);
     if (!this.#options.isAlone())
       throw new RedisError(
         'CLUSTERDOWN a node joined the ring while the write was waiting; retry the command',
       );
-    replica.drafts.requireSpaceFor(changed);
+    replica.staging.requireSpaceFor(changed);
     if (flushes.size === 0) {
       const parcel = taken.length > 0 ? this.#parcelOf(taken) : undefined;
       // A commit that is rejected immediately must throw, so that the in-memory changes are rolled
       // back.
-      const stored = unwrapIfSettled(replica.drafts.commit(changed, this.#options.isSole));
+      const stored = unwrapIfSettled(replica.staging.commit(changed, this.#options.isSole));
       if (parcel !== undefined) this.#recipient?.expects(parcel);
       return stored;
     }
-    const stored = replica.rows.asOne(() => {
+    const stored = replica.rows.atomically(() => {
       const flushed = [...new Set(flushes.values())].map((stamp) => {
         const dbs = [...flushes.keys()].filter((db) => flushes.get(db) === stamp);
         return replica.flush(dbs, stamp);
       });
-      return [...flushed, replica.drafts.commit(changed, this.#options.isSole)];
+      return [...flushed, replica.staging.commit(changed, this.#options.isSole)];
     });
     return Promise.all(stored).then(noop);
   }

@@ -14,7 +14,7 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { elementKindOf, elementKinds } from '../../storage/engine/element-keys.ts';
-import { type Place, readPlace } from '../../storage/records/place.ts';
+import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
 import type { Taken } from './key-elements.ts';
 import { unitKinds } from './peer-kinds.ts';
 
@@ -22,13 +22,13 @@ const usualBytes = 256;
 const labelBytes = 64;
 const numberBytes = 6;
 
-export function encodeLabel(number: number, { storageKey }: Place): Buffer {
+export function encodeLabel(number: number, { storageKey }: RecordKey): Buffer {
   return new ByteWriter(labelBytes).u48(number).lengthPrefixed(storageKey).finish();
 }
 
-export function decodeLabel(label: Buffer): { readonly number: number; readonly place: Place } {
+export function decodeLabel(label: Buffer): { readonly number: number; readonly place: RecordKey } {
   const reader = new ByteReader('a pop receipt', label);
-  return { number: reader.u48(), place: readPlace(reader) };
+  return { number: reader.u48(), place: readRecordKey(reader) };
 }
 
 export function encodeDelivered(numbers: readonly number[]): Buffer {
@@ -94,7 +94,7 @@ export function decodeTaken(bytes: Buffer): readonly Taken[] {
   const text = (): string => mapKey(reader.bytes(reader.varint()));
   const all: Taken[] = [];
   while (!reader.isAtEnd) {
-    const place = readPlace(reader);
+    const place = readRecordKey(reader);
     const kind = elementKindOf(reader.byte());
     if (kind === undefined) throw reader.error('has an unknown element type');
     const count = reader.varint();

@@ -19,7 +19,7 @@ import { type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { DelayLine, type Wait } from '../coordinator/common/delay-line.ts';
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
@@ -78,17 +78,17 @@ const fromHere: Return = { isVoid: () => false, done: noop, failed: noop };
 
 /** Acknowledges or requeues a pop that the owners are holding. */
 interface Keeper {
-  end(number: number, place: Place): void;
+  end(number: number, place: RecordKey): void;
   giveBack(number: number): void;
 }
 
 class SentParcel implements Parcel {
   readonly #keeper: Keeper;
   readonly #number: number;
-  readonly #place: Place;
+  readonly #place: RecordKey;
 
   /** `recordKey` determines which owners hold the pop. */
-  constructor(keeper: Keeper, number: number, place: Place) {
+  constructor(keeper: Keeper, number: number, place: RecordKey) {
     this.#keeper = keeper;
     this.#number = number;
     this.#place = place;
@@ -267,7 +267,7 @@ export class Parcels {
    * Stops tracking a pop and notifies the other owners. `keptSinceMs` is set if the pop was
    * requeued.
    */
-  #end(number: number, { slot }: Place, keptSinceMs?: number): void {
+  #end(number: number, { slot }: RecordKey, keptSinceMs?: number): void {
     const { ring } = this.#parts;
     this.#forgetDelivered([number]);
     // During a layout change, the pop may be held by a former owner.
@@ -301,7 +301,7 @@ export class Parcels {
    * Transfers a pop to the key's new owners. Only they can requeue it or know that it was
    * acknowledged.
    */
-  #handOn(number: number, kept: Contents, { slot }: Place): void {
+  #handOn(number: number, kept: Contents, { slot }: RecordKey): void {
     const { ring, settings, transport } = this.#parts;
     const { kind, body } = commitWith([{ number, taken: kept.taken }], encodeCommit(0, []));
     const send = (owner: number): PromiseLike<Buffer> =>
@@ -313,7 +313,7 @@ export class Parcels {
   }
 
   /** True if this node may have missed the acknowledgement. */
-  #wasAway({ isLeftOver, sinceMs }: Kept, { db, slot }: Place): boolean {
+  #wasAway({ isLeftOver, sinceMs }: Kept, { db, slot }: RecordKey): boolean {
     const { ring, settings, succession } = this.#parts;
     const owners = ring.ownersOf(slot);
     const needed = Math.min(settings().quorum(db).wanted, owners.length);

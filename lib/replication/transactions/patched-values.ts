@@ -20,14 +20,14 @@ export interface Patch {
  */
 export function patchOf(
   update: Update,
-  key: { readonly shown: Sibling | undefined },
+  key: { readonly visibleSibling: Sibling | undefined },
   { maxStringBytes: stringBytesMax }: ApplyLimits,
 ): Patch | undefined {
   if (update.kind !== 'append' && update.kind !== 'set-range') return undefined;
-  const { shown } = key;
-  if (shown?.kind !== siblingKind.value || update.bytes.length === 0) return undefined;
+  const { visibleSibling } = key;
+  if (visibleSibling?.kind !== siblingKind.value || update.bytes.length === 0) return undefined;
   const { bytes } = update;
-  const old = shown.bytes;
+  const old = visibleSibling.bytes;
   const offset = update.kind === 'append' ? old.length : update.offset;
   const fits = offset + bytes.length <= Math.max(stringBytesMax, old.length);
   return fits ? { old, offset, bytes } : undefined;

@@ -10,9 +10,9 @@ import { mergeRecords, type Record } from '../../model/causal/record.ts';
 import { coversDot, emptyVersionVector } from '../../model/causal/version-vector.ts';
 import { haveSameWinner, holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import type { Place } from '../../storage/records/place.ts';
-import type { OpenDraft } from '../../storage/replica/draft.ts';
-import { doesWithoutIn, type LookUp } from '../../storage/replica/look-up.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
+import type { OpenStagedRecord } from '../../storage/replica/draft.ts';
+import { canSkipLoadWithQuorum, type PointLookupMode } from '../../storage/replica/look-up.ts';
 import type { Damage } from '../coordinator/common/damage.ts';
 import type { Expiries } from '../coordinator/common/expiries.ts';
 import type { LeadershipView, TermsView } from '../coordinator/common/parts.ts';
@@ -39,8 +39,8 @@ const readsMax = 500;
 /** Options for reading a transaction's keys. */
 export interface Terms {
   /** Returns the read quorum for a key. */
-  readonly rOf: (place: Place) => number;
-  readonly looksUp: LookUp | undefined;
+  readonly rOf: (place: RecordKey) => number;
+  readonly looksUp: PointLookupMode | undefined;
   readonly usesSummaries: boolean;
   readonly loan: Loan;
   readonly life: Life;
@@ -65,14 +65,14 @@ export class QuorumDrafts {
   }
 
   /**
-   * Like `Drafts.together`, but based on a quorum read. Returns undefined if the lease expired or
+   * Like `RecordStaging.withKeys`, but based on a quorum read. Returns undefined if the lease expired or
    * the read was invalidated before execution. The callback's `known` opens only the keys that were
    * read.
    */
   async together<A>(
-    places: readonly Place[],
+    places: readonly RecordKey[],
     terms: Terms,
-    turn: (nowMs: number, known: OpenDraft, open: OpenDraft) => A,
+    turn: (nowMs: number, known: OpenStagedRecord, open: OpenStagedRecord) => A,
   ): Promise<{ readonly answer: A } | undefined> {
     const { replica, system, expiries, succession } = this.#parts;
     const { looksUp, usesSummaries, loan, life } = terms;
@@ -83,32 +83,32 @@ export class QuorumDrafts {
     const nowMs = await expiries.settled(fastFlatMap(known.values(), ({ siblings }) => siblings));
     // Read again if a flush has invalidated the result.
     if (replica.flushed !== flushed) return this.together(places, terms, turn);
-    const decideOn = (open: OpenDraft) => {
+    const decideOn = (open: OpenStagedRecord) => {
       if (!life.isOver.pending) throw late();
       if (!loan.isInForce()) return undefined;
       // Another node may have coordinated this node's keys in the meantime.
       if (succession.hasCeasedSince(beganMs)) return undefined;
       // Corrupt rows were found during loading, and must first be restored from other owners.
       if (replica.actors.epoch !== epoch) return undefined;
-      const openKnown: OpenDraft = (place, flushedBy = 0) => {
+      const openKnown: OpenStagedRecord = (place, flushedBy = 0) => {
         const record = known.get(place.id);
         const isKnown = place.isElement || record !== undefined;
         const draft = isKnown ? open(place, flushedBy) : undefined;
         if (draft !== undefined && record !== undefined) {
           // An earlier transaction in the same tick may have flushed the database.
           const stamp = Math.max(flushedBy, replica.flushed.of(place.db));
-          const left = withoutFlushed(replica.forgotten.takeOut(place, record), stamp);
+          const left = withoutFlushed(replica.prunedActors.strip(place, record), stamp);
           const whole = mergeRecords(draft.record, left);
-          draft.learn(whole, haveSameWinner(whole, record));
+          draft.applyQuorumRead(whole, haveSameWinner(whole, record));
         }
         return draft;
       };
       const answer = turn(nowMs, openKnown, open);
       return { answer };
     };
-    const doesWithout = looksUp && doesWithoutIn(known, looksUp);
+    const canSkipLoad = looksUp && canSkipLoadWithQuorum(known, looksUp);
     const decide = () =>
-      replica.drafts.together(places, nowMs, decideOn, { doesWithout, usesSummaries });
+      replica.staging.withKeys(places, nowMs, decideOn, { canSkipLoad, usesSummaries });
     try {
       const decided = await decide();
       if (decided !== undefined) return decided;
@@ -127,11 +127,11 @@ export class QuorumDrafts {
 
   /** Reads the keys from a quorum and returns their records by key id. */
   async #read(
-    places: readonly Place[],
+    places: readonly RecordKey[],
     { rOf, loan, life }: Terms,
   ): Promise<ReadonlyMap<string, Record>> {
     const known = new Map<string, Record>();
-    const readOne = (place: Place): MaybePromise<unknown> => {
+    const readOne = (place: RecordKey): MaybePromise<unknown> => {
       if (place.isElement) return this.#mendIfCorrupt(place);
       const enough = rOf(place);
       const read = (most: number): Promise<Record> =>
@@ -154,16 +154,16 @@ export class QuorumDrafts {
    * into the local replica.
    */
   async #known(
-    place: Place,
+    place: RecordKey,
     { most: r, enough }: { readonly most: number; readonly enough: number },
     lender: number | undefined,
   ): Promise<Record> {
     const { replica } = this.#parts;
     const { records, elements } = this.#reads;
-    const isHere = replica.elements.shows(place);
+    const isHere = replica.elements.isCollection(place);
     if (isHere && (await elements.confirm(place, r, lender, enough))) {
-      const row = replica.glance(place);
-      if (row !== undefined) return replica.held(place, row).copy();
+      const row = replica.peek(place);
+      if (row !== undefined) return replica.decodeRow(place, row).copy();
     }
     const record = await records.readRecord(place, r, lender);
     if (this.#isBehind(place, record)) await this.#takeOver(place, record);
@@ -173,14 +173,14 @@ export class QuorumDrafts {
     return record;
   }
 
-  #mendIfCorrupt(element: Place): MaybePromise<unknown> {
+  #mendIfCorrupt(element: RecordKey): MaybePromise<unknown> {
     const isCorrupt = this.#parts.store.corruptRow(element.storageKey).length > 0;
     return isCorrupt ? mend(this.#parts, element) : undefined;
   }
 
-  async #takeOver(place: Place, record: Record): Promise<void> {
+  async #takeOver(place: RecordKey, record: Record): Promise<void> {
     try {
-      await this.#parts.replica.absorb(place, record);
+      await this.#parts.replica.merge(place, record);
     } catch (error) {
       // This node cannot store the record, so another owner has to coordinate.
       throw error instanceof StoreError ? new NotCoordinator() : error;
@@ -191,11 +191,11 @@ export class QuorumDrafts {
    * True if live elements exist locally under a key that is not a collection. Other owners may have
    * removed them.
    */
-  #hasElements(place: Place): MaybePromise<boolean> {
+  #hasElements(place: RecordKey): MaybePromise<boolean> {
     const { replica, system } = this.#parts;
     const areThere = (): boolean => replica.elements.collections.countOf(place) > 0;
     if (!replica.rows.mayHoldElements(place)) return areThere();
-    return replica.drafts.together([place], system.clock.wallMs(), areThere);
+    return replica.staging.withKeys([place], system.clock.wallMs(), areThere);
   }
 
   /**
@@ -203,11 +203,11 @@ export class QuorumDrafts {
    * which elements and chunks are valid, and read repair does not always update it: not on an owner
    * that is still bootstrapping, and not if the winning sibling is the same.
    */
-  #isBehind(place: Place, record: Record): boolean {
+  #isBehind(place: RecordKey, record: Record): boolean {
     const { replica } = this.#parts;
     if (!holdsCollection(record) && !replica.rows.mayHoldElements(place)) return false;
-    const row = replica.glance(place);
-    const own = row === undefined ? emptyVersionVector : replica.held(place, row).vv;
+    const row = replica.peek(place);
+    const own = row === undefined ? emptyVersionVector : replica.decodeRow(place, row).vv;
     return !record.vv.every((dot) => coversDot(own, dot));
   }
 }

@@ -27,8 +27,8 @@ import {
   elementKindOf,
   elementKinds,
 } from '../../storage/engine/element-keys.ts';
-import { collectionValue } from '../../storage/records/fills.ts';
-import type { Draft } from '../../storage/replica/draft.ts';
+import { encodeCollectionMeta } from '../../storage/records/fills.ts';
+import type { StagedRecord } from '../../storage/replica/draft.ts';
 
 /**
  * How to reconcile a key: write this record, delete the key, recreate it as this type, or do
@@ -36,8 +36,8 @@ import type { Draft } from '../../storage/replica/draft.ts';
  */
 export type Remedy = Record | 'delete' | ElementKind | undefined;
 
-export function remedyFor(draft: Draft): Remedy {
-  const { shown, record, nowMs } = draft;
+export function remedyFor(draft: StagedRecord): Remedy {
+  const { visibleSibling: shown, record, nowMs } = draft;
   if (holdsCollection(record)) {
     if (draft.collection.size > 0) return withoutEmptied(draft);
     const others = { ...withoutCollections(record), vv: joinVectors(record.vv, draft.elements) };
@@ -50,7 +50,7 @@ export function remedyFor(draft: Draft): Remedy {
   if (shown === undefined) return elementKindOf(kind);
   // Other owners may have a newer string that supersedes the elements.
   if (kind === 0 || compareVersions(draft.stored.vv, record.vv) !== 'equal') return undefined;
-  const life = plainSibling(draft.issue(record.vv), collectionValue(kind, []));
+  const life = plainSibling(draft.issue(record.vv), encodeCollectionMeta(kind, []));
   return putSibling(record, emptyVersionVector, { ...life, kind: siblingKind.collection });
 }
 
@@ -58,10 +58,14 @@ export function remedyFor(draft: Draft): Remedy {
  * For concurrently created collections of different types, drops the winner if it is empty. Returns
  * undefined otherwise.
  */
-export function withoutEmptied({ collection, collectionShown, record }: Draft): Record | undefined {
-  if (collectionShown === 0 || collection.sizeOf(collectionShown) > 0) return undefined;
+export function withoutEmptied({
+  collection,
+  visibleCollectionKind,
+  record,
+}: StagedRecord): Record | undefined {
+  if (visibleCollectionKind === 0 || collection.sizeOf(visibleCollectionKind) > 0) return undefined;
   const isEmptied = ({ kind, bytes }: Sibling): boolean =>
-    kind === siblingKind.collection && bytes[0] === collectionShown;
+    kind === siblingKind.collection && bytes[0] === visibleCollectionKind;
   const others = { vv: record.vv, siblings: record.siblings.filter((one) => !isEmptied(one)) };
   return holdsCollection(others) ? others : undefined;
 }
@@ -71,8 +75,9 @@ export function withoutEmptied({ collection, collectionShown, record }: Draft): 
  * delete did not supersede. Those elements are visible immediately, so the key must appear to exist
  * before it is recreated.
  */
-export function unseenCollection(draft: Draft): VisibleValue | undefined {
-  const kind = draft.knownCollection?.anyKind ?? 0;
-  if (kind === 0 || draft.shown !== undefined || holdsCollection(draft.record)) return undefined;
+export function unseenCollection(draft: StagedRecord): VisibleValue | undefined {
+  const kind = draft.accessedCollection?.anyKind ?? 0;
+  if (kind === 0 || draft.visibleSibling !== undefined || holdsCollection(draft.record))
+    return undefined;
   return { bytes: Buffer.of(kind), expireAtMs: 0, kind: siblingKind.collection };
 }

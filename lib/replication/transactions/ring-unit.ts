@@ -9,8 +9,8 @@ import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { UnderWay } from '../../cluster/leadership/under-way.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import type { Locator, Place } from '../../storage/records/place.ts';
-import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
+import type { KeyLocator, RecordKey } from '../../storage/records/place.ts';
+import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/draft.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
 import { newestOfRing } from '../coordinator/ring-flush.ts';
@@ -25,7 +25,7 @@ import type { UnitView } from './unit-view.ts';
 import type { VoidRuns } from './void-runs.ts';
 
 export interface UnitParts extends CommitParts {
-  readonly locator: Locator;
+  readonly locator: KeyLocator;
   readonly longWaits: WaitTracker;
   readonly underWay: UnderWay;
 }
@@ -51,9 +51,9 @@ export interface Basis {
 export interface Waiting extends Turn {
   /** When the attempt was queued, on the monotonic clock. */
   readonly sinceMs: number;
-  readonly places: readonly Place[];
+  readonly places: readonly RecordKey[];
   /** The declared keys, by which the transaction was routed to this node. */
-  readonly known: readonly Place[];
+  readonly known: readonly RecordKey[];
   readonly needs: UnitNeeds;
   readonly life: Life;
   /** True if summaries may be used in place of evicted collections. */
@@ -74,7 +74,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
   readonly isOver = new Deferred<void>();
   readonly sinceMs: number;
   readonly needs: UnitNeeds;
-  readonly places: readonly Place[];
+  readonly places: readonly RecordKey[];
   readonly deadline: UnitDeadline;
   delivery: Life['delivery'];
   parcel: Parcel | undefined;
@@ -122,7 +122,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     return this.#around.owners;
   }
 
-  get locator(): Locator {
+  get locator(): KeyLocator {
     return this.#parts.locator;
   }
 
@@ -155,23 +155,21 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     this.deadline.cancel();
     const isRefused = hasCode(error, 'not-coordinator');
     const isForOthers = isRefused && error !== heldUp;
-    if (this.#elsewhere === undefined || !isForOthers || !answer.pending) answer.fail(error);
+    if (this.#elsewhere === undefined || !isForOthers || !answer.pending) answer.reject(error);
     else answer.resolveWith(this.#elsewhere);
   }
 
   isLoading(): boolean {
     const { collections } = this.#parts.replica.elements;
-    return (
-      this.delivery === undefined && this.places.some((place) => collections.isBeingRead(place))
-    );
+    return this.delivery === undefined && this.places.some((place) => collections.isLoading(place));
   }
 
   timeOut(): void {
     this.isOver.resolve();
-    this.answer.fail(this.delivery?.uncertainty ?? late());
+    this.answer.reject(this.delivery?.uncertainty ?? late());
   }
 
-  together<A>(needed: readonly Place[], turn: (open: OpenDraft) => A): MaybePromise<A> {
+  together<A>(needed: readonly RecordKey[], turn: (open: OpenStagedRecord) => A): MaybePromise<A> {
     const sinceMs = this.#parts.system.clock.monotonicMs();
     const waiting = new WaitingRun(this, needed, turn, sinceMs, this.#hasJoined);
     this.#hasJoined = true;
@@ -198,8 +196,11 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     return decisions.watch(underWay.watch(this.#around.commits.commit(outcome, terms)));
   }
 
-  guess(place: Place): Draft {
-    return this.#basis?.voids.guess(place) ?? this.#parts.replica.drafts.guess(place, this.nowMs);
+  guess(place: RecordKey): StagedRecord {
+    return (
+      this.#basis?.voids.guess(place) ??
+      this.#parts.replica.staging.openSpeculative(place, this.nowMs)
+    );
   }
 
   keepVoid(view: UnitView): void {
@@ -210,7 +211,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     this.deadline.awaits(answers, keyCount);
   }
 
-  mayLoad({ slot }: Place): boolean {
+  mayLoad({ slot }: RecordKey): boolean {
     return this.#parts.ring.isOwner(slot);
   }
 
@@ -218,19 +219,23 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     this.#parts.succession.goesOn(steps);
   }
 
-  withoutForgotten(place: Place, context: VersionVector): VersionVector {
-    return this.#parts.replica.forgotten.takeOutOfContext(place, context);
+  withoutForgotten(place: RecordKey, context: VersionVector): VersionVector {
+    return this.#parts.replica.prunedActors.stripFromContext(place, context);
   }
 
   /**
    * Returns a flush timestamp above every member's, and above any newer write that the transaction
    * has read.
    */
-  drawStamp(unit: Pick<Unit, 'once'>, dbs: readonly number[], read: readonly Draft[]): Timestamp {
+  drawStamp(
+    unit: Pick<Unit, 'once'>,
+    dbs: readonly number[],
+    read: readonly StagedRecord[],
+  ): Timestamp {
     const { replica, system, newestStamp } = this.#parts;
     const newest = unit.once(() => newestOfRing(this.#parts, dbs));
-    const { clock } = replica.issuers;
-    for (const { vv } of read) replica.peerStamps.observe(vv);
+    const { clock } = replica.dotSource;
+    for (const { vv } of read) replica.peerTimestamps.observe(vv);
     clock.advanceTo(Math.max(newest, newestStamp()));
     return clock.tick(system.clock.wallMs());
   }
@@ -239,17 +244,17 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
 class WaitingRun<T, A> implements Waiting {
   readonly answer = new Deferred<A>();
   readonly life: RingUnit<T>;
-  readonly places: readonly Place[];
+  readonly places: readonly RecordKey[];
   readonly slots: readonly number[];
   readonly sinceMs: number;
   readonly isAgain: boolean;
   isAlone = false;
-  readonly #turn: (open: OpenDraft) => A;
+  readonly #turn: (open: OpenStagedRecord) => A;
 
   constructor(
     life: RingUnit<T>,
-    places: readonly Place[],
-    turn: (open: OpenDraft) => A,
+    places: readonly RecordKey[],
+    turn: (open: OpenStagedRecord) => A,
     sinceMs: number,
     isAgain: boolean,
   ) {
@@ -261,7 +266,7 @@ class WaitingRun<T, A> implements Waiting {
     this.isAgain = isAgain;
   }
 
-  get known(): readonly Place[] {
+  get known(): readonly RecordKey[] {
     return this.life.places;
   }
 
@@ -283,6 +288,6 @@ class WaitingRun<T, A> implements Waiting {
   }
 
   fail(error: unknown): void {
-    this.answer.fail(error);
+    this.answer.reject(error);
   }
 }

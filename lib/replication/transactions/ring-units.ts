@@ -7,8 +7,8 @@ import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import { Deferred, type MaybePromise } from '../../base/later.ts';
 import { fastFlatMap } from '../../base/lists.ts';
 import { sleepFor } from '../../base/runtime/ports.ts';
-import type { Place } from '../../storage/records/place.ts';
-import { lookUpOfAll } from '../../storage/replica/look-up.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
+import { combineLookupModes } from '../../storage/replica/look-up.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
 import type { Owners } from './emptied-keys.ts';
 import { Borrower, type Loan, type LoanPorts } from './loans.ts';
@@ -134,7 +134,7 @@ export class RingUnits implements Units {
       // Check ownership again: rows that move to other owners are retained only while the lease is
       // held.
       if (!this.#owns(places)) return waiting;
-      const looksUp = lookUpOfAll(waiting, ({ needs }) => needs.looksUp);
+      const looksUp = combineLookupModes(waiting, ({ needs }) => needs.looksUp);
       const usesSummaries = waiting.every((one) => one.usesSummaries);
       const terms = { rOf: answersFor(this.#parts, waiting), looksUp, usesSummaries, loan, life };
       const served = await this.#drafts.together(places, terms, (atMs, known, open) => {
@@ -182,7 +182,7 @@ export class RingUnits implements Units {
     return false;
   }
 
-  #owns(places: readonly Place[]): boolean {
+  #owns(places: readonly RecordKey[]): boolean {
     return places.every(({ slot }) => this.#parts.ring.isOwner(slot));
   }
 
@@ -191,7 +191,7 @@ export class RingUnits implements Units {
    * at this point. Each try counts as a separate in-flight operation, because a member acquiring
    * leadership waits for earlier operations and grants no leases meanwhile.
    */
-  async #take(places: readonly Place[], life: Life): Promise<Borrowed> {
+  async #take(places: readonly RecordKey[], life: Life): Promise<Borrowed> {
     const { ring, system, underWay, decisions } = this.#parts;
     while (life.isOver.pending) {
       // Just after a layout is retired, two nodes may both consider themselves the coordinator.
@@ -231,12 +231,12 @@ function ownersIn({ replica, ring, settings }: UnitParts): Owners {
       const { r, w } = settings().quorum(db);
       return r + w > ring.ownersOf(slot).length;
     },
-    reconcile: (place) => replica.elements.noteDoubtful(place),
+    reconcile: (place) => replica.elements.markInconsistent(place),
   };
 }
 
 /** Returns the distinct keys of these transactions. */
-function placesOf(waiting: readonly Waiting[]): readonly Place[] {
+function placesOf(waiting: readonly Waiting[]): readonly RecordKey[] {
   const only = waiting.length === 1 ? waiting[0] : undefined;
   if (only !== undefined && only.places.length < 2) return only.places;
   const places = fastFlatMap(waiting, (one) => one.places);

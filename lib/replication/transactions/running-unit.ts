@@ -1,7 +1,7 @@
 /** One attempt at a transaction, as seen by the transaction body. */
 import type { MaybePromise } from '../../base/later.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
+import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/draft.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { Ground } from './ground.ts';
 import type { KeyElements } from './key-elements.ts';
@@ -33,7 +33,7 @@ export class RunningUnit implements Unit {
   #committed: (() => void)[] | undefined;
   #reports: (() => void)[] | undefined;
 
-  constructor(ground: Ground, open: OpenDraft, drafts: Draft[], steps: Steps) {
+  constructor(ground: Ground, open: OpenStagedRecord, drafts: StagedRecord[], steps: Steps) {
     this.nowMs = ground.nowMs;
     this.#steps = steps;
     this.#furthest = steps.furthest;

@@ -8,8 +8,8 @@
  */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import type { Place } from '../../storage/records/place.ts';
-import type { Draft } from '../../storage/replica/draft.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
+import type { StagedRecord } from '../../storage/replica/draft.ts';
 import type { OperationSettings } from '../coordinator/common/parts.ts';
 import type { UnitNeeds } from './unit.ts';
 
@@ -24,11 +24,12 @@ interface StandInParts {
  */
 export function mayBeHinted(
   parts: StandInParts,
-  changed: readonly Draft[],
+  changed: readonly StagedRecord[],
   { ignores }: UnitNeeds,
 ): boolean {
-  if (!changed.every(({ place }) => !place.isElement && hasStandIns(parts, place))) return false;
-  return changed.filter(({ place }) => ignores?.(place) !== true).length <= 1;
+  if (!changed.every(({ recordKey: place }) => !place.isElement && hasStandIns(parts, place)))
+    return false;
+  return changed.filter(({ recordKey: place }) => ignores?.(place) !== true).length <= 1;
 }
 
 /**
@@ -38,7 +39,7 @@ export function mayBeHinted(
 export function answersFor(
   parts: StandInParts,
   units: readonly { readonly needs: UnitNeeds }[],
-): (place: Place) => number {
+): (place: RecordKey) => number {
   const { ring, settings } = parts;
   const asked = units.reduce((most, { needs }) => Math.max(most, needs.r ?? 1), 1);
   const isUsual = units.some(({ needs }) => needs.r === undefined);
@@ -50,6 +51,6 @@ export function answersFor(
   };
 }
 
-function hasStandIns({ ring, settings }: StandInParts, { slot }: Place): boolean {
+function hasStandIns({ ring, settings }: StandInParts, { slot }: RecordKey): boolean {
   return !settings().strict && ring.fallbacksOf(slot).length > 0;
 }

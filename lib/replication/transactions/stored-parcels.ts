@@ -13,12 +13,12 @@ import { StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import { families, familyRange, numbered } from '../../storage/engine/keys.ts';
-import { sealFact } from '../../storage/engine/meta.ts';
-import { bodyEnd, bodyStart, isSound } from '../../storage/engine/row.ts';
-import type { Put } from '../../storage/engine/storage.ts';
+import { familyRange, keyFamilies, numberedKey } from '../../storage/engine/keys.ts';
+import { encodeMetadataRow } from '../../storage/engine/meta.ts';
+import { isRowIntact, rowBodyEnd, rowBodyStart } from '../../storage/engine/row.ts';
+import type { StorageEntry } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { pagesOf } from '../../storage/replica/rows/row-pages.ts';
+import { readRowPages } from '../../storage/replica/rows/row-pages.ts';
 import { decodeTaken, encodeTaken, type NumberedTaken } from './parcel-messages.ts';
 
 export interface StoredParcel extends NumberedTaken {
@@ -30,7 +30,7 @@ const version = 1;
 const usualBytes = 256;
 const pageRows = 1000;
 /** Write errors can be ignored, because failed storage rejects the removal as well. */
-const unheeded = { resolve: noop, fail: noop };
+const unheeded = { resolve: noop, reject: noop };
 
 export class StoredParcels {
   readonly #parts: { readonly store: Store; readonly system: System };
@@ -48,7 +48,7 @@ export class StoredParcels {
     const { store, system } = this.#parts;
     const parcels: StoredParcel[] = [];
     try {
-      for await (const { rows } of pagesOf(store, familyRange('parcel'), pageRows)) {
+      for await (const { rows } of readRowPages(store, familyRange('parcel'), pageRows)) {
         for (const row of rows) parcels.push(...this.#take(row));
       }
     } catch (error) {
@@ -61,11 +61,12 @@ export class StoredParcels {
   add({ number, stamp, taken }: StoredParcel): void {
     if (this.#keys.has(number)) return;
     const { store, system } = this.#parts;
-    const key = this.#freeKeys.pop() ?? numbered(families.parcel, this.#keyCount++, emptyBytes);
+    const key =
+      this.#freeKeys.pop() ?? numberedKey(keyFamilies.parcel, this.#keyCount++, emptyBytes);
     const head = new ByteWriter(usualBytes).byte(version).u48(number).timestamp(stamp);
     const body = head.bytes(encodeTaken(taken)).finish();
     this.#keys.set(number, key);
-    store.writeFor(unheeded, [sealFact(key, body, system.hashes.crc32)], []);
+    store.writeFor(unheeded, [encodeMetadataRow(key, body, system.hashes.crc32)], []);
   }
 
   /** Returns false if the pop is not stored. */
@@ -82,14 +83,14 @@ export class StoredParcels {
     this.#parts.store.writeFor(unheeded, [{ key, row: undefined, previous: undefined }], []);
   }
 
-  #take({ key, value }: Put): readonly StoredParcel[] {
+  #take({ key, value }: StorageEntry): readonly StoredParcel[] {
     const { hashes, log } = this.#parts.system;
-    if (!isSound(key, value, hashes.crc32)) {
+    if (!isRowIntact(key, value, hashes.crc32)) {
       log.warning(unreadable, { error: 'row checksum mismatch' });
       this.#delete(Buffer.from(key));
       return [];
     }
-    const parcel = decodeParcel(Buffer.from(value.subarray(bodyStart, bodyEnd(value))));
+    const parcel = decodeParcel(Buffer.from(value.subarray(rowBodyStart, rowBodyEnd(value))));
     this.#keys.set(parcel.number, Buffer.from(key));
     this.#keyCount = key.readUIntBE(1, 6) + 1;
     return [parcel];

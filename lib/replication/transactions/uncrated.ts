@@ -20,10 +20,10 @@ import {
   type VersionVector,
   withDot,
 } from '../../model/causal/version-vector.ts';
-import type { Draft } from '../../storage/replica/draft.ts';
+import type { StagedRecord } from '../../storage/replica/draft.ts';
 
 export interface Fills {
-  readonly fills: VersionVector;
+  readonly snapshots: VersionVector;
   /** The version vector of the key. */
   readonly cleared: VersionVector;
 }
@@ -33,27 +33,27 @@ export interface Fills {
  * undefined `value` removes it.
  */
 export function besideFills(
-  draft: Draft,
-  { fills, cleared }: Fills,
+  draft: StagedRecord,
+  { snapshots, cleared }: Fills,
   isThere: boolean,
   value: Buffer | undefined,
 ): Record {
-  let record: Record = { vv: joinVectors(draft.vv, fills), siblings: [] };
+  let record: Record = { vv: joinVectors(draft.vv, snapshots), siblings: [] };
   const add = (kind: SiblingKind, bytes: Buffer): void => {
     const sibling = { ...plainSibling(draft.issue(record.vv), bytes), kind };
     record = putSibling(record, emptyVersionVector, sibling);
   };
-  const isCrated = isInCrate(draft.record, { fills, cleared }, isThere);
+  const isCrated = isInCrate(draft.record, { snapshots, cleared }, isThere);
   if (isCrated) add(siblingKind.uncrated, emptyBytes);
   if (value !== undefined) add(siblingKind.value, value);
   else if (!isCrated) return { ...record, vv: withDot(record.vv, draft.issue(record.vv)) };
   return record;
 }
 
-function isInCrate(record: Record, { fills, cleared }: Fills, isThere: boolean): boolean {
+function isInCrate(record: Record, { snapshots, cleared }: Fills, isThere: boolean): boolean {
   const own = record.siblings.filter(({ dot }) => !coversDot(cleared, dot));
   // Without a sibling of its own, a visible element must come from a chunk.
   if (own.length === 0) return isThere;
-  const hasSeenAll = fills.every((dot) => coversDot(record.vv, dot));
+  const hasSeenAll = snapshots.every((dot) => coversDot(record.vv, dot));
   return !hasSeenAll || own.some(({ kind }) => kind === siblingKind.uncrated);
 }

@@ -10,9 +10,9 @@ import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import type { Waiter } from '../../storage/engine/write-batch.ts';
-import { keyIdOf, type Place } from '../../storage/records/place.ts';
-import type { Draft } from '../../storage/replica/draft.ts';
+import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
+import { type RecordKey, topLevelKeyId } from '../../storage/records/place.ts';
+import type { StagedRecord } from '../../storage/replica/draft.ts';
 import { writeHead } from '../coordinator/common/heads.ts';
 import { RingWaits } from '../coordinator/common/ring-waits.ts';
 import { tooFew, uncertain } from '../coordinator/common/unanswered.ts';
@@ -51,7 +51,7 @@ interface CommitTerms {
 
 /** A record that the transaction read and that may not have reached W nodes yet. */
 interface Unheld {
-  readonly draft: Draft;
+  readonly draft: StagedRecord;
   /** The encoded record. */
   readonly bytes: Buffer;
 }
@@ -103,16 +103,16 @@ export class UnitCommits {
     const { changed, drafts, flushes } = outcome;
     // Copy the records now, because the commit may reuse the memory of the rows that were read.
     const unheld = drafts
-      .filter(({ showsUnheld }) => showsUnheld)
+      .filter(({ readUnreplicatedWrite }) => readUnreplicatedWrite)
       .map((draft) => ({ draft, bytes: encodeRecord(draft.record) }));
     const [first] = changed;
     this.#refuseUnlessPossible(changed, terms.needs);
-    this.#parts.replica.drafts.requireSpaceFor(changed);
+    this.#parts.replica.staging.requireSpaceFor(changed);
     const write = () => ({
       flushed: this.#flush(flushes, terms.life),
       done: first === undefined ? this.#answerable(drafts) : this.#store(first, outcome, terms),
     });
-    const { flushed, done } = flushes.size === 0 ? write() : this.#parts.store.asOne(write);
+    const { flushed, done } = flushes.size === 0 ? write() : this.#parts.store.atomically(write);
     const held = outcome.comesFirst ? this.#unlessOvertaken(done, terms.life) : done;
     if (unheld.length + flushed.length === 0) return held;
     const spread = unheld.map((read) => this.#spread(read));
@@ -144,7 +144,7 @@ export class UnitCommits {
     const { ring, counts } = this.#parts;
     let checkedSlot = -1;
     let isHintable: boolean | undefined;
-    for (const { place } of changed) {
+    for (const { recordKey: place } of changed) {
       if (place.slot === checkedSlot) continue;
       checkedSlot = place.slot;
       const owners = ring.ownersOf(place.slot);
@@ -161,7 +161,7 @@ export class UnitCommits {
     }
   }
 
-  #wantedFor({ db }: Place, w: number | undefined): number {
+  #wantedFor({ db }: RecordKey, w: number | undefined): number {
     return w ?? this.#parts.settings().quorum(db).wanted;
   }
 
@@ -176,7 +176,7 @@ export class UnitCommits {
   #spread(read: Unheld): MaybePromise<unknown> {
     const { ring, replica, settings, undelivered } = this.#parts;
     const { draft, bytes } = read;
-    const { place } = draft;
+    const { recordKey: place } = draft;
     this.#send();
     const unit = undelivered.of(place);
     if (unit !== undefined) {
@@ -185,25 +185,25 @@ export class UnitCommits {
     }
     const needs = { w: settings().quorum(place.db).wanted, examine: false, ownShare: ring.self };
     const delivery = Replication.start(this.#parts, place, decodeRecord(bytes), needs);
-    listenTo(replica.drafts.committed([draft]), delivery);
+    listenTo(replica.staging.committed([draft]), delivery);
     return delivery.outcome;
   }
 
   /** Commits the changes locally and replicates them to the other owners. */
   #store(
-    first: Draft,
+    first: StagedRecord,
     { changed, flushes, taken }: Outcome,
     terms: CommitTerms,
   ): MaybePromise<void> {
     const { loan, needs, life } = terms;
     const { ring, replica } = this.#parts;
-    const wanted = this.#wantedFor(first.place, needs.w);
-    const records = changed.map(({ place, record }, at) => {
+    const wanted = this.#wantedFor(first.recordKey, needs.w);
+    const records = changed.map(({ recordKey: place, record }, at) => {
       if (at >= heartbeatMinItems) this.#parts.succession.goesOn();
       return { head: writeHead(this.#parts, place), record: encodeRecord(record) };
     });
-    const owners = ring.ownersOf(first.place.slot);
-    const areTogether = changed.every(({ place: { slot } }) =>
+    const owners = ring.ownersOf(first.recordKey.slot);
+    const areTogether = changed.every(({ recordKey: { slot } }) =>
       isSameSet(ring.ownersOf(slot), owners),
     );
     const isTaker = taken.length > 0 && flushes.size === 0;
@@ -220,7 +220,7 @@ export class UnitCommits {
     life.delivery = delivery;
     delivery.add(share);
     this.#note(changed, delivery.outcome);
-    listenTo(replica.drafts.commit(changed), delivery);
+    listenTo(replica.staging.commit(changed), delivery);
     return delivery.outcome;
   }
 
@@ -237,12 +237,12 @@ export class UnitCommits {
   /** Tracks the replication, so that readers of these keys wait until W nodes hold the changes. */
   #note(changed: Outcome['changed'], outcome: Deferred<void>): void {
     if (changed.length > 1) {
-      const keys = new Set(changed.map(({ place }) => keyIdOf(place)));
+      const keys = new Set(changed.map(({ recordKey: place }) => topLevelKeyId(place)));
       if (keys.size > 1) this.#parts.undelivered.note(keys, outcome);
     }
-    for (const { place } of changed) {
+    for (const { recordKey: place } of changed) {
       if (!place.isElement) continue;
-      const id = keyIdOf(place);
+      const id = topLevelKeyId(place);
       if (this.#deliveries.get(id) === outcome) continue;
       this.#deliveries.set(id, outcome);
       const end = (): void => {
@@ -253,9 +253,9 @@ export class UnitCommits {
   }
 
   #answerable(drafts: Outcome['drafts']): MaybePromise<void> {
-    const committed = this.#parts.replica.drafts.committed(drafts);
+    const committed = this.#parts.replica.staging.committed(drafts);
     if (this.#deliveries.size === 0) return committed;
-    const open = mapDefined(drafts, ({ place }) => this.#deliveries.get(place.id));
+    const open = mapDefined(drafts, ({ recordKey: place }) => this.#deliveries.get(place.id));
     if (open.length === 0) return committed;
     const held = open.map((outcome) => outcome.then(undefined, noop));
     return Promise.all([committed, ...held]).then(noop);
@@ -272,7 +272,7 @@ export class UnitCommits {
     const isStrict = ring.layouts.length === 1 && !mayBeHinted(this.#parts, changed, terms.needs);
     const needs = { w, examine: false, ownShare: ring.self, isStrict };
     this.#send();
-    const deliveries = changed.map(({ place, record }) =>
+    const deliveries = changed.map(({ recordKey: place, record }) =>
       Replication.start(this.#parts, place, record, needs),
     );
     life.delivery = deliveries[0];
@@ -280,16 +280,16 @@ export class UnitCommits {
     const outcomes = deliveries.map((delivery) => delivery.outcome);
     outcome.resolveWith(() => Promise.all(outcomes).then(noop));
     this.#note(changed, outcome);
-    const stored = replica.drafts.commit(changed);
+    const stored = replica.staging.commit(changed);
     for (const delivery of deliveries) listenTo(stored, delivery);
     return outcome;
   }
 }
 
-function listenTo(stored: MaybePromise<void>, delivery: Waiter): void {
+function listenTo(stored: MaybePromise<void>, delivery: CommitWaiter): void {
   runWithCallbacks(
     () => stored,
     () => delivery.resolve(),
-    (error) => delivery.fail(error),
+    (error) => delivery.reject(error),
   );
 }

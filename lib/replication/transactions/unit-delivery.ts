@@ -15,7 +15,7 @@ import { Deferred, type MaybePromise, noop, runWithCallbacks } from '../../base/
 import { mergeRecords } from '../../model/causal/record.ts';
 import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
-import type { Waiter } from '../../storage/engine/write-batch.ts';
+import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
 import { atDeadline, timeoutFor } from '../coordinator/common/deadlines.ts';
 import type { DelayLine } from '../coordinator/common/delay-line.ts';
 import { isStale } from '../coordinator/common/heads.ts';
@@ -56,7 +56,7 @@ const sharedBytesMax = 64 * 1024;
  * Replicates one batch. This node counts toward W once every transaction in it has committed
  * locally.
  */
-export class UnitDelivery implements Waiter {
+export class UnitDelivery implements CommitWaiter {
   /**
    * Resolves once W nodes hold the batch. Rejects with `-UNCERTAIN`, because the writes have been
    * sent.
@@ -139,7 +139,7 @@ export class UnitDelivery implements Waiter {
     this.#ownEnded();
   }
 
-  fail(): void {
+  reject(): void {
     this.#hasOwnFailed = true;
     this.#ownEnded();
   }
@@ -213,21 +213,21 @@ export class UnitDelivery implements Waiter {
     }
     Promise.all(deliveries.map(({ outcome }) => outcome)).then(
       () => this.outcome.resolve(),
-      (error) => this.outcome.fail(error),
+      (error) => this.outcome.reject(error),
     );
   }
 
   #fail(): void {
     if (!this.outcome.pending) return;
     this.#parts.counts.writesUncertain += this.#shares.length;
-    this.outcome.fail(this.uncertainty);
+    this.outcome.reject(this.uncertainty);
   }
 
   #hint(owner: number): void {
     const { hints, ring } = this.#parts;
     const target = ring.idBytesOf(owner);
     const keep = ({ head, record }: UnitRecord): MaybePromise<unknown> =>
-      hints.keep(target, head.place, decodeRecord(record), 'courtesy');
+      hints.put(target, head.place, decodeRecord(record), 'courtesy');
     void behindDecision(() => {
       for (const record of this.#records.values()) runWithCallbacks(() => keep(record), noop, noop);
     });

@@ -9,7 +9,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { type Place, readPlace } from '../../storage/records/place.ts';
+import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
 import type { Head } from '../coordinator/common/heads.ts';
 import {
   addReplicate,
@@ -20,17 +20,17 @@ import {
 const usualBytes = 256;
 const loanBytes = 6;
 
-export function encodeLend(loan: number, places: readonly Place[]): Buffer {
+export function encodeLend(loan: number, places: readonly RecordKey[]): Buffer {
   const writer = new ByteWriter(usualBytes).u48(loan);
   for (const { storageKey } of places) writer.lengthPrefixed(storageKey);
   return writer.finish();
 }
 
-export function decodeLend(body: Buffer): { readonly loan: number; readonly places: Place[] } {
+export function decodeLend(body: Buffer): { readonly loan: number; readonly places: RecordKey[] } {
   const reader = new ByteReader('a lease request', body);
   const loan = reader.u48();
-  const places: Place[] = [];
-  while (!reader.isAtEnd) places.push(readPlace(reader));
+  const places: RecordKey[] = [];
+  while (!reader.isAtEnd) places.push(readRecordKey(reader));
   return { loan, places };
 }
 

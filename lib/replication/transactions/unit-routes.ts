@@ -5,14 +5,14 @@
  */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import type { Locator, Place } from '../../storage/records/place.ts';
+import type { KeyLocator, RecordKey } from '../../storage/records/place.ts';
 import type { KeysCoordinator } from '../coordinator/common/coordinator.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
 import { sharedBeginning } from './shared-beginning.ts';
 import type { Key } from './unit.ts';
 
 interface RouteParts {
-  readonly locator: Locator;
+  readonly locator: KeyLocator;
   readonly ring: RingView;
 }
 
@@ -34,7 +34,7 @@ export function nodeForUnit(
 }
 
 /** Returns the coordinator of these keys if they all have the same one. */
-function firstOwnerOfAll(parts: RouteParts, places: readonly Place[]): number | undefined {
+function firstOwnerOfAll(parts: RouteParts, places: readonly RecordKey[]): number | undefined {
   let shared: number | undefined;
   for (const place of places) {
     const first = parts.ring.coordinatorOf(place.slot) ?? ownerRoutes(parts, place)[0];
@@ -52,7 +52,7 @@ function firstOwnerOfAll(parts: RouteParts, places: readonly Place[]): number | 
 function ownerOfAll(
   parts: RouteParts,
   db: number,
-  places: readonly Place[],
+  places: readonly RecordKey[],
   family: Buffer,
 ): number | undefined {
   const { ring, locator } = parts;

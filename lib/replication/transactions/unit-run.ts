@@ -5,8 +5,8 @@
 import { RedisError } from '../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise, mapResult } from '../../base/later.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import type { Place } from '../../storage/records/place.ts';
-import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
+import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/draft.ts';
 import type { Ground } from './ground.ts';
 import type { Taken } from './key-elements.ts';
 import { RunningUnit } from './running-unit.ts';
@@ -20,18 +20,18 @@ export interface UnitGround extends Ground {
    * Opens any key that is available synchronously. Undefined if transactions must wait for their
    * keys.
    */
-  readonly openNow?: OpenDraft | undefined;
+  readonly openNow?: OpenStagedRecord | undefined;
   /** Whether summaries may stand in for evicted collections. Cleared once they are not enough. */
   usesSummaries?: boolean;
   /** Retains the changes of a speculative run, and reverts them before the end of the tick. */
   readonly keepVoid?: (view: UnitView) => void;
   /** Calls `execute` once these keys are in memory. `open` may be called for any key. */
-  together<T>(places: readonly Place[], turn: (open: OpenDraft) => T): MaybePromise<T>;
+  together<T>(places: readonly RecordKey[], turn: (open: OpenStagedRecord) => T): MaybePromise<T>;
   /**
    * False if the key cannot be loaded on this node. That is an error only if the transaction really
    * needs it.
    */
-  readonly mayLoad?: (place: Place) => boolean;
+  readonly mayLoad?: (place: RecordKey) => boolean;
   /**
    * Reports that the transaction will rerun with `keyCount` keys after `steps` settles, so that its
    * deadline can be extended.
@@ -43,8 +43,8 @@ export interface UnitGround extends Ground {
 
 /** The write set and read set of an executed transaction. */
 export interface Outcome {
-  readonly changed: readonly Draft[];
-  readonly drafts: readonly Draft[];
+  readonly changed: readonly StagedRecord[];
+  readonly drafts: readonly StagedRecord[];
   readonly flushes: ReadonlyMap<number, Timestamp>;
   /** The popped elements, if the transaction did nothing but pop. */
   readonly taken: readonly Taken[];
@@ -70,11 +70,11 @@ type Turn<T> = { readonly value: MaybePromise<T> } | { readonly lacks: MaybeProm
 export class UnitRun<T> {
   readonly #ground: UnitGround;
   readonly #body: (unit: Unit) => T;
-  #places: readonly Place[];
+  #places: readonly RecordKey[];
   readonly #steps = new Steps();
   #reruns = 0;
 
-  constructor(ground: UnitGround, places: readonly Place[], body: (unit: Unit) => T) {
+  constructor(ground: UnitGround, places: readonly RecordKey[], body: (unit: Unit) => T) {
     this.#ground = ground;
     this.#body = body;
     this.#places = unique(places);
@@ -97,8 +97,8 @@ export class UnitRun<T> {
   }
 
   /** Opens those of the transaction's known keys that are in memory. */
-  #openAll(open: OpenDraft): Draft[] {
-    const drafts = new Array<Draft>(this.#places.length);
+  #openAll(open: OpenStagedRecord): StagedRecord[] {
+    const drafts = new Array<StagedRecord>(this.#places.length);
     let count = 0;
     for (const place of this.#places) {
       const draft = place.isElement ? undefined : open(place);
@@ -107,7 +107,7 @@ export class UnitRun<T> {
     return count === drafts.length ? drafts : drafts.slice(0, count);
   }
 
-  #run(open: OpenDraft, opened: Draft[]): Turn<T> {
+  #run(open: OpenStagedRecord, opened: StagedRecord[]): Turn<T> {
     const unit = new RunningUnit(this.#ground, open, opened, this.#steps);
     const { view } = unit;
     try {
@@ -168,7 +168,8 @@ export class UnitRun<T> {
     if (missing.length > 0) this.#steps.noteLack(soundAt, soundRequest);
     const places = new Map(this.#places.map((place) => [place.id, place]));
     // Loading may evict keys that were cached, so from the second rerun on, load those as well.
-    const wanted = this.#reruns > 0 ? [...missing, ...drafts.map(({ place }) => place)] : missing;
+    const wanted =
+      this.#reruns > 0 ? [...missing, ...drafts.map(({ recordKey: place }) => place)] : missing;
     this.#reruns += 1;
     if (needsFullCollections || this.#reruns > summaryRerunsMax) this.#ground.usesSummaries = false;
     // Only the first missing key is certainly needed. The others were found speculatively.
@@ -189,11 +190,11 @@ export class UnitRun<T> {
 /** Up to this many keys are checked for duplicates pairwise, which avoids building string ids. */
 const fewPlaces = 8;
 
-function hasOwnHash({ memoryHash }: Place, at: number, places: readonly Place[]): boolean {
+function hasOwnHash({ memoryHash }: RecordKey, at: number, places: readonly RecordKey[]): boolean {
   return places.findIndex((other) => other.memoryHash === memoryHash) === at;
 }
 
-function unique(places: readonly Place[]): readonly Place[] {
+function unique(places: readonly RecordKey[]): readonly RecordKey[] {
   if (places.length <= fewPlaces && places.every(hasOwnHash)) return places;
   return [...new Map(places.map((place) => [place.id, place])).values()];
 }

@@ -6,9 +6,9 @@ import { minHeartbeatBytes } from '../../base/long-turns.ts';
 import type { UnderWay } from '../../cluster/leadership/under-way.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
-import type { Place } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { Pending } from '../../storage/replica/rows/overlay.ts';
+import type { PendingWrite } from '../../storage/replica/rows/overlay.ts';
 import { refuseStale } from '../coordinator/common/heads.ts';
 import type { AskingParts, LeadershipView } from '../coordinator/common/parts.ts';
 import type { ReplicateRequest } from '../coordinator/common/replicate-messages.ts';
@@ -94,12 +94,12 @@ export class UnitService {
    * Rejects a request from the keys' new coordinator. It does not wait for leases started after it
    * began acquiring leadership, and will soon grant its own.
    */
-  #refuseFirstOwner(from: PeerId, places: readonly Place[]): void {
+  #refuseFirstOwner(from: PeerId, places: readonly RecordKey[]): void {
     const { ring } = this.#parts;
     const borrower = ring.numberOf(from);
     // If no owner coordinates, for example because all disks are full, any of them may take a lease
     // to read.
-    const decides = ({ slot }: Place): boolean => ring.coordinatorOf(slot) === borrower;
+    const decides = ({ slot }: RecordKey): boolean => ring.coordinatorOf(slot) === borrower;
     if (borrower !== undefined && places.some(decides)) throw new NotCoordinator();
   }
 
@@ -107,11 +107,11 @@ export class UnitService {
    * Grants a lease and waits for pending commits, because the holder's read sees only committed
    * data.
    */
-  async #lend(to: PeerId, loan: number, places: readonly Place[]): Promise<Buffer> {
+  async #lend(to: PeerId, loan: number, places: readonly RecordKey[]): Promise<Buffer> {
     const waitedMs = await this.#lender.lend(to, loan, places);
     // Leadership may have moved during the wait.
     this.#refuseUnlessLending();
-    await this.#parts.replica.drafts.settled(places);
+    await this.#parts.replica.staging.settled(places);
     return encodeWaited(waitedMs);
   }
 
@@ -178,9 +178,9 @@ export class UnitService {
         throw new RedisError('ERR this node does not own the key');
       }
     }
-    for (const { place, flushStamp } of records) replica.hearFlush(place.db, flushStamp);
+    for (const { place, flushStamp } of records) replica.observeFlush(place.db, flushStamp);
     const written = this.#succeed(from, records);
-    if (written !== undefined) return written.answer(emptyBytes);
+    if (written !== undefined) return written.afterCommit(emptyBytes);
     const incoming = records.map(({ place, bytes }) => {
       goesOn();
       return { place, record: decodeRecord(bytes) };
@@ -190,7 +190,7 @@ export class UnitService {
     const decided = (): void => isDecided.resolve();
     let stored: MaybePromise<void>;
     try {
-      stored = replica.drafts.absorb(incoming, decided, from, true);
+      stored = replica.staging.merge(incoming, decided, from, true);
     } catch (error) {
       decided();
       throw error;
@@ -204,10 +204,12 @@ export class UnitService {
    * Fast path that stores a single encoded record without merging. Returns undefined if it does not
    * apply.
    */
-  #succeed(from: PeerId, records: readonly ReplicateRequest[]): Pending | undefined {
+  #succeed(from: PeerId, records: readonly ReplicateRequest[]): PendingWrite | undefined {
     const { replica } = this.#parts;
     const only = records.length === 1 ? records[0] : undefined;
     if (only === undefined) return undefined;
-    return replica.elements.absorbing(from, () => replica.applySuccessor(only.place, only.bytes));
+    return replica.elements.asRemoteWrite(from, () =>
+      replica.applySuccessor(only.place, only.bytes),
+    );
   }
 }

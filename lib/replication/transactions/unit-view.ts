@@ -19,9 +19,9 @@ import {
   type ElementKind,
   elementKindOf,
 } from '../../storage/engine/element-keys.ts';
-import { type Place, placeOfCrate } from '../../storage/records/place.ts';
-import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
-import type { Decision } from '../../storage/replica/replica.ts';
+import { chunkRecordKey, type RecordKey } from '../../storage/records/place.ts';
+import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/draft.ts';
+import type { MutationResult } from '../../storage/replica/replica.ts';
 import type {
   Coordinator,
   DatabaseCounts,
@@ -48,7 +48,7 @@ import { WrittenBytes } from './written-bytes.ts';
 const guessesMin = 10_000;
 
 interface Change {
-  readonly draft: Draft;
+  readonly draft: StagedRecord;
   /** The record before this change; undefined for the stored one. */
   readonly before: Record | undefined;
   readonly record: Record;
@@ -59,7 +59,7 @@ interface Change {
 }
 
 /** Returns the staged record if this is the last change to it. */
-function draftIfLast({ draft, before, record }: Change): Draft | undefined {
+function draftIfLast({ draft, before, record }: Change): StagedRecord | undefined {
   return draft.record === record && before !== record ? draft : undefined;
 }
 
@@ -68,30 +68,30 @@ const fewKeys = 4;
 /** Copying a shorter value again is cheaper than remembering its copy. */
 const sharedCopyBytesMin = 1024;
 const noFlushes: ReadonlyMap<number, Timestamp> = new Map();
-const noDrafts: readonly Draft[] = [];
+const noDrafts: readonly StagedRecord[] = [];
 const noneTaken: readonly Taken[] = [];
 
 export class UnitView implements Coordinator, UnitChanges {
   /** Keys that must be loaded before the transaction can run. */
-  readonly missing: Place[] = [];
+  readonly missing: RecordKey[] = [];
   /** The run was aborted because the summary of an evicted collection was not enough. */
   needsFullCollections = false;
   readonly written = new WrittenBytes();
   readonly #ground: Ground;
-  readonly #openDraft: OpenDraft;
+  readonly #openDraft: OpenStagedRecord;
   readonly #unit: Pick<Unit, 'once'>;
   /** Every key that the transaction has opened. */
-  drafts: Draft[];
+  drafts: StagedRecord[];
   /**
    * An index of the opened keys, built only when there are many. Most transactions have one key.
    */
-  #byText: Map<string, Draft> | undefined;
+  #byText: Map<string, StagedRecord> | undefined;
   /** The most recently opened key, cached because consecutive commands often use the same key. */
-  #last: Draft | undefined;
+  #last: StagedRecord | undefined;
   /** The elements that the transaction has opened. */
-  #elements: Draft[] = [];
+  #elements: StagedRecord[] = [];
   /** An index of `#elements`, built only when there are many. */
-  #elementsById: Map<string, Draft> | undefined;
+  #elementsById: Map<string, StagedRecord> | undefined;
   /** The flush timestamp of each database that the transaction has flushed. */
   flushes: ReadonlyMap<number, Timestamp> = noFlushes;
   #missingMax: number;
@@ -100,10 +100,15 @@ export class UnitView implements Coordinator, UnitChanges {
   #taking: Taken | undefined;
   #patched: PatchedValues | undefined;
   /** The latest copy of each key's value, shared by repeated reads. */
-  #copies: Map<Draft, Buffer> | undefined;
+  #copies: Map<StagedRecord, Buffer> | undefined;
 
   /** `drafts` are the keys that the transaction is already known to need. */
-  constructor(ground: Ground, open: OpenDraft, drafts: Draft[], unit: Pick<Unit, 'once'>) {
+  constructor(
+    ground: Ground,
+    open: OpenStagedRecord,
+    drafts: StagedRecord[],
+    unit: Pick<Unit, 'once'>,
+  ) {
     this.#ground = ground;
     this.#openDraft = open;
     this.drafts = drafts;
@@ -112,12 +117,12 @@ export class UnitView implements Coordinator, UnitChanges {
   }
 
   /** All opened keys and elements, which form the read set of a read-only transaction. */
-  get allDrafts(): readonly Draft[] {
+  get allDrafts(): readonly StagedRecord[] {
     return this.#elements.length === 0 ? this.drafts : [...this.drafts, ...this.#elements];
   }
 
   /** The written records, ordered by their last write, which is also timestamp order. */
-  get changed(): readonly Draft[] {
+  get changed(): readonly StagedRecord[] {
     return this.#changes.length === 0 ? noDrafts : mapDefined(this.#changes, draftIfLast);
   }
 
@@ -152,7 +157,7 @@ export class UnitView implements Coordinator, UnitChanges {
   store(db: number, key: Buffer, { fill, first, crates }: Crates): void {
     const head = this.#ground.locator.locate(db, key);
     for (const [at, crate] of crates.entries()) {
-      const draft = this.openElement(placeOfCrate(head, fill, first + at));
+      const draft = this.openElement(chunkRecordKey(head, fill, first + at));
       this.change(draft, { vv: [fill], siblings: [plainSibling(fill, crate)] });
     }
   }
@@ -192,7 +197,7 @@ export class UnitView implements Coordinator, UnitChanges {
     return { bytes: mayShare ? bytes : this.#copyOf(draft, bytes), expireAtMs, kind };
   }
 
-  #copyOf(draft: Draft, bytes: Buffer): Buffer {
+  #copyOf(draft: StagedRecord, bytes: Buffer): Buffer {
     if (bytes.length < sharedCopyBytesMin) return pooledCopy(bytes);
     this.#copies ??= new Map();
     const known = this.#copies.get(draft);
@@ -234,7 +239,7 @@ export class UnitView implements Coordinator, UnitChanges {
     return this.#follow(draft, isKept ? { ...decision, record: draft.record } : decision).vv;
   }
 
-  #contextOf({ place }: Draft, seen: VersionVector): VersionVector {
+  #contextOf({ recordKey: place }: StagedRecord, seen: VersionVector): VersionVector {
     return this.#ground.withoutForgotten?.(place, seen) ?? seen;
   }
 
@@ -260,7 +265,9 @@ export class UnitView implements Coordinator, UnitChanges {
 
   #database(db: number): DatabaseView {
     const { outside, nowMs } = this.#ground;
-    const changed = this.drafts.filter(({ place, isChanged }) => place.db === db && isChanged);
+    const changed = this.drafts.filter(
+      ({ recordKey: place, isChanged }) => place.db === db && isChanged,
+    );
     return new DatabaseView(outside, db, { changed, isFlushed: this.flushes.has(db), nowMs });
   }
 
@@ -268,12 +275,12 @@ export class UnitView implements Coordinator, UnitChanges {
   flush(dbs: readonly number[]): void {
     const stamp = this.#ground.drawStamp(this.#unit, dbs, this.drafts);
     this.flushes = new Map([...this.flushes, ...dbs.map((db) => [db, stamp] as const)]);
-    this.drafts = this.drafts.filter(({ place }) => !dbs.includes(place.db));
+    this.drafts = this.drafts.filter(({ recordKey: place }) => !dbs.includes(place.db));
     this.#byText = undefined;
     this.#last = undefined;
-    this.#elements = this.#elements.filter(({ place }) => !dbs.includes(place.db));
+    this.#elements = this.#elements.filter(({ recordKey: place }) => !dbs.includes(place.db));
     this.#elementsById = undefined;
-    const isDropped = ({ draft }: Change): boolean => dbs.includes(draft.place.db);
+    const isDropped = ({ draft }: Change): boolean => dbs.includes(draft.recordKey.db);
     // Undo in-memory changes, because collections are shared and the transaction may be rerun.
     for (const { undo } of this.#changes.filter(isDropped).reverse()) undo?.();
     this.#changes = this.#changes.filter((change) => !isDropped(change));
@@ -307,26 +314,26 @@ export class UnitView implements Coordinator, UnitChanges {
     return this.#find(db, key) !== undefined;
   }
 
-  #open(db: number, key: Buffer): Draft {
-    if (this.#last?.place.isOf(db, key) !== true) {
+  #open(db: number, key: Buffer): StagedRecord {
+    if (this.#last?.recordKey.matches(db, key) !== true) {
       this.#last = this.#find(db, key) ?? this.#take(db, key);
     }
     return this.#last;
   }
 
-  #find(db: number, key: Buffer): Draft | undefined {
+  #find(db: number, key: Buffer): StagedRecord | undefined {
     const { drafts } = this;
     if (drafts.length > fewKeys) {
       this.#byText ??= new Map(
-        drafts.map((draft) => [keyText(draft.place.db, draft.place.key), draft]),
+        drafts.map((draft) => [keyText(draft.recordKey.db, draft.recordKey.key), draft]),
       );
       return this.#byText.get(keyText(db, key));
     }
-    for (const draft of drafts) if (draft.place.isOf(db, key)) return draft;
+    for (const draft of drafts) if (draft.recordKey.matches(db, key)) return draft;
     return undefined;
   }
 
-  #take(db: number, key: Buffer): Draft {
+  #take(db: number, key: Buffer): StagedRecord {
     const draft = this.#draftOf(this.#ground.locator.locate(db, key));
     this.drafts.push(draft);
     this.#byText?.set(keyText(db, key), draft);
@@ -334,13 +341,13 @@ export class UnitView implements Coordinator, UnitChanges {
   }
 
   /** Returns the staged record of a key or element, if the transaction has opened it. */
-  opened(place: Place): Draft | undefined {
+  opened(place: RecordKey): StagedRecord | undefined {
     if (place.isElement) return this.#openedElement(place);
     return this.#find(place.db, place.key);
   }
 
   /** Opens an element's record. If it is not in memory, the run becomes speculative. */
-  openElement(place: Place): Draft {
+  openElement(place: RecordKey): StagedRecord {
     const known = this.#openedElement(place);
     if (known !== undefined) return known;
     const draft = this.#draftOf(place);
@@ -349,26 +356,26 @@ export class UnitView implements Coordinator, UnitChanges {
     return draft;
   }
 
-  needElement(place: Place): Draft {
+  needElement(place: RecordKey): StagedRecord {
     const draft = this.openElement(place);
     if (this.missing.length > 0) throw notHere;
     return draft;
   }
 
-  needFullCollection(head: Place): never {
+  needFullCollection(head: RecordKey): never {
     this.needsFullCollections = true;
     this.missing.push(head);
     throw notHere;
   }
 
-  #openedElement(place: Place): Draft | undefined {
+  #openedElement(place: RecordKey): StagedRecord | undefined {
     const drafts = this.#elements;
     if (drafts.length > fewKeys) {
-      this.#elementsById ??= new Map(drafts.map((draft) => [draft.place.id, draft]));
+      this.#elementsById ??= new Map(drafts.map((draft) => [draft.recordKey.id, draft]));
       return this.#elementsById.get(place.id);
     }
     const { storageKey } = place;
-    for (const draft of drafts) if (sameBytes(draft.place.storageKey, storageKey)) return draft;
+    for (const draft of drafts) if (sameBytes(draft.recordKey.storageKey, storageKey)) return draft;
     return undefined;
   }
 
@@ -394,7 +401,7 @@ export class UnitView implements Coordinator, UnitChanges {
     return this.#ground.owners;
   }
 
-  #draftOf(place: Place): Draft {
+  #draftOf(place: RecordKey): StagedRecord {
     const draft = this.#openDraft(place, this.flushes.get(place.db));
     if (draft === undefined) this.missing.push(place);
     if (this.missing.length > this.#missingMax) throw notHere;
@@ -402,9 +409,9 @@ export class UnitView implements Coordinator, UnitChanges {
   }
 
   /** Stages a new record. `undo` reverts any side effects if the change is rolled back. */
-  change(draft: Draft, record: Record, undo?: () => void): void {
+  change(draft: StagedRecord, record: Record, undo?: () => void): void {
     this.goesOn();
-    const collection = draft.knownCollection;
+    const collection = draft.accessedCollection;
     const before = draft.isChanged ? draft.record : undefined;
     const taken = this.#taking;
     if (collection === undefined) this.#changes.push({ draft, before, record, undo, taken });
@@ -415,13 +422,13 @@ export class UnitView implements Coordinator, UnitChanges {
         undo?.();
       };
       this.#changes.push({ draft, before, record, undo: restore, taken });
-      if (!collection.follow(record.vv)) collection.isDoubtful = true;
+      if (!collection.applyVersionVector(record.vv)) collection.isStale = true;
     }
     draft.change(record);
     this.written.add(record, before);
   }
 
-  #follow<T>(draft: Draft, { record, result }: Decision<T>, undo?: () => void): T {
+  #follow<T>(draft: StagedRecord, { record, result }: MutationResult<T>, undo?: () => void): T {
     if (record !== undefined) this.change(draft, record, undo);
     return result;
   }

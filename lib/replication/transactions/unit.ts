@@ -13,8 +13,8 @@ import { toHashableString } from '../../base/hashable.ts';
 import type { MaybePromise } from '../../base/later.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import type { Place } from '../../storage/records/place.ts';
-import type { LookUp } from '../../storage/replica/look-up.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
+import type { PointLookupMode } from '../../storage/replica/look-up.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
 import type { KeyElements } from './key-elements.ts';
 
@@ -153,9 +153,9 @@ export interface UnitNeeds {
    * Set if the transaction accesses elements only by name, so that whole collections need not be
    * loaded.
    */
-  readonly looksUp?: LookUp | undefined;
+  readonly looksUp?: PointLookupMode | undefined;
   /** Returns true if the transaction does not depend on the key's current value (stand-ins.ts). */
-  readonly ignores?: ((place: Place) => boolean) | undefined;
+  readonly ignores?: ((place: RecordKey) => boolean) | undefined;
   /**
    * Receives the transaction's pop. Without it, popped elements are not requeued if the reply is
    * lost.

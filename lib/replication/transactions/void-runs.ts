@@ -4,17 +4,17 @@
  * which keys they will need after their predecessors commit. Twenty workers that each want the next
  * job in a queue thus request twenty different jobs.
  */
-import type { Place } from '../../storage/records/place.ts';
-import type { Draft, OpenDraft } from '../../storage/replica/draft.ts';
+import type { RecordKey } from '../../storage/records/place.ts';
+import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/draft.ts';
 import type { UnitView } from './unit-view.ts';
 
 export class VoidRuns {
   readonly #views: UnitView[] = [];
-  readonly #open: OpenDraft;
-  readonly #known: OpenDraft;
+  readonly #open: OpenStagedRecord;
+  readonly #known: OpenStagedRecord;
 
   /** `open` opens any key in memory. `known` opens only keys that were read from a quorum. */
-  constructor(open: OpenDraft, known: OpenDraft) {
+  constructor(open: OpenStagedRecord, known: OpenStagedRecord) {
     this.#open = open;
     this.#known = known;
   }
@@ -23,16 +23,16 @@ export class VoidRuns {
    * Opens a record for execution. After the first speculative run, every key is reported as
    * missing.
    */
-  readonly open: OpenDraft = (place, flushedBy) => {
+  readonly open: OpenStagedRecord = (place, flushedBy) => {
     if (this.#views.length === 0) return this.#known(place, flushedBy);
     // The element's key was opened first, so this run is already speculative.
     return place.isElement ? this.guess(place) : undefined;
   };
 
   /** Returns a record as earlier speculative runs left it, or else the local copy. */
-  readonly guess: OpenDraft = (place) => this.#left(place) ?? this.#open(place);
+  readonly guess: OpenStagedRecord = (place) => this.#left(place) ?? this.#open(place);
 
-  #left(place: Place): Draft | undefined {
+  #left(place: RecordKey): StagedRecord | undefined {
     for (const view of this.#views.toReversed()) {
       const draft = view.opened(place);
       if (draft !== undefined) return draft;

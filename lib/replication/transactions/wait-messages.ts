@@ -11,7 +11,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
-import { type Place, readPlace } from '../../storage/records/place.ts';
+import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
 
 const usualBytes = 64;
 
@@ -20,7 +20,7 @@ export interface Join {
   /** The name of the wait queue; see `WaitTicket`. */
   readonly line: string | undefined;
   readonly ageMs: number;
-  readonly place: Place;
+  readonly place: RecordKey;
 }
 
 export function encodeJoin({ number, line, ageMs, place }: Join): Buffer {
@@ -33,21 +33,21 @@ export function decodeJoin(body: Buffer): Join {
   const reader = new ByteReader('a blocked client registration', body);
   const number = reader.varint();
   const ageMs = reader.varint();
-  const place = readPlace(reader);
+  const place = readRecordKey(reader);
   const line = reader.isAtEnd ? undefined : mapKey(reader.bytes(reader.varint()));
   return { number, line, ageMs, place };
 }
 
-export function encodeCall(number: number, { storageKey }: Place): Buffer {
+export function encodeCall(number: number, { storageKey }: RecordKey): Buffer {
   return new ByteWriter(usualBytes).varint(number).lengthPrefixed(storageKey).finish();
 }
 
-export function decodeCall(body: Buffer): { readonly number: number; readonly place: Place } {
+export function decodeCall(body: Buffer): { readonly number: number; readonly place: RecordKey } {
   const reader = new ByteReader('a blocked client wakeup', body);
-  return { number: reader.varint(), place: readPlace(reader) };
+  return { number: reader.varint(), place: readRecordKey(reader) };
 }
 
-export function encodeLeave(number: number, { storageKey }: Place, hasTaken: boolean): Buffer {
+export function encodeLeave(number: number, { storageKey }: RecordKey, hasTaken: boolean): Buffer {
   const writer = new ByteWriter(usualBytes).varint(number).byte(hasTaken ? 1 : 0);
   return writer.lengthPrefixed(storageKey).finish();
 }
@@ -55,10 +55,10 @@ export function encodeLeave(number: number, { storageKey }: Place, hasTaken: boo
 export function decodeLeave(body: Buffer): {
   readonly number: number;
   readonly hasTaken: boolean;
-  readonly place: Place;
+  readonly place: RecordKey;
 } {
   const reader = new ByteReader('a blocked client cancellation', body);
   const number = reader.varint();
   const hasTaken = reader.byte() === 1;
-  return { number, hasTaken, place: readPlace(reader) };
+  return { number, hasTaken, place: readRecordKey(reader) };
 }

@@ -29,7 +29,7 @@ import type { Unit } from '../../replication/transactions/unit.ts';
 import { parseDataKey } from '../../storage/engine/keys.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { placeOfStorageKey } from '../../storage/records/place.ts';
+import { parseRecordKey } from '../../storage/records/place.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
@@ -90,16 +90,16 @@ export function dispatcherOf(components: Components, ports: Host, saves: Saves):
     } else dispatch.notifier.mayMiss('expiryLeftToOthers');
   };
   const revivals = new WeightedSemaphore(revivalsMax);
-  sweeper.onHidden = ({ storageKey }) => {
+  sweeper.onInconsistent = ({ storageKey }) => {
     const { db, key } = parseDataKey(storageKey);
     const unit = (one: Unit): void => one.revive(db, key);
     const { units } = coordination.operations;
-    const head = placeOfStorageKey(storageKey);
-    const again = (): void => replica.drafts.lookAgain(head);
+    const head = parseRecordKey(storageKey);
+    const again = (): void => replica.staging.recheck(head);
     // Reconciliation may delete the key although no client asked for that, so it must read enough
     // replicas to see every acknowledged element.
     const { n, r, w } = coordinator.quorum(db);
-    const asked = replica.elements.shows(head) ? Math.max(r, n - w + 1) : r;
+    const asked = replica.elements.isCollection(head) ? Math.max(r, n - w + 1) : r;
     const revive = async (): Promise<void> => units.run({ keys: [{ db, key }], r: asked }, unit);
     revivals.run(1, revive).catch(again);
   };

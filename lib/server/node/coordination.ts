@@ -31,7 +31,7 @@ import type { Store } from '../../storage/engine/store.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { SlotCounts } from '../../storage/replica/rows/slot-counts.ts';
-import type { Scanner } from '../../storage/replica/scanner.ts';
+import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
 import { ClientEndpoints } from './client-endpoints.ts';
@@ -57,7 +57,7 @@ interface CoordinationDeps {
   readonly trees: HashTrees;
   readonly replica: Replica;
   readonly hints: HintStore;
-  readonly scanner: Scanner;
+  readonly scanner: KeyScanner;
   readonly sweeper: Sweeper;
   readonly slotCounts: SlotCounts | undefined;
   readonly counts: OperationCounts;
@@ -139,7 +139,7 @@ export class Coordination {
     this.delegation = new Delegation(parts);
     this.healing = new Healing(parts, {
       trees: needed.trees,
-      dead: needed.sweeper.dead,
+      dead: needed.sweeper.deadElements,
       refuse: (peer) => this.refusals.check(peer, 'read'),
       mayBeOld: () => this.#movement.mayBeOld,
       isAtRest: () => !topology.isChanging && !ring.isDisputed,
@@ -239,7 +239,7 @@ export class Coordination {
   lastLife(db: number, key: Buffer): Timestamp {
     const { replica, locator } = this.#parts;
     if (this.severalMembers) return 0;
-    const last = replica.pastLives.lastOf(locator.locate(db, key));
+    const last = replica.purgedKeys.lastWriteOf(locator.locate(db, key));
     return last > replica.flushed.of(db) ? last : 0;
   }
 
@@ -262,7 +262,7 @@ export class Coordination {
   /** Prefetches the local records of the keys in upcoming pipelined requests. */
   prefetch(keys: readonly Buffer[]): void {
     const { replica, locator } = this.#parts;
-    replica.prefetch(locator.hashAhead(keys));
+    replica.prefetch(locator.prehash(keys));
   }
 
   /**
@@ -351,7 +351,7 @@ export class Coordination {
   #keepTrees(): void {
     const { trees, store } = this.#needed;
     if (!trees.keep()) return;
-    trees.doubt();
+    trees.invalidate();
     store.recount();
   }
 

@@ -14,9 +14,9 @@ import type { Log, System } from '../../base/runtime/ports.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { functionsDb } from '../../commands/script-cache/function-cache.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { databasesMax } from '../../storage/records/flush-stamps.ts';
-import { tallyHints, tallyLive } from '../../storage/records/tallies.ts';
-import { sealFlushStamps } from '../../storage/replica/flushes.ts';
+import { maxDatabases } from '../../storage/records/flush-stamps.ts';
+import { hintsCounter, liveKeysCounter } from '../../storage/records/tallies.ts';
+import { encodeFlushTimestampRows } from '../../storage/replica/flushes.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { type Config, ConfigError } from '../config/config.ts';
 import { checkDatabaseQuorums } from '../config/database-quorums.ts';
@@ -33,7 +33,7 @@ interface DatabaseCountDeps {
 export function openDatabases(config: Config, topology: Topology, store: Store): void {
   const { databases: stored, n } = topology.identity;
   const requested = requestedCount(config, topology);
-  const lowers = requested < stored && topology.isSole && store.tally(tallyHints) === 0;
+  const lowers = requested < stored && topology.isSole && store.counter(hintsCounter) === 0;
   const used = usedCount(store, stored);
   if (lowers && used > requested) {
     throw new ConfigError(
@@ -55,7 +55,7 @@ function requestedCount(config: Config, { identity, isSole }: Topology): number 
 /** The smallest count that covers all keys on this node. Function libraries are not keys. */
 function usedCount(store: Store, databases: number): number {
   let count = Math.max(databases, functionsDb);
-  while (count > 0 && store.tally(tallyLive(count - 1)) <= 0) count -= 1;
+  while (count > 0 && store.counter(liveKeysCounter(count - 1)) <= 0) count -= 1;
   return count;
 }
 
@@ -91,7 +91,7 @@ export class DatabaseCount {
     if (count <= this.current) return;
     const { replica, store, system, topology } = this.#node;
     system.log.notice('raised the number of databases', { from: this.current, to: count });
-    store.write(sealFlushStamps(replica.flushed, system)).listen(noop, noop);
+    store.write(encodeFlushTimestampRows(replica.flushed, system)).listen(noop, noop);
     topology.setDatabases(count);
     this.#publish(count);
   }
@@ -119,7 +119,7 @@ export class DatabaseCount {
       if (keys > 0) {
         this.#requested = functionsDb;
         this.#warnOnce(`databases is limited to ${functionsDb} because functions are stored`);
-      } else if (mayBeMore !== true) this.raiseTo(databasesMax);
+      } else if (mayBeMore !== true) this.raiseTo(maxDatabases);
     } catch (error) {
       // The next call tries again.
       if (!(error instanceof RedisError || error instanceof StoreError)) throw error;
@@ -154,7 +154,7 @@ export function warnOfHiddenKeys(config: Config, databases: number, store: Store
   const warn = (): void => {
     const keys: { [database: string]: number } = {};
     for (let db = 1; db < databases; db += 1) {
-      const count = store.tally(tallyLive(db));
+      const count = store.counter(liveKeysCounter(db));
       if (count > 0) keys[`db${db}`] = count;
     }
     if (Object.keys(keys).length === 0) return;

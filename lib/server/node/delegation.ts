@@ -66,7 +66,7 @@ export class Delegation {
     const member = ring.numberOf(peer);
     if (refusal.code !== 'not-coordinator' || member === undefined) throw refusal;
     const answer = new Deferred<Buffer>();
-    const refuse = (): void => answer.fail(refusal);
+    const refuse = (): void => answer.reject(refusal);
     runWithCallbacks(() => catchUp(member), refuse, refuse);
     return answer;
   }

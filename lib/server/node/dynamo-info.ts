@@ -9,7 +9,7 @@ import type { InfoFields } from '../../commands/core/ports.ts';
 import type { Saves } from '../../commands/dump-files/saves.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { Store, StoreState } from '../../storage/engine/store.ts';
-import { tallyDeleted, tallyExpired } from '../../storage/records/tallies.ts';
+import { deletedRecordsCounter, expiredRecordsCounter } from '../../storage/records/tallies.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
@@ -89,7 +89,7 @@ function operationFields({ replica, counts }: DynamoInfoDeps): InfoFields {
   return [
     ['read_repairs', counts.readRepairs],
     ['reads', counts.reads],
-    ['reads_with_siblings', replica.plainReader.readsWithSiblings],
+    ['reads_with_siblings', replica.valueReader.readsWithSiblings],
     ['writes', counts.writes],
     ['writes_sloppy', counts.writesSloppy],
     ['writes_uncertain', counts.writesUncertain],
@@ -117,8 +117,8 @@ function recordFields(anatomy: DynamoInfoDeps): InfoFields {
   const { topology, store, losses, replica, hints, coordination, sweeper } = anatomy;
   return [
     ['records', store.records - hints.pending],
-    ['tombstones', store.tally(tallyDeleted) + store.tally(tallyExpired)],
-    ['tombstones_reaped', coordination.healing.reaped + sweeper.forgotten],
+    ['tombstones', store.counter(deletedRecordsCounter) + store.counter(expiredRecordsCounter)],
+    ['tombstones_reaped', coordination.healing.reaped + sweeper.purgedRecords],
     ['lost_records', store.lostRecords + losses.earlier],
     ['corrupt_records', store.corruptRecords],
     ['transfer_partitions_pending', topology.pending.length],

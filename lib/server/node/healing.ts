@@ -26,12 +26,12 @@ import type { ReadParts } from '../../replication/coordinator/reads/quorum-read.
 import { mend, trade } from '../../replication/coordinator/writes/record-trade.ts';
 import { mayBeOldDisk } from '../../replication/handoff/refill.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import type { DeadElements } from '../../storage/replica/dead-elements.ts';
+import type { DeadElementCleaner } from '../../storage/replica/dead-elements.ts';
 import type { PagedRecord } from '../../storage/replica/record-pages.ts';
 
 export interface HealingOptions {
   readonly trees: HashTrees;
-  readonly dead: DeadElements;
+  readonly dead: DeadElementCleaner;
   /** Throws a `RedisError` if requests from this peer must be rejected. */
   refuse(peer: PeerId): void;
   /** See `ScheduleOptions`. */
@@ -81,8 +81,8 @@ export class Healing {
     const reaperPorts: ReaperPorts = {
       ...{ system, transport, background, store, replica, trees, refuse },
       ring: reaperRing(ring, options),
-      isEmpty: (place) => dead.removeOf(place),
-      seenBelow: (place) => dead.seenBelow(place),
+      isEmpty: (place) => dead.cleanKey(place),
+      seenBelow: (place) => dead.elementVersionVector(place),
       waitMs: lastEchoMs,
       noisySlots: async (sinceMs) => {
         return options.isQuietSince(sinceMs) ? hints.slotsSince(sinceMs) : allSlots;

@@ -9,7 +9,7 @@ import { StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
-import { readMeta, sealMeta } from '../../storage/engine/meta.ts';
+import { encodeNodeMetadata, readNodeMetadata } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
 
 const rowName = 'libraries';
@@ -23,7 +23,7 @@ export async function keptLibraryNames(store: Store, { hashes }: System): Promis
       const text = version + [...names].sort().join(' ');
       if (text === kept) return;
       kept = text;
-      const row = sealMeta(rowName, Buffer.from(text, 'latin1'), hashes.crc32);
+      const row = encodeNodeMetadata(rowName, Buffer.from(text, 'latin1'), hashes.crc32);
       store.write([row]).listen(noop, noop);
     },
   };
@@ -31,7 +31,7 @@ export async function keptLibraryNames(store: Store, { hashes }: System): Promis
 
 async function readText(store: Store): Promise<string> {
   try {
-    const text = (await readMeta(store, rowName))?.toString('latin1');
+    const text = (await readNodeMetadata(store, rowName))?.toString('latin1');
     return text?.startsWith(version) === true ? text : version;
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;

@@ -8,8 +8,8 @@
 import { noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { damaged, readRow } from '../../cluster/membership/kept-rows.ts';
-import { metaKey } from '../../storage/engine/keys.ts';
-import { sealMeta } from '../../storage/engine/meta.ts';
+import { nodeMetadataKey } from '../../storage/engine/keys.ts';
+import { encodeNodeMetadata } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
 
 const rowName = 'losses';
@@ -27,7 +27,7 @@ export class Losses {
   }
 
   static async remembered(store: Store, system: System, isAlone: () => boolean): Promise<Losses> {
-    const found = await readRow(store, metaKey(rowName), (row) =>
+    const found = await readRow(store, nodeMetadataKey(rowName), (row) =>
       row[0] === version ? row.readUIntBE(1, 6) : undefined,
     );
     const isKnown = found !== undefined;
@@ -48,7 +48,7 @@ export class Losses {
 
   forget(): void {
     this.#earlier = 0;
-    this.#write({ key: metaKey(rowName), row: undefined, previous: undefined });
+    this.#write({ key: nodeMetadataKey(rowName), row: undefined, previous: undefined });
   }
 
   #tell(): void {
@@ -65,13 +65,13 @@ export class Losses {
     const bytes = Buffer.alloc(7);
     bytes[0] = version;
     bytes.writeUIntBE(this.#earlier + lostRecords, 1, 6);
-    this.#write(sealMeta(rowName, bytes, this.#system.hashes.crc32));
+    this.#write(encodeNodeMetadata(rowName, bytes, this.#system.hashes.crc32));
   }
 
   /**
    * Write errors are ignored, because the next startup will then detect or report the loss again.
    */
-  #write(change: ReturnType<typeof sealMeta>): void {
+  #write(change: ReturnType<typeof encodeNodeMetadata>): void {
     this.#store.write([change]).listen(noop, noop);
   }
 }

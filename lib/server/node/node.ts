@@ -33,21 +33,21 @@ import { restoreTrees, type Shelf, saveTrees } from '../../replication/antientro
 import { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { OpenReport } from '../../storage/engine/first-open.ts';
 import type { Appendfsync } from '../../storage/engine/group-commit.ts';
-import { metaKey } from '../../storage/engine/keys.ts';
+import { nodeMetadataKey } from '../../storage/engine/keys.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import { Store } from '../../storage/engine/store.ts';
 import {
-  FlushStamps,
+  FlushTimestamps,
   flushMetaName,
   reclaimedMetaName,
 } from '../../storage/records/flush-stamps.ts';
-import { census } from '../../storage/replica/census.ts';
-import { FoundKeys } from '../../storage/replica/collections/found-keys.ts';
+import { startRecount } from '../../storage/replica/census.ts';
+import { CollectionDiscovery } from '../../storage/replica/collections/found-keys.ts';
 import { HintStore } from '../../storage/replica/hint-store.ts';
 import { Replica } from '../../storage/replica/replica.ts';
-import { KeyFilter } from '../../storage/replica/rows/key-filter.ts';
+import { KeyBloomFilter } from '../../storage/replica/rows/key-filter.ts';
 import { SlotCounts } from '../../storage/replica/rows/slot-counts.ts';
-import { Scanner } from '../../storage/replica/scanner.ts';
+import { KeyScanner } from '../../storage/replica/scanner.ts';
 import { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
 import type { NodeSnapshot } from '../monitoring/snapshot.ts';
@@ -76,7 +76,7 @@ interface Anatomy {
   readonly trees: HashTrees;
   readonly replica: Replica;
   readonly hints: HintStore;
-  readonly scanner: Scanner;
+  readonly scanner: KeyScanner;
   readonly sweeper: Sweeper;
   /** Key counts per slot. Defined only with `cluster-enabled yes`. */
   readonly slotCounts: SlotCounts | undefined;
@@ -129,21 +129,21 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const ports = inRingTime(outer);
   const { system, storage, transport } = ports;
   const clock = new HybridClock(0);
-  const filter = new KeyFilter();
+  const filter = new KeyBloomFilter();
   const background = new AdmissionController(system);
   const trees = new HashTrees();
   /** Resolves once all components that consume the startup scan have been created. */
   const isReady = new Deferred<void>();
   const slotCounts = config.flag('cluster-enabled') ? new SlotCounts() : undefined;
-  const counted = { filter, follower: trees, slotCounts, foundKeys: new FoundKeys() };
+  const counted = { filter, observer: trees, slotCounts, discovery: new CollectionDiscovery() };
   let takeBack = (): void => {};
   let reopened = (): void => {};
   const store: Store = new Store(storage, system, {
     ...{ appendfsync: appendfsyncOf(config), salvages: config.flag('salvage') },
-    lastStamp: () => clock.last,
+    lastTimestamp: () => clock.last,
     background,
     longWaits: ports.longWaits,
-    census: (snapshot) => census(snapshot, { ...counted, isReady, store }),
+    startRecount: (snapshot) => startRecount(snapshot, { ...counted, isReady, store }),
     beforeBatch: () => transport.flush(),
     onFence: () => takeBack(),
     onReopened: () => reopened(),
@@ -165,7 +165,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   });
   isReady.resolve();
   replica.restoreFlushed(await flushedStamps(store, databases, system));
-  takeBack = () => replica.takeBack();
+  takeBack = () => replica.rollBack();
   reopened = () => {
     replica.reopened();
     topology.saveAgain();
@@ -173,11 +173,11 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const hints = new HintStore(replica, store, system, {
     hintQuotaBytes: () => config.number('hint-quota-bytes'),
   });
-  const scanner = new Scanner(replica, store, system);
+  const scanner = new KeyScanner(replica, store, system);
   // Pending hints must delay tombstone purging: a hint for a removed member is merged locally and
   // may be older than a tombstone.
-  const isAlone = (): boolean => topology.isSole && hints.pending === 0;
-  const sweeper = new Sweeper(replica, store, system, { databases, isAlone });
+  const isSingleNode = (): boolean => topology.isSole && hints.pending === 0;
+  const sweeper = new Sweeper(replica, store, system, { databases, isSingleNode });
   const losses = await Losses.remembered(store, system, () => topology.isSole);
   const libraryNames = await keptLibraryNames(store, system);
   const saves = await Saves.open(storage.files, system, config.text('dbfilename'));
@@ -251,7 +251,7 @@ async function stop(anatomy: Anatomy, shelf: Shelf): Promise<void> {
   await transport.stop();
   await store.settled();
   await saveTrees(shelf, trees, store.sums);
-  await store.close({ epoch: replica.actors.epoch, lastStamp: clock.last });
+  await store.close({ epoch: replica.actors.epoch, lastTimestamp: clock.last });
 }
 
 /**
@@ -262,9 +262,9 @@ function trustMarker(
   { marker }: OpenReport,
   { store, replica, coordination }: Pick<Anatomy, 'store' | 'replica' | 'coordination'>,
 ): void {
-  const check = ({ sound }: { readonly sound: boolean }): void => {
-    if (!sound || marker === undefined) return;
-    const trust = (): void => replica.actors.trust(marker.epoch);
+  const check = ({ intact }: { readonly intact: boolean }): void => {
+    if (!intact || marker === undefined) return;
+    const trust = (): void => replica.actors.resumeEpoch(marker.epoch);
     runWithCallbacks(() => coordination.vouchFor(marker.bootNonce), trust, noop);
   };
   store.verified.listen(check, noop);
@@ -284,7 +284,7 @@ async function belong(
   } catch (error) {
     founding.stop();
     await transport.stop();
-    isReady.fail(new StoreError('closed'));
+    isReady.reject(new StoreError('closed'));
     await store.close();
     throw error;
   }
@@ -298,18 +298,18 @@ async function flushedStamps(
   store: Store,
   databases: number,
   system: System,
-): Promise<FlushStamps> {
-  const found = await readKept(store, flushMetaName, FlushStamps.decode, system);
-  return found ?? FlushStamps.none(databases);
+): Promise<FlushTimestamps> {
+  const found = await readKept(store, flushMetaName, FlushTimestamps.decode, system);
+  return found ?? FlushTimestamps.none(databases);
 }
 
 /**
  * Loads the timestamps of the flushes whose space has been reclaimed. If the row is corrupt,
  * reclamation simply runs again.
  */
-async function reclaimedStamps(store: Store, databases: number): Promise<FlushStamps> {
-  const found = await readRow(store, metaKey(reclaimedMetaName), FlushStamps.decode);
-  return found === undefined || found === damaged ? FlushStamps.none(databases) : found;
+async function reclaimedStamps(store: Store, databases: number): Promise<FlushTimestamps> {
+  const found = await readRow(store, nodeMetadataKey(reclaimedMetaName), FlushTimestamps.decode);
+  return found === undefined || found === damaged ? FlushTimestamps.none(databases) : found;
 }
 
 /**

@@ -26,8 +26,8 @@ import { RingUnits } from '../../replication/transactions/ring-units.ts';
 import type { Units } from '../../replication/transactions/unit.ts';
 import { UnitService } from '../../replication/transactions/unit-service.ts';
 import { WaitingRoom } from '../../replication/transactions/waiting-room.ts';
-import { elementKinds, parseElement } from '../../storage/engine/element-keys.ts';
-import { headPlaceOf, type Place } from '../../storage/records/place.ts';
+import { elementKinds, parseElementKey } from '../../storage/engine/element-keys.ts';
+import { parentRecordKey, type RecordKey } from '../../storage/records/place.ts';
 
 export interface OperationsPorts {
   readonly topology: Topology;
@@ -79,19 +79,19 @@ export class Operations {
     this.waits = new KeyWaits(parts, room);
     const { elements: watched } = parts.replica;
     watched.onElement = (element, isThere) => {
-      if (room.isEmpty || !isAwaited(parseElement(element.storageKey), isThere)) return;
-      room.grown(headPlaceOf(element).id);
+      if (room.isEmpty || !isAwaited(parseElementKey(element.storageKey), isThere)) return;
+      room.grown(parentRecordKey(element).id);
     };
-    watched.onFill = (head) => room.grown(head.id, Number.POSITIVE_INFINITY);
+    watched.onSnapshot = (head) => room.grown(head.id, Number.POSITIVE_INFINITY);
     // Wake the blocked consumers of a deleted stream. Other blocking commands keep waiting when
     // their key is deleted.
-    watched.onEnd = (head, kind) => {
+    watched.onCollectionDeleted = (head, kind) => {
       if (kind === elementKinds.stream) room.grown(head.id);
     };
     watched.onFlush = () => room.flushed();
     this.parcels = new Parcels(parts, () => this.units);
     const { parcels, waits } = this;
-    const settled = (places: readonly Place[]) => writes.settled(places);
+    const settled = (places: readonly RecordKey[]) => writes.settled(places);
     const loans = { lent, apart: gates, settled };
     this.#unitService = new UnitService(parts, { ...loans, waits, room, parcels, refuse });
     this.#units = {
@@ -153,7 +153,7 @@ export class Operations {
       partitions: this.#topology.identity.partitions,
       locator: parts.locator,
       mac: parts.mac,
-      tally: (index) => parts.store.tally(index),
+      tally: (index) => parts.store.counter(index),
       readable: () => parts.store.readable(),
       limits: () => parts.settings().limits,
       isAlone: () => this.#isAlone,

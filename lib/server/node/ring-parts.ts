@@ -39,11 +39,11 @@ import { Undelivered } from '../../replication/coordinator/common/undelivered.ts
 import type { RingCoordinatorDeps } from '../../replication/coordinator/ring-coordinator.ts';
 import { openedBatch } from '../../replication/handoff/refill.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { Locator } from '../../storage/records/place.ts';
-import { tallyDeleted } from '../../storage/records/tallies.ts';
+import { KeyLocator } from '../../storage/records/place.ts';
+import { deletedRecordsCounter } from '../../storage/records/tallies.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { Scanner } from '../../storage/replica/scanner.ts';
+import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import type { Config } from '../config/config.ts';
 import type { ClientEndpoints } from './client-endpoints.ts';
 import type { DatabaseCount } from './database-count.ts';
@@ -71,7 +71,7 @@ interface RingPartsDeps {
   readonly trees: HashTrees;
   readonly replica: Replica;
   readonly hints: HintStore;
-  readonly scanner: Scanner;
+  readonly scanner: KeyScanner;
   readonly counts: OperationCounts;
   readonly topology: Topology;
   readonly addresses: Addresses;
@@ -154,7 +154,7 @@ export async function makeRingParts(
       leastW(needed.config, needed.topology.identity.n) > 1,
   });
   late.succession = succession;
-  needed.replica.rows.goesOn = () => succession.goesOn();
+  needed.replica.rows.heartbeat = () => succession.goesOn();
   const lastMessages = new LastMessages({
     ...{ system, transport: needed.transport },
     others: () => ring.others.filter((one) => !ring.isDown(one)).map((one) => ring.idOf(one)),
@@ -220,7 +220,7 @@ function successionOf(
   >,
 ): Succession {
   const { system, transport } = needed;
-  const { peerStamps } = needed.replica;
+  const { peerTimestamps } = needed.replica;
   return new Succession({
     system,
     transport,
@@ -242,8 +242,8 @@ function successionOf(
       return rank >= 0 && !owners.slice(0, rank + 1).includes(member);
     },
     numberOf: (id) => ring.numberOf(id),
-    newest: () => peerStamps.credible,
-    follow: (stamp) => peerStamps.follow(stamp),
+    newest: () => peerTimestamps.newestPlausible,
+    follow: (stamp) => peerTimestamps.advanceTo(stamp),
   });
 }
 
@@ -267,11 +267,11 @@ function partsOf(needed: RingPartsDeps, made: Made): RingParts {
       space: needed.store.space,
       ring,
       w: (db) => settings().quorum(db).w,
-      tombstones: () => needed.store.tally(tallyDeleted),
+      tombstones: () => needed.store.counter(deletedRecordsCounter),
     }),
-    locator: new Locator(ringKey),
+    locator: new KeyLocator(ringKey),
     mac: (bytes) => system.hashes.hmacSha256(ringKey, bytes),
-    newestStamp: () => replica.peerStamps.credible,
+    newestStamp: () => replica.peerTimestamps.newestPlausible,
     catchUp: (member) => membership.exchange.catchUp(ring.idOf(member)),
     throttle: new Throttle(system.clock, {
       max: operationsMax,

@@ -9,29 +9,29 @@ import { StoreError } from '../../base/errors.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import {
+  applyCounterChange,
   type BatchRow,
-  beforeFirstBatch,
   decodeBatchRow,
-  difference,
-  noSums,
-  type Sums,
-  tally,
+  emptyTotals,
+  initialBatchRow,
+  type RowTotals,
+  subtractTotals,
 } from './batch-row.ts';
 import { familyRange, slotRange } from './keys.ts';
-import { RowSum } from './row.ts';
-import type { Put, Range, Snapshot, Storage } from './storage.ts';
+import { RowSetChecksum } from './row.ts';
+import type { KeyRange, Snapshot, Storage, StorageEntry } from './storage.ts';
 
 /** Adds `add` to the counter at `index`. */
-export type Count = (index: number, add: number) => void;
+export type AddToCounter = (index: number, add: number) => void;
 /** A visitor that recomputes the counters from every row of a snapshot. */
-export interface Census {
+export interface RecountVisitor {
   /**
    * Adds a data or hint row to its counters. A corrupt row is counted as a row, but its contents
    * are ignored.
    */
-  take(key: Buffer, row: Buffer, count: Count, isSound: boolean): void;
+  visit(key: Buffer, row: Buffer, count: AddToCounter, isIntact: boolean): void;
   /** Called after the last row. `allIntact` is true if no row was corrupt or unreadable. */
-  end(isWhole: boolean): void;
+  end(allIntact: boolean): void;
 }
 
 export interface ScanOptions {
@@ -39,9 +39,9 @@ export interface ScanOptions {
    * Creates the visitor for one scan from the snapshot's metadata, such as flush timestamps. Called
    * in the same tick in which the snapshot is taken.
    */
-  census(snapshot: Snapshot): Promise<Census>;
+  createVisitor(snapshot: Snapshot): Promise<RecountVisitor>;
   /** Returns true if the row is intact, and otherwise records it as corrupt. */
-  sound(key: Buffer, row: Buffer): boolean;
+  verifyRow(key: Buffer, row: Buffer): boolean;
   readonly background: BackgroundThrottle;
   /**
    * Limits a cursor's range, because an open cursor pins the tables that compactions have replaced.
@@ -53,8 +53,8 @@ export interface ScanResult {
   /** The number of the last batch in the snapshot. */
   readonly number: number;
   /** The totals found by the scan, minus the totals recorded in the batch row. */
-  readonly sums: Sums;
-  readonly tallies: ReadonlyMap<number, number>;
+  readonly sums: RowTotals;
+  readonly counters: ReadonlyMap<number, number>;
   /** Number of ranges that the engine could not read. Each represents at least one record. */
   readonly unreadable: number;
   readonly corrupt: number;
@@ -68,8 +68,8 @@ const slotEnd = 3;
 export class BackgroundScan {
   readonly #system: System;
   readonly #options: ScanOptions;
-  readonly #sum = new RowSum(noSums);
-  readonly #tallies = new Map<number, number>();
+  readonly #sum = new RowSetChecksum(emptyTotals);
+  readonly #counters = new Map<number, number>();
   #unreadable = 0;
   #corrupt = 0;
   #stopped = false;
@@ -99,16 +99,20 @@ export class BackgroundScan {
   }
 
   async #scan(snapshot: Snapshot): Promise<ScanResult | undefined> {
-    const [census, row] = await Promise.all([this.#census(snapshot), this.#lastBatchRow(snapshot)]);
-    await this.#scanSlots(snapshot, census);
-    await this.#scanRange(snapshot, familyRange('hint'), census);
+    const [visitor, row] = await Promise.all([
+      this.#visitor(snapshot),
+      this.#lastBatchRow(snapshot),
+    ]);
+    await this.#scanSlots(snapshot, visitor);
+    await this.#scanRange(snapshot, familyRange('hint'), visitor);
     if (this.#stopped) return undefined;
-    census.end(this.#unreadable + this.#corrupt === 0);
+    visitor.end(this.#unreadable + this.#corrupt === 0);
     const damage = { unreadable: this.#unreadable, corrupt: this.#corrupt };
-    if (row === undefined) return { number: 0, sums: noSums, tallies: new Map(), ...damage };
-    for (const [index, value] of row.tallies) tally(this.#tallies, { index, add: -value });
-    const sums = difference(this.#sum, row);
-    return { number: row.number, sums, tallies: this.#tallies, ...damage };
+    if (row === undefined) return { number: 0, sums: emptyTotals, counters: new Map(), ...damage };
+    for (const [index, value] of row.counters)
+      applyCounterChange(this.#counters, { index, add: -value });
+    const sums = subtractTotals(this.#sum, row);
+    return { number: row.number, sums, counters: this.#counters, ...damage };
   }
 
   /** Returns undefined if the row is unreadable, in which case the totals cannot be verified. */
@@ -116,24 +120,24 @@ export class BackgroundScan {
     const cursor = snapshot.cursor({ ...familyRange('batch'), reverse: true });
     try {
       const [last] = await cursor.next(1);
-      if (last === undefined) return beforeFirstBatch;
+      if (last === undefined) return initialBatchRow;
       const row = decodeBatchRow(last.key, last.value, this.#system.hashes.crc32);
       if (row === undefined) throw new StoreError('corrupt', 'the last batch row is damaged');
       return row;
     } catch (error) {
-      this.#passDamage(error);
+      this.#recordReadError(error);
       return undefined;
     } finally {
       await cursor.close();
     }
   }
 
-  async #census(snapshot: Snapshot): Promise<Census> {
+  async #visitor(snapshot: Snapshot): Promise<RecountVisitor> {
     try {
-      return await this.#options.census(snapshot);
+      return await this.#options.createVisitor(snapshot);
     } catch (error) {
-      this.#passDamage(error);
-      return { take: () => {}, end: () => {} };
+      this.#recordReadError(error);
+      return { visit: () => {}, end: () => {} };
     }
   }
 
@@ -141,12 +145,12 @@ export class BackgroundScan {
    * Scans all data rows. After a read error it skips to the next slot, so the scan always
    * terminates.
    */
-  async #scanSlots(snapshot: Snapshot, census: Census): Promise<void> {
+  async #scanSlots(snapshot: Snapshot, visitor: RecountVisitor): Promise<void> {
     const slots = 2 ** 16;
     for (let slot = 0; slot < slots && !this.#stopped; ) {
       const step = slot < usedSlots ? (this.#options.slotsPerCursor?.() ?? slots) : slots;
       const end = Math.min(slots, slot + step);
-      const failedSlot = await this.#scanRange(snapshot, slotRange(slot, end), census, slot);
+      const failedSlot = await this.#scanRange(snapshot, slotRange(slot, end), visitor, slot);
       slot = Math.min(end, failedSlot + 1);
     }
   }
@@ -154,8 +158,8 @@ export class BackgroundScan {
   /** Returns the slot in which a read failed, or infinity if none did. */
   async #scanRange(
     snapshot: Snapshot,
-    range: Range,
-    census: Census,
+    range: KeyRange,
+    visitor: RecountVisitor,
     fromSlot = 0,
   ): Promise<number> {
     const cursor = snapshot.cursor(range);
@@ -165,29 +169,30 @@ export class BackgroundScan {
         const step = await cursor.next(stepRows);
         const last = step.at(-1);
         if (last === undefined) break;
-        for (const entry of step) this.#take(entry, census);
+        for (const entry of step) this.#visitRow(entry, visitor);
         if (last.key.length >= slotEnd) slot = Math.max(slot, last.key.readUInt16BE(slotOffset));
         await this.#options.background.slice();
       }
       return Number.POSITIVE_INFINITY;
     } catch (error) {
-      this.#passDamage(error);
+      this.#recordReadError(error);
       return slot;
     } finally {
       await cursor.close();
     }
   }
 
-  #take({ key, value }: Put, census: Census): void {
+  #visitRow({ key, value }: StorageEntry, visitor: RecountVisitor): void {
     this.#sum.add(key, value);
-    const isSound = this.#options.sound(key, value);
-    if (!isSound) this.#corrupt += 1;
-    census.take(key, value, this.#count, isSound);
+    const isIntact = this.#options.verifyRow(key, value);
+    if (!isIntact) this.#corrupt += 1;
+    visitor.visit(key, value, this.#count, isIntact);
   }
 
-  readonly #count: Count = (index, add) => tally(this.#tallies, { index, add });
+  readonly #count: AddToCounter = (index, add) =>
+    applyCounterChange(this.#counters, { index, add });
 
-  #passDamage(error: unknown): void {
+  #recordReadError(error: unknown): void {
     const damage = error instanceof StoreError && error.code !== 'closed';
     if (!damage) throw error;
     this.#unreadable += 1;

@@ -7,7 +7,7 @@
  * - On a full disk, most of the ballast is freed so that deletes can run. A small file remains for
  *   the first use, which is enough because the log stays short on a full disk.
  */
-import type { SmallFiles, Storage } from './storage.ts';
+import type { DataFiles, Storage } from './storage.ts';
 
 const wholeName = 'ballast';
 const remainderName = 'ballast-small';
@@ -16,8 +16,8 @@ export class Ballast {
   readonly bytes: number;
   readonly #remainderBytes: number;
   readonly #storage: Storage;
-  readonly #files: SmallFiles;
-  #isLent = false;
+  readonly #files: DataFiles;
+  #isShrunk = false;
 
   constructor(storage: Storage, bytes: number) {
     this.bytes = bytes;
@@ -26,21 +26,21 @@ export class Ballast {
     this.#files = storage.files;
   }
 
-  get lentBytes(): number {
-    return this.#isLent ? this.bytes - this.#remainderBytes : 0;
+  get freedBytes(): number {
+    return this.#isShrunk ? this.bytes - this.#remainderBytes : 0;
   }
 
   /** Creates the file at startup, unless the previous process had shrunk it. */
   async create(): Promise<void> {
-    this.#isLent = (await this.#files.names()).includes(remainderName);
-    if (!this.#isLent) await this.restore();
+    this.#isShrunk = (await this.#files.names()).includes(remainderName);
+    if (!this.#isShrunk) await this.restore();
   }
 
   /** Restores the ballast to its full size. Fails with `full` if there is not enough disk space. */
   async restore(): Promise<void> {
     await this.#files.reserve(wholeName, this.bytes);
-    if (this.#isLent) await this.#files.release(remainderName);
-    this.#isLent = false;
+    if (this.#isShrunk) await this.#files.release(remainderName);
+    this.#isShrunk = false;
   }
 
   async remove(): Promise<void> {
@@ -52,10 +52,10 @@ export class Ballast {
    * Frees most of the ballast. Returns false and keeps it if there is too little data to delete, or
    * if the storage could not work off its backlog even then: trying would put reads at risk.
    */
-  async lend(): Promise<boolean> {
+  async shrink(): Promise<boolean> {
     const storage = this.#storage;
     const names = await this.#files.names();
-    const remainsBytes = await storage.remainsBytes();
+    const remainsBytes = await storage.orphanedBytes();
     const availableBytes =
       (await this.#files.freeBytes()) +
       remainsBytes +
@@ -63,7 +63,7 @@ export class Ballast {
       (names.includes(remainderName) ? 0 : this.#remainderBytes);
     if (availableBytes < (await storage.checkpointBytes()) + this.#remainderBytes) return false;
     if ((await storage.sizeBytes()) - remainsBytes < this.bytes / 2) return false;
-    this.#isLent = true;
+    this.#isShrunk = true;
     await this.#files.release(wholeName);
     await this.#files.reserve(remainderName, this.#remainderBytes);
     return true;

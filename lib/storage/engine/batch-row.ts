@@ -13,14 +13,14 @@ import { assert } from '../../base/assert.ts';
 import { readTimestamp, timestampBytes, writeTimestamp } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import { bodyEnd, bodyStart, type Crc32, isSound, sealRow } from './row.ts';
+import { buildChecksummedRow, type Crc32, isRowIntact, rowBodyEnd, rowBodyStart } from './row.ts';
 import type { RowChange } from './storage.ts';
 
 /**
  * Number of batch rows to retain. This covers LevelDB's logs (at most two of 8 MB), given batches
  * of at least 128 bytes.
  */
-export const batchRowsMax = 131072;
+export const maxBatchRows = 131072;
 
 export interface BatchRow {
   readonly number: number;
@@ -32,10 +32,10 @@ export interface BatchRow {
   readonly high: number;
   /** Upper bound on the timestamps in this and all earlier batches. It is synced ahead of use. */
   readonly ceiling: Timestamp;
-  readonly tallies: ReadonlyMap<number, number>;
+  readonly counters: ReadonlyMap<number, number>;
 }
 
-export interface Change extends RowChange {
+export interface StoreChange extends RowChange {
   /** For data and hint rows: the checksummed row being replaced, as a borrowed buffer. */
   readonly previous: Buffer | undefined;
 }
@@ -44,34 +44,34 @@ export interface Change extends RowChange {
  * An update to a persistent counter in the batch row, such as the number of live keys in a
  * database. The store does not interpret counters.
  */
-export type TallyChange =
+export type CounterChange =
   | { readonly index: number; readonly add: number }
   | { readonly index: number; readonly reset: true };
 
-export interface Sums {
+export interface RowTotals {
   readonly count: number;
   readonly low: number;
   readonly high: number;
 }
 
-export const noSums: Sums = { count: 0, low: 0, high: 0 };
+export const emptyTotals: RowTotals = { count: 0, low: 0, high: 0 };
 
-export const beforeFirstBatch: BatchRow = {
-  ...noSums,
+export const initialBatchRow: BatchRow = {
+  ...emptyTotals,
   number: 0,
   first: 1,
   ceiling: 0,
-  tallies: new Map(),
+  counters: new Map(),
 };
 
-export function tally(tallies: Map<number, number>, change: TallyChange): void {
-  const value = 'reset' in change ? 0 : (tallies.get(change.index) ?? 0) + change.add;
-  if (value === 0) tallies.delete(change.index);
-  else tallies.set(change.index, value);
+export function applyCounterChange(counters: Map<number, number>, change: CounterChange): void {
+  const value = 'reset' in change ? 0 : (counters.get(change.index) ?? 0) + change.add;
+  if (value === 0) counters.delete(change.index);
+  else counters.set(change.index, value);
 }
 
 /** Returns `found` minus `expected`: the correction to apply to the running totals. */
-export function difference(found: Sums, expected: Sums): Sums {
+export function subtractTotals(found: RowTotals, expected: RowTotals): RowTotals {
   return {
     count: found.count - expected.count,
     low: found.low ^ expected.low,
@@ -79,20 +79,20 @@ export function difference(found: Sums, expected: Sums): Sums {
   };
 }
 
-export function isZero(sums: Sums): boolean {
+export function areTotalsZero(sums: RowTotals): boolean {
   return sums.count === 0 && sums.low === 0 && sums.high === 0;
 }
 
 const fixedBytes = 3 * 6 + 2 * 4 + timestampBytes + 2;
-const tallyBytes = 2 + 6;
+const counterBytes = 2 + 6;
 
 export function encodeBatchRow(key: Buffer, row: BatchRow, crc32: Crc32): Buffer {
   assert(
     row.first >= 1 && row.first <= row.number,
     'the first retained batch must be between 1 and the current batch',
   );
-  const bytes = fixedBytes + row.tallies.size * tallyBytes;
-  return sealRow(key, bytes, (target, offset) => writeBody(target, offset, row), crc32);
+  const bytes = fixedBytes + row.counters.size * counterBytes;
+  return buildChecksummedRow(key, bytes, (target, offset) => writeBody(target, offset, row), crc32);
 }
 
 function writeBody(target: Buffer, offset: number, row: BatchRow): void {
@@ -102,8 +102,8 @@ function writeBody(target: Buffer, offset: number, row: BatchRow): void {
   at = target.writeInt32BE(row.low, at);
   at = target.writeInt32BE(row.high, at);
   at = writeTimestamp(target, row.ceiling, at);
-  at = target.writeUInt16BE(row.tallies.size, at);
-  for (const [index, value] of row.tallies) {
+  at = target.writeUInt16BE(row.counters.size, at);
+  for (const [index, value] of row.counters) {
     at = target.writeUInt16BE(index, at);
     at = target.writeIntBE(value, at, 6);
   }
@@ -111,22 +111,22 @@ function writeBody(target: Buffer, offset: number, row: BatchRow): void {
 
 /** Returns undefined if the row fails its checksum. */
 export function decodeBatchRow(key: Buffer, row: Buffer, crc32: Crc32): BatchRow | undefined {
-  if (!isSound(key, row, crc32)) return undefined;
-  const size = row.readUInt16BE(bodyStart + fixedBytes - 2);
-  if (bodyEnd(row) !== bodyStart + fixedBytes + size * tallyBytes) {
+  if (!isRowIntact(key, row, crc32)) return undefined;
+  const size = row.readUInt16BE(rowBodyStart + fixedBytes - 2);
+  if (rowBodyEnd(row) !== rowBodyStart + fixedBytes + size * counterBytes) {
     throw new StoreError('format', 'unexpected batch row length');
   }
-  const tallies = new Map<number, number>();
-  for (let at = bodyStart + fixedBytes; at < bodyEnd(row); at += tallyBytes) {
-    tallies.set(row.readUInt16BE(at), row.readIntBE(at + 2, 6));
+  const counters = new Map<number, number>();
+  for (let at = rowBodyStart + fixedBytes; at < rowBodyEnd(row); at += counterBytes) {
+    counters.set(row.readUInt16BE(at), row.readIntBE(at + 2, 6));
   }
   return {
-    number: row.readUIntBE(bodyStart, 6),
-    first: row.readUIntBE(bodyStart + 6, 6),
-    count: row.readIntBE(bodyStart + 12, 6),
-    low: row.readInt32BE(bodyStart + 18),
-    high: row.readInt32BE(bodyStart + 22),
-    ceiling: readTimestamp(row, bodyStart + 26),
-    tallies,
+    number: row.readUIntBE(rowBodyStart, 6),
+    first: row.readUIntBE(rowBodyStart + 6, 6),
+    count: row.readIntBE(rowBodyStart + 12, 6),
+    low: row.readInt32BE(rowBodyStart + 18),
+    high: row.readInt32BE(rowBodyStart + 22),
+    ceiling: readTimestamp(row, rowBodyStart + 26),
+    counters,
   };
 }

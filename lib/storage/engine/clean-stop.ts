@@ -17,13 +17,13 @@ import { readTimestamp, timestampBytes, writeTimestamp } from '../../base/bytes.
 import { StoreError } from '../../base/errors.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import { bodyEnd, bodyStart, type Crc32, isSound, sealRow } from './row.ts';
-import type { SmallFiles } from './storage.ts';
+import { buildChecksummedRow, type Crc32, isRowIntact, rowBodyEnd, rowBodyStart } from './row.ts';
+import type { DataFiles } from './storage.ts';
 
-export interface CleanStop {
+export interface ShutdownMarker {
   readonly epoch: number;
   readonly lastBatch: number;
-  readonly lastStamp: Timestamp;
+  readonly lastTimestamp: Timestamp;
   readonly bootNonce: number;
 }
 
@@ -31,31 +31,35 @@ export interface CleanStop {
  * Name of the file that exists only while this node is the sole member of its ring
  * (cluster/membership/spare-identity.ts). Such a node cannot recover lost data from other replicas.
  */
-export const aloneName = 'identity';
-export const markerName = 'clean-stop';
-export const unreadName = 'unread';
+export const singleNodeFileName = 'identity';
+export const shutdownMarkerFileName = 'clean-stop';
+export const unverifiedMarkerFileName = 'unread';
 const watermarkName = 'watermark';
 const markerBytes = 3 * 6 + timestampBytes;
 const watermarkBytes = 2 * 6;
 const watermarkPeriodMs = 250;
 
-export function writeMarker(files: SmallFiles, marker: CleanStop, crc32: Crc32): Promise<void> {
-  const bytes = sealRow(
-    Buffer.from(markerName),
+export function writeShutdownMarker(
+  files: DataFiles,
+  marker: ShutdownMarker,
+  crc32: Crc32,
+): Promise<void> {
+  const bytes = buildChecksummedRow(
+    Buffer.from(shutdownMarkerFileName),
     markerBytes,
     (target, offset) => {
       let at = target.writeUIntBE(marker.epoch, offset, 6);
       at = target.writeUIntBE(marker.lastBatch, at, 6);
       at = target.writeUIntBE(marker.bootNonce, at, 6);
-      writeTimestamp(target, marker.lastStamp, at);
+      writeTimestamp(target, marker.lastTimestamp, at);
     },
     crc32,
   );
-  return files.write(markerName, bytes, true);
+  return files.write(shutdownMarkerFileName, bytes, true);
 }
 
-export interface Remains {
-  readonly marker: CleanStop | undefined;
+export interface ShutdownState {
+  readonly marker: ShutdownMarker | undefined;
   /** Number of the last batch known to have been acknowledged, or 0 if unknown. */
   readonly acknowledged: number;
   readonly problems: readonly string[];
@@ -65,7 +69,7 @@ export interface Remains {
  * Reads the shutdown marker and watermark of the previous process. A corrupt file is reported and
  * treated as missing.
  */
-export async function readRemains(files: SmallFiles, crc32: Crc32): Promise<Remains> {
+export async function readShutdownState(files: DataFiles, crc32: Crc32): Promise<ShutdownState> {
   const watermark = await readWatermark(files, crc32);
   const found = await readMarker(files, crc32);
   const marker = found === 'damaged' ? undefined : found;
@@ -81,88 +85,90 @@ export async function readRemains(files: SmallFiles, crc32: Crc32): Promise<Rema
 
 /** Returns 'damaged' if the marker exists but is invalid. */
 async function readMarker(
-  files: SmallFiles,
+  files: DataFiles,
   crc32: Crc32,
-): Promise<CleanStop | 'damaged' | undefined> {
-  const bytes = await files.read(markerName);
+): Promise<ShutdownMarker | 'damaged' | undefined> {
+  const bytes = await files.read(shutdownMarkerFileName);
   if (bytes === undefined) return undefined;
-  if (!isWhole(markerName, bytes, markerBytes, crc32)) return 'damaged';
+  if (!isValidFile(shutdownMarkerFileName, bytes, markerBytes, crc32)) return 'damaged';
   return {
-    epoch: bytes.readUIntBE(bodyStart, 6),
-    lastBatch: bytes.readUIntBE(bodyStart + 6, 6),
-    bootNonce: bytes.readUIntBE(bodyStart + 12, 6),
-    lastStamp: readTimestamp(bytes, bodyStart + 18),
+    epoch: bytes.readUIntBE(rowBodyStart, 6),
+    lastBatch: bytes.readUIntBE(rowBodyStart + 6, 6),
+    bootNonce: bytes.readUIntBE(rowBodyStart + 12, 6),
+    lastTimestamp: readTimestamp(bytes, rowBodyStart + 18),
   };
 }
 
 /** Removes the marker and syncs the removal to disk. */
-export function removeMarker(files: SmallFiles): Promise<void> {
-  return files.remove(markerName);
+export function removeShutdownMarker(files: DataFiles): Promise<void> {
+  return files.remove(shutdownMarkerFileName);
 }
 
 /**
  * Treats an empty file as missing: some file systems leave one when power fails after an unsynced
  * replacement.
  */
-async function readWatermark(files: SmallFiles, crc32: Crc32): Promise<number | 'damaged'> {
+async function readWatermark(files: DataFiles, crc32: Crc32): Promise<number | 'damaged'> {
   const bytes = await files.read(watermarkName);
   if (bytes === undefined || bytes.length === 0) return 0;
-  if (!isWhole(watermarkName, bytes, watermarkBytes, crc32)) return 'damaged';
-  return bytes.readUIntBE(bodyStart + 6, 6);
+  if (!isValidFile(watermarkName, bytes, watermarkBytes, crc32)) return 'damaged';
+  return bytes.readUIntBE(rowBodyStart + 6, 6);
 }
 
-function isWhole(name: string, bytes: Buffer, bodyBytes: number, crc32: Crc32): boolean {
-  return isSound(Buffer.from(name), bytes, crc32) && bodyEnd(bytes) === bodyStart + bodyBytes;
+function isValidFile(name: string, bytes: Buffer, bodyBytes: number, crc32: Crc32): boolean {
+  return (
+    isRowIntact(Buffer.from(name), bytes, crc32) && rowBodyEnd(bytes) === rowBodyStart + bodyBytes
+  );
 }
 
 /**
  * Persists the number of the last acknowledged batch, at most four times a second and one write at
  * a time.
  */
-export class Watermark {
-  readonly #files: SmallFiles;
+export class BatchWatermark {
+  readonly #files: DataFiles;
   readonly #system: System;
   readonly #bootNonce: number;
   #acknowledged = 0;
   #written = 0;
   #writing: Promise<void> | undefined;
-  #pause: Timer | undefined;
+  #cooldown: Timer | undefined;
   #stopped = false;
 
-  constructor(files: SmallFiles, system: System, bootNonce: number) {
+  constructor(files: DataFiles, system: System, bootNonce: number) {
     this.#files = files;
     this.#system = system;
     this.#bootNonce = bootNonce;
   }
 
-  note(acknowledged: number): void {
+  advance(acknowledged: number): void {
     this.#acknowledged = acknowledged;
-    if (this.#writing === undefined && this.#pause === undefined) this.#begin();
+    if (this.#writing === undefined && this.#cooldown === undefined) this.#startWrite();
   }
 
   /** Writes the final watermark. No write is in flight once this resolves. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    this.#pause?.cancel();
+    this.#cooldown?.cancel();
     await this.#writing;
     if (this.#written < this.#acknowledged) await this.#write(this.#acknowledged);
   }
 
-  #begin(): void {
+  #startWrite(): void {
     if (this.#stopped || this.#written === this.#acknowledged) return;
     this.#writing = this.#write(this.#acknowledged).then(() => {
       this.#writing = undefined;
       if (this.#stopped) return;
-      this.#pause = this.#system.timers.after(watermarkPeriodMs, () => {
-        this.#pause = undefined;
-        this.#begin();
+      this.#cooldown = this.#system.timers.after(watermarkPeriodMs, () => {
+        this.#cooldown = undefined;
+        this.#startWrite();
       });
     });
   }
 
   /** Failures are only logged, because a stale watermark is harmless. */
   async #write(acknowledged: number): Promise<void> {
-    const bytes = sealRow(
+    const bytes = buildChecksummedRow(
       Buffer.from(watermarkName),
       watermarkBytes,
       (target, offset) => {

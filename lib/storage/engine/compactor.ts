@@ -12,17 +12,17 @@ import { StoreError } from '../../base/errors.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
 import { type System, sleepFor } from '../../base/runtime/ports.ts';
 import { slotRange } from './keys.ts';
-import type { Range, Storage } from './storage.ts';
+import type { KeyRange, Storage } from './storage.ts';
 
 /** Less garbage than this neither justifies a compaction pass nor counts as ongoing activity. */
-const garbageBytesMin = 256 * 1024;
-const busyBytesMin = 8 * 1024 * 1024;
+const minGarbageBytes = 256 * 1024;
+const minBusyBytes = 8 * 1024 * 1024;
 const busyShare = 1 / 8;
-const restShare = 1 / 64;
+const idleShare = 1 / 64;
 const overwrittenShare = 1 / 4;
-const restMs = 5000;
+const idleMs = 5000;
 const scanPollMs = 100;
-const pieceBytes = 32 * 1024 * 1024;
+const rangeBytes = 32 * 1024 * 1024;
 const slots = 2 ** 14;
 
 export interface CompactorOptions {
@@ -46,7 +46,7 @@ export class Compactor {
   #garbageBytes = 0;
   /** Net shrinkage: the garbage bytes that have not been offset by new rows. */
   #shrunkBytes = 0;
-  /** Both counters at the start of the current period of `restMs`. */
+  /** Both counters at the start of the current period of `idleMs`. */
   #period = { startMs: 0, garbageBytes: 0, shrunkBytes: 0 };
   #retryAtMs = 0;
   #running: Promise<void> | undefined;
@@ -77,7 +77,7 @@ export class Compactor {
       .catch((error: unknown) => {
         if (!(error instanceof StoreError)) throw error;
         log.verbose('compaction ended early', { message: error.message });
-        this.#retryAtMs = clock.monotonicMs() + restMs;
+        this.#retryAtMs = clock.monotonicMs() + idleMs;
         // Damage is permanent, so only other failures are retried.
         if (error.code !== 'corrupt' && error.code !== 'io') this.count(garbageBytes, 0);
       })
@@ -95,18 +95,18 @@ export class Compactor {
     const garbageBytes = this.#garbageBytes;
     const shrunkBytes = this.#shrunkBytes;
     const before = this.#period;
-    const isPeriodOver = nowMs - before.startMs >= restMs;
-    if (isPeriodOver) this.#period = { startMs: nowMs, garbageBytes, shrunkBytes };
-    if (garbageBytes < garbageBytesMin || nowMs < this.#retryAtMs) return false;
+    const hasPeriodEnded = nowMs - before.startMs >= idleMs;
+    if (hasPeriodEnded) this.#period = { startMs: nowMs, garbageBytes, shrunkBytes };
+    if (garbageBytes < minGarbageBytes || nowMs < this.#retryAtMs) return false;
     if (this.#options.isDiskFull()) return true;
     const sizeBytes = this.#options.sizeBytes();
-    if (shrunkBytes >= Math.max(busyBytesMin, sizeBytes * busyShare)) return true;
-    if (!isPeriodOver) return false;
+    if (shrunkBytes >= Math.max(minBusyBytes, sizeBytes * busyShare)) return true;
+    if (!hasPeriodEnded) return false;
     const hasSettled = (bytes: number, earlier: number, share: number): boolean =>
-      bytes >= Math.max(garbageBytesMin, sizeBytes * share) &&
-      Math.abs(bytes - earlier) < garbageBytesMin;
+      bytes >= Math.max(minGarbageBytes, sizeBytes * share) &&
+      Math.abs(bytes - earlier) < minGarbageBytes;
     return (
-      hasSettled(shrunkBytes, before.shrunkBytes, restShare) ||
+      hasSettled(shrunkBytes, before.shrunkBytes, idleShare) ||
       hasSettled(garbageBytes, before.garbageBytes, overwrittenShare)
     );
   }
@@ -115,21 +115,21 @@ export class Compactor {
     const options = this.#options;
     this.#garbageBytes = 0;
     this.#shrunkBytes = 0;
-    if (!(await this.#waitForTurn())) return;
+    if (!(await this.#waitForSlice())) return;
     await this.#storage.checkpoint();
     // LevelDB rewrites a table of its deepest level only if a newer table overlaps it.
     await options.touch();
-    for (const range of piecesOf(await this.#storage.sizeBytes())) {
-      if (!(await this.#waitForTurn())) return;
+    for (const range of compactionRanges(await this.#storage.sizeBytes())) {
+      if (!(await this.#waitForSlice())) return;
       await this.#storage.compact(range);
     }
-    if (await this.#waitForTurn()) await this.#storage.checkpoint();
+    if (await this.#waitForSlice()) await this.#storage.checkpoint();
     // LevelDB reports a failed compaction only to the next write.
     await options.touch();
   }
 
   /** Returns false if the compactor was stopped. */
-  async #waitForTurn(): Promise<boolean> {
+  async #waitForSlice(): Promise<boolean> {
     const options = this.#options;
     if (!options.isDiskFull()) await options.background.slice();
     while (options.isScanning() && !this.#stopped) await sleepFor(this.#system.timers, scanPollMs);
@@ -141,10 +141,10 @@ export class Compactor {
  * Splits the key space into ranges to compact. The last range includes the key families after the
  * records: the cleanup indexes and hints.
  */
-function* piecesOf(sizeBytes: number): Generator<Range> {
-  const slotsEach = Math.ceil(slots / (Math.ceil(sizeBytes / pieceBytes) || 1));
-  for (let first = 0; first < slots; first += slotsEach) {
-    const { from, to } = slotRange(first, first + slotsEach);
-    yield { from, to: first + slotsEach < slots ? to : Buffer.of(255) };
+function* compactionRanges(sizeBytes: number): Generator<KeyRange> {
+  const slotsPerRange = Math.ceil(slots / (Math.ceil(sizeBytes / rangeBytes) || 1));
+  for (let first = 0; first < slots; first += slotsPerRange) {
+    const { from, to } = slotRange(first, first + slotsPerRange);
+    yield { from, to: first + slotsPerRange < slots ? to : Buffer.of(255) };
   }
 }

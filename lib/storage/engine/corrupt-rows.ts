@@ -5,14 +5,14 @@
  * counted, because they may be gone by the time of the write.
  */
 import { emptyBytes, mapKey } from '../../base/bytes.ts';
-import type { Change } from './batch-row.ts';
+import type { StoreChange } from './batch-row.ts';
 
 /** Maximum number of corrupt keys to remember. Beyond this, a row may be counted more than once. */
-const namesMax = 10_000;
+const maxNames = 10_000;
 /**
  * Maximum number of corrupt rows saved until they are overwritten. The oldest are evicted first.
  */
-const rowsMax = 1000;
+const maxRows = 1000;
 
 export class CorruptRows {
   readonly #names = new Set<string>();
@@ -20,23 +20,23 @@ export class CorruptRows {
   count = 0;
 
   /** Returns true if the row was not known to be corrupt. */
-  note(key: Buffer): boolean {
+  add(key: Buffer): boolean {
     const name = mapKey(key);
     if (this.#names.has(name)) return false;
     this.count += 1;
-    const isKept = this.#names.size < namesMax;
-    if (isKept) this.#names.add(name);
-    return isKept;
+    const isTracked = this.#names.size < maxNames;
+    if (isTracked) this.#names.add(name);
+    return isTracked;
   }
 
   /**
    * Saves the raw bytes of a corrupt row. `row` is empty if the engine itself could not read it.
    */
-  wasRead(key: Buffer, row: Buffer): void {
+  saveRow(key: Buffer, row: Buffer): void {
     const name = mapKey(key);
     this.#rows.delete(name);
     this.#rows.set(name, row);
-    if (this.#rows.size <= rowsMax) return;
+    if (this.#rows.size <= maxRows) return;
     for (const oldest of this.#rows.keys()) {
       this.#rows.delete(oldest);
       break;
@@ -44,20 +44,20 @@ export class CorruptRows {
   }
 
   /** Returns the corrupt bytes last read for this key, or an empty buffer. */
-  rowOf(key: Buffer): Buffer {
+  savedRow(key: Buffer): Buffer {
     return this.#rows.get(mapKey(key)) ?? emptyBytes;
   }
 
   /** Fills in `previous` for changes that overwrite a saved corrupt row. */
-  complete(changes: readonly Change[]): readonly Change[] {
+  withPreviousRows(changes: readonly StoreChange[]): readonly StoreChange[] {
     if (this.#rows.size === 0) return changes;
     return changes.map((change) => {
       const name = mapKey(change.key);
       const previous = this.#rows.get(name);
       if (previous === undefined) return change;
       this.#rows.delete(name);
-      const helps = change.previous === undefined && previous.length > 0;
-      return helps ? { ...change, previous } : change;
+      const needsPrevious = change.previous === undefined && previous.length > 0;
+      return needsPrevious ? { ...change, previous } : change;
     });
   }
 }

@@ -16,17 +16,17 @@ import type { System, Timer } from '../../base/runtime/ports.ts';
 
 const mb = 1024 * 1024;
 const measureEveryMs = 1000;
-const checkpointBytesMin = 4 * mb;
+const minCheckpointBytes = 4 * mb;
 /** The largest backlog of the commit log and LevelDB's first two levels. */
-const backlogBytesMax = 256 * mb;
+const maxBacklogBytes = 256 * mb;
 /** A value may be in a log, a table and the output of a compaction at the same time. */
 const copiesOfValue = 3;
 
 /** `capacityBytes`: the node's data plus the free space. */
 function reserveFor(capacityBytes: number): number {
   // One LevelDB compaction writes up to about 25 MB before it frees anything.
-  const leastBytes = Math.min(64 * mb, Math.max(32 * mb, capacityBytes / 4), capacityBytes / 2);
-  return Math.floor(Math.max(leastBytes, Math.min(capacityBytes / 32, 1024 * mb)));
+  const minBytes = Math.min(64 * mb, Math.max(32 * mb, capacityBytes / 4), capacityBytes / 2);
+  return Math.floor(Math.max(minBytes, Math.min(capacityBytes / 32, 1024 * mb)));
 }
 
 export interface DiskSpaceOptions {
@@ -112,9 +112,9 @@ export class DiskSpace {
   throttle(): Promise<void> | undefined {
     const { finishedBytes } = this.#options.writes;
     const writtenBytes = finishedBytes - this.#checkpointAt;
-    if (writtenBytes < checkpointBytesMin) return this.#checkpointing;
+    if (writtenBytes < minCheckpointBytes) return this.#checkpointing;
     // Merging the backlog takes up to twice its size.
-    const neededBytes = Math.min(backlogBytesMax, 2 * writtenBytes);
+    const neededBytes = Math.min(maxBacklogBytes, 2 * writtenBytes);
     if (this.freeBytes >= this.reserveBytes + neededBytes) return undefined;
     this.#checkpointAt = finishedBytes;
     this.#checkpointing = this.#checkpoint().finally(() => {
@@ -149,7 +149,7 @@ export class DiskSpace {
     const margin = this.#wasFull || this.#sizeBytes === undefined ? 17 / 16 : 1;
     const freeBytes = await this.#readFreeBytes();
     // Far from the limit, the size is not worth listing the directory every second.
-    const isNear = freeBytes < 2 * (reserveFor(Number.POSITIVE_INFINITY) + backlogBytesMax);
+    const isNear = freeBytes < 2 * (reserveFor(Number.POSITIVE_INFINITY) + maxBacklogBytes);
     const hasChanged = freeBytes !== this.#measuredBytes;
     if (this.#sizeBytes === undefined || (isNear && hasChanged)) {
       this.#sizeBytes = await options.sizeBytes();

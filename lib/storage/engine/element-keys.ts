@@ -25,8 +25,8 @@ import {
 import { StoreError } from '../../base/errors.ts';
 import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
-import { behindPrefix, headBytesOf, justAbove } from './keys.ts';
-import type { Range } from './storage.ts';
+import { keySuccessor, prefixUpperBound, topLevelKeyLength } from './keys.ts';
+import type { KeyRange } from './storage.ts';
 
 /** These codes are stored on disk. Add new ones, but never change existing ones. */
 export const elementKinds = {
@@ -40,9 +40,9 @@ export const elementKinds = {
 export type ElementKind = keyof typeof elementKinds;
 
 /** The kind byte that marks a chunk key. */
-const crate = 6;
+const chunkKind = 6;
 /** Size of the index at the end of a chunk key. */
-export const crateNumberBytes = 4;
+export const chunkIndexBytes = 4;
 
 export interface Element {
   readonly kind: ElementKind;
@@ -60,60 +60,63 @@ export function elementKindOf(code: number | undefined): ElementKind | undefined
 }
 
 /** Builds an element's storage key. `name` is either raw bytes or a string from `mapKey`. */
-export function elementKey(head: Buffer, kind: ElementKind, name: Buffer | string): Buffer {
-  const bytes = allocPooled(head.length + 1 + name.length);
-  copyInto(bytes, 0, head);
-  bytes[head.length] = elementKinds[kind];
-  if (typeof name === 'string') writeLatin1(bytes, head.length + 1, name);
-  else copyInto(bytes, head.length + 1, name);
+export function elementKey(metaKey: Buffer, kind: ElementKind, name: Buffer | string): Buffer {
+  const bytes = allocPooled(metaKey.length + 1 + name.length);
+  copyInto(bytes, 0, metaKey);
+  bytes[metaKey.length] = elementKinds[kind];
+  if (typeof name === 'string') writeLatin1(bytes, metaKey.length + 1, name);
+  else copyInto(bytes, metaKey.length + 1, name);
   return bytes;
 }
 
-export function crateKey(head: Buffer, fill: Dot, index: number): Buffer {
-  const bytes = allocPooled(head.length + 1 + dotBytes + crateNumberBytes);
-  copyInto(bytes, 0, head);
-  bytes[head.length] = crate;
-  writeU32(bytes, index, writeDots(bytes, [fill], head.length + 1));
+export function chunkKey(metaKey: Buffer, snapshot: Dot, index: number): Buffer {
+  const bytes = allocPooled(metaKey.length + 1 + dotBytes + chunkIndexBytes);
+  copyInto(bytes, 0, metaKey);
+  bytes[metaKey.length] = chunkKind;
+  writeU32(bytes, index, writeDots(bytes, [snapshot], metaKey.length + 1));
   return bytes;
 }
 
-export function fillOf(crateKey: Buffer, headBytes = headBytesOf(crateKey)): Dot {
-  return readDot(crateKey, headBytes + 1);
+export function snapshotDotOf(chunkKey: Buffer, metaKeyBytes = topLevelKeyLength(chunkKey)): Dot {
+  return readDot(chunkKey, metaKeyBytes + 1);
 }
 
 /**
  * True if the key belongs to a snapshot chunk rather than an element. `metaKeyBytes` is the length
  * of the collection's key prefix.
  */
-export function isCrate(elementKey: Buffer, headBytes = headBytesOf(elementKey)): boolean {
-  return elementKey[headBytes] === crate;
+export function isChunkKey(
+  elementKey: Buffer,
+  metaKeyBytes = topLevelKeyLength(elementKey),
+): boolean {
+  return elementKey[metaKeyBytes] === chunkKind;
 }
 
 /**
  * Returns the key range of one snapshot's chunks, or of all the collection's chunks if `snapshot`
  * is omitted.
  */
-export function crateRange(head: Buffer, fill?: Dot): Range {
+export function chunkRange(metaKey: Buffer, snapshot?: Dot): KeyRange {
   const from =
-    fill === undefined
-      ? Buffer.concat([head, Buffer.of(crate)])
-      : ownedCopy(crateKey(head, fill, 0).subarray(0, -crateNumberBytes));
-  return { from, to: behindPrefix(from) };
+    snapshot === undefined
+      ? Buffer.concat([metaKey, Buffer.of(chunkKind)])
+      : ownedCopy(chunkKey(metaKey, snapshot, 0).subarray(0, -chunkIndexBytes));
+  return { from, to: prefixUpperBound(from) };
 }
 
 /** True if the data key addresses a collection element rather than a top-level key. */
-export function isElement(dataKey: Buffer): boolean {
-  return headBytesOf(dataKey) < dataKey.length;
+export function isElementKey(dataKey: Buffer): boolean {
+  return topLevelKeyLength(dataKey) < dataKey.length;
 }
 
 /** Returns the data key of the collection that contains the element, without copying. */
-export function headOf(elementKey: Buffer): Buffer {
-  return elementKey.subarray(0, headBytesOf(elementKey));
+export function collectionKeyOf(elementKey: Buffer): Buffer {
+  return elementKey.subarray(0, topLevelKeyLength(elementKey));
 }
 
 /** Throws `corrupt` if the bytes are not an element key. */
-export function parseElement(elementKey: Buffer): Element {
-  const at = headBytesOf(elementKey);
+export function parseElementKey(elementKey: Buffer): Element {
+  const at = topLevelKeyLength(elementKey);
   const kind = elementKindOf(elementKey[at]);
   if (kind === undefined) {
     throw new StoreError('corrupt', `invalid element key ${elementKey.toString('hex', 0, 64)}`);
@@ -127,14 +130,14 @@ export function parseElement(elementKey: Buffer): Element {
  * scan, pass `n` as `to`.
  */
 export function elementRange(
-  head: Buffer,
+  metaKey: Buffer,
   kind?: ElementKind,
   { from, to }: { readonly from?: Buffer; readonly to?: Buffer } = {},
-): Range {
-  if (kind === undefined) return { from: justAbove(head), to: behindPrefix(head) };
-  const first = elementKey(head, kind, emptyBytes);
+): KeyRange {
+  if (kind === undefined) return { from: keySuccessor(metaKey), to: prefixUpperBound(metaKey) };
+  const first = elementKey(metaKey, kind, emptyBytes);
   return {
-    from: from === undefined ? first : elementKey(head, kind, from),
-    to: to === undefined ? behindPrefix(first) : elementKey(head, kind, to),
+    from: from === undefined ? first : elementKey(metaKey, kind, from),
+    to: to === undefined ? prefixUpperBound(first) : elementKey(metaKey, kind, to),
   };
 }

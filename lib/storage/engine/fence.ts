@@ -13,42 +13,42 @@
 import { StoreError } from '../../base/errors.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { Ballast } from './ballast.ts';
-import type { Purpose, SmallFiles } from './storage.ts';
+import type { DataFiles, OpenMode } from './storage.ts';
 
-const backOffMinMs = 100;
-const backOffMaxMs = 5000;
+const minBackOffMs = 100;
+const maxBackOffMs = 5000;
 
-export interface FenceOptions {
+export interface WriteFenceOptions {
   readonly ballast: Ballast;
   /** Closes, reopens and verifies storage. Reads work again once this resolves. */
-  reopen(purpose: Purpose): Promise<void>;
+  reopen(purpose: OpenMode): Promise<void>;
   /** Returns the disk space that reopening for reads would free. */
-  remainsBytes(): Promise<number>;
+  orphanedBytes(): Promise<number>;
   /** Called when writes are possible again. */
   onReady(): void;
 }
 
-export class Fence {
-  readonly #files: SmallFiles;
+export class WriteFence {
+  readonly #files: DataFiles;
   readonly #system: System;
-  readonly #options: FenceOptions;
+  readonly #options: WriteFenceOptions;
   #recovery: Promise<void> | undefined;
   #stopped = false;
   #borrowedAtMs = Number.NEGATIVE_INFINITY;
   #pause: { readonly timer: Timer; end(): void } | undefined;
 
-  constructor(files: SmallFiles, system: System, options: FenceOptions) {
+  constructor(files: DataFiles, system: System, options: WriteFenceOptions) {
     this.#files = files;
     this.#system = system;
     this.#options = options;
   }
 
   /** Creates the ballast file at startup. If the disk is too full, the node runs without one. */
-  async makeFirstBallast(): Promise<void> {
+  async createInitialBallast(): Promise<void> {
     try {
       await this.#options.ballast.create();
     } catch (error) {
-      const { message } = known(error);
+      const { message } = expectStoreError(error);
       this.#system.log.warning(
         'could not create the ballast file; a full disk may need manual recovery',
         { message },
@@ -57,7 +57,7 @@ export class Fence {
   }
 
   /** Starts recovering from the given write error, unless recovery is already running. */
-  begin({ code }: StoreError): void {
+  startRecovery({ code }: StoreError): void {
     this.#recovery ??= this.#recover(code === 'full').finally(() => {
       this.#recovery = undefined;
     });
@@ -72,17 +72,17 @@ export class Fence {
 
   async #recover(isFull: boolean): Promise<void> {
     const { ballast, reopen, onReady } = this.#options;
-    let roomBytes = isFull ? ballast.bytes : 0;
-    await this.#untilDone('storage is not writable yet; retrying', async () => {
-      const isFree = roomBytes === 0 || (await this.#findSpace(roomBytes));
+    let requiredBytes = isFull ? ballast.bytes : 0;
+    await this.#retryWithBackoff('storage is not writable yet; retrying', async () => {
+      const hasSpace = requiredBytes === 0 || (await this.#findSpace(requiredBytes));
       try {
-        if (!isFree) await reopen('reads');
+        if (!hasSpace) await reopen('reads');
         await reopen('writes');
       } catch (error) {
-        if (known(error).code !== 'full') throw error;
+        if (expectStoreError(error).code !== 'full') throw error;
         // That was not enough free space, so require more before the next attempt.
-        roomBytes = Math.max(ballast.bytes, 2 * roomBytes);
-        await this.#untilDone('storage is not readable yet; retrying', async () => {
+        requiredBytes = Math.max(ballast.bytes, 2 * requiredBytes);
+        await this.#retryWithBackoff('storage is not readable yet; retrying', async () => {
           await ballast.remove();
           await reopen('reads');
         });
@@ -98,11 +98,12 @@ export class Fence {
    */
   async #findSpace(bytes: number): Promise<boolean> {
     try {
-      return await this.#isFree(bytes);
+      return await this.#hasFreeSpace(bytes);
     } catch (error) {
       const nowMs = this.#system.clock.monotonicMs();
-      if (known(error).code !== 'full' || nowMs < this.#borrowedAtMs + backOffMaxMs) throw error;
-      if (!(await this.#options.ballast.lend())) throw error;
+      if (expectStoreError(error).code !== 'full' || nowMs < this.#borrowedAtMs + maxBackOffMs)
+        throw error;
+      if (!(await this.#options.ballast.shrink())) throw error;
       this.#borrowedAtMs = nowMs;
       return false;
     }
@@ -112,25 +113,25 @@ export class Fence {
    * Returns true if `bytes` are free with the ballast in place, or false if reopening for reads
    * would free them. Otherwise throws `full`.
    */
-  async #isFree(bytes: number): Promise<boolean> {
+  async #hasFreeSpace(bytes: number): Promise<boolean> {
     await this.#options.ballast.restore();
     const freeBytes = await this.#files.freeBytes();
     if (freeBytes >= bytes) return true;
-    if (freeBytes + (await this.#options.remainsBytes()) < bytes) throw new StoreError('full');
+    if (freeBytes + (await this.#options.orphanedBytes()) < bytes) throw new StoreError('full');
     return false;
   }
 
-  async #untilDone(complaint: string, step: () => Promise<void>): Promise<void> {
-    for (let delayMs = backOffMinMs; !this.#stopped; ) {
+  async #retryWithBackoff(warning: string, step: () => Promise<void>): Promise<void> {
+    for (let delayMs = minBackOffMs; !this.#stopped; ) {
       try {
         await step();
         return;
       } catch (error) {
-        const { message } = known(error);
-        this.#system.log.warning(complaint, { message, retryInMs: delayMs });
+        const { message } = expectStoreError(error);
+        this.#system.log.warning(warning, { message, retryInMs: delayMs });
       }
       await this.#wait(delayMs);
-      delayMs = Math.min(delayMs * 2, backOffMaxMs);
+      delayMs = Math.min(delayMs * 2, maxBackOffMs);
     }
   }
 
@@ -142,7 +143,7 @@ export class Fence {
   }
 }
 
-function known(error: unknown): StoreError {
+function expectStoreError(error: unknown): StoreError {
   if (error instanceof StoreError) return error;
   throw error;
 }

@@ -5,10 +5,15 @@
 import { StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import { aloneName, type CleanStop, readRemains, removeMarker } from './clean-stop.ts';
-import { checkBatchRows, type OpenCheck } from './open-check.ts';
+import {
+  readShutdownState,
+  removeShutdownMarker,
+  type ShutdownMarker,
+  singleNodeFileName,
+} from './clean-stop.ts';
+import { type BatchCheckResult, checkBatchRows } from './open-check.ts';
 import { damagedFileError } from './open-failure.ts';
-import type { OpenNotes, Purpose, Storage } from './storage.ts';
+import type { OpenMode, OpenResult, Storage } from './storage.ts';
 
 export interface OpenReport {
   readonly created: boolean;
@@ -22,49 +27,50 @@ export interface OpenReport {
   readonly lost: number;
   readonly problems: readonly string[];
   /** Set if the previous process shut down cleanly and storage is unchanged since then. */
-  readonly marker: CleanStop | undefined;
+  readonly marker: ShutdownMarker | undefined;
 }
 
-export interface FirstOpen {
+export interface StartupOpenResult {
   readonly report: OpenReport;
-  readonly check: OpenCheck;
+  readonly check: BatchCheckResult;
   /** The entries of `report.problems` that did not come from `check`. */
   readonly damaged: readonly string[];
   /** Set if storage was opened read-only because the disk is full. */
   readonly full: StoreError | undefined;
 }
 
-export interface FirstOpenPorts {
+export interface StartupOpenDeps {
   /** See `StoreOptions`. */
   readonly salvages: boolean;
-  open(purpose: Purpose): Promise<OpenNotes>;
+  open(purpose: OpenMode): Promise<OpenResult>;
   /** Frees the space reserved for recovering from a full disk. */
-  makeRoom(): Promise<void>;
+  releaseBallast(): Promise<void>;
 }
 
 /** Opens and checks storage. Closes it again if a check throws. */
-export async function openFirst(
+export async function openStorageAtStartup(
   storage: Storage,
   system: System,
-  ports: FirstOpenPorts,
-): Promise<FirstOpen> {
-  const { created, dropped, tornOff, full } = await openAsPossible(system, ports);
+  deps: StartupOpenDeps,
+): Promise<StartupOpenResult> {
+  const { created, dropped, tornBatches, full } = await openWithReadOnlyFallback(system, deps);
   try {
     const { crc32 } = system.hashes;
     const { files } = storage;
-    const left = await readRemains(files, crc32);
-    const check = await checkBatchRows(storage, left.acknowledged, crc32, tornOff);
-    const cut = ports.salvages ? undefined : cutOf(left.marker, check);
-    if (cut !== undefined && (await files.read(aloneName)) !== undefined) throw cut;
-    await removeMarker(files);
-    const damaged = [...dropped, ...left.problems];
+    const shutdown = await readShutdownState(files, crc32);
+    const check = await checkBatchRows(storage, shutdown.acknowledged, crc32, tornBatches);
+    const truncation = deps.salvages ? undefined : truncationError(shutdown.marker, check);
+    if (truncation !== undefined && (await files.read(singleNodeFileName)) !== undefined)
+      throw truncation;
+    await removeShutdownMarker(files);
+    const damaged = [...dropped, ...shutdown.problems];
     const report = {
       created,
       lastBatch: check.row.number,
       ceiling: check.row.ceiling,
       lost: check.missing,
       problems: [...damaged, ...check.problems],
-      marker: trusted(left.marker, check),
+      marker: trustedMarker(shutdown.marker, check),
     };
     return { report, check, damaged, full };
   } catch (error) {
@@ -73,17 +79,17 @@ export async function openFirst(
   }
 }
 
-async function openAsPossible(
+async function openWithReadOnlyFallback(
   { log }: System,
-  ports: FirstOpenPorts,
-): Promise<OpenNotes & { readonly full?: StoreError }> {
+  deps: StartupOpenDeps,
+): Promise<OpenResult & { readonly full?: StoreError }> {
   try {
-    return await ports.open('writes');
+    return await deps.open('writes');
   } catch (error) {
     if (!(error instanceof StoreError) || error.code !== 'full') throw error;
     log.warning('disk is full; opening storage read-only');
-    await ports.makeRoom();
-    return { ...(await ports.open('reads')), full: error };
+    await deps.releaseBallast();
+    return { ...(await deps.open('reads')), full: error };
   }
 }
 
@@ -92,13 +98,19 @@ async function openAsPossible(
  * can lose the last writes, but a clean shutdown syncs them all, so the files must have been
  * altered.
  */
-function cutOf(marker: CleanStop | undefined, { lastNumber }: OpenCheck): StoreError | undefined {
+function truncationError(
+  marker: ShutdownMarker | undefined,
+  { lastNumber }: BatchCheckResult,
+): StoreError | undefined {
   if (marker === undefined || lastNumber >= marker.lastBatch) return undefined;
-  const what = `it ends at batch ${lastNumber}, but was shut down at batch ${marker.lastBatch}`;
-  return damagedFileError('level', what);
+  const detail = `it ends at batch ${lastNumber}, but was shut down at batch ${marker.lastBatch}`;
+  return damagedFileError('level', detail);
 }
 
-function trusted(marker: CleanStop | undefined, check: OpenCheck): CleanStop | undefined {
+function trustedMarker(
+  marker: ShutdownMarker | undefined,
+  check: BatchCheckResult,
+): ShutdownMarker | undefined {
   if (marker === undefined) return undefined;
   return marker.lastBatch === check.lastNumber && check.missing === 0 ? marker : undefined;
 }

@@ -15,18 +15,18 @@ import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { type Timestamp, timestampFromMs } from '../../model/causal/stamp-clock.ts';
 import {
+  applyCounterChange,
   type BatchRow,
-  batchRowsMax,
-  beforeFirstBatch,
-  type Change,
+  type CounterChange,
   encodeBatchRow,
-  type TallyChange,
-  tally,
+  initialBatchRow,
+  maxBatchRows,
+  type StoreChange,
 } from './batch-row.ts';
-import { batchKey, isCounted, slotOfKey } from './keys.ts';
-import { RowSum } from './row.ts';
+import { batchKey, isDataOrHintKey, slotOfKey } from './keys.ts';
+import { RowSetChecksum } from './row.ts';
 import type { Storage } from './storage.ts';
-import { type Correction, type Waiter, WriteBatch } from './write-batch.ts';
+import { type CommitWaiter, type TotalsCorrection, WriteBatch } from './write-batch.ts';
 
 export type Appendfsync = 'always' | 'everysec' | 'no';
 
@@ -46,7 +46,7 @@ const writesAhead = 1_000_000;
 export interface GroupCommitOptions {
   readonly appendfsync: Appendfsync;
   /** Returns the highest timestamp issued so far. */
-  lastStamp(): Timestamp;
+  lastTimestamp(): Timestamp;
   /** Called before a batch is written. */
   beforeBatch?(): void;
   /** Returns a promise if the next batch must wait for it. */
@@ -63,21 +63,21 @@ export class GroupCommit {
   readonly #options: GroupCommitOptions;
   readonly #resetAt = new Map<number, number>();
   #mode: Appendfsync;
-  #committed: BatchRow = beforeFirstBatch;
+  #committed: BatchRow = initialBatchRow;
   /** Batches waiting to be written. New writes join the last one. */
   readonly #queue: WriteBatch[] = [];
   #inFlight: WriteBatch | undefined;
   #starting = false;
   #unsynced = false;
   #isSyncing = false;
-  readonly #awaitingSync: Waiter[] = [];
+  readonly #awaitingSync: CommitWaiter[] = [];
   /**
    * Incremented whenever storage is opened, so that sync results from before a reopen can be
    * ignored.
    */
-  #openings = 0;
+  #openCount = 0;
   #syncTimer: Timer | undefined;
-  #refusal: StoreError | undefined = new StoreError('closed');
+  #rejection: StoreError | undefined = new StoreError('closed');
   batches = 0;
   /** Running totals of the bytes queued for writing, and of those since committed or failed. */
   acceptedBytes = 0;
@@ -101,20 +101,20 @@ export class GroupCommit {
   resume(row: BatchRow): void {
     assert(this.#inFlight === undefined, 'no batch may be in flight while storage is being opened');
     this.#committed = row;
-    this.#openings += 1;
+    this.#openCount += 1;
     this.#unsynced = false;
     this.#isSyncing = false;
-    this.#refusal = undefined;
+    this.#rejection = undefined;
   }
 
   /** Rejects all new writes with `error`. Writes that are already queued proceed. */
-  refuse(error: StoreError): void {
-    this.#refusal = error;
+  rejectWrites(error: StoreError): void {
+    this.#rejection = error;
   }
 
   /** Reports a storage failure that occurred while no batch was in flight. */
   fail(error: StoreError): void {
-    if (this.#refusal === undefined) this.#failed(error);
+    if (this.#rejection === undefined) this.#handleFailure(error);
   }
 
   setAppendfsync(mode: Appendfsync): void {
@@ -125,37 +125,41 @@ export class GroupCommit {
     else this.#startSyncTimer();
   }
 
-  write(changes: readonly Change[], tallies: readonly TallyChange[]): Deferred<void> {
+  write(changes: readonly StoreChange[], counters: readonly CounterChange[]): Deferred<void> {
     const done = new Deferred<void>();
-    this.writeFor(done, changes, tallies);
+    this.writeFor(done, changes, counters);
     return done;
   }
 
   /** Like `write`, but notifies `waiter` instead of allocating a `Deferred`. */
-  writeFor(waiter: Waiter, changes: readonly Change[], tallies: readonly TallyChange[]): void {
-    if (this.#refusal === undefined) this.#batchWith(waiter, changes, tallies);
-    else waiter.fail(this.#refusal);
+  writeFor(
+    waiter: CommitWaiter,
+    changes: readonly StoreChange[],
+    counters: readonly CounterChange[],
+  ): void {
+    if (this.#rejection === undefined) this.#enqueue(waiter, changes, counters);
+    else waiter.reject(this.#rejection);
   }
 
   /**
    * Puts all writes made by the callback into one batch, so that a crash preserves all of them or
    * none.
    */
-  asOne<T>(write: () => T): T {
-    if (this.#refusal !== undefined) return write();
+  atomically<T>(write: () => T): T {
+    if (this.#rejection !== undefined) return write();
     const batch = this.#newBatch();
-    batch.takesAll = true;
+    batch.ignoresLimits = true;
     try {
       return write();
     } finally {
-      batch.takesAll = false;
+      batch.ignoresLimits = false;
     }
   }
 
-  correct(correction: Correction): Deferred<void> {
+  correct(correction: TotalsCorrection): Deferred<void> {
     const done = new Deferred<void>();
-    if (this.#refusal === undefined) this.#batchWith(done, [], []).corrections.push(correction);
-    else done.fail(this.#refusal);
+    if (this.#rejection === undefined) this.#enqueue(done, [], []).corrections.push(correction);
+    else done.reject(this.#rejection);
     return done;
   }
 
@@ -163,7 +167,7 @@ export class GroupCommit {
    * Resolves when all earlier writes have succeeded or failed. Returns undefined if none is
    * pending.
    */
-  over(): Deferred<void> | undefined {
+  drain(): Deferred<void> | undefined {
     if (this.#queue.length === 0 && this.#inFlight === undefined) return undefined;
     return this.write([], []).then(noop, noop);
   }
@@ -175,15 +179,15 @@ export class GroupCommit {
   sync(): Deferred<void> {
     const done = new Deferred<void>();
     const isBusy = this.#queue.length > 0 || this.#inFlight !== undefined;
-    if (isBusy || this.#refusal !== undefined) {
-      const failed = (error: unknown): void => done.fail(error);
-      this.write([], []).listen(() => this.#syncFor(done), failed);
-    } else this.#syncFor(done);
+    if (isBusy || this.#rejection !== undefined) {
+      const failed = (error: unknown): void => done.reject(error);
+      this.write([], []).listen(() => this.#requestSync(done), failed);
+    } else this.#requestSync(done);
     return done;
   }
 
   /** Runs one sync at a time. A request made during a sync waits for the next one. */
-  #syncFor(done: Waiter): void {
+  #requestSync(done: CommitWaiter): void {
     if (!this.#unsynced) {
       done.resolve();
       return;
@@ -195,23 +199,23 @@ export class GroupCommit {
   #beginSync(): void {
     const waiting = this.#awaitingSync.splice(0);
     const { number } = this.#committed;
-    const opening = this.#openings;
+    const openCount = this.#openCount;
     this.#isSyncing = true;
     this.#stopSyncTimer();
     this.#storage.sync().then(
       () => {
-        if (opening === this.#openings) this.#haveSynced(number);
+        if (openCount === this.#openCount) this.#onSynced(number);
         for (const done of waiting) done.resolve();
       },
       (error: unknown) => {
         if (!(error instanceof StoreError)) throw error;
-        if (opening === this.#openings) this.#failed(error);
-        for (const done of waiting) done.fail(new StoreError('unknown', error.message, error));
+        if (openCount === this.#openCount) this.#handleFailure(error);
+        for (const done of waiting) done.reject(new StoreError('unknown', error.message, error));
       },
     );
   }
 
-  #haveSynced(number: number): void {
+  #onSynced(number: number): void {
     this.#isSyncing = false;
     this.synced = Math.max(this.synced, number);
     this.#unsynced = this.#committed.number > this.synced;
@@ -223,19 +227,19 @@ export class GroupCommit {
    * Adds a write to the last queued batch, or to a new batch if it does not fit. Returns that
    * batch.
    */
-  #batchWith(
-    waiter: Waiter,
-    changes: readonly Change[],
-    tallies: readonly TallyChange[],
+  #enqueue(
+    waiter: CommitWaiter,
+    changes: readonly StoreChange[],
+    counters: readonly CounterChange[],
   ): WriteBatch {
     const last = this.#queue.at(-1);
     const bytesBefore = last?.bytes ?? 0;
-    if (last?.add(waiter, changes, tallies) === true) {
+    if (last?.add(waiter, changes, counters) === true) {
       this.acceptedBytes += last.bytes - bytesBefore;
       return last;
     }
     const batch = this.#newBatch();
-    batch.add(waiter, changes, tallies);
+    batch.add(waiter, changes, counters);
     this.acceptedBytes += batch.bytes;
     return batch;
   }
@@ -272,55 +276,56 @@ export class GroupCommit {
       this.#mode === 'always' ||
       ceiling !== this.#committed.ceiling ||
       batch.corrections.length > 0;
-    const row = this.#rowAfter(batch, ceiling);
+    const row = this.#nextBatchRow(batch, ceiling);
     const key = batchKey(row.number);
     const { changes } = batch;
     changes.push({ key, row: encodeBatchRow(key, row, this.#system.hashes.crc32) });
-    const dropped = row.number - batchRowsMax;
+    const dropped = row.number - maxBatchRows;
     if (dropped >= this.#committed.first) changes.push({ key: batchKey(dropped), row: undefined });
     this.#inFlight = batch;
     this.#storage.batch(changes, sync).then(
-      () => this.#succeeded(batch, row, sync),
-      (error: unknown) => this.#failed(error),
+      () => this.#onBatchCommitted(batch, row, sync),
+      (error: unknown) => this.#handleFailure(error),
     );
   }
 
   #nextCeiling(): Timestamp {
-    const last = this.#options.lastStamp();
-    const inTime = Math.min(last, timestampFromMs(this.#system.clock.wallMs()));
-    const ahead = (part: number): Timestamp =>
-      Math.max(inTime + ceilingAhead * part, last + writesAhead * part);
+    const last = this.#options.lastTimestamp();
+    const cappedAtWallTime = Math.min(last, timestampFromMs(this.#system.clock.wallMs()));
+    const ahead = (fraction: number): Timestamp =>
+      Math.max(cappedAtWallTime + ceilingAhead * fraction, last + writesAhead * fraction);
     const { ceiling } = this.#committed;
     return ahead(1 / 2) > ceiling ? ahead(1) : ceiling;
   }
 
-  #rowAfter(batch: WriteBatch, ceiling: Timestamp): BatchRow {
+  #nextBatchRow(batch: WriteBatch, ceiling: Timestamp): BatchRow {
     const before = this.#committed;
     const number = before.number + 1;
-    const sums = new RowSum(before);
+    const sums = new RowSetChecksum(before);
     sums.include(batch.sums);
-    let first = Math.max(before.first, number - batchRowsMax + 1);
-    const tallies = new Map(before.tallies);
-    for (const change of batch.tallies) {
-      tally(tallies, change);
+    let first = Math.max(before.first, number - maxBatchRows + 1);
+    const counters = new Map(before.counters);
+    for (const change of batch.counters) {
+      applyCounterChange(counters, change);
       if ('reset' in change) this.#resetAt.set(change.index, number);
     }
     for (const correction of batch.corrections) {
       sums.include(correction.sums);
       first = Math.max(first, correction.first);
-      this.#correctTallies(tallies, correction);
+      this.#correctCounters(counters, correction);
     }
     const { count, low, high } = sums;
-    return { number, first, count, low, high, ceiling, tallies };
+    return { number, first, count, low, high, ceiling, counters };
   }
 
-  #correctTallies(tallies: Map<number, number>, correction: Correction): void {
-    for (const [index, add] of correction.tallies) {
-      if ((this.#resetAt.get(index) ?? 0) <= correction.sinceNumber) tally(tallies, { index, add });
+  #correctCounters(counters: Map<number, number>, correction: TotalsCorrection): void {
+    for (const [index, add] of correction.counters) {
+      if ((this.#resetAt.get(index) ?? 0) <= correction.sinceNumber)
+        applyCounterChange(counters, { index, add });
     }
   }
 
-  #succeeded(batch: WriteBatch, row: BatchRow, synced: boolean): void {
+  #onBatchCommitted(batch: WriteBatch, row: BatchRow, synced: boolean): void {
     this.#inFlight = undefined;
     this.#committed = row;
     this.batches += 1;
@@ -330,15 +335,15 @@ export class GroupCommit {
     if (synced) this.#stopSyncTimer();
     else if (this.#mode === 'everysec' && !this.#isSyncing) this.#startSyncTimer();
     this.#options.onCommitted(row.number, batch);
-    this.#noteLongWait(batch);
+    this.#recordLongWait(batch);
     for (const waiter of batch.waiters) waiter.resolve();
     if (this.#queue.length > 0) this.#startSoon();
   }
 
-  #noteLongWait({ sinceMs, changes }: WriteBatch): void {
+  #recordLongWait({ sinceMs, changes }: WriteBatch): void {
     this.#options.longWaits?.recordBatch(sinceMs, () => {
       const slots = new Set<number>();
-      for (const { key } of changes) if (isCounted(key)) slots.add(slotOfKey(key));
+      for (const { key } of changes) if (isDataOrHintKey(key)) slots.add(slotOfKey(key));
       return slots;
     });
   }
@@ -347,7 +352,7 @@ export class GroupCommit {
    * Calls `onFailed` first, so that uncommitted changes are rolled back before the writers see the
    * error.
    */
-  #failed(error: unknown): void {
+  #handleFailure(error: unknown): void {
     if (!(error instanceof StoreError)) throw error;
     const lost = this.#inFlight;
     const queued = this.#queue.splice(0);
@@ -355,12 +360,12 @@ export class GroupCommit {
     this.#inFlight = undefined;
     this.#stopSyncTimer();
     const awaitingSync = this.#awaitingSync.splice(0);
-    const refusal = new StoreError(error.code === 'full' ? 'full' : 'fenced');
-    this.#refusal ??= refusal;
+    const rejection = new StoreError(error.code === 'full' ? 'full' : 'fenced');
+    this.#rejection ??= rejection;
     this.#options.onFailed(error);
     lost?.fail(new StoreError('unknown', error.message, error));
-    for (const batch of queued) batch.fail(refusal);
-    for (const done of awaitingSync) done.fail(refusal);
+    for (const batch of queued) batch.fail(rejection);
+    for (const done of awaitingSync) done.reject(rejection);
   }
 
   #startSyncTimer(): void {

@@ -33,10 +33,10 @@ import {
 } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
 import { halfSipHash } from '../../base/keyed-hash.ts';
-import type { Range } from './storage.ts';
+import type { KeyRange } from './storage.ts';
 
 /** These prefixes are stored on disk. Add new ones, but never change existing ones. */
-export const families = {
+export const keyFamilies = {
   alone: 0x61,
   batch: 0x62,
   data: 0x64,
@@ -48,7 +48,7 @@ export const families = {
   parcel: 0x70,
 } as const;
 
-export type Agenda = 'expires' | 'expired' | 'deleted';
+export type CleanupIndexKind = 'expires' | 'expired' | 'deleted';
 
 /** In a data key, the slot, hash32 and db are at fixed offsets after the family byte. */
 const dbOffset = 7;
@@ -56,46 +56,46 @@ const keyLengthOffset = 8;
 const numberedBytes = 7;
 
 /** The fixed-size fields that determine where a data key sorts. */
-export interface KeyPlace {
+export interface KeyLocation {
   readonly slot: number;
   readonly hash32: number;
   readonly db: number;
 }
 
-export interface DataKey extends KeyPlace {
+export interface DataKey extends KeyLocation {
   /** `key` and `element` share memory with the parsed buffer. */
   readonly key: Buffer;
   readonly element: Buffer;
 }
 
 /** True for data and hint rows, which are covered by the count and hash in each batch row. */
-export function isCounted(key: Buffer): boolean {
-  return key[0] === families.data || key[0] === families.hint;
+export function isDataOrHintKey(key: Buffer): boolean {
+  return key[0] === keyFamilies.data || key[0] === keyFamilies.hint;
 }
 
-export function dataKey(place: KeyPlace, key: Buffer, element: Buffer = emptyBytes): Buffer {
-  const headBytes = keyLengthOffset + varintBytes(key.length);
-  const target = allocPooled(headBytes + key.length + element.length);
-  target[0] = families.data;
-  target[1] = place.slot >>> 8;
-  target[2] = place.slot;
-  writeU32(target, place.hash32, 3);
-  target[dbOffset] = place.db;
+export function dataKey(location: KeyLocation, key: Buffer, element: Buffer = emptyBytes): Buffer {
+  const headerBytes = keyLengthOffset + varintBytes(key.length);
+  const target = allocPooled(headerBytes + key.length + element.length);
+  target[0] = keyFamilies.data;
+  target[1] = location.slot >>> 8;
+  target[2] = location.slot;
+  writeU32(target, location.hash32, 3);
+  target[dbOffset] = location.db;
   writeVarint(target, key.length, keyLengthOffset);
-  copyInto(target, headBytes, key);
-  if (element.length > 0) target.set(element, headBytes + key.length);
+  copyInto(target, headerBytes, key);
+  if (element.length > 0) target.set(element, headerBytes + key.length);
   return target;
 }
 
 /** The longest key whose length fits in a one-byte varint. */
-export const quickKeyBytesMax = 127;
+export const maxShortKeyBytes = 127;
 
 /**
  * True if the `length` bytes at `start` are the data key for this client key. The slot and hash are
  * derived from the key, so they are not compared. Always false for keys longer than
  * `maxShortKeyBytes`.
  */
-export function isKeyOf(
+export function matchesClientKey(
   bytes: Buffer,
   start: number,
   length: number,
@@ -104,28 +104,28 @@ export function isKeyOf(
 ): boolean {
   const keyLength = key.length;
   const keyAt = start + keyLengthOffset + 1;
-  if (length !== keyLengthOffset + 1 + keyLength || keyLength > quickKeyBytesMax) return false;
+  if (length !== keyLengthOffset + 1 + keyLength || keyLength > maxShortKeyBytes) return false;
   if (bytes[start + dbOffset] !== db || bytes[keyAt - 1] !== keyLength) return false;
   for (let at = 0; at < keyLength; at += 1) if (bytes[keyAt + at] !== key[at]) return false;
   return true;
 }
 
 export function parseDataKey(bytes: Buffer): DataKey {
-  const { at, end } = keyWithin(bytes);
+  const { at, end } = clientKeyBounds(bytes);
   return {
-    ...keyPlaceOf(bytes),
+    ...readKeyLocation(bytes),
     key: bytes.subarray(at, end),
     element: bytes.subarray(end),
   };
 }
 
 /** Throws `corrupt` if the bytes are not a data key. */
-export function placeOfDataKey(bytes: Buffer): KeyPlace {
-  keyWithin(bytes);
-  return keyPlaceOf(bytes);
+export function parseKeyLocation(bytes: Buffer): KeyLocation {
+  clientKeyBounds(bytes);
+  return readKeyLocation(bytes);
 }
 
-function keyPlaceOf(bytes: Buffer): KeyPlace {
+function readKeyLocation(bytes: Buffer): KeyLocation {
   return {
     slot: slotOfKey(bytes),
     hash32: readU32(bytes, 3),
@@ -137,27 +137,28 @@ function keyPlaceOf(bytes: Buffer): KeyPlace {
  * Returns the length of a data key without its element suffix. Throws `corrupt` if the bytes are
  * not a data key.
  */
-export function headBytesOf(bytes: Buffer): number {
-  return keyWithin(bytes).end;
+export function topLevelKeyLength(bytes: Buffer): number {
+  return clientKeyBounds(bytes).end;
 }
 
 /** Returns the start and end offsets of the client's key within a data key. */
-function keyWithin(bytes: Buffer): { readonly at: number; readonly end: number } {
-  if (bytes.length <= keyLengthOffset || bytes[0] !== families.data) throw notAKey(bytes);
+function clientKeyBounds(bytes: Buffer): { readonly at: number; readonly end: number } {
+  if (bytes.length <= keyLengthOffset || bytes[0] !== keyFamilies.data)
+    throw malformedKeyError(bytes);
   let keyLength = 0;
   let at = keyLengthOffset;
   for (let scale = 1; ; scale *= 128) {
     const byte = bytes[at];
-    if (byte === undefined || scale > 2 ** 28) throw notAKey(bytes);
+    if (byte === undefined || scale > 2 ** 28) throw malformedKeyError(bytes);
     keyLength += (byte & 127) * scale;
     at += 1;
     if (byte < 128) break;
   }
-  if (at + keyLength > bytes.length) throw notAKey(bytes);
+  if (at + keyLength > bytes.length) throw malformedKeyError(bytes);
   return { at, end: at + keyLength };
 }
 
-function notAKey(bytes: Buffer): StoreError {
+function malformedKeyError(bytes: Buffer): StoreError {
   return new StoreError('corrupt', `malformed key ${bytes.toString('hex', 0, 32)}`);
 }
 
@@ -166,13 +167,13 @@ const targetBytes = 20;
 const targetEnd = 1 + targetBytes;
 
 /** Builds the key under which a hint for node `target` and the given data key is stored. */
-export function hintKey(target: Buffer, of: Buffer): Buffer {
+export function hintKey(target: Buffer, key: Buffer): Buffer {
   assert(target.length === targetBytes, 'a node ID must be 20 bytes long');
-  assert(of[0] === families.data, 'a hint must refer to a data key');
-  const bytes = allocPooled(targetBytes + of.length);
-  bytes[0] = families.hint;
+  assert(key[0] === keyFamilies.data, 'a hint must refer to a data key');
+  const bytes = allocPooled(targetBytes + key.length);
+  bytes[0] = keyFamilies.hint;
   bytes.set(target, 1);
-  bytes.set(of.subarray(1), targetEnd);
+  bytes.set(key.subarray(1), targetEnd);
   return bytes;
 }
 
@@ -183,34 +184,34 @@ export interface HintKey {
 }
 
 export function parseHintKey(bytes: Buffer): HintKey {
-  if (bytes.length <= targetEnd || bytes[0] !== families.hint) throw notAKey(bytes);
+  if (bytes.length <= targetEnd || bytes[0] !== keyFamilies.hint) throw malformedKeyError(bytes);
   const dataKey = Buffer.from(bytes.subarray(targetEnd - 1));
-  dataKey[0] = families.data;
+  dataKey[0] = keyFamilies.data;
   return { target: bytes.subarray(1, targetEnd), dataKey };
 }
 
 /**
  * Returns the key range of the hints for one node, optionally starting after the data key `after`.
  */
-export function hintRange(target: Buffer, behind?: Buffer): Range {
-  const first = Buffer.concat([Buffer.of(families.hint), target]);
-  const from = behind === undefined ? first : justAbove(hintKey(target, behind));
-  return { from, to: hintsBehind(target) };
+export function hintRange(target: Buffer, after?: Buffer): KeyRange {
+  const first = Buffer.concat([Buffer.of(keyFamilies.hint), target]);
+  const from = after === undefined ? first : keySuccessor(hintKey(target, after));
+  return { from, to: hintsUpperBound(target) };
 }
 
 /** Returns the key range of the hints for all nodes, or for the nodes that sort after `target`. */
-export function hintsFrom(target?: Buffer): Range {
+export function hintRangeAfterNode(target?: Buffer): KeyRange {
   const all = familyRange('hint');
-  return target === undefined ? all : { from: hintsBehind(target), to: all.to };
+  return target === undefined ? all : { from: hintsUpperBound(target), to: all.to };
 }
 
 /** The first key after all hints for a node. */
-function hintsBehind(target: Buffer): Buffer {
-  return behindPrefix(Buffer.concat([Buffer.of(families.hint), target]));
+function hintsUpperBound(target: Buffer): Buffer {
+  return prefixUpperBound(Buffer.concat([Buffer.of(keyFamilies.hint), target]));
 }
 
 /** Returns the smallest key that sorts after `bytes`. */
-export function justAbove(bytes: Buffer): Buffer {
+export function keySuccessor(bytes: Buffer): Buffer {
   return Buffer.concat([bytes, zero]);
 }
 
@@ -220,7 +221,7 @@ const zero = Buffer.alloc(1);
  * Returns the smallest key that sorts after every key with this prefix. The prefix must start with
  * a family byte.
  */
-export function behindPrefix(prefix: Buffer): Buffer {
+export function prefixUpperBound(prefix: Buffer): Buffer {
   let at = prefix.length - 1;
   while (prefix[at] === 255) at -= 1;
   const bytes = Buffer.from(prefix.subarray(0, at + 1));
@@ -230,11 +231,11 @@ export function behindPrefix(prefix: Buffer): Buffer {
 
 /** The offset of the keyed hash, for families with a client key. */
 const hashOffsets: ReadonlyMap<number, number> = new Map([
-  [families.data, 3],
-  [families.hint, targetEnd + 2],
-  [families.expires, numberedBytes + 3],
-  [families.expired, numberedBytes + 3],
-  [families.deleted, numberedBytes + 3],
+  [keyFamilies.data, 3],
+  [keyFamilies.hint, targetEnd + 2],
+  [keyFamilies.expires, numberedBytes + 3],
+  [keyFamilies.expired, numberedBytes + 3],
+  [keyFamilies.deleted, numberedBytes + 3],
 ]);
 
 /** Distance from the keyed hash to the key length field. The database byte is between them. */
@@ -249,7 +250,7 @@ export function hashOfRowKey(bytes: Buffer, secret: number): number {
   const at = hashOffsets.get(family);
   if (at !== undefined && bytes.length > at + hashToLength) {
     const hash = Math.imul(readU32(bytes, at) ^ family, 0x9e3779b1) >>> 0;
-    const element = elementWithin(bytes, at + hashToLength);
+    const element = elementOffset(bytes, at + hashToLength);
     return element < bytes.length ? halfSipHash(hash, secret, bytes, element) : hash;
   }
   let hash = 0;
@@ -258,7 +259,7 @@ export function hashOfRowKey(bytes: Buffer, secret: number): number {
 }
 
 /** Returns the offset of the element suffix, given the offset of the key length field. */
-function elementWithin(bytes: Buffer, lengthAt: number): number {
+function elementOffset(bytes: Buffer, lengthAt: number): number {
   let length = 0;
   let at = lengthAt;
   for (let scale = 1; ; scale *= 128, at += 1) {
@@ -279,7 +280,7 @@ export function databaseOf(bytes: Buffer): number {
 }
 
 /** The position of a data key in the order of all records: slot * 2^32 + hash32. */
-export function positionOf(bytes: Buffer): number {
+export function scanPositionOf(bytes: Buffer): number {
   return bytes.readUInt16BE(1) * 2 ** 32 + bytes.readUInt32BE(3);
 }
 
@@ -287,7 +288,7 @@ export function positionOf(bytes: Buffer): number {
  * SCAN pages end at multiples of this step so that the cursor fits in 31 bits, because some clients
  * store it in an int. A slot has 2^17 steps, so keys rarely share one.
  */
-export const positionStep: number = 2 ** 15;
+export const scanCursorStep: number = 2 ** 15;
 
 /** Returns the hash slot that contains a scan position. */
 export function slotAt(position: number): number {
@@ -298,29 +299,29 @@ export function slotAt(position: number): number {
  * Returns the key range of the records at positions [`from`, `to`). A position is slot * 2^32 +
  * hash32.
  */
-export function dataRange(from = 0, to = Number.POSITIVE_INFINITY): Range {
+export function dataRange(from = 0, to = Number.POSITIVE_INFINITY): KeyRange {
   return { from: dataPosition(from), to: dataPosition(to) };
 }
 
 /** Returns the key range of the records in slots [`fromSlot`, `toSlot`). */
-export function slotRange(fromSlot: number, toSlot: number): Range {
+export function slotRange(fromSlot: number, toSlot: number): KeyRange {
   return dataRange(fromSlot * 2 ** 32, toSlot * 2 ** 32);
 }
 
 function dataPosition(position: number): Buffer {
-  if (position >= 2 ** 48) return Buffer.of(families.data + 1);
+  if (position >= 2 ** 48) return Buffer.of(keyFamilies.data + 1);
   const bytes = Buffer.alloc(dbOffset);
-  bytes[0] = families.data;
+  bytes[0] = keyFamilies.data;
   bytes.writeUIntBE(position, 1, 6);
   return bytes;
 }
 
-export function familyRange(family: keyof typeof families): Range {
-  return { from: Buffer.of(families[family]), to: Buffer.of(families[family] + 1) };
+export function familyRange(family: keyof typeof keyFamilies): KeyRange {
+  return { from: Buffer.of(keyFamilies[family]), to: Buffer.of(keyFamilies[family] + 1) };
 }
 
 export function batchKey(number: number): Buffer {
-  return numbered(families.batch, number, emptyBytes);
+  return numberedKey(keyFamilies.batch, number, emptyBytes);
 }
 
 /** Returns the batch number, or undefined if the key is malformed. */
@@ -332,38 +333,41 @@ export function parseBatchKey(bytes: Buffer): number | undefined {
  * Key of a single node's backup identity. It sorts far from the node metadata, so localized
  * corruption cannot destroy both copies.
  */
-export const aloneKey: Buffer = Buffer.of(families.alone);
+export const backupIdentityKey: Buffer = Buffer.of(keyFamilies.alone);
 
-export function metaKey(name: string): Buffer {
-  return Buffer.concat([Buffer.of(families.meta), Buffer.from(name)]);
+export function nodeMetadataKey(name: string): Buffer {
+  return Buffer.concat([Buffer.of(keyFamilies.meta), Buffer.from(name)]);
 }
 
 /** Builds the key of a cleanup index entry. These entries have empty values. */
-export function agendaKey(agenda: Agenda, atMs: number, of: Buffer): Buffer {
-  return numbered(families[agenda], atMs, of);
+export function cleanupIndexKey(index: CleanupIndexKind, atMs: number, key: Buffer): Buffer {
+  return numberedKey(keyFamilies[index], atMs, key);
 }
 
-export function parseAgendaKey(bytes: Buffer): { readonly atMs: number; readonly dataKey: Buffer } {
-  if (bytes.length <= numberedBytes) throw notAKey(bytes);
-  return { atMs: instantOfKey(bytes), dataKey: bytes.subarray(numberedBytes) };
+export function parseCleanupIndexKey(bytes: Buffer): {
+  readonly atMs: number;
+  readonly dataKey: Buffer;
+} {
+  if (bytes.length <= numberedBytes) throw malformedKeyError(bytes);
+  return { atMs: cleanupIndexTime(bytes), dataKey: bytes.subarray(numberedBytes) };
 }
 
 /** Reads the time in milliseconds from a cleanup index key or key prefix. */
-export function instantOfKey(bytes: Buffer): number {
+export function cleanupIndexTime(bytes: Buffer): number {
   return bytes.readUIntBE(1, 6);
 }
 
 /** Returns the key range of the cleanup index entries from `fromMs` to `untilMs`, inclusive. */
-export function agendaRange(agenda: Agenda, untilMs: number, fromMs = 0): Range {
+export function cleanupIndexRange(index: CleanupIndexKind, untilMs: number, fromMs = 0): KeyRange {
   return {
-    from: numbered(families[agenda], fromMs, emptyBytes),
-    to: numbered(families[agenda], Math.min(untilMs + 1, maxU48), emptyBytes),
+    from: numberedKey(keyFamilies[index], fromMs, emptyBytes),
+    to: numberedKey(keyFamilies[index], Math.min(untilMs + 1, maxU48), emptyBytes),
     keysOnly: true,
   };
 }
 
 /** Builds a key, or key prefix, of the form family | number u48 | tail. */
-export function numbered(family: number, number: number, tail: Buffer): Buffer {
+export function numberedKey(family: number, number: number, tail: Buffer): Buffer {
   assert(number >= 0 && number <= maxU48, 'a number in a key must fit in 48 bits');
   const bytes = allocPooled(numberedBytes + tail.length);
   bytes[0] = family;

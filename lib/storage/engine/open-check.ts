@@ -6,12 +6,12 @@
  * process is known to have committed.
  */
 import { StoreError } from '../../base/errors.ts';
-import { type BatchRow, beforeFirstBatch, decodeBatchRow } from './batch-row.ts';
+import { type BatchRow, decodeBatchRow, initialBatchRow } from './batch-row.ts';
 import { familyRange, parseBatchKey } from './keys.ts';
 import type { Crc32 } from './row.ts';
 import type { Storage } from './storage.ts';
 
-export interface OpenCheck {
+export interface BatchCheckResult {
   /** The newest readable row, with its number raised to the highest one known to be used. */
   readonly row: BatchRow;
   /** Number of the newest valid batch row, or 0 if none. */
@@ -19,7 +19,7 @@ export interface OpenCheck {
   /** How many acknowledged batches are missing. */
   readonly missing: number;
   /** True if there are corrupt batch rows, or rows older than the retention window, to delete. */
-  readonly remains: boolean;
+  readonly hasStaleRows: boolean;
   readonly problems: readonly string[];
 }
 
@@ -29,9 +29,9 @@ export async function checkBatchRows(
   storage: Storage,
   acknowledged: number,
   crc32: Crc32,
-  tornOff = 0,
-): Promise<OpenCheck> {
-  const reader = new BatchRows(crc32);
+  tornBatches = 0,
+): Promise<BatchCheckResult> {
+  const reader = new BatchRowScanner(crc32);
   const problems: string[] = [];
   let readable = true;
   const cursor = storage.cursor({ ...familyRange('batch'), reverse: true });
@@ -39,7 +39,7 @@ export async function checkBatchRows(
     for (;;) {
       const page = await cursor.next(pageRows);
       if (page.length === 0) break;
-      for (const { key, value } of page) reader.take(key, value);
+      for (const { key, value } of page) reader.add(key, value);
     }
   } catch (error) {
     if (!(error instanceof StoreError) || error.code !== 'corrupt') throw error;
@@ -48,8 +48,8 @@ export async function checkBatchRows(
   } finally {
     await cursor.close();
   }
-  const row = reader.newest ?? beforeFirstBatch;
-  const end = Math.max(row.number + tornOff, acknowledged);
+  const row = reader.newest ?? initialBatchRow;
+  const end = Math.max(row.number + tornBatches, acknowledged);
   const missing = readable ? Math.max(0, end - row.first + 1 - reader.present) : 1;
   if (row.number < end) {
     problems.push(`the last batch is ${row.number}, but ${end} was acknowledged`);
@@ -61,7 +61,7 @@ export async function checkBatchRows(
     row: { ...row, number: end },
     lastNumber: row.number,
     missing,
-    remains: reader.strays + reader.damaged > 0,
+    hasStaleRows: reader.strays + reader.damaged > 0,
     problems,
   };
 }
@@ -70,7 +70,7 @@ export async function checkBatchRows(
  * Inspects all batch rows, newest first. The retention window is taken only from a valid row,
  * because a corrupt one could contain any number.
  */
-class BatchRows {
+class BatchRowScanner {
   readonly #crc32: Crc32;
   #belowNumber = Number.POSITIVE_INFINITY;
   newest: BatchRow | undefined;
@@ -85,7 +85,7 @@ class BatchRows {
     this.#crc32 = crc32;
   }
 
-  take(key: Buffer, value: Buffer): void {
+  add(key: Buffer, value: Buffer): void {
     const number = parseBatchKey(key);
     this.newest ??= decodeBatchRow(key, value, this.#crc32);
     if (this.newest === undefined || number === undefined) this.damaged += 1;

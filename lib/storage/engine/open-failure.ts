@@ -35,13 +35,15 @@ export function damagedFileError(name: string, problem: string): OpenError {
   return new OpenError(`${name} is damaged (${problem})`, remedy);
 }
 
-export function openFailure(error: unknown): unknown {
+export function explainOpenFailure(error: unknown): unknown {
   if (!(error instanceof StoreError)) return error;
   const { code, detail = '' } = error;
   if (code === 'full')
     return new StoreError('full', 'free disk space for the data directory', error);
   if (code === 'locked' || code === 'closed') return error;
   const remedy =
-    error instanceof OpenError ? error.remedy : remedies.find(([words]) => words.test(detail))?.[1];
+    error instanceof OpenError
+      ? error.remedy
+      : remedies.find(([pattern]) => pattern.test(detail))?.[1];
   return new StoreError('cannot-open', remedy ? `${detail}: ${remedy}` : detail, error);
 }

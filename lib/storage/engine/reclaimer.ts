@@ -14,10 +14,10 @@ import type { Storage } from './storage.ts';
 const rowOverheadBytes = 48;
 const fixedOverheadBytes = 2 * 1024 * 1024;
 /** The most that one LevelDB compaction usually writes before it frees anything. */
-const compactionBytesMax = 27 * 1024 * 1024;
+const maxCompactionBytes = 27 * 1024 * 1024;
 const cursorBytes = 256 * 1024;
 
-export interface ReclaimerOptions {
+export interface SpaceReclaimerOptions {
   readonly commit: GroupCommit;
   readonly ballast: Ballast;
   readonly background: BackgroundThrottle;
@@ -26,24 +26,24 @@ export interface ReclaimerOptions {
   isScanning(): boolean;
 }
 
-export class Reclaimer {
+export class SpaceReclaimer {
   readonly space: DiskSpace;
   readonly compactor: Compactor;
   readonly #storage: Storage;
-  readonly #options: ReclaimerOptions;
+  readonly #options: SpaceReclaimerOptions;
   #liveBytes = 0;
   #acceptedBeforeScan = 0;
   #isEstimateDue = false;
 
-  constructor(storage: Storage, system: System, options: ReclaimerOptions) {
+  constructor(storage: Storage, system: System, options: SpaceReclaimerOptions) {
     const { commit, ballast } = options;
     this.#storage = storage;
     this.#options = options;
     this.space = new DiskSpace(system, {
       freeBytes: () => storage.files.freeBytes(),
       sizeBytes: () => storage.sizeBytes(),
-      temporaryBytes: async () => (options.isWritable() ? storage.remainsBytes() : 0),
-      borrowedBytes: () => ballast.lentBytes,
+      temporaryBytes: async () => (options.isWritable() ? storage.orphanedBytes() : 0),
+      borrowedBytes: () => ballast.freedBytes,
       writes: commit,
       checkpoint: () => storage.checkpoint(),
       onMeasured: () => this.#onMeasured(),
@@ -90,16 +90,16 @@ export class Reclaimer {
     const { isFull, freeBytes } = this.space;
     if (this.#isEstimateDue) await this.#estimateGarbage();
     this.compactor.poll();
-    if (ballast.lentBytes === 0) {
+    if (ballast.freedBytes === 0) {
       // During a pass, a reader may keep the input of one compaction until the next has finished.
-      const neededBytes = compactionBytesMax * (this.compactor.isRunning ? 2 : 1);
-      if (isFull && freeBytes < neededBytes) await ballast.lend();
+      const neededBytes = maxCompactionBytes * (this.compactor.isRunning ? 2 : 1);
+      if (isFull && freeBytes < neededBytes) await ballast.shrink();
     } else if (!isFull && !this.compactor.isRunning) await ballast.restore();
   }
 
   async #estimateGarbage(): Promise<void> {
     this.#isEstimateDue = false;
-    const sizeBytes = (await this.#storage.sizeBytes()) - (await this.#storage.remainsBytes());
+    const sizeBytes = (await this.#storage.sizeBytes()) - (await this.#storage.orphanedBytes());
     // Recent writes may be in both the commit log and the engine.
     const newBytes = 2 * (this.#options.commit.acceptedBytes - this.#acceptedBeforeScan);
     this.compactor.count(Math.max(0, sizeBytes - this.#liveBytes - newBytes), 0);

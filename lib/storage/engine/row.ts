@@ -16,11 +16,11 @@ export type Crc32 = (bytes: Uint8Array, seed?: number) => number;
 
 const rowFormat = 1;
 /** A row's body extends from this offset to `rowBodyEnd`. */
-export const bodyStart = 1;
+export const rowBodyStart = 1;
 const crcBytes = 4;
-const rowBytesMin = bodyStart + crcBytes;
+const minRowBytes = rowBodyStart + crcBytes;
 
-export function bodyEnd(row: Buffer): number {
+export function rowBodyEnd(row: Buffer): number {
   return row.length - crcBytes;
 }
 
@@ -28,36 +28,36 @@ export function bodyEnd(row: Buffer): number {
  * Builds a checksummed row. `writeBody` must write exactly `bodyBytes` to `target` at `offset`. The
  * row uses pooled memory, so copy it if it must outlive the write.
  */
-export function sealRow(
+export function buildChecksummedRow(
   key: Buffer,
   bodyBytes: number,
-  fill: (target: Buffer, offset: number) => void,
+  writeBody: (target: Buffer, offset: number) => void,
   crc32: Crc32,
 ): Buffer {
-  const row = newRow(bodyBytes);
-  fill(row, bodyStart);
-  seal(key, row, crc32);
+  const row = allocateRow(bodyBytes);
+  writeBody(row, rowBodyStart);
+  writeRowChecksum(key, row, crc32);
   return row;
 }
 
 /** Allocates a row. Write the body at `rowBodyStart`, then call `writeRowChecksum`. */
-export function newRow(bodyBytes: number): Buffer {
-  const row = allocPooled(bodyBytes + rowBytesMin);
+export function allocateRow(bodyBytes: number): Buffer {
+  const row = allocPooled(bodyBytes + minRowBytes);
   row[0] = rowFormat;
   return row;
 }
 
-export function seal(key: Buffer, row: Buffer, crc32: Crc32): void {
-  writeU32(row, crcOf(key, row, crc32), bodyEnd(row));
+export function writeRowChecksum(key: Buffer, row: Buffer, crc32: Crc32): void {
+  writeU32(row, crcOf(key, row, crc32), rowBodyEnd(row));
 }
 
 /**
  * True if the row's checksum is valid for this key. Throws `format` for an intact row in a newer
  * format.
  */
-export function isSound(key: Buffer, row: Buffer, crc32: Crc32): boolean {
-  if (row.length < rowBytesMin) return false;
-  if (crcOf(key, row, crc32) !== readU32(row, bodyEnd(row))) return false;
+export function isRowIntact(key: Buffer, row: Buffer, crc32: Crc32): boolean {
+  if (row.length < minRowBytes) return false;
+  if (crcOf(key, row, crc32) !== readU32(row, rowBodyEnd(row))) return false;
   if (row[0] !== rowFormat) throw new StoreError('format', `row format ${row[0]}`);
   return true;
 }
@@ -66,7 +66,7 @@ export function isSound(key: Buffer, row: Buffer, crc32: Crc32): boolean {
 const shortRowBytes = 512;
 
 function crcOf(key: Buffer, row: Buffer, crc32: Crc32): number {
-  const end = bodyEnd(row);
+  const end = rowBodyEnd(row);
   const seed = computeCrc32(key, 0, key.length, 0);
   return end <= shortRowBytes ? computeCrc32(row, 0, end, seed) : crc32(row.subarray(0, end), seed);
 }
@@ -79,7 +79,7 @@ function crcOf(key: Buffer, row: Buffer, crc32: Crc32): number {
  * updates that made the same change to rows of equal length (two counters going from 1 to 2) would
  * cancel out. Multiplications and shifts prevent that.
  */
-export class RowSum {
+export class RowSetChecksum {
   count: number;
   /** Both halves are signed 32-bit integers, which V8 stores without a heap allocation. */
   low: number;
@@ -115,16 +115,16 @@ export class RowSum {
   #mix(key: Buffer, row: Buffer): void {
     const end = row.length - crcBytes;
     const crc = end < 0 ? 0 : readU32(row, end);
-    const place = key.length < placeEnd ? key.length : readU32(key, placeEnd - 4);
-    const a = avalanche(crc ^ Math.imul(place, 0x9e3779b1));
-    const b = avalanche(Math.imul(crc, 0x85ebca6b) ^ place ^ Math.imul(row.length, 0xc2b2ae35));
+    const keyHash = key.length < keyHashEnd ? key.length : readU32(key, keyHashEnd - 4);
+    const a = avalanche(crc ^ Math.imul(keyHash, 0x9e3779b1));
+    const b = avalanche(Math.imul(crc, 0x85ebca6b) ^ keyHash ^ Math.imul(row.length, 0xc2b2ae35));
     this.low ^= a;
     this.high ^= b;
   }
 }
 
 /** The offset after family, slot and hash32 of a data key. */
-const placeEnd = 7;
+const keyHashEnd = 7;
 
 /** The finalizer of MurmurHash3: every bit of the input reaches every bit of the result. */
 function avalanche(value: number): number {

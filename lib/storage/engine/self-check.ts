@@ -6,15 +6,15 @@
 import { StoreError } from '../../base/errors.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { BackgroundScan, type ScanOptions, type ScanResult } from './background-scan.ts';
-import { isZero } from './batch-row.ts';
+import { areTotalsZero } from './batch-row.ts';
 import type { GroupCommit } from './group-commit.ts';
 import { batchKey, familyRange } from './keys.ts';
-import type { OpenCheck } from './open-check.ts';
-import type { Range, Storage } from './storage.ts';
+import type { BatchCheckResult } from './open-check.ts';
+import type { KeyRange, Storage } from './storage.ts';
 
-export interface Verdict {
+export interface IntegrityResult {
   /** True if nothing is lost, reverted or corrupt. */
-  readonly sound: boolean;
+  readonly intact: boolean;
 }
 
 const purgeRows = 1000;
@@ -24,15 +24,15 @@ const purgeRows = 1000;
  */
 const numbersAhead = 1000;
 
-export class SelfCheck {
+export class IntegrityCheck {
   readonly #storage: Storage;
   readonly #system: System;
   readonly #commit: GroupCommit;
   readonly #options: ScanOptions;
   #scan: BackgroundScan | undefined;
-  #end: Promise<void> = Promise.resolve();
+  #finished: Promise<void> = Promise.resolve();
   /** Whether another scan must follow the current one. */
-  #again = false;
+  #rescanRequested = false;
   degraded = false;
   lostRecords = 0;
 
@@ -48,37 +48,37 @@ export class SelfCheck {
   }
 
   /** Records the missing batches and other problems found on open. */
-  adopt(check: OpenCheck): void {
+  recordOpenCheck(check: BatchCheckResult): void {
     this.lostRecords += check.missing;
-    for (const problem of check.problems) this.complain(problem);
+    for (const problem of check.problems) this.reportProblem(problem);
   }
 
-  complain(problem: string): void {
+  reportProblem(problem: string): void {
     this.degraded = true;
     this.#system.log.warning('storage integrity check failed', { problem });
   }
 
   /** Starts the background scan. Storage must already accept writes. */
-  begin(check: OpenCheck, onVerdict: (verdict: Verdict) => void): void {
+  start(check: BatchCheckResult, onResult: (verdict: IntegrityResult) => void): void {
     const scan = new BackgroundScan(this.#system, this.#options);
     this.#scan = scan;
-    this.#end = this.#run(scan, check, onVerdict);
+    this.#finished = this.#run(scan, check, onResult);
   }
 
   /** Rescans storage to rebuild counters that can no longer be maintained incrementally. */
   recount(): void {
-    this.#again = this.running;
-    if (this.#again) return;
+    this.#rescanRequested = this.running;
+    if (this.#rescanRequested) return;
     const row = this.#commit.committed;
-    const check = { row, lastNumber: row.number, missing: 0, remains: false, problems: [] };
-    this.begin(check, () => {});
+    const check = { row, lastNumber: row.number, missing: 0, hasStaleRows: false, problems: [] };
+    this.start(check, () => {});
   }
 
   async stop(): Promise<void> {
-    this.#again = false;
+    this.#rescanRequested = false;
     this.#scan?.stop();
     this.#scan = undefined;
-    await this.#end;
+    await this.#finished;
   }
 
   /**
@@ -87,53 +87,53 @@ export class SelfCheck {
    */
   async #run(
     scan: BackgroundScan,
-    check: OpenCheck,
-    onVerdict: (verdict: Verdict) => void,
+    check: BatchCheckResult,
+    onResult: (verdict: IntegrityResult) => void,
   ): Promise<void> {
-    const begun = await succeeds(this.#commit.write([], []));
-    const result = begun ? await scan.run(this.#storage) : undefined;
+    const started = await succeeds(this.#commit.write([], []));
+    const result = started ? await scan.run(this.#storage) : undefined;
     if (this.#scan !== scan) return;
     this.#scan = undefined;
-    if (result !== undefined) this.#judge(result);
-    onVerdict({ sound: result !== undefined && !this.degraded });
-    if (result !== undefined) await this.#putRight(result, check);
-    if (this.#again) this.recount();
+    if (result !== undefined) this.#reportScanResult(result);
+    onResult({ intact: result !== undefined && !this.degraded });
+    if (result !== undefined) await this.#applyCorrections(result, check);
+    if (this.#rescanRequested) this.recount();
   }
 
-  #judge({ sums, unreadable, corrupt }: ScanResult): void {
-    const lost = isZero(sums) ? 0 : Math.max(1, -sums.count);
+  #reportScanResult({ sums, unreadable, corrupt }: ScanResult): void {
+    const lost = areTotalsZero(sums) ? 0 : Math.max(1, -sums.count);
     this.lostRecords += lost + unreadable;
-    if (lost > 0) this.complain(`at least ${lost} records are missing or stale`);
-    if (corrupt > 0) this.complain(`${corrupt} records are corrupt`);
-    if (unreadable > 0) this.complain(`${unreadable} key ranges are unreadable`);
+    if (lost > 0) this.reportProblem(`at least ${lost} records are missing or stale`);
+    if (corrupt > 0) this.reportProblem(`${corrupt} records are corrupt`);
+    if (unreadable > 0) this.reportProblem(`${unreadable} key ranges are unreadable`);
   }
 
   /**
    * Corrects the stored totals and deletes stale batch rows. If this fails, the next open reports
    * the same damage again.
    */
-  async #putRight(result: ScanResult, check: OpenCheck): Promise<void> {
-    const { sums, tallies, number: sinceNumber } = result;
-    const holes = check.missing > 0 || check.remains;
-    if (isZero(sums) && tallies.size === 0 && !holes) return;
-    const first = holes ? check.row.number + 1 : 1;
-    if (!(await succeeds(this.#commit.correct({ sums, tallies, sinceNumber, first })))) return;
+  async #applyCorrections(result: ScanResult, check: BatchCheckResult): Promise<void> {
+    const { sums, counters, number: sinceNumber } = result;
+    const hasGaps = check.missing > 0 || check.hasStaleRows;
+    if (areTotalsZero(sums) && counters.size === 0 && !hasGaps) return;
+    const first = hasGaps ? check.row.number + 1 : 1;
+    if (!(await succeeds(this.#commit.correct({ sums, counters, sinceNumber, first })))) return;
     this.#system.log.notice('corrected the stored record totals', { records: sums.count });
-    if (!holes) return;
+    if (!hasGaps) return;
     const { from, to } = familyRange('batch');
     await this.#purge({ from, to: batchKey(first), keysOnly: true });
     const ahead = batchKey(this.#commit.committed.number + numbersAhead);
     await this.#purge({ from: ahead, to, keysOnly: true });
   }
 
-  async #purge(range: Range): Promise<void> {
+  async #purge(range: KeyRange): Promise<void> {
     try {
       const cursor = this.#storage.cursor(range);
       try {
         for (;;) {
-          const step = await cursor.next(purgeRows);
-          if (step.length === 0) return;
-          const changes = step.map(({ key }) => ({ key, row: undefined, previous: undefined }));
+          const page = await cursor.next(purgeRows);
+          if (page.length === 0) return;
+          const changes = page.map(({ key }) => ({ key, row: undefined, previous: undefined }));
           if (!(await succeeds(this.#commit.write(changes, [])))) return;
         }
       } finally {

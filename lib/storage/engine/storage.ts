@@ -10,7 +10,7 @@
 import type { StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/later.ts';
 
-export interface Put {
+export interface StorageEntry {
   readonly key: Buffer;
   readonly value: Buffer;
 }
@@ -25,7 +25,7 @@ export interface RowChange {
   readonly row: Buffer | undefined;
 }
 
-export interface Range {
+export interface KeyRange {
   /** Inclusive. */
   readonly from: Buffer;
   /** Exclusive. */
@@ -40,14 +40,14 @@ export interface Range {
  */
 export interface Cursor {
   /** Returns up to `count` entries. Only an empty array marks the end; a short page does not. */
-  next(count: number): Promise<readonly Put[]>;
+  next(count: number): Promise<readonly StorageEntry[]>;
   close(): Promise<void>;
 }
 
 /** A point-in-time view of storage. Close it promptly, because it pins old data on disk. */
 export interface Snapshot {
   get(key: Buffer): Promise<Buffer | undefined>;
-  cursor(range: Range): Cursor;
+  cursor(range: KeyRange): Cursor;
   close(): Promise<void>;
 }
 
@@ -57,7 +57,7 @@ export interface Storage {
    * can accept more writes; earlier writes remain safe and readable. Opening for reads writes as
    * little as possible, and batches may then fail with `full`.
    */
-  open(onFailure?: OnFailure, purpose?: Purpose): Promise<OpenNotes>;
+  open(onFailure?: StorageFailureHandler, mode?: OpenMode): Promise<OpenResult>;
   /** Waits for any in-flight batch, then closes storage. Safe to call twice. */
   close(): Promise<void>;
   /**
@@ -81,10 +81,10 @@ export interface Storage {
    * Syncs every batch that had returned before the call. Further batches may be written meanwhile.
    */
   sync(): Promise<void>;
-  cursor(range: Range): Cursor;
+  cursor(range: KeyRange): Cursor;
   snapshot(): Snapshot;
   /** Frees the space of deleted and replaced rows in a range; changes nothing else. */
-  compact(range: Range): Promise<void>;
+  compact(range: KeyRange): Promise<void>;
   /** Merges all earlier batches into the tables and removes the logs that held them. */
   checkpoint(): Promise<void>;
   /** Roughly how much temporary disk space a checkpoint or a reopening would need now. */
@@ -94,45 +94,45 @@ export interface Storage {
   /**
    * Returns the size of the files left by unfinished compactions. Opening for reads deletes them.
    */
-  remainsBytes(): Promise<number>;
-  readonly files: SmallFiles;
+  orphanedBytes(): Promise<number>;
+  readonly files: DataFiles;
 }
 
 /**
  * A storage engine with its own manifest and log, which it replays and resets on open
  * (renewed-engine.ts).
  */
-export interface Engine extends Storage {
+export interface StorageEngine extends Storage {
   /** Returns the size of the manifest that the next open must replay. */
-  historyBytes(): Promise<number>;
+  manifestBytes(): Promise<number>;
   /**
    * Writes the contents of the engine's log to tables, so that the next open need not replay them.
    */
   flush(): Promise<void>;
 }
 
-export type Purpose = 'reads' | 'writes';
+export type OpenMode = 'reads' | 'writes';
 
-export type OnFailure = (error: StoreError) => void;
+export type StorageFailureHandler = (error: StoreError) => void;
 
 /** Recovery results reported when storage is opened. */
-export interface OpenNotes {
+export interface OpenResult {
   readonly created: boolean;
   /** Messages about data that was dropped during recovery. Normally empty. */
   readonly dropped: readonly string[];
   /** Number of batches known to have been written but lost from the end of the log. */
-  readonly tornOff?: number;
+  readonly tornBatches?: number;
 }
 
 /**
  * Access to files in the data directory, such as the shutdown marker, watermark, commit log and
  * dumps.
  */
-export interface SmallFiles {
+export interface DataFiles {
   names(): Promise<readonly string[]>;
   read(name: string): Promise<Buffer | undefined>;
   /** Reads a file that may be too big for memory. Every piece but the last has `bytes` bytes. */
-  pieces(name: string, bytes: number): AsyncIterable<Buffer>;
+  readChunks(name: string, bytes: number): AsyncIterable<Buffer>;
   /** Replaces the file atomically. With `sync`, the new contents are durable on return. */
   write(name: string, bytes: Buffer, sync: boolean): Promise<void>;
   /** Renames a file, replacing any file named `to`. The rename is durable on return. */

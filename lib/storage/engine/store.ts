@@ -19,21 +19,21 @@ import type { BackgroundThrottle } from '../../base/runtime/admission-controller
 import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import type { Census } from './background-scan.ts';
+import type { RecountVisitor } from './background-scan.ts';
 import { Ballast } from './ballast.ts';
-import type { Change, Sums, TallyChange } from './batch-row.ts';
+import type { CounterChange, RowTotals, StoreChange } from './batch-row.ts';
 import { CheckedReads } from './checked-reads.ts';
-import { unreadName, Watermark, writeMarker } from './clean-stop.ts';
+import { BatchWatermark, unverifiedMarkerFileName, writeShutdownMarker } from './clean-stop.ts';
 import type { DiskSpace } from './disk-space.ts';
-import { Fence } from './fence.ts';
-import { type FirstOpen, type OpenReport, openFirst } from './first-open.ts';
+import { WriteFence } from './fence.ts';
+import { type OpenReport, openStorageAtStartup, type StartupOpenResult } from './first-open.ts';
 import { type Appendfsync, GroupCommit } from './group-commit.ts';
-import { checkBatchRows, type OpenCheck } from './open-check.ts';
-import { openFailure } from './open-failure.ts';
-import { Reclaimer } from './reclaimer.ts';
-import { SelfCheck, type Verdict } from './self-check.ts';
-import type { Cursor, OpenNotes, Purpose, Range, Snapshot, Storage } from './storage.ts';
-import type { Waiter } from './write-batch.ts';
+import { type BatchCheckResult, checkBatchRows } from './open-check.ts';
+import { explainOpenFailure } from './open-failure.ts';
+import { SpaceReclaimer } from './reclaimer.ts';
+import { IntegrityCheck, type IntegrityResult } from './self-check.ts';
+import type { Cursor, KeyRange, OpenMode, OpenResult, Snapshot, Storage } from './storage.ts';
+import type { CommitWaiter } from './write-batch.ts';
 
 export interface StoreOptions {
   readonly appendfsync: Appendfsync;
@@ -42,7 +42,7 @@ export interface StoreOptions {
   /** Opens storage even if its last batches went missing after a clean shutdown. */
   readonly salvages?: boolean;
   /** Returns the highest timestamp issued so far. */
-  lastStamp(): Timestamp;
+  lastTimestamp(): Timestamp;
   /** Paces the background scan. */
   readonly background: BackgroundThrottle;
   readonly longWaits?: WaitTracker;
@@ -50,7 +50,7 @@ export interface StoreOptions {
    * Starts a recount for a scan of this snapshot. The recount determines which counters each row
    * contributes to.
    */
-  census(snapshot: Snapshot): Promise<Census>;
+  startRecount(snapshot: Snapshot): Promise<RecountVisitor>;
   /** Called before a batch is written. */
   beforeBatch?(): void;
   /** Called in the tick in which a batch fails, before its writers are notified. */
@@ -62,26 +62,26 @@ export type StoreState = 'ok' | 'checking' | 'degraded' | 'fenced';
 
 /** Covers up to 16 MB of LevelDB logs, plus the MANIFEST and auxiliary files. */
 const defaultBallastBytes = 24 * 1024 * 1024;
-const sizeAgeMaxMs = 5000;
+const maxSizeAgeMs = 5000;
 
 export class Store {
   /** Resolves when the integrity scan that follows `open` finishes or is aborted. */
-  readonly verified = new Deferred<Verdict>();
+  readonly verified = new Deferred<IntegrityResult>();
   readonly bootNonce: number;
   readonly space: DiskSpace;
   readonly #storage: Storage;
   readonly #system: System;
   readonly #options: StoreOptions;
   readonly #commit: GroupCommit;
-  readonly #check: SelfCheck;
-  readonly #fence: Fence;
+  readonly #check: IntegrityCheck;
+  readonly #fence: WriteFence;
   readonly #ballast: Ballast;
-  readonly #reclaimer: Reclaimer;
-  readonly #watermark: Watermark;
+  readonly #reclaimer: SpaceReclaimer;
+  readonly #watermark: BatchWatermark;
   readonly #reads: CheckedReads;
   #phase: 'closed' | 'open' | 'fenced' = 'closed';
   /** Result of the check made when storage was reopened after a failed batch. */
-  #reopened: OpenCheck | undefined;
+  #reopened: BatchCheckResult | undefined;
   #closing: Promise<void> | undefined;
   #openedBatch = 0;
   #sizeBytes = 0;
@@ -95,37 +95,37 @@ export class Store {
     this.#reads = new CheckedReads(storage, system, {
       isFenced: () => this.#phase === 'fenced',
       isReopened: () => this.#reopened !== undefined,
-      foundCorrupt: () => this.recount(),
+      onCorruptRow: () => this.recount(),
     });
-    this.#watermark = new Watermark(storage.files, system, this.bootNonce);
+    this.#watermark = new BatchWatermark(storage.files, system, this.bootNonce);
     this.#commit = new GroupCommit(storage, system, {
       appendfsync: options.appendfsync,
-      lastStamp: () => options.lastStamp(),
+      lastTimestamp: () => options.lastTimestamp(),
       beforeBatch: () => options.beforeBatch?.(),
       throttle: () => this.space.throttle(),
       onCommitted: (number, { removedBytes, addedBytes }) => {
-        this.#watermark.note(number);
+        this.#watermark.advance(number);
         this.#reclaimer.compactor.count(removedBytes, addedBytes);
       },
       onFailed: (error) => this.#beginFence(error),
       longWaits: options.longWaits,
     });
-    this.#check = new SelfCheck(storage, system, this.#commit, {
+    this.#check = new IntegrityCheck(storage, system, this.#commit, {
       // Compaction waits for the scan, so the scan is not slowed down on a full disk.
       background: {
         slice: () => (this.space.isNearlyFull ? Promise.resolve() : options.background.slice()),
       },
       slotsPerCursor: () => this.#reclaimer.slotsPerCursor,
-      census: (snapshot) => options.census(snapshot),
-      sound: (key, row) => {
+      createVisitor: (snapshot) => options.startRecount(snapshot),
+      verifyRow: (key, row) => {
         this.#reclaimer.scanned(key, row);
-        if (this.#reads.isSound(key, row)) return true;
-        this.#reads.foundCorrupt(key);
+        if (this.#reads.isIntact(key, row)) return true;
+        this.#reads.reportCorrupt(key);
         return false;
       },
     });
     this.#ballast = new Ballast(storage, options.ballastBytes ?? defaultBallastBytes);
-    this.#reclaimer = new Reclaimer(storage, system, {
+    this.#reclaimer = new SpaceReclaimer(storage, system, {
       commit: this.#commit,
       ballast: this.#ballast,
       background: options.background,
@@ -134,10 +134,10 @@ export class Store {
       isScanning: () => this.#check.running,
     });
     this.space = this.#reclaimer.space;
-    this.#fence = new Fence(storage.files, system, {
+    this.#fence = new WriteFence(storage.files, system, {
       ballast: this.#ballast,
-      reopen: (purpose) => this.#reopen(purpose),
-      remainsBytes: () => storage.remainsBytes(),
+      reopen: (mode) => this.#reopen(mode),
+      orphanedBytes: () => storage.orphanedBytes(),
       onReady: () => this.#endFence(),
     });
   }
@@ -185,12 +185,12 @@ export class Store {
     return this.#commit.committed.count;
   }
 
-  tally(index: number): number {
-    return this.#commit.committed.tallies.get(index) ?? 0;
+  counter(index: number): number {
+    return this.#commit.committed.counters.get(index) ?? 0;
   }
 
   /** Count and XOR hash of all data and hint rows. */
-  get sums(): Sums {
+  get sums(): RowTotals {
     const { count, low, high } = this.#commit.committed;
     return { count, low, high };
   }
@@ -198,7 +198,7 @@ export class Store {
   /** Returns the cached size on disk, which may be a few seconds old. */
   sizeBytes(): number {
     const nowMs = this.#system.clock.monotonicMs();
-    if (this.#phase === 'open' && nowMs - this.#sizeReadAtMs > sizeAgeMaxMs) {
+    if (this.#phase === 'open' && nowMs - this.#sizeReadAtMs > maxSizeAgeMs) {
       this.#sizeReadAtMs = nowMs;
       this.#storage.sizeBytes().then(
         (bytes) => {
@@ -216,27 +216,27 @@ export class Store {
    */
   async open(): Promise<OpenReport> {
     try {
-      const opened = await openFirst(this.#storage, this.#system, {
+      const opened = await openStorageAtStartup(this.#storage, this.#system, {
         salvages: this.#options.salvages === true,
-        open: (purpose) => this.#openStorage(purpose),
-        makeRoom: () => this.#ballast.remove(),
+        open: (mode) => this.#openStorage(mode),
+        releaseBallast: () => this.#ballast.remove(),
       });
-      await this.#begin(opened);
+      await this.#initialize(opened);
       return opened.report;
     } catch (error) {
-      throw openFailure(error);
+      throw explainOpenFailure(error);
     }
   }
 
-  async #begin({ check, damaged, full }: FirstOpen): Promise<void> {
+  async #initialize({ check, damaged, full }: StartupOpenResult): Promise<void> {
     try {
-      for (const problem of damaged) this.#check.complain(problem);
-      this.#check.adopt(check);
+      for (const problem of damaged) this.#check.reportProblem(problem);
+      this.#check.recordOpenCheck(check);
       this.#openedBatch = check.lastNumber;
-      if (full === undefined) await this.#fence.makeFirstBallast();
+      if (full === undefined) await this.#fence.createInitialBallast();
       await this.space.start();
-      if (full === undefined) this.#beginWork(check);
-      else this.#beginFull(check, full);
+      if (full === undefined) this.#startWritable(check);
+      else this.#startReadOnly(check, full);
     } catch (error) {
       await this.#storage.close();
       throw error;
@@ -264,21 +264,25 @@ export class Store {
    * Queues an atomic write. The caller must not modify the keys or new rows until it completes. The
    * `previous` rows may be borrowed buffers.
    */
-  write(changes: readonly Change[], tallies: readonly TallyChange[] = []): Deferred<void> {
-    return this.#commit.write(this.#reads.corrupt.complete(changes), tallies);
+  write(changes: readonly StoreChange[], counters: readonly CounterChange[] = []): Deferred<void> {
+    return this.#commit.write(this.#reads.corrupt.withPreviousRows(changes), counters);
   }
 
   /** Like `write`, but notifies `waiter` instead of allocating a `Deferred`. */
-  writeFor(waiter: Waiter, changes: readonly Change[], tallies: readonly TallyChange[]): void {
-    this.#commit.writeFor(waiter, this.#reads.corrupt.complete(changes), tallies);
+  writeFor(
+    waiter: CommitWaiter,
+    changes: readonly StoreChange[],
+    counters: readonly CounterChange[],
+  ): void {
+    this.#commit.writeFor(waiter, this.#reads.corrupt.withPreviousRows(changes), counters);
   }
 
   /**
    * Puts all writes made by the callback into one batch, so that a crash preserves all of them or
    * none.
    */
-  asOne<T>(write: () => T): T {
-    return this.#commit.asOne(write);
+  atomically<T>(write: () => T): T {
+    return this.#commit.atomically(write);
   }
 
   /** Resolves when all earlier writes are synced to disk. */
@@ -290,7 +294,7 @@ export class Store {
    * Resolves when all earlier writes are visible to reads. Returns undefined if they already are.
    */
   readable(): Deferred<void> | undefined {
-    return this.#commit.over();
+    return this.#commit.drain();
   }
 
   /** Resolves when all earlier writes have been synced or have failed. */
@@ -303,7 +307,7 @@ export class Store {
   }
 
   /** Returns a cursor over unverified rows. Check each row with `verify` before using it. */
-  cursor(range: Range): Cursor {
+  cursor(range: KeyRange): Cursor {
     return this.#reads.cursor(range);
   }
 
@@ -312,15 +316,15 @@ export class Store {
   }
 
   /** Logs an integrity problem found by another component and marks the store as degraded. */
-  complain(problem: string): void {
-    this.#check.complain(problem);
+  reportProblem(problem: string): void {
+    this.#check.reportProblem(problem);
   }
 
   /**
    * Returns true if the row's checksum is valid for this key. Otherwise records the row as corrupt.
    */
-  sound(key: Buffer, row: Buffer): boolean {
-    return this.#reads.sound(key, row);
+  verify(key: Buffer, row: Buffer): boolean {
+    return this.#reads.verify(key, row);
   }
 
   /**
@@ -328,7 +332,7 @@ export class Store {
    * they are unreadable.
    */
   corruptRow(key: Buffer): Buffer {
-    return this.#reads.corrupt.rowOf(key);
+    return this.#reads.corrupt.savedRow(key);
   }
 
   /** Rescans storage to rebuild counters that can no longer be maintained incrementally. */
@@ -340,14 +344,14 @@ export class Store {
    * Waits for pending writes and closes storage. If `stop` is given and no batch has failed, writes
    * the clean shutdown marker. Later calls fail with `closed`.
    */
-  close(stop?: { readonly epoch: number; readonly lastStamp: Timestamp }): Promise<void> {
+  close(stop?: { readonly epoch: number; readonly lastTimestamp: Timestamp }): Promise<void> {
     this.#closing ??= this.#close(stop);
     return this.#closing;
   }
 
-  async #close(stop: { epoch: number; lastStamp: Timestamp } | undefined): Promise<void> {
+  async #close(stop: { epoch: number; lastTimestamp: Timestamp } | undefined): Promise<void> {
     const last = this.#commit.sync();
-    this.#commit.refuse(new StoreError('closed'));
+    this.#commit.rejectWrites(new StoreError('closed'));
     const written = await last.then(
       () => true,
       () => false,
@@ -356,17 +360,17 @@ export class Store {
     await this.#watermark.stop();
     await this.#check.stop();
     await this.#reclaimer.stop();
-    if (stop !== undefined && written && this.#phase === 'open') await this.#leaveMarker(stop);
+    if (stop !== undefined && written && this.#phase === 'open') await this.#writeMarker(stop);
     this.#phase = 'closed';
-    this.#reads.goOn();
-    this.verified.resolve({ sound: false });
+    this.#reads.resume();
+    this.verified.resolve({ intact: false });
     await this.#storage.close();
   }
 
-  async #leaveMarker(stop: { epoch: number; lastStamp: Timestamp }): Promise<void> {
+  async #writeMarker(stop: { epoch: number; lastTimestamp: Timestamp }): Promise<void> {
     const marker = { ...stop, lastBatch: this.lastBatch, bootNonce: this.bootNonce };
     try {
-      await writeMarker(this.#storage.files, marker, this.#system.hashes.crc32);
+      await writeShutdownMarker(this.#storage.files, marker, this.#system.hashes.crc32);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       this.#system.log.warning('could not write the clean shutdown marker', {
@@ -375,67 +379,67 @@ export class Store {
     }
   }
 
-  #openStorage(purpose: Purpose): Promise<OpenNotes> {
-    return this.#storage.open((error) => this.#commit.fail(error), purpose);
+  #openStorage(mode: OpenMode): Promise<OpenResult> {
+    return this.#storage.open((error) => this.#commit.fail(error), mode);
   }
 
-  #beginFull(check: OpenCheck, error: StoreError): void {
+  #startReadOnly(check: BatchCheckResult, error: StoreError): void {
     this.#phase = 'fenced';
     this.#commit.resume(check.row);
-    this.#commit.refuse(new StoreError('full'));
-    this.verified.resolve({ sound: false });
-    this.#fence.begin(error);
+    this.#commit.rejectWrites(new StoreError('full'));
+    this.verified.resolve({ intact: false });
+    this.#fence.startRecovery(error);
   }
 
-  #beginWork(check: OpenCheck): void {
+  #startWritable(check: BatchCheckResult): void {
     this.#phase = 'open';
     this.sizeBytes();
     this.#commit.resume(check.row);
     this.#reclaimer.scanStarted();
-    this.#check.begin(check, (verdict) => this.#haveRead(verdict));
+    this.#check.start(check, (result) => this.#onScanFinished(result));
   }
 
   /**
    * After a clean scan, removes the `unread` marker so that a later crash is not attributed to
    * corrupt LevelDB files.
    */
-  #haveRead(verdict: Verdict): void {
-    if (verdict.sound) this.#reclaimer.scanFinished();
-    const settle = (): void => this.verified.resolve(verdict);
-    if (verdict.sound) this.#storage.files.remove(unreadName).then(settle, settle);
+  #onScanFinished(result: IntegrityResult): void {
+    if (result.intact) this.#reclaimer.scanFinished();
+    const settle = (): void => this.verified.resolve(result);
+    if (result.intact) this.#storage.files.remove(unverifiedMarkerFileName).then(settle, settle);
     else settle();
   }
 
   #beginFence(error: StoreError): void {
     this.#phase = 'fenced';
     this.#reopened = undefined;
-    this.verified.resolve({ sound: false });
+    this.verified.resolve({ intact: false });
     this.#system.log.warning('a storage write failed; rejecting writes until storage is reopened', {
       message: error.message,
     });
     this.#options.onFence();
-    this.#fence.begin(error);
+    this.#fence.startRecovery(error);
   }
 
-  async #reopen(purpose: Purpose): Promise<void> {
-    this.#reads.wait();
+  async #reopen(mode: OpenMode): Promise<void> {
+    this.#reads.pause();
     await this.#check.stop();
     await this.#storage.close();
-    const { dropped } = await this.#openStorage(purpose);
+    const { dropped } = await this.#openStorage(mode);
     // The engine may have dropped the failed batch. The check below detects any further loss.
     for (const line of dropped)
       this.#system.log.warning('the storage engine dropped data during recovery', { line });
     const { crc32 } = this.#system.hashes;
     const check = await checkBatchRows(this.#storage, this.lastBatch, crc32);
-    this.#check.adopt(check);
+    this.#check.recordOpenCheck(check);
     this.#reopened = check;
-    this.#reads.goOn();
+    this.#reads.resume();
     await this.space.measure();
   }
 
   #endFence(): void {
     if (this.#reopened === undefined) return;
-    this.#beginWork(this.#reopened);
+    this.#startWritable(this.#reopened);
     this.#system.log.notice('storage reopened; accepting writes again');
     this.#options.onReopened?.();
   }

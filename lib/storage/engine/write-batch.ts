@@ -3,27 +3,27 @@
  * computed as they are added, because the rows they replace are borrowed buffers.
  */
 import type { StoreError } from '../../base/errors.ts';
-import { type Change, noSums, type Sums, type TallyChange } from './batch-row.ts';
-import { isCounted } from './keys.ts';
-import { RowSum } from './row.ts';
+import { type CounterChange, emptyTotals, type RowTotals, type StoreChange } from './batch-row.ts';
+import { isDataOrHintKey } from './keys.ts';
+import { RowSetChecksum } from './row.ts';
 import type { RowChange } from './storage.ts';
 
 /** Larger batches do not improve throughput, and they delay later writes. */
-const bytesMax = 1024 * 1024;
-const changesMax = 2000;
+const maxBytes = 1024 * 1024;
+const maxChanges = 2000;
 
 /** Notified when a write commits or fails. `Deferred` satisfies this interface. */
-export interface Waiter {
+export interface CommitWaiter {
   resolve(): void;
-  fail(error: unknown): void;
+  reject(error: unknown): void;
 }
 
 /**
  * An adjustment to the stored totals and counters after a scan, applied without blocking writes.
  */
-export interface Correction {
-  readonly sums: Sums;
-  readonly tallies: ReadonlyMap<number, number>;
+export interface TotalsCorrection {
+  readonly sums: RowTotals;
+  readonly counters: ReadonlyMap<number, number>;
   /** The batch at which the scan started. Counters that were reset after it need no correction. */
   readonly sinceNumber: number;
   /** Number of the oldest batch row that must exist from now on. */
@@ -34,18 +34,18 @@ export class WriteBatch {
   /** Monotonic time at which the batch's first write arrived. */
   readonly sinceMs: number;
   readonly changes: RowChange[] = [];
-  readonly tallies: TallyChange[] = [];
+  readonly counters: CounterChange[] = [];
   /** Corrections from a scan that are applied with this batch. */
-  readonly corrections: Correction[] = [];
-  readonly waiters: Waiter[] = [];
-  readonly sums = new RowSum(noSums);
+  readonly corrections: TotalsCorrection[] = [];
+  readonly waiters: CommitWaiter[] = [];
+  readonly sums = new RowSetChecksum(emptyTotals);
   /** Bytes of records and hints that this batch deletes or replaces, and bytes that it writes. */
   removedBytes = 0;
   addedBytes = 0;
   /**
    * While set, the size limits are ignored so that an atomic group of writes stays in one batch.
    */
-  takesAll = false;
+  ignoresLimits = false;
   /** The size of all keys and rows. */
   bytes = 0;
 
@@ -54,26 +54,30 @@ export class WriteBatch {
   }
 
   /** Adds a write, or returns false if it does not fit in this batch. */
-  add(waiter: Waiter, changes: readonly Change[], tallies: readonly TallyChange[]): boolean {
+  add(
+    waiter: CommitWaiter,
+    changes: readonly StoreChange[],
+    counters: readonly CounterChange[],
+  ): boolean {
     let bytes = this.bytes;
     for (const { key, row } of changes) bytes += key.length + (row === undefined ? 0 : row.length);
-    const isFull = bytes > bytesMax || this.changes.length + changes.length > changesMax;
-    if (isFull && this.waiters.length > 0 && !this.takesAll) return false;
+    const isFull = bytes > maxBytes || this.changes.length + changes.length > maxChanges;
+    if (isFull && this.waiters.length > 0 && !this.ignoresLimits) return false;
     this.bytes = bytes;
     this.waiters.push(waiter);
     for (const change of changes) this.#include(change);
-    for (const change of tallies) this.tallies.push(change);
+    for (const change of counters) this.counters.push(change);
     return true;
   }
 
   fail(error: StoreError): void {
-    for (const waiter of this.waiters) waiter.fail(error);
+    for (const waiter of this.waiters) waiter.reject(error);
   }
 
-  #include({ key, row, previous }: Change): void {
+  #include({ key, row, previous }: StoreChange): void {
     // Omit `previous` so that the batch does not keep the old row in memory.
     this.changes.push({ key, row });
-    if (!isCounted(key)) return;
+    if (!isDataOrHintKey(key)) return;
     if (previous !== undefined) this.removedBytes += key.length + previous.length;
     if (row !== undefined) this.addedBytes += key.length + row.length;
     if (previous !== undefined) this.sums.remove(key, previous);

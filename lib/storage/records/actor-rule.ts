@@ -22,7 +22,7 @@ import type { Record } from '../../model/causal/record.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { type Actor, coversDot, type VersionVector } from '../../model/causal/version-vector.ts';
 
-export interface Mine {
+export interface LocalActors {
   /** The epoch in which these actors were created, or 0 if there are none. */
   readonly epoch: number;
   readonly actors: readonly Actor[];
@@ -31,26 +31,26 @@ export interface Mine {
 /**
  * A row stores its actor count in one byte. Beyond this limit, each new actor replaces the oldest.
  */
-const actorsMax = 255;
+const maxActors = 255;
 
-export const noActors: Mine = { epoch: 0, actors: [] };
+export const noActors: LocalActors = { epoch: 0, actors: [] };
 
-export class ActorRule {
+export class ActorAllocator {
   readonly #random: Random;
   /** The epoch in which new actors are created. */
-  #newest: number;
+  #current: number;
   /** The epoch that this run used before it resumed the previous run's epoch. */
-  #earlier: number | undefined;
+  #provisional: number | undefined;
   /** Number of epoch renewals since startup. */
   renewals = 0;
 
   constructor(random: Random) {
     this.#random = random;
-    this.#newest = this.#draw();
+    this.#current = this.#randomEpoch();
   }
 
   get epoch(): number {
-    return this.#newest;
+    return this.#current;
   }
 
   /**
@@ -59,29 +59,30 @@ export class ActorRule {
    * covers this timestamp.
    */
   choose(
-    mine: Mine,
-    held: { readonly vv: VersionVector; readonly record: Record },
+    localActors: LocalActors,
+    stored: { readonly vv: VersionVector; readonly record: Record },
     context: VersionVector,
-    stamp: number,
-  ): { readonly actor: Actor; readonly mine: Mine } {
-    const actors = this.isValid(mine.epoch) ? mine.actors : [];
-    const known = mine.epoch === this.#newest ? mine : { epoch: this.#newest, actors };
+    timestamp: number,
+  ): { readonly actor: Actor; readonly localActors: LocalActors } {
+    const actors = this.isValid(localActors.epoch) ? localActors.actors : [];
+    const known =
+      localActors.epoch === this.#current ? localActors : { epoch: this.#current, actors };
     for (const actor of known.actors) {
-      const dot = { actor, stamp };
-      const used = coversDot(held.vv, dot) || coversDot(context, dot);
-      const seen = context === held.vv || !hasUnseen(held.record, actor, context);
-      if (!used && seen) return { actor, mine: known };
+      const dot = { actor, stamp: timestamp };
+      const used = coversDot(stored.vv, dot) || coversDot(context, dot);
+      const seen = context === stored.vv || !hasUnseenSibling(stored.record, actor, context);
+      if (!used && seen) return { actor, localActors: known };
     }
-    const actor = actorFor(stamp, known.epoch);
-    const kept = known.actors.slice(Math.max(0, known.actors.length + 1 - actorsMax));
-    return { actor, mine: { epoch: known.epoch, actors: [...kept, actor] } };
+    const actor = deriveActorId(timestamp, known.epoch);
+    const retained = known.actors.slice(Math.max(0, known.actors.length + 1 - maxActors));
+    return { actor, localActors: { epoch: known.epoch, actors: [...retained, actor] } };
   }
 
   /** Starts a new epoch, retiring all existing actors. Call when writes may have been lost. */
   renew(): void {
     this.renewals += 1;
-    this.#newest = this.#draw();
-    this.#earlier = undefined;
+    this.#current = this.#randomEpoch();
+    this.#provisional = undefined;
   }
 
   /**
@@ -89,19 +90,19 @@ export class ActorRule {
    * becomes the one passed to the next run: only one epoch survives a shutdown, so keys would
    * otherwise gain an actor on every second restart.
    */
-  trust(epoch: number): void {
+  resumeEpoch(epoch: number): void {
     assert(epoch !== 0, 'an epoch must not be 0');
-    this.#earlier = this.#newest;
-    this.#newest = epoch;
+    this.#provisional = this.#current;
+    this.#current = epoch;
   }
 
   /** True if actors created in this epoch may still be used. */
   isValid(epoch: number): boolean {
-    return epoch === this.#newest || (epoch === this.#earlier && epoch !== 0);
+    return epoch === this.#current || (epoch === this.#provisional && epoch !== 0);
   }
 
-  #draw(): number {
-    return this.#random.u48() || this.#draw();
+  #randomEpoch(): number {
+    return this.#random.u48() || this.#randomEpoch();
   }
 }
 
@@ -109,34 +110,34 @@ export class ActorRule {
  * A node writes all collection elements under a single actor, whose ID is its epoch. One version
  * vector can then summarize a whole collection, and element rows need not store their actors.
  */
-export class ElementActors implements Pick<ActorRule, 'choose'> {
-  readonly #actors: ActorRule;
+export class ElementActorAllocator implements Pick<ActorAllocator, 'choose'> {
+  readonly #actors: ActorAllocator;
 
-  constructor(actors: ActorRule) {
+  constructor(actors: ActorAllocator) {
     this.#actors = actors;
   }
 
   choose(
-    _mine: Mine,
-    held: { readonly vv: VersionVector },
+    _localActors: LocalActors,
+    stored: { readonly vv: VersionVector },
     context: VersionVector,
-    stamp: number,
-  ): { readonly actor: Actor; readonly mine: Mine } {
-    const dot = { actor: this.#actors.epoch, stamp };
+    timestamp: number,
+  ): { readonly actor: Actor; readonly localActors: LocalActors } {
+    const dot = { actor: this.#actors.epoch, stamp: timestamp };
     // Another node with a faster clock has written under the same actor ID.
-    if (coversDot(held.vv, dot) || coversDot(context, dot)) this.#actors.renew();
-    return { actor: this.#actors.epoch, mine: noActors };
+    if (coversDot(stored.vv, dot) || coversDot(context, dot)) this.#actors.renew();
+    return { actor: this.#actors.epoch, localActors: noActors };
   }
 }
 
 /** Derives the ID of a new actor from the epoch and the timestamp of its first write. */
-export function actorFor(stamp: Timestamp, epoch: number): Actor {
-  const low = (stamp ^ epoch) >>> 0;
-  const high = (Math.floor(stamp / 2 ** 32) ^ Math.floor(epoch / 2 ** 32)) & 0xffff;
+export function deriveActorId(timestamp: Timestamp, epoch: number): Actor {
+  const low = (timestamp ^ epoch) >>> 0;
+  const high = (Math.floor(timestamp / 2 ** 32) ^ Math.floor(epoch / 2 ** 32)) & 0xffff;
   // 0 is not a valid actor ID. Fall back to the epoch, which is never 0.
   return high * 2 ** 32 + low || epoch;
 }
 
-function hasUnseen({ siblings }: Record, actor: Actor, context: VersionVector): boolean {
+function hasUnseenSibling({ siblings }: Record, actor: Actor, context: VersionVector): boolean {
   return siblings.some(({ dot }) => dot.actor === actor && !coversDot(context, dot));
 }

@@ -3,11 +3,11 @@
  * for expiry or purging.
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import type { Change } from '../engine/batch-row.ts';
-import { type Agenda, agendaKey } from '../engine/keys.ts';
-import type { Noted, Standing } from './standing.ts';
+import type { StoreChange } from '../engine/batch-row.ts';
+import { type CleanupIndexKind, cleanupIndexKey } from '../engine/keys.ts';
+import type { RecordState, RecordStatus } from './standing.ts';
 
-const agendas: { readonly [Name in Standing]: Agenda | undefined } = {
+const indexByState: { readonly [Name in RecordState]: CleanupIndexKind | undefined } = {
   live: undefined,
   expiring: 'expires',
   expired: 'expired',
@@ -18,9 +18,12 @@ const agendas: { readonly [Name in Standing]: Agenda | undefined } = {
 };
 
 /** Returns the key of the record's cleanup index entry, or undefined if it needs none. */
-export function agendaKeyOf(key: Buffer, { standing, agendaAtMs }: Noted): Buffer | undefined {
-  const agenda = agendas[standing];
-  return agenda && agendaAtMs !== 0 ? agendaKey(agenda, agendaAtMs, key) : undefined;
+export function cleanupKeyForRecord(
+  key: Buffer,
+  { state, dueAtMs }: RecordStatus,
+): Buffer | undefined {
+  const index = indexByState[state];
+  return index && dueAtMs !== 0 ? cleanupIndexKey(index, dueAtMs, key) : undefined;
 }
 
 /**
@@ -28,29 +31,32 @@ export function agendaKeyOf(key: Buffer, { standing, agendaAtMs }: Noted): Buffe
  * earlier cleanup time is kept and the sweeper reschedules it when it comes due. This avoids an
  * index update for every TTL refresh.
  */
-export function notedOver(before: Noted | undefined, next: Noted): Noted {
-  const bothExpire = before?.standing === 'expiring' && next.standing === 'expiring';
-  return bothExpire && before.agendaAtMs <= next.agendaAtMs ? before : next;
+export function statusAfterOverwrite(
+  before: RecordStatus | undefined,
+  next: RecordStatus,
+): RecordStatus {
+  const bothExpire = before?.state === 'expiring' && next.state === 'expiring';
+  return bothExpire && before.dueAtMs <= next.dueAtMs ? before : next;
 }
 
 /** Appends the cleanup index updates for a record whose status changes from `before` to `next`. */
-export function addAgenda(
-  changes: Change[],
+export function addCleanupIndexChanges(
+  changes: StoreChange[],
   key: Buffer,
-  before: Noted | undefined,
-  next: Noted | undefined,
+  before: RecordStatus | undefined,
+  next: RecordStatus | undefined,
 ): void {
-  if (before?.standing === next?.standing && before?.agendaAtMs === next?.agendaAtMs) return;
+  if (before?.state === next?.state && before?.dueAtMs === next?.dueAtMs) return;
   addRow(changes, key, before, undefined);
   addRow(changes, key, next, emptyBytes);
 }
 
 function addRow(
-  changes: Change[],
+  changes: StoreChange[],
   key: Buffer,
-  noted: Noted | undefined,
+  status: RecordStatus | undefined,
   row: Buffer | undefined,
 ): void {
-  const rowKey = noted && agendaKeyOf(key, noted);
+  const rowKey = status && cleanupKeyForRecord(key, status);
   if (rowKey !== undefined) changes.push({ key: rowKey, row, previous: undefined });
 }

@@ -17,16 +17,16 @@ import {
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { withoutFlushed } from '../../model/causal/visible.ts';
-import { bodyEnd } from '../engine/row.ts';
-import { type ActorRule, type Mine, noActors } from './actor-rule.ts';
-import { collectionShownIn } from './head-row.ts';
-import { readMine, readRecord, recordStart, versionVectorIn } from './stored-record.ts';
+import { rowBodyEnd } from '../engine/row.ts';
+import { type ActorAllocator, type LocalActors, noActors } from './actor-rule.ts';
+import { visibleCollectionKind } from './head-row.ts';
+import { readLocalActors, readRecord, recordStart, versionVectorIn } from './stored-record.ts';
 
 /**
  * The state of a key that a write executes against. The values in `record` are valid only during
  * the current tick.
  */
-export interface Current {
+export interface CurrentRecord {
   readonly nowMs: number;
   readonly vv: VersionVector;
   /** The record without siblings hidden by FLUSHDB, or the empty record if the key is absent. */
@@ -38,8 +38,8 @@ export interface Current {
 }
 
 /** Supplies the actor and the timestamp of new dots. */
-export interface Issuers {
-  readonly actors: Pick<ActorRule, 'choose'>;
+export interface DotSource {
+  readonly actors: Pick<ActorAllocator, 'choose'>;
   readonly clock: HybridClock;
 }
 
@@ -47,16 +47,16 @@ export interface Issuers {
  * Lazily decodes a stored row, omitting siblings hidden by FLUSHDB. Valid only as long as the row's
  * buffer.
  */
-export class HeldRow {
+export class LazyRecord {
   protected readonly row: Buffer | undefined;
-  protected readonly flushStamp: Timestamp;
+  protected readonly flushTimestamp: Timestamp;
   #vv: VersionVector | undefined;
   #record: Record | undefined;
 
   /** `row` is undefined if the key is absent. */
-  constructor(row: Buffer | undefined, flushStamp: Timestamp) {
+  constructor(row: Buffer | undefined, flushTimestamp: Timestamp) {
     this.row = row;
-    this.flushStamp = flushStamp;
+    this.flushTimestamp = flushTimestamp;
   }
 
   get vv(): VersionVector {
@@ -78,30 +78,30 @@ export class HeldRow {
     const { row } = this;
     if (row === undefined) return undefined;
     const { siblings, order, dotActor, dotStamp } = peekWinner(row, recordStart(row), winnerView);
-    if (siblings !== 1 || order <= this.flushStamp) return undefined;
+    if (siblings !== 1 || order <= this.flushTimestamp) return undefined;
     return { actor: dotActor, stamp: dotStamp };
   }
 
   /** Returns the record in memory that remains valid after the current tick. */
   copy(): Record {
     const row = this.row;
-    return row === undefined ? emptyRecord : recordOf(copyIfBorrowed(row), this.flushStamp);
+    return row === undefined ? emptyRecord : recordOf(copyIfBorrowed(row), this.flushTimestamp);
   }
 
   /** A copy of the record's encoded causal state, as `stateOf` would return it. */
   get state(): Buffer {
     const row = this.row;
-    if (row === undefined) return nothingHeld;
+    if (row === undefined) return emptyState;
     const start = recordStart(row);
     const state = allocPooled(maxCausalStateBytes(row, start));
-    const end = peekCausalState(row, start, this.flushStamp, state, 0);
-    return end === 0 ? nothingHeld : view(state, 0, end);
+    const end = peekCausalState(row, start, this.flushTimestamp, state, 0);
+    return end === 0 ? emptyState : view(state, 0, end);
   }
 
   /** The size of the record, including flushed siblings. */
   get bytes(): number {
     const row = this.row;
-    return row === undefined ? 0 : bodyEnd(row) - recordStart(row);
+    return row === undefined ? 0 : rowBodyEnd(row) - recordStart(row);
   }
 
   #readVersionVector(): VersionVector {
@@ -112,44 +112,49 @@ export class HeldRow {
   #readRecord(): Record {
     const row = this.row;
     if (row === undefined) return emptyRecord;
-    const shown = recordOf(row, this.flushStamp);
+    const unflushed = recordOf(row, this.flushTimestamp);
     // Use one object for the version vector, so that it can be compared by identity.
-    return this.#vv === undefined ? shown : { vv: this.#vv, siblings: shown.siblings };
+    return this.#vv === undefined ? unflushed : { vv: this.#vv, siblings: unflushed.siblings };
   }
 }
 
-function recordOf(row: Buffer, flushStamp: Timestamp): Record {
-  return withoutFlushed(readRecord(row), flushStamp);
+function recordOf(row: Buffer, flushTimestamp: Timestamp): Record {
+  return withoutFlushed(readRecord(row), flushTimestamp);
 }
 
 const winnerView = newWinnerView();
 
 /** The encoded causal state of the empty record: an actor count of zero. */
-const nothingHeld: Buffer = Buffer.of(0);
+const emptyState: Buffer = Buffer.of(0);
 
-export class CurrentRow extends HeldRow implements Current {
+export class CurrentRow extends LazyRecord implements CurrentRecord {
   readonly nowMs: number;
   elements: VersionVector = emptyVersionVector;
-  readonly #issuers: Issuers;
-  #mine: Mine | undefined;
+  readonly #dotSource: DotSource;
+  #localActors: LocalActors | undefined;
 
   /** `row` is a borrowed buffer, valid only during the current tick. */
-  constructor(row: Buffer | undefined, flushStamp: Timestamp, nowMs: number, issuers: Issuers) {
-    super(row, flushStamp);
+  constructor(
+    row: Buffer | undefined,
+    flushTimestamp: Timestamp,
+    nowMs: number,
+    dotSource: DotSource,
+  ) {
+    super(row, flushTimestamp);
     this.nowMs = nowMs;
-    this.#issuers = issuers;
+    this.#dotSource = dotSource;
   }
 
   /** This node's epoch and actors for the key, including any actor added by `issue`. */
-  get mine(): Mine {
-    this.#mine ??= this.row === undefined ? noActors : readMine(this.row);
-    return this.#mine;
+  get localActors(): LocalActors {
+    this.#localActors ??= this.row === undefined ? noActors : readLocalActors(this.row);
+    return this.#localActors;
   }
 
   /** See `visibleCollectionKind`. */
-  get collectionShown(): number {
+  get visibleCollectionKind(): number {
     const { row } = this;
-    return row === undefined ? 0 : collectionShownIn(row, this.flushStamp, this.nowMs);
+    return row === undefined ? 0 : visibleCollectionKind(row, this.flushTimestamp, this.nowMs);
   }
 
   issue(context: VersionVector): Dot {
@@ -157,11 +162,11 @@ export class CurrentRow extends HeldRow implements Current {
   }
 
   /** Like `issue`, for a record that has been modified since it was read from this row. */
-  issueFor(held: Pick<Current, 'vv' | 'record'>, context: VersionVector): Dot {
-    const { actors, clock } = this.#issuers;
+  issueFor(modified: Pick<CurrentRecord, 'vv' | 'record'>, context: VersionVector): Dot {
+    const { actors, clock } = this.#dotSource;
     const stamp = clock.tick(this.nowMs);
-    const choice = actors.choose(this.mine, held, context, stamp);
-    this.#mine = choice.mine;
+    const choice = actors.choose(this.localActors, modified, context, stamp);
+    this.#localActors = choice.localActors;
     return { actor: choice.actor, stamp };
   }
 }

@@ -8,24 +8,30 @@ import { coversDot, type VersionVector } from '../../model/causal/version-vector
 import { liveSiblings, winningSibling } from '../../model/causal/visible.ts';
 
 /** Returns all concurrent values of an element as strings, with the winning value first. */
-export function valuesUnder(cleared: VersionVector, { vv, siblings }: Record): readonly string[] {
-  const shown = { vv, siblings: valuesIn(cleared, siblings) };
-  return liveSiblings(shown, 0).map(({ bytes }) => mapKey(bytes));
+export function concurrentElementValues(
+  cleared: VersionVector,
+  { vv, siblings }: Record,
+): readonly string[] {
+  const visible = { vv, siblings: uncoveredValues(cleared, siblings) };
+  return liveSiblings(visible, 0).map(({ bytes }) => mapKey(bytes));
 }
 
 /** Returns an element's winning value as a string, or undefined if the element is deleted. */
-export function valueUnder(cleared: VersionVector, { siblings }: Record): string | undefined {
-  const shown = shownUnder(cleared, siblings);
-  return shown && mapKey(shown.bytes);
+export function visibleElementValue(
+  cleared: VersionVector,
+  { siblings }: Record,
+): string | undefined {
+  const visible = winningElementSibling(cleared, siblings);
+  return visible && mapKey(visible.bytes);
 }
 
-export function shownUnder(
+export function winningElementSibling(
   cleared: VersionVector,
   siblings: readonly Sibling[],
 ): Sibling | undefined {
-  return winningSibling(valuesIn(cleared, siblings));
+  return winningSibling(uncoveredValues(cleared, siblings));
 }
 
-function valuesIn(cleared: VersionVector, siblings: readonly Sibling[]): readonly Sibling[] {
+function uncoveredValues(cleared: VersionVector, siblings: readonly Sibling[]): readonly Sibling[] {
   return siblings.filter(({ dot, kind }) => kind === siblingKind.value && !coversDot(cleared, dot));
 }

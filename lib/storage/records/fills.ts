@@ -19,12 +19,12 @@ import {
   makeVersionVector,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
-import { fillOf } from '../engine/element-keys.ts';
+import { snapshotDotOf } from '../engine/element-keys.ts';
 
-export function collectionValue(kind: number, fills: readonly Dot[]): Buffer {
-  const value = Buffer.allocUnsafeSlow(1 + fills.length * dotBytes);
+export function encodeCollectionMeta(kind: number, snapshots: readonly Dot[]): Buffer {
+  const value = Buffer.allocUnsafeSlow(1 + snapshots.length * dotBytes);
   value[0] = kind;
-  writeDots(value, fills, 1);
+  writeDots(value, snapshots, 1);
   return value;
 }
 
@@ -32,24 +32,28 @@ export function collectionValue(kind: number, fills: readonly Dot[]): Buffer {
  * Returns the dots of a collection's active base snapshots. There can be several if both sides of a
  * network partition wrote one.
  */
-export function fillsIn({ vv, siblings }: Record): VersionVector {
-  const fills: Dot[] = [];
+export function activeSnapshots({ vv, siblings }: Record): VersionVector {
+  const snapshots: Dot[] = [];
   for (const { kind, bytes } of siblings) {
     if (kind !== siblingKind.collection) continue;
-    for (let at = 1; at < bytes.length; at += dotBytes) fills.push(readDot(bytes, at));
+    for (let at = 1; at < bytes.length; at += dotBytes) snapshots.push(readDot(bytes, at));
   }
-  if (fills.length === 0) return emptyVersionVector;
-  return makeVersionVector(fills.filter((fill) => !coversDot(vv, fill)));
+  if (snapshots.length === 0) return emptyVersionVector;
+  return makeVersionVector(snapshots.filter((snapshot) => !coversDot(vv, snapshot)));
 }
 
 /** True if the chunk with this storage key belongs to one of the snapshots. */
-export function isNamed(fills: VersionVector, crateKey: Buffer, headBytes?: number): boolean {
-  if (fills.length === 0) return false;
-  const fill = fillOf(crateKey, headBytes);
-  return fills.some((one) => compareDots(one, fill) === 0);
+export function isChunkReferenced(
+  snapshots: VersionVector,
+  chunkKey: Buffer,
+  metaKeyBytes?: number,
+): boolean {
+  if (snapshots.length === 0) return false;
+  const snapshot = snapshotDotOf(chunkKey, metaKeyBytes);
+  return snapshots.some((dot) => compareDots(dot, snapshot) === 0);
 }
 
 /** Derives a node's snapshot actor from its element actor. */
-export function fillActor(elements: Actor): Actor {
-  return elements % 2 === 0 ? elements + 1 : elements - 1;
+export function snapshotActor(elementActor: Actor): Actor {
+  return elementActor % 2 === 0 ? elementActor + 1 : elementActor - 1;
 }

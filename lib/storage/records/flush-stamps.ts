@@ -17,60 +17,65 @@ export const flushMetaName = 'flush';
 export const reclaimedMetaName = 'reclaimed';
 
 /** The database number must fit in one byte of a storage key. */
-export const databasesMax = 256;
+export const maxDatabases = 256;
 
-export class FlushStamps {
-  readonly #stamps: readonly Timestamp[];
+export class FlushTimestamps {
+  readonly #timestamps: readonly Timestamp[];
 
-  constructor(stamps: readonly Timestamp[]) {
-    this.#stamps = stamps;
+  constructor(timestamps: readonly Timestamp[]) {
+    this.#timestamps = timestamps;
   }
 
-  static none(databases: number): FlushStamps {
-    return new FlushStamps(new Array<Timestamp>(databases).fill(0));
+  static none(databases: number): FlushTimestamps {
+    return new FlushTimestamps(new Array<Timestamp>(databases).fill(0));
   }
 
-  static decode(bytes: Buffer): FlushStamps {
-    const stamps: Timestamp[] = [];
+  static decode(bytes: Buffer): FlushTimestamps {
+    const timestamps: Timestamp[] = [];
     for (let at = 0; at + timestampBytes <= bytes.length; at += timestampBytes) {
-      stamps.push(readTimestamp(bytes, at));
+      timestamps.push(readTimestamp(bytes, at));
     }
-    return new FlushStamps(stamps);
+    return new FlushTimestamps(timestamps);
   }
 
   of(db: number): Timestamp {
-    return this.#stamps[db] ?? 0;
+    return this.#timestamps[db] ?? 0;
   }
 
   /** Returns the timestamps after a flush of `dbs` at `timestamp`. Later flushes are preserved. */
-  raise(dbs: readonly number[], stamp: Timestamp): FlushStamps {
-    const length = Math.min(Math.max(-1, ...dbs) + 1, databasesMax);
-    const raised = Array.from({ length }, (_, db) => (dbs.includes(db) ? stamp : 0));
-    return this.join(new FlushStamps(raised));
+  raise(dbs: readonly number[], timestamp: Timestamp): FlushTimestamps {
+    const length = Math.min(Math.max(-1, ...dbs) + 1, maxDatabases);
+    const raised = Array.from({ length }, (_, db) => (dbs.includes(db) ? timestamp : 0));
+    return this.join(new FlushTimestamps(raised));
   }
 
   /** Returns the per-database maximum, or `this` if `other` has nothing newer. */
-  join(other: FlushStamps): FlushStamps {
+  join(other: FlushTimestamps): FlushTimestamps {
     if (!other.isAheadOf(this)) return this;
-    const length = Math.max(this.#stamps.length, other.#stamps.length);
-    return new FlushStamps(Array.from({ length }, (_, db) => Math.max(this.of(db), other.of(db))));
+    const length = Math.max(this.#timestamps.length, other.#timestamps.length);
+    return new FlushTimestamps(
+      Array.from({ length }, (_, db) => Math.max(this.of(db), other.of(db))),
+    );
   }
 
   /** True if any database has a later flush timestamp here than in `other`. */
-  isAheadOf(other: FlushStamps): boolean {
-    return this.#stamps.some((stamp, db) => stamp > other.of(db));
+  isAheadOf(other: FlushTimestamps): boolean {
+    return this.#timestamps.some((timestamp, db) => timestamp > other.of(db));
   }
 
   /** Returns the timestamps by database, without trailing zeros. */
   toArray(): readonly Timestamp[] {
-    return this.#stamps.slice(0, this.#stamps.findLastIndex((stamp) => stamp > 0) + 1);
+    return this.#timestamps.slice(
+      0,
+      this.#timestamps.findLastIndex((timestamp) => timestamp > 0) + 1,
+    );
   }
 
   /** Pads the result with zeros to at least `databases` entries. */
   encode(databases = 0): Buffer {
-    const bytes = Buffer.alloc(Math.max(this.#stamps.length, databases) * timestampBytes);
-    this.#stamps.forEach((stamp, db) => {
-      writeTimestamp(bytes, stamp, db * timestampBytes);
+    const bytes = Buffer.alloc(Math.max(this.#timestamps.length, databases) * timestampBytes);
+    this.#timestamps.forEach((timestamp, db) => {
+      writeTimestamp(bytes, timestamp, db * timestampBytes);
     });
     return bytes;
   }

@@ -9,14 +9,14 @@ import {
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { isExpired } from '../../model/causal/visible.ts';
-import { fillsIn } from './fills.ts';
+import { activeSnapshots } from './fills.ts';
 import { readRecord, recordStart, versionVectorIn } from './stored-record.ts';
 
 /**
  * Returns the collection kind code of the winning sibling, even if it has expired, or 0 if it is
  * not a collection. This runs on every write, so the common case avoids decoding.
  */
-export function collectionIn(row: Buffer): number {
+export function storedCollectionKind(row: Buffer): number {
   const at = recordStart(row);
   const actors = row[at + 1] as number;
   const siblings = row[at + 2] as number;
@@ -35,19 +35,23 @@ export function collectionIn(row: Buffer): number {
  * Returns the kind code of the collection that readers see. Returns 0 if they see no collection, or
  * if the row must be decoded to find out.
  */
-export function collectionShownIn(row: Buffer, flushStamp: Timestamp, nowMs: number): number {
-  const code = collectionIn(row);
+export function visibleCollectionKind(
+  row: Buffer,
+  flushTimestamp: Timestamp,
+  nowMs: number,
+): number {
+  const code = storedCollectionKind(row);
   if (code === 0) return 0;
   const { order, expireAtMs } = winnerView;
-  return order > flushStamp && !isExpired(expireAtMs, nowMs) ? code : 0;
+  return order > flushTimestamp && !isExpired(expireAtMs, nowMs) ? code : 0;
 }
 
 /** Like `activeSnapshots`, but takes a stored row and usually avoids decoding it. */
-export function fillsOf(row: Buffer): VersionVector {
-  if (collectionIn(row) === 0) return emptyVersionVector;
+export function activeSnapshotsInRow(row: Buffer): VersionVector {
+  if (storedCollectionKind(row) === 0) return emptyVersionVector;
   const { siblings, valueStart, valueEnd } = winnerView;
   if (siblings === 1 && valueEnd - valueStart === 1) return emptyVersionVector;
-  return fillsIn(readRecord(row));
+  return activeSnapshots(readRecord(row));
 }
 
 /** True if the key has more than one concurrent value. */
@@ -59,8 +63,8 @@ export function hasSiblings(row: Buffer): boolean {
  * True if both rows describe the same generation of a collection. Changing the TTL does not start a
  * new generation.
  */
-export function isSameLife(before: Buffer, row: Buffer | undefined): boolean {
-  if (row === undefined || collectionIn(row) === 0) return false;
+export function isSameGeneration(before: Buffer, row: Buffer | undefined): boolean {
+  if (row === undefined || storedCollectionKind(row) === 0) return false;
   const { order } = peekWinner(row, recordStart(row), winnerView);
   return peekWinner(before, recordStart(before), winnerView).order === order;
 }
@@ -69,16 +73,20 @@ export function isSameLife(before: Buffer, row: Buffer | undefined): boolean {
  * True if every write to the element is covered by the metadata row's version vector or hidden by
  * the flush timestamp.
  */
-export function covers(head: Buffer, element: Buffer, flushStamp: Timestamp = 0): boolean {
-  const vv = versionVectorIn(head);
-  return versionVectorIn(element).every((dot) => dot.stamp <= flushStamp || coversDot(vv, dot));
+export function supersedesElement(
+  meta: Buffer,
+  element: Buffer,
+  flushTimestamp: Timestamp = 0,
+): boolean {
+  const vv = versionVectorIn(meta);
+  return versionVectorIn(element).every((dot) => dot.stamp <= flushTimestamp || coversDot(vv, dot));
 }
 
 /**
  * True if the version vector has advanced since `before` for any actor other than that of the
  * winning sibling.
  */
-export function coversMore(before: Buffer, row: Buffer): boolean {
+export function supersedesMoreWrites(before: Buffer, row: Buffer): boolean {
   const { dotActor: own } = peekWinner(row, recordStart(row), winnerView);
   const known = versionVectorIn(before);
   return versionVectorIn(row).some((dot) => dot.actor !== own && !coversDot(known, dot));

@@ -16,21 +16,21 @@ import {
  * Runs `use`, which must call `take` once. A synchronous call gets the borrowed record; a later
  * call gets a copy.
  */
-export function borrowing<T>(
+export function withBorrowedRecord<T>(
   incoming: Record,
   use: (take: () => Record) => MaybePromise<T>,
 ): MaybePromise<T> {
-  let held = incoming;
+  let local = incoming;
   let taken = false;
   const result = use(() => {
     taken = true;
-    return held;
+    return local;
   });
-  if (!taken) held = ownRecord(incoming);
+  if (!taken) local = copyRecord(incoming);
   return result;
 }
 
-function ownRecord({ vv, siblings }: Record): Record {
+function copyRecord({ vv, siblings }: Record): Record {
   return {
     vv,
     siblings: siblings.map((sibling) => ({ ...sibling, bytes: ownedCopy(sibling.bytes) })),
@@ -38,13 +38,13 @@ function ownRecord({ vv, siblings }: Record): Record {
 }
 
 /** Returns the merged record, or undefined if `incoming` adds nothing. */
-export function mergeInto(
-  held: { readonly vv: VersionVector; readonly record: Record },
+export function mergeIncoming(
+  local: { readonly vv: VersionVector; readonly record: Record },
   incoming: Record,
 ): Record | undefined {
-  if (supersedes(incoming, held.vv)) return incoming;
-  const merged = mergeRecords(held.record, incoming);
-  return merged === held.record ? undefined : merged;
+  if (supersedes(incoming, local.vv)) return incoming;
+  const merged = mergeRecords(local.record, incoming);
+  return merged === local.record ? undefined : merged;
 }
 
 /**
@@ -52,9 +52,9 @@ export function mergeInto(
  * is the common case in replication, and the local record then need not be decoded. Without the
  * second condition, a value removed locally by a delete without a dot would be resurrected.
  */
-export function supersedes({ vv, siblings }: Record, held: VersionVector): boolean {
+export function supersedes({ vv, siblings }: Record, local: VersionVector): boolean {
   return (
-    compareVersions(held, vv) === 'before' && siblings.every(({ dot }) => !coversDot(held, dot))
+    compareVersions(local, vv) === 'before' && siblings.every(({ dot }) => !coversDot(local, dot))
   );
 }
 
@@ -62,13 +62,13 @@ export function supersedes({ vv, siblings }: Record, held: VersionVector): boole
  * Builds the merged record to return to the sender. Reuses the siblings of `incoming` if they are
  * the same; otherwise copies the values, because local buffers are valid only during this tick.
  */
-export function answerTo(incoming: Record, held: Record): Record {
+export function mergedRecordForReply(incoming: Record, local: Record): Record {
   const { siblings } = incoming;
   const same =
-    held.siblings.length === siblings.length &&
-    held.siblings.every(({ dot }, index) => {
+    local.siblings.length === siblings.length &&
+    local.siblings.every(({ dot }, index) => {
       const other = siblings[index];
       return other !== undefined && compareDots(dot, other.dot) === 0;
     });
-  return same ? { vv: held.vv, siblings } : ownRecord(held);
+  return same ? { vv: local.vv, siblings } : copyRecord(local);
 }

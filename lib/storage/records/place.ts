@@ -9,17 +9,17 @@ import { hashableKey } from '../../base/hashable.ts';
 import { halfSipHash } from '../../base/keyed-hash.ts';
 import type { Dot } from '../../model/causal/version-vector.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
-import { crateKey, type Element, type ElementKind, elementKey } from '../engine/element-keys.ts';
+import { chunkKey, type Element, type ElementKind, elementKey } from '../engine/element-keys.ts';
 import {
   dataKey,
-  headBytesOf,
-  isKeyOf,
+  matchesClientKey,
+  maxShortKeyBytes,
   parseDataKey,
-  placeOfDataKey,
-  quickKeyBytesMax,
+  parseKeyLocation,
+  topLevelKeyLength,
 } from '../engine/keys.ts';
 
-export class Place {
+export class RecordKey {
   readonly db: number;
   readonly slot: number;
   readonly hash32: number;
@@ -33,9 +33,9 @@ export class Place {
   /** True if the element name was just generated, so no row can exist for it yet. */
   readonly isNew: boolean;
   /** For an element, the cached key of its collection. */
-  head: Place | undefined;
+  meta: RecordKey | undefined;
   /** The cached collection to which this element's change has already been applied. */
-  changedIn: object | undefined;
+  appliedTo: object | undefined;
   #id: string | undefined;
 
   constructor(
@@ -56,10 +56,10 @@ export class Place {
   }
 
   /** True if this identifies the given top-level client key. */
-  isOf(db: number, key: Buffer): boolean {
+  matches(db: number, key: Buffer): boolean {
     const { storageKey } = this;
     const { length } = storageKey;
-    if (key.length <= quickKeyBytesMax) return isKeyOf(storageKey, 0, length, db, key);
+    if (key.length <= maxShortKeyBytes) return matchesClientKey(storageKey, 0, length, db, key);
     return this.db === db && this.key.equals(key) && !this.isElement;
   }
 
@@ -79,14 +79,14 @@ export class Place {
  * Maps client keys to `RecordKey`s. The hash is keyed with the ring's secret so that clients cannot
  * force collisions.
  */
-export class Locator {
+export class KeyLocator {
   readonly #k0: number;
   readonly #k1: number;
-  #ahead: readonly Buffer[] = [];
-  #aheadHashes = new Uint32Array(0);
-  #aheadAt = 0;
+  #prehashedKeys: readonly Buffer[] = [];
+  #prehashes = new Uint32Array(0);
+  #prehashIndex = 0;
   /** The last result, cached because consecutive requests often use the same key. */
-  #last: Place | undefined;
+  #last: RecordKey | undefined;
 
   constructor(ringKey: Buffer) {
     this.#k0 = ringKey.readUInt32LE(0);
@@ -94,40 +94,40 @@ export class Locator {
   }
 
   /** Returns the `RecordKey` for a client key. `key` may be a borrowed buffer. */
-  locate(db: number, key: Buffer): Place {
+  locate(db: number, key: Buffer): RecordKey {
     const last = this.#last;
-    if (last?.isOf(db, key) === true) {
-      if (this.#ahead[this.#aheadAt] === key) this.#aheadAt += 1;
+    if (last?.matches(db, key) === true) {
+      if (this.#prehashedKeys[this.#prehashIndex] === key) this.#prehashIndex += 1;
       return last;
     }
     const slot = slotOf(key);
     const hash32 = this.hashOf(key);
-    this.#last = new Place(db, slot, hash32, dataKey({ slot, hash32, db }, key));
+    this.#last = new RecordKey(db, slot, hash32, dataKey({ slot, hash32, db }, key));
     return this.#last;
   }
 
   /** Like `locate`, but returns the key of `element` within the collection if one is given. */
-  locateIn(db: number, key: Buffer, element: Element | undefined): Place {
-    const head = this.locate(db, key);
-    return element === undefined ? head : placeOfElement(head, element.kind, element.name);
+  locateIn(db: number, key: Buffer, element: Element | undefined): RecordKey {
+    const meta = this.locate(db, key);
+    return element === undefined ? meta : elementRecordKey(meta, element.kind, element.name);
   }
 
   /** Hashes keys that will be located next, so that `locate` need not hash them again. */
-  hashAhead(keys: readonly Buffer[]): Uint32Array {
+  prehash(keys: readonly Buffer[]): Uint32Array {
     const hashes = new Uint32Array(keys.length);
     for (let at = 0; at < keys.length; at += 1) hashes[at] = this.#hash(keys[at] as Buffer);
-    this.#ahead = keys;
-    this.#aheadHashes = hashes;
-    this.#aheadAt = 0;
+    this.#prehashedKeys = keys;
+    this.#prehashes = hashes;
+    this.#prehashIndex = 0;
     return hashes;
   }
 
   /** Returns the `hash32` of a client key. */
   hashOf(key: Buffer): number {
-    const at = this.#aheadAt;
-    if (this.#ahead[at] !== key) return this.#hash(key);
-    this.#aheadAt = at + 1;
-    return this.#aheadHashes[at] as number;
+    const at = this.#prehashIndex;
+    if (this.#prehashedKeys[at] !== key) return this.#hash(key);
+    this.#prehashIndex = at + 1;
+    return this.#prehashes[at] as number;
   }
 
   #hash(key: Buffer): number {
@@ -135,61 +135,66 @@ export class Locator {
   }
 }
 
-export function placeOfStorageKey(storageKey: Buffer): Place {
-  const { db, slot, hash32 } = placeOfDataKey(storageKey);
-  const headBytes = headBytesOf(storageKey);
-  if (headBytes === storageKey.length) return new Place(db, slot, hash32, storageKey);
-  return new Place(db, slot, hash32, storageKey, elementHash(hash32, storageKey, headBytes));
+export function parseRecordKey(storageKey: Buffer): RecordKey {
+  const { db, slot, hash32 } = parseKeyLocation(storageKey);
+  const metaKeyBytes = topLevelKeyLength(storageKey);
+  if (metaKeyBytes === storageKey.length) return new RecordKey(db, slot, hash32, storageKey);
+  return new RecordKey(db, slot, hash32, storageKey, elementHash(hash32, storageKey, metaKeyBytes));
 }
 
 /**
  * Copies a record key for long-term use. The original would pin a pooled buffer shared with many
  * other operations.
  */
-export function lastingPlace({ storageKey }: Place): Place {
-  return placeOfStorageKey(ownedCopy(storageKey));
+export function copyRecordKey({ storageKey }: RecordKey): RecordKey {
+  return parseRecordKey(ownedCopy(storageKey));
 }
 
 /** Returns the record key of an element of collection `meta`. See `elementKey` for `name`. */
-export function placeOfElement(
-  head: Place,
+export function elementRecordKey(
+  meta: RecordKey,
   kind: ElementKind,
   name: Buffer | string,
   isNew = false,
-): Place {
-  return placeBehind(head, elementKey(head.storageKey, kind, name), isNew);
+): RecordKey {
+  return childRecordKey(meta, elementKey(meta.storageKey, kind, name), isNew);
 }
 
 /** Returns the record key for an element or chunk whose storage key extends that of `meta`. */
-export function placeBehind(head: Place, key: Buffer, isNew = false): Place {
-  const { db, slot, hash32 } = head;
-  const hash = elementHash(hash32, key, head.storageKey.length);
-  const place = new Place(db, slot, hash32, key, hash, isNew);
-  place.head = head;
-  return place;
+export function childRecordKey(meta: RecordKey, key: Buffer, isNew = false): RecordKey {
+  const { db, slot, hash32 } = meta;
+  const hash = elementHash(hash32, key, meta.storageKey.length);
+  const recordKey = new RecordKey(db, slot, hash32, key, hash, isNew);
+  recordKey.meta = meta;
+  return recordKey;
 }
 
 /** Returns the record key for a new snapshot chunk of collection `meta`. */
-export function placeOfCrate(head: Place, fill: Dot, index: number): Place {
-  return placeBehind(head, crateKey(head.storageKey, fill, index), true);
+export function chunkRecordKey(meta: RecordKey, snapshot: Dot, index: number): RecordKey {
+  return childRecordKey(meta, chunkKey(meta.storageKey, snapshot, index), true);
 }
 
 /** Returns the key of the collection that contains the element. */
-export function headPlaceOf(element: Place): Place {
+export function parentRecordKey(element: RecordKey): RecordKey {
   const { db, slot, hash32, storageKey } = element;
-  element.head ??= new Place(db, slot, hash32, view(storageKey, 0, headBytesOf(storageKey)));
-  return element.head;
+  element.meta ??= new RecordKey(
+    db,
+    slot,
+    hash32,
+    view(storageKey, 0, topLevelKeyLength(storageKey)),
+  );
+  return element.meta;
 }
 
 /** Returns the ID of the top-level key, which for an element is its collection. */
-export function keyIdOf(place: Place): string {
-  return place.isElement ? headPlaceOf(place).id : place.id;
+export function topLevelKeyId(recordKey: RecordKey): string {
+  return recordKey.isElement ? parentRecordKey(recordKey).id : recordKey.id;
 }
 
-export function isElementOf({ isElement, storageKey }: Place, head: Place): boolean {
-  const headEnd = head.storageKey.length;
-  if (!isElement || headBytesOf(storageKey) !== headEnd) return false;
-  return view(storageKey, 0, headEnd).equals(head.storageKey);
+export function isElementOf({ isElement, storageKey }: RecordKey, meta: RecordKey): boolean {
+  const metaKeyBytes = meta.storageKey.length;
+  if (!isElement || topLevelKeyLength(storageKey) !== metaKeyBytes) return false;
+  return view(storageKey, 0, metaKeyBytes).equals(meta.storageKey);
 }
 
 const elementSalt = 0x5bd1e995;
@@ -197,22 +202,22 @@ const elementSalt = 0x5bd1e995;
 /**
  * Seeded with the parent key's hash, which clients do not know, so they cannot force collisions.
  */
-function elementHash(hash32: number, key: Buffer, headBytes: number): number {
-  return halfSipHash(hash32, elementSalt, key, headBytes);
+function elementHash(hash32: number, key: Buffer, metaKeyBytes: number): number {
+  return halfSipHash(hash32, elementSalt, key, metaKeyBytes);
 }
 
 /** Reads a length-prefixed storage key from a peer message, copying its bytes. */
-export function readPlace(reader: ByteReader): Place {
-  return placeNamed(reader, reader.copy(reader.varint()));
+export function readRecordKey(reader: ByteReader): RecordKey {
+  return validateRecordKey(reader, reader.copy(reader.varint()));
 }
 
 /** Like `readRecordKey`, but borrows the message's buffer instead of copying. */
-export function viewPlace(reader: ByteReader): Place {
-  return placeNamed(reader, reader.bytes(reader.varint()));
+export function readBorrowedRecordKey(reader: ByteReader): RecordKey {
+  return validateRecordKey(reader, reader.bytes(reader.varint()));
 }
 
-function placeNamed(reader: ByteReader, storageKey: Buffer): Place {
-  const place = placeOfStorageKey(storageKey);
-  if (place.slot >= slotCount) throw reader.error('has an invalid slot number');
-  return place;
+function validateRecordKey(reader: ByteReader, storageKey: Buffer): RecordKey {
+  const recordKey = parseRecordKey(storageKey);
+  if (recordKey.slot >= slotCount) throw reader.error('has an invalid slot number');
+  return recordKey;
 }

@@ -11,38 +11,39 @@
 import { type Hash64, halfSipHash64 } from '../../base/keyed-hash.ts';
 import { maxCausalStateBytes, peekCausalState } from '../../model/causal/record-codec.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import { crateNumberBytes, isCrate } from '../engine/element-keys.ts';
-import { bodyEnd } from '../engine/row.ts';
+import { chunkIndexBytes, isChunkKey } from '../engine/element-keys.ts';
+import { rowBodyEnd } from '../engine/row.ts';
 import { recordStart } from './stored-record.ts';
 
 /** Byte range of the slot, hash32 and database in a storage key. */
-const placeFrom = 1;
-const placeTo = 8;
-const placeBytes = placeTo - placeFrom;
+const locationStart = 1;
+const locationEnd = 8;
+const locationBytes = locationEnd - locationStart;
 /** Initial size of the scratch buffer. It grows for larger records. */
-const usualBytes = 512;
+const initialScratchBytes = 512;
 
 export class RecordHash implements Hash64 {
   /** Result of the last `compute` call. Both halves are 0 if there is no record. */
   low = 0;
   high = 0;
   readonly #key: Hash64;
-  #scratch = Buffer.alloc(usualBytes);
+  #scratch = Buffer.alloc(initialScratchBytes);
 
   constructor(ringKey: Buffer) {
     this.#key = { low: ringKey.readInt32LE(8), high: ringKey.readInt32LE(12) };
   }
 
   /** Hashes a stored row, whose checksum must already be verified. */
-  take(storageKey: Buffer, row: Buffer, flushStamp: Timestamp): this {
+  compute(storageKey: Buffer, row: Buffer, flushTimestamp: Timestamp): this {
     const start = recordStart(row);
-    const bytesMost = placeBytes + crateNumberBytes + bodyEnd(row) - start;
-    if (bytesMost > this.#scratch.length) this.#makeRoom(row, start);
+    const maxBytes = locationBytes + chunkIndexBytes + rowBodyEnd(row) - start;
+    if (maxBytes > this.#scratch.length) this.#growScratch(row, start);
     const scratch = this.#scratch;
-    for (let at = 0; at < placeBytes; at += 1) scratch[at] = storageKey[placeFrom + at] as number;
-    const end = peekCausalState(row, start, flushStamp, scratch, placeBytes);
-    if (end === placeBytes) this.clear();
-    else halfSipHash64(this.#key, scratch, end + this.#addNumber(storageKey, end), this);
+    for (let at = 0; at < locationBytes; at += 1)
+      scratch[at] = storageKey[locationStart + at] as number;
+    const end = peekCausalState(row, start, flushTimestamp, scratch, locationBytes);
+    if (end === locationBytes) this.clear();
+    else halfSipHash64(this.#key, scratch, end + this.#appendChunkIndex(storageKey, end), this);
     return this;
   }
 
@@ -50,14 +51,14 @@ export class RecordHash implements Hash64 {
    * Appends the chunk index to the hash input if the key is a chunk key. Returns the number of
    * bytes added.
    */
-  #addNumber(storageKey: Buffer, at: number): number {
-    if (!isCrate(storageKey)) return 0;
-    return storageKey.copy(this.#scratch, at, storageKey.length - crateNumberBytes);
+  #appendChunkIndex(storageKey: Buffer, at: number): number {
+    if (!isChunkKey(storageKey)) return 0;
+    return storageKey.copy(this.#scratch, at, storageKey.length - chunkIndexBytes);
   }
 
   /** Grows the scratch buffer if needed. Values are not hashed, so even large rows usually fit. */
-  #makeRoom(row: Buffer, start: number): void {
-    const bytes = placeBytes + crateNumberBytes + maxCausalStateBytes(row, start);
+  #growScratch(row: Buffer, start: number): void {
+    const bytes = locationBytes + chunkIndexBytes + maxCausalStateBytes(row, start);
     if (bytes > this.#scratch.length) this.#scratch = Buffer.alloc(bytes * 2);
   }
 

@@ -6,7 +6,7 @@ import { type Record, siblingKind } from '../../model/causal/record.ts';
 import { liveSiblings, winningSibling } from '../../model/causal/visible.ts';
 
 /** These codes are stored on disk. Add new ones, but never change existing ones. */
-export const standingCodes = {
+export const recordStateCodes = {
   /** The visible value has no TTL. */
   live: 0,
   /** The visible value has a TTL and lives at least until `dueAtMs`. */
@@ -27,48 +27,48 @@ export const standingCodes = {
    */
   courtesy: 6,
 } as const;
-export type Standing = keyof typeof standingCodes;
-export type HintKind = Extract<Standing, 'load-bearing' | 'courtesy'>;
+export type RecordState = keyof typeof recordStateCodes;
+export type HintKind = Extract<RecordState, 'load-bearing' | 'courtesy'>;
 
 /** A record's state and the time of its next cleanup check. */
-export interface Noted {
-  readonly standing: Standing;
+export interface RecordStatus {
+  readonly state: RecordState;
   /**
    * Wall-clock time of the record's cleanup index entry, or 0 if it has none. Hints are never
    * indexed.
    */
-  readonly agendaAtMs: number;
+  readonly dueAtMs: number;
 }
 
-const live: Noted = { standing: 'live', agendaAtMs: 0 };
+const live: RecordStatus = { state: 'live', dueAtMs: 0 };
 
 /** Returns the status of a live value that expires at `expireAtMs` (0 means never). */
-export function liveUntil(expireAtMs: number): Noted {
-  return expireAtMs === 0 ? live : { standing: 'expiring', agendaAtMs: expireAtMs };
+export function liveRecordStatus(expireAtMs: number): RecordStatus {
+  return expireAtMs === 0 ? live : { state: 'expiring', dueAtMs: expireAtMs };
 }
 
 /** Whether the record has no live value left. */
-export function isOver(standing: Standing): boolean {
-  return standing === 'deleted' || standing === 'expired';
+export function isDeadState(state: RecordState): boolean {
+  return state === 'deleted' || state === 'expired';
 }
 
-export function standingOf(record: Record, nowMs: number): Noted {
+export function computeRecordStatus(record: Record, nowMs: number): RecordStatus {
   const first = winningSibling(record.siblings);
   if (first !== undefined && first.kind !== siblingKind.tombstone) {
     const { expireAtMs } = first;
-    if (expireAtMs === 0 || expireAtMs > nowMs) return liveUntil(expireAtMs);
+    if (expireAtMs === 0 || expireAtMs > nowMs) return liveRecordStatus(expireAtMs);
   }
   const alive = liveSiblings(record, nowMs);
   if (alive.length > 0) {
-    const forEver = alive.some((sibling) => sibling.expireAtMs === 0);
+    const neverExpires = alive.some((sibling) => sibling.expireAtMs === 0);
     const lastAtMs = Math.max(...alive.map((sibling) => sibling.expireAtMs));
-    return { standing: 'shadowed', agendaAtMs: forEver ? 0 : lastAtMs };
+    return { state: 'shadowed', dueAtMs: neverExpires ? 0 : lastAtMs };
   }
   const values = record.siblings.filter(({ kind }) => kind !== siblingKind.tombstone);
   return values.length > 0
     ? {
-        standing: 'expired',
-        agendaAtMs: Math.max(...values.map((sibling) => sibling.expireAtMs)),
+        state: 'expired',
+        dueAtMs: Math.max(...values.map((sibling) => sibling.expireAtMs)),
       }
-    : { standing: 'deleted', agendaAtMs: nowMs };
+    : { state: 'deleted', dueAtMs: nowMs };
 }

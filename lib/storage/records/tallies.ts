@@ -5,84 +5,84 @@
  */
 import { peekWinner, type WinnerView } from '../../model/causal/record-codec.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import type { Count } from '../engine/background-scan.ts';
-import type { TallyChange } from '../engine/batch-row.ts';
-import type { Standing } from './standing.ts';
-import { readStanding, recordStart } from './stored-record.ts';
+import type { AddToCounter } from '../engine/background-scan.ts';
+import type { CounterChange } from '../engine/batch-row.ts';
+import type { RecordState } from './standing.ts';
+import { readRecordStatus, recordStart } from './stored-record.ts';
 
-export const tallyDeleted = 1024;
-export const tallyExpired = 1025;
-export const tallyHints = 1026;
-export const tallyLoadBearing = 1027;
+export const deletedRecordsCounter = 1024;
+export const expiredRecordsCounter = 1025;
+export const hintsCounter = 1026;
+export const quorumHintsCounter = 1027;
 /** Total size of all hints, including their keys. */
-export const tallyHintBytes = 1028;
+export const hintBytesCounter = 1028;
 
-export const tallyLive = (db: number): number => db * 2;
-export const tallyExpiring = (db: number): number => db * 2 + 1;
+export const liveKeysCounter = (db: number): number => db * 2;
+export const expiringKeysCounter = (db: number): number => db * 2 + 1;
 
 /**
  * Returns the counters that a record in this state increments. Shadowed and flushed (undefined)
  * records increment none.
  */
-export function tallied(db: number, standing: Standing | undefined): readonly number[] {
-  switch (standing) {
+export function countersForState(db: number, state: RecordState | undefined): readonly number[] {
+  switch (state) {
     case 'live':
-      return [tallyLive(db)];
+      return [liveKeysCounter(db)];
     case 'expiring':
-      return [tallyLive(db), tallyExpiring(db)];
+      return [liveKeysCounter(db), expiringKeysCounter(db)];
     case 'expired':
-      return [tallyExpired];
+      return [expiredRecordsCounter];
     case 'deleted':
-      return [tallyDeleted];
+      return [deletedRecordsCounter];
     default:
       return [];
   }
 }
 
 /** Returns the state in which a row is counted, or undefined if the flush timestamp hides it. */
-export function countedAs(
+export function countedRecordState(
   row: Buffer,
-  flushStamp: Timestamp,
+  flushTimestamp: Timestamp,
   view: WinnerView,
-): Standing | undefined {
-  const { standing } = readStanding(row);
-  if (flushStamp === 0 || standing === 'deleted' || standing === 'expired') return standing;
+): RecordState | undefined {
+  const { state } = readRecordStatus(row);
+  if (flushTimestamp === 0 || state === 'deleted' || state === 'expired') return state;
   const { order } = peekWinner(row, recordStart(row), view);
-  return order > flushStamp ? standing : undefined;
+  return order > flushTimestamp ? state : undefined;
 }
 
 /** Elements do not count as keys, so only dead elements awaiting purge are counted. */
-export function ofElement(standing: Standing | undefined): Standing | undefined {
-  return standing === 'deleted' || standing === 'expired' ? standing : undefined;
+export function countedElementState(state: RecordState | undefined): RecordState | undefined {
+  return state === 'deleted' || state === 'expired' ? state : undefined;
 }
 
-const none: readonly TallyChange[] = [];
+const none: readonly CounterChange[] = [];
 
-export function tallyChanges(
+export function counterChanges(
   db: number,
-  before: Standing | undefined,
-  after: Standing | undefined,
-): readonly TallyChange[] {
+  before: RecordState | undefined,
+  after: RecordState | undefined,
+): readonly CounterChange[] {
   if (before === after) return none;
   return [
-    ...tallied(db, before).map((index) => ({ index, add: -1 })),
-    ...tallied(db, after).map((index) => ({ index, add: 1 })),
+    ...countersForState(db, before).map((index) => ({ index, add: -1 })),
+    ...countersForState(db, after).map((index) => ({ index, add: 1 })),
   ];
 }
 
 /** Adds a hint to all applicable hint counters. */
-export function countHint(key: Buffer, row: Buffer, count: Count): void {
+export function countHint(key: Buffer, row: Buffer, count: AddToCounter): void {
   countHintRow(key, row, count);
-  if (readStanding(row).standing === 'load-bearing') count(tallyLoadBearing, 1);
+  if (readRecordStatus(row).state === 'load-bearing') count(quorumHintsCounter, 1);
 }
 
 /**
  * Adds a hint to the count and size counters. This does not decode the row, so it works for corrupt
  * hints.
  */
-export function countHintRow(key: Buffer, row: Buffer, count: Count): void {
-  count(tallyHints, 1);
-  count(tallyHintBytes, hintBytes(key, row));
+export function countHintRow(key: Buffer, row: Buffer, count: AddToCounter): void {
+  count(hintsCounter, 1);
+  count(hintBytesCounter, hintBytes(key, row));
 }
 
 export function hintBytes(key: Buffer, row: Buffer): number {

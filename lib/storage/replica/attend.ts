@@ -4,30 +4,30 @@
  */
 import { StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/later.ts';
-import { parseAgendaKey } from '../engine/keys.ts';
+import { parseCleanupIndexKey } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
-import { agendaKeyOf } from '../records/agenda.ts';
-import { placeOfStorageKey } from '../records/place.ts';
+import { cleanupKeyForRecord } from '../records/agenda.ts';
+import { parseRecordKey } from '../records/place.ts';
 import type { StoredRecord } from '../records/stored-record.ts';
 import type { Replica } from './replica.ts';
-import type { Deed } from './upkeep.ts';
+import type { MaintenanceAction } from './upkeep.ts';
 
 /**
  * Runs `decide` through `RecordMaintenance.maintain` on the record that the index entry refers to.
  */
-export async function attend(
+export async function processCleanupEntry(
   replica: Replica,
   store: Store,
-  agendaKey: Buffer,
-  decide: (stored: StoredRecord, forgotten: boolean) => Deed,
+  indexKey: Buffer,
+  decide: (stored: StoredRecord, isFlushed: boolean) => MaintenanceAction,
 ): Promise<void> {
-  const { dataKey } = parseAgendaKey(agendaKey);
+  const { dataKey } = parseCleanupIndexKey(indexKey);
   const drop = (): PromiseLike<void> =>
-    store.write([{ key: agendaKey, row: undefined, previous: undefined }]);
+    store.write([{ key: indexKey, row: undefined, previous: undefined }]);
   try {
-    await replica.upkeep.maintain(placeOfStorageKey(dataKey), (stored, forgotten) => {
-      const isOurs = stored && agendaKeyOf(dataKey, stored)?.equals(agendaKey);
-      if (stored !== undefined && isOurs === true) return decide(stored, forgotten);
+    await replica.maintenance.maintain(parseRecordKey(dataKey), (stored, isFlushed) => {
+      const isCurrent = stored && cleanupKeyForRecord(dataKey, stored)?.equals(indexKey);
+      if (stored !== undefined && isCurrent === true) return decide(stored, isFlushed);
       drop().then(noop, noop);
       return 'keep';
     });

@@ -4,76 +4,85 @@
  */
 import type { MaybePromise } from '../../base/later.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
-import type { Census } from '../engine/background-scan.ts';
-import { families, metaKey, parseHintKey } from '../engine/keys.ts';
-import { copiesOf } from '../engine/meta.ts';
-import { bodyEnd, bodyStart } from '../engine/row.ts';
+import type { RecountVisitor } from '../engine/background-scan.ts';
+import { keyFamilies, nodeMetadataKey, parseHintKey } from '../engine/keys.ts';
+import { metadataCopyNames } from '../engine/meta.ts';
+import { rowBodyEnd, rowBodyStart } from '../engine/row.ts';
 import type { Snapshot } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
-import { FlushStamps, flushMetaName } from '../records/flush-stamps.ts';
-import { placeOfStorageKey } from '../records/place.ts';
-import { countedAs, countHint, countHintRow, ofElement, tallied } from '../records/tallies.ts';
-import type { FoundKeys } from './collections/found-keys.ts';
-import type { KeyFilter } from './rows/key-filter.ts';
-import type { RecordFollower } from './rows/record-follower.ts';
+import { FlushTimestamps, flushMetaName } from '../records/flush-stamps.ts';
+import { parseRecordKey } from '../records/place.ts';
+import {
+  countedElementState,
+  countedRecordState,
+  countersForState,
+  countHint,
+  countHintRow,
+} from '../records/tallies.ts';
+import type { CollectionDiscovery } from './collections/found-keys.ts';
+import type { KeyBloomFilter } from './rows/key-filter.ts';
+import type { RecordObserver } from './rows/record-follower.ts';
 import { clusterDatabase, type SlotCounts } from './rows/slot-counts.ts';
 
-export interface CensusParties {
-  readonly filter: KeyFilter;
-  readonly follower: RecordFollower;
+export interface RecountDeps {
+  readonly filter: KeyBloomFilter;
+  readonly observer: RecordObserver;
   readonly slotCounts: SlotCounts | undefined;
-  readonly foundKeys: FoundKeys;
+  readonly discovery: CollectionDiscovery;
   /** Resolves once the record observer is ready to receive records. */
   readonly isReady: MaybePromise<unknown>;
-  readonly store: Pick<Store, 'settled' | 'sound'>;
+  readonly store: Pick<Store, 'settled' | 'verify'>;
 }
 
 /** Starts a recount. Must be called in the tick in which `snapshot` was taken. */
-export async function census(
+export async function startRecount(
   snapshot: Snapshot,
-  { filter, follower, slotCounts, foundKeys, isReady, store }: CensusParties,
-): Promise<Census> {
-  slotCounts?.beginCensus();
-  follower.beginCensus();
-  filter.beginCensus();
+  { filter, observer, slotCounts, discovery, isReady, store }: RecountDeps,
+): Promise<RecountVisitor> {
+  slotCounts?.beginRecount();
+  observer.beginRecount();
+  filter.beginRecount();
   await store.settled();
   await store.settled();
   await isReady;
-  const stamps = await stampsIn(snapshot, store);
+  const flushTimestamps = await readFlushTimestamps(snapshot, store);
   const view = newWinnerView();
-  const take: Census['take'] = (key, row, count, isSound) => {
-    const isHint = key[0] === families.hint;
-    if (!isSound) {
+  const visit: RecountVisitor['visit'] = (key, row, count, isIntact) => {
+    const isHint = key[0] === keyFamilies.hint;
+    if (!isIntact) {
       if (isHint) countHintRow(key, row, count);
       return;
     }
-    const place = placeOfStorageKey(isHint ? parseHintKey(key).dataKey : key);
-    if (place.isElement) filter.foundElement(place);
-    else filter.found(place);
-    if (!isHint) foundKeys.found(place, row);
+    const recordKey = parseRecordKey(isHint ? parseHintKey(key).dataKey : key);
+    if (recordKey.isElement) filter.foundElement(recordKey);
+    else filter.found(recordKey);
+    if (!isHint) discovery.found(recordKey, row);
     if (isHint) countHint(key, row, count);
     else {
-      const counted = countedAs(row, stamps.of(place.db), view);
-      const standing = place.isElement ? ofElement(counted) : counted;
-      for (const index of tallied(place.db, standing)) count(index, 1);
-      follower.found(place, key, row, stamps.of(place.db));
-      if (place.db === clusterDatabase) slotCounts?.found(place.slot, standing);
+      const counted = countedRecordState(row, flushTimestamps.of(recordKey.db), view);
+      const state = recordKey.isElement ? countedElementState(counted) : counted;
+      for (const index of countersForState(recordKey.db, state)) count(index, 1);
+      observer.found(recordKey, key, row, flushTimestamps.of(recordKey.db));
+      if (recordKey.db === clusterDatabase) slotCounts?.found(recordKey.slot, state);
     }
   };
-  const end: Census['end'] = (isWhole) => {
-    filter.endCensus(isWhole);
-    follower.endCensus();
-    slotCounts?.endCensus();
+  const end: RecountVisitor['end'] = (isComplete) => {
+    filter.endRecount(isComplete);
+    observer.endRecount();
+    slotCounts?.endRecount();
   };
-  return { take, end };
+  return { visit, end };
 }
 
 /** Reads the flush timestamps from the first intact copy in the snapshot. */
-async function stampsIn(snapshot: Snapshot, store: Pick<Store, 'sound'>): Promise<FlushStamps> {
-  for (const key of copiesOf(flushMetaName).map(metaKey)) {
+async function readFlushTimestamps(
+  snapshot: Snapshot,
+  store: Pick<Store, 'verify'>,
+): Promise<FlushTimestamps> {
+  for (const key of metadataCopyNames(flushMetaName).map(nodeMetadataKey)) {
     const row = await snapshot.get(key);
-    if (row === undefined || !store.sound(key, row)) continue;
-    return FlushStamps.decode(row.subarray(bodyStart, bodyEnd(row)));
+    if (row === undefined || !store.verify(key, row)) continue;
+    return FlushTimestamps.decode(row.subarray(rowBodyStart, rowBodyEnd(row)));
   }
-  return FlushStamps.none(0);
+  return FlushTimestamps.none(0);
 }

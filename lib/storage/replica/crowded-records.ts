@@ -6,55 +6,58 @@
 
 import type { Clock } from '../../base/runtime/ports.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import { lastingPlace, type Place } from '../records/place.ts';
+import { copyRecordKey, type RecordKey } from '../records/place.ts';
 
 /**
  * Vectors up to this length are normal: a key's owners and fallbacks never need more active actors.
  */
-const actorsUsual = 10;
+const maxNormalActors = 10;
 /** Maximum number of queued records. Others are picked up on their next write. */
-const recordsMax = 10_000;
+const maxRecords = 10_000;
 
-export interface CrowdedRecord {
-  readonly place: Place;
+export interface VectorPruneCandidate {
+  readonly recordKey: RecordKey;
   /** The version vector at the time the record was queued. */
   readonly vv: VersionVector;
   readonly atMs: number;
 }
 
-export class CrowdedRecords {
+export class VectorPruneCandidates {
   readonly #clock: Clock;
   /** Queued records by ID, oldest first. */
-  readonly #noted = new Map<string, CrowdedRecord>();
+  readonly #queued = new Map<string, VectorPruneCandidate>();
   /** Records returned by `take`, with the time at which each may be queued again. */
-  readonly #taken = new Map<string, { readonly record: CrowdedRecord; readonly untilMs: number }>();
+  readonly #taken = new Map<
+    string,
+    { readonly record: VectorPruneCandidate; readonly untilMs: number }
+  >();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  note(place: Place, vv: VersionVector): void {
-    if (vv.length <= actorsUsual || this.#noted.size >= recordsMax) return;
-    if (this.#noted.has(place.id) || this.#taken.has(place.id)) return;
+  consider(recordKey: RecordKey, vv: VersionVector): void {
+    if (vv.length <= maxNormalActors || this.#queued.size >= maxRecords) return;
+    if (this.#queued.has(recordKey.id) || this.#taken.has(recordKey.id)) return;
     const atMs = this.#clock.monotonicMs();
-    this.#noted.set(place.id, { place: lastingPlace(place), vv, atMs });
+    this.#queued.set(recordKey.id, { recordKey: copyRecordKey(recordKey), vv, atMs });
   }
 
   /**
    * Dequeues up to `count` records queued at least `ageMs` ago, long enough for active actors to
    * have written again. They cannot be requeued for `forMs`.
    */
-  take(count: number, ageMs: number, forMs: number): readonly CrowdedRecord[] {
+  take(count: number, ageMs: number, forMs: number): readonly VectorPruneCandidate[] {
     const nowMs = this.#clock.monotonicMs();
     for (const [id, { untilMs }] of this.#taken) {
       if (untilMs > nowMs) break;
       this.#taken.delete(id);
     }
-    const records: CrowdedRecord[] = [];
-    for (const [id, record] of this.#noted) {
+    const records: VectorPruneCandidate[] = [];
+    for (const [id, record] of this.#queued) {
       if (records.length === count || record.atMs > nowMs - ageMs) break;
       records.push(record);
-      this.#noted.delete(id);
+      this.#queued.delete(id);
       this.#taken.set(id, { record, untilMs: nowMs + forMs });
     }
     return records;
@@ -64,8 +67,8 @@ export class CrowdedRecords {
    * Requeues recently taken records after their pruning was cancelled, since no later write may
    * come to queue them.
    */
-  putBack(): void {
-    for (const [id, { record }] of this.#taken) this.#noted.set(id, record);
+  requeue(): void {
+    for (const [id, { record }] of this.#taken) this.#queued.set(id, record);
     this.#taken.clear();
   }
 }

@@ -19,17 +19,21 @@ import {
   joinVectors,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
-import { crateRange, elementRange, fillOf, isCrate } from '../engine/element-keys.ts';
-import type { Put } from '../engine/storage.ts';
+import { chunkRange, elementRange, isChunkKey, snapshotDotOf } from '../engine/element-keys.ts';
+import type { StorageEntry } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
-import { isNamed } from '../records/fills.ts';
-import { collectionIn, covers, fillsOf } from '../records/head-row.ts';
-import { type Place, placeOfStorageKey } from '../records/place.ts';
-import { isDead, versionVectorIn } from '../records/stored-record.ts';
-import { largeMin } from './collections/found-keys.ts';
-import { LongRemovals } from './long-removals.ts';
+import { isChunkReferenced } from '../records/fills.ts';
+import {
+  activeSnapshotsInRow,
+  storedCollectionKind,
+  supersedesElement,
+} from '../records/head-row.ts';
+import { parseRecordKey, type RecordKey } from '../records/place.ts';
+import { isDeadRow, versionVectorIn } from '../records/stored-record.ts';
+import { largeCollectionSize } from './collections/found-keys.ts';
+import { BulkCleanupQueue } from './long-removals.ts';
 import type { Replica } from './replica.ts';
-import { pagesOf, type RowPage } from './rows/row-pages.ts';
+import { type RowPage, readRowPages } from './rows/row-pages.ts';
 import { nonEmpty } from './rows/rows.ts';
 
 /** Number of rows of one key examined per tick. */
@@ -43,7 +47,7 @@ const unlistedRows = 50;
  * Interval between sweeps for orphaned chunks, and their minimum age. Writing a snapshot takes only
  * seconds.
  */
-const leftMs = 3_600_000;
+const orphanSweepMs = 3_600_000;
 
 /**
  * Result of a cleanup: no rows remain (`empty`), some were kept (`others`), or not all were
@@ -52,35 +56,36 @@ const leftMs = 3_600_000;
 type Outcome = 'empty' | 'others' | 'unfinished';
 
 /** Called between pages. Returning false stops the cleanup. */
-type GoesOn = () => MaybePromise<boolean>;
+type ShouldContinue = () => MaybePromise<boolean>;
 
-export class DeadElements {
+export class DeadElementCleaner {
   readonly #replica: Replica;
   readonly #store: Store;
   readonly #system: System;
-  readonly #isAlone: () => boolean;
-  readonly #long: LongRemovals;
+  readonly #isSingleNode: () => boolean;
+  readonly #bulkCleanups: BulkCleanupQueue;
   /** Limits concurrent work on keys being purged, which arrive by the thousand. */
   readonly #gate = new WeightedSemaphore(groupRows);
   /** Keys that still had elements after a bulk cleanup. */
-  readonly #withOthers: Place[] = [];
+  readonly #withSurvivors: RecordKey[] = [];
   /** Number of element rows removed since startup. */
   removed = 0;
-  #leftAtMs = 0;
+  #lastOrphanSweepMs = 0;
 
-  constructor(replica: Replica, store: Store, system: System, isAlone: () => boolean) {
-    this.#isAlone = isAlone;
+  constructor(replica: Replica, store: Store, system: System, isSingleNode: () => boolean) {
+    this.#isSingleNode = isSingleNode;
     this.#replica = replica;
     this.#store = store;
     this.#system = system;
-    this.#long = new LongRemovals(replica.background, async (head, goesOn) => {
-      if ((await this.#removeWhile(head, goesOn)) === 'others') this.#withOthers.push(head);
+    this.#bulkCleanups = new BulkCleanupQueue(replica.background, async (meta, shouldContinue) => {
+      if ((await this.#removeWhile(meta, shouldContinue)) === 'others')
+        this.#withSurvivors.push(meta);
     });
   }
 
   /** Stops the bulk cleanups. */
   stop(): Promise<void> {
-    return this.#long.stop();
+    return this.#bulkCleanups.stop();
   }
 
   /**
@@ -88,31 +93,34 @@ export class DeadElements {
    * for each deleted or string key that still has live elements, and for each collection that has
    * none.
    */
-  async removeAll(isStopped: () => boolean, found: (head: Place) => void): Promise<void> {
+  async removeAll(
+    isStopped: () => boolean,
+    onInconsistent: (meta: RecordKey) => void,
+  ): Promise<void> {
     const { elements } = this.#replica;
-    const tell = async (head: Place): Promise<void> => {
-      if (elements.shows(head)) return;
-      await this.#loadBelow(head);
-      found(head);
+    const report = async (meta: RecordKey): Promise<void> => {
+      if (elements.isCollection(meta)) return;
+      await this.#loadHidden(meta);
+      onInconsistent(meta);
     };
-    await this.#inGroups(elements.takeEmptied(), isStopped, async (head) => {
-      if ((await this.#removeFirst(head)) === 'others') await tell(head);
+    await this.#inGroups(elements.takeCleared(), isStopped, async (meta) => {
+      if ((await this.#removeFirstPages(meta)) === 'others') await report(meta);
     });
     if (isStopped()) return;
-    for (const head of this.#withOthers.splice(0)) await tell(head);
-    for (const head of elements.takeHollow()) found(head);
-    await this.#inGroups(elements.takeThinned(), isStopped, async (head) => {
+    for (const meta of this.#withSurvivors.splice(0)) await report(meta);
+    for (const meta of elements.takeEmpty()) onInconsistent(meta);
+    await this.#inGroups(elements.takeTrimmed(), isStopped, async (meta) => {
       // A single node deletes element rows immediately, so it has nothing to clean up here.
-      if (!this.#isAlone()) await this.#removeFirst(head);
+      if (!this.#isSingleNode()) await this.#removeFirstPages(meta);
     });
-    if (!isStopped()) await this.#removeLeft();
+    if (!isStopped()) await this.#removeOrphanedChunks();
   }
 
-  async #loadBelow(head: Place): Promise<void> {
+  async #loadHidden(meta: RecordKey): Promise<void> {
     const { rows, elements } = this.#replica;
-    const { done } = await rows.together([head], (find) => {
-      const row = find(head);
-      return { done: elements.collections.loadBelow(head, row && nonEmpty(row)) };
+    const { done } = await rows.withKeys([meta], (find) => {
+      const row = find(meta);
+      return { done: elements.collections.loadHidden(meta, row && nonEmpty(row)) };
     });
     await done;
   }
@@ -122,17 +130,17 @@ export class DeadElements {
    * deletes.
    */
   async #inGroups(
-    heads: readonly Place[],
+    metas: readonly RecordKey[],
     isStopped: () => boolean,
-    remove: (head: Place) => Promise<void>,
+    remove: (meta: RecordKey) => Promise<void>,
   ): Promise<void> {
-    const { lists } = this.#replica.rows;
-    const group: Place[] = [];
+    const { elementNames } = this.#replica.rows;
+    const group: RecordKey[] = [];
     let rows = 0;
-    for (const [at, head] of heads.entries()) {
-      group.push(head);
-      rows += 1 + (lists.countOf(head) ?? pageRows);
-      if (rows < groupRows && at < heads.length - 1) continue;
+    for (const [at, meta] of metas.entries()) {
+      group.push(meta);
+      rows += 1 + (elementNames.countOf(meta) ?? pageRows);
+      if (rows < groupRows && at < metas.length - 1) continue;
       if (isStopped()) return;
       await forEachConcurrently(group.splice(0), groupRows, remove);
       rows = 0;
@@ -143,28 +151,31 @@ export class DeadElements {
    * Removes old snapshot chunks that were never referenced. All owners do this on the hour, because
    * anti-entropy would otherwise copy the chunks back.
    */
-  async #removeLeft(): Promise<void> {
+  async #removeOrphanedChunks(): Promise<void> {
     const nowMs = this.#system.clock.wallMs();
-    const hourAtMs = nowMs - (nowMs % leftMs);
-    if (hourAtMs === this.#leftAtMs) return;
-    this.#leftAtMs = hourAtMs;
-    for (const head of this.#replica.elements.takeAhead()) await this.#removeLeftOf(head);
+    const hourAtMs = nowMs - (nowMs % orphanSweepMs);
+    if (hourAtMs === this.#lastOrphanSweepMs) return;
+    this.#lastOrphanSweepMs = hourAtMs;
+    for (const meta of this.#replica.elements.takeStagedChunks())
+      await this.#removeOrphanedChunksOf(meta);
   }
 
-  async #removeLeftOf(head: Place): Promise<void> {
-    const untilMs = this.#leftAtMs - leftMs;
-    const range = { ...crateRange(head.storageKey), keysOnly: true };
-    for await (const { rows } of pagesOf(this.#store, range, pageRows)) {
-      const places = rows.map(({ key }) => placeOfStorageKey(key));
-      const { done } = await this.#replica.upkeep.removeRows([head, ...places], (find) => {
-        const row = find(head);
-        const fills = row === undefined ? emptyVersionVector : fillsOf(row);
-        const ahead = places.filter(({ storageKey }) => !isNamed(fills, storageKey));
-        const left = ahead.filter(
-          ({ storageKey }) => timestampToMs(fillOf(storageKey).stamp) < untilMs,
+  async #removeOrphanedChunksOf(meta: RecordKey): Promise<void> {
+    const untilMs = this.#lastOrphanSweepMs - orphanSweepMs;
+    const range = { ...chunkRange(meta.storageKey), keysOnly: true };
+    for await (const { rows } of readRowPages(this.#store, range, pageRows)) {
+      const recordKeys = rows.map(({ key }) => parseRecordKey(key));
+      const { done } = await this.#replica.maintenance.removeRows([meta, ...recordKeys], (find) => {
+        const row = find(meta);
+        const snapshots = row === undefined ? emptyVersionVector : activeSnapshotsInRow(row);
+        const unreferenced = recordKeys.filter(
+          ({ storageKey }) => !isChunkReferenced(snapshots, storageKey),
         );
-        if (left.length < ahead.length) this.#replica.elements.noteAhead(head);
-        return left;
+        const orphaned = unreferenced.filter(
+          ({ storageKey }) => timestampToMs(snapshotDotOf(storageKey).stamp) < untilMs,
+        );
+        if (orphaned.length < unreferenced.length) this.#replica.elements.markStagedChunks(meta);
+        return orphaned;
       });
       await done;
     }
@@ -174,80 +185,81 @@ export class DeadElements {
    * Removes a key's dead elements. Returns false if other elements remain or the work was deferred
    * to a bulk cleanup.
    */
-  async removeOf(head: Place): Promise<boolean> {
+  async cleanKey(meta: RecordKey): Promise<boolean> {
     const remove = async (): Promise<boolean> =>
-      !this.#long.has(head) && (await this.#removeFirst(head)) === 'empty';
-    return this.#inTurn(head, remove);
+      !this.#bulkCleanups.has(meta) && (await this.#removeFirstPages(meta)) === 'empty';
+    return this.#withLimit(meta, remove);
   }
 
-  #inTurn<T>(head: Place, work: () => Promise<T>): Promise<T> {
+  #withLimit<T>(meta: RecordKey, work: () => Promise<T>): Promise<T> {
     const { rows } = this.#replica;
-    const mayHoldAny = !head.isElement && rows.mayHoldElements(head);
-    const count = mayHoldAny ? (rows.lists.countOf(head) ?? unlistedRows) : 0;
+    const mayHoldAny = !meta.isElement && rows.mayHoldElements(meta);
+    const count = mayHoldAny ? (rows.elementNames.countOf(meta) ?? unlistedRows) : 0;
     return count === 0 ? work() : this.#gate.run(Math.min(count, pageRows), work);
   }
 
   /** Processes the first few pages and queues any remainder for bulk cleanup. */
-  async #removeFirst(head: Place): Promise<Outcome> {
+  async #removeFirstPages(meta: RecordKey): Promise<Outcome> {
     let pages = 0;
-    const outcome = await this.#removeWhile(head, () => {
+    const outcome = await this.#removeWhile(meta, () => {
       pages += 1;
-      return pages * pageRows < largeMin;
+      return pages * pageRows < largeCollectionSize;
     });
-    if (outcome === 'unfinished') this.#long.add(head);
+    if (outcome === 'unfinished') this.#bulkCleanups.add(meta);
     return outcome;
   }
 
-  async #removeWhile(head: Place, goesOn: GoesOn): Promise<Outcome> {
-    if (head.isElement || !this.#replica.rows.mayHoldElements(head)) return 'empty';
-    const listed = this.#replica.rows.lists.pagesOf(head, pageRows);
+  async #removeWhile(meta: RecordKey, shouldContinue: ShouldContinue): Promise<Outcome> {
+    if (meta.isElement || !this.#replica.rows.mayHoldElements(meta)) return 'empty';
+    const listed = this.#replica.rows.elementNames.pagesOf(meta, pageRows);
     return listed === undefined
-      ? this.#removeStored(head, goesOn)
-      : this.#removeListed(head, listed, goesOn);
+      ? this.#removeStored(meta, shouldContinue)
+      : this.#removeListed(meta, listed, shouldContinue);
   }
 
   async #removeListed(
-    head: Place,
-    pages: Iterable<readonly Place[]>,
-    goesOn: GoesOn,
+    meta: RecordKey,
+    pages: Iterable<readonly RecordKey[]>,
+    shouldContinue: ShouldContinue,
   ): Promise<Outcome> {
     let outcome: Outcome = 'empty';
-    for (const places of pages) {
-      if ((await this.#remove(head, places)) < places.length) outcome = 'others';
-      if (places.length === pageRows && !(await goesOn())) return 'unfinished';
+    for (const recordKeys of pages) {
+      if ((await this.#remove(meta, recordKeys)) < recordKeys.length) outcome = 'others';
+      if (recordKeys.length === pageRows && !(await shouldContinue())) return 'unfinished';
     }
     return outcome;
   }
 
-  async #removeStored(head: Place, goesOn: GoesOn): Promise<Outcome> {
+  async #removeStored(meta: RecordKey, shouldContinue: ShouldContinue): Promise<Outcome> {
     let outcome: Outcome = 'empty';
-    for await (const { rows, isLast } of this.#pagesOf(head)) {
-      const places = this.#mayBeOver(head, rows).map(({ key }) => placeOfStorageKey(key));
-      const gone = places.length === 0 ? 0 : await this.#remove(head, places);
+    for await (const { rows, isLast } of this.#pagesOf(meta)) {
+      const recordKeys = this.#possiblyDead(meta, rows).map(({ key }) => parseRecordKey(key));
+      const gone = recordKeys.length === 0 ? 0 : await this.#remove(meta, recordKeys);
       if (gone < rows.length) outcome = 'others';
-      if (!isLast && !(await goesOn())) return 'unfinished';
+      if (!isLast && !(await shouldContinue())) return 'unfinished';
     }
     return outcome;
   }
 
   /** Yields a key's element rows from storage, and caches their names if they fit. */
-  async *#pagesOf(head: Place): AsyncGenerator<RowPage, void, void> {
-    const learnt = this.#replica.rows.lists.learn(head);
+  async *#pagesOf(meta: RecordKey): AsyncGenerator<RowPage, void, void> {
+    const cacheNames = this.#replica.rows.elementNames.startScan(meta);
     await this.#store.readable();
-    for await (const page of pagesOf(this.#store, elementRange(head.storageKey), pageRows)) {
-      learnt(page.rows, page.isLast);
+    for await (const page of readRowPages(this.#store, elementRange(meta.storageKey), pageRows)) {
+      cacheNames(page.rows, page.isLast);
       yield page;
     }
   }
 
   /** Filters out the rows that are evidently still live, so that they need not be read again. */
-  #mayBeOver(head: Place, page: readonly Put[]): readonly Put[] {
-    const row = this.#replica.rows.find(head);
+  #possiblyDead(meta: RecordKey, page: readonly StorageEntry[]): readonly StorageEntry[] {
+    const row = this.#replica.rows.find(meta);
     if (row === undefined || row.length === 0) return page;
-    if (isDead(row, this.#system.clock.wallMs())) return page;
-    const flushStamp = this.#replica.flushed.of(head.db);
+    if (isDeadRow(row, this.#system.clock.wallMs())) return page;
+    const flushTimestamp = this.#replica.flushed.of(meta.db);
     return page.filter(
-      ({ key, value }) => !this.#store.sound(key, value) || covers(row, value, flushStamp),
+      ({ key, value }) =>
+        !this.#store.verify(key, value) || supersedesElement(row, value, flushTimestamp),
     );
   }
 
@@ -255,69 +267,77 @@ export class DeadElements {
    * Returns the joined version vector of a key's live and dead elements. Chunks are excluded
    * because they may be staged for the key's next generation.
    */
-  seenBelow(head: Place): Promise<VersionVector> {
-    return this.#inTurn(head, () => this.#readSeen(head));
+  elementVersionVector(meta: RecordKey): Promise<VersionVector> {
+    return this.#withLimit(meta, () => this.#readSeen(meta));
   }
 
-  async #readSeen(head: Place): Promise<VersionVector> {
+  async #readSeen(meta: RecordKey): Promise<VersionVector> {
     let seen = emptyVersionVector;
     const { rows } = this.#replica;
-    if (!rows.mayHoldElements(head)) return seen;
-    const atHand = rows.glanceElements(head);
-    if (atHand !== undefined) return seenIn(atHand);
-    for await (const page of this.#pagesOf(head)) {
-      const sound = page.rows.filter(({ key, value }) => this.#store.sound(key, value));
-      seen = joinVectors(seen, seenIn(sound));
-      if (page.rows.some(({ key }) => isCrate(key))) break;
+    if (!rows.mayHoldElements(meta)) return seen;
+    const cached = rows.peekElements(meta);
+    if (cached !== undefined) return joinVersionVectors(cached);
+    for await (const page of this.#pagesOf(meta)) {
+      const intact = page.rows.filter(({ key, value }) => this.#store.verify(key, value));
+      seen = joinVectors(seen, joinVersionVectors(intact));
+      if (page.rows.some(({ key }) => isChunkKey(key))) break;
     }
     return seen;
   }
 
   /** Deletes the dead rows among the given elements and returns how many are gone. */
-  async #remove(head: Place, places: readonly Place[]): Promise<number> {
+  async #remove(meta: RecordKey, recordKeys: readonly RecordKey[]): Promise<number> {
     const nowMs = this.#system.clock.wallMs();
     try {
-      const { gone, done } = await this.#replica.upkeep.removeRows([head, ...places], (find) => {
-        for (const place of places) if (find(place) === undefined) this.#unlist(place);
-        const row = find(head);
-        const endsAll = this.#isAlone() && row !== undefined && isDead(row, nowMs);
-        const terms = { endsAll, flushStamp: this.#replica.flushed.of(head.db) };
-        return places.filter((place) => isOver(row, place, find(place), terms));
-      });
+      const { gone, done } = await this.#replica.maintenance.removeRows(
+        [meta, ...recordKeys],
+        (find) => {
+          for (const recordKey of recordKeys)
+            if (find(recordKey) === undefined) this.#unlist(recordKey);
+          const row = find(meta);
+          const endsAll = this.#isSingleNode() && row !== undefined && isDeadRow(row, nowMs);
+          const conditions = { endsAll, flushTimestamp: this.#replica.flushed.of(meta.db) };
+          return recordKeys.filter((recordKey) =>
+            isObsolete(row, recordKey, find(recordKey), conditions),
+          );
+        },
+      );
       await done;
       this.removed += gone;
       return gone;
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
-      return (await this.#dropCorrupt(head, places)) ? this.#remove(head, places) : 0;
+      return (await this.#dropCorrupt(meta, recordKeys)) ? this.#remove(meta, recordKeys) : 0;
     }
   }
 
   /** Drops a stale cached name. A scan can add a name after its row has been deleted. */
-  #unlist(element: Place): void {
+  #unlist(element: RecordKey): void {
     const { rows } = this.#replica;
-    if (rows.pendingOf(element) === undefined) rows.lists.remove(element);
+    if (rows.pendingOf(element) === undefined) rows.elementNames.remove(element);
   }
 
   /**
    * On a single node, where no replica can repair them, deletes the corrupt element rows of a dead
    * key. Returns true if any were deleted.
    */
-  async #dropCorrupt(head: Place, places: readonly Place[]): Promise<boolean> {
-    if (!this.#isAlone()) return false;
-    const { rows, upkeep } = this.#replica;
-    const isOver = await rows.change(head, 'overwrite', (row, _, corrupt) => {
-      const isGone = row === undefined || isDead(row, this.#system.clock.wallMs());
+  async #dropCorrupt(meta: RecordKey, recordKeys: readonly RecordKey[]): Promise<boolean> {
+    if (!this.#isSingleNode()) return false;
+    const { rows, maintenance } = this.#replica;
+    const isObsolete = await rows.change(meta, 'overwrite', (row, _, corrupt) => {
+      const isGone = row === undefined || isDeadRow(row, this.#system.clock.wallMs());
       return { pending: undefined, result: isGone && corrupt === undefined };
     });
-    if (!isOver) return false;
-    const dropped = await Promise.all(places.map((place) => upkeep.dropCorrupt(place)));
+    if (!isObsolete) return false;
+    const dropped = await Promise.all(
+      recordKeys.map((recordKey) => maintenance.dropCorrupt(recordKey)),
+    );
     return dropped.includes(true);
   }
 }
 
-function seenIn(rows: readonly Put[]): VersionVector {
-  const elements = rows.filter(({ key }) => !isCrate(key));
+function joinVersionVectors(rows: readonly StorageEntry[]): VersionVector {
+  const elements = rows.filter(({ key }) => !isChunkKey(key));
   return elements.reduce(
     (seen, { value }) => joinVectors(seen, versionVectorIn(value)),
     emptyVersionVector,
@@ -328,14 +348,15 @@ function seenIn(rows: readonly Put[]): VersionVector {
  * True if the metadata row supersedes the element's row, so that it can be deleted. `endsAll` means
  * that the key is dead and no other node holds its elements.
  */
-function isOver(
-  head: Buffer | undefined,
-  { storageKey }: Place,
+function isObsolete(
+  meta: Buffer | undefined,
+  { storageKey }: RecordKey,
   element: Buffer | undefined,
-  { endsAll, flushStamp }: { readonly endsAll: boolean; readonly flushStamp: Timestamp },
+  { endsAll, flushTimestamp }: { readonly endsAll: boolean; readonly flushTimestamp: Timestamp },
 ): boolean {
-  if (element === undefined || head === undefined) return element === undefined;
-  const isAhead = isCrate(storageKey) && !isNamed(fillsOf(head), storageKey);
-  if (!isAhead && endsAll && collectionIn(head) !== 0) return true;
-  return covers(head, element, flushStamp);
+  if (element === undefined || meta === undefined) return element === undefined;
+  const isStagedChunk =
+    isChunkKey(storageKey) && !isChunkReferenced(activeSnapshotsInRow(meta), storageKey);
+  if (!isStagedChunk && endsAll && storedCollectionKind(meta) !== 0) return true;
+  return supersedesElement(meta, element, flushTimestamp);
 }

@@ -12,70 +12,73 @@ import {
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
 import { holdsCollection, visibleSibling } from '../../model/causal/visible.ts';
-import { type Mine, noActors } from '../records/actor-rule.ts';
-import type { Current } from '../records/current.ts';
-import { collectionIn } from '../records/head-row.ts';
-import type { Place } from '../records/place.ts';
+import { type LocalActors, noActors } from '../records/actor-rule.ts';
+import type { CurrentRecord } from '../records/current.ts';
+import { storedCollectionKind } from '../records/head-row.ts';
+import type { RecordKey } from '../records/place.ts';
 import { Collection } from './collections/collection.ts';
 
 /** A stored record that can allocate dots for its key. Implemented by `CurrentRow`. */
-export interface StoredKey extends Current {
-  readonly mine: Mine;
+export interface StoredKey extends CurrentRecord {
+  readonly localActors: LocalActors;
   /** Optional shortcuts that avoid decoding the record. See `CurrentRow`. */
-  readonly collectionShown?: number;
+  readonly visibleCollectionKind?: number;
   readonly soleDot?: Dot | undefined;
-  issueFor(held: Pick<Current, 'vv' | 'record'>, context: VersionVector): Dot;
+  issueFor(current: Pick<CurrentRecord, 'vv' | 'record'>, context: VersionVector): Dot;
 }
 
 /**
  * Opens a key for a transaction, or returns undefined if its row must be loaded first. `flushedBy`
  * is the timestamp of a flush made earlier in the same transaction.
  */
-export type OpenDraft = (place: Place, flushedBy?: Timestamp) => Draft | undefined;
+export type OpenStagedRecord = (
+  recordKey: RecordKey,
+  flushedBy?: Timestamp,
+) => StagedRecord | undefined;
 
 /** Looks up a key's cached collection (collections.ts). */
 interface FindCollection {
-  find(place: Place, row: Buffer | undefined): Collection | undefined;
+  find(recordKey: RecordKey, row: Buffer | undefined): Collection | undefined;
 }
 
-export class Draft implements Current {
-  readonly place: Place;
+export class StagedRecord implements CurrentRecord {
+  readonly recordKey: RecordKey;
   readonly stored: StoredKey;
   /** A view of the stored row being replaced, or undefined if the key is absent. */
   readonly row: Buffer | undefined;
   /** The records of other replicas, merged with the one stored here. */
-  #known: Record | undefined;
-  #isHeld = true;
+  #merged: Record | undefined;
+  #isReplicated = true;
   #written: Record | undefined;
   #collection: Collection | undefined;
   /** The record for which `#visibleSibling` was computed. */
-  #shownOf: Record | undefined;
-  #shown: Sibling | undefined;
+  #visibleFor: Record | undefined;
+  #visibleSibling: Sibling | undefined;
   /** Cached `visibleCollectionKind` of the stored row. */
-  #collectionStored: number | undefined;
+  #storedKind: number | undefined;
   /**
    * True for an empty placeholder of a collection whose elements may be looked up speculatively.
    */
   mayLookUp = false;
   readonly #collections: FindCollection | undefined;
-  readonly #atFirst: Collection | undefined;
+  readonly #initialCollection: Collection | undefined;
 
   /**
    * `initialCollection` is the currently cached collection, if any. It remains valid for this tick
    * even if the transaction's other keys evict it.
    */
   constructor(
-    place: Place,
+    recordKey: RecordKey,
     row: Buffer | undefined,
     stored: StoredKey,
     collections?: FindCollection,
-    atFirst?: Collection,
+    initialCollection?: Collection,
   ) {
-    this.place = place;
+    this.recordKey = recordKey;
     this.row = row;
     this.stored = stored;
     this.#collections = collections;
-    this.#atFirst = atFirst;
+    this.#initialCollection = initialCollection;
   }
 
   get nowMs(): number {
@@ -84,7 +87,7 @@ export class Draft implements Current {
 
   /** The key's collection. Asserts that it was loaded along with the row. */
   get collection(): Collection {
-    const collection = this.collectionAtHand;
+    const collection = this.cachedCollection;
     assert(collection !== undefined, 'a collection must be loaded together with its metadata row');
     return collection;
   }
@@ -93,19 +96,20 @@ export class Draft implements Current {
    * Like `collection`, but undefined if the transaction uses point lookups and the collection is
    * not cached.
    */
-  get collectionAtHand(): Collection | undefined {
-    this.#collection ??= this.#collections?.find(this.place, this.row) ?? this.#atFirst;
+  get cachedCollection(): Collection | undefined {
+    this.#collection ??=
+      this.#collections?.find(this.recordKey, this.row) ?? this.#initialCollection;
     return this.#collection;
   }
 
   /** The collection, if the transaction has already accessed it. */
-  get knownCollection(): Collection | undefined {
+  get accessedCollection(): Collection | undefined {
     return this.#collection;
   }
 
   /** The last uncommitted element write. A reader of the collection must wait for it to commit. */
-  get latestElement(): Place | undefined {
-    return this.#collection?.latest;
+  get latestElement(): RecordKey | undefined {
+    return this.#collection?.lastUncommitted;
   }
 
   get elements(): VersionVector {
@@ -116,47 +120,48 @@ export class Draft implements Current {
   /** This runs for every plain write, so the common case avoids decoding the row. */
   #holdsCollection(): boolean {
     const { row } = this;
-    if (this.#isStored() && (row === undefined || collectionIn(row) === 0)) return false;
+    if (this.#matchesStored() && (row === undefined || storedCollectionKind(row) === 0))
+      return false;
     return holdsCollection(this.record);
   }
 
   /** True if the record has neither staged changes nor data merged from other replicas. */
-  #isStored(): boolean {
-    return this.#written === undefined && this.#known === undefined;
+  #matchesStored(): boolean {
+    return this.#written === undefined && this.#merged === undefined;
   }
 
   /** The kind code of the visible collection, or 0 if the key is absent or not a collection. */
-  get collectionShown(): number {
-    if (this.#isStored()) {
-      this.#collectionStored ??= this.stored.collectionShown ?? 0;
-      if (this.#collectionStored !== 0) return this.#collectionStored;
+  get visibleCollectionKind(): number {
+    if (this.#matchesStored()) {
+      this.#storedKind ??= this.stored.visibleCollectionKind ?? 0;
+      if (this.#storedKind !== 0) return this.#storedKind;
     }
-    const { shown } = this;
-    return shown?.kind === siblingKind.collection ? (shown.bytes[0] ?? 0) : 0;
+    const { visibleSibling } = this;
+    return visibleSibling?.kind === siblingKind.collection ? (visibleSibling.bytes[0] ?? 0) : 0;
   }
 
   /** The dots of the record's siblings. */
   get dots(): readonly Dot[] {
-    const sole = this.#isStored() ? this.stored.soleDot : undefined;
+    const sole = this.#matchesStored() ? this.stored.soleDot : undefined;
     return sole === undefined ? this.record.siblings.map(({ dot }) => dot) : [sole];
   }
 
   get vv(): VersionVector {
-    return (this.#written ?? this.#known ?? this.stored).vv;
+    return (this.#written ?? this.#merged ?? this.stored).vv;
   }
 
   get record(): Record {
-    return this.#written ?? this.#known ?? this.stored.record;
+    return this.#written ?? this.#merged ?? this.stored.record;
   }
 
   /** The sibling that a read would return now, if any. */
-  get shown(): Sibling | undefined {
+  get visibleSibling(): Sibling | undefined {
     const { record } = this;
-    if (record !== this.#shownOf) {
-      this.#shownOf = record;
-      this.#shown = visibleSibling(record, this.nowMs);
+    if (record !== this.#visibleFor) {
+      this.#visibleFor = record;
+      this.#visibleSibling = visibleSibling(record, this.nowMs);
     }
-    return this.#shown;
+    return this.#visibleSibling;
   }
 
   /** True if the transaction has written this key. */
@@ -172,14 +177,14 @@ export class Draft implements Current {
    * Supplies the result of a quorum read. Call before the transaction accesses the key.
    * `isReplicated` is true if any other quorum read would return the same value.
    */
-  learn(merged: Record, isHeld: boolean): void {
-    this.#known = merged;
-    this.#isHeld = isHeld;
+  applyQuorumRead(merged: Record, isReplicated: boolean): void {
+    this.#merged = merged;
+    this.#isReplicated = isReplicated;
   }
 
   /** True if the transaction only read this key and saw a write that is still being replicated. */
-  get showsUnheld(): boolean {
-    return !this.#isHeld && !this.isChanged;
+  get readUnreplicatedWrite(): boolean {
+    return !this.#isReplicated && !this.isChanged;
   }
 
   change(record: Record): void {
@@ -198,9 +203,13 @@ const noElements: FindCollection = { find: () => new Collection(0) };
  * Creates a placeholder for a key that is not in memory, for use in a speculative run that is never
  * committed.
  */
-export function standIn(place: Place, nowMs: number, record: Record = emptyRecord): Draft {
+export function createPlaceholderRecord(
+  recordKey: RecordKey,
+  nowMs: number,
+  record: Record = emptyRecord,
+): StagedRecord {
   const issue = (): Dot => ({ actor: 1, stamp: 1 });
-  const held = { ...record, nowMs, record, elements: emptyVersionVector };
-  const stored = { ...held, mine: noActors, issue };
-  return new Draft(place, undefined, { ...stored, issueFor: issue }, noElements);
+  const current = { ...record, nowMs, record, elements: emptyVersionVector };
+  const stored = { ...current, localActors: noActors, issue };
+  return new StagedRecord(recordKey, undefined, { ...stored, issueFor: issue }, noElements);
 }

@@ -17,35 +17,35 @@ import type { System } from '../../base/runtime/ports.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
-import { elementKinds, parseElement } from '../engine/element-keys.ts';
+import { elementKinds, parseElementKey } from '../engine/element-keys.ts';
 import { CurrentRow } from '../records/current.ts';
-import type { FlushStamps } from '../records/flush-stamps.ts';
-import { mergeInto } from '../records/incoming.ts';
-import { headPlaceOf, type Place } from '../records/place.ts';
+import type { FlushTimestamps } from '../records/flush-stamps.ts';
+import { mergeIncoming } from '../records/incoming.ts';
+import { parentRecordKey, type RecordKey } from '../records/place.ts';
 import { readRecord } from '../records/stored-record.ts';
 import { Collection } from './collections/collection.ts';
-import type { ElementWatch } from './collections/element-watch.ts';
-import { Draft, type OpenDraft, standIn } from './draft.ts';
-import type { ForgottenActors } from './forgotten-actors.ts';
+import type { ElementTracker } from './collections/element-watch.ts';
+import { createPlaceholderRecord, type OpenStagedRecord, StagedRecord } from './draft.ts';
+import type { PrunedActors } from './forgotten-actors.ts';
 import {
+  type DiskCapacity,
   hasSpaceFor,
   requireSpace,
   requireSpaceForResult,
-  type Space,
   valueBytes,
 } from './growth.ts';
 import type { LoadOptions } from './look-up.ts';
-import type { PeerStamps } from './peer-stamps.ts';
-import type { RowChanges } from './row-changes.ts';
+import type { PeerTimestamps } from './peer-stamps.ts';
+import type { RecordWriter } from './row-changes.ts';
 import { RowBatch, type RowSink } from './rows/row-batch.ts';
-import { type FindRow, nonEmpty, type Rows } from './rows/rows.ts';
+import { type FindRow, nonEmpty, type RowStore } from './rows/rows.ts';
 
-export interface DraftsPorts {
+export interface RecordStagingDeps {
   readonly system: System;
-  readonly space: Space;
-  readonly peerStamps: PeerStamps;
-  readonly forgotten: ForgottenActors;
-  flushed(): FlushStamps;
+  readonly space: DiskCapacity;
+  readonly peerTimestamps: PeerTimestamps;
+  readonly prunedActors: PrunedActors;
+  flushed(): FlushTimestamps;
   /** See `FlushManager.committed`. */
   flushesCommitted(): MaybePromise<void>;
 }
@@ -54,70 +54,76 @@ export interface DraftsPorts {
  * Maximum number of concurrent collection loads. Thousands at once would stall the node for
  * seconds.
  */
-const loadsMax = 100;
+const maxLoads = 100;
 
-export class Drafts {
-  readonly #rows: Rows;
-  readonly #changes: RowChanges;
-  readonly #elements: ElementWatch;
-  readonly #ports: DraftsPorts;
+export class RecordStaging {
+  readonly #rows: RowStore;
+  readonly #writer: RecordWriter;
+  readonly #elements: ElementTracker;
+  readonly #deps: RecordStagingDeps;
 
-  constructor(rows: Rows, changes: RowChanges, elements: ElementWatch, ports: DraftsPorts) {
+  constructor(
+    rows: RowStore,
+    writer: RecordWriter,
+    elements: ElementTracker,
+    deps: RecordStagingDeps,
+  ) {
     this.#rows = rows;
-    this.#changes = changes;
+    this.#writer = writer;
     this.#elements = elements;
-    this.#ports = ports;
+    this.#deps = deps;
   }
 
   /**
    * Runs `body` in a single tick once the rows and elements of these keys are in memory. `open`
    * also works for any other key that is in memory. See look-up.ts for `options`.
    */
-  together<T>(
-    places: readonly Place[],
+  withKeys<T>(
+    recordKeys: readonly RecordKey[],
     nowMs: number,
-    body: (open: OpenDraft) => T,
+    body: (open: OpenStagedRecord) => T,
     options: LoadOptions = {},
   ): MaybePromise<T> {
     const { collections } = this.#elements;
-    const { doesWithout, usesSummaries = false, isRerun = false } = options;
-    const lacks = (place: Place, found: Buffer | undefined): boolean =>
+    const { canSkipLoad, usesSummaries = false, isRerun = false } = options;
+    const needsLoad = (recordKey: RecordKey, found: Buffer | undefined): boolean =>
       found !== undefined &&
-      this.#lacksElements(place, found) &&
-      !(usesSummaries && collections.findSummarized(place)) &&
-      doesWithout?.(this.of(place, found, nowMs)) !== true;
+      this.#lacksElements(recordKey, found) &&
+      !(usesSummaries && collections.findSummarized(recordKey)) &&
+      canSkipLoad?.(this.stage(recordKey, found, nowMs)) !== true;
     const run = (find: FindRow): MaybePromise<T> => {
-      const missing = places.filter((place) => lacks(place, find(place)));
+      const missing = recordKeys.filter((recordKey) => needsLoad(recordKey, find(recordKey)));
       if (missing.length === 0) {
-        if (doesWithout !== undefined) this.#loadBehind(places, find);
-        return body((place, flushedBy) => {
-          const found = find(place);
-          return found && !lacks(place, found)
-            ? this.of(place, found, nowMs, flushedBy, usesSummaries)
+        if (canSkipLoad !== undefined) this.#loadInBackground(recordKeys, find);
+        return body((recordKey, flushedBy) => {
+          const found = find(recordKey);
+          return found && !needsLoad(recordKey, found)
+            ? this.stage(recordKey, found, nowMs, flushedBy, usesSummaries)
             : undefined;
         });
       }
-      const letGo = collections.need(places);
+      const unpin = collections.pin(recordKeys);
       return this.#loadAll(missing, find, usesSummaries && missing.length > 1)
         .then(() =>
-          places.every((place) => find(place) !== undefined)
+          recordKeys.every((recordKey) => find(recordKey) !== undefined)
             ? run(find)
-            : this.together(places, nowMs, body, options),
+            : this.withKeys(recordKeys, nowMs, body, options),
         )
-        .finally(letGo);
+        .finally(unpin);
     };
     // Keys stay locked while their elements load, so that later commands cannot overtake this one.
-    const isReady = (find: FindRow): boolean => !places.some((place) => lacks(place, find(place)));
+    const isReady = (find: FindRow): boolean =>
+      !recordKeys.some((recordKey) => needsLoad(recordKey, find(recordKey)));
     // A transaction requests element keys only after a first run, so it keeps its queue position.
-    const goesOn = isRerun || places.some(({ isElement }) => isElement);
-    return this.#rows.together(places, run, { isReady, goesOn }) as MaybePromise<T>;
+    const isContinuation = isRerun || recordKeys.some(({ isElement }) => isElement);
+    return this.#rows.withKeys(recordKeys, run, { isReady, isContinuation }) as MaybePromise<T>;
   }
 
-  #loadBehind(places: readonly Place[], find: FindRow): void {
-    for (const place of places.slice(0, loadsMax)) {
-      const found = find(place);
-      if (found === undefined || !this.#lacksElements(place, found)) continue;
-      this.#elements.collections.loadBehind(place, nonEmpty(found));
+  #loadInBackground(recordKeys: readonly RecordKey[], find: FindRow): void {
+    for (const recordKey of recordKeys.slice(0, maxLoads)) {
+      const found = find(recordKey);
+      if (found === undefined || !this.#lacksElements(recordKey, found)) continue;
+      this.#elements.collections.loadInBackground(recordKey, nonEmpty(found));
     }
   }
 
@@ -125,15 +131,15 @@ export class Drafts {
    * Loads the collections. With `mayShrink`, those that do not fit in the cache are reduced to
    * summaries.
    */
-  async #loadAll(heads: readonly Place[], find: FindRow, mayShrink: boolean): Promise<void> {
+  async #loadAll(metas: readonly RecordKey[], find: FindRow, mayShrink: boolean): Promise<void> {
     const { collections } = this.#elements;
-    const load = (head: Place): MaybePromise<void> => {
-      const found = find(head);
-      const loaded = found && collections.load(head, nonEmpty(found));
-      return mayShrink ? andThen(loaded, () => collections.shrinkPinned(head)) : loaded;
+    const load = (meta: RecordKey): MaybePromise<void> => {
+      const found = find(meta);
+      const loaded = found && collections.load(meta, nonEmpty(found));
+      return mayShrink ? andThen(loaded, () => collections.shrinkPinned(meta)) : loaded;
     };
-    for (let at = 0; at < heads.length; at += loadsMax) {
-      await Promise.all(heads.slice(at, at + loadsMax).map(load));
+    for (let at = 0; at < metas.length; at += maxLoads) {
+      await Promise.all(metas.slice(at, at + maxLoads).map(load));
     }
   }
 
@@ -141,115 +147,125 @@ export class Drafts {
    * True if the element is visible on this replica, whether it is stored in its own row or in a
    * snapshot chunk.
    */
-  shows(element: Place): MaybePromise<boolean> {
-    const head = headPlaceOf(element);
-    const { kind, name } = parseElement(element.storageKey);
-    return this.together([head], this.#ports.system.clock.wallMs(), (open) => {
-      const elements = open(head)?.collection.of(elementKinds[kind]);
+  hasElement(element: RecordKey): MaybePromise<boolean> {
+    const meta = parentRecordKey(element);
+    const { kind, name } = parseElementKey(element.storageKey);
+    return this.withKeys([meta], this.#deps.system.clock.wallMs(), (open) => {
+      const elements = open(meta)?.collection.of(elementKinds[kind]);
       return elements?.has(mapKey(name)) === true;
     });
   }
 
   /** Schedules another check that a key's metadata is consistent with its local elements. */
-  lookAgain(head: Place): void {
-    this.#elements.noteEmptied(head);
-    const nowMs = this.#ports.system.clock.wallMs();
-    runWithCallbacks(() => this.together([head], nowMs, (open) => open(head)), noop, noop);
+  recheck(meta: RecordKey): void {
+    this.#elements.markCleared(meta);
+    const nowMs = this.#deps.system.clock.wallMs();
+    runWithCallbacks(() => this.withKeys([meta], nowMs, (open) => open(meta)), noop, noop);
   }
 
   /**
    * Opens one key synchronously. Returns undefined if its row or elements are not immediately
    * available.
    */
-  open(place: Place, nowMs: number, flushedBy?: Timestamp): Draft | undefined {
-    const found = place.isNew ? emptyBytes : this.#rows.find(place);
+  open(recordKey: RecordKey, nowMs: number, flushedBy?: Timestamp): StagedRecord | undefined {
+    const found = recordKey.isNew ? emptyBytes : this.#rows.find(recordKey);
     const isLong = found !== undefined && found.length > maxBorrowedBytes;
-    if (isLong && this.#rows.isBusy(place)) return undefined;
-    if (found === undefined || this.#lacksElements(place, found)) return undefined;
-    return this.of(place, found, nowMs, flushedBy);
+    if (isLong && this.#rows.isBusy(recordKey)) return undefined;
+    if (found === undefined || this.#lacksElements(recordKey, found)) return undefined;
+    return this.stage(recordKey, found, nowMs, flushedBy);
   }
 
   /**
    * Returns a best-effort record for a speculative run, which only discovers the keys that a script
    * needs. Without plausible values the script would fail early and reveal just one key per run.
    */
-  guess(place: Place, nowMs: number): Draft {
-    const found = place.isElement ? undefined : this.#rows.peek(place);
+  openSpeculative(recordKey: RecordKey, nowMs: number): StagedRecord {
+    const found = recordKey.isElement ? undefined : this.#rows.readUnordered(recordKey);
     const row = found && nonEmpty(found);
-    const record = row && withoutFlushed(readRecord(row), this.#ports.flushed().of(place.db));
+    const record = row && withoutFlushed(readRecord(row), this.#deps.flushed().of(recordKey.db));
     const hasElements = record !== undefined && holdsCollection(record);
-    const draft = standIn(place, nowMs, hasElements ? undefined : record);
-    draft.mayLookUp = hasElements;
-    return draft;
+    const staged = createPlaceholderRecord(recordKey, nowMs, hasElements ? undefined : record);
+    staged.mayLookUp = hasElements;
+    return staged;
   }
 
   /**
    * Creates a staged record from `found`, the key's latest row. An empty buffer means that the key
    * is absent.
    */
-  of(place: Place, found: Buffer, nowMs: number, flushedBy = 0, usesSummary = false): Draft {
+  stage(
+    recordKey: RecordKey,
+    found: Buffer,
+    nowMs: number,
+    flushedBy = 0,
+    usesSummary = false,
+  ): StagedRecord {
     const row = nonEmpty(found);
-    const flushed = this.#ports.flushed().of(place.db);
-    const issuers = this.#changes.issuersOf(place);
+    const flushed = this.#deps.flushed().of(recordKey.db);
+    const dotSource = this.#writer.dotSourceFor(recordKey);
     if (flushedBy <= flushed) {
-      const current = new CurrentRow(row, flushed, nowMs, issuers);
+      const current = new CurrentRow(row, flushed, nowMs, dotSource);
       const { collections } = this.#elements;
-      let atFirst = place.isElement ? undefined : collections.glance(place);
-      if (usesSummary && !place.isElement) atFirst ??= collections.findSummarized(place);
-      const draft = new Draft(place, row, current, collections, atFirst);
+      let cached = recordKey.isElement ? undefined : collections.peek(recordKey);
+      if (usesSummary && !recordKey.isElement) cached ??= collections.findSummarized(recordKey);
+      const staged = new StagedRecord(recordKey, row, current, collections, cached);
       // The last element may have been removed while the collection was not cached.
-      const kind = atFirst?.size === 0 && row !== undefined ? draft.collectionShown : 0;
-      if (kind !== 0 && kind !== elementKinds.stream) this.#elements.noteHollow(place);
-      return draft;
+      const kind = cached?.size === 0 && row !== undefined ? staged.visibleCollectionKind : 0;
+      if (kind !== 0 && kind !== elementKinds.stream) this.#elements.markEmpty(recordKey);
+      return staged;
     }
     // The transaction has flushed this database, so it must see no elements.
     const none = { find: () => new Collection(flushedBy) };
-    return new Draft(place, row, new CurrentRow(row, flushedBy, nowMs, issuers), none);
+    return new StagedRecord(recordKey, row, new CurrentRow(row, flushedBy, nowMs, dotSource), none);
   }
 
-  #lacksElements(place: Place, found: Buffer): boolean {
-    return !place.isElement && this.#elements.collections.isMissing(place, nonEmpty(found));
+  #lacksElements(recordKey: RecordKey, found: Buffer): boolean {
+    return !recordKey.isElement && this.#elements.collections.needsLoad(recordKey, nonEmpty(found));
   }
 
   /** Throws `full` if these changes add much data, and the disk has no space for it. */
-  requireSpaceFor(changed: readonly Draft[]): void {
+  requireSpaceFor(changed: readonly StagedRecord[]): void {
     let bytes = 0;
     for (const { record, row } of changed) bytes += valueBytes(record) - (row?.length ?? 0);
-    requireSpaceForResult(this.#ports.space, bytes);
+    requireSpaceForResult(this.#deps.space, bytes);
   }
 
   /**
    * Commits a transaction's changes atomically. Call in the tick in which it executed. Any
    * uncommitted writes that it read commit no later than this.
    */
-  commit(changed: readonly Draft[], isAlone: () => boolean = () => false): MaybePromise<void> {
-    const stored = this.#writeAll(changed, isAlone);
+  commit(
+    changed: readonly StagedRecord[],
+    isSingleNode: () => boolean = () => false,
+  ): MaybePromise<void> {
+    const stored = this.#writeAll(changed, isSingleNode);
     // Commits never succeed synchronously, so the write was rejected. Invalidate the loads that
     // already recorded it.
     if (stored instanceof Deferred && !stored.pending) {
-      for (const { place } of changed) this.#elements.collections.spoilReading(place);
+      for (const { recordKey } of changed) this.#elements.collections.invalidateLoad(recordKey);
     }
     return stored;
   }
 
-  #writeAll(changed: readonly Draft[], isAlone: () => boolean): MaybePromise<void> {
+  #writeAll(changed: readonly StagedRecord[], isSingleNode: () => boolean): MaybePromise<void> {
     const [first] = changed;
     if (first === undefined) return undefined;
-    if (changed.length === 1) return this.#write(this.#rows, first, isAlone)?.answer(undefined);
+    if (changed.length === 1)
+      return this.#write(this.#rows, first, isSingleNode)?.afterCommit(undefined);
     const batch = new RowBatch();
-    for (const draft of changed) {
-      this.#rows.goesOn();
-      this.#write(batch, draft, isAlone);
+    for (const staged of changed) {
+      this.#rows.heartbeat();
+      this.#write(batch, staged, isSingleNode);
     }
     return this.#rows.writeAll(batch);
   }
 
-  #write<T>(sink: RowSink<T>, draft: Draft, isAlone: () => boolean): T | undefined {
-    const { place, row, stored, record } = draft;
+  #write<T>(sink: RowSink<T>, staged: StagedRecord, isSingleNode: () => boolean): T | undefined {
+    const { recordKey, row, stored, record } = staged;
     // On a single node no replica can resurrect an element, so no tombstone is needed.
-    const isGone = place.isElement && record.siblings.length === 0 && isAlone();
-    if (!isGone) return this.#changes.replace(sink, place, row, stored, record);
-    return row === undefined ? undefined : this.#changes.write(sink, place, row, undefined);
+    const isGone = recordKey.isElement && record.siblings.length === 0 && isSingleNode();
+    if (!isGone) return this.#writer.replace(sink, recordKey, row, stored, record);
+    return row === undefined ? undefined : this.#writer.write(sink, recordKey, row, undefined);
   }
 
   /**
@@ -257,73 +273,77 @@ export class Drafts {
    * is called in the tick in which they take effect locally. With `ifFits`, fails with `full` if
    * they add more data than the disk has space for.
    */
-  absorb(
-    incoming: readonly { readonly place: Place; readonly record: Record }[],
-    decided: () => void,
+  merge(
+    incoming: readonly { readonly place: RecordKey; readonly record: Record }[],
+    onApplied: () => void,
     from: string,
     ifFits = false,
   ): MaybePromise<void> {
-    const { flushed, forgotten, peerStamps, space, system } = this.#ports;
+    const { flushed, prunedActors, peerTimestamps, space, system } = this.#deps;
     const bytes = ifFits ? incoming.reduce((sum, { record }) => sum + valueBytes(record), 0) : 0;
     const checksSpace = !hasSpaceFor(space, bytes);
-    for (const { record } of incoming) peerStamps.observe(record.vv);
+    for (const { record } of incoming) peerTimestamps.observe(record.vv);
     const nowMs = system.clock.wallMs();
-    const places = incoming.map(({ place }) => place);
-    const stored = this.#rows.together(places, (find) => {
+    const recordKeys = incoming.map(({ place: recordKey }) => recordKey);
+    const stored = this.#rows.withKeys(recordKeys, (find) => {
       let growthBytes = 0;
-      const read = incoming.map(({ place, record }) => {
-        this.#rows.goesOn();
-        const found = find(place);
+      const read = incoming.map(({ place: recordKey, record }) => {
+        this.#rows.heartbeat();
+        const found = find(recordKey);
         assert(found !== undefined, 'the rows of all locked keys must be in memory');
-        const draft = this.of(place, found, nowMs);
-        const shown = withoutFlushed(record, flushed().of(place.db));
-        const merged = mergeInto(draft, forgotten.takeOut(place, shown));
+        const staged = this.stage(recordKey, found, nowMs);
+        const unflushed = withoutFlushed(record, flushed().of(recordKey.db));
+        const merged = mergeIncoming(staged, prunedActors.strip(recordKey, unflushed));
         if (checksSpace && merged !== undefined) {
-          growthBytes += valueBytes(merged) - valueBytes(draft.record);
+          growthBytes += valueBytes(merged) - valueBytes(staged.record);
         }
-        if (merged !== undefined) draft.change(merged);
-        return draft;
+        if (merged !== undefined) staged.change(merged);
+        return staged;
       });
       requireSpace(space, growthBytes);
       const changed = read.filter(({ isChanged }) => isChanged);
       const store = (): MaybePromise<void> => this.commit(changed);
       const done =
-        changed.length > 0 ? this.#elements.absorbing(from, store) : this.#unchanged(read);
-      decided();
+        changed.length > 0
+          ? this.#elements.asRemoteWrite(from, store)
+          : this.#awaitSuperseding(read);
+      onApplied();
       return { done };
     });
     return andThen(stored, ({ done }) => done);
   }
 
   /** Waits for the commit of the local rows or flush that made the incoming records redundant. */
-  #unchanged(read: readonly Draft[]): MaybePromise<void> {
-    const [rows, flushes] = [this.committed(read), this.#ports.flushesCommitted()];
+  #awaitSuperseding(read: readonly StagedRecord[]): MaybePromise<void> {
+    const [rows, flushes] = [this.committed(read), this.#deps.flushesCommitted()];
     return flushes === undefined ? rows : Promise.all([rows, flushes]).then(noop);
   }
 
   /** Waits until all earlier writes to the collection's elements have committed or failed. */
-  elementsCommitted(head: Place): MaybePromise<void> {
+  elementsCommitted(meta: RecordKey): MaybePromise<void> {
     if (this.#rows.isCommitted) return undefined;
-    const listed = this.#rows.lists.placesOf(head);
-    return this.settled(listed ?? this.#rows.pendingElementsOf(head).map(({ place }) => place));
+    const listed = this.#rows.elementNames.recordKeysOf(meta);
+    return this.settled(
+      listed ?? this.#rows.pendingElementsOf(meta).map(({ recordKey }) => recordKey),
+    );
   }
 
   /** Waits until the latest rows of these keys have committed or failed. */
-  settled(places: readonly Place[]): MaybePromise<void> {
-    const open = mapDefined(places, (place) => this.#rows.pendingOf(place));
+  settled(recordKeys: readonly RecordKey[]): MaybePromise<void> {
+    const open = mapDefined(recordKeys, (recordKey) => this.#rows.pendingOf(recordKey));
     if (open.length === 0) return undefined;
-    return Promise.allSettled(open.map((pending) => pending.answer(undefined))).then(noop);
+    return Promise.allSettled(open.map((pending) => pending.afterCommit(undefined))).then(noop);
   }
 
   /** Waits until the rows that were read are committed. Rejects if any of those commits fails. */
-  committed(read: readonly Draft[]): MaybePromise<void> {
+  committed(read: readonly StagedRecord[]): MaybePromise<void> {
     if (this.#rows.isCommitted) return undefined;
-    const places = fastFlatMap(read, ({ place, latestElement: element }) =>
-      element === undefined ? [place] : [place, element],
+    const recordKeys = fastFlatMap(read, ({ recordKey, latestElement: element }) =>
+      element === undefined ? [recordKey] : [recordKey, element],
     );
-    const open = mapDefined(places, (place) => this.#rows.pendingOf(place));
+    const open = mapDefined(recordKeys, (recordKey) => this.#rows.pendingOf(recordKey));
     if (open.length === 0) return undefined;
     // Resolve in the tick of the commit, so that the reader's reply precedes later writes.
-    return awaitAll(open, (pending) => pending.answer(undefined));
+    return awaitAll(open, (pending) => pending.afterCommit(undefined));
   }
 }

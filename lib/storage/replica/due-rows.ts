@@ -4,10 +4,10 @@
  * uncompacted tombstones. That range is therefore rescanned only periodically, to catch skipped and
  * late entries.
  */
-import { type Agenda, agendaRange, parseAgendaKey } from '../engine/keys.ts';
-import type { Range } from '../engine/storage.ts';
+import { type CleanupIndexKind, cleanupIndexRange, parseCleanupIndexKey } from '../engine/keys.ts';
+import type { KeyRange } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
-import { pagesOf } from './rows/row-pages.ts';
+import { readRowPages } from './rows/row-pages.ts';
 
 const pageRows = 1000;
 
@@ -15,39 +15,39 @@ const pageRows = 1000;
  * Handles a page of index keys. Returning false stops the scan, and the next scan repeats that
  * page.
  */
-export type Visit = (agendaKeys: readonly Buffer[]) => Promise<boolean>;
+export type CleanupPageVisitor = (indexKeys: readonly Buffer[]) => Promise<boolean>;
 
-export class DueRows {
+export class CleanupIndexReader {
   readonly #store: Store;
-  readonly #agenda: Agenda;
-  readonly #lapMs: number;
+  readonly #index: CleanupIndexKind;
+  readonly #rescanMs: number;
   /** Index time at which the forward scan resumes. */
   #nextMs = 0;
   /** The remaining time range of the current rescan. */
-  #again = { nextMs: 0, untilMs: -1 };
-  #lapAtMs = Number.NEGATIVE_INFINITY;
-  #nextAtLapMs = 0;
+  #rescan = { nextMs: 0, untilMs: -1 };
+  #lastRescanAtMs = Number.NEGATIVE_INFINITY;
+  #positionAtRescanMs = 0;
 
   /** An entry that still exists `rescanMs` after it was read is read again. */
-  constructor(store: Store, agenda: Agenda, lapMs: number) {
+  constructor(store: Store, index: CleanupIndexKind, rescanMs: number) {
     this.#store = store;
-    this.#agenda = agenda;
-    this.#lapMs = lapMs;
+    this.#index = index;
+    this.#rescanMs = rescanMs;
   }
 
   /** Visits the entries that are due by wall-clock time `nowMs`, page by page. */
-  async each(nowMs: number, visit: Visit): Promise<void> {
+  async forEachDue(nowMs: number, visit: CleanupPageVisitor): Promise<void> {
     this.#nextMs = Math.min(this.#nextMs, nowMs);
-    if (Math.abs(nowMs - this.#lapAtMs) >= this.#lapMs) {
-      this.#again = { nextMs: 0, untilMs: this.#nextAtLapMs - 1 };
-      this.#nextAtLapMs = this.#nextMs;
-      this.#lapAtMs = nowMs;
+    if (Math.abs(nowMs - this.#lastRescanAtMs) >= this.#rescanMs) {
+      this.#rescan = { nextMs: 0, untilMs: this.#positionAtRescanMs - 1 };
+      this.#positionAtRescanMs = this.#nextMs;
+      this.#lastRescanAtMs = nowMs;
     }
-    const { nextMs, untilMs } = this.#again;
-    const isThrough = await this.#read(nextMs, untilMs, visit, (atMs) => {
-      this.#again = { nextMs: atMs, untilMs };
+    const { nextMs, untilMs } = this.#rescan;
+    const isComplete = await this.#read(nextMs, untilMs, visit, (atMs) => {
+      this.#rescan = { nextMs: atMs, untilMs };
     });
-    if (!isThrough) return;
+    if (!isComplete) return;
     await this.#read(this.#nextMs, nowMs, visit, (atMs) => {
       this.#nextMs = atMs;
     });
@@ -60,17 +60,17 @@ export class DueRows {
   async #read(
     fromMs: number,
     untilMs: number,
-    visit: Visit,
-    reached: (atMs: number) => void,
+    visit: CleanupPageVisitor,
+    onProgress: (atMs: number) => void,
   ): Promise<boolean> {
     if (fromMs > untilMs) return true;
-    const range = agendaRange(this.#agenda, untilMs, fromMs);
-    const isThrough = await eachPage(this.#store, range, (keys) => {
-      reached(parseAgendaKey(keys[0] as Buffer).atMs);
+    const range = cleanupIndexRange(this.#index, untilMs, fromMs);
+    const isComplete = await forEachKeyPage(this.#store, range, (keys) => {
+      onProgress(parseCleanupIndexKey(keys[0] as Buffer).atMs);
       return visit(keys);
     });
-    if (isThrough) reached(untilMs + 1);
-    return isThrough;
+    if (isComplete) onProgress(untilMs + 1);
+    return isComplete;
   }
 }
 
@@ -78,8 +78,12 @@ export class DueRows {
  * Visits the cleanup index keys in a range, page by page. Returns false if `visit` stopped the
  * scan.
  */
-export async function eachPage(store: Store, range: Range, visit: Visit): Promise<boolean> {
-  for await (const { rows } of pagesOf(store, range, pageRows)) {
+export async function forEachKeyPage(
+  store: Store,
+  range: KeyRange,
+  visit: CleanupPageVisitor,
+): Promise<boolean> {
+  for await (const { rows } of readRowPages(store, range, pageRows)) {
     if (rows.length > 0 && !(await visit(rows.map(({ key }) => key)))) return false;
   }
   return true;

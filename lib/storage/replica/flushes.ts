@@ -6,21 +6,21 @@
 import type { MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { HybridClock, Timestamp } from '../../model/causal/stamp-clock.ts';
-import type { Change } from '../engine/batch-row.ts';
-import { copiesOf, readMeta, sealCopies } from '../engine/meta.ts';
+import type { StoreChange } from '../engine/batch-row.ts';
+import { encodeMetadataCopies, metadataCopyNames, readNodeMetadata } from '../engine/meta.ts';
 import type { Store } from '../engine/store.ts';
-import { databasesMax, FlushStamps, flushMetaName } from '../records/flush-stamps.ts';
-import { tallyExpiring, tallyLive } from '../records/tallies.ts';
-import type { RecordFollower } from './rows/record-follower.ts';
+import { FlushTimestamps, flushMetaName, maxDatabases } from '../records/flush-stamps.ts';
+import { expiringKeysCounter, liveKeysCounter } from '../records/tallies.ts';
+import type { RecordObserver } from './rows/record-follower.ts';
 import { clusterDatabase, type SlotCounts } from './rows/slot-counts.ts';
 
-export interface FlushesOptions {
+export interface FlushManagerOptions {
   readonly databases: number;
   /** Returns an upper bound on the timestamps of all locally stored records. */
   readonly newest: () => Timestamp;
   /** Called synchronously when a flush takes effect. */
   readonly onFlush: () => void;
-  readonly follower: RecordFollower | undefined;
+  readonly observer: RecordObserver | undefined;
   readonly slotCounts: SlotCounts | undefined;
 }
 
@@ -28,31 +28,34 @@ export interface FlushesOptions {
  * Returns the rows that store the flush timestamps. They have an entry for every possible database,
  * because after a downgrade an older release would ignore flushes of databases without one.
  */
-export function sealFlushStamps(stamps: FlushStamps, { hashes }: System): readonly Change[] {
-  return sealCopies(flushMetaName, stamps.encode(databasesMax), hashes.crc32);
+export function encodeFlushTimestampRows(
+  timestamps: FlushTimestamps,
+  { hashes }: System,
+): readonly StoreChange[] {
+  return encodeMetadataCopies(flushMetaName, timestamps.encode(maxDatabases), hashes.crc32);
 }
 
-export class Flushes {
+export class FlushManager {
   readonly #store: Store;
   readonly #system: System;
   readonly #clock: HybridClock;
-  readonly #options: FlushesOptions;
-  #inForce: FlushStamps;
-  #durable: FlushStamps;
+  readonly #options: FlushManagerOptions;
+  #current: FlushTimestamps;
+  #durable: FlushTimestamps;
   /** The commit of the latest flush, or undefined if all flushes are committed. */
-  #underWay: PromiseLike<void> | undefined;
+  #inFlight: PromiseLike<void> | undefined;
 
-  constructor(store: Store, system: System, clock: HybridClock, options: FlushesOptions) {
+  constructor(store: Store, system: System, clock: HybridClock, options: FlushManagerOptions) {
     this.#store = store;
     this.#system = system;
     this.#clock = clock;
     this.#options = options;
-    this.#inForce = FlushStamps.none(options.databases);
-    this.#durable = this.#inForce;
+    this.#current = FlushTimestamps.none(options.databases);
+    this.#durable = this.#current;
   }
 
-  get inForce(): FlushStamps {
-    return this.#inForce;
+  get current(): FlushTimestamps {
+    return this.#current;
   }
 
   /**
@@ -60,7 +63,7 @@ export class Flushes {
    * earlier, because a crash could undo the flush.
    */
   committed(): MaybePromise<void> {
-    return this.#underWay;
+    return this.#inFlight;
   }
 
   /**
@@ -69,72 +72,74 @@ export class Flushes {
    */
   flush(dbs: readonly number[], given?: Timestamp): MaybePromise<void> {
     const newest = this.#options.newest();
-    const stamp = given ?? this.#clock.tick(this.#system.clock.wallMs());
-    this.#clock.advanceTo(stamp);
-    const raised = dbs.filter((db) => stamp > this.#inForce.of(db));
-    if (raised.length === 0) return this.#underWay;
-    const stamps = this.#inForce.raise(raised, stamp);
-    this.#inForce = stamps;
+    const timestamp = given ?? this.#clock.tick(this.#system.clock.wallMs());
+    this.#clock.advanceTo(timestamp);
+    const raised = dbs.filter((db) => timestamp > this.#current.of(db));
+    if (raised.length === 0) return this.#inFlight;
+    const timestamps = this.#current.raise(raised, timestamp);
+    this.#current = timestamps;
     this.#options.onFlush();
     const resets = raised.flatMap((db) => [
-      { index: tallyLive(db), reset: true } as const,
-      { index: tallyExpiring(db), reset: true } as const,
+      { index: liveKeysCounter(db), reset: true } as const,
+      { index: expiringKeysCounter(db), reset: true } as const,
     ]);
-    const rows = sealFlushStamps(stamps, this.#system);
+    const rows = encodeFlushTimestampRows(timestamps, this.#system);
     const written = this.#store.write(rows, resets).then(
       () => {
-        this.#durable = stamps;
-        this.#options.follower?.flushed(raised);
+        this.#durable = timestamps;
+        this.#options.observer?.flushed(raised);
         if (raised.includes(clusterDatabase)) this.#options.slotCounts?.flushed();
-        if (this.#inForce === stamps) this.#underWay = undefined;
+        if (this.#current === timestamps) this.#inFlight = undefined;
       },
       (error: unknown) => {
-        this.takeBack();
+        this.rollBack();
         throw error;
       },
     );
     // A flush that arrives late does not hide newer writes, so the keys must be counted again.
-    if (stamp <= newest) {
-      this.#options.follower?.doubt();
+    if (timestamp <= newest) {
+      this.#options.observer?.invalidate();
       this.#store.recount();
     }
-    if (this.#inForce === stamps) this.#underWay = written;
+    if (this.#current === timestamps) this.#inFlight = written;
     return written;
   }
 
   /** Applies a flush reported by a peer, unless it is already known. */
-  hear(db: number, stamp: Timestamp): MaybePromise<void> {
-    return stamp > this.#inForce.of(db) ? this.flush([db], stamp) : this.#underWay;
+  applyRemote(db: number, timestamp: Timestamp): MaybePromise<void> {
+    return timestamp > this.#current.of(db) ? this.flush([db], timestamp) : this.#inFlight;
   }
 
   /** Installs the flush timestamps read from storage at startup. */
-  restore(stamps: FlushStamps): void {
-    this.#inForce = stamps;
-    this.#durable = stamps;
+  restore(timestamps: FlushTimestamps): void {
+    this.#current = timestamps;
+    this.#durable = timestamps;
   }
 
   /** Rolls back uncommitted flushes after a failed commit. */
-  takeBack(): void {
-    this.#inForce = this.#durable;
-    this.#underWay = undefined;
+  rollBack(): void {
+    this.#current = this.#durable;
+    this.#inFlight = undefined;
   }
 
   /**
    * Reloads the timestamps after storage is reopened, because a failed flush may have been
    * persisted after all.
    */
-  reread(): void {
-    const [first, second] = copiesOf(flushMetaName);
-    const stored = readMeta(this.#store, first).catch(() => readMeta(this.#store, second));
+  reload(): void {
+    const [first, second] = metadataCopyNames(flushMetaName);
+    const stored = readNodeMetadata(this.#store, first).catch(() =>
+      readNodeMetadata(this.#store, second),
+    );
     stored.then(
       (bytes) => {
         if (bytes === undefined) return;
-        const found = FlushStamps.decode(bytes);
+        const found = FlushTimestamps.decode(bytes);
         this.#durable = this.#durable.join(found);
-        if (!found.isAheadOf(this.#inForce)) return;
-        this.#inForce = this.#inForce.join(found);
+        if (!found.isAheadOf(this.#current)) return;
+        this.#current = this.#current.join(found);
         // Writes since then were counted as if there were no such flush.
-        this.#options.follower?.doubt();
+        this.#options.observer?.invalidate();
         this.#store.recount();
       },
       (error: unknown) => {

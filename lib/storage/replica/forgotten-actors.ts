@@ -9,9 +9,9 @@ import { LinkedMap } from '../../base/linked-map.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
 import { pruneDots, type Record } from '../../model/causal/record.ts';
 import { joinVectors, type VersionVector } from '../../model/causal/version-vector.ts';
-import type { Place } from '../records/place.ts';
+import type { RecordKey } from '../records/place.ts';
 
-interface Forgotten {
+interface PrunedEntry {
   readonly storageKey: Buffer;
   readonly past: VersionVector;
   readonly untilMs: number;
@@ -21,21 +21,21 @@ interface Forgotten {
  * Maximum number of records tracked. For evicted records, pruned actors may reappear and be pruned
  * again.
  */
-const recordsMax = 50_000;
+const maxRecords = 50_000;
 
-export class ForgottenActors {
+export class PrunedActors {
   readonly #clock: Clock;
   /** By the hash of the key, oldest first. */
-  readonly #records = new LinkedMap<number, Forgotten>();
+  readonly #records = new LinkedMap<number, PrunedEntry>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  note({ memoryHash, storageKey }: Place, past: VersionVector, forMs: number): void {
+  add({ memoryHash, storageKey }: RecordKey, past: VersionVector, forMs: number): void {
     const nowMs = this.#clock.monotonicMs();
     for (let { oldest } = this.#records; oldest !== undefined; { oldest } = this.#records) {
-      if (oldest.value.untilMs > nowMs && this.#records.size < recordsMax) break;
+      if (oldest.value.untilMs > nowMs && this.#records.size < maxRecords) break;
       this.#records.delete(oldest.key);
     }
     const known = this.#records.get(memoryHash);
@@ -48,12 +48,12 @@ export class ForgottenActors {
   }
 
   /** True if the record may have recently pruned actors. */
-  has({ memoryHash }: Place): boolean {
+  has({ memoryHash }: RecordKey): boolean {
     return this.#records.size > 0 && this.#records.has(memoryHash);
   }
 
   /** Removes recently pruned actors from a record received from a peer. */
-  takeOut({ memoryHash, storageKey }: Place, incoming: Record): Record {
+  strip({ memoryHash, storageKey }: RecordKey, incoming: Record): Record {
     if (this.#records.size === 0) return incoming;
     const known = this.#records.get(memoryHash);
     if (known === undefined || known.untilMs <= this.#clock.monotonicMs()) return incoming;
@@ -61,7 +61,7 @@ export class ForgottenActors {
   }
 
   /** Removes recently pruned actors from a client's causal context. */
-  takeOutOfContext(place: Place, vv: VersionVector): VersionVector {
-    return this.takeOut(place, { vv, siblings: [] }).vv;
+  stripFromContext(recordKey: RecordKey, vv: VersionVector): VersionVector {
+    return this.strip(recordKey, { vv, siblings: [] }).vv;
   }
 }

@@ -6,7 +6,7 @@ import { StoreError } from '../../base/errors.ts';
 import { type Record, siblingKind } from '../../model/causal/record.ts';
 import type { DiskSpace } from '../engine/disk-space.ts';
 
-export type Space = Pick<DiskSpace, 'isExhausted' | 'fits'>;
+export type DiskCapacity = Pick<DiskSpace, 'isExhausted' | 'fits'>;
 
 /** Makes values without bytes, such as the members of a set, count as data. */
 const valueOverheadBytes = 64;
@@ -19,12 +19,12 @@ export function valueBytes({ siblings }: Record): number {
   return sum;
 }
 
-export function hasSpaceFor(space: Space, bytes: number): boolean {
+export function hasSpaceFor(space: DiskCapacity, bytes: number): boolean {
   return bytes <= 0 || (!space.isExhausted && space.fits(bytes));
 }
 
 /** Throws `full` unless the stored values may grow by this many bytes. */
-export function requireSpace(space: Space, bytes: number): void {
+export function requireSpace(space: DiskCapacity, bytes: number): void {
   if (!hasSpaceFor(space, bytes)) throw new StoreError('full');
 }
 
@@ -35,6 +35,6 @@ const largeGrowthBytes = 32 * 1024;
  * Throws `full` if a command's result does not fit. A short command can produce much data, as COPY
  * and SETRANGE do. Call it before the result is stored or sent anywhere.
  */
-export function requireSpaceForResult(space: Space, growthBytes: number): void {
+export function requireSpaceForResult(space: DiskCapacity, growthBytes: number): void {
   if (growthBytes > largeGrowthBytes) requireSpace(space, growthBytes);
 }

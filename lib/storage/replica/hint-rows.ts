@@ -9,66 +9,66 @@ import type { MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { SlotSet } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import type { TallyChange } from '../engine/batch-row.ts';
-import { hintsFrom, parseHintKey } from '../engine/keys.ts';
+import type { CounterChange } from '../engine/batch-row.ts';
+import { hintRangeAfterNode, parseHintKey } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
-import { Place, placeOfStorageKey } from '../records/place.ts';
-import { readStanding } from '../records/stored-record.ts';
+import { parseRecordKey, RecordKey } from '../records/place.ts';
+import { readRecordStatus } from '../records/stored-record.ts';
 import {
   countHint,
   countHintRow,
   hintBytes,
-  tallyHintBytes,
-  tallyHints,
-  tallyLoadBearing,
+  hintBytesCounter,
+  hintsCounter,
+  quorumHintsCounter,
 } from '../records/tallies.ts';
-import { OldestHint } from './oldest-hint.ts';
-import type { Pending } from './rows/overlay.ts';
-import type { Rows } from './rows/rows.ts';
+import { OldestHintTracker } from './oldest-hint.ts';
+import type { PendingWrite } from './rows/overlay.ts';
+import type { RowStore } from './rows/rows.ts';
 
-interface HintDecision<T> {
+interface HintMutation<T> {
   /** The new row. An empty buffer deletes the hint, and undefined leaves it unchanged. */
   readonly row?: Buffer | undefined;
   readonly result: T;
 }
 
 /** How many keys are read at once. */
-const chunkRows = 1000;
+const pageRows = 1000;
 /** Maximum number of key bytes included in a log line. */
-const loggedBytesMax = 64;
+const maxLoggedBytes = 64;
 
 export class HintRows {
-  readonly #rows: Rows;
+  readonly #rows: RowStore;
   readonly #store: Store;
   readonly #system: System;
-  readonly #oldest: OldestHint;
+  readonly #oldest: OldestHintTracker;
   /** Monotonic time of the last hint change in each slot. */
   readonly #changedAtMs = new Float64Array(slotCount).fill(Number.NEGATIVE_INFINITY);
   /** Net bytes added by uncommitted changes. */
-  #unsettledBytes = 0;
+  #uncommittedBytes = 0;
 
-  constructor(rows: Rows, store: Store, system: System) {
+  constructor(rows: RowStore, store: Store, system: System) {
     this.#rows = rows;
     this.#store = store;
     this.#system = system;
-    this.#oldest = new OldestHint(store, system, (key) => this.newest(key));
+    this.#oldest = new OldestHintTracker(store, system, (key) => this.repair(key));
   }
 
   get pending(): number {
-    return this.#store.tally(tallyHints);
+    return this.#store.counter(hintsCounter);
   }
 
   get loadBearing(): number {
-    return this.#store.tally(tallyLoadBearing);
+    return this.#store.counter(quorumHintsCounter);
   }
 
   get bytes(): number {
-    return this.#store.tally(tallyHintBytes);
+    return this.#store.counter(hintBytesCounter);
   }
 
   /** Total size of the hints, including uncommitted changes. */
-  get comingBytes(): number {
-    return this.bytes + this.#unsettledBytes;
+  get projectedBytes(): number {
+    return this.bytes + this.#uncommittedBytes;
   }
 
   /**
@@ -89,12 +89,12 @@ export class HintRows {
   }
 
   async #addPending(slots: Set<number>): Promise<void> {
-    const cursor = this.#store.cursor({ ...hintsFrom(), keysOnly: true });
+    const cursor = this.#store.cursor({ ...hintRangeAfterNode(), keysOnly: true });
     try {
       for (;;) {
-        const rows = await cursor.next(chunkRows);
+        const rows = await cursor.next(pageRows);
         if (rows.length === 0) return;
-        for (const { key } of rows) slots.add(placeOfHintKey(key).slot);
+        for (const { key } of rows) slots.add(parseHintRecordKey(key).slot);
       }
     } finally {
       await cursor.close();
@@ -102,21 +102,24 @@ export class HintRows {
   }
 
   /** Scans all hints at startup to find the oldest and remove corrupt ones. */
-  lookThrough(): void {
+  startScan(): void {
     if (this.pending > 0) this.#oldest.sinceMs();
   }
 
   /** Like `RowStore.read`, but treats a corrupt hint as absent. */
-  read<T>(hint: Place, look: (row: Buffer | undefined) => T): MaybePromise<T> {
-    return this.#rows.read(hint, look, 'read-past');
+  read<T>(hint: RecordKey, inspect: (row: Buffer | undefined) => T): MaybePromise<T> {
+    return this.#rows.read(hint, inspect, 'read-past');
   }
 
   /** Like `RowStore.change`, and also updates the hint counters. */
-  change<T>(hint: Place, decide: (row: Buffer | undefined) => HintDecision<T>): MaybePromise<T> {
-    return this.#rows.change(hint, 'overwrite', (held, pending, corrupt) => {
-      const { row, result } = decide(held);
+  change<T>(
+    hint: RecordKey,
+    execute: (row: Buffer | undefined) => HintMutation<T>,
+  ): MaybePromise<T> {
+    return this.#rows.change(hint, 'overwrite', (existing, pending, corrupt) => {
+      const { row, result } = execute(existing);
       if (row === undefined) return { pending, result };
-      return { pending: this.#write(hint, held, row, corrupt), result };
+      return { pending: this.#write(hint, existing, row, corrupt), result };
     });
   }
 
@@ -124,14 +127,14 @@ export class HintRows {
    * Repairs a hint that was found corrupt. If a newer or cached row exists, rewrites it and returns
    * a copy. Otherwise deletes the hint and returns undefined.
    */
-  newest(key: Buffer): MaybePromise<Buffer | undefined> {
-    const hint = placeOfHintKey(key);
-    return this.#rows.change(hint, 'overwrite', (held, pending, corrupt) => {
+  repair(key: Buffer): MaybePromise<Buffer | undefined> {
+    const hint = parseHintRecordKey(key);
+    return this.#rows.change(hint, 'overwrite', (existing, pending, corrupt) => {
       if (corrupt !== undefined) {
         return { pending: this.#write(hint, undefined, emptyBytes, corrupt), result: undefined };
       }
-      if (held === undefined) return { pending, result: undefined };
-      const row = ownedCopy(held);
+      if (existing === undefined) return { pending, result: undefined };
+      const row = ownedCopy(existing);
       const written = this.#write(hint, row, row, undefined);
       // A scan may already have counted the corrupt row.
       this.#store.recount();
@@ -141,50 +144,51 @@ export class HintRows {
 
   /** Writes the row and its counter updates to storage. */
   #write(
-    hint: Place,
+    hint: RecordKey,
     previous: Buffer | undefined,
     row: Buffer,
     corrupt: Buffer | undefined,
-  ): Pending {
+  ): PendingWrite {
     const { storageKey } = hint;
     this.#changedAtMs[hint.slot] = this.#system.clock.monotonicMs();
-    const tallies: TallyChange[] = [];
-    const add = (index: number, by: number): number => tallies.push({ index, add: by });
-    const take = (index: number, by: number): number => tallies.push({ index, add: -by });
-    const isKept = row.length > 0;
-    if (previous !== undefined) countHint(storageKey, previous, take);
+    const counters: CounterChange[] = [];
+    const add = (index: number, by: number): number => counters.push({ index, add: by });
+    const subtract = (index: number, by: number): number => counters.push({ index, add: -by });
+    const exists = row.length > 0;
+    if (previous !== undefined) countHint(storageKey, previous, subtract);
     // A row that the engine cannot read was not counted by any scan.
-    else if (corrupt !== undefined && corrupt.length > 0) countHintRow(storageKey, corrupt, take);
-    if (isKept) countHint(storageKey, row, add);
-    const changes = [{ key: storageKey, row: isKept ? row : undefined, previous }];
-    const grownBytes = growthOf(hint, previous ?? corrupt, row);
-    const sinceMs = sinceMsOf(isKept ? row : previous);
-    const pending = this.#rows.write(hint, row, previous === undefined, changes, tallies);
-    this.#follow(pending, grownBytes, sinceMs);
-    if (corrupt !== undefined) this.#report(pending);
+    else if (corrupt !== undefined && corrupt.length > 0)
+      countHintRow(storageKey, corrupt, subtract);
+    if (exists) countHint(storageKey, row, add);
+    const changes = [{ key: storageKey, row: exists ? row : undefined, previous }];
+    const grownBytes = hintGrowthBytes(hint, previous ?? corrupt, row);
+    const sinceMs = hintCreatedAtMs(exists ? row : previous);
+    const pending = this.#rows.write(hint, row, previous === undefined, changes, counters);
+    this.#trackCommit(pending, grownBytes, sinceMs);
+    if (corrupt !== undefined) this.#logCorruptHint(pending);
     return pending;
   }
 
-  #follow(pending: Pending, grownBytes: number, sinceMs: number): void {
-    const isKept = pending.row.length > 0;
-    this.#unsettledBytes += grownBytes;
-    const over = (): void => {
-      this.#unsettledBytes -= grownBytes;
+  #trackCommit(pending: PendingWrite, grownBytes: number, sinceMs: number): void {
+    const exists = pending.row.length > 0;
+    this.#uncommittedBytes += grownBytes;
+    const onSettled = (): void => {
+      this.#uncommittedBytes -= grownBytes;
     };
-    pending.answer(undefined).listen(() => {
-      over();
-      if (isKept) this.#oldest.kept(sinceMs);
+    pending.afterCommit(undefined).listen(() => {
+      onSettled();
+      if (exists) this.#oldest.added(sinceMs);
       else this.#oldest.removed(sinceMs, this.pending);
-    }, over);
+    }, onSettled);
   }
 
-  #report(pending: Pending): void {
-    const { target, dataKey } = parseHintKey(pending.place.storageKey);
+  #logCorruptHint(pending: PendingWrite): void {
+    const { target, dataKey } = parseHintKey(pending.recordKey.storageKey);
     const fields = {
       target: target.toString('hex'),
-      key: dataKey.toString('hex', 0, loggedBytesMax),
+      key: dataKey.toString('hex', 0, maxLoggedBytes),
     };
-    pending.answer(undefined).listen(
+    pending.afterCommit(undefined).listen(
       () => this.#system.log.warning('a corrupt hint was removed: its content is lost', fields),
       () => {},
     );
@@ -192,14 +196,18 @@ export class HintRows {
 }
 
 /** Returns the wall-clock time at which a hint was first stored, or 0 if unknown. */
-export function sinceMsOf(row: Buffer | undefined): number {
-  return row === undefined ? 0 : readStanding(row).agendaAtMs;
+export function hintCreatedAtMs(row: Buffer | undefined): number {
+  return row === undefined ? 0 : readRecordStatus(row).dueAtMs;
 }
 
 /**
  * Returns the change in stored bytes when `after` replaces `before`. An empty row counts as zero.
  */
-export function growthOf(hint: Place, before: Buffer | undefined, after: Buffer): number {
+export function hintGrowthBytes(
+  hint: RecordKey,
+  before: Buffer | undefined,
+  after: Buffer,
+): number {
   const bytesOf = (row: Buffer | undefined): number =>
     row === undefined || row.length === 0 ? 0 : hintBytes(hint.storageKey, row);
   return bytesOf(after) - bytesOf(before);
@@ -209,12 +217,12 @@ export function growthOf(hint: Place, before: Buffer | undefined, after: Buffer)
  * Returns the record key for a hint key. If a corrupt key cannot be parsed, the slot and hash
  * default to zero.
  */
-function placeOfHintKey(key: Buffer): Place {
+function parseHintRecordKey(key: Buffer): RecordKey {
   try {
-    const { db, slot, memoryHash } = placeOfStorageKey(parseHintKey(key).dataKey);
-    return new Place(db, slot, memoryHash, key);
+    const { db, slot, memoryHash } = parseRecordKey(parseHintKey(key).dataKey);
+    return new RecordKey(db, slot, memoryHash, key);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return new Place(0, 0, 0, key);
+    return new RecordKey(0, 0, 0, key);
   }
 }

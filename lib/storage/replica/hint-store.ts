@@ -18,16 +18,16 @@ import type { System } from '../../base/runtime/ports.ts';
 import { mergeRecords, type Record } from '../../model/causal/record.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { withoutFlushed } from '../../model/causal/visible.ts';
-import { hintKey, hintRange, hintsFrom, parseHintKey } from '../engine/keys.ts';
+import { hintKey, hintRange, hintRangeAfterNode, parseHintKey } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
-import { type Current, CurrentRow } from '../records/current.ts';
-import { answerTo, borrowing, mergeInto } from '../records/incoming.ts';
-import { Place, placeOfStorageKey } from '../records/place.ts';
+import { type CurrentRecord, CurrentRow } from '../records/current.ts';
+import { mergedRecordForReply, mergeIncoming, withBorrowedRecord } from '../records/incoming.ts';
+import { parseRecordKey, RecordKey } from '../records/place.ts';
 import type { HintKind } from '../records/standing.ts';
-import { readRecord, readStanding, sealStored } from '../records/stored-record.ts';
+import { encodeRecordRow, readRecord, readRecordStatus } from '../records/stored-record.ts';
 import { requireSpace } from './growth.ts';
-import { growthOf, HintRows, sinceMsOf } from './hint-rows.ts';
-import type { Decision, Replica } from './replica.ts';
+import { HintRows, hintCreatedAtMs, hintGrowthBytes } from './hint-rows.ts';
+import type { MutationResult, Replica } from './replica.ts';
 import { readPage } from './rows/row-pages.ts';
 
 export interface HintStoreOptions {
@@ -37,15 +37,15 @@ export interface HintStoreOptions {
 
 export interface Hint {
   /** The record's key on the target node. */
-  readonly place: Place;
+  readonly recordKey: RecordKey;
   readonly record: Record;
   /** The stored bytes, which `removeIfUnchanged` compares. */
   readonly row: Buffer;
 }
 
-const removedAtOnce = 500;
+const removalBatchSize = 500;
 
-interface Kept {
+interface HintContents {
   readonly record: Record;
   readonly kind: HintKind;
 }
@@ -69,7 +69,7 @@ export class HintStore {
 
   /** Starts scanning the hints left by the previous process. */
   start(): void {
-    this.#rows.lookThrough();
+    this.#rows.startScan();
   }
 
   /** The number of hints, including corrupt ones that are not removed yet. */
@@ -102,22 +102,30 @@ export class HintStore {
    * without flushed siblings. If the quota would be exceeded, fails with a `RedisError` and changes
    * nothing. Buffer ownership is the same as for `Replica.merge`.
    */
-  keep(target: Buffer, place: Place, incoming: Record, kind: HintKind): MaybePromise<Record> {
-    this.#replica.peerStamps.observe(incoming.vv);
-    const hint = hintPlace(target, place);
-    return borrowing(incoming, (take) =>
+  put(
+    target: Buffer,
+    recordKey: RecordKey,
+    incoming: Record,
+    kind: HintKind,
+  ): MaybePromise<Record> {
+    this.#replica.peerTimestamps.observe(incoming.vv);
+    const hint = hintRecordKey(target, recordKey);
+    return withBorrowedRecord(incoming, (take) =>
       this.#rows.change(hint, (row) => {
-        const brought = take();
+        const received = take();
         const current = this.#current(row, 0);
-        const merged = mergeInto(current, brought);
-        const held = row && kindOf(row);
-        const next = held === 'load-bearing' ? held : kind;
+        const merged = mergeIncoming(current, received);
+        const existing = row && kindOf(row);
+        const next = existing === 'load-bearing' ? existing : kind;
         const record = merged ?? current.record;
-        const result = answerTo(brought, withoutFlushed(record, this.#flushStamp(place)));
-        if (merged === undefined && next === held) return { result };
-        const sealed = this.#seal(hint, row, current, { record, kind: next });
-        this.#refuseBeyondQuota(growthOf(hint, row, sealed), kind);
-        return { row: sealed, result };
+        const result = mergedRecordForReply(
+          received,
+          withoutFlushed(record, this.#flushTimestamp(recordKey)),
+        );
+        if (merged === undefined && next === existing) return { result };
+        const encoded = this.#encodeRow(hint, row, current, { record, kind: next });
+        this.#enforceQuota(hintGrowthBytes(hint, row, encoded), kind);
+        return { row: encoded, result };
       }),
     );
   }
@@ -130,16 +138,16 @@ export class HintStore {
    */
   coordinate<T>(
     target: Buffer,
-    place: Place,
-    decide: (current: Current) => Decision<T>,
+    recordKey: RecordKey,
+    execute: (current: CurrentRecord) => MutationResult<T>,
   ): MaybePromise<T> {
-    const hint = hintPlace(target, place);
+    const hint = hintRecordKey(target, recordKey);
     return this.#rows.change(hint, (row) => {
-      this.#refuseBeyondQuota(1, 'load-bearing');
-      const current = this.#current(row, this.#flushStamp(place));
-      const { record, result } = decide(current);
+      this.#enforceQuota(1, 'load-bearing');
+      const current = this.#current(row, this.#flushTimestamp(recordKey));
+      const { record, result } = execute(current);
       if (record === undefined) return { result };
-      return { row: this.#seal(hint, row, current, { record, kind: 'load-bearing' }), result };
+      return { row: this.#encodeRow(hint, row, current, { record, kind: 'load-bearing' }), result };
     });
   }
 
@@ -147,13 +155,13 @@ export class HintStore {
    * Returns a merged copy of the key's hints for `targets`, without flushed siblings, or undefined
    * if there are none.
    */
-  read(targets: readonly Buffer[], place: Place): MaybePromise<Record | undefined> {
+  read(targets: readonly Buffer[], recordKey: RecordKey): MaybePromise<Record | undefined> {
     let merged: MaybePromise<Record | undefined>;
     for (const target of targets) {
-      merged = andThen(merged, (held) =>
-        andThen(this.#readOne(target, place), (found) => {
-          if (held === undefined || found === undefined) return held ?? found;
-          return mergeRecords(held, found);
+      merged = andThen(merged, (existing) =>
+        andThen(this.#readOne(target, recordKey), (found) => {
+          if (existing === undefined || found === undefined) return existing ?? found;
+          return mergeRecords(existing, found);
         }),
       );
     }
@@ -162,14 +170,14 @@ export class HintStore {
 
   /** Returns the targets that have a hint for this key, with the kind of each hint. */
   list(
-    place: Place,
+    recordKey: RecordKey,
     targets: readonly Buffer[],
   ): MaybePromise<readonly (readonly [target: Buffer, kind: HintKind])[]> {
     let listed: MaybePromise<readonly (readonly [Buffer, HintKind])[]> = [];
     for (const target of targets) {
       listed = andThen(listed, (before) =>
         andThen(
-          this.#rows.read(hintPlace(target, place), (row) => row && kindOf(row)),
+          this.#rows.read(hintRecordKey(target, recordKey), (row) => row && kindOf(row)),
           (kind) => (kind === undefined ? before : [...before, [target, kind] as const]),
         ),
       );
@@ -181,16 +189,20 @@ export class HintStore {
    * Returns the next hints for a node in key order, starting after data key `afterKey`. An empty
    * result marks the end. Flushed and expired records are included, and corrupt rows are removed.
    */
-  async page(target: Buffer, behind: Buffer | undefined, count: number): Promise<readonly Hint[]> {
-    const cursor = this.#store.cursor(hintRange(target, behind));
+  async page(
+    target: Buffer,
+    afterKey: Buffer | undefined,
+    count: number,
+  ): Promise<readonly Hint[]> {
+    const cursor = this.#store.cursor(hintRange(target, afterKey));
     const hints: Hint[] = [];
     try {
       while (hints.length < count) {
         const rows = await cursor.next(count - hints.length);
         if (rows.length === 0) break;
         for (const { key, value } of rows) {
-          const row = this.#store.sound(key, value) ? value : await this.#rows.newest(key);
-          if (row !== undefined) hints.push(hintOf(key, row));
+          const row = this.#store.verify(key, value) ? value : await this.#rows.repair(key);
+          if (row !== undefined) hints.push(decodeHint(key, row));
         }
       }
     } finally {
@@ -200,8 +212,8 @@ export class HintStore {
   }
 
   /** Deletes a delivered hint, unless it has changed since. */
-  removeIfUnchanged(target: Buffer, place: Place, row: Buffer): MaybePromise<boolean> {
-    const hint = hintPlace(target, place);
+  removeIfUnchanged(target: Buffer, recordKey: RecordKey, row: Buffer): MaybePromise<boolean> {
+    const hint = hintRecordKey(target, recordKey);
     return this.#rows.change(hint, (found) => {
       if (found === undefined || !found.equals(row)) return { result: false };
       return { row: emptyBytes, result: true };
@@ -211,9 +223,11 @@ export class HintStore {
   /** Deletes all hints for a node, delivered or not. */
   async removeAll(target: Buffer): Promise<void> {
     for (;;) {
-      const page = await this.page(target, undefined, removedAtOnce);
+      const page = await this.page(target, undefined, removalBatchSize);
       if (page.length === 0) return;
-      await Promise.all(page.map(({ place, row }) => this.removeIfUnchanged(target, place, row)));
+      await Promise.all(
+        page.map(({ recordKey, row }) => this.removeIfUnchanged(target, recordKey, row)),
+      );
     }
   }
 
@@ -221,41 +235,51 @@ export class HintStore {
   async targets(): Promise<readonly Buffer[]> {
     const targets: Buffer[] = [];
     for (;;) {
-      const range = { ...hintsFrom(targets.at(-1)), keysOnly: true };
+      const range = { ...hintRangeAfterNode(targets.at(-1)), keysOnly: true };
       const [first] = (await readPage(this.#store, range, 1)).rows;
       if (first === undefined) return targets;
       targets.push(ownedCopy(parseHintKey(first.key).target));
     }
   }
 
-  #readOne(target: Buffer, place: Place): MaybePromise<Record | undefined> {
-    return this.#rows.read(hintPlace(target, place), (row) => {
+  #readOne(target: Buffer, recordKey: RecordKey): MaybePromise<Record | undefined> {
+    return this.#rows.read(hintRecordKey(target, recordKey), (row) => {
       if (row === undefined) return undefined;
       const owned = ownedCopy(row);
       const record = readRecord(owned);
-      return withoutFlushed(record, this.#flushStamp(place));
+      return withoutFlushed(record, this.#flushTimestamp(recordKey));
     });
   }
 
-  #flushStamp({ db }: Place): Timestamp {
+  #flushTimestamp({ db }: RecordKey): Timestamp {
     return this.#replica.flushed.of(db);
   }
 
-  #current(row: Buffer | undefined, flushStamp: Timestamp): CurrentRow {
-    return new CurrentRow(row, flushStamp, this.#system.clock.wallMs(), this.#replica.issuers);
+  #current(row: Buffer | undefined, flushTimestamp: Timestamp): CurrentRow {
+    return new CurrentRow(
+      row,
+      flushTimestamp,
+      this.#system.clock.wallMs(),
+      this.#replica.dotSource,
+    );
   }
 
-  #seal(hint: Place, row: Buffer | undefined, current: CurrentRow, next: Kept): Buffer {
-    const { mine, nowMs } = current;
-    const { record, kind: standing } = next;
-    const agendaAtMs = row === undefined ? nowMs : sinceMsOf(row);
-    const stored = { standing, agendaAtMs, mine, record };
-    return sealStored(hint.storageKey, stored, this.#system.hashes.crc32);
+  #encodeRow(
+    hint: RecordKey,
+    row: Buffer | undefined,
+    current: CurrentRow,
+    next: HintContents,
+  ): Buffer {
+    const { localActors, nowMs } = current;
+    const { record, kind: state } = next;
+    const dueAtMs = row === undefined ? nowMs : hintCreatedAtMs(row);
+    const stored = { state, dueAtMs, localActors, record };
+    return encodeRecordRow(hint.storageKey, stored, this.#system.hashes.crc32);
   }
 
-  #refuseBeyondQuota(grownBytes: number, kind: HintKind): void {
+  #enforceQuota(grownBytes: number, kind: HintKind): void {
     requireSpace(this.#store.space, grownBytes);
-    const bytes = this.#rows.comingBytes + grownBytes;
+    const bytes = this.#rows.projectedBytes + grownBytes;
     if (grownBytes <= 0 || bytes <= this.#options.hintQuotaBytes()) return;
     if (kind === 'courtesy') this.refused += 1;
     throw new RedisError('ERR hint quota reached');
@@ -266,19 +290,19 @@ export class HintStore {
  * Returns the hint's own record key, so that its changes are serialized separately from the local
  * record's.
  */
-function hintPlace(target: Buffer, { db, slot, memoryHash, storageKey }: Place): Place {
-  return new Place(db, slot, memoryHash, hintKey(target, storageKey));
+function hintRecordKey(target: Buffer, { db, slot, memoryHash, storageKey }: RecordKey): RecordKey {
+  return new RecordKey(db, slot, memoryHash, hintKey(target, storageKey));
 }
 
-function hintOf(key: Buffer, row: Buffer): Hint {
+function decodeHint(key: Buffer, row: Buffer): Hint {
   return {
-    place: placeOfStorageKey(parseHintKey(key).dataKey),
+    recordKey: parseRecordKey(parseHintKey(key).dataKey),
     record: readRecord(row),
     row,
   };
 }
 
 function kindOf(row: Buffer): HintKind {
-  const { standing } = readStanding(row);
-  return standing === 'load-bearing' ? standing : 'courtesy';
+  const { state } = readRecordStatus(row);
+  return state === 'load-bearing' ? state : 'courtesy';
 }

@@ -5,30 +5,33 @@
  */
 import { StoreError } from '../../base/errors.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
-import { lastingPlace, type Place } from '../records/place.ts';
+import { copyRecordKey, type RecordKey } from '../records/place.ts';
 
 /** Throttling stops when more keys than this are queued. */
-const pacedMax = 2;
+const maxThrottledBacklog = 2;
 
 /** Removes a key's dead rows in steps, for as long as `shouldContinue` returns true. */
-export type Remove = (head: Place, goesOn: () => Promise<boolean>) => Promise<void>;
+export type RemoveDeadRows = (
+  meta: RecordKey,
+  shouldContinue: () => Promise<boolean>,
+) => Promise<void>;
 
-export class LongRemovals {
+export class BulkCleanupQueue {
   readonly #background: BackgroundThrottle;
-  readonly #remove: Remove;
+  readonly #remove: RemoveDeadRows;
   /** Queued keys, by ID. */
-  readonly #waiting = new Map<string, Place>();
+  readonly #waiting = new Map<string, RecordKey>();
   /** The id of the key whose rows are being removed. */
   #current: string | undefined;
   #running: Promise<void> | undefined;
   #isStopped = false;
 
-  constructor(background: BackgroundThrottle, remove: Remove) {
+  constructor(background: BackgroundThrottle, remove: RemoveDeadRows) {
     this.#background = background;
     this.#remove = remove;
   }
 
-  has({ id }: Place): boolean {
+  has({ id }: RecordKey): boolean {
     return id === this.#current || this.#waiting.has(id);
   }
 
@@ -36,9 +39,9 @@ export class LongRemovals {
    * Queues a key. If it is already being processed, it gets another pass for the newly dead
    * elements.
    */
-  add(head: Place): void {
+  add(meta: RecordKey): void {
     if (this.#isStopped) return;
-    this.#waiting.set(head.id, lastingPlace(head));
+    this.#waiting.set(meta.id, copyRecordKey(meta));
     this.#running ??= this.#removeAll();
   }
 
@@ -52,11 +55,11 @@ export class LongRemovals {
   }
 
   async #removeAll(): Promise<void> {
-    for (const [id, head] of this.#waiting) {
+    for (const [id, meta] of this.#waiting) {
       this.#waiting.delete(id);
       this.#current = id;
       try {
-        await this.#remove(head, () => this.#goesOn(id));
+        await this.#remove(meta, () => this.#shouldContinue(id));
       } catch (error) {
         // The remaining rows will be removed when the key is purged.
         if (!(error instanceof StoreError)) throw error;
@@ -66,8 +69,8 @@ export class LongRemovals {
     this.#running = undefined;
   }
 
-  async #goesOn(id: string): Promise<boolean> {
-    const isBehind = this.#waiting.size > pacedMax || this.#waiting.has(id);
+  async #shouldContinue(id: string): Promise<boolean> {
+    const isBehind = this.#waiting.size > maxThrottledBacklog || this.#waiting.has(id);
     if (!isBehind) await this.#background.slice();
     return !this.#isStopped;
   }

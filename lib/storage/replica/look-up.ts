@@ -6,21 +6,21 @@
 import type { Record } from '../../model/causal/record.ts';
 import { compareVersions } from '../../model/causal/version-vector.ts';
 import { haveSameWinner } from '../../model/causal/visible.ts';
-import { fillsIn } from '../records/fills.ts';
-import type { Draft } from './draft.ts';
+import { activeSnapshots } from '../records/fills.ts';
+import type { StagedRecord } from './draft.ts';
 
 /**
  * How a transaction accesses the elements it names. Removal is excluded because it may delete the
  * key.
  */
-export type LookUp = 'reads' | 'writes';
+export type PointLookupMode = 'reads' | 'writes';
 
 /** Returns true if a transaction can run without loading this collection. */
-export type DoesWithout = (head: Draft) => boolean;
+export type CanSkipCollectionLoad = (meta: StagedRecord) => boolean;
 
 /** How much of its collections a transaction needs in memory. By default it needs all. */
 export interface LoadOptions {
-  readonly doesWithout?: DoesWithout | undefined;
+  readonly canSkipLoad?: CanSkipCollectionLoad | undefined;
   /** A summary may stand in for an evicted collection (collections/summary.ts). */
   readonly usesSummaries?: boolean;
   /** The transaction has run before, and keeps its place ahead of later commands. */
@@ -31,21 +31,21 @@ export interface LoadOptions {
  * Combines the lookup modes of several commands or transactions. Returns undefined if any of them
  * needs whole collections.
  */
-export function lookUpOfAll<T>(
-  all: readonly T[],
-  lookUpOf: (one: T) => LookUp | undefined,
-): LookUp | undefined {
-  let together: LookUp = 'reads';
-  for (const one of all) {
-    const lookUp = lookUpOf(one);
-    if (lookUp === undefined) return undefined;
-    if (lookUp === 'writes') together = lookUp;
+export function combineLookupModes<T>(
+  items: readonly T[],
+  modeOf: (item: T) => PointLookupMode | undefined,
+): PointLookupMode | undefined {
+  let combined: PointLookupMode = 'reads';
+  for (const item of items) {
+    const mode = modeOf(item);
+    if (mode === undefined) return undefined;
+    if (mode === 'writes') combined = mode;
   }
-  return together;
+  return combined;
 }
 
-function hasNoCrates({ record }: Draft): boolean {
-  return fillsIn(record).length === 0;
+function hasNoSnapshot({ record }: StagedRecord): boolean {
+  return activeSnapshots(record).length === 0;
 }
 
 /**
@@ -53,27 +53,32 @@ function hasNoCrates({ record }: Draft): boolean {
  * must supersede the old elements, and a collection emptied by concurrent removals must not pass on
  * its TTL.
  */
-function livesOn(head: Draft): boolean {
-  return head.collectionShown !== 0 && head.record.siblings.every((one) => one.expireAtMs === 0);
+function isLiveWithoutTtl(meta: StagedRecord): boolean {
+  return (
+    meta.visibleCollectionKind !== 0 && meta.record.siblings.every((item) => item.expireAtMs === 0)
+  );
 }
 
 /**
  * For each lookup mode, decides from the local record whether loading the collection can be
  * skipped.
  */
-export const doesWithout: { readonly [lookUp in LookUp]: DoesWithout } = {
-  reads: hasNoCrates,
-  writes: (head) => livesOn(head) && hasNoCrates(head),
+export const canSkipLoad: { readonly [mode in PointLookupMode]: CanSkipCollectionLoad } = {
+  reads: hasNoSnapshot,
+  writes: (meta) => isLiveWithoutTtl(meta) && hasNoSnapshot(meta),
 };
 
 /**
  * Like `canSkipLoad`, but also requires the local record to match the quorum's. `known` holds the
  * quorum's records by key ID.
  */
-export function doesWithoutIn(known: ReadonlyMap<string, Record>, lookUp: LookUp): DoesWithout {
-  return (head) => {
-    const record = known.get(head.place.id);
-    if (record === undefined || compareVersions(record.vv, head.vv) !== 'equal') return false;
-    return haveSameWinner(record, head.record) && doesWithout[lookUp](head);
+export function canSkipLoadWithQuorum(
+  known: ReadonlyMap<string, Record>,
+  mode: PointLookupMode,
+): CanSkipCollectionLoad {
+  return (meta) => {
+    const record = known.get(meta.recordKey.id);
+    if (record === undefined || compareVersions(record.vv, meta.vv) !== 'equal') return false;
+    return haveSameWinner(record, meta.record) && canSkipLoad[mode](meta);
   };
 }

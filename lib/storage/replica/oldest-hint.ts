@@ -6,31 +6,31 @@
 import { StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { hintsFrom } from '../engine/keys.ts';
+import { hintRangeAfterNode } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
-import { readStanding } from '../records/stored-record.ts';
+import { readRecordStatus } from '../records/stored-record.ts';
 
-const lookPeriodMs = 10_000;
-const lookRows = 256;
+const scanIntervalMs = 10_000;
+const pageRows = 256;
 
-export class OldestHint {
+export class OldestHintTracker {
   readonly #store: Store;
   readonly #system: System;
-  readonly #newest: (key: Buffer) => MaybePromise<Buffer | undefined>;
+  readonly #repair: (key: Buffer) => MaybePromise<Buffer | undefined>;
   /** Creation time of the oldest hint, or 0 if not known yet. */
   #sinceMs = 0;
-  #isSure = false;
-  #lookedAtMs = Number.NEGATIVE_INFINITY;
+  #isCurrent = false;
+  #scannedAtMs = Number.NEGATIVE_INFINITY;
 
   /** `repair` replaces a corrupt hint row and returns the new row, if any. */
   constructor(
     store: Store,
     system: System,
-    newest: (key: Buffer) => MaybePromise<Buffer | undefined>,
+    repair: (key: Buffer) => MaybePromise<Buffer | undefined>,
   ) {
     this.#store = store;
     this.#system = system;
-    this.#newest = newest;
+    this.#repair = repair;
   }
 
   /**
@@ -39,51 +39,51 @@ export class OldestHint {
    */
   sinceMs(): number {
     const nowMs = this.#system.clock.monotonicMs();
-    if (!this.#isSure && nowMs - this.#lookedAtMs >= lookPeriodMs) {
-      this.#lookedAtMs = nowMs;
-      this.#look();
+    if (!this.#isCurrent && nowMs - this.#scannedAtMs >= scanIntervalMs) {
+      this.#scannedAtMs = nowMs;
+      this.#startScan();
     }
     return this.#sinceMs;
   }
 
   /** Records that a hint created at `atMs` was stored. */
-  kept(atMs: number): void {
+  added(atMs: number): void {
     if (this.#sinceMs === 0 || atMs < this.#sinceMs) this.#sinceMs = atMs;
   }
 
   /**
    * Records that a hint created at `atMs` (0 if unknown) was removed, leaving `remaining` hints.
    */
-  removed(atMs: number, left: number): void {
-    if (left === 0) this.#sinceMs = 0;
-    else if (atMs === 0 || atMs === this.#sinceMs) this.#isSure = false;
+  removed(atMs: number, remaining: number): void {
+    if (remaining === 0) this.#sinceMs = 0;
+    else if (atMs === 0 || atMs === this.#sinceMs) this.#isCurrent = false;
   }
 
-  #look(): void {
-    this.#isSure = true;
+  #startScan(): void {
+    this.#isCurrent = true;
     this.#find().then(
       (atMs) => {
         this.#sinceMs = atMs;
       },
       (error: unknown) => {
         if (!(error instanceof StoreError)) throw error;
-        this.#isSure = false;
+        this.#isCurrent = false;
       },
     );
   }
 
   async #find(): Promise<number> {
-    const cursor = this.#store.cursor(hintsFrom());
+    const cursor = this.#store.cursor(hintRangeAfterNode());
     let oldestAtMs = 0;
     try {
       for (;;) {
-        const rows = await cursor.next(lookRows);
+        const rows = await cursor.next(pageRows);
         if (rows.length === 0) return oldestAtMs;
         for (const { key, value } of rows) {
-          const row = this.#store.sound(key, value) ? value : await this.#newest(key);
+          const row = this.#store.verify(key, value) ? value : await this.#repair(key);
           if (row === undefined) continue;
-          const { agendaAtMs } = readStanding(row);
-          if (oldestAtMs === 0 || agendaAtMs < oldestAtMs) oldestAtMs = agendaAtMs;
+          const { dueAtMs } = readRecordStatus(row);
+          if (oldestAtMs === 0 || dueAtMs < oldestAtMs) oldestAtMs = dueAtMs;
         }
       }
     } finally {

@@ -5,29 +5,29 @@
  */
 
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import type { Place } from '../records/place.ts';
+import type { RecordKey } from '../records/place.ts';
 
-const sharesMax = 2 ** 14;
+const bucketCount = 2 ** 14;
 
-export class PastLives {
-  readonly #stamps = new Float64Array(sharesMax);
+export class PurgedKeyTimestamps {
+  readonly #timestamps = new Float64Array(bucketCount);
 
   /** Records the purge of a key that was last written at `timestamp`. */
-  note(place: Place, stamp: Timestamp): void {
-    const at = shareOf(place);
-    this.#stamps[at] = Math.max(this.#stamps[at] ?? 0, stamp);
+  record(recordKey: RecordKey, timestamp: Timestamp): void {
+    const at = bucketOf(recordKey);
+    this.#timestamps[at] = Math.max(this.#timestamps[at] ?? 0, timestamp);
   }
 
   /**
    * Returns an upper bound on the last write timestamp of the key's purged records, or 0 if there
    * were none.
    */
-  lastOf(place: Place): Timestamp {
-    return this.#stamps[shareOf(place)] ?? 0;
+  lastWriteOf(recordKey: RecordKey): Timestamp {
+    return this.#timestamps[bucketOf(recordKey)] ?? 0;
   }
 }
 
 /** Adds the database number, because a key name has the same hash in every database. */
-function shareOf({ db, hash32 }: Place): number {
-  return (hash32 + db) % sharesMax;
+function bucketOf({ db, hash32 }: RecordKey): number {
+  return (hash32 + db) % bucketCount;
 }

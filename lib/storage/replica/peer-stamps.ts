@@ -21,13 +21,13 @@ const logPeriodMs = 60_000;
  */
 const restartAheadMs = 15_000;
 
-export class PeerStamps {
+export class PeerTimestamps {
   readonly #system: System;
   readonly #clock: HybridClock;
-  #highestWild: Timestamp = 0;
+  #highestSkewed: Timestamp = 0;
   #loggedAtMs = Number.NEGATIVE_INFINITY;
   /** Number of records received with a skewed timestamp since startup. */
-  wild = 0;
+  skewedRecords = 0;
 
   constructor(system: System, clock: HybridClock) {
     this.#system = system;
@@ -36,16 +36,16 @@ export class PeerStamps {
 
   /** The highest timestamp issued or seen, including skewed ones. */
   get newest(): Timestamp {
-    return Math.max(this.#clock.last, this.#highestWild);
+    return Math.max(this.#clock.last, this.#highestSkewed);
   }
 
   /**
    * The timestamp that a flush must exceed. Like `newest`, but capped at the skew that a restart
    * can explain: a killed process resumes up to ten seconds ahead.
    */
-  get credible(): Timestamp {
+  get newestPlausible(): Timestamp {
     const limit = timestampFromMs(this.#system.clock.wallMs() + restartAheadMs);
-    return Math.max(this.#clock.last, Math.min(this.#highestWild, limit));
+    return Math.max(this.#clock.last, Math.min(this.#highestSkewed, limit));
   }
 
   /**
@@ -60,7 +60,7 @@ export class PeerStamps {
    * Advances the local clock to that of a coordinator this node is replacing, so that new writes
    * sort after the old coordinator's. The jump is capped at the skew that a restart can explain.
    */
-  follow(stamp: Timestamp): void {
+  advanceTo(stamp: Timestamp): void {
     this.#clock.advanceTo(
       Math.min(stamp, timestampFromMs(this.#system.clock.wallMs() + restartAheadMs)),
     );
@@ -68,24 +68,24 @@ export class PeerStamps {
 
   observe(vv: VersionVector): void {
     const nowMs = this.#system.clock.wallMs();
-    let wildest = 0;
+    let maxSkewed = 0;
     for (const { stamp } of vv) {
-      if (!this.#clock.observe(stamp, nowMs)) wildest = Math.max(wildest, stamp);
+      if (!this.#clock.observe(stamp, nowMs)) maxSkewed = Math.max(maxSkewed, stamp);
     }
-    if (wildest > 0) this.#note(wildest, nowMs);
+    if (maxSkewed > 0) this.#recordSkew(maxSkewed, nowMs);
   }
 
-  #note(stamp: Timestamp, nowMs: number): void {
-    this.wild += 1;
-    const isNews = stamp > this.#highestWild;
-    this.#highestWild = Math.max(this.#highestWild, stamp);
-    if (!isNews || stamp <= timestampFromMs(nowMs + restartAheadMs)) return;
+  #recordSkew(stamp: Timestamp, nowMs: number): void {
+    this.skewedRecords += 1;
+    const isNewHigh = stamp > this.#highestSkewed;
+    this.#highestSkewed = Math.max(this.#highestSkewed, stamp);
+    if (!isNewHigh || stamp <= timestampFromMs(nowMs + restartAheadMs)) return;
     const { clock, log } = this.#system;
     if (clock.monotonicMs() - this.#loggedAtMs < logPeriodMs) return;
     this.#loggedAtMs = clock.monotonicMs();
     log.warning('received a record with a timestamp far ahead of the local clock', {
       aheadMs: timestampToMs(stamp) - nowMs,
-      records: this.wild,
+      records: this.skewedRecords,
     });
   }
 }

@@ -9,13 +9,13 @@ import { newWinnerView, peekWinner, type WinnerView } from '../../model/causal/r
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { isExpired } from '../../model/causal/visible.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
-import { newestStampIn, recordStart } from '../records/stored-record.ts';
+import { maxTimestampInRow, recordStart } from '../records/stored-record.ts';
 
 /**
  * Orders the replicas' versions of a key during a scan. The highest-ranked version determines
  * whether the key is returned.
  */
-export interface Rank {
+export interface ScanRank {
   /**
    * The winning sibling's order, or the highest timestamp in the version vector if there are no
    * siblings.
@@ -31,16 +31,16 @@ export interface Rank {
 
 type WallClock = Pick<Clock, 'wallMs'>;
 
-export class PlainReader {
+export class VisibleValueReader {
   readonly #clock: WallClock;
-  readonly #flushStampOf: (db: number) => Timestamp;
+  readonly #flushTimestampOf: (db: number) => Timestamp;
   readonly #winner = newWinnerView();
   /** The number of reads that found more than one sibling, since the start. */
   readsWithSiblings = 0;
 
-  constructor(clock: WallClock, flushStampOf: (db: number) => Timestamp) {
+  constructor(clock: WallClock, flushTimestampOf: (db: number) => Timestamp) {
     this.#clock = clock;
-    this.#flushStampOf = flushStampOf;
+    this.#flushTimestampOf = flushTimestampOf;
   }
 
   /**
@@ -68,25 +68,25 @@ export class PlainReader {
   }
 
   /** Returns the row's scan rank, or undefined if a flush hides the whole row. */
-  rankOf(db: number, row: Buffer): Rank | undefined {
+  rankOf(db: number, row: Buffer): ScanRank | undefined {
     const { siblings, order, dotStamp } = peekWinner(row, recordStart(row), this.#winner);
-    const flushStamp = this.#flushStampOf(db);
-    if (siblings > 0 && order > flushStamp) {
+    const flushTimestamp = this.#flushTimestampOf(db);
+    if (siblings > 0 && order > flushTimestamp) {
       return { order, stamp: dotStamp, visible: this.isVisible(db, row) };
     }
-    const newest = newestStampIn(row);
-    if (newest <= flushStamp) return undefined;
+    const newest = maxTimestampInRow(row);
+    if (newest <= flushTimestamp) return undefined;
     return { order: newest, stamp: Number.MAX_SAFE_INTEGER, visible: false };
   }
 
   #peek(db: number, row: Buffer, clock = this.#clock): WinnerView | undefined {
     const winner = peekWinner(row, recordStart(row), this.#winner);
-    const isSeen =
+    const isLive =
       winner.siblings > 0 &&
       winner.kind !== siblingKind.tombstone &&
-      winner.order > this.#flushStampOf(db) &&
+      winner.order > this.#flushTimestampOf(db) &&
       // Most values never expire, so the clock is not read for them.
       (winner.expireAtMs === 0 || !isExpired(winner.expireAtMs, clock.wallMs()));
-    return isSeen ? winner : undefined;
+    return isLive ? winner : undefined;
   }
 }

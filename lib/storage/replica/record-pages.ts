@@ -8,14 +8,14 @@
  */
 import type { Record } from '../../model/causal/record.ts';
 import { withoutFlushed } from '../../model/causal/visible.ts';
-import { justAbove, slotRange } from '../engine/keys.ts';
-import type { Range } from '../engine/storage.ts';
+import { keySuccessor, slotRange } from '../engine/keys.ts';
+import type { KeyRange } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
-import { type Place, placeOfStorageKey } from '../records/place.ts';
+import { parseRecordKey, type RecordKey } from '../records/place.ts';
 import { readRecord } from '../records/stored-record.ts';
 import type { Replica } from './replica.ts';
 
-export interface Slots {
+export interface SlotInterval {
   readonly from: number;
   /** Exclusive. */
   readonly to: number;
@@ -28,7 +28,7 @@ export interface PageLimits {
 }
 
 export interface PagedRecord {
-  readonly place: Place;
+  readonly place: RecordKey;
   /** The record without flushed siblings; empty if a flush has hidden all of it. */
   readonly record: Record;
   /** The stored bytes, for comparison by `RecordMaintenance.dropIfUnchanged`. */
@@ -38,13 +38,13 @@ export interface PagedRecord {
 export interface RecordPage {
   readonly records: readonly PagedRecord[];
   /** Keys of the corrupt rows in this page. */
-  readonly corrupt: readonly Place[];
+  readonly corrupt: readonly RecordKey[];
   /** The storage key after which to continue; undefined at the end. */
   readonly next: Buffer | undefined;
 }
 
 /** How many rows are read at once. */
-const chunkRows = 64;
+const fetchRows = 64;
 
 export class RecordPages {
   readonly #replica: Replica;
@@ -59,16 +59,20 @@ export class RecordPages {
    * Returns the records after storage key `from`, or the first page if it is undefined. The caller
    * owns the buffers.
    */
-  async page(from: Buffer | undefined, slots: Slots, limits: PageLimits): Promise<RecordPage> {
-    const cursor = this.#store.cursor(rangeBehind(from, slots));
+  async page(
+    from: Buffer | undefined,
+    slots: SlotInterval,
+    limits: PageLimits,
+  ): Promise<RecordPage> {
+    const cursor = this.#store.cursor(rangeAfter(from, slots));
     const records: PagedRecord[] = [];
-    const corrupt: Place[] = [];
+    const corrupt: RecordKey[] = [];
     let bytes = 0;
     let rows = 0;
     let last: Buffer | undefined;
     try {
       while (rows < limits.rows) {
-        const chunk = await cursor.next(Math.min(chunkRows, limits.rows - rows));
+        const chunk = await cursor.next(Math.min(fetchRows, limits.rows - rows));
         if (chunk.length === 0) return { records, corrupt, next: undefined };
         rows += chunk.length;
         for (const { key, value } of chunk) {
@@ -77,8 +81,8 @@ export class RecordPages {
           }
           last = key;
           bytes += value.length;
-          if (this.#store.sound(key, value)) records.push(this.#recordOf(key, value));
-          else corrupt.push(placeOfStorageKey(key));
+          if (this.#store.verify(key, value)) records.push(this.#recordOf(key, value));
+          else corrupt.push(parseRecordKey(key));
         }
       }
       return { records, corrupt, next: last };
@@ -88,14 +92,18 @@ export class RecordPages {
   }
 
   #recordOf(key: Buffer, row: Buffer): PagedRecord {
-    const place = placeOfStorageKey(key);
+    const recordKey = parseRecordKey(key);
     const record = readRecord(row);
-    return { place, record: withoutFlushed(record, this.#replica.flushed.of(place.db)), row };
+    return {
+      place: recordKey,
+      record: withoutFlushed(record, this.#replica.flushed.of(recordKey.db)),
+      row,
+    };
   }
 }
 
-function rangeBehind(from: Buffer | undefined, { from: first, to }: Slots): Range {
+function rangeAfter(from: Buffer | undefined, { from: first, to }: SlotInterval): KeyRange {
   const range = slotRange(first, to);
   if (from === undefined || from.compare(range.from) < 0) return range;
-  return { ...range, from: justAbove(from) };
+  return { ...range, from: keySuccessor(from) };
 }

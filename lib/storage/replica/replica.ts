@@ -18,149 +18,160 @@ import { overwriteTimestamp, peekExpiry, peekMaxTimestamp } from '../../model/ca
 import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Store } from '../engine/store.ts';
-import { ActorRule } from '../records/actor-rule.ts';
-import { notedOver } from '../records/agenda.ts';
-import { type Current, type CurrentRow, HeldRow, type Issuers } from '../records/current.ts';
-import type { FlushStamps } from '../records/flush-stamps.ts';
-import { collectionIn } from '../records/head-row.ts';
-import { answerTo, borrowing, mergeInto } from '../records/incoming.ts';
-import type { Place } from '../records/place.ts';
-import { liveUntil, type Noted } from '../records/standing.ts';
+import { ActorAllocator } from '../records/actor-rule.ts';
+import { statusAfterOverwrite } from '../records/agenda.ts';
 import {
+  type CurrentRecord,
+  type CurrentRow,
+  type DotSource,
+  LazyRecord,
+} from '../records/current.ts';
+import type { FlushTimestamps } from '../records/flush-stamps.ts';
+import { storedCollectionKind } from '../records/head-row.ts';
+import { mergedRecordForReply, mergeIncoming, withBorrowedRecord } from '../records/incoming.ts';
+import type { RecordKey } from '../records/place.ts';
+import { liveRecordStatus, type RecordStatus } from '../records/standing.ts';
+import {
+  encodeOverwriteRow,
+  encodeRecordRow,
   epochOf,
-  placeOfWriter,
-  readStanding,
+  localActorIndex,
+  readRecordStatus,
   recordStart,
-  sealEncoded,
-  sealStored,
-  sealSuccessor,
+  rowFromEncodedRecord,
 } from '../records/stored-record.ts';
-import { ElementWatch } from './collections/element-watch.ts';
-import type { FoundKeys } from './collections/found-keys.ts';
-import { ReadAhead } from './collections/read-ahead.ts';
-import { CrowdedRecords } from './crowded-records.ts';
-import { Drafts } from './drafts.ts';
-import { Flushes } from './flushes.ts';
-import { ForgottenActors } from './forgotten-actors.ts';
+import { ElementTracker } from './collections/element-watch.ts';
+import type { CollectionDiscovery } from './collections/found-keys.ts';
+import { CollectionPreloader } from './collections/read-ahead.ts';
+import { VectorPruneCandidates } from './crowded-records.ts';
+import { RecordStaging } from './drafts.ts';
+import { FlushManager } from './flushes.ts';
+import { PrunedActors } from './forgotten-actors.ts';
 import {
+  type DiskCapacity,
   hasSpaceFor,
   requireSpace,
   requireSpaceForResult,
-  type Space,
   valueBytes,
 } from './growth.ts';
-import type { PastLives } from './past-lives.ts';
-import { PeerStamps } from './peer-stamps.ts';
-import { PlainReader } from './plain-reader.ts';
-import { RowChanges } from './row-changes.ts';
-import type { Pending } from './rows/overlay.ts';
-import type { RecordFollower } from './rows/record-follower.ts';
-import { listsShare, nonEmpty, Rows, type RowsOptions, type Step } from './rows/rows.ts';
-import { Upkeep } from './upkeep.ts';
+import type { PurgedKeyTimestamps } from './past-lives.ts';
+import { PeerTimestamps } from './peer-stamps.ts';
+import { VisibleValueReader } from './plain-reader.ts';
+import { RecordWriter } from './row-changes.ts';
+import type { PendingWrite } from './rows/overlay.ts';
+import type { RecordObserver } from './rows/record-follower.ts';
+import {
+  nameCacheShare,
+  nonEmpty,
+  type RowOperationResult,
+  RowStore,
+  type RowStoreOptions,
+} from './rows/rows.ts';
+import { RecordMaintenance } from './upkeep.ts';
 
-export interface ReplicaOptions extends RowsOptions {
+export interface ReplicaOptions extends RowStoreOptions {
   readonly databases: number;
-  readonly foundKeys: FoundKeys;
+  readonly discovery: CollectionDiscovery;
   readonly background: Pick<AdmissionController, 'yieldTo' | 'slice'>;
 }
 
-export interface Decision<T> {
+export interface MutationResult<T> {
   /** The record to store, or undefined to leave the key unchanged. */
   readonly record?: Record;
   readonly result: T;
 }
 
 /** The arguments that `RowStore.change` passes to its callback. */
-interface Found {
+interface RowState {
   readonly row: Buffer | undefined;
-  readonly pending: Pending | undefined;
+  readonly pending: PendingWrite | undefined;
   readonly corrupt: Buffer | undefined;
 }
 
 export class Replica {
   readonly #system: System;
-  readonly #space: Space;
-  readonly #flushes: Flushes;
-  readonly #follower: RecordFollower | undefined;
+  readonly #space: DiskCapacity;
+  readonly #flushes: FlushManager;
+  readonly #observer: RecordObserver | undefined;
   readonly background: ReplicaOptions['background'];
-  readonly actors: ActorRule;
+  readonly actors: ActorAllocator;
   /** Shared with the hint store, which stores its rows the same way. */
-  readonly rows: Rows;
-  readonly issuers: Issuers;
-  readonly peerStamps: PeerStamps;
-  readonly crowded: CrowdedRecords;
-  readonly forgotten: ForgottenActors;
-  readonly plainReader: PlainReader;
-  readonly elements: ElementWatch;
-  readonly readAhead: ReadAhead;
+  readonly rows: RowStore;
+  readonly dotSource: DotSource;
+  readonly peerTimestamps: PeerTimestamps;
+  readonly pruneCandidates: VectorPruneCandidates;
+  readonly prunedActors: PrunedActors;
+  readonly valueReader: VisibleValueReader;
+  readonly elements: ElementTracker;
+  readonly preloader: CollectionPreloader;
   /** Background changes to records, such as expiry and purging. */
-  readonly upkeep: Upkeep;
+  readonly maintenance: RecordMaintenance;
   /** Multi-key access for transactions. */
-  readonly drafts: Drafts;
-  readonly #changes: RowChanges;
+  readonly staging: RecordStaging;
+  readonly #writer: RecordWriter;
 
   constructor(store: Store, system: System, clock: HybridClock, options: ReplicaOptions) {
-    const { databases, follower, slotCounts } = options;
+    const { databases, observer, slotCounts } = options;
     this.#system = system;
     this.#space = store.space;
     this.background = options.background;
-    this.actors = new ActorRule(system.random);
-    this.crowded = new CrowdedRecords(system.clock);
-    this.forgotten = new ForgottenActors(system.clock);
-    this.#follower = follower;
-    this.rows = new Rows(store, options);
-    this.issuers = { actors: this.actors, clock };
-    this.peerStamps = new PeerStamps(system, clock);
-    const newest = (): Timestamp => this.peerStamps.newest;
-    this.#flushes = new Flushes(store, system, clock, {
+    this.actors = new ActorAllocator(system.random);
+    this.pruneCandidates = new VectorPruneCandidates(system.clock);
+    this.prunedActors = new PrunedActors(system.clock);
+    this.#observer = observer;
+    this.rows = new RowStore(store, options);
+    this.dotSource = { actors: this.actors, clock };
+    this.peerTimestamps = new PeerTimestamps(system, clock);
+    const newest = (): Timestamp => this.peerTimestamps.newest;
+    this.#flushes = new FlushManager(store, system, clock, {
       onFlush: () => this.elements.onFlush(),
       databases,
       newest,
-      follower,
+      observer,
       slotCounts,
     });
-    this.plainReader = new PlainReader(system.clock, (db) => this.flushed.of(db));
-    const flushed = (): FlushStamps => this.flushed;
-    this.elements = new ElementWatch(store, system.random, {
-      bytesMax: options.cacheBytes * (1 / 2 - listsShare),
+    this.valueReader = new VisibleValueReader(system.clock, (db) => this.flushed.of(db));
+    const flushed = (): FlushTimestamps => this.flushed;
+    this.elements = new ElementTracker(store, system.random, {
+      maxBytes: options.cacheBytes * (1 / 2 - nameCacheShare),
       flushed,
-      pendingElementsOf: (head) => this.rows.pendingElementsOf(head),
-      mayHoldElements: (head) => this.rows.mayHoldElements(head),
-      damaged: () => this.actors.renew(),
-      inTurns: (steps) => runTimeSliced(steps, system),
-      readsLarge: (reading) => options.background.yieldTo(reading),
-      glance: (head) => this.rows.glance(head),
+      pendingElementsOf: (meta) => this.rows.pendingElementsOf(meta),
+      mayHoldElements: (meta) => this.rows.mayHoldElements(meta),
+      onCorruption: () => this.actors.renew(),
+      runInSlices: (steps) => runTimeSliced(steps, system),
+      onLargeLoad: (reading) => options.background.yieldTo(reading),
+      peek: (meta) => this.rows.peek(meta),
     });
     const { collections } = this.elements;
     this.rows.onElementCommitted = (element) => collections.elementCommitted(element);
-    this.readAhead = new ReadAhead(this.rows, collections);
-    options.foundKeys.onLarge = (head) => this.readAhead.want(head);
-    options.foundKeys.onCrate = (head) => this.elements.noteAhead(head);
-    options.foundKeys.onLeft = (head) => this.elements.noteEmptied(head);
-    const { actors, crowded } = this;
-    const ports = { system, clock, actors, crowded, follower, flushed };
-    this.#changes = new RowChanges(ports, this.elements);
-    this.upkeep = new Upkeep(this.rows, this.#changes, {
+    this.preloader = new CollectionPreloader(this.rows, collections);
+    options.discovery.onLarge = (meta) => this.preloader.request(meta);
+    options.discovery.onChunk = (meta) => this.elements.markStagedChunks(meta);
+    options.discovery.onLeftover = (meta) => this.elements.markCleared(meta);
+    const { actors, pruneCandidates } = this;
+    const deps = { system, clock, actors, pruneCandidates, observer, flushed };
+    this.#writer = new RecordWriter(deps, this.elements);
+    this.maintenance = new RecordMaintenance(this.rows, this.#writer, {
       system,
-      forgotten: this.forgotten,
+      prunedActors: this.prunedActors,
       flushed,
     });
-    const { peerStamps } = this;
+    const { peerTimestamps } = this;
     const flushesCommitted = (): MaybePromise<void> => this.#flushes.committed();
-    const draftsPorts = {
+    const stagingDeps = {
       space: store.space,
       system,
-      peerStamps,
-      forgotten: this.forgotten,
+      peerTimestamps,
+      prunedActors: this.prunedActors,
       flushed,
       flushesCommitted,
     };
-    this.drafts = new Drafts(this.rows, this.#changes, this.elements, draftsPorts);
+    this.staging = new RecordStaging(this.rows, this.#writer, this.elements, stagingDeps);
   }
 
   /** The current flush timestamp of each database. */
-  get flushed(): FlushStamps {
-    return this.#flushes.inForce;
+  get flushed(): FlushTimestamps {
+    return this.#flushes.current;
   }
 
   get cacheBytes(): number {
@@ -168,25 +179,27 @@ export class Replica {
   }
 
   /** Returns the value that GET would return, waiting for it to commit if necessary. */
-  readVisible(place: Place): MaybePromise<VisibleValue | undefined> {
-    return this.rows.read(place, (row) => {
-      return row && this.plainReader.visibleIn(place.db, row);
+  readVisible(recordKey: RecordKey): MaybePromise<VisibleValue | undefined> {
+    return this.rows.read(recordKey, (row) => {
+      return row && this.valueReader.visibleIn(recordKey.db, row);
     });
   }
 
   /**
    * Returns a copy of the record without flushed siblings, waiting for it to commit if necessary.
    */
-  readRecord(place: Place): MaybePromise<Record> {
-    return this.look(place, (held) => held.copy());
+  readRecord(recordKey: RecordKey): MaybePromise<Record> {
+    return this.inspect(recordKey, (stored) => stored.copy());
   }
 
   /**
    * Calls `inspect` with the latest row, which is valid only during the call. Returns the result
    * once that row is committed.
    */
-  look<T>(place: Place, look: (held: HeldRow) => T): MaybePromise<T> {
-    return this.rows.read(place, (row) => look(new HeldRow(row, this.flushed.of(place.db))));
+  inspect<T>(recordKey: RecordKey, inspect: (stored: LazyRecord) => T): MaybePromise<T> {
+    return this.rows.read(recordKey, (row) =>
+      inspect(new LazyRecord(row, this.flushed.of(recordKey.db))),
+    );
   }
 
   /** Loads the cached records with these `hash32` values into the CPU cache. */
@@ -195,9 +208,9 @@ export class Replica {
   }
 
   /** Like `prefetch`, but takes objects with record keys. */
-  prefetchOf(about: readonly { readonly place: Place }[]): void {
-    const hashes = new Uint32Array(about.length);
-    for (let at = 0; at < about.length; at += 1) hashes[at] = about[at]?.place.memoryHash ?? 0;
+  prefetchOf(items: readonly { readonly place: RecordKey }[]): void {
+    const hashes = new Uint32Array(items.length);
+    for (let at = 0; at < items.length; at += 1) hashes[at] = items[at]?.place.memoryHash ?? 0;
     this.rows.prefetch(hashes);
   }
 
@@ -206,8 +219,8 @@ export class Replica {
    * empty buffer if the key is absent, or undefined if the caller must use `inspect`. Never waits
    * for an in-flight write.
    */
-  glance(place: Place): Buffer | undefined {
-    return this.rows.glance(place);
+  peek(recordKey: RecordKey): Buffer | undefined {
+    return this.rows.peek(recordKey);
   }
 
   /** Like `peek`, but takes a client key and checks only the record cache. */
@@ -216,8 +229,8 @@ export class Replica {
   }
 
   /** Decodes a committed row, which may be empty. */
-  held(place: Place, row: Buffer): HeldRow {
-    return new HeldRow(row.length === 0 ? undefined : row, this.flushed.of(place.db));
+  decodeRow(recordKey: RecordKey, row: Buffer): LazyRecord {
+    return new LazyRecord(row.length === 0 ? undefined : row, this.flushed.of(recordKey.db));
   }
 
   /**
@@ -227,27 +240,27 @@ export class Replica {
    * replaced.
    */
   mutate<T>(
-    place: Place,
-    decide: (current: Current) => Decision<T>,
+    recordKey: RecordKey,
+    execute: (current: CurrentRecord) => MutationResult<T>,
     access: 'change' | 'overwrite' = 'change',
   ): MaybePromise<T> {
     const change = (
       row: Buffer | undefined,
-      pending: Pending | undefined,
-      current = this.#changes.current(place, row),
-    ): Step<T> => {
-      const { record, result } = decide(current);
+      pending: PendingWrite | undefined,
+      current = this.#writer.current(recordKey, row),
+    ): RowOperationResult<T> => {
+      const { record, result } = execute(current);
       if (record === undefined) return { pending, result };
-      return { pending: this.#replace(place, row, current, record), result };
+      return { pending: this.#replace(recordKey, row, current, record), result };
     };
-    return this.rows.change(place, access, (row, pending, corrupt) => {
+    return this.rows.change(recordKey, access, (row, pending, corrupt) => {
       if (corrupt !== undefined)
-        return this.#overCorrupt(place, (all) => change(row, pending, all));
-      if (row === undefined || collectionIn(row) === 0) return change(row, pending);
-      if (this.elements.collections.findSummarized(place)) return change(row, pending);
+        return this.#overwriteCorrupt(recordKey, (all) => change(row, pending, all));
+      if (row === undefined || storedCollectionKind(row) === 0) return change(row, pending);
+      if (this.elements.collections.findSummarized(recordKey)) return change(row, pending);
       // The key stays locked while the collection loads, so this row remains current.
-      const kept = ownedCopy(row);
-      return andThen(this.#withCollection(place, kept), () => change(kept, pending));
+      const rowCopy = ownedCopy(row);
+      return andThen(this.#withCollection(recordKey, rowCopy), () => change(rowCopy, pending));
     });
   }
 
@@ -255,44 +268,54 @@ export class Replica {
    * Returns the mutation unchanged, or throws `full` if it adds a large amount of data that does
    * not fit on disk.
    */
-  ifFits<T extends Decision<unknown>>(current: Current, decision: T): T {
-    const bytes = decision.record === undefined ? 0 : valueBytes(decision.record);
-    if (hasSpaceFor(this.#space, bytes)) return decision;
+  ifFits<T extends MutationResult<unknown>>(current: CurrentRecord, mutation: T): T {
+    const bytes = mutation.record === undefined ? 0 : valueBytes(mutation.record);
+    if (hasSpaceFor(this.#space, bytes)) return mutation;
     requireSpaceForResult(this.#space, bytes - valueBytes(current.record));
-    return decision;
+    return mutation;
   }
 
   /**
    * Overwrites a corrupt record. It may have been a collection, so the write must supersede any
    * elements to keep them from reappearing.
    */
-  #overCorrupt<T>(place: Place, change: (current: CurrentRow) => Step<T>): MaybePromise<Step<T>> {
+  #overwriteCorrupt<T>(
+    recordKey: RecordKey,
+    change: (current: CurrentRow) => RowOperationResult<T>,
+  ): MaybePromise<RowOperationResult<T>> {
     const { collections } = this.elements;
-    return andThen(this.#withCollection(place, undefined), () => {
-      const current = this.#changes.current(place, undefined);
-      current.elements = collections.find(place, undefined)?.seen ?? current.elements;
-      collections.forgetKey(place);
-      this.elements.noteEmptied(place);
+    return andThen(this.#withCollection(recordKey, undefined), () => {
+      const current = this.#writer.current(recordKey, undefined);
+      current.elements = collections.find(recordKey, undefined)?.seen ?? current.elements;
+      collections.invalidate(recordKey);
+      this.elements.markCleared(recordKey);
       return change(current);
     });
   }
 
-  #replace(place: Place, row: Buffer | undefined, current: CurrentRow, record: Record): Pending {
+  #replace(
+    recordKey: RecordKey,
+    row: Buffer | undefined,
+    current: CurrentRow,
+    record: Record,
+  ): PendingWrite {
     const { collections } = this.elements;
-    const isEnded = row !== undefined && collectionIn(row) !== 0 && !holdsCollection(record);
-    const holes = isEnded ? collections.holesOf(place) : [];
-    const pending = this.#changes.replace(this.rows, place, row, current, record);
-    if (pending.hasFailed) collections.forgetKey(place);
+    const deletesCollection =
+      row !== undefined && storedCollectionKind(row) !== 0 && !holdsCollection(record);
+    const corruptRows = deletesCollection ? collections.corruptRowsOf(recordKey) : [];
+    const pending = this.#writer.replace(this.rows, recordKey, row, current, record);
+    if (pending.hasFailed) collections.invalidate(recordKey);
     // Delete the collection's corrupt element rows too, so that those elements can be written
     // again.
-    for (const hole of holes) runWithCallbacks(() => this.upkeep.dropCorrupt(hole), noop, noop);
+    for (const corruptRow of corruptRows)
+      runWithCallbacks(() => this.maintenance.dropCorrupt(corruptRow), noop, noop);
     return pending;
   }
 
-  #withCollection(place: Place, row: Buffer | undefined): MaybePromise<void> {
-    if (!this.elements.collections.isMissing(place, row)) return undefined;
-    return andThen(this.elements.collections.load(place, row), () =>
-      this.#withCollection(place, row),
+  #withCollection(recordKey: RecordKey, row: Buffer | undefined): MaybePromise<void> {
+    if (!this.elements.collections.needsLoad(recordKey, row)) return undefined;
+    return andThen(this.elements.collections.load(recordKey, row), () =>
+      this.#withCollection(recordKey, row),
     );
   }
 
@@ -301,49 +324,62 @@ export class Replica {
    * `value` may be borrowed. Returns undefined if the row is not in memory, the key is a collection
    * or the value has already expired; use `mutate` then.
    */
-  overwrite(place: Place, value: VisibleValue): Pending | undefined {
-    const found = this.#isPast(value.expireAtMs) ? undefined : this.rows.atHand(place);
+  overwrite(recordKey: RecordKey, value: VisibleValue): PendingWrite | undefined {
+    const found = this.#hasExpired(value.expireAtMs)
+      ? undefined
+      : this.rows.peekForUpdate(recordKey);
     if (found === undefined) return undefined;
-    const held = nonEmpty(found);
-    if (held !== undefined && collectionIn(held) !== 0) return undefined;
-    const noted = notedOver(held && readStanding(held), liveUntil(value.expireAtMs));
+    const existing = nonEmpty(found);
+    if (existing !== undefined && storedCollectionKind(existing) !== 0) return undefined;
+    const status = statusAfterOverwrite(
+      existing && readRecordStatus(existing),
+      liveRecordStatus(value.expireAtMs),
+    );
     const row =
-      this.#successorOf(place, held, value, noted) ?? this.#rowOver(place, held, value, noted);
-    return this.#changes.store(this.rows, place, held, row, noted);
+      this.#encodeOverwriteFast(recordKey, existing, value, status) ??
+      this.#encodeOverwrite(recordKey, existing, value, status);
+    return this.#writer.store(this.rows, recordKey, existing, row, status);
   }
 
   /**
    * Builds the new row directly from the old row's bytes. Returns undefined if the record must be
    * decoded.
    */
-  #successorOf(
-    place: Place,
-    held: Buffer | undefined,
+  #encodeOverwriteFast(
+    recordKey: RecordKey,
+    existing: Buffer | undefined,
     { bytes, expireAtMs }: VisibleValue,
-    noted: Noted,
+    status: RecordStatus,
   ): Buffer | undefined {
     const { actors } = this;
-    const { clock } = this.issuers;
-    const writer = held === undefined ? -1 : placeOfWriter(held, clock.last);
-    if (held === undefined || writer < 0 || epochOf(held) !== actors.epoch) return undefined;
+    const { clock } = this.dotSource;
+    const writer = existing === undefined ? -1 : localActorIndex(existing, clock.last);
+    if (existing === undefined || writer < 0 || epochOf(existing) !== actors.epoch)
+      return undefined;
     const stamp = clock.tick(this.#system.clock.wallMs());
     const write = { actorIndex: writer, stamp, expireAtMs, bytes };
-    return sealSuccessor(place.storageKey, held, write, noted, this.#system.hashes.crc32);
+    return encodeOverwriteRow(
+      recordKey.storageKey,
+      existing,
+      write,
+      status,
+      this.#system.hashes.crc32,
+    );
   }
 
-  #rowOver(
-    place: Place,
-    held: Buffer | undefined,
+  #encodeOverwrite(
+    recordKey: RecordKey,
+    existing: Buffer | undefined,
     { bytes, expireAtMs }: VisibleValue,
-    noted: Noted,
+    status: RecordStatus,
   ): Buffer {
-    const current = this.#changes.current(place, held);
+    const current = this.#writer.current(recordKey, existing);
     const dot = current.issue(current.vv);
     const record = putCoveringAll(current, plainSibling(dot, bytes, expireAtMs));
-    this.crowded.note(place, record.vv);
-    const { standing, agendaAtMs } = noted;
-    const stored = { standing, agendaAtMs, mine: current.mine, record };
-    return sealStored(place.storageKey, stored, this.#system.hashes.crc32);
+    this.pruneCandidates.consider(recordKey, record.vv);
+    const { state, dueAtMs } = status;
+    const stored = { state, dueAtMs, localActors: current.localActors, record };
+    return encodeRecordRow(recordKey.storageKey, stored, this.#system.hashes.crc32);
   }
 
   /**
@@ -353,36 +389,41 @@ export class Replica {
    * `incoming` is borrowed for the call. The result shares its values if both have the same
    * siblings; otherwise the values are copies owned by the caller.
    */
-  absorb(
-    place: Place,
+  merge(
+    recordKey: RecordKey,
     incoming: Record,
     access: 'change' | 'overwrite' = 'overwrite',
   ): MaybePromise<Record> {
-    return this.#absorb(place, incoming, access, false);
+    return this.#mergeRemote(recordKey, incoming, access, false);
   }
 
   /**
    * Like `merge`, for a copy that no local operation depends on. Fails with `full` if it adds more
    * data than the disk has space for.
    */
-  absorbIfFits(
-    place: Place,
+  mergeIfFits(
+    recordKey: RecordKey,
     incoming: Record,
     access: 'change' | 'overwrite' = 'overwrite',
   ): MaybePromise<Record> {
-    return this.#absorb(place, incoming, access, !hasSpaceFor(this.#space, valueBytes(incoming)));
+    return this.#mergeRemote(
+      recordKey,
+      incoming,
+      access,
+      !hasSpaceFor(this.#space, valueBytes(incoming)),
+    );
   }
 
-  #absorb(
-    place: Place,
+  #mergeRemote(
+    recordKey: RecordKey,
     incoming: Record,
     access: 'change' | 'overwrite',
     checksSpace: boolean,
   ): MaybePromise<Record> {
-    this.peerStamps.observe(incoming.vv);
-    return borrowing(incoming, (take) =>
-      this.rows.change(place, access, (row, pending, corrupt) => {
-        const step = this.#merge(place, { row, pending, corrupt }, take(), checksSpace);
+    this.peerTimestamps.observe(incoming.vv);
+    return withBorrowedRecord(incoming, (take) =>
+      this.rows.change(recordKey, access, (row, pending, corrupt) => {
+        const step = this.#merge(recordKey, { row, pending, corrupt }, take(), checksSpace);
         return andThen(this.#flushes.committed(), () => step);
       }),
     );
@@ -393,42 +434,56 @@ export class Replica {
    * without decoding. `record` is encoded and may be borrowed. Returns undefined for any other
    * record, or if the local row is not in memory; use `merge` then.
    */
-  applySuccessor(place: Place, record: Buffer): Pending | undefined {
+  applySuccessor(recordKey: RecordKey, record: Buffer): PendingWrite | undefined {
     if (!hasSpaceFor(this.#space, record.length)) return undefined;
-    const found = this.forgotten.has(place) ? undefined : this.rows.atHand(place);
+    const found = this.prunedActors.has(recordKey) ? undefined : this.rows.peekForUpdate(recordKey);
     if (found === undefined) return undefined;
-    const held = nonEmpty(found);
-    const stamp = overwriteTimestamp(record, held, held === undefined ? 0 : recordStart(held));
-    if (stamp <= this.flushed.of(place.db)) return undefined;
+    const existing = nonEmpty(found);
+    const stamp = overwriteTimestamp(
+      record,
+      existing,
+      existing === undefined ? 0 : recordStart(existing),
+    );
+    if (stamp <= this.flushed.of(recordKey.db)) return undefined;
     const expireAtMs = peekExpiry(record);
-    if (this.#isPast(expireAtMs)) return undefined;
-    if (!this.peerStamps.observeNewest(peekMaxTimestamp(record))) return undefined;
-    const noted = notedOver(held && readStanding(held), liveUntil(expireAtMs));
-    const row = sealEncoded(place.storageKey, record, noted, held, this.#system.hashes.crc32);
-    return this.#changes.store(this.rows, place, held, row, noted);
+    if (this.#hasExpired(expireAtMs)) return undefined;
+    if (!this.peerTimestamps.observeNewest(peekMaxTimestamp(record))) return undefined;
+    const status = statusAfterOverwrite(
+      existing && readRecordStatus(existing),
+      liveRecordStatus(expireAtMs),
+    );
+    const row = rowFromEncodedRecord(
+      recordKey.storageKey,
+      record,
+      status,
+      existing,
+      this.#system.hashes.crc32,
+    );
+    return this.#writer.store(this.rows, recordKey, existing, row, status);
   }
 
   #merge(
-    place: Place,
-    { row, pending, corrupt }: Found,
+    recordKey: RecordKey,
+    { row, pending, corrupt }: RowState,
     incoming: Record,
     checksSpace: boolean,
-  ): Step<Record> {
+  ): RowOperationResult<Record> {
     // Ignore a dead element that the sender has not cleaned up yet. It would only be removed again.
     const isNew = row === undefined && corrupt === undefined;
-    if (isNew && this.elements.isCovered(place, incoming.vv)) return { pending, result: incoming };
-    const current = this.#changes.current(place, row);
-    const shown = withoutFlushed(incoming, this.flushed.of(place.db));
-    const brought = this.forgotten.takeOut(place, shown);
-    const merged = mergeInto(current, brought);
-    const result = answerTo(brought, merged ?? current.record);
+    if (isNew && this.elements.isCovered(recordKey, incoming.vv))
+      return { pending, result: incoming };
+    const current = this.#writer.current(recordKey, row);
+    const unflushed = withoutFlushed(incoming, this.flushed.of(recordKey.db));
+    const received = this.prunedActors.strip(recordKey, unflushed);
+    const merged = mergeIncoming(current, received);
+    const result = mergedRecordForReply(received, merged ?? current.record);
     if (merged !== undefined) {
       if (checksSpace) requireSpace(this.#space, valueBytes(merged) - valueBytes(current.record));
-      const store = (): Pending => this.#replace(place, row, current, merged);
-      return { pending: this.elements.absorbing(undefined, store), result };
+      const store = (): PendingWrite => this.#replace(recordKey, row, current, merged);
+      return { pending: this.elements.asRemoteWrite(undefined, store), result };
     }
     if (corrupt === undefined) return { pending, result };
-    return { pending: this.#changes.write(this.rows, place, undefined, undefined), result };
+    return { pending: this.#writer.write(this.rows, recordKey, undefined, undefined), result };
   }
 
   /** Hides everything written to these databases so far, and resolves on commit. */
@@ -441,17 +496,17 @@ export class Replica {
    * commit.
    */
   raiseFlush(db: number, stamp: Timestamp): MaybePromise<void> {
-    return this.#flushes.hear(db, stamp);
+    return this.#flushes.applyRemote(db, stamp);
   }
 
   /** Like `raiseFlush`, but does not wait. Later writes commit with the flush or after it. */
-  hearFlush(db: number, stamp: Timestamp): void {
+  observeFlush(db: number, stamp: Timestamp): void {
     if (stamp <= this.flushed.of(db)) return;
     runWithCallbacks(() => this.raiseFlush(db, stamp), noop, noop);
   }
 
   /** Installs the flush timestamps read from storage at startup. */
-  restoreFlushed(stamps: FlushStamps): void {
+  restoreFlushed(stamps: FlushTimestamps): void {
     this.#flushes.restore(stamps);
   }
 
@@ -459,11 +514,11 @@ export class Replica {
    * Drops all uncommitted changes after a failed commit, and renews the epoch so that their dots
    * are never reused.
    */
-  takeBack(): void {
-    this.rows.takeBack();
-    this.elements.collections.forget();
-    this.#flushes.takeBack();
-    this.#follower?.doubt();
+  rollBack(): void {
+    this.rows.rollBack();
+    this.elements.collections.invalidateAll();
+    this.#flushes.rollBack();
+    this.#observer?.invalidate();
     this.actors.renew();
   }
 
@@ -472,14 +527,14 @@ export class Replica {
    * persisted after all.
    */
   reopened(): void {
-    this.rows.forget();
-    this.elements.collections.forget();
-    this.#flushes.reread();
+    this.rows.clearCache();
+    this.elements.collections.invalidateAll();
+    this.#flushes.reload();
   }
 
   /** Last write timestamps of purged keys. */
-  get pastLives(): PastLives {
-    return this.#changes.pastLives;
+  get purgedKeys(): PurgedKeyTimestamps {
+    return this.#writer.purgedKeys;
   }
 
   /** Calls `run` once no operation is waiting for a disk read. */
@@ -487,7 +542,7 @@ export class Replica {
     this.rows.onIdle(run);
   }
 
-  #isPast(expireAtMs: number): boolean {
+  #hasExpired(expireAtMs: number): boolean {
     return expireAtMs !== 0 && expireAtMs <= this.#system.clock.wallMs();
   }
 }

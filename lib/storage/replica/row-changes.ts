@@ -9,74 +9,74 @@ import type { Record } from '../../model/causal/record.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
 import type { HybridClock } from '../../model/causal/stamp-clock.ts';
 import { emptyVersionVector } from '../../model/causal/version-vector.ts';
-import type { Change } from '../engine/batch-row.ts';
-import { type ActorRule, ElementActors } from '../records/actor-rule.ts';
-import { addAgenda, notedOver } from '../records/agenda.ts';
-import { CurrentRow, type Issuers } from '../records/current.ts';
-import type { FlushStamps } from '../records/flush-stamps.ts';
-import { collectionIn } from '../records/head-row.ts';
-import type { Place } from '../records/place.ts';
-import { type Noted, standingOf } from '../records/standing.ts';
+import type { StoreChange } from '../engine/batch-row.ts';
+import { type ActorAllocator, ElementActorAllocator } from '../records/actor-rule.ts';
+import { addCleanupIndexChanges, statusAfterOverwrite } from '../records/agenda.ts';
+import { CurrentRow, type DotSource } from '../records/current.ts';
+import type { FlushTimestamps } from '../records/flush-stamps.ts';
+import { storedCollectionKind } from '../records/head-row.ts';
+import type { RecordKey } from '../records/place.ts';
+import { computeRecordStatus, type RecordStatus } from '../records/standing.ts';
 import {
-  newestStampIn,
-  readStanding,
+  encodeRecordRow,
+  maxTimestampInRow,
+  readRecordStatus,
   type StoredRecord,
-  sealStored,
 } from '../records/stored-record.ts';
-import { countedAs, ofElement, tallyChanges } from '../records/tallies.ts';
-import type { ElementWatch } from './collections/element-watch.ts';
-import type { CrowdedRecords } from './crowded-records.ts';
+import { countedElementState, countedRecordState, counterChanges } from '../records/tallies.ts';
+import type { ElementTracker } from './collections/element-watch.ts';
+import type { VectorPruneCandidates } from './crowded-records.ts';
 import type { StoredKey } from './draft.ts';
-import { PastLives } from './past-lives.ts';
-import type { RecordFollower } from './rows/record-follower.ts';
+import { PurgedKeyTimestamps } from './past-lives.ts';
+import type { RecordObserver } from './rows/record-follower.ts';
 import type { RowSink } from './rows/row-batch.ts';
 
-export interface RowChangesOptions {
+export interface RecordWriterOptions {
   readonly system: System;
   readonly clock: HybridClock;
-  readonly actors: ActorRule;
-  readonly crowded: CrowdedRecords;
-  readonly follower: RecordFollower | undefined;
-  flushed(): FlushStamps;
+  readonly actors: ActorAllocator;
+  readonly pruneCandidates: VectorPruneCandidates;
+  readonly observer: RecordObserver | undefined;
+  flushed(): FlushTimestamps;
 }
 
-export class RowChanges {
-  readonly pastLives = new PastLives();
-  readonly #options: RowChangesOptions;
-  readonly #elements: ElementWatch;
-  readonly #issuers: Issuers;
-  readonly #elementIssuers: Issuers;
+export class RecordWriter {
+  readonly purgedKeys = new PurgedKeyTimestamps();
+  readonly #options: RecordWriterOptions;
+  readonly #elements: ElementTracker;
+  readonly #dotSource: DotSource;
+  readonly #elementDotSource: DotSource;
   readonly #winner = newWinnerView();
-  readonly #change: Hash64 = { low: 0, high: 0 };
+  readonly #hashDelta: Hash64 = { low: 0, high: 0 };
 
-  constructor(options: RowChangesOptions, elements: ElementWatch) {
+  constructor(options: RecordWriterOptions, elements: ElementTracker) {
     const { actors, clock } = options;
     this.#options = options;
     this.#elements = elements;
-    this.#issuers = { actors, clock };
-    this.#elementIssuers = { actors: new ElementActors(actors), clock };
+    this.#dotSource = { actors, clock };
+    this.#elementDotSource = { actors: new ElementActorAllocator(actors), clock };
   }
 
   /** Returns the dot source to use, which differs for top-level keys and elements. */
-  issuersOf({ isElement }: Place): Issuers {
-    return isElement ? this.#elementIssuers : this.#issuers;
+  dotSourceFor({ isElement }: RecordKey): DotSource {
+    return isElement ? this.#elementDotSource : this.#dotSource;
   }
 
   /**
    * Builds the state that a write executes against. It includes the elements' version vector if the
    * collection is cached.
    */
-  current(place: Place, row: Buffer | undefined): CurrentRow {
+  current(recordKey: RecordKey, row: Buffer | undefined): CurrentRow {
     const nowMs = this.#options.system.clock.wallMs();
     const current = new CurrentRow(
       row,
-      this.#options.flushed().of(place.db),
+      this.#options.flushed().of(recordKey.db),
       nowMs,
-      this.issuersOf(place),
+      this.dotSourceFor(recordKey),
     );
-    if (row !== undefined && collectionIn(row) !== 0) {
+    if (row !== undefined && storedCollectionKind(row) !== 0) {
       const { collections } = this.#elements;
-      const collection = collections.find(place, row) ?? collections.findSummarized(place);
+      const collection = collections.find(recordKey, row) ?? collections.findSummarized(recordKey);
       current.elements = collection?.seen ?? emptyVersionVector;
     }
     return current;
@@ -85,15 +85,15 @@ export class RowChanges {
   /** Replaces `row` with `record`, computing the new record state and cleanup time. */
   replace<T>(
     sink: RowSink<T>,
-    place: Place,
+    recordKey: RecordKey,
     row: Buffer | undefined,
-    current: Pick<StoredKey, 'mine' | 'nowMs'>,
+    current: Pick<StoredKey, 'localActors' | 'nowMs'>,
     record: Record,
   ): T {
-    const { mine, nowMs } = current;
-    const before = row && readStanding(row);
-    const { standing, agendaAtMs } = notedOver(before, standingOf(record, nowMs));
-    return this.write(sink, place, row, { standing, agendaAtMs, mine, record });
+    const { localActors, nowMs } = current;
+    const before = row && readRecordStatus(row);
+    const { state, dueAtMs } = statusAfterOverwrite(before, computeRecordStatus(record, nowMs));
+    return this.write(sink, recordKey, row, { state, dueAtMs, localActors, record });
   }
 
   /**
@@ -102,39 +102,45 @@ export class RowChanges {
    */
   write<T>(
     sink: RowSink<T>,
-    place: Place,
+    recordKey: RecordKey,
     previous: Buffer | undefined,
     next: StoredRecord | undefined,
   ): T {
-    const { storageKey } = place;
-    if (next !== undefined) this.#options.crowded.note(place, next.record.vv);
-    const row = next && sealStored(storageKey, next, this.#options.system.hashes.crc32);
-    return this.store(sink, place, previous, row, next);
+    const { storageKey } = recordKey;
+    if (next !== undefined) this.#options.pruneCandidates.consider(recordKey, next.record.vv);
+    const row = next && encodeRecordRow(storageKey, next, this.#options.system.hashes.crc32);
+    return this.store(sink, recordKey, previous, row, next);
   }
 
   /** Like `write`, for a row that is already encoded. */
   store<T>(
     sink: RowSink<T>,
-    place: Place,
+    recordKey: RecordKey,
     previous: Buffer | undefined,
     row: Buffer | undefined,
-    next: Noted | undefined,
+    next: RecordStatus | undefined,
   ): T {
-    const { storageKey } = place;
-    const changes: Change[] = [{ key: storageKey, row, previous }];
-    addAgenda(changes, storageKey, previous && readStanding(previous), next);
-    const flushStamp = this.#options.flushed().of(place.db);
-    const before = previous && countedAs(previous, flushStamp, this.#winner);
-    const after = row && countedAs(row, flushStamp, this.#winner);
-    const tallies = place.isElement
-      ? tallyChanges(place.db, ofElement(before), ofElement(after))
-      : tallyChanges(place.db, before, after);
-    if (row === undefined && previous !== undefined && !place.isElement) {
-      this.pastLives.note(place, newestStampIn(previous));
+    const { storageKey } = recordKey;
+    const changes: StoreChange[] = [{ key: storageKey, row, previous }];
+    addCleanupIndexChanges(changes, storageKey, previous && readRecordStatus(previous), next);
+    const flushTimestamp = this.#options.flushed().of(recordKey.db);
+    const before = previous && countedRecordState(previous, flushTimestamp, this.#winner);
+    const after = row && countedRecordState(row, flushTimestamp, this.#winner);
+    const counters = recordKey.isElement
+      ? counterChanges(recordKey.db, countedElementState(before), countedElementState(after))
+      : counterChanges(recordKey.db, before, after);
+    if (row === undefined && previous !== undefined && !recordKey.isElement) {
+      this.purgedKeys.record(recordKey, maxTimestampInRow(previous));
     }
-    this.#elements.follow(place, previous, row);
+    this.#elements.observe(recordKey, previous, row);
     const isNew = previous === undefined;
-    this.#options.follower?.weigh(this.#change, storageKey, previous, row, flushStamp);
-    return sink.write(place, row ?? emptyBytes, isNew, changes, tallies, this.#change);
+    this.#options.observer?.computeDelta(
+      this.#hashDelta,
+      storageKey,
+      previous,
+      row,
+      flushTimestamp,
+    );
+    return sink.write(recordKey, row ?? emptyBytes, isNew, changes, counters, this.#hashDelta);
   }
 }

@@ -9,19 +9,19 @@ import type { System } from '../../base/runtime/ports.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
 import type { SlotSet } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import { elementRange, headOf, isElement } from '../engine/element-keys.ts';
+import { collectionKeyOf, elementRange, isElementKey } from '../engine/element-keys.ts';
 import {
   type DataKey,
   dataRange,
   parseDataKey,
-  positionOf,
-  positionStep,
+  scanCursorStep,
+  scanPositionOf,
   slotAt,
 } from '../engine/keys.ts';
-import type { Put } from '../engine/storage.ts';
+import type { StorageEntry } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
-import { countedAs, tallyLive } from '../records/tallies.ts';
-import type { Rank } from './plain-reader.ts';
+import { countedRecordState, liveKeysCounter } from '../records/tallies.ts';
+import type { ScanRank } from './plain-reader.ts';
 import type { Replica } from './replica.ts';
 import type { SlotCount } from './rows/slot-counts.ts';
 
@@ -35,19 +35,19 @@ export interface ScanPage {
  * An entry that a replica sends to the coordinator of a scan, which merges the pages of several
  * replicas.
  */
-export interface RingEntry extends Rank {
+export interface ReplicaScanEntry extends ScanRank {
   readonly position: number;
   readonly key: Buffer;
 }
 
-export interface RingPage {
+export interface ReplicaScanPage {
   /** The first position that the page does not cover; undefined if it covers all. */
   readonly next: number | undefined;
-  readonly entries: readonly RingEntry[];
+  readonly entries: readonly ReplicaScanEntry[];
 }
 
 /** The scan positions [`from`, `to`), restricted to `slots`. */
-export interface Stretch {
+export interface ScanRange {
   readonly from: number;
   readonly to: number;
   /** Defaults to all slots. */
@@ -55,19 +55,19 @@ export interface Stretch {
 }
 
 /** Exclusive upper bound of all scan positions. */
-export const positionEnd = slotCount * 2 ** 32;
+export const scanPositionEnd = slotCount * 2 ** 32;
 
 /** How many rows are read at once. */
-const chunkRows = 256;
+const fetchRows = 256;
 /**
  * Limits the rows examined per page, including those of other databases, to a multiple of the
  * requested count. The minimum allows a few milliseconds of work so that sparse scans make
  * progress.
  */
 const workFactor = 10;
-const workMin = 2048;
+const minWork = 2048;
 
-export class Scanner {
+export class KeyScanner {
   readonly #replica: Replica;
   readonly #store: Store;
   readonly #system: System;
@@ -84,10 +84,10 @@ export class Scanner {
    */
   async page(db: number, from: number, count: number): Promise<ScanPage> {
     const keys: Buffer[] = [];
-    const next = await this.#walk({ from, to: positionEnd }, count, (key, row) => {
-      const parsed = unlessCorrupt(() => this.#parsed(db, key, row));
+    const next = await this.#walk({ from, to: scanPositionEnd }, count, (key, row) => {
+      const parsed = unlessCorrupt(() => this.#parseKey(db, key, row));
       if (parsed === undefined) return false;
-      const visible = this.#replica.plainReader.isVisible(db, row);
+      const visible = this.#replica.valueReader.isVisible(db, row);
       if (visible) keys.push(parsed.key);
       return visible;
     });
@@ -99,13 +99,13 @@ export class Scanner {
    * are included because another replica may still have the key; the entry with the highest (order,
    * timestamp) wins.
    */
-  async ringPage(db: number, stretch: Stretch, count: number): Promise<RingPage> {
-    const entries: RingEntry[] = [];
-    const next = await this.#walk(stretch, count, (key, row) => {
-      const parsed = this.#parsed(db, key, row);
-      const rank = parsed && this.#replica.plainReader.rankOf(db, row);
+  async ringPage(db: number, range: ScanRange, count: number): Promise<ReplicaScanPage> {
+    const entries: ReplicaScanEntry[] = [];
+    const next = await this.#walk(range, count, (key, row) => {
+      const parsed = this.#parseKey(db, key, row);
+      const rank = parsed && this.#replica.valueReader.rankOf(db, row);
       if (parsed === undefined || rank === undefined) return false;
-      entries.push({ position: positionOf(key), key: parsed.key, ...rank });
+      entries.push({ position: scanPositionOf(key), key: parsed.key, ...rank });
       return true;
     });
     return { next, entries };
@@ -119,11 +119,11 @@ export class Scanner {
     let expires = 0;
     let from: number | undefined = 0;
     while (from !== undefined) {
-      from = await this.#walk({ from, to: positionEnd, slots }, chunkRows, (key, row) => {
-        if (unlessCorrupt(() => this.#parsed(db, key, row)) === undefined) return false;
-        const standing = countedAs(row, stamp, view);
-        if (standing === 'live' || standing === 'expiring') keys += 1;
-        if (standing === 'expiring') expires += 1;
+      from = await this.#walk({ from, to: scanPositionEnd, slots }, fetchRows, (key, row) => {
+        if (unlessCorrupt(() => this.#parseKey(db, key, row)) === undefined) return false;
+        const state = countedRecordState(row, stamp, view);
+        if (state === 'live' || state === 'expiring') keys += 1;
+        if (state === 'expiring') expires += 1;
         return true;
       });
     }
@@ -135,45 +135,45 @@ export class Scanner {
    * a cursor step boundary. Returns the position at which to resume.
    */
   async #walk(
-    { from, to, slots }: Stretch,
+    { from, to, slots }: ScanRange,
     count: number,
     take: (key: Buffer, row: Buffer) => boolean,
   ): Promise<number | undefined> {
-    const workMax = Math.max(count * workFactor, workMin);
+    const maxWork = Math.max(count * workFactor, minWork);
     let work = 0;
     let taken = 0;
     let last = -1;
-    let start = nextWanted(from, slots);
+    let start = nextPositionInSlots(from, slots);
     while (start < to) {
-      const end = Math.min(to, endOfWanted(start, slots));
+      const end = Math.min(to, endOfSlotRun(start, slots));
       const before = work;
       const range = dataRange(start, end);
       let cursor = this.#store.cursor(range);
       let read = count + 1;
       try {
         for (;;) {
-          const rows = await cursor.next(Math.min(chunkRows, read));
+          const rows = await cursor.next(Math.min(fetchRows, read));
           read *= 2;
           if (rows.length === 0) break;
           for (const { key, value } of rows) {
-            const exact = positionOf(key);
-            const position = exact - (exact % positionStep);
-            const full = taken >= count || work >= workMax;
+            const exact = scanPositionOf(key);
+            const position = exact - (exact % scanCursorStep);
+            const full = taken >= count || work >= maxWork;
             if (full && position !== last) return position;
             last = position;
             work += 1;
             if (take(key, value)) taken += 1;
           }
-          const behind = unlessCorrupt(() => behindElements(rows));
-          if (behind === undefined) continue;
+          const seekKey = unlessCorrupt(() => keyAfterElements(rows));
+          if (seekKey === undefined) continue;
           await cursor.close();
-          cursor = this.#store.cursor({ ...range, from: behind });
+          cursor = this.#store.cursor({ ...range, from: seekKey });
         }
       } finally {
         await cursor.close();
       }
       // Skip runs of empty slots with a single seek.
-      start = nextWanted(work > before ? end : await this.#firstFrom(end, to), slots);
+      start = nextPositionInSlots(work > before ? end : await this.#firstFrom(end, to), slots);
     }
     return undefined;
   }
@@ -184,7 +184,7 @@ export class Scanner {
     const cursor = this.#store.cursor(dataRange(from, to));
     try {
       const [first] = await cursor.next(1);
-      return first === undefined ? to : positionOf(first.key);
+      return first === undefined ? to : scanPositionOf(first.key);
     } finally {
       await cursor.close();
     }
@@ -194,8 +194,8 @@ export class Scanner {
    * Returns the first key of `db` after a random position, or undefined if the database is empty.
    */
   async randomKey(db: number): Promise<Buffer | undefined> {
-    if (this.#store.tally(tallyLive(db)) === 0) return undefined;
-    const start = this.#system.random.u48() % positionEnd;
+    if (this.#store.counter(liveKeysCounter(db)) === 0) return undefined;
+    const start = this.#system.random.u48() % scanPositionEnd;
     for (const from of [start, 0]) {
       let next: number | undefined = from;
       while (next !== undefined) {
@@ -212,10 +212,10 @@ export class Scanner {
    * Parses the key and verifies the row. Returns undefined for elements and for keys in other
    * databases.
    */
-  #parsed(db: number, key: Buffer, row: Buffer): DataKey | undefined {
+  #parseKey(db: number, key: Buffer, row: Buffer): DataKey | undefined {
     const parsed = parseDataKey(key);
     if (parsed.db !== db || parsed.element.length > 0) return undefined;
-    if (!this.#store.sound(key, row)) throw new StoreError('corrupt');
+    if (!this.#store.verify(key, row)) throw new StoreError('corrupt');
     return parsed;
   }
 }
@@ -233,26 +233,26 @@ function unlessCorrupt<T>(read: () => T): T | undefined {
  * If the page ends with several elements of one collection, returns the key to seek to in order to
  * skip the rest.
  */
-function behindElements(rows: readonly Put[]): Buffer | undefined {
-  const [early, last] = [rows.at(-elementsMany)?.key, rows.at(-1)?.key];
-  if (early === undefined || last === undefined || !isElement(early)) return undefined;
-  const head = headOf(last);
-  return headOf(early).equals(head) ? elementRange(head).to : undefined;
+function keyAfterElements(rows: readonly StorageEntry[]): Buffer | undefined {
+  const [early, last] = [rows.at(-seekThreshold)?.key, rows.at(-1)?.key];
+  if (early === undefined || last === undefined || !isElementKey(early)) return undefined;
+  const parentKey = collectionKeyOf(last);
+  return collectionKeyOf(early).equals(parentKey) ? elementRange(parentKey).to : undefined;
 }
 
 /** Skipping this many rows costs as much as opening a new cursor. */
-const elementsMany = 8;
+const seekThreshold = 8;
 
 /** Returns the first position at or after `position` that is in one of the slots. */
-function nextWanted(position: number, slots: SlotSet | undefined): number {
+function nextPositionInSlots(position: number, slots: SlotSet | undefined): number {
   if (slots === undefined) return position;
   const slot = slots.nextFrom(slotAt(position));
   return Math.max(position, slot * 2 ** 32);
 }
 
 /** Returns the first position after `position` that is outside the slots. */
-function endOfWanted(position: number, slots: SlotSet | undefined): number {
-  if (slots === undefined) return positionEnd;
+function endOfSlotRun(position: number, slots: SlotSet | undefined): number {
+  if (slots === undefined) return scanPositionEnd;
   let slot = slotAt(position) + 1;
   while (slots.has(slot)) slot += 1;
   return slot * 2 ** 32;

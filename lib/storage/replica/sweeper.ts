@@ -9,20 +9,20 @@
 import { StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import { type Agenda, agendaRange, parseAgendaKey } from '../engine/keys.ts';
-import { sealMeta } from '../engine/meta.ts';
+import { type CleanupIndexKind, cleanupIndexRange, parseCleanupIndexKey } from '../engine/keys.ts';
+import { encodeNodeMetadata } from '../engine/meta.ts';
 import type { Store } from '../engine/store.ts';
-import { FlushStamps, reclaimedMetaName } from '../records/flush-stamps.ts';
-import { type Place, placeOfStorageKey } from '../records/place.ts';
-import { isOver, standingOf } from '../records/standing.ts';
-import { isDead, type StoredRecord } from '../records/stored-record.ts';
-import { attend } from './attend.ts';
-import { DeadElements } from './dead-elements.ts';
-import { DueRows, eachPage } from './due-rows.ts';
-import { removeFlushed } from './flushed-records.ts';
+import { FlushTimestamps, reclaimedMetaName } from '../records/flush-stamps.ts';
+import { parseRecordKey, type RecordKey } from '../records/place.ts';
+import { computeRecordStatus, isDeadState } from '../records/standing.ts';
+import { isDeadRow, type StoredRecord } from '../records/stored-record.ts';
+import { processCleanupEntry } from './attend.ts';
+import { DeadElementCleaner } from './dead-elements.ts';
+import { CleanupIndexReader, forEachKeyPage } from './due-rows.ts';
+import { removeFlushedRecords } from './flushed-records.ts';
 import type { Replica } from './replica.ts';
-import type { Pending } from './rows/overlay.ts';
-import type { Deed } from './upkeep.ts';
+import type { PendingWrite } from './rows/overlay.ts';
+import type { MaintenanceAction } from './upkeep.ts';
 
 const periodMs = 100;
 /** Number of records processed before yielding to clients. */
@@ -31,14 +31,14 @@ const stepRecords = 250;
  * How long a single node keeps a tombstone. The delay keeps the reads needed for purging
  * infrequent.
  */
-const deletedMs = 3000;
+const tombstoneRetentionMs = 3000;
 /** Delay before a skipped cleanup index entry is examined again. */
-const lapMs = 20_000;
+const rescanMs = 20_000;
 
 export interface SweeperOptions {
   readonly databases: number;
   /** True if no other node holds, or could send, a copy of this node's data. */
-  isAlone(): boolean;
+  isSingleNode(): boolean;
 }
 
 export class Sweeper {
@@ -46,56 +46,56 @@ export class Sweeper {
   readonly #store: Store;
   readonly #system: System;
   readonly #options: SweeperOptions;
-  readonly #due: { readonly [Name in Agenda]: DueRows };
-  readonly dead: DeadElements;
-  #reclaimed: FlushStamps;
+  readonly #due: { readonly [Name in CleanupIndexKind]: CleanupIndexReader };
+  readonly deadElements: DeadElementCleaner;
+  #reclaimed: FlushTimestamps;
   #timer: Timer | undefined;
   #expiring: Promise<void> | undefined;
   #cleaning: Promise<void> | undefined;
   #reclaiming: Promise<void> | undefined;
   #stopped = false;
-  #deadAtMs = Number.NEGATIVE_INFINITY;
+  #purgedAtMs = Number.NEGATIVE_INFINITY;
   #revivedAtMs = Number.NEGATIVE_INFINITY;
   /** Called on every owner for each key that expires. */
-  onExpired: (place: Place) => void = noop;
+  onExpired: (recordKey: RecordKey) => void = noop;
   /**
    * Called for a key that is inconsistent with its elements: a deleted or string key with live
    * elements, or a collection with none.
    */
-  onHidden: (head: Place) => void = noop;
+  onInconsistent: (meta: RecordKey) => void = noop;
   /** Number of keys expired since startup or CONFIG RESETSTAT. */
   expiredKeys = 0;
   /** Number of dead records purged in single-node mode since startup. */
-  forgotten = 0;
+  purgedRecords = 0;
 
   constructor(replica: Replica, store: Store, system: System, options: SweeperOptions) {
     this.#replica = replica;
     this.#store = store;
     this.#system = system;
     this.#options = options;
-    this.dead = new DeadElements(replica, store, system, options.isAlone);
+    this.deadElements = new DeadElementCleaner(replica, store, system, options.isSingleNode);
     this.#due = {
-      expires: new DueRows(store, 'expires', lapMs),
-      expired: new DueRows(store, 'expired', lapMs),
-      deleted: new DueRows(store, 'deleted', lapMs),
+      expires: new CleanupIndexReader(store, 'expires', rescanMs),
+      expired: new CleanupIndexReader(store, 'expired', rescanMs),
+      deleted: new CleanupIndexReader(store, 'deleted', rescanMs),
     };
-    this.#reclaimed = FlushStamps.none(options.databases);
+    this.#reclaimed = FlushTimestamps.none(options.databases);
   }
 
   /** Starts sweeping. `reclaimed` holds the flushes whose records have already been deleted. */
-  start(reclaimed: FlushStamps): void {
+  start(reclaimed: FlushTimestamps): void {
     this.#reclaimed = reclaimed;
     // Run expiry independently: clients wait for its notifications, while cleaning up a flush or a
     // large list can take minutes.
     this.#timer = this.#system.timers.every(periodMs, () => {
-      this.#expiring ??= this.#unlessRefused(() => this.#expire()).finally(() => {
+      this.#expiring ??= this.#ignoreStoreErrors(() => this.#expire()).finally(() => {
         this.#expiring = undefined;
       });
-      this.#cleaning ??= this.#unlessRefused(() => this.#clean()).finally(() => {
+      this.#cleaning ??= this.#ignoreStoreErrors(() => this.#clean()).finally(() => {
         this.#cleaning = undefined;
       });
       if (!this.#replica.flushed.isAheadOf(this.#reclaimed)) return;
-      this.#reclaiming ??= this.#unlessRefused(() => this.#reclaim()).finally(() => {
+      this.#reclaiming ??= this.#ignoreStoreErrors(() => this.#reclaim()).finally(() => {
         this.#reclaiming = undefined;
       });
     });
@@ -104,11 +104,11 @@ export class Sweeper {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
-    await Promise.all([this.#expiring, this.#cleaning, this.#reclaiming, this.dead.stop()]);
+    await Promise.all([this.#expiring, this.#cleaning, this.#reclaiming, this.deadElements.stop()]);
   }
 
   /** Runs `work` and only logs storage errors. Its index entries remain, so it is retried later. */
-  async #unlessRefused(work: () => Promise<void>): Promise<void> {
+  async #ignoreStoreErrors(work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {
@@ -121,114 +121,130 @@ export class Sweeper {
     const nowMs = this.#system.clock.wallMs();
     // Wait for pending writes so that the scan does not skip entries that are already due.
     await this.#store.readable();
-    await this.#attendTo('expires', nowMs);
+    await this.#processDue('expires', nowMs);
   }
 
   async #clean(): Promise<void> {
-    await this.dead.removeAll(
+    await this.deadElements.removeAll(
       () => this.#stopped,
-      (head) => this.onHidden(head),
+      (meta) => this.onInconsistent(meta),
     );
-    await this.#forgetDead();
+    await this.#purgeDead();
     await this.#revive();
-    const isWorn = this.#reclaiming === undefined && this.#replica.rows.isFilterWorn;
+    const needsRebuild = this.#reclaiming === undefined && this.#replica.rows.filterNeedsRebuild;
     // Do not scan during a compaction, because the snapshot would pin the replaced tables on disk.
-    if (isWorn && this.#store.state === 'ok' && !this.#store.isCompacting) this.#store.recount();
+    if (needsRebuild && this.#store.state === 'ok' && !this.#store.isCompacting)
+      this.#store.recount();
   }
 
   /** Deletes flushed records. If interrupted by a restart, it starts over. */
   async #reclaim(): Promise<void> {
     const { flushed } = this.#replica;
-    const isAlone = this.#options.isAlone();
-    const isDone = await removeFlushed(this.#replica, this.#store, isAlone, () => this.#stopped);
+    const isSingleNode = this.#options.isSingleNode();
+    const isDone = await removeFlushedRecords(
+      this.#replica,
+      this.#store,
+      isSingleNode,
+      () => this.#stopped,
+    );
     if (!isDone) return;
     this.#reclaimed = flushed;
     const { crc32 } = this.#system.hashes;
-    await this.#store.write([sealMeta(reclaimedMetaName, flushed.encode(), crc32)]);
+    await this.#store.write([encodeNodeMetadata(reclaimedMetaName, flushed.encode(), crc32)]);
   }
 
   /**
    * On a single node, purges tombstones and records that were only marked as expired, for example
    * while they had other owners.
    */
-  async #forgetDead(): Promise<void> {
+  async #purgeDead(): Promise<void> {
     const { clock } = this.#system;
-    if (!this.#options.isAlone() || clock.monotonicMs() < this.#deadAtMs + deletedMs) return;
-    this.#deadAtMs = clock.monotonicMs();
-    await this.#attendTo('expired', clock.wallMs());
-    await this.#attendTo('deleted', clock.wallMs() - deletedMs);
+    if (
+      !this.#options.isSingleNode() ||
+      clock.monotonicMs() < this.#purgedAtMs + tombstoneRetentionMs
+    )
+      return;
+    this.#purgedAtMs = clock.monotonicMs();
+    await this.#processDue('expired', clock.wallMs());
+    await this.#processDue('deleted', clock.wallMs() - tombstoneRetentionMs);
   }
 
   /** Restores records that were wrongly marked as expired while the clock was running ahead. */
   async #revive(): Promise<void> {
     const { clock } = this.#system;
-    if (clock.monotonicMs() < this.#revivedAtMs + lapMs) return;
+    if (clock.monotonicMs() < this.#revivedAtMs + rescanMs) return;
     this.#revivedAtMs = clock.monotonicMs();
-    const early = agendaRange('expired', Number.MAX_SAFE_INTEGER, clock.wallMs() + 1);
-    await eachPage(this.#store, early, (keys) => this.#steps('expired', keys));
+    const early = cleanupIndexRange('expired', Number.MAX_SAFE_INTEGER, clock.wallMs() + 1);
+    await forEachKeyPage(this.#store, early, (keys) => this.#processPage('expired', keys));
   }
 
-  async #attendTo(agenda: Agenda, untilMs: number): Promise<void> {
-    await this.#due[agenda].each(untilMs, (keys) => this.#steps(agenda, keys));
+  async #processDue(indexKind: CleanupIndexKind, untilMs: number): Promise<void> {
+    await this.#due[indexKind].forEachDue(untilMs, (keys) => this.#processPage(indexKind, keys));
   }
 
   /**
    * Processes index entries in batches. Returns false if interrupted by shutdown or a storage
    * failure.
    */
-  async #steps(agenda: Agenda, keys: readonly Buffer[]): Promise<boolean> {
+  async #processPage(indexKind: CleanupIndexKind, keys: readonly Buffer[]): Promise<boolean> {
     for (let at = 0; at < keys.length; at += stepRecords) {
       if (this.#stopped || this.#store.state === 'fenced') return false;
-      await this.#step(agenda, keys.slice(at, at + stepRecords));
+      await this.#processBatch(indexKind, keys.slice(at, at + stepRecords));
     }
     return true;
   }
 
   /** Processes one batch of index entries and waits for the changes to commit. */
-  async #step(agenda: Agenda, keys: readonly Buffer[]): Promise<void> {
-    const forget = this.#options.isAlone();
+  async #processBatch(indexKind: CleanupIndexKind, keys: readonly Buffer[]): Promise<void> {
+    const purge = this.#options.isSingleNode();
     const others: Promise<void>[] = [];
-    let last: Pending | undefined;
-    const places = keys.map((key) => placeOfStorageKey(parseAgendaKey(key).dataKey));
-    this.#replica.prefetch(Uint32Array.from(places, ({ memoryHash }) => memoryHash));
+    let last: PendingWrite | undefined;
+    const recordKeys = keys.map((key) => parseRecordKey(parseCleanupIndexKey(key).dataKey));
+    this.#replica.prefetch(Uint32Array.from(recordKeys, ({ memoryHash }) => memoryHash));
     for (const [index, key] of keys.entries()) {
-      const expired = this.#replica.upkeep.expire(
-        places[index] as Place,
-        parseAgendaKey(key).atMs,
-        forget,
+      const expired = this.#replica.maintenance.expire(
+        recordKeys[index] as RecordKey,
+        parseCleanupIndexKey(key).atMs,
+        purge,
       );
-      if (expired === undefined) others.push(this.#attend(agenda, key, places[index] as Place));
+      if (expired === undefined)
+        others.push(this.#processEntry(indexKind, key, recordKeys[index] as RecordKey));
       else {
-        this.#expired(places[index] as Place);
-        if (forget) this.forgotten += 1;
+        this.#expired(recordKeys[index] as RecordKey);
+        if (purge) this.purgedRecords += 1;
         last = expired;
       }
     }
-    await Promise.all([last?.answer(undefined), ...others]);
+    await Promise.all([last?.afterCommit(undefined), ...others]);
   }
 
   /**
    * Removes the elements of a dead key. Returns false if some remain, so the key cannot be purged
    * yet.
    */
-  async #isEmpty(place: Place): Promise<boolean> {
-    const row = this.#replica.rows.glance(place);
-    const isOfTime =
-      row === undefined || row.length === 0 || isDead(row, this.#system.clock.wallMs());
-    return !isOfTime || this.dead.removeOf(place);
+  async #clearElements(recordKey: RecordKey): Promise<boolean> {
+    const row = this.#replica.rows.peek(recordKey);
+    const mayBeDead =
+      row === undefined || row.length === 0 || isDeadRow(row, this.#system.clock.wallMs());
+    return !mayBeDead || this.deadElements.cleanKey(recordKey);
   }
 
-  #expired(place: Place): void {
+  #expired(recordKey: RecordKey): void {
     this.expiredKeys += 1;
-    this.onExpired(place);
+    this.onExpired(recordKey);
   }
 
   /** Processes one index entry. A dead key is purged only after its elements. */
-  async #attend(agenda: Agenda, agendaKey: Buffer, place: Place): Promise<void> {
-    const mustBeEmpty = agenda !== 'expires' && !place.isElement && this.#options.isAlone();
-    if (mustBeEmpty && !(await this.#isEmpty(place))) return;
-    await attend(this.#replica, this.#store, agendaKey, (stored, forgotten) =>
-      this.#upkeepOf(place, stored, forgotten),
+  async #processEntry(
+    indexKind: CleanupIndexKind,
+    indexKey: Buffer,
+    recordKey: RecordKey,
+  ): Promise<void> {
+    const mustBeEmpty =
+      indexKind !== 'expires' && !recordKey.isElement && this.#options.isSingleNode();
+    if (mustBeEmpty && !(await this.#clearElements(recordKey))) return;
+    await processCleanupEntry(this.#replica, this.#store, indexKey, (stored, isFlushed) =>
+      this.#chooseAction(recordKey, stored, isFlushed),
     );
   }
 
@@ -236,25 +252,25 @@ export class Sweeper {
    * Chooses the action for a due record. Flushed records are deleted without consulting other
    * owners.
    */
-  #upkeepOf(place: Place, stored: StoredRecord, forgotten: boolean): Deed {
-    const isAlone = this.#options.isAlone();
-    const hasElements = !place.isElement && this.#replica.rows.mayHoldElements(place);
+  #chooseAction(recordKey: RecordKey, stored: StoredRecord, isFlushed: boolean): MaintenanceAction {
+    const isSingleNode = this.#options.isSingleNode();
+    const hasElements = !recordKey.isElement && this.#replica.rows.mayHoldElements(recordKey);
     // An expiring collection is only marked as dead for now, because removing its elements takes
     // time.
-    const isKept = isAlone && hasElements && !isOver(stored.standing);
-    if (forgotten) return isKept ? 'keep' : 'delete';
-    const { standing, agendaAtMs } = standingOf(stored.record, this.#system.clock.wallMs());
-    if (standing === 'expired' && stored.standing !== 'expired') this.#expired(place);
-    if (isOver(standing) && isAlone && !isKept) {
-      this.forgotten += 1;
+    const mustKeep = isSingleNode && hasElements && !isDeadState(stored.state);
+    if (isFlushed) return mustKeep ? 'keep' : 'delete';
+    const { state, dueAtMs } = computeRecordStatus(stored.record, this.#system.clock.wallMs());
+    if (state === 'expired' && stored.state !== 'expired') this.#expired(recordKey);
+    if (isDeadState(state) && isSingleNode && !mustKeep) {
+      this.purgedRecords += 1;
       return 'delete';
     }
     // The state is unchanged if the clock has stepped back, or if the record has gained other
     // owners.
-    const isSame =
-      standing === stored.standing && (isOver(standing) || agendaAtMs === stored.agendaAtMs);
+    const isSame = state === stored.state && (isDeadState(state) || dueAtMs === stored.dueAtMs);
     // The key is live again, but its elements may already have been removed.
-    if (isOver(stored.standing) && !isOver(standing) && !place.isElement) this.onHidden(place);
+    if (isDeadState(stored.state) && !isDeadState(state) && !recordKey.isElement)
+      this.onInconsistent(recordKey);
     return isSame ? 'keep' : 'restand';
   }
 }

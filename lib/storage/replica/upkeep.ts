@@ -9,42 +9,42 @@ import { pruneDots, pruneRecord, removeSiblings } from '../../model/causal/recor
 import { peekSingleValueExpiry } from '../../model/causal/successor.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { isExpired, isFullyFlushed } from '../../model/causal/visible.ts';
-import type { FlushStamps } from '../records/flush-stamps.ts';
-import type { Place } from '../records/place.ts';
-import { type Noted, standingOf } from '../records/standing.ts';
+import type { FlushTimestamps } from '../records/flush-stamps.ts';
+import type { RecordKey } from '../records/place.ts';
+import { computeRecordStatus, type RecordStatus } from '../records/standing.ts';
 import {
-  readStanding,
-  readStored,
-  recordIn,
+  decodeRecordRow,
+  encodedRecordInRow,
+  readRecordStatus,
+  rowFromEncodedRecord,
   type StoredRecord,
-  sealEncoded,
 } from '../records/stored-record.ts';
-import type { ForgottenActors } from './forgotten-actors.ts';
-import type { RowChanges } from './row-changes.ts';
-import type { Pending } from './rows/overlay.ts';
+import type { PrunedActors } from './forgotten-actors.ts';
+import type { RecordWriter } from './row-changes.ts';
+import type { PendingWrite } from './rows/overlay.ts';
 import { RowBatch } from './rows/row-batch.ts';
-import { nonEmpty, type Rows } from './rows/rows.ts';
+import { nonEmpty, type RowStore } from './rows/rows.ts';
 
 /**
  * The action to take on a row. `restand` recomputes its state and cleanup time from the record and
  * the clock.
  */
-export type Deed = 'keep' | 'restand' | 'delete';
+export type MaintenanceAction = 'keep' | 'restand' | 'delete';
 
-export interface UpkeepOptions {
+export interface RecordMaintenanceOptions {
   readonly system: System;
-  readonly forgotten: ForgottenActors;
-  flushed(): FlushStamps;
+  readonly prunedActors: PrunedActors;
+  flushed(): FlushTimestamps;
 }
 
-export class Upkeep {
-  readonly #rows: Rows;
-  readonly #changes: RowChanges;
-  readonly #options: UpkeepOptions;
+export class RecordMaintenance {
+  readonly #rows: RowStore;
+  readonly #writer: RecordWriter;
+  readonly #options: RecordMaintenanceOptions;
 
-  constructor(rows: Rows, changes: RowChanges, options: UpkeepOptions) {
+  constructor(rows: RowStore, writer: RecordWriter, options: RecordMaintenanceOptions) {
     this.#rows = rows;
-    this.#changes = changes;
+    this.#writer = writer;
     this.#options = options;
   }
 
@@ -54,24 +54,24 @@ export class Upkeep {
    * change. `isFlushed` is true if a flush hides the record's entire history.
    */
   maintain(
-    place: Place,
-    decide: (stored: StoredRecord | undefined, forgotten: boolean) => Deed,
+    recordKey: RecordKey,
+    decide: (stored: StoredRecord | undefined, isFlushed: boolean) => MaintenanceAction,
   ): MaybePromise<void> {
-    return this.#rows.change(place, 'change', (row) => {
+    return this.#rows.change(recordKey, 'change', (row) => {
       const none = { pending: undefined, result: undefined };
-      const stored = row && readStored(row);
-      const flushStamp = this.#options.flushed().of(place.db);
-      const upkeep = decide(
+      const stored = row && decodeRecordRow(row);
+      const flushTimestamp = this.#options.flushed().of(recordKey.db);
+      const action = decide(
         stored,
-        stored !== undefined && isFullyFlushed(stored.record, flushStamp),
+        stored !== undefined && isFullyFlushed(stored.record, flushTimestamp),
       );
-      if (row === undefined || stored === undefined || upkeep === 'keep') return none;
-      const restood = {
+      if (row === undefined || stored === undefined || action === 'keep') return none;
+      const refreshed = {
         ...stored,
-        ...standingOf(stored.record, this.#options.system.clock.wallMs()),
+        ...computeRecordStatus(stored.record, this.#options.system.clock.wallMs()),
       };
-      const next = upkeep === 'delete' ? undefined : restood;
-      return { pending: this.#changes.write(this.#rows, place, row, next), result: undefined };
+      const next = action === 'delete' ? undefined : refreshed;
+      return { pending: this.#writer.write(this.#rows, recordKey, row, next), result: undefined };
     });
   }
 
@@ -80,40 +80,40 @@ export class Upkeep {
    * or deletes it if `purge` is set. Returns undefined in all other cases, including when leftover
    * elements may have to be removed first.
    */
-  expire(place: Place, dueAtMs: number, forget: boolean): Pending | undefined {
-    const row = nonEmpty(this.#rows.atHand(place) ?? emptyBytes);
+  expire(recordKey: RecordKey, indexedAtMs: number, purge: boolean): PendingWrite | undefined {
+    const row = nonEmpty(this.#rows.peekForUpdate(recordKey) ?? emptyBytes);
     if (row === undefined) return undefined;
-    const { standing, agendaAtMs } = readStanding(row);
-    if (standing !== 'expiring' || agendaAtMs !== dueAtMs) return undefined;
-    const record = recordIn(row);
+    const { state, dueAtMs } = readRecordStatus(row);
+    if (state !== 'expiring' || dueAtMs !== indexedAtMs) return undefined;
+    const record = encodedRecordInRow(row);
     const expiredAtMs = peekSingleValueExpiry(record);
-    if (expiredAtMs === 0 || !this.#isPast(expiredAtMs)) return undefined;
-    if (forget && !place.isElement && this.#rows.mayHoldElements(place)) return undefined;
-    if (forget) return this.#changes.store(this.#rows, place, row, undefined, undefined);
-    const noted: Noted = { standing: 'expired', agendaAtMs: expiredAtMs };
+    if (expiredAtMs === 0 || !this.#hasExpired(expiredAtMs)) return undefined;
+    if (purge && !recordKey.isElement && this.#rows.mayHoldElements(recordKey)) return undefined;
+    if (purge) return this.#writer.store(this.#rows, recordKey, row, undefined, undefined);
+    const status: RecordStatus = { state: 'expired', dueAtMs: expiredAtMs };
     const { crc32 } = this.#options.system.hashes;
-    const next = sealEncoded(place.storageKey, record, noted, row, crc32);
-    return this.#changes.store(this.#rows, place, row, next, noted);
+    const next = rowFromEncodedRecord(recordKey.storageKey, record, status, row, crc32);
+    return this.#writer.store(this.#rows, recordKey, row, next, status);
   }
 
   /**
    * Deletes a record that this node no longer needs, provided that `precondition` holds for its
    * row. Its local actors are deleted with it, so later writes use new ones (rule: actor lifetime).
    */
-  drop(place: Place, isStill: (row: Buffer) => boolean): MaybePromise<boolean> {
-    return this.#changeIf(place, isStill, () => undefined);
+  drop(recordKey: RecordKey, precondition: (row: Buffer) => boolean): MaybePromise<boolean> {
+    return this.#changeIf(recordKey, precondition, () => undefined);
   }
 
-  dropIfUnchanged(place: Place, row: Buffer): MaybePromise<boolean> {
-    return this.drop(place, (held) => held.equals(row));
+  dropIfUnchanged(recordKey: RecordKey, row: Buffer): MaybePromise<boolean> {
+    return this.drop(recordKey, (current) => current.equals(row));
   }
 
   /**
    * Prunes actors without a sibling from the version vector, provided that `precondition` holds.
    */
-  prune(place: Place, isStill: (row: Buffer) => boolean): MaybePromise<boolean> {
-    return this.#changeIf(place, isStill, (row) => {
-      const stored = readStored(row);
+  prune(recordKey: RecordKey, precondition: (row: Buffer) => boolean): MaybePromise<boolean> {
+    return this.#changeIf(recordKey, precondition, (row) => {
+      const stored = decodeRecordRow(row);
       return { ...stored, record: pruneRecord(stored.record) };
     });
   }
@@ -123,12 +123,12 @@ export class Upkeep {
    * `precondition` holds.
    */
   cover(
-    place: Place,
+    recordKey: RecordKey,
     seen: VersionVector,
-    isStill: (row: Buffer) => boolean,
+    precondition: (row: Buffer) => boolean,
   ): MaybePromise<boolean> {
-    return this.#changeIf(place, isStill, (row) => {
-      const stored = readStored(row);
+    return this.#changeIf(recordKey, precondition, (row) => {
+      const stored = decodeRecordRow(row);
       return { ...stored, record: removeSiblings(stored.record, seen) };
     });
   }
@@ -137,13 +137,13 @@ export class Upkeep {
    * If `precondition` holds, stores the result of `next`, or deletes the row if that is undefined.
    */
   #changeIf(
-    place: Place,
-    isStill: (row: Buffer) => boolean,
+    recordKey: RecordKey,
+    precondition: (row: Buffer) => boolean,
     next: (row: Buffer) => StoredRecord | undefined,
   ): MaybePromise<boolean> {
-    return this.#rows.change(place, 'overwrite', (row) => {
-      if (row === undefined || !isStill(row)) return { pending: undefined, result: false };
-      return { pending: this.#changes.write(this.#rows, place, row, next(row)), result: true };
+    return this.#rows.change(recordKey, 'overwrite', (row) => {
+      if (row === undefined || !precondition(row)) return { pending: undefined, result: false };
+      return { pending: this.#writer.write(this.#rows, recordKey, row, next(row)), result: true };
     });
   }
 
@@ -151,32 +151,35 @@ export class Upkeep {
    * Prunes the actors in `past` regardless of intervening writes, and strips them from incoming
    * records for `forMs`.
    */
-  forgetPast(place: Place, past: VersionVector, forMs: number): MaybePromise<void> {
-    this.#options.forgotten.note(place, past, forMs);
-    return this.#rows.change(place, 'change', (row, pending) => {
-      const stored = row && readStored(row);
+  pruneActors(recordKey: RecordKey, past: VersionVector, forMs: number): MaybePromise<void> {
+    this.#options.prunedActors.add(recordKey, past, forMs);
+    return this.#rows.change(recordKey, 'change', (row, pending) => {
+      const stored = row && decodeRecordRow(row);
       const record = stored && pruneDots(stored.record, past);
       if (stored === undefined || record === undefined || record === stored.record) {
         return { pending, result: undefined };
       }
       const next = { ...stored, record };
-      return { pending: this.#changes.write(this.#rows, place, row, next), result: undefined };
+      return { pending: this.#writer.write(this.#rows, recordKey, row, next), result: undefined };
     });
   }
 
   /** Deletes the row unconditionally, even if it is corrupt. */
-  remove(place: Place): MaybePromise<void> {
-    return this.#rows.change(place, 'overwrite', (row) => {
-      return { pending: this.#changes.write(this.#rows, place, row, undefined), result: undefined };
+  remove(recordKey: RecordKey): MaybePromise<void> {
+    return this.#rows.change(recordKey, 'overwrite', (row) => {
+      return {
+        pending: this.#writer.write(this.#rows, recordKey, row, undefined),
+        result: undefined,
+      };
     });
   }
 
   /** Deletes the row only if it is corrupt. Returns true if it was deleted. */
-  dropCorrupt(place: Place): MaybePromise<boolean> {
-    return this.#rows.change(place, 'overwrite', (_, _pending, corrupt) => {
+  dropCorrupt(recordKey: RecordKey): MaybePromise<boolean> {
+    return this.#rows.change(recordKey, 'overwrite', (_, _pending, corrupt) => {
       if (corrupt === undefined) return { pending: undefined, result: false };
       return {
-        pending: this.#changes.write(this.#rows, place, undefined, undefined),
+        pending: this.#writer.write(this.#rows, recordKey, undefined, undefined),
         result: true,
       };
     });
@@ -184,22 +187,23 @@ export class Upkeep {
 
   /** Atomically deletes the rows selected by `choose`, in the same tick as the selection. */
   removeRows(
-    places: readonly Place[],
-    choose: (find: (place: Place) => Buffer | undefined) => readonly Place[],
+    recordKeys: readonly RecordKey[],
+    choose: (find: (recordKey: RecordKey) => Buffer | undefined) => readonly RecordKey[],
   ): MaybePromise<{ readonly gone: number; readonly done: MaybePromise<void> }> {
-    return this.#rows.together(places, (find) => {
-      const rowOf = (place: Place): Buffer | undefined => nonEmpty(find(place) ?? emptyBytes);
+    return this.#rows.withKeys(recordKeys, (find) => {
+      const rowOf = (recordKey: RecordKey): Buffer | undefined =>
+        nonEmpty(find(recordKey) ?? emptyBytes);
       const chosen = choose(rowOf);
       const batch = new RowBatch();
-      for (const place of chosen) {
-        const row = rowOf(place);
-        if (row !== undefined) this.#changes.write(batch, place, row, undefined);
+      for (const recordKey of chosen) {
+        const row = rowOf(recordKey);
+        if (row !== undefined) this.#writer.write(batch, recordKey, row, undefined);
       }
       return { gone: chosen.length, done: this.#rows.writeAll(batch) };
     });
   }
 
-  #isPast(expireAtMs: number): boolean {
+  #hasExpired(expireAtMs: number): boolean {
     return isExpired(expireAtMs, this.#options.system.clock.wallMs());
   }
 }

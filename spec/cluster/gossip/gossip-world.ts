@@ -313,7 +313,7 @@ export class GossipNode implements Transport {
     for (const [answer, to] of this.#underWay) {
       if (to !== peer) continue;
       this.#underWay.delete(answer);
-      this.enter(() => answer.fail(new PeerError('lost')));
+      this.enter(() => answer.reject(new PeerError('lost')));
     }
   }
 
@@ -336,20 +336,20 @@ export class GossipNode implements Transport {
     const answer = new Deferred<Buffer>();
     const to = world.byId(peer);
     if (to === undefined || !world.isLinked(this, to)) {
-      answer.fail(new PeerError('unreachable'));
+      answer.reject(new PeerError('unreachable'));
       return answer;
     }
     this.#underWay.set(answer, peer);
     const timer = this.#timers().after(timeoutMs, () => {
       this.#underWay.delete(answer);
-      answer.fail(new PeerError('timeout'));
+      answer.reject(new PeerError('timeout'));
     });
     this.#carry(this, to, body, (request) => {
       to.#serve(this.id, kind, request, (served, isRefused) => {
         this.#carry(to, this, served, (bytes) => {
           timer.cancel();
           this.#underWay.delete(answer);
-          if (isRefused) answer.fail(new PeerError('refused', bytes.toString()));
+          if (isRefused) answer.reject(new PeerError('refused', bytes.toString()));
           else answer.resolve(bytes);
         });
       });

@@ -52,12 +52,12 @@ async function members(
     handle: (kind, handler) => handlers.get(from)?.set(kind, handler),
     call: (to, kind, body, timeoutMs) => {
       const answer = new Deferred<Buffer>();
-      time.timers().after(timeoutMs, () => answer.fail(new PeerError('timeout')));
+      time.timers().after(timeoutMs, () => answer.reject(new PeerError('timeout')));
       time.timers().after(wayMs, () =>
         runWithCallbacks(
           () => handlers.get(to)?.get(kind)?.({ from, fromHost: from, ageMs: 0, body }),
           (bytes) => answer.resolve(bytes ?? emptyBytes),
-          (error) => answer.fail(error),
+          (error) => answer.reject(error),
         ),
       );
       return answer;

@@ -12,16 +12,16 @@ import {
 import { removeKept, removeRow } from '../../../lib/cluster/membership/kept-rows.ts';
 import { ringNames } from '../../../lib/cluster/membership/ring-rows.ts';
 import { encodeLayout } from '../../../lib/model/ring/layout.ts';
-import { aloneKey, metaKey } from '../../../lib/storage/engine/keys.ts';
-import { sealMeta } from '../../../lib/storage/engine/meta.ts';
-import { sealRow } from '../../../lib/storage/engine/row.ts';
+import { backupIdentityKey, nodeMetadataKey } from '../../../lib/storage/engine/keys.ts';
+import { encodeNodeMetadata } from '../../../lib/storage/engine/meta.ts';
+import { buildChecksummedRow } from '../../../lib/storage/engine/row.ts';
 import { keyOf } from '../../contract/store-contract.ts';
 import { silentLog } from '../../support/logs.ts';
 import { type RingState, type Site, settings, World } from './sites.ts';
 
 const { hashes } = createRealSystem(silentLog);
 const seeds = ['a', 'b', 'c'];
-const noneAlone = { key: aloneKey, row: undefined, previous: undefined };
+const noneAlone = { key: backupIdentityKey, row: undefined, previous: undefined };
 
 /** Hashes the identity and layout fields on which all members must agree. */
 function agreed({ identity, layout }: RingState): string {
@@ -102,7 +102,12 @@ describe('a node without seeds', () => {
     const { store } = site;
     if (store === undefined) throw new Error('no store');
     const key = keyOf('k');
-    const row = sealRow(key, 1, (target, offset) => target.fill(1, offset), hashes.crc32);
+    const row = buildChecksummedRow(
+      key,
+      1,
+      (target, offset) => target.fill(1, offset),
+      hashes.crc32,
+    );
     const gone = [...removeKept('identity'), ...ringNames.map(removeRow), noneAlone];
     await world.time.run(store.write([{ key, row, previous: undefined }, ...gone]));
     site.crash('process');
@@ -124,7 +129,11 @@ describe('a node without seeds', () => {
     site.start();
     await world.settled(site);
     site.crash('process');
-    for (const key of [aloneKey, metaKey('identity'), metaKey('identity-1')]) {
+    for (const key of [
+      backupIdentityKey,
+      nodeMetadataKey('identity'),
+      nodeMetadataKey('identity-1'),
+    ]) {
       site.disk.flipBit((other) => other.equals(key));
     }
     expect(await refusal()).to.match(/identity of this node is damaged/);
@@ -135,7 +144,7 @@ describe('a node without seeds', () => {
     const [founded] = await world.settled(site);
     const facts = ['identity', 'identity-1', 'node', ...ringNames];
     site.crash('process');
-    for (const name of facts) site.disk.flipBit((key) => key.equals(metaKey(name)));
+    for (const name of facts) site.disk.flipBit((key) => key.equals(nodeMetadataKey(name)));
     site.start();
     expect(await world.settled(site)).to.deep.equal([founded]);
     await world.time.run(site.store?.write(facts.map(removeRow)));
@@ -150,7 +159,7 @@ describe('a node without seeds', () => {
     site.start();
     await world.settled(site);
     const later = ['identity', 'identity-1'].map((name) =>
-      sealMeta(name, Buffer.alloc(100, 9), hashes.crc32),
+      encodeNodeMetadata(name, Buffer.alloc(100, 9), hashes.crc32),
     );
     await world.time.run(site.store?.write(later));
     site.crash('process');
@@ -180,7 +189,7 @@ describe('creating a multi-node ring', () => {
     await found();
     b.crash('process');
     for (const name of ['identity', 'identity-1']) {
-      b.disk.flipBit((key) => key.equals(metaKey(name)));
+      b.disk.flipBit((key) => key.equals(nodeMetadataKey(name)));
     }
     for (const salvage of [false, true]) {
       b.start({ seeds, salvage });
@@ -388,7 +397,7 @@ describe('creating a multi-node ring', () => {
   it('refuses to start if the stored layout is corrupt or missing', async () => {
     await found();
     b.crash('process');
-    for (const name of ringNames) b.disk.flipBit((key) => key.equals(metaKey(name)));
+    for (const name of ringNames) b.disk.flipBit((key) => key.equals(nodeMetadataKey(name)));
     b.start();
     await world.time.advance(1000);
     expect(String(b.error)).to.match(/ring of this node is damaged/);

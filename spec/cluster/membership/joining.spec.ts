@@ -3,10 +3,10 @@ import { expect } from 'chai';
 import { noop } from '../../../lib/base/later.ts';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { IdentityError } from '../../../lib/cluster/membership/identity.ts';
-import { metaKey } from '../../../lib/storage/engine/keys.ts';
-import { sealMeta } from '../../../lib/storage/engine/meta.ts';
-import { sealRow } from '../../../lib/storage/engine/row.ts';
-import { tallyLive } from '../../../lib/storage/records/tallies.ts';
+import { nodeMetadataKey } from '../../../lib/storage/engine/keys.ts';
+import { encodeNodeMetadata } from '../../../lib/storage/engine/meta.ts';
+import { buildChecksummedRow } from '../../../lib/storage/engine/row.ts';
+import { liveKeysCounter } from '../../../lib/storage/records/tallies.ts';
 import { keyOf } from '../../contract/store-contract.ts';
 import { silentLog } from '../../support/logs.ts';
 import { type Site, World } from './sites.ts';
@@ -286,7 +286,7 @@ describe('DYN.RING JOIN on an empty node', () => {
   }
 
   function hasRow(site: Site, name: string): boolean {
-    return site.disk.rows.has(metaKey(name).toString('latin1'));
+    return site.disk.rows.has(nodeMetadataKey(name).toString('latin1'));
   }
 
   it('deletes its own ring once accepted and is a member after a restart', async () => {
@@ -333,7 +333,9 @@ describe('DYN.RING JOIN on an empty node', () => {
 
   it('discards its flush timestamps, which would otherwise erase data in the new ring', async () => {
     for (const name of ['flush', 'reclaimed']) {
-      await world.time.run(b.store?.write([sealMeta(name, Buffer.alloc(7, 1), hashes.crc32)]));
+      await world.time.run(
+        b.store?.write([encodeNodeMetadata(name, Buffer.alloc(7, 1), hashes.crc32)]),
+      );
     }
     expect(await join(b, 'a')).to.equal('OK');
     expect([hasRow(b, 'flush'), hasRow(b, 'reclaimed')]).to.deep.equal([false, false]);
@@ -388,8 +390,13 @@ describe('DYN.RING JOIN on an empty node', () => {
 
   it('refuses to join if it stores any record', async () => {
     const key = keyOf('k');
-    const row = sealRow(key, 1, (target, offset) => target.fill(1, offset), hashes.crc32);
-    const tallies = [{ index: tallyLive(0), add: 1 }];
+    const row = buildChecksummedRow(
+      key,
+      1,
+      (target, offset) => target.fill(1, offset),
+      hashes.crc32,
+    );
+    const tallies = [{ index: liveKeysCounter(0), add: 1 }];
     await world.time.run(b.store?.write([{ key, row, previous: undefined }], tallies));
     expect(await join(b, 'a')).to.match(/^ERR node is not empty: FLUSHALL, /);
     expect(hasRow(b, 'identity')).to.equal(true);

@@ -24,7 +24,7 @@ class Pair {
       call: (peer, kind, body) => {
         const answer = new Deferred<Buffer>();
         const handler = this.handlers.get(peer)?.get(kind);
-        if (!this.joined || handler === undefined) answer.fail(new Error('unreachable'));
+        if (!this.joined || handler === undefined) answer.reject(new Error('unreachable'));
         else {
           const result = handler({ from: self, fromHost: '', body, ageMs: 0 });
           if (Buffer.isBuffer(result)) answer.resolve(result);

@@ -19,7 +19,7 @@ import {
   type RingTable,
 } from '../../../lib/cluster/membership/ring-table.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
-import { sealMeta } from '../../../lib/storage/engine/meta.ts';
+import { encodeNodeMetadata } from '../../../lib/storage/engine/meta.ts';
 import { alike, memberId } from '../../model/ring/arbitraries.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { settings } from './sites.ts';
@@ -230,7 +230,7 @@ describe('stored ring membership', () => {
 
   it('fails to load a table with a newer format', async () => {
     await remember(tableOf(3, 1));
-    const later = sealMeta('ring-0', Buffer.alloc(100, 9), disk.system.hashes.crc32);
+    const later = encodeNodeMetadata('ring-0', Buffer.alloc(100, 9), disk.system.hashes.crc32);
     await disk.time.run(disk.store.write([later]));
     expect(await refusal()).to.match(
       /stored ring table has format 9, but this version supports only 2/,

@@ -2,8 +2,8 @@
  * Stores on simulated disks that can be crashed and corrupted, for testing persisted node metadata.
  */
 import type { System } from '../../../lib/base/runtime/ports.ts';
-import { metaKey } from '../../../lib/storage/engine/keys.ts';
-import type { OpenNotes } from '../../../lib/storage/engine/storage.ts';
+import { nodeMetadataKey } from '../../../lib/storage/engine/keys.ts';
+import type { OpenResult } from '../../../lib/storage/engine/storage.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
 import { storeOptions } from '../../contract/store-contract.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';
@@ -15,7 +15,7 @@ import { silentLog } from '../../support/logs.ts';
  * (storage/engine/log/buffered-storage.ts).
  */
 class SyncedStorage extends SimStorage {
-  override async open(): Promise<OpenNotes> {
+  override async open(): Promise<OpenResult> {
     const notes = await super.open();
     await this.sync();
     return notes;
@@ -56,15 +56,15 @@ export class Disk {
   }
 
   flip(name: string): void {
-    this.storage.flipBit((key) => key.equals(metaKey(name)));
+    this.storage.flipBit((key) => key.equals(nodeMetadataKey(name)));
   }
 
   drop(name: string): void {
-    this.storage.drop((key) => key.equals(metaKey(name)));
+    this.storage.drop((key) => key.equals(nodeMetadataKey(name)));
   }
 
   has(name: string): boolean {
-    return this.storage.rows.has(metaKey(name).toString('latin1'));
+    return this.storage.rows.has(nodeMetadataKey(name).toString('latin1'));
   }
 
   #newSystem(): System {

@@ -19,7 +19,7 @@ const ways: readonly (readonly [string, (client: Session) => void])[] = [
 ];
 const outcomes: readonly (readonly [string, (tried: Deferred<Reply>) => void])[] = [
   ['finds no data', (tried) => tried.resolve(null)],
-  ['is rejected', (tried) => tried.fail(new RedisError('UNAVAILABLE no owner is there'))],
+  ['is rejected', (tried) => tried.reject(new RedisError('UNAVAILABLE no owner is there'))],
 ];
 
 describe('a blocking command', () => {

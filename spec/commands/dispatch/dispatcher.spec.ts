@@ -120,7 +120,7 @@ describe('dispatcher', () => {
       }),
       command('fails', () => {
         const outcome = new Deferred<Reply>();
-        setImmediate(() => outcome.fail(fails));
+        setImmediate(() => outcome.reject(fails));
         return outcome;
       }),
       command('rejects', () => Promise.reject(fails)),

@@ -123,7 +123,7 @@ describe('DYN.RING', () => {
     expect(await answer).to.equal('+OK');
     const failed = new Deferred<void>();
     bench.frame.changes.leave = () => failed;
-    failed.fail(new RedisError('ERR another change is in progress'));
+    failed.reject(new RedisError('ERR another change is in progress'));
     expect(await bench.run('dyn.ring', 'leave')).to.equal('-ERR another change is in progress');
   });
 

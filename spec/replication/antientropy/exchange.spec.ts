@@ -8,7 +8,7 @@ import { ExchangeService } from '../../../lib/replication/antientropy/exchange-s
 import { LeafReader } from '../../../lib/replication/antientropy/leaf-reader.ts';
 import type { SyncPorts } from '../../../lib/replication/antientropy/sync-ports.ts';
 import { mend, trade } from '../../../lib/replication/coordinator/writes/record-trade.ts';
-import { type Place, placeOfElement } from '../../../lib/storage/records/place.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, SmallWorld } from '../coordinator/small-world.ts';
 
@@ -16,16 +16,16 @@ const partitions = 16;
 const all = Array.from({ length: partitions }, (_, at) => at);
 
 interface Held {
-  readonly place: Place;
+  readonly place: RecordKey;
   readonly record: Record;
 }
 
-function elementsOf(head: Place, count: number, writes = 1): Held[] {
+function elementsOf(head: RecordKey, count: number, writes = 1): Held[] {
   return Array.from({ length: count }, (_, n) => {
     const dot = { actor: 1, stamp: writes * count + n };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('x'))] };
     const name = Buffer.from(String(n).padStart(5, '0'));
-    return { place: placeOfElement(head, 'set', name), record };
+    return { place: elementRecordKey(head, 'set', name), record };
   });
 }
 
@@ -78,9 +78,9 @@ describe('anti-entropy exchange', () => {
         b: held.map((one, at) => (at < 4000 || at >= 4020 ? one : newer[at])).slice(1500),
       };
       for (const name of ['a', 'b'] as const) {
-        const { drafts } = world.node(name).parts.replica;
+        const { staging } = world.node(name).parts.replica;
         const own = copies[name].filter((one, at) => one !== undefined && at % 1000 !== 7);
-        await world.time.run(Promise.resolve(drafts.absorb(own as Held[], noop, idOf('c'))));
+        await world.time.run(Promise.resolve(staging.merge(own as Held[], noop, idOf('c'))));
       }
       await world.time.advance(5000);
       const answers: number[] = [];

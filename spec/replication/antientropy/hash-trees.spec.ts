@@ -5,7 +5,7 @@ import { type Record, removeSiblings } from '../../../lib/model/causal/record.ts
 import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
 import { LeafReader } from '../../../lib/replication/antientropy/leaf-reader.ts';
 import { leafOf, leavesPerSlot } from '../../../lib/replication/antientropy/leaves.ts';
-import { removeFlushed } from '../../../lib/storage/replica/flushed-records.ts';
+import { removeFlushedRecords } from '../../../lib/storage/replica/flushed-records.ts';
 import { placeOf, ReplicaRig, setting } from '../../storage/replica/replica-rig.ts';
 
 const names = Array.from({ length: 12 }, (_, index) => `key ${index}`);
@@ -75,7 +75,7 @@ function leavesOf(trees: HashTrees): string[] {
 /** Rebuilds the trees with a full scan and returns their leaves. */
 async function recounted(rig: ReplicaRig): Promise<string[]> {
   rig.store.recount();
-  rig.trees.doubt();
+  rig.trees.invalidate();
   while (!rig.trees.complete) await rig.time.advance(50);
   return leavesOf(rig.trees);
 }
@@ -105,7 +105,7 @@ describe('Merkle trees', () => {
     const [here, there] = [await ReplicaRig.started(1), await ReplicaRig.started(2)];
     for (const key of names) {
       const record = await here.run(here.replica.mutate(placeOf(key), setting(key)));
-      await there.run(there.replica.absorb(placeOf(key), record));
+      await there.run(there.replica.merge(placeOf(key), record));
     }
     expect(leavesOf(here.trees)).to.have.length.above(0).and.deep.equal(leavesOf(there.trees));
     const [key = ''] = names;
@@ -125,7 +125,7 @@ describe('Merkle trees', () => {
     await rig.run(rig.replica.flush([0]));
     expect(leavesOf(rig.trees)).to.deep.equal(leavesOf(empty));
     expect(await recounted(rig)).to.deep.equal([]);
-    await rig.run(removeFlushed(rig.replica, rig.store, false, () => false));
+    await rig.run(removeFlushedRecords(rig.replica, rig.store, false, () => false));
     expect(leavesOf(rig.trees)).to.deep.equal([]);
     await rig.end();
   });
@@ -150,8 +150,8 @@ describe('Merkle trees', () => {
     await rig.time.advance(50);
     const before = leavesOf(rig.trees);
     rig.disk.flipBit((key) => key.equals(place.storageKey));
-    rig.replica.rows.forget();
-    await rig.run(rig.replica.absorb(place, record));
+    rig.replica.rows.clearCache();
+    await rig.run(rig.replica.merge(place, record));
     expect(leavesOf(rig.trees)).not.to.deep.equal(before);
     const reader = new LeafReader(rig.store, rig.replica, rig.trees, rig.time.system().clock);
     const { entries } = await rig.run(reader.read(leafOf(place.slot, place.hash32)));

@@ -9,7 +9,7 @@ import { Reaper } from '../../../lib/replication/antientropy/reaper.ts';
 import type { ReaperPorts } from '../../../lib/replication/antientropy/reaper-ports.ts';
 import { ReaperService } from '../../../lib/replication/antientropy/reaper-service.ts';
 import { decodeCondemned } from '../../../lib/replication/antientropy/reaping-messages.ts';
-import { type Place, placeOfElement } from '../../../lib/storage/records/place.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { Sweeper } from '../../../lib/storage/replica/sweeper.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { placeOf, ReplicaRig, setting } from '../../storage/replica/replica-rig.ts';
@@ -46,7 +46,7 @@ async function reaping(deadCount: number): Promise<Reaping> {
  * Starts a reaper that is the preferred coordinator of every slot, with a co-owner that confirms
  * every request. The co-owner reports hints for the keys in `hinted`.
  */
-function reapingOf(rig: ReplicaRig, hinted: readonly Place[]): Reaping {
+function reapingOf(rig: ReplicaRig, hinted: readonly RecordKey[]): Reaping {
   const strays = SlotSet.of(hinted.map(({ slot }) => ({ start: slot, end: slot }))).bytes;
   const timers = rig.time.timers();
   let turn = Promise.resolve();
@@ -84,7 +84,7 @@ function reapingOf(rig: ReplicaRig, hinted: readonly Place[]): Reaping {
       ...{ canTrim: true, canTellStrays: true, ownersOf: () => ['a', 'b'] },
     },
     noisySlots: async () => Buffer.alloc(slotSetBytes),
-    isEmpty: (place: Place) => !rig.replica.rows.mayHoldElements(place),
+    isEmpty: (place: RecordKey) => !rig.replica.rows.mayHoldElements(place),
   } as unknown as ReaperPorts;
   const service = new ReaperService(ports);
   new Reaper(ports, service, new Owners(ports, service)).start();
@@ -117,10 +117,10 @@ describe('tombstone reaper', () => {
   it('keeps a tombstone if an element of its key arrives after the owners confirmed', async () => {
     const { rig, service } = await reaping(3);
     await rig.time.advance(waitMs - 5000);
-    const late = placeOfElement(placeOf('gone:1'), 'hash', Buffer.from('late'));
+    const late = elementRecordKey(placeOf('gone:1'), 'hash', Buffer.from('late'));
     const dot = { actor: 8, stamp: 5 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('any'))] };
-    await rig.run(rig.replica.absorb(late, record));
+    await rig.run(rig.replica.merge(late, record));
     await rig.time.advance(25_000);
     expect(service.reaped).to.equal(2);
   });
@@ -129,7 +129,7 @@ describe('tombstone reaper', () => {
     const rig = await ReplicaRig.started(1);
     const expireAtMs = Math.floor(rig.time.wallMs) + 1000;
     const [first, second, hinted] = [placeOf('first'), placeOf('second'), placeOf('hinted')];
-    const set = (place: Place, atMs = expireAtMs): PromiseLike<unknown> =>
+    const set = (place: RecordKey, atMs = expireAtMs): PromiseLike<unknown> =>
       rig.run(rig.replica.mutate(place, setting('x', atMs)));
     await Promise.all([set(first), set(hinted), set(second, 0)]);
     // A delayed message could still resurrect the earlier value, which has no TTL.
@@ -141,7 +141,7 @@ describe('tombstone reaper', () => {
       rig.time.system(() => true),
       {
         databases: 1,
-        isAlone: () => false,
+        isSingleNode: () => false,
       },
     );
     sweeper.start(rig.replica.flushed);
@@ -157,7 +157,7 @@ describe('tombstone reaper', () => {
     const time = new VirtualTime(1);
     const forgets = async (dead: number, records: number): Promise<boolean> => {
       const busy = { slice: () => new Promise<void>(() => undefined) };
-      const store = { tally: () => dead / 2, records };
+      const store = { counter: () => dead / 2, records };
       const ports = { system: time.system(), background: busy, store };
       let isDone = false;
       void new ReaperService(ports as unknown as ReaperPorts).forget([]).then(() => {

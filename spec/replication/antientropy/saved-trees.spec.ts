@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
 import { restoreTrees, saveTrees } from '../../../lib/replication/antientropy/saved-trees.ts';
-import { bodyStart, seal } from '../../../lib/storage/engine/row.ts';
+import { rowBodyStart, writeRowChecksum } from '../../../lib/storage/engine/row.ts';
 import { placeOf, ReplicaRig, setting } from '../../storage/replica/replica-rig.ts';
 import { silentLog } from '../../support/logs.ts';
 
@@ -24,8 +24,8 @@ describe('saved Merkle trees', () => {
       const shelf = { files, crc32, log: silentLog };
       await rig.run(saveTrees(shelf, rig.trees, rig.store.sums));
       const row = Buffer.from((await rig.run(files.read('hash-trees'))) ?? []);
-      row[bodyStart] = version;
-      seal(Buffer.from('hash-trees'), row, crc32);
+      row[rowBodyStart] = version;
+      writeRowChecksum(Buffer.from('hash-trees'), row, crc32);
       await rig.run(files.write('hash-trees', row, false));
       const trees = new HashTrees();
       trees.begin(Buffer.alloc(16), true);

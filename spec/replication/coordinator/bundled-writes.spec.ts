@@ -5,14 +5,14 @@ import { type Timestamp, timestampFromMs } from '../../../lib/model/causal/stamp
 import { winningSibling } from '../../../lib/model/causal/visible.ts';
 import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
-import type { Place } from '../../../lib/storage/records/place.ts';
+import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, SmallWorld } from './small-world.ts';
 
 /** Starts a SET of every key on node a, all in the same tick. */
 function setAll(
   world: SmallWorld,
-  places: readonly Place[],
+  places: readonly RecordKey[],
   value = 'new',
 ): Promise<readonly UpdateResult[]> {
   const bytes = Buffer.from(value);
@@ -33,7 +33,10 @@ function writtenAt(stamp: Timestamp): Record {
   };
 }
 
-async function valuesOf(world: SmallWorld, place: Place): Promise<readonly (string | undefined)[]> {
+async function valuesOf(
+  world: SmallWorld,
+  place: RecordKey,
+): Promise<readonly (string | undefined)[]> {
   const held: (string | undefined)[] = [];
   for (const node of world.nodes.values()) {
     held.push(winningSibling((await node.read(place)).siblings)?.bytes.toString());
@@ -59,7 +62,7 @@ describe('batched replication', () => {
 
   it('supersedes an unseen earlier write from a node whose clock is ahead', async () => {
     const world = await SmallWorld.of(1, 'abc');
-    const [place] = places as [Place];
+    const [place] = places as [RecordKey];
     world.spreadMs = 600;
     const stamp = timestampFromMs(world.time.wallMs + 500);
     for (const name of ['b', 'c']) await world.node(name).absorb(place, writtenAt(stamp));

@@ -3,16 +3,16 @@ import { noop } from '../../../lib/base/later.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { CatchUp } from '../../../lib/replication/coordinator/reads/catch-up.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
-import { type Place, placeOfElement } from '../../../lib/storage/records/place.ts';
-import { largeMin } from '../../../lib/storage/replica/collections/found-keys.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
+import { largeCollectionSize } from '../../../lib/storage/replica/collections/found-keys.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, SmallWorld } from './small-world.ts';
 
-function elementsOf(head: Place, count: number): { place: Place; record: Record }[] {
+function elementsOf(head: RecordKey, count: number): { place: RecordKey; record: Record }[] {
   return Array.from({ length: count }, (_, n) => {
     const dot = { actor: 1, stamp: n + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('x'))] };
-    return { place: placeOfElement(head, 'set', Buffer.from(`${n}`)), record };
+    return { place: elementRecordKey(head, 'set', Buffer.from(`${n}`)), record };
   });
 }
 
@@ -20,18 +20,18 @@ describe('collection catch-up after a restart', () => {
   it('finishes once large collections are loaded and missed elements are fetched', async () => {
     const world = await SmallWorld.of(3, 'ab', { n: 2, w: 2 });
     const head = placeOf('large');
-    const all = elementsOf(head, largeMin + 10);
-    for (const [name, count] of [['a', largeMin] as const, ['b', all.length] as const]) {
-      const { drafts } = world.node(name).parts.replica;
+    const all = elementsOf(head, largeCollectionSize + 10);
+    for (const [name, count] of [['a', largeCollectionSize] as const, ['b', all.length] as const]) {
+      const { staging } = world.node(name).parts.replica;
       const held = all.slice(0, count);
-      await world.time.run(Promise.resolve(drafts.absorb(held, noop, idOf('a'))));
+      await world.time.run(Promise.resolve(staging.merge(held, noop, idOf('a'))));
     }
     const { parts } = world.node('a');
     const { collections } = parts.replica.elements;
-    collections.forget();
+    collections.invalidateAll();
     const catchUp = new CatchUp(parts, new ElementReads(parts));
     await world.time.run(Promise.resolve(parts.store.verified));
-    parts.replica.readAhead.want(head);
+    parts.replica.preloader.request(head);
     expect([catchUp.isOver, collections.countOf(head)]).to.deep.equal([false, 0]);
     await world.until(() => catchUp.isOver);
     expect(collections.countOf(head)).to.equal(all.length);

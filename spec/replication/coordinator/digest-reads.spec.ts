@@ -7,7 +7,7 @@ import type { VisibleValue } from '../../../lib/model/strings/update.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { compared } from '../../../lib/replication/coordinator/reads/read-messages.ts';
-import type { Place } from '../../../lib/storage/records/place.ts';
+import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, type SmallNode, SmallWorld } from './small-world.ts';
@@ -21,7 +21,7 @@ const records = fc.array(
 function readAll(
   world: SmallWorld,
   { parts }: SmallNode,
-  places: readonly Place[],
+  places: readonly RecordKey[],
   r: number,
 ): Promise<readonly (VisibleValue | undefined)[]> {
   const reads = new DigestReads(parts);

@@ -4,15 +4,15 @@ import { PeerError, type Transport } from '../../../lib/cluster/transport/transp
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
-import { type Place, placeOfElement } from '../../../lib/storage/records/place.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, SmallWorld } from './small-world.ts';
 
-function elementsOf(head: Place, count: number): { place: Place; record: Record }[] {
+function elementsOf(head: RecordKey, count: number): { place: RecordKey; record: Record }[] {
   return Array.from({ length: count }, (_, n) => {
     const dot = { actor: 1, stamp: n + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(400))] };
-    return { place: placeOfElement(head, 'set', Buffer.from(`${n}`)), record };
+    return { place: elementRecordKey(head, 'set', Buffer.from(`${n}`)), record };
   });
 }
 
@@ -22,7 +22,7 @@ describe('synchronizing a collection from another owner', () => {
     const head = placeOf('large');
     const elements = elementsOf(head, 3000);
     const { replica } = world.node('b').parts;
-    await world.time.run(Promise.resolve(replica.drafts.absorb(elements, noop, idOf('a'))));
+    await world.time.run(Promise.resolve(replica.staging.merge(elements, noop, idOf('a'))));
     const { parts } = world.node('a');
     const reads = new ElementReads(parts);
     const asked = (): number =>
@@ -55,8 +55,8 @@ describe('synchronizing a collection from another owner', () => {
     const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
     const head = placeOf('large');
     const elements = elementsOf(head, 3000);
-    const { drafts } = world.node('b').parts.replica;
-    const absorb = (of: typeof elements) => drafts.absorb(of, noop, idOf('c'));
+    const { staging } = world.node('b').parts.replica;
+    const absorb = (of: typeof elements) => staging.merge(of, noop, idOf('c'));
     await world.time.run(Promise.resolve(absorb(elements)));
     const { parts } = world.node('a');
     const reads = new ElementReads(parts);
@@ -92,8 +92,8 @@ describe('synchronizing a collection from another owner', () => {
     const head = placeOf('large');
     const elements = elementsOf(head, 3000);
     for (const name of ['a', 'b']) {
-      const { drafts } = world.node(name).parts.replica;
-      await world.time.run(Promise.resolve(drafts.absorb(elements, noop, idOf('a'))));
+      const { staging } = world.node(name).parts.replica;
+      await world.time.run(Promise.resolve(staging.merge(elements, noop, idOf('a'))));
     }
     const reads = new ElementReads(world.node('a').parts);
     await world.time.run(Promise.resolve(reads.confirm(head, 2)));
@@ -108,7 +108,7 @@ describe('synchronizing a collection from another owner', () => {
     const timers = world.time.timers();
     const call: Transport['call'] = (peer, ...request) => {
       const answer = new Deferred<Buffer>();
-      if (peer === idOf('b')) answer.fail(new PeerError('lost'));
+      if (peer === idOf('b')) answer.reject(new PeerError('lost'));
       else timers.after(500, () => addListener(parts.transport.call(peer, ...request), answer));
       return answer;
     };

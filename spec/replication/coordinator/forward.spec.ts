@@ -33,7 +33,7 @@ describe('a forwarded write', () => {
       const call: Transport['call'] = (peer) => {
         const answer = new Deferred<Buffer>();
         asked.push(peer);
-        if (peer === idOf('b')) answer.fail(new PeerError('refused', 'CLUSTERDOWN too few'));
+        if (peer === idOf('b')) answer.reject(new PeerError('refused', 'CLUSTERDOWN too few'));
         else answer.resolve(Buffer.from('done'));
         return answer;
       };
@@ -90,7 +90,7 @@ describe('a forwarded write', () => {
     });
     hasStoodStill = true;
     world.down.add(idOf('b'));
-    first.fail(new PeerError('lost'));
+    first.reject(new PeerError('lost'));
     const [outcome] = await Promise.allSettled([answer]);
     expect(outcome)
       .to.have.nested.property('reason.message')
@@ -106,7 +106,7 @@ describe('a forwarded write', () => {
     const call: Transport['call'] = () => {
       const answer = new Deferred<Buffer>();
       sent += 1;
-      answer.fail(
+      answer.reject(
         sent === 1 ? new PeerError('lost') : new PeerError('refused', wireText.notCoordinator),
       );
       return answer;

@@ -3,9 +3,9 @@ import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
 import { isStale, refuseStale } from '../../../lib/replication/coordinator/common/heads.ts';
-import { Locator } from '../../../lib/storage/records/place.ts';
+import { KeyLocator } from '../../../lib/storage/records/place.ts';
 
-const place = new Locator(Buffer.alloc(32, 7)).locate(0, Buffer.from('k'));
+const place = new KeyLocator(Buffer.alloc(32, 7)).locate(0, Buffer.from('k'));
 
 describe('layout version in a message header', () => {
   it('rejects an older layout and accepts the same or a newer one', () => {

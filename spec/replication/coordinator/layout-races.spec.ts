@@ -9,7 +9,7 @@ import { scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
 import { encodeForward } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
 import { ForwardService } from '../../../lib/replication/coordinator/writes/forward-service.ts';
 import { Replication } from '../../../lib/replication/coordinator/writes/replication.ts';
-import type { Place } from '../../../lib/storage/records/place.ts';
+import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { failureOf } from '../../contract/storage-contract.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, join, type SmallNode, SmallWorld } from './small-world.ts';
@@ -27,14 +27,14 @@ describe('during a layout change', () => {
   });
   afterEach(() => world.end());
 
-  async function corruptForeignRecords(node: SmallNode): Promise<readonly Place[]> {
+  async function corruptForeignRecords(node: SmallNode): Promise<readonly RecordKey[]> {
     await world.until(() => world.isAtRest());
     const foreign = places.filter((place) => !node.owns(place));
     for (const place of foreign) {
       await node.absorb(place, record);
       expect(node.rig.disk.flipBit((key) => key.equals(place.storageKey))).to.not.equal(undefined);
     }
-    node.rig.replica.rows.forget();
+    node.rig.replica.rows.clearCache();
     return foreign;
   }
 
@@ -119,7 +119,7 @@ describe('during a layout change', () => {
     const scan = failureOf(scanRing({ ...parts, transport }, { db: 0, from: 0, count: 10 }));
     await world.adopt(world.next(join('d')));
     await world.until(() => world.isAtRest());
-    answer.fail(new Error('no answer'));
+    answer.reject(new Error('no answer'));
     await world.time.run(scan);
     expect(timeoutsMs.at(-1)).to.be.below(timeoutsMs[0] ?? 0);
   });

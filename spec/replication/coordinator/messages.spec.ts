@@ -33,10 +33,10 @@ import {
   restamped,
 } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
 import { dataKey } from '../../../lib/storage/engine/keys.ts';
-import { Locator, placeOfStorageKey } from '../../../lib/storage/records/place.ts';
+import { KeyLocator, parseRecordKey } from '../../../lib/storage/records/place.ts';
 import { anyRecord, anyStamp, anyVector } from '../../model/causal/arbitraries.ts';
 
-const locator = new Locator(Buffer.alloc(32, 7));
+const locator = new KeyLocator(Buffer.alloc(32, 7));
 const anyBytes = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
 const anyPlace = fc.tuple(fc.nat(15), anyBytes).map(([db, key]) => locator.locate(db, key));
 const anyLayout = fc.integer({ min: 1, max: 2 ** 31 });
@@ -171,7 +171,7 @@ describe('peer messages', () => {
 
   it('are rejected if the slot of their key is out of range', () => {
     const storageKey = dataKey({ slot: slotCount, hash32: 1, db: 0 }, Buffer.from('key'));
-    const head = { place: placeOfStorageKey(storageKey), layout: 1, flushStamp: 0 };
+    const head = { place: parseRecordKey(storageKey), layout: 1, flushStamp: 0 };
     const body = encodeRead(head, 'record', Buffer.alloc(0));
     expect(() => decodeRead(body)).to.throw(CodecError, 'invalid slot');
   });

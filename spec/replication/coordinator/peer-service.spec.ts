@@ -33,7 +33,7 @@ describe('PeerService', () => {
       vv: makeVersionVector([held.dot, { actor, stamp: 9 }]),
       siblings: [held],
     });
-    await world.time.run(parts.replica.absorb(place, beside(1)));
+    await world.time.run(parts.replica.merge(place, beside(1)));
     const { trade } = replicateFlags;
     const body = encodeReplicate(writeHead(parts, place), trade, beside(2));
     const request = { from: idOf('b'), fromHost: 'b', body, ageMs: 0 };

@@ -48,7 +48,7 @@ describe('actors trimmed from a version vector', () => {
     const world = await SmallWorld.of(1, 'abc');
     for (const node of world.nodes.values()) await node.absorb(place, record);
     const { operations, rig } = world.node('a');
-    await rig.run(rig.replica.upkeep.forgetPast(place, past, 1000));
+    await rig.run(rig.replica.maintenance.pruneActors(place, past, 1000));
     const update = { kind: 'increment', by: 1n } as const;
     await world.time.run(
       Promise.resolve(operations.update(place, update, { w: 2, r: 2 }, undefined)),

@@ -7,13 +7,13 @@ import {
 } from '../../../lib/model/causal/record.ts';
 import { countRing, scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
 import { parseDataKey } from '../../../lib/storage/engine/keys.ts';
-import type { Place } from '../../../lib/storage/records/place.ts';
+import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { siblingOf } from '../../model/causal/arbitraries.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { join, SmallWorld } from './small-world.ts';
 
 const places = Array.from({ length: 30 }, (_, index) => placeOf(`k${index}`));
-const nameOf = ({ storageKey }: Place): string => String(parseDataKey(storageKey).key);
+const nameOf = ({ storageKey }: RecordKey): string => String(parseDataKey(storageKey).key);
 const value: Record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
 
 async function shown(world: SmallWorld, name: string): Promise<readonly string[]> {

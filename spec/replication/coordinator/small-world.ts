@@ -45,7 +45,7 @@ import { Filling } from '../../../lib/replication/handoff/filling.ts';
 import { Handoff } from '../../../lib/replication/handoff/handoff.ts';
 import { Offload } from '../../../lib/replication/handoff/offload.ts';
 import { Transfers } from '../../../lib/replication/handoff/transfers.ts';
-import { Locator, type Place } from '../../../lib/storage/records/place.ts';
+import { KeyLocator, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { RecordPages } from '../../../lib/storage/replica/record-pages.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
@@ -146,7 +146,7 @@ export class SmallWorld {
   }
 
   /** Returns the merge of all nodes' records for a key. */
-  async wholeOf(place: Place): Promise<Record> {
+  async wholeOf(place: RecordKey): Promise<Record> {
     let whole = emptyRecord;
     for (const { rig } of this.nodes.values()) {
       whole = mergeRecords(whole, await this.time.run(rig.replica.readRecord(place)));
@@ -235,7 +235,7 @@ export class SmallNode {
       hints: rig.hints,
       scanner: rig.scanner,
       trees: rig.trees,
-      locator: new Locator(ringKey),
+      locator: new KeyLocator(ringKey),
       counts: new OperationCounts(),
       mac: (bytes) => system.hashes.hmacSha256(ringKey, bytes),
       newestStamp: () => rig.clock.last,
@@ -316,16 +316,16 @@ export class SmallNode {
     this.handoff.start();
   }
 
-  owns(place: Place): boolean {
+  owns(place: RecordKey): boolean {
     return this.parts.ring.isOwner(place.slot);
   }
 
-  read(place: Place): Promise<Record> {
+  read(place: RecordKey): Promise<Record> {
     return this.rig.run(this.rig.replica.readRecord(place));
   }
 
-  absorb(place: Place, record: Record): Promise<Record> {
-    return this.rig.run(this.rig.replica.absorb(place, record));
+  absorb(place: RecordKey, record: Record): Promise<Record> {
+    return this.rig.run(this.rig.replica.merge(place, record));
   }
 
   /** Returns the storage keys of all records on this node. */
@@ -345,23 +345,23 @@ function transportOf(world: SmallWorld, node: SmallNode): Transport {
     const answer = new Deferred<Buffer>();
     const handler = world.nodes.get(peer)?.handlers.get(kind);
     if (handler === undefined || isCut(peer)) {
-      answer.fail(new PeerError('unreachable'));
+      answer.reject(new PeerError('unreachable'));
       return answer;
     }
     const back = (tell: () => void): void => {
-      timers.after(wayMs, () => (isCut(peer) ? answer.fail(new PeerError('lost')) : tell()));
+      timers.after(wayMs, () => (isCut(peer) ? answer.reject(new PeerError('lost')) : tell()));
     };
     const request = { from: node.id, fromHost: node.name, ageMs: 0 };
     timers.after(wayMs, () => {
       if (isCut(peer)) {
-        answer.fail(new PeerError('lost'));
+        answer.reject(new PeerError('lost'));
         return;
       }
       world.handled.push([node.id, peer, kind]);
       runWithCallbacks(
         () => served(handler, { ...request, body: Buffer.from(body) }),
         (bytes) => back(() => answer.resolve(bytes)),
-        (error) => back(() => answer.fail(refusal(error))),
+        (error) => back(() => answer.reject(refusal(error))),
       );
     });
     return answer;

@@ -67,7 +67,7 @@ describe('Throttle', () => {
     expect([begun, throttle.isFull]).to.deep.equal([['a', 'b'], true]);
     work.get('b')?.resolve('of b');
     expect(begun).to.deep.equal(['a', 'b', 'c']);
-    work.get('a')?.fail(new Error('a failed'));
+    work.get('a')?.reject(new Error('a failed'));
     expect(begun, 'in the tick in which the failed operation may be rerouted').to.deep.equal([
       'a',
       'b',

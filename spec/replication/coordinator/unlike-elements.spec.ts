@@ -4,7 +4,7 @@ import { noop } from '../../../lib/base/later.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { encodeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { unlikeElements } from '../../../lib/replication/coordinator/reads/unlike-elements.ts';
-import { placeOfElement } from '../../../lib/storage/records/place.ts';
+import { elementRecordKey } from '../../../lib/storage/records/place.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { placeOf, ReplicaRig } from '../../storage/replica/replica-rig.ts';
 
@@ -25,13 +25,13 @@ describe('findDifferingElements', () => {
         tried += 1;
         const head = placeOf(`key ${tried}`);
         const places = Array.from({ length: 40 }, (_, at) =>
-          placeOfElement(head, 'set', Buffer.from(String(at).padStart(2, '0'))),
+          elementRecordKey(head, 'set', Buffer.from(String(at).padStart(2, '0'))),
         );
         const own = places.flatMap((place, at) => {
           const stamp = here[at] ?? 0;
           return stamp === 0 ? [] : [{ place, record: recordOf(stamp) }];
         });
-        await time.run(Promise.resolve(rig.replica.drafts.absorb(own, noop, 'another')));
+        await time.run(Promise.resolve(rig.replica.staging.merge(own, noop, 'another')));
         const page = places.flatMap(({ storageKey }, at) => {
           const stamp = there[at] ?? 0;
           const element = storageKey.subarray(head.storageKey.length);

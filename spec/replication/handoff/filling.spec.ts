@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
-import type { Place } from '../../../lib/storage/records/place.ts';
+import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, join, SmallWorld } from '../coordinator/small-world.ts';
@@ -15,7 +15,10 @@ const [value] = fc.sample(
 const record: Record = value ?? { vv: [], siblings: [] };
 
 /** Stores each record on only W of its owners. */
-async function writeSome(world: SmallWorld, records: readonly Record[]): Promise<readonly Place[]> {
+async function writeSome(
+  world: SmallWorld,
+  records: readonly Record[],
+): Promise<readonly RecordKey[]> {
   const places = records.map((_, index) => placeOf(`k${index % 20}`, index % 3));
   for (const [index, place] of places.entries()) {
     const owners = [...world.nodes.values()].filter((node) => node.owns(place));

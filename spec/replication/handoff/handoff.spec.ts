@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import type { Record } from '../../../lib/model/causal/record.ts';
 import type { MembershipChange } from '../../../lib/model/ring/changes.ts';
-import type { Place } from '../../../lib/storage/records/place.ts';
+import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import type { HintKind } from '../../../lib/storage/records/standing.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
@@ -13,23 +13,23 @@ const records = fc.sample(
   closeRecord().filter(({ vv }) => vv.length > 0),
   { numRuns: places.length, seed: 9 },
 );
-const recordOf = (place: Place): Record => records[places.indexOf(place)] as Record;
+const recordOf = (place: RecordKey): Record => records[places.indexOf(place)] as Record;
 const kinds: readonly HintKind[] = ['load-bearing', 'courtesy'];
 
 /** Stores a hint on `holder` for every test key that `target` owns. */
-async function keepHints(world: SmallWorld, holder: string, target: string): Promise<Place[]> {
+async function keepHints(world: SmallWorld, holder: string, target: string): Promise<RecordKey[]> {
   const owned = places.filter((place) => world.node(target).owns(place));
   const { rig } = world.node(holder);
   for (const [index, place] of owned.entries()) {
     const kind = kinds[index % 2] ?? 'courtesy';
     const bytes = Buffer.from(idOf(target), 'hex');
-    await rig.run(rig.hints.keep(bytes, place, recordOf(place), kind));
+    await rig.run(rig.hints.put(bytes, place, recordOf(place), kind));
   }
   expect(owned).not.to.deep.equal([]);
   return owned;
 }
 
-async function heldByAllOwners(world: SmallWorld, kept: readonly Place[]): Promise<void> {
+async function heldByAllOwners(world: SmallWorld, kept: readonly RecordKey[]): Promise<void> {
   for (const place of kept) {
     for (const node of world.nodes.values()) {
       if (world.down.has(node.id) || !node.owns(place)) continue;
@@ -87,14 +87,14 @@ describe('hinted handoff', () => {
     const before = places.filter((place) => world.node('b').owns(place));
     await world.adopt(world.next(join('d')));
     await world.until(() => world.isAtRest());
-    const [late, ...lost] = before.filter((place) => !world.node('b').owns(place)) as [Place];
+    const [late, ...lost] = before.filter((place) => !world.node('b').owns(place)) as [RecordKey];
     expect(lost).not.to.deep.equal([]);
     world.down.add(idOf('b'));
     const kept = await keepHints(world, 'a', 'b');
     const { rig } = world.node('a');
-    const keep = (place: Place): Promise<Record> => {
+    const keep = (place: RecordKey): Promise<Record> => {
       const target = Buffer.from(idOf('b'), 'hex');
-      return rig.run(rig.hints.keep(target, place, recordOf(place), 'load-bearing'));
+      return rig.run(rig.hints.put(target, place, recordOf(place), 'load-bearing'));
     };
     for (const place of lost) await keep(place);
     await world.until(() => rig.hints.pending === kept.length);

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import type { Record } from '../../../lib/model/causal/record.ts';
 import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
-import type { Place } from '../../../lib/storage/records/place.ts';
+import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, join, type SmallNode, SmallWorld } from '../coordinator/small-world.ts';
@@ -13,7 +13,7 @@ const places = Array.from({ length: 40 }, (_, index) => placeOf(`k${index}`, ind
 async function spread(nodes: readonly SmallNode[], seed: number): Promise<Map<string, Record>> {
   const written = new Map<string, Record>();
   for (const [index, record] of fc.sample(full, { numRuns: places.length, seed }).entries()) {
-    const place = places[index] as Place;
+    const place = places[index] as RecordKey;
     written.set(place.id, record);
     for (const node of nodes) if (node.owns(place)) await node.absorb(place, record);
   }
@@ -42,7 +42,7 @@ describe('partition cleanup on a former owner', () => {
   it('keeps an unowned record while one of its owners is down, and hands it off afterwards', async () => {
     const world = await SmallWorld.of(2, 'abcd');
     await spread([...world.nodes.values()], 2);
-    const stray = places.find((place) => !world.node('a').owns(place)) as Place;
+    const stray = places.find((place) => !world.node('a').owns(place)) as RecordKey;
     const owner = ['b', 'c', 'd'].find((name) => world.node(name).owns(stray)) ?? '';
     const others = ['b', 'c', 'd'].filter((name) => name !== owner && world.node(name).owns(stray));
     const a = world.node('a');
@@ -78,7 +78,7 @@ describe('partition cleanup on a former owner', () => {
     // One old owner has not adopted the layout, so the change cannot complete.
     await world.adopt(world.next(join('e')), 'abce');
     const a = world.node('a');
-    const stray = places.find((place) => !a.owns(place)) as Place;
+    const stray = places.find((place) => !a.owns(place)) as RecordKey;
     const [record] = fc.sample(full, { numRuns: 1, seed: 6 });
     await a.absorb(stray, record as Record);
     await world.time.advance(70_000);

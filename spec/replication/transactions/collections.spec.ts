@@ -2,8 +2,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { Elements } from '../../../lib/model/collections/elements.ts';
-import { DeadElements } from '../../../lib/storage/replica/dead-elements.ts';
-import { removeFlushed } from '../../../lib/storage/replica/flushed-records.ts';
+import { DeadElementCleaner } from '../../../lib/storage/replica/dead-elements.ts';
+import { removeFlushedRecords } from '../../../lib/storage/replica/flushed-records.ts';
 import { placeOf, ReplicaRig } from '../../storage/replica/replica-rig.ts';
 import { LocalBench } from './local-bench.ts';
 
@@ -40,11 +40,11 @@ class Carts extends LocalBench {
   /** This method and the next do the sweeper's background work. */
   async removeFlushed(): Promise<void> {
     const { replica, store } = this.rig;
-    await this.rig.run(removeFlushed(replica, store, true, () => false));
+    await this.rig.run(removeFlushedRecords(replica, store, true, () => false));
   }
 
   async removeDead(): Promise<void> {
-    const dead = new DeadElements(
+    const dead = new DeadElementCleaner(
       this.rig.replica,
       this.rig.store,
       this.rig.time.system(),
@@ -149,7 +149,7 @@ describe('collection elements', () => {
     const others = Object.keys(many(1000));
     const work = carts.unit(['cart', ...others], (unit) => {
       for (const name of others) unit.elements(0, Buffer.from(name), 'hash');
-      const isEvicted = collections.glance(placeOf('cart')) === undefined;
+      const isEvicted = collections.peek(placeOf('cart')) === undefined;
       const cart = unit.elements(0, key, 'hash');
       cart.set('b', '2');
       return { isEvicted, size: cart.size };
@@ -220,6 +220,6 @@ describe('collection elements', () => {
     expect(await carts.rig.run(carts.coordinator.counts(0))).to.deep.equal({ keys: 1, expires: 0 });
     const page = await carts.rig.run(carts.coordinator.scan(0, 0n, 1000));
     expect(page.keys.map(String)).to.deep.equal(['cart']);
-    expect(carts.rig.replica.elements.shows(placeOf('cart'))).to.equal(true);
+    expect(carts.rig.replica.elements.isCollection(placeOf('cart'))).to.equal(true);
   });
 });

@@ -13,7 +13,7 @@ import type { UpdateResult } from '../../../lib/replication/coordinator/common/c
 import type { Unit } from '../../../lib/replication/transactions/unit.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
 import { dataRange } from '../../../lib/storage/engine/keys.ts';
-import { placeOfStorageKey } from '../../../lib/storage/records/place.ts';
+import { parseRecordKey } from '../../../lib/storage/records/place.ts';
 import { readRecord } from '../../../lib/storage/records/stored-record.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
@@ -81,10 +81,10 @@ class Owner extends LocalBench {
     const rows = await this.rig.run(cursor.next(1000));
     await this.rig.run(cursor.close());
     const incoming = rows.map(({ key, value }) => ({
-      place: placeOfStorageKey(Buffer.from(key)),
+      place: parseRecordKey(Buffer.from(key)),
       record: readRecord(Buffer.from(value)),
     }));
-    await this.rig.run(this.rig.replica.drafts.absorb(incoming, noop, 'other'));
+    await this.rig.run(this.rig.replica.staging.merge(incoming, noop, 'other'));
   }
 
   shown(): Promise<Fields> {

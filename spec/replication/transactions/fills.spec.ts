@@ -9,8 +9,8 @@ import { ChunkWriter } from '../../../lib/model/collections/crates.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import type { Unit } from '../../../lib/replication/transactions/unit.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
-import { placeOfElement } from '../../../lib/storage/records/place.ts';
-import { DeadElements } from '../../../lib/storage/replica/dead-elements.ts';
+import { elementRecordKey } from '../../../lib/storage/records/place.ts';
+import { DeadElementCleaner } from '../../../lib/storage/replica/dead-elements.ts';
 import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
 import { LocalBench, locator } from './local-bench.ts';
 
@@ -69,7 +69,7 @@ class Carts extends LocalBench {
 
   /** Does the sweeper's background work. */
   async removeDead(): Promise<void> {
-    const dead = new DeadElements(
+    const dead = new DeadElementCleaner(
       this.rig.replica,
       this.rig.store,
       this.rig.time.system(),
@@ -121,10 +121,10 @@ describe('a collection snapshot', () => {
   it('loads completely while a row of the previous generation is being deleted', async () => {
     await carts.set('f1', 'old');
     await carts.fill(many(3));
-    const { elements, upkeep } = carts.rig.replica;
-    elements.collections.forget();
-    const row = placeOfElement(locator.locate(0, key), 'hash', Buffer.from('f1'));
-    const deleted = upkeep.remove(row);
+    const { elements, maintenance } = carts.rig.replica;
+    elements.collections.invalidateAll();
+    const row = elementRecordKey(locator.locate(0, key), 'hash', Buffer.from('f1'));
+    const deleted = maintenance.remove(row);
     expect(await carts.shown()).to.deep.equal(many(3));
     await carts.rig.run(deleted);
   });
@@ -135,7 +135,7 @@ describe('a collection snapshot', () => {
     const stored = carts.unit(['cart'], (unit) =>
       fillNow(unit, { db: 0, key }, unit.elements(0, key, 'hash'), Object.entries(many(3))),
     );
-    carts.rig.replica.elements.collections.forget();
+    carts.rig.replica.elements.collections.invalidateAll();
     expect(await carts.shown()).to.deep.equal(many(3));
     await carts.rig.run(stored);
   });
@@ -155,7 +155,7 @@ describe('a collection snapshot', () => {
     await carts.fill(many(20));
     await carts.delete();
     await carts.removeDead();
-    await carts.rig.run(carts.rig.replica.upkeep.remove(locator.locate(0, key)));
+    await carts.rig.run(carts.rig.replica.maintenance.remove(locator.locate(0, key)));
     expect(await use()).to.equal(false);
   });
 

@@ -3,7 +3,7 @@ import { Deferred } from '../../../lib/base/later.ts';
 import { KeyWaits } from '../../../lib/replication/transactions/key-waits.ts';
 import { unitKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
 import { WaitingRoom } from '../../../lib/replication/transactions/waiting-room.ts';
-import { Locator } from '../../../lib/storage/records/place.ts';
+import { KeyLocator } from '../../../lib/storage/records/place.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
 type Parts = ConstructorParameters<typeof KeyWaits>[0];
@@ -18,7 +18,7 @@ describe('a blocked client', () => {
     const owner = { now: 1 };
     const told: unknown[] = [];
     const bodies: Buffer[] = [];
-    const locator = new Locator(Buffer.alloc(16));
+    const locator = new KeyLocator(Buffer.alloc(16));
     const nameOf = new Map<number, string>([
       [unitKinds.join, 'join'],
       [unitKinds.leave, 'leave'],

@@ -17,12 +17,12 @@ import {
   UnitService,
   type UnitServicePorts,
 } from '../../../lib/replication/transactions/unit-service.ts';
-import { Locator } from '../../../lib/storage/records/place.ts';
+import { KeyLocator } from '../../../lib/storage/records/place.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 import { SmallWorld } from '../coordinator/small-world.ts';
 
 const settings = () => ({ timeoutMs: 5000 });
-const place = new Locator(Buffer.alloc(16)).locate(0, Buffer.from('key'));
+const place = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('key'));
 
 describe('keys locked by a command-by-command transaction, as in release 5394cea', () => {
   it('are leased only after that transaction ends', async () => {
@@ -108,9 +108,9 @@ describe('a granted lease', () => {
   });
 
   /**
-   * Starts a lease grantor and returns a function that sends it requests. `absorb` stores commits.
+   * Starts a lease grantor and returns a function that sends it requests. `merge` stores commits.
    */
-  const ownerOf = (succession: object, absorb: () => MaybePromise<void> = () => undefined) => {
+  const ownerOf = (succession: object, merge: () => MaybePromise<void> = () => undefined) => {
     const handlers = new Map<number, Handler>();
     const lent = new Gates();
     const parts = {
@@ -119,7 +119,7 @@ describe('a granted lease', () => {
       succession,
       underWay: new UnderWay(),
       ring: { version: 1, numberOf: () => 1, coordinatorOf: () => 0, allCan: () => true },
-      replica: { drafts: { settled: () => undefined, absorb } },
+      replica: { staging: { settled: () => undefined, merge } },
       transport: { handle: (kind: number, handler: Handler) => handlers.set(kind, handler) },
     } as unknown as ConstructorParameters<typeof UnitService>[0];
     const ports = { lent, apart: new Gates(), settled: () => undefined, refuse: () => undefined };

@@ -7,10 +7,10 @@ import { OperationCounts } from '../../../lib/replication/coordinator/common/ope
 import { LocalCoordinator } from '../../../lib/replication/coordinator/local-coordinator.ts';
 import { LocalUnits } from '../../../lib/replication/transactions/local-units.ts';
 import type { Unit } from '../../../lib/replication/transactions/unit.ts';
-import { Locator } from '../../../lib/storage/records/place.ts';
+import { KeyLocator } from '../../../lib/storage/records/place.ts';
 import type { ReplicaRig } from '../../storage/replica/replica-rig.ts';
 
-export const locator = new Locator(Buffer.alloc(32, 7));
+export const locator = new KeyLocator(Buffer.alloc(32, 7));
 const limits = { maxStringBytes: 2 ** 29, siblingLimit: 100 };
 
 export class LocalBench {
@@ -31,7 +31,7 @@ export class LocalBench {
       partitions: 1024,
       locator,
       mac: (bytes) => bytes,
-      tally: (index) => store.tally(index),
+      tally: (index) => store.counter(index),
       readable: () => store.readable(),
       limits: () => limits,
       isAlone: () => this.isAlone,

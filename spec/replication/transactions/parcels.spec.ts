@@ -3,10 +3,10 @@ import { Deferred } from '../../../lib/base/later.ts';
 import type { RingCoordinatorDeps } from '../../../lib/replication/coordinator/ring-coordinator.ts';
 import type { Taken } from '../../../lib/replication/transactions/key-elements.ts';
 import { Parcels } from '../../../lib/replication/transactions/parcels.ts';
-import { Locator } from '../../../lib/storage/records/place.ts';
+import { KeyLocator } from '../../../lib/storage/records/place.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
-const place = new Locator(Buffer.alloc(16)).locate(0, Buffer.from('queue'));
+const place = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('queue'));
 const taken: readonly Taken[] = [{ place, kind: 'list', elements: [{ name: 'a', value: 'job' }] }];
 const timeoutMs = 1000;
 

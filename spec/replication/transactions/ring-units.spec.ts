@@ -15,7 +15,7 @@ import {
   UnitService,
   type UnitServicePorts,
 } from '../../../lib/replication/transactions/unit-service.ts';
-import type { Place } from '../../../lib/storage/records/place.ts';
+import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { join, type SmallNode, SmallWorld } from '../coordinator/small-world.ts';
 
 const lateMs = 50;
@@ -45,7 +45,7 @@ function holdUp(world: SmallWorld, { handlers }: SmallNode, kind: number, byMs: 
 const key = Buffer.from('k');
 
 /** Returns the test key's record key, and a predicate that identifies its coordinator. */
-function placeOf(world: SmallWorld): { place: Place; decides: (node: SmallNode) => boolean } {
+function placeOf(world: SmallWorld): { place: RecordKey; decides: (node: SmallNode) => boolean } {
   const place = world.node('a').parts.locator.locate(0, key);
   const decides = ({ parts: { ring } }: SmallNode): boolean =>
     ring.coordinatorOf(place.slot) === ring.self;
@@ -67,7 +67,7 @@ function serveAt(world: SmallWorld): void {
 /** Creates a ring in which all owners have `old` and the coordinator is still writing `new`. */
 async function withLateCopies(
   seed = 1,
-): Promise<{ world: SmallWorld; first: SmallNode; place: Place }> {
+): Promise<{ world: SmallWorld; first: SmallNode; place: RecordKey }> {
   const world = await SmallWorld.of(seed, 'abc');
   const { place, decides } = placeOf(world);
   const first = [...world.nodes.values()].find(decides) as SmallNode;
@@ -224,7 +224,7 @@ describe('a ring transaction', () => {
     expect(recordCounts.splice(0), 'the first transaction runs in its own batch').to.deep.equal([
       1, 1,
     ]);
-    const { siblings } = parts.replica.held(place, parts.replica.glance(place) as Buffer).record;
+    const { siblings } = parts.replica.decodeRow(place, parts.replica.peek(place) as Buffer).record;
     expect(siblings.map(({ bytes }) => `${bytes}`)).to.deep.equal(['0123456789']);
     await appendAll(['x'.repeat(40_000), 'y', 'z']);
     expect(recordCounts).to.deep.equal([1, 1, 1]);

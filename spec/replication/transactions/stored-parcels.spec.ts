@@ -5,13 +5,13 @@ import {
   type StoredParcel,
   StoredParcels,
 } from '../../../lib/replication/transactions/stored-parcels.ts';
-import { families, numbered } from '../../../lib/storage/engine/keys.ts';
-import { sealFact } from '../../../lib/storage/engine/meta.ts';
-import { Locator } from '../../../lib/storage/records/place.ts';
+import { keyFamilies, numberedKey } from '../../../lib/storage/engine/keys.ts';
+import { encodeMetadataRow } from '../../../lib/storage/engine/meta.ts';
+import { KeyLocator } from '../../../lib/storage/records/place.ts';
 import { StoreRig } from '../../storage/engine/store-rig.ts';
 
-const place = new Locator(Buffer.alloc(16)).locate(0, Buffer.from('queue'));
-const firstKey = numbered(families.parcel, 0, emptyBytes);
+const place = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('queue'));
+const firstKey = numberedKey(keyFamilies.parcel, 0, emptyBytes);
 
 const parcel = (number: number): StoredParcel => ({
   number,
@@ -33,7 +33,8 @@ describe('PopStore', () => {
   }
 
   const numbersLeft = async (): Promise<number[]> => (await restart()).map(({ number }) => number);
-  const sealed = (body: Buffer) => sealFact(firstKey, body, rig.time.system().hashes.crc32);
+  const sealed = (body: Buffer) =>
+    encodeMetadataRow(firstKey, body, rig.time.system().hashes.crc32);
 
   beforeEach(async () => {
     rig = new StoreRig(1);

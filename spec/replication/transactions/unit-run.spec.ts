@@ -1,16 +1,19 @@
 /** Tests the transaction retry loop with stub backends. */
 import { expect } from 'chai';
 import { type UnitGround, UnitRun } from '../../../lib/replication/transactions/unit-run.ts';
-import type { Place } from '../../../lib/storage/records/place.ts';
-import { type OpenDraft, standIn } from '../../../lib/storage/replica/draft.ts';
+import type { RecordKey } from '../../../lib/storage/records/place.ts';
+import {
+  createPlaceholderRecord,
+  type OpenStagedRecord,
+} from '../../../lib/storage/replica/draft.ts';
 import { locator } from './local-bench.ts';
 
-const guess = (place: Place) => standIn(place, 0);
+const guess = (place: RecordKey) => createPlaceholderRecord(place, 0);
 
 describe('TransactionRunner', () => {
   it('loads a repeated key only once, since a second read could return an older value', () => {
     const asked: string[] = [];
-    const together = (places: readonly Place[]): { readonly value: string } => {
+    const together = (places: readonly RecordKey[]): { readonly value: string } => {
       asked.push(...places.map(({ id }) => id));
       return { value: 'done' };
     };
@@ -23,10 +26,10 @@ describe('TransactionRunner', () => {
   it('discovers thousands of undeclared keys in a few runs', () => {
     const keys = Array.from({ length: 10_000 }, (_, index) => Buffer.from(`job:${index}`));
     let runs = 0;
-    const together = <T>(places: readonly Place[], turn: (open: OpenDraft) => T): T => {
+    const together = <T>(places: readonly RecordKey[], turn: (open: OpenStagedRecord) => T): T => {
       runs += 1;
       const known = new Set(places.map(({ id }) => id));
-      return turn((place) => (known.has(place.id) ? standIn(place, 0) : undefined));
+      return turn((place) => (known.has(place.id) ? createPlaceholderRecord(place, 0) : undefined));
     };
     const ground = { together, guess, locator, nowMs: 0, commit: () => undefined };
     const run = new UnitRun(ground as unknown as UnitGround, [], ({ coordinator }) => {
@@ -38,8 +41,10 @@ describe('TransactionRunner', () => {
 
   it('gives each command its own step results when earlier commands take more steps on a rerun', () => {
     const key = Buffer.from('undeclared');
-    const together = <T>(places: readonly Place[], turn: (open: OpenDraft) => T): T =>
-      turn((place) => (places.some(({ id }) => id === place.id) ? standIn(place, 0) : undefined));
+    const together = <T>(places: readonly RecordKey[], turn: (open: OpenStagedRecord) => T): T =>
+      turn((place) =>
+        places.some(({ id }) => id === place.id) ? createPlaceholderRecord(place, 0) : undefined,
+      );
     const ground = { together, guess, locator, nowMs: 0, commit: () => undefined };
     const run = new UnitRun(ground as unknown as UnitGround, [], (unit) => {
       unit.nextCommand();

@@ -17,7 +17,7 @@ describe('forwarding a command batch', () => {
     const { parts } = world.node('a');
     const call = (): Deferred<Buffer> => {
       const answer = new Deferred<Buffer>();
-      answer.fail(new PeerError(code, message));
+      answer.reject(new PeerError(code, message));
       return answer;
     };
     const transport = { ...parts.transport, call };

@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import { mapKey } from '../../../lib/base/bytes.ts';
 import { noop } from '../../../lib/base/later.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
-import type { Cursor, OpenNotes, RowChange } from '../../../lib/storage/engine/storage.ts';
+import type { Cursor, OpenResult, RowChange } from '../../../lib/storage/engine/storage.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
@@ -24,7 +24,7 @@ const everything = { from: Buffer.of(0), to: Buffer.of(255) };
 class DoubtfulDisk extends SimStorage {
   doubts = false;
 
-  override async open(): Promise<OpenNotes> {
+  override async open(): Promise<OpenResult> {
     const notes = await super.open();
     const dropped = this.doubts ? ['something may be missing'] : [];
     this.doubts = false;
@@ -167,8 +167,8 @@ class Model {
     // These small limits make the engine reopen frequently.
     return new BufferedStorage(this.disk, system, {
       bufferBytes,
-      historyBytesMax: bufferBytes / 4,
-      lookEveryMs: 5,
+      maxManifestBytes: bufferBytes / 4,
+      checkIntervalMs: 5,
     });
   }
 }

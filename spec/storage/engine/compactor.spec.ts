@@ -3,7 +3,7 @@ import { StoreError } from '../../../lib/base/errors.ts';
 import { sleepFor } from '../../../lib/base/runtime/ports.ts';
 import { Compactor } from '../../../lib/storage/engine/compactor.ts';
 import { familyRange } from '../../../lib/storage/engine/keys.ts';
-import type { Range } from '../../../lib/storage/engine/storage.ts';
+import type { KeyRange } from '../../../lib/storage/engine/storage.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
 const mb = 1024 * 1024;
@@ -15,13 +15,13 @@ function compacting({
   disk = { isFull: false, isScanning: false },
 } = {}): {
   compactor: Compactor;
-  ranges: Range[];
+  ranges: KeyRange[];
   time: VirtualTime;
 } {
   const time = new VirtualTime(1);
   const system = time.system(() => true);
-  const ranges: Range[] = [];
-  const compact = async (range: Range): Promise<void> => {
+  const ranges: KeyRange[] = [];
+  const compact = async (range: KeyRange): Promise<void> => {
     await sleepFor(system.timers, pieceMs);
     const failure = failures.shift();
     if (failure !== undefined) throw failure;

@@ -2,16 +2,21 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import {
+  collectionKeyOf,
   type ElementKind,
   elementKey,
   elementKinds,
   elementRange,
-  headOf,
-  isElement,
-  parseElement,
+  isElementKey,
+  parseElementKey,
 } from '../../../lib/storage/engine/element-keys.ts';
-import { dataKey, justAbove, metaKey, parseDataKey } from '../../../lib/storage/engine/keys.ts';
-import type { Range } from '../../../lib/storage/engine/storage.ts';
+import {
+  dataKey,
+  keySuccessor,
+  nodeMetadataKey,
+  parseDataKey,
+} from '../../../lib/storage/engine/keys.ts';
+import type { KeyRange } from '../../../lib/storage/engine/storage.ts';
 
 /** Generates names from a small alphabet, so that one is often a prefix of another. */
 const some = (maxLength: number) =>
@@ -26,7 +31,7 @@ const place = fc.record({
   db: fc.constantFrom(0, 1, 255),
 });
 const head = fc.tuple(place, name).map(([where, key]) => dataKey(where, key));
-const inside = (key: Buffer, { from, to }: Range): boolean =>
+const inside = (key: Buffer, { from, to }: KeyRange): boolean =>
   Buffer.compare(from, key) <= 0 && Buffer.compare(key, to) < 0;
 
 describe('element key encoding', () => {
@@ -35,10 +40,10 @@ describe('element key encoding', () => {
       fc.property(place, name, kind, name, (where, key, of, element) => {
         const itsHead = dataKey(where, key);
         const made = elementKey(itsHead, of, element);
-        expect(parseElement(made)).to.deep.equal({ kind: of, name: element });
+        expect(parseElementKey(made)).to.deep.equal({ kind: of, name: element });
         expect(parseDataKey(made)).to.deep.include({ ...where, key });
-        expect(headOf(made).equals(itsHead)).to.equal(true);
-        expect([isElement(made), isElement(itsHead)]).to.deep.equal([true, false]);
+        expect(collectionKeyOf(made).equals(itsHead)).to.equal(true);
+        expect([isElementKey(made), isElementKey(itsHead)]).to.deep.equal([true, false]);
       }),
     );
   });
@@ -62,7 +67,9 @@ describe('element key encoding', () => {
         const made = elementKey(of, which, a);
         expect(Buffer.compare(made, elementKey(of, which, b))).to.equal(order);
         expect(inside(made, elementRange(of, which, { from: b }))).to.equal(order >= 0);
-        expect(inside(made, elementRange(of, which, { from: justAbove(b) }))).to.equal(order > 0);
+        expect(inside(made, elementRange(of, which, { from: keySuccessor(b) }))).to.equal(
+          order > 0,
+        );
         expect(inside(made, elementRange(of, which, { to: b }))).to.equal(order < 0);
       }),
     );
@@ -78,8 +85,12 @@ describe('element key encoding', () => {
 
   it('rejects a malformed element key as corrupt', () => {
     const of = dataKey({ slot: 1, hash32: 2, db: 3 }, Buffer.from('key'));
-    for (const bad of [of, Buffer.concat([of, Buffer.of(99)]), metaKey('a name long enough')]) {
-      expect(() => parseElement(bad)).to.throw(StoreError);
+    for (const bad of [
+      of,
+      Buffer.concat([of, Buffer.of(99)]),
+      nodeMetadataKey('a name long enough'),
+    ]) {
+      expect(() => parseElementKey(bad)).to.throw(StoreError);
     }
   });
 });

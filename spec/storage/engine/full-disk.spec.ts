@@ -114,7 +114,7 @@ describe('Store on a full disk', () => {
     store = make();
     expect((await store.open()).problems).to.deep.equal([]);
     for (const name of kept) expect(await store.get(keyOf(name)), name).not.to.equal(undefined);
-    expect(await store.verified).to.deep.equal({ sound: true });
+    expect(await store.verified).to.deep.equal({ intact: true });
     await store.close();
     expect(await readdir(join(directory, 'data'))).to.include.members(['ballast', 'level']);
   });

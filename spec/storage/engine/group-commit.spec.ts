@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
-import { batchRowsMax, beforeFirstBatch } from '../../../lib/storage/engine/batch-row.ts';
+import { initialBatchRow, maxBatchRows } from '../../../lib/storage/engine/batch-row.ts';
 import { type Appendfsync, GroupCommit } from '../../../lib/storage/engine/group-commit.ts';
 import { batchKey } from '../../../lib/storage/engine/keys.ts';
 import { checkBatchRows } from '../../../lib/storage/engine/open-check.ts';
@@ -30,19 +30,19 @@ class WatchedStorage extends SimStorage {
   }
 }
 
-async function started(appendfsync: Appendfsync, lastStamp: () => number = () => 0) {
+async function started(appendfsync: Appendfsync, lastTimestamp: () => number = () => 0) {
   const time = new VirtualTime(1);
   const system = time.system();
   const storage = new WatchedStorage(time.timers(), time.random);
   storage.nowMs = () => time.nowMs;
   const commit = new GroupCommit(storage, system, {
     appendfsync,
-    lastStamp,
+    lastTimestamp,
     onCommitted: () => undefined,
     onFailed: () => undefined,
   });
   await time.run(storage.open());
-  commit.resume({ ...beforeFirstBatch, ceiling: 10_000 * 4096 });
+  commit.resume({ ...initialBatchRow, ceiling: 10_000 * 4096 });
   return { time, storage, commit, crc32: system.hashes.crc32 };
 }
 
@@ -57,7 +57,10 @@ describe('group commit', () => {
     const { time, storage, commit } = await started('no');
     const many = Array.from({ length: 1500 }, (_, at) => change(`${at}`));
     const before = commit.write([change('before')], []);
-    const [first, second] = commit.asOne(() => [commit.write(many, []), commit.write(many, [])]);
+    const [first, second] = commit.atomically(() => [
+      commit.write(many, []),
+      commit.write(many, []),
+    ]);
     await time.run(Promise.all([before, first, second, commit.write(many, [])]));
     const sizes = storage.batches.map(({ changes }) => changes.length - 1);
     expect(sizes).to.deep.equal([1, 2 * many.length, many.length]);
@@ -143,10 +146,10 @@ describe('group commit', () => {
 
   it('deletes batch rows as they leave the retention window', async () => {
     const { time, storage, commit, crc32 } = await started('no');
-    const number = batchRowsMax + 100;
+    const number = maxBatchRows + 100;
     const rows = [100, 101, 102, 103].map((old) => ({ key: batchKey(old), row: Buffer.of(1) }));
     await time.run(storage.batch(rows, false));
-    commit.resume({ ...beforeFirstBatch, number, first: 101, ceiling: 10_000 * 4096 });
+    commit.resume({ ...initialBatchRow, number, first: 101, ceiling: 10_000 * 4096 });
     await time.run(commit.write([], []));
     await time.run(commit.write([], []));
     expect(commit.committed.first).to.equal(103);
@@ -154,6 +157,10 @@ describe('group commit', () => {
     const numbers = left.map((key) => key.readUIntBE(1, 6));
     expect(numbers).to.deep.equal([100, 103, number + 1, number + 2]);
     const check = await time.run(checkBatchRows(storage, 0, crc32));
-    expect(check).to.include({ lastNumber: number + 2, missing: batchRowsMax - 3, remains: true });
+    expect(check).to.include({
+      lastNumber: number + 2,
+      missing: maxBatchRows - 3,
+      hasStaleRows: true,
+    });
   });
 });

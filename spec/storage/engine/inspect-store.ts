@@ -30,7 +30,7 @@ async function inspect(directory: string, salvages: boolean): Promise<Outcome> {
   const store = new Store(storage, system, storeOptions);
   const report = await store.open().catch(storeErrorOnly);
   if (report === undefined) return refused;
-  const { sound } = await store.verified;
+  const { intact } = await store.verified;
   let missing = 0;
   let wrong = 0;
   for (let index = 0; index < recordsCount; index += 1) {
@@ -40,7 +40,7 @@ async function inspect(directory: string, salvages: boolean): Promise<Outcome> {
     else if (found !== undefined && found !== valueAt(index)) wrong += 1;
   }
   await store.close();
-  return { opened: true, sound, problems: report.problems.length, missing, wrong };
+  return { opened: true, sound: intact, problems: report.problems.length, missing, wrong };
 }
 
 function storeErrorOnly(error: unknown): undefined {

@@ -2,27 +2,27 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import {
-  agendaKey,
-  agendaRange,
   batchKey,
+  cleanupIndexKey,
+  cleanupIndexRange,
   dataKey,
   dataRange,
   familyRange,
   hashOfRowKey,
   hintKey,
   hintRange,
-  hintsFrom,
-  isCounted,
-  isKeyOf,
-  metaKey,
-  parseAgendaKey,
+  hintRangeAfterNode,
+  isDataOrHintKey,
+  matchesClientKey,
+  nodeMetadataKey,
   parseBatchKey,
+  parseCleanupIndexKey,
   parseDataKey,
   parseHintKey,
-  positionOf,
+  scanPositionOf,
   slotRange,
 } from '../../../lib/storage/engine/keys.ts';
-import type { Range } from '../../../lib/storage/engine/storage.ts';
+import type { KeyRange } from '../../../lib/storage/engine/storage.ts';
 
 const bytes = fc.uint8Array({ maxLength: 200 }).map((array) => Buffer.from(array));
 const place = fc.record({
@@ -30,7 +30,7 @@ const place = fc.record({
   hash32: fc.integer({ min: 0, max: 2 ** 32 - 1 }),
   db: fc.integer({ min: 0, max: 255 }),
 });
-const inside = (key: Buffer, { from, to }: Range): boolean =>
+const inside = (key: Buffer, { from, to }: KeyRange): boolean =>
   Buffer.compare(from, key) <= 0 && Buffer.compare(key, to) < 0;
 
 describe('storage keys', () => {
@@ -52,7 +52,7 @@ describe('storage keys', () => {
         const before = Buffer.from('what lies before it');
         const stored = dataKey({ ...where, db: of }, key, element);
         const all = Buffer.concat([before, stored]);
-        const isFound = isKeyOf(all, before.length, stored.length, asked, other);
+        const isFound = matchesClientKey(all, before.length, stored.length, asked, other);
         const isSame = of === asked && element.length === 0 && key.equals(other);
         expect(isFound).to.equal(isSame && key.length < 128);
       }),
@@ -72,8 +72,11 @@ describe('storage keys', () => {
         expect(inside(hint, hintRange(other))).to.equal(one.equals(other));
         const isBehind = one.equals(other) && Buffer.compare(first, second) > 0;
         expect(inside(hint, hintRange(other, second))).to.equal(isBehind);
-        expect(inside(hint, hintsFrom(other))).to.equal(Buffer.compare(one, other) > 0);
-        expect([inside(hint, hintsFrom()), isCounted(hint)]).to.deep.equal([true, true]);
+        expect(inside(hint, hintRangeAfterNode(other))).to.equal(Buffer.compare(one, other) > 0);
+        expect([inside(hint, hintRangeAfterNode()), isDataOrHintKey(hint)]).to.deep.equal([
+          true,
+          true,
+        ]);
       }),
     );
   });
@@ -81,11 +84,11 @@ describe('storage keys', () => {
   it('encodes storage keys in the documented on-disk format', () => {
     const key = dataKey({ slot: 0x0102, hash32: 0x0a0b0c0d, db: 5 }, Buffer.from('kk'));
     expect(key.toString('hex')).to.equal('6401020a0b0c0d05026b6b');
-    expect(agendaKey('expires', 0x010203040506, key).toString('hex')).to.equal(
+    expect(cleanupIndexKey('expires', 0x010203040506, key).toString('hex')).to.equal(
       `65010203040506${key.toString('hex')}`,
     );
     expect(batchKey(258).toString('hex')).to.equal('62000000000102');
-    expect(metaKey('id').toString('hex')).to.equal('6d6964');
+    expect(nodeMetadataKey('id').toString('hex')).to.equal('6d6964');
     expect(hintKey(Buffer.alloc(20, 0xee), key).toString('hex')).to.equal(
       `68${'ee'.repeat(20)}01020a0b0c0d05026b6b`,
     );
@@ -117,7 +120,7 @@ describe('storage keys', () => {
       fc.property(place, bytes, (where, key) => {
         const made = dataKey(where, key);
         const position = where.slot * 2 ** 32 + where.hash32;
-        expect(positionOf(made)).to.equal(position);
+        expect(scanPositionOf(made)).to.equal(position);
         expect(inside(made, dataRange())).to.equal(true);
         expect(inside(made, dataRange(position, position + 1))).to.equal(true);
         expect(inside(made, dataRange(position + 1))).to.equal(false);
@@ -125,19 +128,19 @@ describe('storage keys', () => {
         expect(inside(made, slotRange(0, where.slot))).to.equal(false);
         expect(inside(made, familyRange('data'))).to.equal(true);
         expect(inside(made, familyRange('hint'))).to.equal(false);
-        expect(isCounted(made)).to.equal(true);
+        expect(isDataOrHintKey(made)).to.equal(true);
       }),
     );
   });
 
   it('selects cleanup index keys by time, with an inclusive upper bound', () => {
     const key = dataKey({ slot: 1, hash32: 2, db: 3 }, Buffer.from('k'));
-    const at = agendaKey('deleted', 1000, key);
-    expect(parseAgendaKey(at)).to.deep.equal({ atMs: 1000, dataKey: key });
-    expect(inside(at, agendaRange('deleted', 1000))).to.equal(true);
-    expect(inside(at, agendaRange('deleted', 999))).to.equal(false);
-    expect(inside(at, agendaRange('expired', 1000))).to.equal(false);
-    expect(isCounted(at)).to.equal(false);
+    const at = cleanupIndexKey('deleted', 1000, key);
+    expect(parseCleanupIndexKey(at)).to.deep.equal({ atMs: 1000, dataKey: key });
+    expect(inside(at, cleanupIndexRange('deleted', 1000))).to.equal(true);
+    expect(inside(at, cleanupIndexRange('deleted', 999))).to.equal(false);
+    expect(inside(at, cleanupIndexRange('expired', 1000))).to.equal(false);
+    expect(isDataOrHintKey(at)).to.equal(false);
   });
 
   it('gives the elements of a key distinct hashes that depend on the secret', () => {
@@ -159,10 +162,10 @@ describe('storage keys', () => {
       sound.subarray(0, 8),
       sound.subarray(0, 11),
       Buffer.concat([sound.subarray(0, 8), Buffer.alloc(9, 0xff)]),
-      metaKey('a name that is long enough'),
+      nodeMetadataKey('a name that is long enough'),
     ];
     for (const bad of cases) expect(() => parseDataKey(bad)).to.throw(StoreError);
-    expect(() => parseAgendaKey(Buffer.alloc(7))).to.throw(StoreError);
+    expect(() => parseCleanupIndexKey(Buffer.alloc(7))).to.throw(StoreError);
     expect(parseBatchKey(batchKey(7))).to.equal(7);
     expect(parseBatchKey(Buffer.alloc(8))).to.equal(undefined);
   });

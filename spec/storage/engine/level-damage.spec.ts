@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import type { StoreError } from '../../../lib/base/errors.ts';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
-import { aloneName } from '../../../lib/storage/engine/clean-stop.ts';
+import { singleNodeFileName } from '../../../lib/storage/engine/clean-stop.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
@@ -51,7 +51,7 @@ describe('Store with corrupt LevelDB files', () => {
       }
       await store.sync();
       await store.verified;
-      await store.close({ epoch: 1, lastStamp: 1 });
+      await store.close({ epoch: 1, lastTimestamp: 1 });
     }
   });
 
@@ -222,7 +222,7 @@ describe('Store with corrupt LevelDB files', () => {
     const report = await store.open();
     expect(report.created).to.equal(true);
     expect(report.lost).to.be.above(0);
-    expect(await store.verified).to.deep.equal({ sound: false });
+    expect(await store.verified).to.deep.equal({ intact: false });
     await store.close();
   });
 
@@ -232,13 +232,13 @@ describe('Store with corrupt LevelDB files', () => {
     const store = storeIn(directory);
     await store.open();
     expect(await isUnread(), 'after opening').to.equal(true);
-    expect(await store.verified).to.deep.equal({ sound: true });
+    expect(await store.verified).to.deep.equal({ intact: true });
     expect(await isUnread(), 'after the scan').to.equal(false);
     await store.close();
     const another = storeIn(directory);
     await another.open();
     expect(await isUnread(), 'after reopening').to.equal(true);
-    expect(await another.verified).to.deep.equal({ sound: true });
+    expect(await another.verified).to.deep.equal({ intact: true });
     expect(await isUnread(), 'after the second scan').to.equal(false);
     await another.close();
   });
@@ -329,7 +329,7 @@ describe('Store with corrupt LevelDB files', () => {
    */
   const copyAlone = async (): Promise<string> => {
     const directory = await copy();
-    await writeFile(join(directory, aloneName), '');
+    await writeFile(join(directory, singleNodeFileName), '');
     return directory;
   };
 
@@ -376,7 +376,7 @@ describe('Store with corrupt LevelDB files', () => {
     const store = storeIn(directory);
     await store.open();
     await store.verified;
-    await store.close({ epoch: 2, lastStamp: 2 });
+    await store.close({ epoch: 2, lastTimestamp: 2 });
     await writeFile(join(directory, 'clean-files'), list);
     expect(await inspect([directory])).to.deep.equal([whole]);
   });

@@ -5,22 +5,22 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
-import { EngineWriter } from '../../../lib/storage/engine/level/engine-bytes.ts';
-import { checkEngine } from '../../../lib/storage/engine/level/engine-check.ts';
+import { LevelWriter } from '../../../lib/storage/engine/level/engine-bytes.ts';
+import { checkLevelFiles } from '../../../lib/storage/engine/level/engine-check.ts';
 import {
-  blockBytes,
-  EngineLogReader,
-  logOf,
+  encodeLevelLog,
+  LevelLogReader,
+  logBlockBytes,
 } from '../../../lib/storage/engine/level/engine-log.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
-import { Manifest, tags } from '../../../lib/storage/engine/level/manifest.ts';
+import { Manifest, versionEditTags } from '../../../lib/storage/engine/level/manifest.ts';
 import { failureOf, put } from '../../contract/storage-contract.ts';
 import { LogBook } from '../../support/logs.ts';
 
 function read(log: Buffer, pieceBytes = log.length): Manifest {
   const manifest = new Manifest();
   for (let at = 0; at < log.length; at += pieceBytes) {
-    manifest.take(log.subarray(at, at + pieceBytes));
+    manifest.feed(log.subarray(at, at + pieceBytes));
   }
   return manifest;
 }
@@ -29,28 +29,28 @@ function internalKey(name: string): Buffer {
   return Buffer.from(name.padEnd(28, '.'));
 }
 
-function came(edit: EngineWriter, level: number, number: number): void {
-  edit.varint(tags.tableCame).varint(level).varint(number).varint(1_060_000);
+function came(edit: LevelWriter, level: number, number: number): void {
+  edit.varint(versionEditTags.newFile).varint(level).varint(number).varint(1_060_000);
   edit.string(internalKey(`a${number}`)).string(internalKey(`b${number}`));
 }
 
-function left(edit: EngineWriter, level: number, number: number): void {
-  edit.varint(tags.tableLeft).varint(level).varint(number);
+function left(edit: LevelWriter, level: number, number: number): void {
+  edit.varint(versionEditTags.deletedFile).varint(level).varint(number);
 }
 
 describe('LevelDB log format', () => {
   it('round-trips log records whether read at once or block by block', () => {
     const lengths = fc.oneof(
       fc.integer({ min: 0, max: 40 }),
-      fc.integer({ min: blockBytes - 20, max: blockBytes + 20 }),
-      fc.constant(3 * blockBytes),
+      fc.integer({ min: logBlockBytes - 20, max: logBlockBytes + 20 }),
+      fc.constant(3 * logBlockBytes),
     );
     fc.assert(
       fc.property(fc.array(lengths, { maxLength: 12 }), (sizes) => {
         const records = sizes.map((size, index) => Buffer.alloc(size, index + 1));
-        const log = logOf(records);
-        for (const pieceBytes of [blockBytes, 2 * blockBytes, log.length + 1]) {
-          const reader = new EngineLogReader();
+        const log = encodeLevelLog(records);
+        for (const pieceBytes of [logBlockBytes, 2 * logBlockBytes, log.length + 1]) {
+          const reader = new LevelLogReader();
           const found: Buffer[] = [];
           for (let at = 0; at < log.length; at += pieceBytes) {
             found.push(...reader.records(log.subarray(at, at + pieceBytes)));
@@ -78,20 +78,20 @@ describe('Manifest', () => {
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const live = new Set<number>();
         const records = steps.map(([what, of, which]) => {
-          const edit = new EngineWriter();
+          const edit = new LevelWriter();
           if (what === 'came') came(edit, of, which);
           else if (what === 'left') left(edit, of, which);
-          else if (what === 'next') edit.varint(tags.nextFile).varint(which * 2 ** 40);
+          else if (what === 'next') edit.varint(versionEditTags.nextFile).varint(which * 2 ** 40);
           else
             edit
-              .varint(tags.compactPointer)
+              .varint(versionEditTags.compactPointer)
               .varint(of)
               .string(internalKey(`${which}`));
           if (what === 'came') live.add(which);
           if (what === 'left') live.delete(which);
           return edit.bytes;
         });
-        const manifest = read(logOf(records));
+        const manifest = read(encodeLevelLog(records));
         const numbers = manifest.tables.map((table) => table.number);
         expect(numbers).to.have.members([...live]);
         const again = read(manifest.compacted);
@@ -104,13 +104,17 @@ describe('Manifest', () => {
 
 describe('startup check of a database too large to read in full', () => {
   it('refuses to open when a table is missing or has the wrong size', async () => {
-    const edit = new EngineWriter();
-    for (const tag of [tags.logNumber, tags.nextFile, tags.lastSequence])
+    const edit = new LevelWriter();
+    for (const tag of [
+      versionEditTags.logNumber,
+      versionEditTags.nextFile,
+      versionEditTags.lastSequence,
+    ])
       edit.varint(tag).varint(1);
     for (let table = 1; table <= 600; table += 1) came(edit, 1, table);
     const small = new Map([
       ['CURRENT', Buffer.from('MANIFEST-000001\n')],
-      ['MANIFEST-000001', logOf([edit.bytes])],
+      ['MANIFEST-000001', encodeLevelLog([edit.bytes])],
     ]);
     const openingWith = (bytes: number | undefined): Promise<unknown> => {
       const files = {
@@ -118,7 +122,7 @@ describe('startup check of a database too large to read in full', () => {
         read: async (name: string) => small.get(name),
         size: async (name: string) => (name === '000600.ldb' ? bytes : 1_060_000),
       };
-      return checkEngine(files, { wanted: false, stoppedCleanly: false }).catch(String);
+      return checkLevelFiles(files, { fullCheck: false, stoppedCleanly: false }).catch(String);
     };
     expect(await openingWith(1_060_000)).to.equal(undefined);
     expect(await openingWith(1_059_999)).to.match(/000600.ldb is damaged \(its length is wrong\)/);
@@ -128,20 +132,20 @@ describe('startup check of a database too large to read in full', () => {
 
 /** Inflates a MANIFEST with table additions and deletions, as months of compaction would. */
 async function grow(path: string): Promise<void> {
-  const records = [...new EngineLogReader().records(await readFile(path))];
+  const records = [...new LevelLogReader().records(await readFile(path))];
   const rounds = 40_000;
   const tablesEach = 6;
   let next = 1000;
   for (let round = 0; round <= rounds; round += 1) {
-    const edit = new EngineWriter();
+    const edit = new LevelWriter();
     for (let table = 0; table < tablesEach; table += 1, next += 1) {
       if (round > 0) left(edit, 2, next - tablesEach);
       if (round < rounds) came(edit, 2, next);
     }
     records.push(edit.bytes);
   }
-  records.push(new EngineWriter().varint(tags.nextFile).varint(next).bytes);
-  await writeFile(path, logOf(records));
+  records.push(new LevelWriter().varint(versionEditTags.nextFile).varint(next).bytes);
+  await writeFile(path, encodeLevelLog(records));
 }
 
 describe('startup with an oversized MANIFEST', () => {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { CommitLog } from '../../../lib/storage/engine/log/commit-log.ts';
-import { Mover } from '../../../lib/storage/engine/log/mover.ts';
+import { BufferFlusher } from '../../../lib/storage/engine/log/mover.ts';
 import { ObjectBuffer } from '../../../lib/storage/engine/log/object-buffer.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
@@ -17,7 +17,7 @@ class StuckLog extends CommitLog {
     if (this.syncs > 100) throw new Error('the log is being synced in an infinite loop');
     await super.sync();
   }
-  override forget(): Promise<void> {
+  override trim(): Promise<void> {
     return Promise.reject(new StoreError('io', 'EMFILE: too many open files'));
   }
 }
@@ -30,7 +30,7 @@ describe('BufferFlusher', () => {
     const buffer = new ObjectBuffer(2 ** 12, 1);
     const log = new StuckLog(engine.files, crc32, 100);
     const failures: StoreError[] = [];
-    const mover = new Mover(engine, buffer, log, {
+    const mover = new BufferFlusher(engine, buffer, log, {
       crc32,
       frame: 0,
       chunkBytes: 100,
@@ -42,7 +42,7 @@ describe('BufferFlusher', () => {
       if (frame !== undefined) await time.run(log.append(frame));
       buffer.publish();
     }
-    const reached = mover.reached().then(
+    const reached = mover.flushed().then(
       () => 'moved',
       (error: unknown) => String(error),
     );

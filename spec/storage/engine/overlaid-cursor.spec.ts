@@ -2,9 +2,14 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { mapKey } from '../../../lib/base/bytes.ts';
-import { agendaKey, agendaRange, dataKey, slotRange } from '../../../lib/storage/engine/keys.ts';
+import {
+  cleanupIndexKey,
+  cleanupIndexRange,
+  dataKey,
+  slotRange,
+} from '../../../lib/storage/engine/keys.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
-import type { Cursor, Range, RowChange } from '../../../lib/storage/engine/storage.ts';
+import type { Cursor, KeyRange, RowChange } from '../../../lib/storage/engine/storage.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
@@ -13,7 +18,7 @@ const slotsCount = 200;
 interface Kind {
   keyOf(slot: number, hash32: number, name: string): Buffer;
   /** Returns the key range of slots [`from`, `to`), or to the end if `to` is undefined. */
-  rangeOf(from: number, to: number | undefined): Range;
+  rangeOf(from: number, to: number | undefined): KeyRange;
 }
 
 const records: Kind = {
@@ -26,9 +31,13 @@ function due(stepMs: number): Kind {
   const startMs = 1_700_000_000_000;
   return {
     keyOf: (slot, hash32, name) =>
-      agendaKey('expires', startMs + slot * stepMs, records.keyOf(hash32, hash32, name)),
+      cleanupIndexKey('expires', startMs + slot * stepMs, records.keyOf(hash32, hash32, name)),
     rangeOf: (from, to) => ({
-      ...agendaRange('expires', startMs + (to ?? slotsCount) * stepMs - 1, startMs + from * stepMs),
+      ...cleanupIndexRange(
+        'expires',
+        startMs + (to ?? slotsCount) * stepMs - 1,
+        startMs + from * stepMs,
+      ),
       keysOnly: false,
     }),
   };
@@ -72,7 +81,7 @@ class Model {
   }
 
   /** Returns the rows that a cursor over the range should produce. */
-  shown({ from, to }: Range, without: ReadonlySet<string> = new Set()): readonly string[] {
+  shown({ from, to }: KeyRange, without: ReadonlySet<string> = new Set()): readonly string[] {
     const [first, end] = [mapKey(from), mapKey(to)];
     return [...this.rows]
       .filter(([key]) => key >= first && key < end && !without.has(key))

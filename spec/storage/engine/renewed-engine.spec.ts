@@ -16,7 +16,7 @@ import { StoreRig } from './store-rig.ts';
 const lookEveryMs = 50;
 
 async function started(seed: number): Promise<StoreRig> {
-  const buffered = { bufferBytes: 2 ** 12, historyBytesMax: 1000, lookEveryMs };
+  const buffered = { bufferBytes: 2 ** 12, maxManifestBytes: 1000, checkIntervalMs: lookEveryMs };
   const rig = new StoreRig(seed, { appendfsync: 'always', buffered });
   await rig.start();
   await rig.sound();
@@ -112,8 +112,8 @@ describe('ReopeningEngine', () => {
     };
     const storage = new BufferedStorage(new LevelStorage(directory, system), system, {
       bufferBytes: 2 ** 16,
-      historyBytesMax: 0,
-      lookEveryMs: 20,
+      maxManifestBytes: 0,
+      checkIntervalMs: 20,
     });
     const store = new Store(storage, system, storeOptions);
     await store.open();

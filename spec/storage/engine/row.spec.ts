@@ -2,28 +2,34 @@ import { crc32 } from 'node:zlib';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
+  areTotalsZero,
   type BatchRow,
   decodeBatchRow,
-  difference,
   encodeBatchRow,
-  isZero,
+  subtractTotals,
 } from '../../../lib/storage/engine/batch-row.ts';
 import { batchKey } from '../../../lib/storage/engine/keys.ts';
-import { bodyEnd, bodyStart, isSound, RowSum, sealRow } from '../../../lib/storage/engine/row.ts';
+import {
+  buildChecksummedRow,
+  isRowIntact,
+  RowSetChecksum,
+  rowBodyEnd,
+  rowBodyStart,
+} from '../../../lib/storage/engine/row.ts';
 
 const bytes = fc.uint8Array({ minLength: 1, maxLength: 60 }).map((array) => Buffer.from(array));
 const nothing = { count: 0, low: 0, high: 0 };
 
 const seal = (key: Buffer, body: Buffer): Buffer =>
-  sealRow(key, body.length, (target, at) => target.set(body, at), crc32);
+  buildChecksummedRow(key, body.length, (target, at) => target.set(body, at), crc32);
 
 describe('checksummed rows', () => {
   it('round-trips the body of a checksummed row', () => {
     fc.assert(
       fc.property(bytes, bytes, (key, body) => {
         const row = seal(key, body);
-        expect(row.subarray(bodyStart, bodyEnd(row)).equals(body)).to.equal(true);
-        expect(isSound(key, row, crc32)).to.equal(true);
+        expect(row.subarray(rowBodyStart, rowBodyEnd(row)).equals(body)).to.equal(true);
+        expect(isRowIntact(key, row, crc32)).to.equal(true);
       }),
     );
   });
@@ -35,7 +41,7 @@ describe('checksummed rows', () => {
         const target = inKey ? key : row;
         const index = at % target.length;
         target[index] = (target[index] ?? 0) ^ (1 << bit);
-        expect(isSound(key, row, crc32)).to.equal(false);
+        expect(isRowIntact(key, row, crc32)).to.equal(false);
       }),
     );
   });
@@ -43,7 +49,7 @@ describe('checksummed rows', () => {
   it('detects a truncated row', () => {
     const row = seal(Buffer.from('k'), Buffer.from('body'));
     for (let length = 0; length < row.length; length += 1) {
-      expect(isSound(Buffer.from('k'), row.subarray(0, length), crc32)).to.equal(false);
+      expect(isRowIntact(Buffer.from('k'), row.subarray(0, length), crc32)).to.equal(false);
     }
   });
 
@@ -51,8 +57,8 @@ describe('checksummed rows', () => {
     const key = Buffer.from('k');
     const row = seal(key, Buffer.from('body'));
     row[0] = 9;
-    row.writeUInt32BE(crc32(row.subarray(0, bodyEnd(row)), crc32(key)), bodyEnd(row));
-    expect(() => isSound(key, row, crc32)).to.throw('row format 9');
+    row.writeUInt32BE(crc32(row.subarray(0, rowBodyEnd(row)), crc32(key)), rowBodyEnd(row));
+    expect(() => isRowIntact(key, row, crc32)).to.throw('row format 9');
   });
 });
 
@@ -62,8 +68,8 @@ describe('RowSetChecksum', () => {
   it('computes the same checksum regardless of row order and of rows added and then removed', () => {
     fc.assert(
       fc.property(rows, rows, (kept, gone) => {
-        const one = new RowSum(nothing);
-        const other = new RowSum(nothing);
+        const one = new RowSetChecksum(nothing);
+        const other = new RowSetChecksum(nothing);
         for (const [key, body] of [...kept, ...gone]) one.add(key, seal(key, body));
         for (const [key, body] of gone) one.remove(key, seal(key, body));
         for (const [key, body] of kept.toReversed()) other.add(key, seal(key, body));
@@ -75,9 +81,9 @@ describe('RowSetChecksum', () => {
   it('detects identical changes to two rows that would cancel out in an XOR of CRCs', () => {
     const [a, b] = [Buffer.from('key:a'), Buffer.from('key:b')];
     const rowsOf = (value: string) => [seal(a, Buffer.from(value)), seal(b, Buffer.from(value))];
-    const crcOf = (row: Buffer): number => row.readUInt32BE(bodyEnd(row));
-    const sumOf = ([rowA, rowB]: readonly Buffer[]): RowSum => {
-      const sum = new RowSum(nothing);
+    const crcOf = (row: Buffer): number => row.readUInt32BE(rowBodyEnd(row));
+    const sumOf = ([rowA, rowB]: readonly Buffer[]): RowSetChecksum => {
+      const sum = new RowSetChecksum(nothing);
       if (rowA !== undefined) sum.add(a, rowA);
       if (rowB !== undefined) sum.add(b, rowB);
       return sum;
@@ -93,7 +99,7 @@ describe('RowSetChecksum', () => {
   it('produces no hash collisions among 20,000 similar rows', () => {
     const seen = new Set<string>();
     for (let index = 0; index < 20_000; index += 1) {
-      const sum = new RowSum(nothing);
+      const sum = new RowSetChecksum(nothing);
       const key = Buffer.from(`key:${index % 100}`);
       sum.add(key, seal(key, Buffer.from(`value ${index}`)));
       seen.add(`${sum.low}:${sum.high}`);
@@ -109,10 +115,10 @@ describe('RowSetChecksum', () => {
     });
     fc.assert(
       fc.property(sums, sums, (found, expected) => {
-        const sum = new RowSum(expected);
-        sum.include(difference(found, expected));
+        const sum = new RowSetChecksum(expected);
+        sum.include(subtractTotals(found, expected));
         expect({ ...sum }).to.deep.equal(found);
-        expect(isZero(difference(found, found))).to.equal(true);
+        expect(areTotalsZero(subtractTotals(found, found))).to.equal(true);
       }),
     );
   });
@@ -126,7 +132,7 @@ describe('batch rows', () => {
     low: -2,
     high: 1,
     ceiling: 2 ** 52 + 1,
-    tallies: new Map([
+    counters: new Map([
       [0, 12],
       [65535, -3],
     ]),

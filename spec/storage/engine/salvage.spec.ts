@@ -4,7 +4,10 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
-import { readableEntries, tableOf } from '../../../lib/storage/engine/level/salvaged-table.ts';
+import {
+  encodeLevelTable,
+  readableEntries,
+} from '../../../lib/storage/engine/level/salvaged-table.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
 import { storeOptions, Writer } from '../../contract/store-contract.ts';
 import { SeededRandom } from '../../sim/seeded-random.ts';
@@ -31,11 +34,11 @@ describe('salvaging corrupt storage', () => {
       }
       await store.sync();
       await store.verified;
-      await store.close({ epoch: 1, lastStamp: 1 });
+      await store.close({ epoch: 1, lastTimestamp: 1 });
     }
     const last = new Store(new LevelStorage(join(home, 'data'), system), system, storeOptions);
     await last.open();
-    await last.close({ epoch: 1, lastStamp: 1 });
+    await last.close({ epoch: 1, lastTimestamp: 1 });
   });
 
   after(() => rm(home, { recursive: true }));
@@ -91,7 +94,10 @@ describe('salvaging corrupt storage', () => {
   it('salvages the entries that precede a long run of zeros in a table', () => {
     const key = Buffer.from('key\x01\x05\0\0\0\0\0\0', 'latin1');
     const entries = [{ key, value: Buffer.from('value') }];
-    const table = Buffer.concat([tableOf(entries).subarray(0, -20), Buffer.alloc(2 ** 20)]);
+    const table = Buffer.concat([
+      encodeLevelTable(entries).subarray(0, -20),
+      Buffer.alloc(2 ** 20),
+    ]);
     expect(readableEntries(table)).to.deep.equal(entries);
   });
 

@@ -1,8 +1,8 @@
 /** Tests that the store detects and counts silent disk corruption and never serves corrupt data. */
 import { expect } from 'chai';
 import { noop } from '../../../lib/base/later.ts';
-import { aloneName } from '../../../lib/storage/engine/clean-stop.ts';
-import { metaKey } from '../../../lib/storage/engine/keys.ts';
+import { singleNodeFileName } from '../../../lib/storage/engine/clean-stop.ts';
+import { nodeMetadataKey } from '../../../lib/storage/engine/keys.ts';
 import { codeOf } from '../../contract/storage-contract.ts';
 import { keyOf } from '../../contract/store-contract.ts';
 import { StoreRig } from './store-rig.ts';
@@ -31,7 +31,7 @@ describe('Store with disk corruption', () => {
     expect(rig.store.lostRecords).to.be.within(1, 2);
     expect(rig.store.state).to.equal('degraded');
     await rig.time.advance(100);
-    await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
+    await rig.run(rig.store.close({ epoch: 1, lastTimestamp: 1 }));
     const again = await rig.start();
     expect(again).to.include({ lost: 0 });
     expect(again.problems).to.deep.equal([]);
@@ -54,8 +54,8 @@ describe('Store with disk corruption', () => {
   it('refuses to start a single node that lost its log tail after a clean shutdown, unless salvage is on', async () => {
     const cut = async (salvages: boolean): Promise<StoreRig> => {
       const rig = await filled(3, 40, salvages);
-      await rig.run(rig.disk.files.write(aloneName, Buffer.of(1), true));
-      await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
+      await rig.run(rig.disk.files.write(singleNodeFileName, Buffer.of(1), true));
+      await rig.run(rig.store.close({ epoch: 1, lastTimestamp: 1 }));
       rig.disk.damageLog('tail', false);
       return rig;
     };
@@ -72,21 +72,21 @@ describe('Store with disk corruption', () => {
 
   it('discards the clean shutdown marker when the log tail is lost', async () => {
     const rig = await filled(3);
-    await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
+    await rig.run(rig.store.close({ epoch: 1, lastTimestamp: 1 }));
     rig.disk.damageLog('tail', false);
     expect((await rig.start()).marker).to.equal(undefined);
   });
 
   it('discards the clean shutdown marker when a batch is missing from the middle of the log', async () => {
     const rig = await filled(3);
-    await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
+    await rig.run(rig.store.close({ epoch: 1, lastTimestamp: 1 }));
     rig.disk.damageLog('middle', false);
     expect((await rig.start()).marker).to.equal(undefined);
   });
 
   it('uses a clean shutdown marker only once, even if nothing was written since', async () => {
     const rig = await filled(3);
-    await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
+    await rig.run(rig.store.close({ epoch: 1, lastTimestamp: 1 }));
     const first = await rig.start();
     expect(first.marker).to.include({ epoch: 1 });
     rig.crash('power');
@@ -117,13 +117,13 @@ describe('Store with disk corruption', () => {
         await rig.run(rig.writer.write(name, name === 'k8' ? undefined : 'newer'));
         if (old !== undefined) rig.writer.rows.set(`old ${name}`, old);
       }
-      await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
+      await rig.run(rig.store.close({ epoch: 1, lastTimestamp: 1 }));
       change(rig);
       expect((await rig.start()).lost).to.equal(0);
       expect(await rig.sound()).to.equal(false);
       expect(rig.store.lostRecords).to.equal(1);
       await rig.time.advance(100);
-      await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
+      await rig.run(rig.store.close({ epoch: 1, lastTimestamp: 1 }));
       await rig.start();
       expect(await rig.sound()).to.equal(true);
     }
@@ -194,12 +194,12 @@ describe('Store with disk corruption', () => {
     await rig.sound();
     await rig.time.advance(100);
     const values = 'v'.charCodeAt(0);
-    expect(rig.store.tally(values)).to.equal(40);
+    expect(rig.store.counter(values)).to.equal(40);
     const key = rig.disk.flipBit(isRecord) ?? Buffer.alloc(0);
     for (let time = 0; time < 2; time += 1) {
       expect(await rig.run(codeOf(() => rig.store.get(key)))).to.equal('corrupt');
       await rig.time.advance(200);
-      expect(rig.store.tally(values)).to.equal(39);
+      expect(rig.store.counter(values)).to.equal(39);
     }
     expect(rig.store.corruptRecords).to.equal(1);
   });
@@ -234,7 +234,7 @@ describe('Store with disk corruption', () => {
   it('reports a corrupt watermark file or shutdown marker', async () => {
     for (const name of ['watermark', 'clean-stop']) {
       const rig = await filled(8);
-      await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
+      await rig.run(rig.store.close({ epoch: 1, lastTimestamp: 1 }));
       expect(rig.disk.files.flipBit(name), name).to.equal(true);
       const report = await rig.start();
       expect(report.problems.join()).to.match(/damaged/);
@@ -252,7 +252,7 @@ describe('Store with disk corruption', () => {
 
   it('reports damaged node metadata as corrupt rather than absent', async () => {
     const rig = await filled(10);
-    const key = metaKey('id');
+    const key = nodeMetadataKey('id');
     const { row } = rig.writer.change('k1', 'under the wrong key');
     await rig.run(rig.store.write([{ key, row, previous: undefined }]));
     expect(await rig.run(codeOf(() => rig.store.get(key)))).to.equal('corrupt');

@@ -145,7 +145,7 @@ describe('write fence after a storage failure', () => {
     rig.disk.failBatches = 1;
     rig.disk.failOpens = 5;
     await rig.run(failureOf(rig.writer.write('a', '1')));
-    await rig.run(rig.store.close({ epoch: 1, lastStamp: 1 }));
+    await rig.run(rig.store.close({ epoch: 1, lastTimestamp: 1 }));
     rig.disk.failOpens = 0;
     expect((await rig.start()).marker).to.equal(undefined);
     expect(await rig.sound()).to.equal(true);

@@ -40,7 +40,7 @@ class Model {
       buffered:
         bufferBytes === undefined
           ? undefined
-          : { bufferBytes, historyBytesMax: 500, lookEveryMs: 3 },
+          : { bufferBytes, maxManifestBytes: 500, checkIntervalMs: 3 },
       onFence: () => {
         this.#stale = true;
       },
@@ -150,7 +150,7 @@ class Model {
   async stop(): Promise<void> {
     this.#forgiven = false;
     const synced = this.rig.store.state !== 'fenced';
-    await this.rig.run(this.rig.store.close({ epoch: 1, lastStamp: 1 }));
+    await this.rig.run(this.rig.store.close({ epoch: 1, lastTimestamp: 1 }));
     if (!synced) return;
     for (const written of this.#written.flat()) {
       if (written.state === 'acknowledged') written.state = 'durable';

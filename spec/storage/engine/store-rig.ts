@@ -50,7 +50,7 @@ export class StoreRig {
   }
 
   async sound(): Promise<boolean> {
-    return (await this.run(this.store.verified)).sound;
+    return (await this.run(this.store.verified)).intact;
   }
 
   async read(name: string): Promise<string | undefined> {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
-import { Damage } from '../../../lib/storage/engine/level/engine-bytes.ts';
+import { LevelCorruptionError } from '../../../lib/storage/engine/level/engine-bytes.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { type LiveTable, Manifest } from '../../../lib/storage/engine/level/manifest.ts';
 import { checkTable } from '../../../lib/storage/engine/level/table-check.ts';
@@ -23,7 +23,7 @@ const flipsCount = 40;
 
 function liveTables(bytes: Buffer): readonly LiveTable[] {
   const manifest = new Manifest();
-  manifest.take(bytes);
+  manifest.feed(bytes);
   return manifest.tables;
 }
 
@@ -46,7 +46,7 @@ describe('LevelDB table validation', () => {
       }
       await store.sync();
       await store.verified;
-      await store.close({ epoch: 1, lastStamp: 1 });
+      await store.close({ epoch: 1, lastTimestamp: 1 });
     }
     const level = join(home, 'data', 'level');
     const names = await readdir(level);
@@ -71,29 +71,29 @@ describe('LevelDB table validation', () => {
   it('accepts a complete table and rejects one truncated at any offset', () => {
     expect(check(file)).not.to.throw();
     for (let length = 0; length < file.length; length += 997) {
-      expect(check(file.subarray(0, length))).to.throw(Damage);
+      expect(check(file.subarray(0, length))).to.throw(LevelCorruptionError);
     }
   });
 
   it('accepts a table with a corrupt value but rejects one with a corrupt length', () => {
     const start = file.indexOf('value 1');
     expect(check(flipped(start, 1))).not.to.throw();
-    expect(check(flipped(2, 0x7f))).to.throw(Damage);
+    expect(check(flipped(2, 0x7f))).to.throw(LevelCorruptionError);
   });
 
   it('rejects a table with a key whose type is neither value nor deletion', () => {
     // The first entry: three lengths of a byte each, then its key, which ends with a tag of 8 bytes.
     const kindAt = 3 + (file[1] as number) - 8;
-    expect(check(flipped(kindAt, 0x54))).to.throw(Damage, 'invalid type');
+    expect(check(flipped(kindAt, 0x54))).to.throw(LevelCorruptionError, 'invalid type');
   });
 
   it('rejects a table with a flipped bit in its filter, index or magic number', () => {
     const end = file.length - 48;
     const filter = file.indexOf('filter.leveldb');
     for (let at = filter - 1000; at < end; at += 37) {
-      expect(check(flipped(at, 1)), `at ${at}`).to.throw(Damage);
+      expect(check(flipped(at, 1)), `at ${at}`).to.throw(LevelCorruptionError);
     }
-    expect(check(flipped(file.length - 1, 1))).to.throw(Damage);
+    expect(check(flipped(file.length - 1, 1))).to.throw(LevelCorruptionError);
   });
 
   it('throws only LevelCorruptionError, whichever table byte is flipped', () => {
@@ -101,7 +101,7 @@ describe('LevelDB table validation', () => {
       try {
         checkTable(flipped(at, 255), table);
       } catch (error) {
-        expect(error, `at ${at}`).to.be.instanceOf(Damage);
+        expect(error, `at ${at}`).to.be.instanceOf(LevelCorruptionError);
       }
     }
   });
@@ -119,7 +119,7 @@ describe('LevelDB table validation', () => {
     for (const at of [0, 6, 8]) {
       const copy = Buffer.from(manifest);
       copy[at] = (copy[at] ?? 0) ^ 1;
-      expect(() => liveTables(copy), `at ${at}`).to.throw(Damage);
+      expect(() => liveTables(copy), `at ${at}`).to.throw(LevelCorruptionError);
     }
   });
 

@@ -1,14 +1,14 @@
 import { expect } from 'chai';
-import { WritePace } from '../../../lib/storage/engine/level/write-pace.ts';
+import { CompactionThrottle } from '../../../lib/storage/engine/level/write-pace.ts';
 
 const megabyte = 1e6;
 
 function pauseAfter(tables: number, megabytes = 1): number {
-  const pace = new WritePace(() => tables);
+  const pace = new CompactionThrottle(() => tables);
   let pauseMs = 0;
   for (let at = 0; at < megabytes * 10; at += 1) {
-    pace.wrote(megabyte / 10);
-    pauseMs += pace.takePause();
+    pace.recordWrite(megabyte / 10);
+    pauseMs += pace.takeDelayMs();
   }
   return pauseMs;
 }
@@ -27,16 +27,16 @@ describe('CompactionThrottle', () => {
 
   it('returns each delay once and counts tables only after enough bytes are written', () => {
     let counted = 0;
-    const pace = new WritePace(() => {
+    const pace = new CompactionThrottle(() => {
       counted += 1;
       return 11;
     });
-    for (let at = 0; at < 100; at += 1) pace.wrote(1000);
+    for (let at = 0; at < 100; at += 1) pace.recordWrite(1000);
     expect(counted).to.equal(0);
-    expect(pace.takePause()).to.equal(0);
-    pace.wrote(megabyte);
+    expect(pace.takeDelayMs()).to.equal(0);
+    pace.recordWrite(megabyte);
     expect(counted).to.equal(1);
-    expect(pace.takePause()).to.be.greaterThan(0);
-    expect(pace.takePause()).to.equal(0);
+    expect(pace.takeDelayMs()).to.be.greaterThan(0);
+    expect(pace.takeDelayMs()).to.equal(0);
   });
 });

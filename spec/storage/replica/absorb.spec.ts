@@ -10,9 +10,9 @@ import {
 } from '../../../lib/model/causal/record.ts';
 import { recordBytes, writeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
-import { bodyStart } from '../../../lib/storage/engine/row.ts';
-import { borrowing, mergeInto } from '../../../lib/storage/records/incoming.ts';
-import { tallyLive } from '../../../lib/storage/records/tallies.ts';
+import { rowBodyStart } from '../../../lib/storage/engine/row.ts';
+import { mergeIncoming, withBorrowedRecord } from '../../../lib/storage/records/incoming.ts';
+import { liveKeysCounter } from '../../../lib/storage/records/tallies.ts';
 import { failureOf } from '../../contract/storage-contract.ts';
 import { closeRecord, siblingOf } from '../../model/causal/arbitraries.ts';
 import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
@@ -40,7 +40,7 @@ describe('merging a record from a peer', () => {
   it('gives the same result as a full merge when the fast path skips decoding', () => {
     fc.assert(
       fc.property(closeRecord(), closeRecord(), (held, incoming) => {
-        const merged = mergeInto({ vv: held.vv, record: held }, incoming);
+        const merged = mergeIncoming({ vv: held.vv, record: held }, incoming);
         expect(merged ?? held).to.deep.equal(mergeRecords(held, incoming));
       }),
       { numRuns: 2000 },
@@ -53,7 +53,7 @@ describe('merging a record from a peer', () => {
     const deleted = removeSiblings(written, written.vv);
     const other = { actor: 2, stamp: 9 };
     const stale = putSibling(written, [], siblingOf(other));
-    const merged = mergeInto({ vv: deleted.vv, record: deleted }, stale);
+    const merged = mergeIncoming({ vv: deleted.vv, record: deleted }, stale);
     expect(merged?.siblings.map((sibling) => sibling.dot)).to.deep.equal([other]);
   });
 
@@ -70,20 +70,20 @@ describe('merging a record from a peer', () => {
             // About half of the records come from a node that has seen the local state.
             const next = record.vv.length % 2 === 0 ? record : mergeRecords(expected, record);
             expected = mergeRecords(expected, next);
-            await rig.run(rig.replica.absorb(place, next));
+            await rig.run(rig.replica.merge(place, next));
             const succeeded = other.replica.applySuccessor(place, stored(next));
             if (succeeded !== undefined) {
-              await other.run(succeeded.answer(true));
+              await other.run(succeeded.afterCommit(true));
               expect(expected).to.deep.equal(next);
             } else {
-              const told = await other.run(other.replica.absorb(place, next));
+              const told = await other.run(other.replica.merge(place, next));
               expect(told.vv).to.deep.equal(expected.vv);
             }
           }
           const left = async ({ store }: ReplicaRig): Promise<unknown> => [
             (await store.get(place.storageKey))?.toString('hex'),
             store.sums,
-            store.tally(tallyLive(place.db)),
+            store.counter(liveKeysCounter(place.db)),
           ];
           expect(await other.run(left(other))).to.deep.equal(await rig.run(left(rig)));
           await rig.end();
@@ -106,7 +106,7 @@ describe('merging a record from a peer', () => {
           let expected = emptyRecord;
           const answers = [...records, ...repeated].map((record) => {
             expected = mergeRecords(expected, record);
-            return [rig.replica.absorb(place, borrowed(record)), expected] as const;
+            return [rig.replica.merge(place, borrowed(record)), expected] as const;
           });
           for (const [answer, now] of answers) {
             const told = await rig.run(answer);
@@ -120,7 +120,7 @@ describe('merging a record from a peer', () => {
           expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(expected);
           const backwards = await ReplicaRig.started(seed + 1);
           for (const record of records.toReversed()) {
-            await backwards.run(backwards.replica.absorb(place, borrowed(record)));
+            await backwards.run(backwards.replica.merge(place, borrowed(record)));
           }
           const found = await backwards.run(backwards.replica.readRecord(place));
           expect(found).to.deep.equal(expected);
@@ -138,9 +138,9 @@ describe('merging a record from a peer', () => {
     const second = putSibling(emptyRecord, [], siblingOf({ actor: 2, stamp: 5 }));
     // Incoming buffers are reused only if the local row needs no asynchronous disk read.
     rig.disk.get = () => undefined;
-    const one = await rig.run(rig.replica.absorb(place, first));
+    const one = await rig.run(rig.replica.merge(place, first));
     expect(one.siblings[0]?.bytes).to.equal(first.siblings[0]?.bytes);
-    const both = await rig.run(rig.replica.absorb(place, second));
+    const both = await rig.run(rig.replica.merge(place, second));
     await rig.run(rig.replica.mutate(place, setting('x'.repeat(20))));
     expect(both).to.deep.equal(mergeRecords(first, second));
     await rig.end();
@@ -149,7 +149,7 @@ describe('merging a record from a peer', () => {
   it('copies a borrowed record only when it is used asynchronously', () => {
     const record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     let take = (): Record => emptyRecord;
-    const begun = borrowing(record, (later) => {
+    const begun = withBorrowedRecord(record, (later) => {
       take = later;
       return 'begun';
     });
@@ -157,18 +157,18 @@ describe('merging a record from a peer', () => {
     const bytes = record.siblings[0]?.bytes;
     bytes?.fill('#');
     expect(take().siblings[0]?.bytes.toString()).to.equal('1/5/0');
-    expect(borrowing(record, (now) => now())).to.equal(record);
+    expect(withBorrowedRecord(record, (now) => now())).to.equal(record);
   });
 
   it('waits for the pending commit of a duplicate record instead of writing it again', async () => {
     const rig = await ReplicaRig.started(4);
     const record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
     let first = false;
-    const writing = rig.run(rig.replica.absorb(place, record)).then(() => {
+    const writing = rig.run(rig.replica.merge(place, record)).then(() => {
       first = true;
     });
     const before = rig.store.batches;
-    await rig.run(rig.replica.absorb(place, record));
+    await rig.run(rig.replica.merge(place, record));
     await writing;
     expect([first, rig.store.batches - before]).to.deep.equal([true, 1]);
     await rig.end();
@@ -182,7 +182,7 @@ describe('merging a record from a peer', () => {
       own.vv,
       siblingOf({ actor: 1, stamp: timestampFromMs(rig.time.wallMs) }),
     );
-    await rig.run(rig.replica.absorb(place, foreign));
+    await rig.run(rig.replica.merge(place, foreign));
     const next = await rig.run(rig.replica.mutate(place, setting('2')));
     expect(next.siblings[0]?.dot.actor).to.equal(own.siblings[0]?.dot.actor);
     expect(next.vv).to.have.length(2);
@@ -197,10 +197,10 @@ describe('merging a record from a peer', () => {
     await rig.crash();
     const failure = await failureOf((async () => rig.run(rig.replica.readRecord(place)))());
     expect(failure).to.be.instanceOf(StoreError);
-    await rig.run(rig.replica.absorb(place, own));
+    await rig.run(rig.replica.merge(place, own));
     expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(own);
     await rig.crash();
-    expect(await rig.run(rig.store.verified)).to.deep.equal({ sound: true });
+    expect(await rig.run(rig.store.verified)).to.deep.equal({ intact: true });
     await rig.end();
   });
 
@@ -214,16 +214,16 @@ describe('merging a record from a peer', () => {
       rig.disk.flipBit((key) => key.equals(place.storageKey));
       await rig.crash();
       const brought = flushed ? own : emptyRecord;
-      const told = await rig.run(rig.replica.absorb(place, brought));
+      const told = await rig.run(rig.replica.merge(place, brought));
       expect(told).to.deep.equal(emptyRecord);
       expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(emptyRecord);
       expect(await rig.run(rig.store.get(place.storageKey))).to.equal(undefined);
       await rig.time.advance(200);
-      expect(rig.store.tally(tallyLive(0))).to.equal(flushed ? 0 : 1);
+      expect(rig.store.counter(liveKeysCounter(0))).to.equal(flushed ? 0 : 1);
       await rig.run(rig.replica.mutate(place, setting('2')));
-      expect(rig.store.tally(tallyLive(0))).to.equal(flushed ? 1 : 2);
+      expect(rig.store.counter(liveKeysCounter(0))).to.equal(flushed ? 1 : 2);
       await rig.crash();
-      expect(await rig.run(rig.store.verified)).to.deep.equal({ sound: true });
+      expect(await rig.run(rig.store.verified)).to.deep.equal({ intact: true });
       await rig.end();
     }
   });
@@ -231,7 +231,7 @@ describe('merging a record from a peer', () => {
   it('writes nothing when an empty record is merged into an absent key', async () => {
     const rig = await ReplicaRig.started(11);
     const { batches } = rig.store;
-    await rig.run(rig.replica.absorb(place, emptyRecord));
+    await rig.run(rig.replica.merge(place, emptyRecord));
     await rig.run(rig.store.verified);
     expect(rig.store.batches - batches, 'only the batch of the integrity check').to.be.at.most(1);
     expect(rig.store.records).to.equal(0);
@@ -244,10 +244,10 @@ describe('merging a record from a peer', () => {
     const own = await rig.run(rig.replica.mutate(place, setting('x'.repeat(2 ** 20))));
     await rig.run(rig.store.verified);
     rig.disk.flipBit((key) => key.equals(place.storageKey));
-    await rig.run(rig.replica.absorb(place, own));
+    await rig.run(rig.replica.merge(place, own));
     await rig.time.advance(200);
     expect(rig.store.corruptRecords).to.equal(1);
-    expect(rig.store.tally(tallyLive(0))).to.equal(1);
+    expect(rig.store.counter(liveKeysCounter(0))).to.equal(1);
     await rig.end();
   });
 
@@ -258,16 +258,14 @@ describe('merging a record from a peer', () => {
     rig.disk.failBatches = 1;
     rig.disk.failedBatches = 'lose';
     const record = putSibling(held, held.vv, siblingOf({ actor: 1, stamp: 5 }));
-    expect(await failureOf(rig.run(rig.replica.absorb(place, record)))).to.be.instanceOf(
-      StoreError,
-    );
+    expect(await failureOf(rig.run(rig.replica.merge(place, record)))).to.be.instanceOf(StoreError);
     // Use a key known to be absent, because a disk read could last until the write fence is lifted.
-    const refused = rig.replica.absorb(placeOf('absent'), record);
+    const refused = rig.replica.merge(placeOf('absent'), record);
     expect(await failureOf(rig.run(refused)), 'fenced').to.be.instanceOf(StoreError);
     expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(held);
     await rig.awaitFenceLifted();
     expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(held);
-    await rig.run(rig.replica.absorb(place, record));
+    await rig.run(rig.replica.merge(place, record));
     expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(mergeRecords(held, record));
     await rig.end();
   });
@@ -280,8 +278,8 @@ describe('merging a record from a peer', () => {
       { actor: 1, stamp: near },
       { actor: 2, stamp: wild },
     ].reduce((all, dot) => putSibling(all, [], siblingOf(dot)), emptyRecord);
-    await rig.run(rig.replica.absorb(place, record));
-    expect([rig.clock.last, rig.replica.peerStamps.wild]).to.deep.equal([near, 1]);
+    await rig.run(rig.replica.merge(place, record));
+    expect([rig.clock.last, rig.replica.peerTimestamps.skewedRecords]).to.deep.equal([near, 1]);
     expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(record);
     const own = await rig.run(rig.replica.mutate(placeOf('l'), setting('1')));
     expect(own.siblings[0]?.dot.stamp).to.equal(near + 1);
@@ -290,15 +288,15 @@ describe('merging a record from a peer', () => {
 
   it('raises the flush timestamp for peer clock skew only as far as a restart can explain', async () => {
     const rig = await ReplicaRig.started(8);
-    const { peerStamps } = rig.replica;
+    const { peerTimestamps } = rig.replica;
     const restarted = timestampFromMs(rig.time.wallMs + 9_000);
     const wild = timestampFromMs(rig.time.wallMs + 3_600_000);
     const from = (stamp: number) => putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp }));
-    await rig.run(rig.replica.absorb(place, from(restarted)));
+    await rig.run(rig.replica.merge(place, from(restarted)));
     expect(rig.clock.last).to.be.below(restarted);
-    expect(peerStamps.credible).to.equal(restarted);
-    await rig.run(rig.replica.absorb(place, from(wild)));
-    expect(peerStamps.credible).to.be.within(
+    expect(peerTimestamps.newestPlausible).to.equal(restarted);
+    await rig.run(rig.replica.merge(place, from(wild)));
+    expect(peerTimestamps.newestPlausible).to.be.within(
       restarted + 1,
       timestampFromMs(rig.time.wallMs + 15_000),
     );
@@ -308,10 +306,10 @@ describe('merging a record from a peer', () => {
   it('stores a replicated record in the normal row format with no local actors', async () => {
     const rig = await ReplicaRig.started(9);
     const record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
-    await rig.run(rig.replica.absorb(place, record));
+    await rig.run(rig.replica.merge(place, record));
     const row = await rig.run(rig.store.get(place.storageKey));
     // An all-zero header: live, with no cleanup time, epoch or actors.
-    expect(row?.subarray(bodyStart, bodyStart + 14)).to.deep.equal(Buffer.alloc(14));
+    expect(row?.subarray(rowBodyStart, rowBodyStart + 14)).to.deep.equal(Buffer.alloc(14));
     await rig.end();
   });
 });

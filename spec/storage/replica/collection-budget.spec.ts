@@ -2,18 +2,19 @@
 import { expect } from 'chai';
 import { noop } from '../../../lib/base/later.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
-import { type Place, placeOfElement } from '../../../lib/storage/records/place.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { Collection } from '../../../lib/storage/replica/collections/collection.ts';
-import { largeMin } from '../../../lib/storage/replica/collections/found-keys.ts';
+import { largeCollectionSize } from '../../../lib/storage/replica/collections/found-keys.ts';
 import { LocalBench } from '../../replication/transactions/local-bench.ts';
 import { placeOf, ReplicaRig } from './replica-rig.ts';
 
 /** Half the size of the harness's record cache. */
 const budgetBytes = 512 * 1024;
-const headsOf = (length: number): Place[] => Array.from({ length }, (_, at) => placeOf(`${at}`));
+const headsOf = (length: number): RecordKey[] =>
+  Array.from({ length }, (_, at) => placeOf(`${at}`));
 
 describe('collection memory budget', () => {
-  const { read } = Collection.prototype;
+  const { loadRow } = Collection.prototype;
   let rig: ReplicaRig;
   let rowsRead: number;
   const cache = () => rig.replica.elements.collections;
@@ -21,25 +22,25 @@ describe('collection memory budget', () => {
   beforeEach(async () => {
     rig = await ReplicaRig.started(1);
     rowsRead = 0;
-    Collection.prototype.read = function (...row) {
+    Collection.prototype.loadRow = function (...row) {
       rowsRead += 1;
-      read.apply(this, row);
+      loadRow.apply(this, row);
     };
   });
 
   afterEach(async () => {
-    Collection.prototype.read = read;
+    Collection.prototype.loadRow = loadRow;
     await rig.end();
   });
 
   /** Stores fields of 1 KB as if a coordinator had sent them. */
-  async function replicate(head: Place, length: number): Promise<void> {
+  async function replicate(head: RecordKey, length: number): Promise<void> {
     const fields = Array.from({ length }, (_, n) => {
       const dot = { actor: 1, stamp: n + 1 };
       const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(1024))] };
-      return { place: placeOfElement(head, 'hash', Buffer.from(`${n}`)), record };
+      return { place: elementRecordKey(head, 'hash', Buffer.from(`${n}`)), record };
     });
-    await rig.run(rig.replica.drafts.absorb(fields, noop, 'peer'));
+    await rig.run(rig.replica.staging.merge(fields, noop, 'peer'));
   }
 
   it('stays within the memory budget when cached collections grow through replication', async () => {
@@ -53,22 +54,22 @@ describe('collection memory budget', () => {
 
   it('abandons an oversized preload at startup but completes a load that a command needs', async () => {
     const head = placeOf('large');
-    await replicate(head, largeMin);
+    await replicate(head, largeCollectionSize);
     await rig.crash();
     await rig.run(rig.store.verified);
     await rig.time.advance(10_000);
     expect(cache().bytes).to.be.at.most(budgetBytes);
     expect(rowsRead).to.be.within(1, 3000);
-    cache().loadBehind(head, undefined);
-    expect(cache().isBeingRead(head), 'a second attempt').to.equal(false);
+    cache().loadInBackground(head, undefined);
+    expect(cache().isLoading(head), 'a second attempt').to.equal(false);
     await rig.run(cache().load(head, undefined));
-    expect(cache().countOf(head)).to.equal(largeMin);
+    expect(cache().countOf(head)).to.equal(largeCollectionSize);
   });
 
   it('abandons an oversized background load triggered by a point lookup', async () => {
     const head = placeOf('large');
     await replicate(head, 3000);
-    cache().loadBehind(head, undefined);
+    cache().loadInBackground(head, undefined);
     await rig.time.advance(10_000);
     expect(cache().bytes).to.be.at.most(budgetBytes);
   });
@@ -77,7 +78,7 @@ describe('collection memory budget', () => {
     const heads = headsOf(80);
     for (const head of heads) await replicate(head, 100);
     let rowsInFlightMax = 0;
-    const load = async (head: Place): Promise<void> => {
+    const load = async (head: RecordKey): Promise<void> => {
       await cache().load(head, undefined);
       rowsInFlightMax = Math.max(rowsInFlightMax, rowsRead);
       rowsRead -= 100;

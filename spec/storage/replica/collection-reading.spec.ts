@@ -3,11 +3,11 @@ import { noop } from '../../../lib/base/later.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
 import { noActors } from '../../../lib/storage/records/actor-rule.ts';
-import { placeOfElement } from '../../../lib/storage/records/place.ts';
-import { standingOf } from '../../../lib/storage/records/standing.ts';
-import { sealStored } from '../../../lib/storage/records/stored-record.ts';
+import { elementRecordKey } from '../../../lib/storage/records/place.ts';
+import { computeRecordStatus } from '../../../lib/storage/records/standing.ts';
+import { encodeRecordRow } from '../../../lib/storage/records/stored-record.ts';
 import { Collection } from '../../../lib/storage/replica/collections/collection.ts';
-import { CollectionReading } from '../../../lib/storage/replica/collections/collection-reading.ts';
+import { CollectionLoader } from '../../../lib/storage/replica/collections/collection-reading.ts';
 import { placeOf, ReplicaRig } from './replica-rig.ts';
 
 describe('CollectionLoader', () => {
@@ -19,22 +19,22 @@ describe('CollectionLoader', () => {
     let stamp = 0;
     const write = (name: string, value: string): void => {
       stamp += 1;
-      const place = placeOfElement(head, 'hash', name);
+      const place = elementRecordKey(head, 'hash', name);
       const dot = { actor: 8, stamp };
       const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from(value))] };
-      const stored = { ...standingOf(record, 0), mine: noActors, record };
-      const row = sealStored(place.storageKey, stored, rig.time.system().hashes.crc32);
+      const stored = { ...computeRecordStatus(record, 0), localActors: noActors, record };
+      const row = encodeRecordRow(place.storageKey, stored, rig.time.system().hashes.crc32);
       reading.elementChanged(place, row, undefined);
     };
     let takenInSteps = 0;
-    const inTurns = async (steps: Iterable<void>): Promise<void> => {
+    const runInSlices = async (steps: Iterable<void>): Promise<void> => {
       for (const _ of steps) {
         takenInSteps = fields.size;
         if (takenInSteps === 2000) for (const name of ['0', '2999']) write(name, 'later');
       }
     };
-    const ports = { inTurns, readsLarge: noop, damaged: noop };
-    const reading = new CollectionReading(rig.store, ports, head, collection);
+    const ports = { runInSlices, onLargeLoad: noop, onCorruption: noop };
+    const reading = new CollectionLoader(rig.store, ports, head, collection);
     const read = reading.read([]);
     for (let name = 0; name < 3000; name += 1) write(`${name}`, 'first');
     expect(await rig.run(read)).to.equal(collection);

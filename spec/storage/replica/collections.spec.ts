@@ -1,33 +1,37 @@
 import { expect } from 'chai';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import type { Store } from '../../../lib/storage/engine/store.ts';
-import { FlushStamps } from '../../../lib/storage/records/flush-stamps.ts';
-import { placeOfElement } from '../../../lib/storage/records/place.ts';
+import { FlushTimestamps } from '../../../lib/storage/records/flush-stamps.ts';
+import { elementRecordKey } from '../../../lib/storage/records/place.ts';
 import type { Collection } from '../../../lib/storage/replica/collections/collection.ts';
 import {
-  Collections,
-  type CollectionsOptions,
+  CollectionManager,
+  type CollectionManagerOptions,
 } from '../../../lib/storage/replica/collections/collections.ts';
 import { placeOf, ReplicaRig } from './replica-rig.ts';
 
 const bytesMax = 100_000;
 
 /** Creates a manager with no storage, so an evicted collection comes back as a new, empty one. */
-function emptyCollections(): Collections {
-  const flushed = FlushStamps.none(1);
-  const options: Partial<CollectionsOptions> = {
-    bytesMax,
+function emptyCollections(): CollectionManager {
+  const flushed = FlushTimestamps.none(1);
+  const options: Partial<CollectionManagerOptions> = {
+    maxBytes: bytesMax,
     flushed: () => flushed,
     mayHoldElements: () => false,
   };
-  return new Collections({} as Store, options as CollectionsOptions);
+  return new CollectionManager({} as Store, options as CollectionManagerOptions);
 }
 
-function use(collections: Collections, name: string, elements: number): Collection | undefined {
+function use(
+  collections: CollectionManager,
+  name: string,
+  elements: number,
+): Collection | undefined {
   const head = placeOf(name);
   const collection = collections.find(head, undefined);
   for (let n = 0; n < elements; n += 1) collection?.of(1).set(`${n}`, 'x');
-  collections.elementChanged(placeOfElement(head, 'hash', Buffer.from('none')), undefined);
+  collections.elementChanged(elementRecordKey(head, 'hash', Buffer.from('none')), undefined);
   return collection;
 }
 
@@ -60,15 +64,15 @@ describe('collection cache', () => {
 
   it('releases the key of the last written element once the write commits', async () => {
     const rig = await ReplicaRig.started(1);
-    const { drafts, elements } = rig.replica;
+    const { staging, elements } = rig.replica;
     const head = placeOf('session');
     await rig.run(elements.collections.load(head, undefined));
-    const place = placeOfElement(head, 'hash', Buffer.from('seen'));
+    const place = elementRecordKey(head, 'hash', Buffer.from('seen'));
     const dot = { actor: 8, stamp: 5 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('now'))] };
-    const latest = () => elements.collections.glance(head)?.latest;
+    const latest = () => elements.collections.peek(head)?.lastUncommitted;
     const decided = () => expect(latest()).to.equal(place);
-    await rig.run(drafts.absorb([{ place, record }], decided, 'peer'));
+    await rig.run(staging.merge([{ place, record }], decided, 'peer'));
     expect([elements.collections.countOf(head), latest()]).to.deep.equal([1, undefined]);
     await rig.end();
   });

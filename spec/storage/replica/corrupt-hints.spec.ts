@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { emptyRecord, type Record } from '../../../lib/model/causal/record.ts';
 import { familyRange, hintKey } from '../../../lib/storage/engine/keys.ts';
-import { placeOfElement } from '../../../lib/storage/records/place.ts';
+import { elementRecordKey } from '../../../lib/storage/records/place.ts';
 import type { HintKind } from '../../../lib/storage/records/standing.ts';
 import { failureOf } from '../../contract/storage-contract.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
@@ -24,7 +24,7 @@ function isHintOf(name: string): (key: Buffer) => boolean {
 /** Stores hints x, y and z for node `a`, then restarts so that they are not cached. */
 async function restarted(seed: number, kind: HintKind): Promise<ReplicaRig> {
   const rig = await ReplicaRig.started(seed);
-  for (const name of names) await rig.run(rig.hints.keep(a, placeOf(name), record, kind));
+  for (const name of names) await rig.run(rig.hints.put(a, placeOf(name), record, kind));
   await rig.crash();
   return rig;
 }
@@ -39,7 +39,9 @@ async function damaged(seed: number, kind: HintKind = 'load-bearing'): Promise<R
 
 async function namesOf(rig: ReplicaRig): Promise<readonly string[]> {
   const hints = await rig.run(rig.hints.page(a, undefined, 9));
-  return names.filter((name) => hints.some(({ place }) => place.id === placeOf(name).id));
+  return names.filter((name) =>
+    hints.some(({ recordKey: place }) => place.id === placeOf(name).id),
+  );
 }
 
 async function rowsOnDisk(rig: ReplicaRig): Promise<number> {
@@ -69,7 +71,7 @@ async function expectGone(rig: ReplicaRig, left: readonly HintKind[]): Promise<v
     { target: a.toString('hex'), key: placeOf('y').storageKey.toString('hex') },
   ]);
   await rig.crash();
-  expect(await rig.run(rig.store.verified)).to.deep.equal({ sound: true });
+  expect(await rig.run(rig.store.verified)).to.deep.equal({ intact: true });
   await rig.time.advance(100);
   expect(rig.tallies).to.deep.equal(tallies);
   await rig.end();
@@ -118,7 +120,7 @@ describe('corrupt hints', () => {
 
   it('keeps a new hint that overwrites a corrupt one', async () => {
     const changes: readonly ((rig: ReplicaRig) => PromiseLike<Record> | Record)[] = [
-      (rig) => rig.hints.keep(a, placeOf('y'), other, 'courtesy'),
+      (rig) => rig.hints.put(a, placeOf('y'), other, 'courtesy'),
       (rig) => rig.hints.coordinate(a, placeOf('y'), setting('1')),
     ];
     for (const [index, change] of changes.entries()) {
@@ -138,9 +140,9 @@ describe('corrupt hints', () => {
   it('hands off the cached copy of a hint that is corrupt on disk', async () => {
     const rig = await ReplicaRig.started(24);
     const head = placeOf('y');
-    const places = [head, placeOfElement(head, 'hash', Buffer.from('field')), placeOf('z')];
+    const places = [head, elementRecordKey(head, 'hash', Buffer.from('field')), placeOf('z')];
     for (const place of places) {
-      await rig.run(rig.hints.keep(a, place, record, 'load-bearing'));
+      await rig.run(rig.hints.put(a, place, record, 'load-bearing'));
     }
     await rig.run(rig.store.verified);
     for (const { storageKey } of places.slice(0, 2)) {
@@ -150,7 +152,7 @@ describe('corrupt hints', () => {
     expect(hints).to.have.length(3);
     for (const hint of hints) {
       expect(hint.record).to.deep.equal(record);
-      const removed = rig.hints.removeIfUnchanged(a, hint.place, hint.row);
+      const removed = rig.hints.removeIfUnchanged(a, hint.recordKey, hint.row);
       expect(await rig.run(removed)).to.equal(true);
     }
     await rig.time.advance(200);
@@ -174,7 +176,7 @@ describe('corrupt hints', () => {
     expect(await rowsOnDisk(rig)).to.equal(2);
     expect(rig.tallies.slice(0, 2)).to.deep.equal([2, 2]);
     await rig.crash();
-    expect(await rig.run(rig.store.verified)).to.deep.equal({ sound: true });
+    expect(await rig.run(rig.store.verified)).to.deep.equal({ intact: true });
     await rig.end();
   });
 });

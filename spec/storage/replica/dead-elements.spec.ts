@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
-import { fillActor } from '../../../lib/storage/records/fills.ts';
-import { placeOfCrate, placeOfElement } from '../../../lib/storage/records/place.ts';
-import { DeadElements } from '../../../lib/storage/replica/dead-elements.ts';
+import { snapshotActor } from '../../../lib/storage/records/fills.ts';
+import { chunkRecordKey, elementRecordKey } from '../../../lib/storage/records/place.ts';
+import { DeadElementCleaner } from '../../../lib/storage/replica/dead-elements.ts';
 import { placeOf, ReplicaRig } from './replica-rig.ts';
 
 describe('DeadElementCleaner', () => {
@@ -11,15 +11,15 @@ describe('DeadElementCleaner', () => {
     const { replica, store, time } = rig;
     const head = placeOf('scores');
     const dot = { actor: 8, stamp: 5 };
-    const fill = { actor: fillActor(dot.actor), stamp: 6 };
-    const element = placeOfElement(head, 'set', Buffer.from('ann'));
-    const crate = placeOfCrate(head, fill, 0);
+    const fill = { actor: snapshotActor(dot.actor), stamp: 6 };
+    const element = elementRecordKey(head, 'set', Buffer.from('ann'));
+    const crate = chunkRecordKey(head, fill, 0);
     for (const [place, by] of [[element, dot] as const, [crate, fill] as const]) {
       const record = { vv: [by], siblings: [plainSibling(by, Buffer.from('any'))] };
-      await rig.run(replica.absorb(place, record));
+      await rig.run(replica.merge(place, record));
     }
-    const dead = new DeadElements(replica, store, time.system(), () => false);
-    expect(await rig.run(dead.seenBelow(head))).to.deep.equal([dot]);
+    const dead = new DeadElementCleaner(replica, store, time.system(), () => false);
+    expect(await rig.run(dead.elementVersionVector(head))).to.deep.equal([dot]);
     await rig.end();
   });
 });

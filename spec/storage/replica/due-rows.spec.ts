@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
-import { agendaKey } from '../../../lib/storage/engine/keys.ts';
-import type { Range } from '../../../lib/storage/engine/storage.ts';
+import { cleanupIndexKey } from '../../../lib/storage/engine/keys.ts';
+import type { KeyRange } from '../../../lib/storage/engine/storage.ts';
 import type { Store } from '../../../lib/storage/engine/store.ts';
-import { DueRows } from '../../../lib/storage/replica/due-rows.ts';
+import { CleanupIndexReader } from '../../../lib/storage/replica/due-rows.ts';
 import { placeOf } from './replica-rig.ts';
 
 const rowsCount = 2500;
@@ -11,10 +11,10 @@ const rowsCount = 2500;
 describe('CleanupIndexReader', () => {
   it('visits due entries in time order without holding a cursor open', async () => {
     const keys = Array.from({ length: rowsCount }, (_, index) =>
-      agendaKey('expired', 1000 + index, placeOf(`key:${index}`).storageKey),
+      cleanupIndexKey('expired', 1000 + index, placeOf(`key:${index}`).storageKey),
     );
     let open = 0;
-    const cursor = ({ from, to }: Range) => {
+    const cursor = ({ from, to }: KeyRange) => {
       const rest = keys.filter((key) => key.compare(from) >= 0 && key.compare(to) < 0);
       open += 1;
       return {
@@ -26,11 +26,14 @@ describe('CleanupIndexReader', () => {
       };
     };
     const seen: Buffer[] = [];
-    await new DueRows({ cursor } as unknown as Store, 'expired', 1000).each(5000, async (some) => {
-      expect(open).to.equal(0);
-      seen.push(...some);
-      return true;
-    });
+    await new CleanupIndexReader({ cursor } as unknown as Store, 'expired', 1000).forEachDue(
+      5000,
+      async (some) => {
+        expect(open).to.equal(0);
+        seen.push(...some);
+        return true;
+      },
+    );
     expect(seen).to.deep.equal(keys);
   });
 });

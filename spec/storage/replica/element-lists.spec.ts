@@ -3,57 +3,62 @@ import fc from 'fast-check';
 import { noop } from '../../../lib/base/later.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { elementRange } from '../../../lib/storage/engine/element-keys.ts';
-import { type Place, placeOfElement } from '../../../lib/storage/records/place.ts';
-import { DeadElements } from '../../../lib/storage/replica/dead-elements.ts';
-import { ElementLists, listedMax } from '../../../lib/storage/replica/rows/element-lists.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
+import { DeadElementCleaner } from '../../../lib/storage/replica/dead-elements.ts';
+import {
+  ElementNameCache,
+  maxCachedElementNames,
+} from '../../../lib/storage/replica/rows/element-lists.ts';
 import { readPage } from '../../../lib/storage/replica/rows/row-pages.ts';
 import { placeOf, ReplicaRig } from './replica-rig.ts';
 
 const actor = 8;
 
-const elementOf = (key: string, name: unknown): Place =>
-  placeOfElement(placeOf(key), 'set', Buffer.from(`${name}`));
+const elementOf = (key: string, name: unknown): RecordKey =>
+  elementRecordKey(placeOf(key), 'set', Buffer.from(`${name}`));
 
 function write({ replica }: ReplicaRig, key: string, name: unknown, stamp: number) {
   const dot = { actor, stamp };
   const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(0))] };
-  return replica.absorb(elementOf(key, name), record);
+  return replica.merge(elementOf(key, name), record);
 }
 
 const deleteUpTo = ({ replica }: ReplicaRig, key: string, stamp: number) =>
-  replica.absorb(placeOf(key), { vv: [{ actor, stamp }], siblings: [] });
+  replica.merge(placeOf(key), { vv: [{ actor, stamp }], siblings: [] });
 
-const deadOf = ({ replica, store, time }: ReplicaRig): DeadElements =>
-  new DeadElements(replica, store, time.system(), () => false);
+const deadOf = ({ replica, store, time }: ReplicaRig): DeadElementCleaner =>
+  new DeadElementCleaner(replica, store, time.system(), () => false);
 
 describe('ElementNameCache', () => {
   it('stays within its memory budget and drops the names of a collection that grows too large', () => {
-    const lists = new ElementLists(100_000);
+    const lists = new ElementNameCache(100_000);
     const keys = Array.from({ length: 2000 }, (_, at) => `key ${at}`);
-    lists.begin(placeOf('in use'));
+    lists.startEmpty(placeOf('in use'));
     for (const key of keys) {
-      lists.begin(placeOf(key));
+      lists.startEmpty(placeOf(key));
       for (const one of [key, 'in use']) lists.add(elementOf(one, 'name'), 50);
     }
     expect(keys.filter((key) => lists.countOf(placeOf(key)) === 1)).to.have.length.within(150, 500);
-    for (let name = 1; name < listedMax; name += 1) lists.add(elementOf('in use', name), 50);
-    expect(lists.countOf(placeOf('in use'))).to.equal(listedMax);
+    for (let name = 1; name < maxCachedElementNames; name += 1)
+      lists.add(elementOf('in use', name), 50);
+    expect(lists.countOf(placeOf('in use'))).to.equal(maxCachedElementNames);
     lists.add(elementOf('in use', 'one more'), 50);
     expect(lists.countOf(placeOf('in use'))).to.equal(undefined);
   });
 
   it('drops a long list of element names when a large row is added', () => {
-    const lists = new ElementLists(1e6);
-    lists.learn(placeOf('queue'))([], true);
-    for (let name = 0; name < 2 * listedMax; name += 1) lists.add(elementOf('queue', name), 50);
-    expect(lists.countOf(placeOf('queue'))).to.equal(2 * listedMax);
+    const lists = new ElementNameCache(1e6);
+    lists.startScan(placeOf('queue'))([], true);
+    for (let name = 0; name < 2 * maxCachedElementNames; name += 1)
+      lists.add(elementOf('queue', name), 50);
+    expect(lists.countOf(placeOf('queue'))).to.equal(2 * maxCachedElementNames);
     lists.add(elementOf('queue', 'large'), 100_000);
     expect(lists.countOf(placeOf('queue'))).to.equal(undefined);
   });
 
   it('does not cache names from a scan of over 20,000 rows, even if they are deleted meanwhile', () => {
-    const lists = new ElementLists(1e6);
-    const learnt = lists.learn(placeOf('large'));
+    const lists = new ElementNameCache(1e6);
+    const learnt = lists.startScan(placeOf('large'));
     for (let name = 0; name <= 20_000; name += 1) {
       const element = elementOf('large', name);
       learnt([{ key: element.storageKey, value: Buffer.alloc(50) }], name === 20_000);
@@ -76,9 +81,9 @@ describe('ElementNameCache', () => {
         for (const [at, { does, name, ms }] of steps.entries()) {
           const deeds = {
             add: () => write(rig, 'cart', name, at + 1),
-            drop: () => replica.upkeep.remove(elementOf('cart', name)),
-            read: () => dead.removeOf(head),
-            forget: () => replica.rows.lists.clear(),
+            drop: () => replica.maintenance.remove(elementOf('cart', name)),
+            read: () => dead.cleanKey(head),
+            forget: () => replica.rows.elementNames.clear(),
             fail: () => (name === 0 ? disk.failBatches++ : 0),
             wait: () => undefined,
           };
@@ -87,7 +92,7 @@ describe('ElementNameCache', () => {
         }
         await time.advance(100);
         await rig.awaitFenceLifted();
-        const listed = replica.rows.lists.placesOf(head)?.map(({ id }) => id);
+        const listed = replica.rows.elementNames.recordKeysOf(head)?.map(({ id }) => id);
         const { rows } = await rig.run(readPage(store, elementRange(head.storageKey), 10));
         const stored = rows.map(({ key }) => key.toString('latin1'));
         expect(listed ?? stored).to.include.members(stored);
@@ -103,7 +108,7 @@ describe('cleanup of a long-lived queue', () => {
     const rig = await ReplicaRig.started(1);
     const { replica, store } = rig;
     const dead = deadOf(rig);
-    const [each, head] = [listedMax + 10, placeOf('queue')];
+    const [each, head] = [maxCachedElementNames + 10, placeOf('queue')];
     const cursors: number[] = [];
     const cursor = store.cursor.bind(store);
     const push = (round: number) => {
@@ -118,9 +123,12 @@ describe('cleanup of a long-lived queue', () => {
         cursors.push(round);
         return cursor(range);
       };
-      expect(await rig.run(dead.removeOf(head))).to.equal(false);
+      expect(await rig.run(dead.cleanKey(head))).to.equal(false);
       store.cursor = cursor;
-      expect([store.records, replica.rows.lists.countOf(head)]).to.deep.equal([each + 1, each]);
+      expect([store.records, replica.rows.elementNames.countOf(head)]).to.deep.equal([
+        each + 1,
+        each,
+      ]);
     }
     expect(new Set(cursors)).to.deep.equal(new Set([1]));
     await rig.end();
@@ -152,12 +160,12 @@ describe('cleanup of small deleted collections', () => {
     };
     const dead = deadOf(rig);
     const heads = keys.map((key) => placeOf(key));
-    const seen = await rig.run(Promise.all(heads.map((head) => dead.seenBelow(head))));
+    const seen = await rig.run(Promise.all(heads.map((head) => dead.elementVersionVector(head))));
     expect(seen).to.deep.equal(heads.map(() => [{ actor, stamp: 3 }]));
-    for (const head of heads) replica.elements.noteEmptied(head);
+    for (const head of heads) replica.elements.markCleared(head);
     await rig.run(dead.removeAll(() => false, noop));
     expect(store.records).to.equal(keys.length);
-    for (const head of [...heads, ...heads]) expect(await dead.removeOf(head)).to.equal(true);
+    for (const head of [...heads, ...heads]) expect(await dead.cleanKey(head)).to.equal(true);
     await rig.end();
     return cost;
   }

@@ -3,9 +3,9 @@ import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { emptyRecord, putSibling, removeSiblings } from '../../../lib/model/causal/record.ts';
 import { type Timestamp, timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
-import { FlushStamps } from '../../../lib/storage/records/flush-stamps.ts';
-import { tallyLive } from '../../../lib/storage/records/tallies.ts';
-import { removeFlushed } from '../../../lib/storage/replica/flushed-records.ts';
+import { FlushTimestamps } from '../../../lib/storage/records/flush-stamps.ts';
+import { liveKeysCounter } from '../../../lib/storage/records/tallies.ts';
+import { removeFlushedRecords } from '../../../lib/storage/replica/flushed-records.ts';
 import { Sweeper } from '../../../lib/storage/replica/sweeper.ts';
 import { failureOf } from '../../contract/storage-contract.ts';
 import { siblingOf } from '../../model/causal/arbitraries.ts';
@@ -29,9 +29,9 @@ describe('FLUSHDB on a replica', () => {
       const [place, record] = [placeOf('k'), putSibling(emptyRecord, [], valueAt(1, stamp - 1))];
       await rig.run(rig.store.sync());
       rig.disk.slowness = 1000;
-      replica.hearFlush(0, stamp);
-      if (sender === 'a coordinator') await rig.run(replica.absorb(place, record));
-      else await rig.run(replica.drafts.absorb([{ place, record }], () => undefined, 'n2'));
+      replica.observeFlush(0, stamp);
+      if (sender === 'a coordinator') await rig.run(replica.merge(place, record));
+      else await rig.run(replica.staging.merge([{ place, record }], () => undefined, 'n2'));
       rig.disk.slowness = 1;
       await rig.crash('process');
       expect(rig.replica.flushed.of(0)).to.equal(stamp);
@@ -118,10 +118,10 @@ describe('FLUSHDB on a replica', () => {
         await rig.time.advance(1000);
         const keys = await keysOf(rig);
         expect(keys).to.deep.equal(['new0', 'new1', 'new2', 'new3', 'new4', 'old0']);
-        expect(rig.store.tally(tallyLive(0))).to.equal(keys.length);
+        expect(rig.store.counter(liveKeysCounter(0))).to.equal(keys.length);
         await rig.crash();
-        expect(await rig.run(rig.store.verified)).to.deep.equal({ sound: true });
-        expect(rig.store.tally(tallyLive(0))).to.equal(keys.length);
+        expect(await rig.run(rig.store.verified)).to.deep.equal({ intact: true });
+        expect(rig.store.counter(liveKeysCounter(0))).to.equal(keys.length);
         await rig.end();
       }),
       { numRuns: 20 },
@@ -137,19 +137,19 @@ describe('FLUSHDB on a replica', () => {
     const tombstone = putSibling(old, old.vv, { ...valueAt(3, 45), kind: 2 });
     const records = { old, newer, deleted, tombstone };
     for (const [name, record] of Object.entries(records)) {
-      await rig.run(rig.replica.absorb(placeOf(name), record));
+      await rig.run(rig.replica.merge(placeOf(name), record));
     }
     await rig.run(rig.replica.raiseFlush(0, 50));
     expect(await rig.run(rig.replica.readRecord(placeOf('old')))).to.deep.equal(emptyRecord);
-    await rig.run(removeFlushed(rig.replica, rig.store, false, () => false));
+    await rig.run(removeFlushedRecords(rig.replica, rig.store, false, () => false));
     expect(rig.store.records).to.equal(2);
     expect(await keysOf(rig)).to.deep.equal(['newer']);
     const kept = await rig.run(rig.replica.readRecord(placeOf('deleted')));
     expect(kept).to.deep.equal({ vv: deleted.vv, siblings: [] });
     // Stale copies from another replica must not resurrect the values.
-    await rig.run(rig.replica.absorb(placeOf('deleted'), newer));
-    await rig.run(rig.replica.absorb(placeOf('old'), old));
-    await rig.run(rig.replica.absorb(placeOf('tombstone'), tombstone));
+    await rig.run(rig.replica.merge(placeOf('deleted'), newer));
+    await rig.run(rig.replica.merge(placeOf('old'), old));
+    await rig.run(rig.replica.merge(placeOf('tombstone'), tombstone));
     expect(rig.store.records).to.equal(2);
     expect(await keysOf(rig)).to.deep.equal(['newer']);
     await rig.end();
@@ -164,7 +164,9 @@ describe('FLUSHDB on a replica', () => {
     rig.disk.flipBit((key) => key.equals(placeOf('b').storageKey));
     await rig.crash();
     await rig.run(rig.replica.flush([0]));
-    expect(await rig.run(removeFlushed(rig.replica, rig.store, false, () => false))).to.equal(true);
+    expect(
+      await rig.run(removeFlushedRecords(rig.replica, rig.store, false, () => false)),
+    ).to.equal(true);
     expect(rig.store.records).to.equal(1);
     await rig.end();
   });
@@ -176,14 +178,14 @@ describe('Sweeper in a multi-node ring', () => {
     const system = rig.time.system();
     const sweeper = new Sweeper(rig.replica, rig.store, system, {
       databases: 3,
-      isAlone: () => false,
+      isSingleNode: () => false,
     });
-    sweeper.start(FlushStamps.none(3));
+    sweeper.start(FlushTimestamps.none(3));
     for (let key = 0; key < 30; key += 1) {
       const value = { ...valueAt(1, 40), expireAtMs: Math.floor(rig.time.wallMs) + 500 };
-      await rig.run(rig.replica.absorb(placeOf(`k${key}`), putSibling(emptyRecord, [], value)));
+      await rig.run(rig.replica.merge(placeOf(`k${key}`), putSibling(emptyRecord, [], value)));
       const gone = { vv: [{ actor: 1, stamp: 5 }], siblings: [] };
-      await rig.run(rig.replica.absorb(placeOf(`d${key}`), gone));
+      await rig.run(rig.replica.merge(placeOf(`d${key}`), gone));
     }
     await rig.time.advance(2000);
     const { batches } = rig.store;

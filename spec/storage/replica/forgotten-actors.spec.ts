@@ -24,7 +24,7 @@ describe('version vector pruning', () => {
     const past = prunableDots(await crowded(rig));
     expect(past).to.have.length(4);
     await rig.run(rig.replica.mutate(place, setting('new')));
-    await rig.run(rig.replica.upkeep.forgetPast(place, past, forMs));
+    await rig.run(rig.replica.maintenance.pruneActors(place, past, forMs));
     expect(await actorsOf(rig)).to.equal(2);
     expect((await rig.run(rig.replica.readVisible(place)))?.bytes.toString()).to.equal('new');
     await rig.end();
@@ -34,15 +34,15 @@ describe('version vector pruning', () => {
     const rig = await ReplicaRig.started(2);
     const before = await crowded(rig);
     const past = prunableDots(before);
-    await rig.run(rig.replica.upkeep.forgetPast(place, past, forMs));
-    await rig.run(rig.replica.absorb(place, before));
+    await rig.run(rig.replica.maintenance.pruneActors(place, past, forMs));
+    await rig.run(rig.replica.merge(place, before));
     expect(await actorsOf(rig)).to.equal(1);
     await rig.run(rig.replica.mutate(place, setting('new')));
-    await rig.run(rig.replica.absorb(place, before));
+    await rig.run(rig.replica.merge(place, before));
     expect(await actorsOf(rig)).to.equal(2);
     expect((await rig.run(rig.replica.readVisible(place)))?.bytes.toString()).to.equal('new');
     await rig.time.advance(forMs);
-    await rig.run(rig.replica.absorb(place, before));
+    await rig.run(rig.replica.merge(place, before));
     expect(await actorsOf(rig)).to.equal(6);
     await rig.end();
   });
@@ -50,8 +50,8 @@ describe('version vector pruning', () => {
   it('strips pruned actors from the records of a replicated transaction', async () => {
     const rig = await ReplicaRig.started(4);
     const record = await crowded(rig);
-    await rig.run(rig.replica.upkeep.forgetPast(place, prunableDots(record), forMs));
-    await rig.run(rig.replica.drafts.absorb([{ place, record }], () => undefined, 'another'));
+    await rig.run(rig.replica.maintenance.pruneActors(place, prunableDots(record), forMs));
+    await rig.run(rig.replica.staging.merge([{ place, record }], () => undefined, 'another'));
     expect(await actorsOf(rig)).to.equal(1);
     await rig.end();
   });
@@ -59,8 +59,8 @@ describe('version vector pruning', () => {
   it('does not strip actors pruned for one key from other keys', async () => {
     const rig = await ReplicaRig.started(3);
     const before = await crowded(rig);
-    await rig.run(rig.replica.upkeep.forgetPast(place, prunableDots(before), forMs));
-    await rig.run(rig.replica.absorb(placeOf('other'), before));
+    await rig.run(rig.replica.maintenance.pruneActors(place, prunableDots(before), forMs));
+    await rig.run(rig.replica.merge(placeOf('other'), before));
     expect((await rig.run(rig.replica.readRecord(placeOf('other')))).vv).to.have.length(5);
     await rig.end();
   });

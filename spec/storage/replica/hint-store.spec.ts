@@ -35,7 +35,7 @@ describe('HintStore', () => {
         const kept = records.map((record) => {
           const before = expected;
           expected = mergeRecords(before, record);
-          return rig.hints.keep(a, place, record, 'courtesy');
+          return rig.hints.put(a, place, record, 'courtesy');
         });
         expect(await rig.run(Promise.all(kept).then((all) => all.at(-1)))).to.deep.equal(expected);
         expect(await rig.run(rig.hints.read([a], place))).to.deep.equal(expected);
@@ -51,8 +51,8 @@ describe('HintStore', () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), full, full, async (seed, first, second) => {
         const rig = await ReplicaRig.started(seed);
-        await rig.run(rig.hints.keep(a, place, first, 'load-bearing'));
-        await rig.run(rig.hints.keep(b, place, second, 'courtesy'));
+        await rig.run(rig.hints.put(a, place, first, 'load-bearing'));
+        await rig.run(rig.hints.put(b, place, second, 'courtesy'));
         const read = await rig.run(rig.hints.read([a, nodeId(2), b], place));
         expect(read).to.deep.equal(mergeRecords(first, second));
         expect(await rig.run(rig.hints.list(place, [b, nodeId(2), a]))).to.deep.equal([
@@ -69,9 +69,9 @@ describe('HintStore', () => {
     const rig = await ReplicaRig.started(1);
     const [first, second] = fc.sample(full, { numRuns: 2, seed: 3 });
     for (const kind of ['courtesy', 'load-bearing', 'courtesy'] as const) {
-      await rig.run(rig.hints.keep(a, place, first ?? emptyRecord, kind));
+      await rig.run(rig.hints.put(a, place, first ?? emptyRecord, kind));
     }
-    await rig.run(rig.hints.keep(a, place, second ?? emptyRecord, 'courtesy'));
+    await rig.run(rig.hints.put(a, place, second ?? emptyRecord, 'courtesy'));
     expect(rig.tallies.slice(0, 2)).to.deep.equal([1, 1]);
     await rig.end();
   });
@@ -87,7 +87,7 @@ describe('HintStore', () => {
           const target = random.below(2) === 0 ? a : b;
           const kind = kinds[random.below(2)] ?? 'courtesy';
           const hint = target === a ? key : key + 3;
-          const kept = rig.run(rig.hints.keep(target, placeOf(`k${key}`), record, kind));
+          const kept = rig.run(rig.hints.put(target, placeOf(`k${key}`), record, kind));
           acknowledged.set(hint, await kept);
           if (random.below(4) === 0) await rig.crash(random.below(2) === 0 ? 'power' : 'process');
           expect(rig.tallies).to.deep.equal(await counted(rig));
@@ -95,7 +95,7 @@ describe('HintStore', () => {
         const before = rig.tallies;
         await rig.crash('power');
         expect(rig.tallies).to.deep.equal(before);
-        expect(await rig.run(rig.store.verified)).to.deep.equal({ sound: true });
+        expect(await rig.run(rig.store.verified)).to.deep.equal({ intact: true });
         await rig.run(rig.store.sync());
         expect(rig.tallies, 'after the check').to.deep.equal(before);
         for (const [hint, record] of acknowledged) {
@@ -112,7 +112,7 @@ describe('HintStore', () => {
     const rig = await ReplicaRig.started(5);
     const [record = emptyRecord] = fc.sample(full, { numRuns: 1, seed: 1 });
     for (const name of ['x', 'y', 'z']) {
-      await rig.run(rig.hints.keep(a, placeOf(name), record, 'load-bearing'));
+      await rig.run(rig.hints.put(a, placeOf(name), record, 'load-bearing'));
     }
     const lost = (await rig.run(rig.hints.page(a, undefined, 9)))[0];
     const hintKeys = rig.store.cursor(familyRange('hint'));
@@ -120,11 +120,11 @@ describe('HintStore', () => {
     await rig.crash();
     rig.disk.revert(first?.key ?? Buffer.alloc(0), undefined);
     await rig.crash();
-    expect((await rig.run(rig.store.verified)).sound).to.equal(false);
+    expect((await rig.run(rig.store.verified)).intact).to.equal(false);
     await rig.time.advance(100);
     expect(rig.tallies).to.deep.equal(await counted(rig));
     expect(rig.hints.pending).to.equal(2);
-    expect(await rig.run(rig.hints.read([a], lost?.place ?? place))).to.equal(undefined);
+    expect(await rig.run(rig.hints.read([a], lost?.recordKey ?? place))).to.equal(undefined);
     await rig.end();
   });
 
@@ -135,8 +135,8 @@ describe('HintStore', () => {
     rig.quotaBytes = rig.hints.bytes;
     const { tallies } = rig;
     const attempts = [
-      () => rig.hints.keep(b, place, held, 'load-bearing'),
-      () => rig.hints.keep(a, placeOf('other'), held, 'courtesy'),
+      () => rig.hints.put(b, place, held, 'load-bearing'),
+      () => rig.hints.put(a, placeOf('other'), held, 'courtesy'),
       () => rig.hints.coordinate(a, placeOf('other'), value),
     ];
     for (const attempt of attempts) {
@@ -144,10 +144,10 @@ describe('HintStore', () => {
       expect(String(failure)).to.equal('RedisError: ERR hint quota reached');
     }
     expect(rig.tallies).to.deep.equal(tallies);
-    const shorter = await rig.run(rig.replica.absorb(place, held));
+    const shorter = await rig.run(rig.replica.merge(place, held));
     const newer = await rig.run(rig.replica.mutate(place, setting('x')));
     expect(newer.vv.length).to.equal(shorter.vv.length + 1);
-    expect(await rig.run(rig.hints.keep(a, place, newer, 'courtesy'))).to.deep.equal(newer);
+    expect(await rig.run(rig.hints.put(a, place, newer, 'courtesy'))).to.deep.equal(newer);
     expect(rig.hints.bytes).to.be.below(rig.quotaBytes);
     await rig.end();
   });
@@ -155,11 +155,11 @@ describe('HintStore', () => {
   it('counts uncommitted hints toward the quota', async () => {
     const rig = await ReplicaRig.started(8);
     const [record = emptyRecord] = fc.sample(full, { numRuns: 1, seed: 1 });
-    await rig.run(rig.hints.keep(a, place, record, 'courtesy'));
+    await rig.run(rig.hints.put(a, place, record, 'courtesy'));
     const each = rig.hints.bytes;
     rig.quotaBytes = each * 3;
     const kept = ['p', 'q', 'r', 's'].map((name) =>
-      failureOf((async () => rig.hints.keep(a, placeOf(name), record, 'courtesy'))()),
+      failureOf((async () => rig.hints.put(a, placeOf(name), record, 'courtesy'))()),
     );
     const failures = (await rig.run(Promise.all(kept))).filter((failure) => failure !== undefined);
     expect(failures).to.have.length(2);
@@ -171,10 +171,10 @@ describe('HintStore', () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), full, full, async (seed, first, second) => {
         const rig = await ReplicaRig.started(seed);
-        await rig.run(rig.hints.keep(a, place, first, 'load-bearing'));
+        await rig.run(rig.hints.put(a, place, first, 'load-bearing'));
         const [hint] = await rig.run(rig.hints.page(a, undefined, 1));
         const row = hint?.row ?? Buffer.alloc(0);
-        const kept = rig.hints.keep(a, place, second, 'courtesy');
+        const kept = rig.hints.put(a, place, second, 'courtesy');
         const removed = rig.hints.removeIfUnchanged(a, place, row);
         const merged = mergeRecords(first, second);
         const unchanged = merged === first;
@@ -192,10 +192,10 @@ describe('HintStore', () => {
   it('keeps a new hint written while the delivered one is being removed', async () => {
     const rig = await ReplicaRig.started(9);
     const [first = emptyRecord, second = emptyRecord] = fc.sample(full, { numRuns: 2, seed: 3 });
-    await rig.run(rig.hints.keep(a, place, first, 'load-bearing'));
+    await rig.run(rig.hints.put(a, place, first, 'load-bearing'));
     const [hint] = await rig.run(rig.hints.page(a, undefined, 1));
     const removed = rig.hints.removeIfUnchanged(a, place, hint?.row ?? Buffer.alloc(0));
-    const kept = rig.hints.keep(a, place, second, 'courtesy');
+    const kept = rig.hints.put(a, place, second, 'courtesy');
     expect(await rig.run(removed)).to.equal(true);
     expect(await rig.run(kept)).to.deep.equal(second);
     expect(await rig.run(rig.hints.list(place, [a]))).to.deep.equal([[a, 'courtesy']]);
@@ -222,7 +222,7 @@ describe('HintStore', () => {
     const rig = await ReplicaRig.started(11);
     const own = await rig.run(rig.hints.coordinate(a, place, setting('1')));
     const peers = await rig.run(rig.replica.mutate(place, setting('2')));
-    await rig.run(rig.hints.keep(a, place, peers, 'courtesy'));
+    await rig.run(rig.hints.put(a, place, peers, 'courtesy'));
     const next = await rig.run(rig.hints.coordinate(a, place, setting('3')));
     expect(next.vv).to.have.length(2);
     expect(next.siblings[0]?.dot.actor).to.equal(own.vv[0]?.actor);
@@ -239,7 +239,7 @@ describe('HintStore', () => {
     rig.disk.failBatches = 1;
     rig.disk.failedBatches = 'lose';
     const failed = rig.hints.coordinate(a, place, setting('2'));
-    const kept = rig.hints.keep(b, place, first, 'load-bearing');
+    const kept = rig.hints.put(b, place, first, 'load-bearing');
     for (const work of [failed, kept]) {
       expect(await failureOf(rig.run(work))).to.be.instanceOf(StoreError);
     }
@@ -249,7 +249,7 @@ describe('HintStore', () => {
     const next = await rig.run(rig.hints.coordinate(a, place, setting('3')));
     expect(next.vv, 'a new actor').to.have.length(2);
     rig.quotaBytes = rig.hints.bytes + 1000;
-    await rig.run(rig.hints.keep(b, place, first, 'load-bearing'));
+    await rig.run(rig.hints.put(b, place, first, 'load-bearing'));
     await rig.end();
   });
 
@@ -261,7 +261,7 @@ describe('HintStore', () => {
     const targets = [nodeId(0), a, b];
     for (const name of names) {
       for (const target of targets) {
-        await rig.run(rig.hints.keep(target, placeOf(name, 2), record, 'courtesy'));
+        await rig.run(rig.hints.put(target, placeOf(name, 2), record, 'courtesy'));
       }
     }
     expect(await rig.run(rig.hints.targets())).to.deep.equal(targets);
@@ -273,10 +273,10 @@ describe('HintStore', () => {
         if (page.length === 0) break;
         for (const hint of page) {
           expect(hint.record).to.deep.equal(record);
-          expect(hint.place.db).to.equal(2);
-          found.push(hint.place.id);
+          expect(hint.recordKey.db).to.equal(2);
+          found.push(hint.recordKey.id);
         }
-        behind = page.at(-1)?.place.storageKey;
+        behind = page.at(-1)?.recordKey.storageKey;
       }
       expect(found).to.deep.equal(names.map((name) => placeOf(name, 2).id).sort());
     }
@@ -287,19 +287,19 @@ describe('HintStore', () => {
     const rig = await ReplicaRig.started(15);
     const [record = emptyRecord] = fc.sample(full, { numRuns: 1, seed: 1 });
     expect(rig.hints.oldestAtMs).to.equal(0);
-    await rig.run(rig.hints.keep(a, placeOf('x'), record, 'courtesy'));
+    await rig.run(rig.hints.put(a, placeOf('x'), record, 'courtesy'));
     const firstAtMs = rig.hints.oldestAtMs;
     expect(firstAtMs).to.be.above(0);
     await rig.time.advance(5000);
-    await rig.run(rig.hints.keep(a, placeOf('y'), record, 'courtesy'));
-    await rig.run(rig.hints.keep(a, placeOf('x'), record, 'load-bearing'));
+    await rig.run(rig.hints.put(a, placeOf('y'), record, 'courtesy'));
+    await rig.run(rig.hints.put(a, placeOf('x'), record, 'load-bearing'));
     expect(rig.hints.oldestAtMs, 'a merge keeps the original creation time').to.equal(firstAtMs);
     await rig.crash();
     await rig.time.advance(100);
     expect(rig.hints.oldestAtMs).to.equal(firstAtMs);
     const remove = async (name: string): Promise<void> => {
       const hints = await rig.run(rig.hints.page(a, undefined, 9));
-      const hint = hints.find((found) => found.place.id === placeOf(name).id);
+      const hint = hints.find((found) => found.recordKey.id === placeOf(name).id);
       const removed = rig.hints.removeIfUnchanged(a, placeOf(name), hint?.row ?? a);
       expect(await rig.run(removed)).to.equal(true);
     };

@@ -1,6 +1,9 @@
 import { expect } from 'chai';
 import type { MaybePromise } from '../../../lib/base/later.ts';
-import { KeyFilter, type Remembered } from '../../../lib/storage/replica/rows/key-filter.ts';
+import {
+  type BloomFilterKey,
+  KeyBloomFilter,
+} from '../../../lib/storage/replica/rows/key-filter.ts';
 import { SeededRandom } from '../../sim/seeded-random.ts';
 import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
 
@@ -15,25 +18,25 @@ function places(count: number, random: SeededRandom) {
 }
 
 /** Returns a filter built by a completed recount scan over these keys. */
-function filterOf(found: readonly Remembered[]): KeyFilter {
-  const filter = new KeyFilter();
-  filter.beginCensus();
+function filterOf(found: readonly BloomFilterKey[]): KeyBloomFilter {
+  const filter = new KeyBloomFilter();
+  filter.beginRecount();
   for (const place of found) filter.found(place);
-  filter.endCensus(true);
+  filter.endRecount(true);
   return filter;
 }
 
 describe('KeyBloomFilter', () => {
   it('reports every key as possibly present until a full scan completes', () => {
-    const filter = new KeyFilter();
+    const filter = new KeyBloomFilter();
     const key = { memoryHash: 1, slot: 1, db: 0 };
     expect(filter.mayHold(key)).to.equal(true);
-    filter.beginCensus();
+    filter.beginRecount();
     expect(filter.mayHold(key)).to.equal(true);
-    filter.endCensus(false);
+    filter.endRecount(false);
     expect(filter.mayHold(key)).to.equal(true);
-    filter.beginCensus();
-    filter.endCensus(true);
+    filter.beginRecount();
+    filter.endRecount(true);
     expect(filter.mayHold(key)).to.equal(false);
   });
 
@@ -69,15 +72,18 @@ describe('KeyBloomFilter', () => {
       places(10, random),
     ];
     const filter = filterOf(gone);
-    expect([filter.isWorn(1_300_000), filter.isWorn(100_000)]).to.deep.equal([false, true]);
-    filter.beginCensus();
+    expect([filter.needsRebuild(1_300_000), filter.needsRebuild(100_000)]).to.deep.equal([
+      false,
+      true,
+    ]);
+    filter.beginRecount();
     for (const place of kept) filter.found(place);
     for (const place of late) filter.add(place);
     expect(late.every((place) => filter.mayHold(place))).to.equal(true);
-    filter.endCensus(true);
+    filter.endRecount(true);
     expect([...kept, ...late].every((place) => filter.mayHold(place))).to.equal(true);
     expect(gone.filter((place) => filter.mayHold(place)).length).to.be.below(20_000);
-    expect(filter.isWorn(0)).to.equal(false);
+    expect(filter.needsRebuild(0)).to.equal(false);
   });
 
   it('includes keys whose writes were in flight when the filter rebuild started', async () => {
@@ -94,12 +100,12 @@ describe('KeyBloomFilter', () => {
       await rig.run(Promise.all(writes));
       await rig.time.advance(100);
       for (let index = 0; index < 40; index += 1) {
-        rig.replica.rows.forget();
+        rig.replica.rows.clearCache();
         const held = await rig.run(rig.replica.readVisible(placeOf(`k${round}.${index}`)));
         expect(held?.bytes.toString(), `${round}.${index}`).to.equal('v');
       }
     }
-    expect(rig.replica.rows.atHand(placeOf('never'))).to.have.length(0);
+    expect(rig.replica.rows.peekForUpdate(placeOf('never'))).to.have.length(0);
     await rig.end();
   });
 });

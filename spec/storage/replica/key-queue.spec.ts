@@ -56,7 +56,7 @@ describe('KeyQueue', () => {
       throw new Error('thrown');
     });
     const fine = queue.run('a', () => 'fine');
-    disk.fail(new Error('failed'));
+    disk.reject(new Error('failed'));
     const outcomes = await Promise.allSettled([failed, thrown, fine]);
     expect(outcomes.map(({ status }) => status)).to.deep.equal([
       'rejected',
@@ -125,7 +125,7 @@ describe('KeyQueue', () => {
     const disk = new Deferred<void>();
     const held = Promise.resolve(queue.run('a', () => disk)).catch(() => 'failed');
     const settled = queue.settled();
-    disk.fail(new Error('failed'));
+    disk.reject(new Error('failed'));
     await settled;
     expect(await held).to.equal('failed');
   });

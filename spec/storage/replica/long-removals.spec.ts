@@ -9,8 +9,8 @@ import {
   fromTheFirst,
 } from '../../../lib/replication/coordinator/reads/element-messages.ts';
 import { ElementService } from '../../../lib/replication/coordinator/reads/element-service.ts';
-import { FlushStamps } from '../../../lib/storage/records/flush-stamps.ts';
-import { placeOfElement } from '../../../lib/storage/records/place.ts';
+import { FlushTimestamps } from '../../../lib/storage/records/flush-stamps.ts';
+import { elementRecordKey } from '../../../lib/storage/records/place.ts';
 import { Sweeper } from '../../../lib/storage/replica/sweeper.ts';
 import { placeOf, ReplicaRig } from './replica-rig.ts';
 
@@ -31,11 +31,14 @@ describe('bulk cleanup of dead element rows', () => {
   let relax: () => void;
 
   const absorb = (key: string, stamp: number) =>
-    rig.replica.absorb(placeOfElement(placeOf(key), 'set', Buffer.from(`${stamp}`)), member(stamp));
+    rig.replica.merge(
+      elementRecordKey(placeOf(key), 'set', Buffer.from(`${stamp}`)),
+      member(stamp),
+    );
   const fill = (key: string, count = many) =>
     rig.run(Promise.all(Array.from({ length: count }, (_, at) => absorb(key, at + 1))));
-  const remove = (key: string) => rig.run(rig.replica.absorb(placeOf(key), deleted));
-  const sweep = (key: string) => rig.replica.elements.noteEmptied(placeOf(key));
+  const remove = (key: string) => rig.run(rig.replica.merge(placeOf(key), deleted));
+  const sweep = (key: string) => rig.replica.elements.markCleared(placeOf(key));
   const rowsInAWhile = async (): Promise<number> => {
     await rig.time.advance(20_000);
     return rig.store.records;
@@ -47,9 +50,9 @@ describe('bulk cleanup of dead element rows', () => {
       relax = resolve;
     });
     rig.slice = () => pause;
-    const options = { databases: 3, isAlone: () => false };
+    const options = { databases: 3, isSingleNode: () => false };
     sweeper = new Sweeper(rig.replica, rig.store, rig.time.system(), options);
-    sweeper.start(FlushStamps.none(3));
+    sweeper.start(FlushTimestamps.none(3));
   });
 
   afterEach(async () => {
@@ -79,7 +82,7 @@ describe('bulk cleanup of dead element rows', () => {
       return new Promise((resolve) => rig.time.timers().after(1000, resolve));
     };
     await fill('large', 3 * many);
-    await rig.run(rig.replica.absorb(placeOf('large'), { ...deleted, vv: member(3 * many).vv }));
+    await rig.run(rig.replica.merge(placeOf('large'), { ...deleted, vv: member(3 * many).vv }));
     sweep('large');
     await rig.time.advance(3000);
     sweep('large');
@@ -89,7 +92,7 @@ describe('bulk cleanup of dead element rows', () => {
 
   it('preserves and reports an element written concurrently with the delete', async () => {
     const hidden: string[] = [];
-    sweeper.onHidden = ({ key }) => hidden.push(key.toString());
+    sweeper.onInconsistent = ({ key }) => hidden.push(key.toString());
     await fill('large', many + 1);
     await remove('large');
     await rowsInAWhile();

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { noop } from '../../../lib/base/later.ts';
-import { placeOfElement } from '../../../lib/storage/records/place.ts';
-import { Overlay, Pending } from '../../../lib/storage/replica/rows/overlay.ts';
+import { elementRecordKey } from '../../../lib/storage/records/place.ts';
+import { PendingWrite, PendingWriteOverlay } from '../../../lib/storage/replica/rows/overlay.ts';
 import { placeOf } from './replica-rig.ts';
 
 const keys = ['a', 'b', 'c'];
@@ -16,8 +16,8 @@ describe('PendingWriteOverlay', () => {
       fc.constant('fail' as const),
     );
     const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
-      const overlay = new Overlay();
-      const open: { key: string; name: string; pending: Pending }[] = [];
+      const overlay = new PendingWriteOverlay();
+      const open: { key: string; name: string; pending: PendingWrite }[] = [];
       for (const one of steps) {
         if (one === 'fail') {
           overlay.clear();
@@ -26,8 +26,8 @@ describe('PendingWriteOverlay', () => {
           for (const { pending } of open.splice(0, 1)) overlay.remove(pending);
         } else {
           const head = placeOf(one.key);
-          const place = one.name === '' ? head : placeOfElement(head, 'set', one.name);
-          const pending = new Pending(place, Buffer.of(1), { low: 0, high: 0 }, noop);
+          const place = one.name === '' ? head : elementRecordKey(head, 'set', one.name);
+          const pending = new PendingWrite(place, Buffer.of(1), { low: 0, high: 0 }, noop);
           overlay.add(pending);
           open.push({ ...one, pending });
         }

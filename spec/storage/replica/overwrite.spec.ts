@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { plainSibling, putSibling } from '../../../lib/model/causal/record.ts';
-import type { Current } from '../../../lib/storage/records/current.ts';
-import { tallyExpiring, tallyLive } from '../../../lib/storage/records/tallies.ts';
-import type { Decision } from '../../../lib/storage/replica/replica.ts';
+import type { CurrentRecord } from '../../../lib/storage/records/current.ts';
+import { expiringKeysCounter, liveKeysCounter } from '../../../lib/storage/records/tallies.ts';
+import type { MutationResult } from '../../../lib/storage/replica/replica.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
 
@@ -26,7 +26,7 @@ const step = fc.oneof(
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
 /** A DYN.PUT with an empty context, which creates a sibling. */
-function putBeside(current: Current): Decision<void> {
+function putBeside(current: CurrentRecord): MutationResult<void> {
   const sibling = plainSibling(current.issue([]), Buffer.from('beside'));
   return { record: putSibling(current.record, [], sibling), result: undefined };
 }
@@ -35,14 +35,14 @@ function putBeside(current: Current): Decision<void> {
 async function take(rig: ReplicaRig, next: Exclude<Step, { kind: 'set' }>): Promise<void> {
   const { replica } = rig;
   const { vv } = await rig.run(replica.readRecord(place));
-  if (next.kind === 'absorb') await rig.run(replica.absorb(place, next.record));
+  if (next.kind === 'absorb') await rig.run(replica.merge(place, next.record));
   else if (next.kind === 'put beside') await rig.run(replica.mutate(place, putBeside));
-  else if (next.kind === 'delete') await rig.run(replica.absorb(place, { vv, siblings: [] }));
+  else if (next.kind === 'delete') await rig.run(replica.merge(place, { vv, siblings: [] }));
   else if (next.kind === 'flush') await rig.run(replica.flush([place.db]));
   else if (next.kind === 'crash') await rig.crash();
   else {
     const later = vv.map(({ actor, stamp }) => ({ actor, stamp: stamp + 4096 * 3_600_000 }));
-    await rig.run(replica.absorb(place, { vv: later, siblings: [] }));
+    await rig.run(replica.merge(place, { vv: later, siblings: [] }));
   }
 }
 
@@ -62,15 +62,15 @@ describe('SET fast path', () => {
           const written = quick.replica.overwrite(place, { bytes, expireAtMs });
           bytes.fill('#');
           const decide = setting(next.text, expireAtMs);
-          if (written !== undefined) await quick.run(written.answer(true));
+          if (written !== undefined) await quick.run(written.afterCommit(true));
           else await quick.run(quick.replica.mutate(place, decide, 'overwrite'));
           await careful.run(careful.replica.mutate(place, decide, 'overwrite'));
         }
         const left = async ({ store, replica }: ReplicaRig): Promise<unknown> => [
           (await store.get(place.storageKey))?.toString('hex'),
           store.sums,
-          store.tally(tallyLive(place.db)),
-          store.tally(tallyExpiring(place.db)),
+          store.counter(liveKeysCounter(place.db)),
+          store.counter(expiringKeysCounter(place.db)),
           (await replica.readVisible(place))?.bytes.toString(),
         ];
         expect(await quick.run(left(quick))).to.deep.equal(await careful.run(left(careful)));
@@ -87,8 +87,8 @@ describe('SET fast path', () => {
     for (const text of ['1', '2', '3', '4', '5', '6', '7', '8']) {
       const { replica } = rig;
       const glance = (): string | undefined => {
-        const row = replica.glance(place);
-        return row && (replica.plainReader.visibleIn(place.db, row)?.bytes.toString() ?? 'none');
+        const row = replica.peek(place);
+        return row && (replica.valueReader.visibleIn(place.db, row)?.bytes.toString() ?? 'none');
       };
       const before = glance();
       const written = replica.mutate(place, setting(text));

@@ -1,14 +1,14 @@
 import { expect } from 'chai';
-import { Locator } from '../../../lib/storage/records/place.ts';
-import { PastLives } from '../../../lib/storage/replica/past-lives.ts';
+import { KeyLocator } from '../../../lib/storage/records/place.ts';
+import { PurgedKeyTimestamps } from '../../../lib/storage/replica/past-lives.ts';
 
 describe('PurgedKeyTimestamps', () => {
   it('tracks a purged key separately from the same name in other databases', () => {
-    const locator = new Locator(Buffer.alloc(32, 7));
+    const locator = new KeyLocator(Buffer.alloc(32, 7));
     const places = Array.from({ length: 16 }, (_, db) => locator.locate(db, Buffer.from('k')));
-    const lives = new PastLives();
-    lives.note(places[3] as (typeof places)[0], 5);
+    const lives = new PurgedKeyTimestamps();
+    lives.record(places[3] as (typeof places)[0], 5);
     const expected = places.map(({ db }) => (db === 3 ? 5 : 0));
-    expect(places.map((place) => lives.lastOf(place))).to.deep.equal(expected);
+    expect(places.map((place) => lives.lastWriteOf(place))).to.deep.equal(expected);
   });
 });

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { HybridClock, timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
-import { PeerStamps } from '../../../lib/storage/replica/peer-stamps.ts';
+import { PeerTimestamps } from '../../../lib/storage/replica/peer-stamps.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { LogBook } from '../../support/logs.ts';
 
@@ -8,11 +8,11 @@ describe('PeerTimestamps', () => {
   it('warns about a future timestamp only if a peer restart cannot explain it', () => {
     const system = new VirtualTime(1).system();
     const log = new LogBook();
-    const stamps = new PeerStamps({ ...system, log }, new HybridClock(0));
+    const stamps = new PeerTimestamps({ ...system, log }, new HybridClock(0));
     const nowMs = system.clock.wallMs();
     const observe = (aheadMs: number) => {
       stamps.observe([{ actor: 1, stamp: timestampFromMs(nowMs + aheadMs) }]);
-      return [stamps.wild, log.warnings.length];
+      return [stamps.skewedRecords, log.warnings.length];
     };
     expect(observe(900)).to.deep.equal([0, 0]);
     expect(observe(11_000)).to.deep.equal([1, 0]);
@@ -23,7 +23,7 @@ describe('PeerTimestamps', () => {
     const time = new VirtualTime(1);
     const system = time.system();
     const log = new LogBook();
-    const stamps = new PeerStamps({ ...system, log }, new HybridClock(0));
+    const stamps = new PeerTimestamps({ ...system, log }, new HybridClock(0));
     const stamp = timestampFromMs(system.clock.wallMs() + 30 * 86_400_000);
     for (let minute = 0; minute < 5; minute += 1) {
       stamps.observe([{ actor: 1, stamp }]);
@@ -37,11 +37,11 @@ describe('PeerTimestamps', () => {
   it('advances the clock past that of a replaced coordinator by at most 15 seconds', () => {
     const system = new VirtualTime(1).system();
     const clock = new HybridClock(0);
-    const stamps = new PeerStamps(system, clock);
+    const stamps = new PeerTimestamps(system, clock);
     const nowMs = system.clock.wallMs();
-    stamps.follow(timestampFromMs(nowMs + 9000));
+    stamps.advanceTo(timestampFromMs(nowMs + 9000));
     expect(clock.tick(nowMs)).to.equal(timestampFromMs(nowMs + 9000) + 1);
-    stamps.follow(timestampFromMs(nowMs + 30 * 86_400_000));
+    stamps.advanceTo(timestampFromMs(nowMs + 30 * 86_400_000));
     expect(clock.last).to.equal(timestampFromMs(nowMs + 15_000));
   });
 });

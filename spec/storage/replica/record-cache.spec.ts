@@ -66,9 +66,9 @@ describe('RecordCache', () => {
     for (const [index, { db, key }] of records.entries()) {
       cache.put(9, dataKey({ slot: 5, hash32: 9, db }, key), Buffer.of(index));
     }
-    const found = records.map(({ db, key }) => cache.getOf(9, db, key)?.[0]);
+    const found = records.map(({ db, key }) => cache.getByClientKey(9, db, key)?.[0]);
     expect(found).to.deep.equal([0, 1, 2, undefined]);
-    expect(cache.getOf(9, 0, key(3))).to.equal(undefined);
+    expect(cache.getByClientKey(9, 0, key(3))).to.equal(undefined);
   });
 
   it('stays within its memory limit and keeps the newest rows', () => {

@@ -3,23 +3,27 @@ import fc from 'fast-check';
 import type { Record } from '../../../lib/model/causal/record.ts';
 import { withoutFlushed } from '../../../lib/model/causal/visible.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
-import { agendaRange } from '../../../lib/storage/engine/keys.ts';
-import type { Place } from '../../../lib/storage/records/place.ts';
-import { tallyDeleted, tallyLive } from '../../../lib/storage/records/tallies.ts';
+import { cleanupIndexRange } from '../../../lib/storage/engine/keys.ts';
+import type { RecordKey } from '../../../lib/storage/records/place.ts';
+import { deletedRecordsCounter, liveKeysCounter } from '../../../lib/storage/records/tallies.ts';
 import {
   type PagedRecord,
   type PageLimits,
   RecordPages,
-  type Slots,
+  type SlotInterval,
 } from '../../../lib/storage/replica/record-pages.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
 
-const everything: Slots = { from: 0, to: slotCount };
+const everything: SlotInterval = { from: 0, to: slotCount };
 const wide: PageLimits = { bytes: 1e6, rows: 1e6 };
 const full = closeRecord().filter(({ vv }) => vv.length > 0);
 
-async function walk(rig: ReplicaRig, slots: Slots, limits: PageLimits): Promise<PagedRecord[][]> {
+async function walk(
+  rig: ReplicaRig,
+  slots: SlotInterval,
+  limits: PageLimits,
+): Promise<PagedRecord[][]> {
   const pages = new RecordPages(rig.replica, rig.store);
   const found: PagedRecord[][] = [];
   let behind: Buffer | undefined;
@@ -31,11 +35,14 @@ async function walk(rig: ReplicaRig, slots: Slots, limits: PageLimits): Promise<
   return found;
 }
 
-async function filled(seed: number, records: readonly Record[]): Promise<[ReplicaRig, Place[]]> {
+async function filled(
+  seed: number,
+  records: readonly Record[],
+): Promise<[ReplicaRig, RecordKey[]]> {
   const rig = await ReplicaRig.started(seed);
   const places = records.map((_, index) => placeOf(`k${index}`, index % 3));
   for (const [index, place] of places.entries()) {
-    await rig.run(rig.replica.absorb(place, records[index] as Record));
+    await rig.run(rig.replica.merge(place, records[index] as Record));
   }
   return [rig, places];
 }
@@ -130,14 +137,14 @@ describe('dropIfUnchanged', () => {
       expireAtMs,
       bytes: Buffer.from('x'),
     } as const;
-    await rig.run(rig.replica.absorb(expiring, { vv: [dot], siblings: [sibling] }));
+    await rig.run(rig.replica.merge(expiring, { vv: [dot], siblings: [sibling] }));
     for (const { place: at, row } of (await walk(rig, everything, wide)).flat()) {
-      expect(await rig.run(rig.replica.upkeep.dropIfUnchanged(at, row))).to.equal(true);
+      expect(await rig.run(rig.replica.maintenance.dropIfUnchanged(at, row))).to.equal(true);
     }
-    expect(rig.store.tally(tallyLive(0))).to.equal(0);
-    expect(rig.store.tally(tallyDeleted)).to.equal(0);
+    expect(rig.store.counter(liveKeysCounter(0))).to.equal(0);
+    expect(rig.store.counter(deletedRecordsCounter)).to.equal(0);
     expect(rig.store.records).to.equal(0);
-    const agenda = rig.store.cursor(agendaRange('expires', expireAtMs));
+    const agenda = rig.store.cursor(cleanupIndexRange('expires', expireAtMs));
     expect(await rig.run(agenda.next(10))).to.deep.equal([]);
     await rig.run(agenda.close());
     expect((await rig.run(rig.replica.readRecord(place))).vv).to.deep.equal([]);
@@ -147,8 +154,8 @@ describe('dropIfUnchanged', () => {
   it('uses a new actor for writes after the record was dropped', async () => {
     const rig = await ReplicaRig.started(2);
     const before = await rig.run(rig.replica.mutate(place, setting('v')));
-    await rig.run(rig.replica.upkeep.dropIfUnchanged(place, await rowOf(rig)));
-    await rig.run(rig.replica.absorb(place, before));
+    await rig.run(rig.replica.maintenance.dropIfUnchanged(place, await rowOf(rig)));
+    await rig.run(rig.replica.merge(place, before));
     const after = await rig.run(rig.replica.mutate(place, setting('w')));
     expect(after.vv).to.have.length(2);
     await rig.end();
@@ -159,9 +166,9 @@ describe('dropIfUnchanged', () => {
     await rig.run(rig.replica.mutate(place, setting('v')));
     const row = await rowOf(rig);
     const writing = rig.replica.mutate(place, setting('w'));
-    expect(await rig.run(rig.replica.upkeep.dropIfUnchanged(place, row))).to.equal(false);
+    expect(await rig.run(rig.replica.maintenance.dropIfUnchanged(place, row))).to.equal(false);
     await rig.run(writing);
-    expect(await rig.run(rig.replica.upkeep.dropIfUnchanged(place, row))).to.equal(false);
+    expect(await rig.run(rig.replica.maintenance.dropIfUnchanged(place, row))).to.equal(false);
     const visible = await rig.run(rig.replica.readVisible(place));
     expect(String(visible?.bytes)).to.equal('w');
     await rig.end();
@@ -169,9 +176,9 @@ describe('dropIfUnchanged', () => {
 
   it('returns false when the record to drop does not exist', async () => {
     const rig = await ReplicaRig.started(4);
-    expect(await rig.run(rig.replica.upkeep.dropIfUnchanged(place, Buffer.from('row')))).to.equal(
-      false,
-    );
+    expect(
+      await rig.run(rig.replica.maintenance.dropIfUnchanged(place, Buffer.from('row'))),
+    ).to.equal(false);
     await rig.end();
   });
 });

@@ -6,27 +6,27 @@ import type { MaybePromise } from '../../../lib/base/later.ts';
 import { plainSibling, putCoveringAll, type Record } from '../../../lib/model/causal/record.ts';
 import { HybridClock } from '../../../lib/model/causal/stamp-clock.ts';
 import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
-import { readMeta } from '../../../lib/storage/engine/meta.ts';
+import { readNodeMetadata } from '../../../lib/storage/engine/meta.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
-import type { Current } from '../../../lib/storage/records/current.ts';
-import { FlushStamps, flushMetaName } from '../../../lib/storage/records/flush-stamps.ts';
-import { Locator, type Place } from '../../../lib/storage/records/place.ts';
-import { census } from '../../../lib/storage/replica/census.ts';
-import { FoundKeys } from '../../../lib/storage/replica/collections/found-keys.ts';
+import type { CurrentRecord } from '../../../lib/storage/records/current.ts';
+import { FlushTimestamps, flushMetaName } from '../../../lib/storage/records/flush-stamps.ts';
+import { KeyLocator, type RecordKey } from '../../../lib/storage/records/place.ts';
+import { startRecount } from '../../../lib/storage/replica/census.ts';
+import { CollectionDiscovery } from '../../../lib/storage/replica/collections/found-keys.ts';
 import { HintStore } from '../../../lib/storage/replica/hint-store.ts';
-import { type Decision, Replica } from '../../../lib/storage/replica/replica.ts';
-import { KeyFilter } from '../../../lib/storage/replica/rows/key-filter.ts';
+import { type MutationResult, Replica } from '../../../lib/storage/replica/replica.ts';
+import { KeyBloomFilter } from '../../../lib/storage/replica/rows/key-filter.ts';
 import { SlotCounts } from '../../../lib/storage/replica/rows/slot-counts.ts';
-import { Scanner } from '../../../lib/storage/replica/scanner.ts';
+import { KeyScanner } from '../../../lib/storage/replica/scanner.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { silentLog } from '../../support/logs.ts';
 
 const databases = 3;
 const ringKey = Buffer.alloc(32, 7);
-const locator = new Locator(ringKey);
+const locator = new KeyLocator(ringKey);
 
-export function placeOf(name: string, db = 0): Place {
+export function placeOf(name: string, db = 0): RecordKey {
   return locator.locate(db, Buffer.from(name));
 }
 
@@ -36,7 +36,10 @@ export function nodeId(digit: number): Buffer {
 }
 
 /** Returns a mutation that performs an unconditional SET. */
-export function setting(text: string, expireAtMs = 0): (current: Current) => Decision<Record> {
+export function setting(
+  text: string,
+  expireAtMs = 0,
+): (current: CurrentRecord) => MutationResult<Record> {
   return (current) => {
     const dot = current.issue(current.vv);
     const sibling = plainSibling(dot, Buffer.from(text), expireAtMs);
@@ -59,7 +62,7 @@ export class ReplicaRig {
     readonly clock: HybridClock;
     readonly replica: Replica;
     readonly hints: HintStore;
-    readonly scanner: Scanner;
+    readonly scanner: KeyScanner;
     readonly slotCounts: SlotCounts;
     readonly trees: HashTrees;
   };
@@ -93,7 +96,7 @@ export class ReplicaRig {
     return this.#parts.hints;
   }
 
-  get scanner(): Scanner {
+  get scanner(): KeyScanner {
     return this.#parts.scanner;
   }
 
@@ -137,19 +140,19 @@ export class ReplicaRig {
     const log = { ...silentLog, warning };
     const system = { ...this.time.system(() => life === this.#life), log };
     const clock = new HybridClock(0);
-    const filter = new KeyFilter();
+    const filter = new KeyBloomFilter();
     const slotCounts = new SlotCounts();
     const trees = new HashTrees();
     trees.begin(ringKey, true);
-    const foundKeys = new FoundKeys();
-    const counted = { filter, follower: trees, slotCounts, foundKeys, isReady: undefined };
+    const discovery = new CollectionDiscovery();
+    const counted = { filter, observer: trees, slotCounts, discovery, isReady: undefined };
     const store: Store = new Store(this.disk, system, {
       appendfsync: 'always',
       ballastBytes: 1000,
-      lastStamp: () => clock.last,
+      lastTimestamp: () => clock.last,
       background: { slice: () => Promise.resolve() },
-      census: (snapshot) => census(snapshot, { ...counted, store }),
-      onFence: () => replica.takeBack(),
+      startRecount: (snapshot) => startRecount(snapshot, { ...counted, store }),
+      onFence: () => replica.rollBack(),
       onReopened: () => replica.reopened(),
     });
     const replica = new Replica(store, system, clock, {
@@ -157,13 +160,13 @@ export class ReplicaRig {
       cacheBytes: 2 ** 20,
       background: { yieldTo: () => undefined, slice: () => this.slice() },
       filter,
-      follower: trees,
+      observer: trees,
       slotCounts,
-      foundKeys,
+      discovery,
     });
     const hintQuotaBytes = (): number => this.quotaBytes;
     const hints = new HintStore(replica, store, system, { hintQuotaBytes });
-    const scanner = new Scanner(replica, store, system);
+    const scanner = new KeyScanner(replica, store, system);
     return { store, clock, replica, hints, scanner, slotCounts, trees };
   }
 
@@ -171,8 +174,8 @@ export class ReplicaRig {
     const { store, clock, replica, hints } = this.#parts;
     const { ceiling } = await this.run(store.open());
     clock.advanceTo(ceiling);
-    const bytes = await this.run(readMeta(store, flushMetaName));
-    replica.restoreFlushed(bytes ? FlushStamps.decode(bytes) : FlushStamps.none(databases));
+    const bytes = await this.run(readNodeMetadata(store, flushMetaName));
+    replica.restoreFlushed(bytes ? FlushTimestamps.decode(bytes) : FlushTimestamps.none(databases));
     hints.start();
   }
 }

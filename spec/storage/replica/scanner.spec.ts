@@ -8,8 +8,8 @@ import {
 } from '../../../lib/model/causal/record.ts';
 import { visibleSibling } from '../../../lib/model/causal/visible.ts';
 import { SlotSet } from '../../../lib/model/ring/slot-set.ts';
-import { positionOf, positionStep } from '../../../lib/storage/engine/keys.ts';
-import type { RingEntry, RingPage } from '../../../lib/storage/replica/scanner.ts';
+import { scanCursorStep, scanPositionOf } from '../../../lib/storage/engine/keys.ts';
+import type { ReplicaScanEntry, ReplicaScanPage } from '../../../lib/storage/replica/scanner.ts';
 import { closeRecord, siblingOf } from '../../model/causal/arbitraries.ts';
 import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
 
@@ -20,15 +20,17 @@ async function entriesOf(
   to: number,
   count: number,
   slots?: SlotSet,
-): Promise<RingEntry[]> {
-  const entries: RingEntry[] = [];
+): Promise<ReplicaScanEntry[]> {
+  const entries: ReplicaScanEntry[] = [];
   let from: number | undefined = 0;
   while (from !== undefined) {
-    const page: RingPage = await rig.run(rig.scanner.ringPage(0, { from, to, slots }, count));
+    const page: ReplicaScanPage = await rig.run(
+      rig.scanner.ringPage(0, { from, to, slots }, count),
+    );
     const last = page.entries.at(-1);
     if (page.next !== undefined) {
       expect(page.next).to.be.within(from + 1, to - 1);
-      expect(page.next % positionStep, 'a page must end at a cursor step boundary').to.equal(0);
+      expect(page.next % scanCursorStep, 'a page must end at a cursor step boundary').to.equal(0);
       if (last !== undefined) expect(last.position).to.be.below(page.next);
     }
     entries.push(...page.entries);
@@ -48,20 +50,20 @@ describe('replica pages for a ring-wide SCAN', () => {
         for (const [index, record] of records.entries()) {
           // The same key name in two databases has the same scan position.
           const place = placeOf(`k${index % 30}`, index < 30 ? 0 : 1);
-          await rig.run(rig.replica.absorb(place, record));
+          await rig.run(rig.replica.merge(place, record));
           if (index < 30 && record.vv.length > 0) held.set(`k${index}`, record);
         }
         const to = random.below(2) === 0 ? end : Math.floor(end / 2);
         const entries = await entriesOf(rig, to, count);
         const expected = [...held.keys()].filter(
-          (name) => positionOf(placeOf(name).storageKey) < to,
+          (name) => scanPositionOf(placeOf(name).storageKey) < to,
         );
         expect(entries.map(({ key }) => String(key)).sort()).to.deep.equal(expected.sort());
         const positions = entries.map(({ position }) => position);
         expect(positions).to.deep.equal(positions.toSorted((a, b) => a - b));
         for (const { key, position, visible: shown } of entries) {
           const record = held.get(String(key)) ?? emptyRecord;
-          expect(position).to.equal(positionOf(placeOf(String(key)).storageKey));
+          expect(position).to.equal(scanPositionOf(placeOf(String(key)).storageKey));
           expect(shown).to.equal(visibleSibling(record, rig.time.wallMs) !== undefined);
         }
         await rig.end();
@@ -88,8 +90,8 @@ describe('replica pages for a ring-wide SCAN', () => {
         const entries = await entriesOf(rig, to, count, slots);
         const expected = names
           .map((name) => placeOf(name))
-          .filter(({ slot, storageKey }) => slots.has(slot) && positionOf(storageKey) < to)
-          .map(({ storageKey }) => positionOf(storageKey));
+          .filter(({ slot, storageKey }) => slots.has(slot) && scanPositionOf(storageKey) < to)
+          .map(({ storageKey }) => scanPositionOf(storageKey));
         expect(entries.map(({ position }) => position)).to.deep.equal(
           expected.sort((a, b) => a - b),
         );
@@ -143,7 +145,7 @@ describe('replica pages for a ring-wide SCAN', () => {
       persisted: putSibling(written, written.vv, kept),
     };
     for (const [name, record] of Object.entries(cases)) {
-      await rig.run(rig.replica.absorb(placeOf(name), record));
+      await rig.run(rig.replica.merge(placeOf(name), record));
     }
     const ranks = new Map(
       (await entriesOf(rig, end, 10)).map(({ key, order, stamp, visible: shown }) => [
@@ -165,8 +167,8 @@ describe('scanning a small database next to a large one', () => {
   it('finds the only key of a small database in one SCAN page and with RANDOMKEY', async () => {
     const rig = await ReplicaRig.started(3);
     const written = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
-    for (let n = 0; n < 1000; n += 1) await rig.run(rig.replica.absorb(placeOf(`k${n}`), written));
-    await rig.run(rig.replica.absorb(placeOf('only', 1), written));
+    for (let n = 0; n < 1000; n += 1) await rig.run(rig.replica.merge(placeOf(`k${n}`), written));
+    await rig.run(rig.replica.merge(placeOf('only', 1), written));
     const page = await rig.run(rig.scanner.page(1, 0, 10));
     expect([page.keys.map(String), page.next]).to.deep.equal([['only'], undefined]);
     expect(String(await rig.run(rig.scanner.randomKey(1)))).to.equal('only');

@@ -7,25 +7,29 @@ import {
   siblingKind,
 } from '../../../lib/model/causal/record.ts';
 import { emptyVersionVector } from '../../../lib/model/causal/version-vector.ts';
-import { agendaRange } from '../../../lib/storage/engine/keys.ts';
-import type { Current } from '../../../lib/storage/records/current.ts';
-import { FlushStamps } from '../../../lib/storage/records/flush-stamps.ts';
-import { tallyExpired, tallyExpiring, tallyLive } from '../../../lib/storage/records/tallies.ts';
-import type { Decision } from '../../../lib/storage/replica/replica.ts';
+import { cleanupIndexRange } from '../../../lib/storage/engine/keys.ts';
+import type { CurrentRecord } from '../../../lib/storage/records/current.ts';
+import { FlushTimestamps } from '../../../lib/storage/records/flush-stamps.ts';
+import {
+  expiredRecordsCounter,
+  expiringKeysCounter,
+  liveKeysCounter,
+} from '../../../lib/storage/records/tallies.ts';
+import type { MutationResult } from '../../../lib/storage/replica/replica.ts';
 import { Sweeper } from '../../../lib/storage/replica/sweeper.ts';
 import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
 
 const place = placeOf('k');
 
 /** Returns a write with an empty causal context, which creates a sibling. */
-function beside(expireAtMs: number): (current: Current) => Decision<undefined> {
+function beside(expireAtMs: number): (current: CurrentRecord) => MutationResult<undefined> {
   return (current) => {
     const sibling = plainSibling(current.issue(emptyVersionVector), Buffer.from('w'), expireAtMs);
     return { record: putSibling(current.record, emptyVersionVector, sibling), result: undefined };
   };
 }
 
-function removing(current: Current): Decision<undefined> {
+function removing(current: CurrentRecord): MutationResult<undefined> {
   const dot = current.issue(current.vv);
   const tombstone = { ...plainSibling(dot, emptyBytes), kind: siblingKind.tombstone };
   return { record: putCoveringAll(current, tombstone), result: undefined };
@@ -33,13 +37,13 @@ function removing(current: Current): Decision<undefined> {
 
 function sweeperOf({ replica, store, time }: ReplicaRig, isAlone: () => boolean): Sweeper {
   const system = time.system(() => true);
-  const sweeper = new Sweeper(replica, store, system, { databases: 3, isAlone });
-  sweeper.start(FlushStamps.none(3));
+  const sweeper = new Sweeper(replica, store, system, { databases: 3, isSingleNode: isAlone });
+  sweeper.start(FlushTimestamps.none(3));
   return sweeper;
 }
 
 async function agendaOf(rig: ReplicaRig): Promise<readonly string[]> {
-  const cursor = rig.store.cursor(agendaRange('expires', Number.MAX_SAFE_INTEGER));
+  const cursor = rig.store.cursor(cleanupIndexRange('expires', Number.MAX_SAFE_INTEGER));
   const rows = await rig.run(cursor.next(10));
   await rig.run(cursor.close());
   return rows.map(({ key }) => key.toString('hex'));
@@ -51,7 +55,9 @@ describe('active expiry', () => {
     const sweeper = sweeperOf(rig, () => false);
     const start = Math.round(rig.time.wallMs);
     const counts = (): readonly number[] =>
-      [tallyLive(0), tallyExpiring(0), tallyExpired].map((index) => rig.store.tally(index));
+      [liveKeysCounter(0), expiringKeysCounter(0), expiredRecordsCounter].map((index) =>
+        rig.store.counter(index),
+      );
     const agendas = new Set<string>();
     for (let refreshed = 0; refreshed < 20; refreshed += 1) {
       await rig.run(rig.replica.mutate(place, setting('v', start + 1000 + refreshed * 100)));
@@ -88,7 +94,7 @@ describe('active expiry', () => {
     expect(rig.store.records).to.equal(703);
     await rig.time.advance(10_000);
     expect(rig.store.records).to.equal(703);
-    expect(rig.store.tally(tallyExpired)).to.equal(701);
+    expect(rig.store.counter(expiredRecordsCounter)).to.equal(701);
     alone = true;
     await rig.time.advance(25_000);
     expect(rig.store.records).to.equal(1);
@@ -125,7 +131,9 @@ describe('active expiry', () => {
     const expireAtMs = Math.round(rig.time.wallMs) + 600_000;
     await rig.run(rig.replica.mutate(place, setting('v', expireAtMs)));
     const counts = (): readonly number[] =>
-      [tallyLive(0), tallyExpiring(0), tallyExpired].map((index) => rig.store.tally(index));
+      [liveKeysCounter(0), expiringKeysCounter(0), expiredRecordsCounter].map((index) =>
+        rig.store.counter(index),
+      );
     rig.time.stepWall(3_600_000);
     await rig.time.advance(1000);
     expect(counts()).to.deep.equal([0, 0, 1]);

@@ -4,9 +4,9 @@ import type { Sibling } from '../../../lib/model/causal/record.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import type { Dot } from '../../../lib/model/causal/version-vector.ts';
 import {
-  afterChange,
+  advanceWatermark,
   noWatermark,
-  type Watermark,
+  type PurgeWatermark,
 } from '../../../lib/storage/replica/collections/watermark.ts';
 
 const self = 7;
@@ -15,7 +15,7 @@ const bytes = Buffer.alloc(0);
 /** A model collection: the live siblings of each element, plus the watermark under test. */
 class Elements {
   readonly shown = new Map<number, readonly Sibling[]>();
-  watermark: Watermark = noWatermark;
+  watermark: PurgeWatermark = noWatermark;
   /** Timestamps of the removals whose rows have not been purged yet. */
   removed: number[] = [];
   #stamp = 0;
@@ -51,8 +51,8 @@ class Elements {
 
   #changed(dot: Dot, before: readonly Sibling[], isRemoved: boolean): void {
     const replaced = before.map((sibling) => sibling.dot);
-    this.watermark = afterChange(this.watermark, dot, replaced, isRemoved, this.shown.size);
-    this.removed = this.removed.filter((stamp) => stamp > this.watermark.gone);
+    this.watermark = advanceWatermark(this.watermark, dot, replaced, isRemoved, this.shown.size);
+    this.removed = this.removed.filter((stamp) => stamp > this.watermark.deadUpTo);
   }
 }
 
@@ -83,7 +83,7 @@ describe('PurgeWatermark', () => {
           }
           for (const siblings of elements.shown.values()) {
             for (const { dot } of siblings) {
-              if (dot.actor === self) expect(dot.stamp).to.be.above(elements.watermark.gone);
+              if (dot.actor === self) expect(dot.stamp).to.be.above(elements.watermark.deadUpTo);
             }
           }
         }
@@ -108,7 +108,7 @@ describe('PurgeWatermark', () => {
     const elements = new Elements();
     for (let name = 0; name < 10; name += 1) elements.write(name);
     elements.remove(0);
-    const renewed = afterChange(elements.watermark, { actor: 8, stamp: 99 }, [], true, 9);
-    expect(renewed).to.include({ actor: 8, gone: 0, mark: 99, left: 9 });
+    const renewed = advanceWatermark(elements.watermark, { actor: 8, stamp: 99 }, [], true, 9);
+    expect(renewed).to.include({ actor: 8, deadUpTo: 0, mark: 99, remaining: 9 });
   });
 });

@@ -48,7 +48,7 @@ export function inTime<T>(
 ): Deferred<T> {
   const answer = new Deferred<T>();
   const timer = system.timers.after(timeoutMs, () =>
-    answer.fail(new RedisError('CLUSTERDOWN timed out waiting for the local disk')),
+    answer.reject(new RedisError('CLUSTERDOWN timed out waiting for the local disk')),
   );
   answer.resolveWith(work);
   const over = (): void => timer.cancel();

@@ -15,14 +15,14 @@ import { RedisError } from '../../../base/errors.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import { isRefusedWith } from '../../../cluster/transport/transport.ts';
 import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
-import { type Place, readPlace } from '../../../storage/records/place.ts';
+import { type RecordKey, readRecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 
 /** Maximum size of a header, excluding the storage key. */
 export const headBytesMax = 64;
 
 export interface Head {
-  readonly place: Place;
+  readonly place: RecordKey;
   /**
    * For a write, the newest layout that the sender writes to. For a read, the layout that it reads
    * from.
@@ -44,13 +44,13 @@ export function addHead(writer: ByteWriter, { place, layout, flushStamp }: Head)
 export function decodeHead(reader: ByteReader): Head {
   const layout = reader.varint();
   const flushStamp = reader.timestamp();
-  return { layout, flushStamp, place: readPlace(reader) };
+  return { layout, flushStamp, place: readRecordKey(reader) };
 }
 
 /** Replication uses the newest layout, so that no owner is left out. */
 export function writeHead(
   parts: { readonly replica: Replica; readonly ring: RingView },
-  place: Place,
+  place: RecordKey,
 ): Head {
   return headOf(parts, place, parts.ring.version);
 }
@@ -58,7 +58,7 @@ export function writeHead(
 /** Reads use the read layout, which lags behind the newest one during a layout change. */
 export function readHead(
   parts: { readonly replica: Replica; readonly ring: RingView },
-  place: Place,
+  place: RecordKey,
 ): Head {
   return headOf(parts, place, parts.ring.reading.version);
 }
@@ -66,12 +66,16 @@ export function readHead(
 /** Forwarded writes use the oldest active layout, which determines the coordinator. */
 export function routeHead(
   parts: { readonly replica: Replica; readonly ring: RingView },
-  place: Place,
+  place: RecordKey,
 ): Head {
   return headOf(parts, place, parts.ring.oldest);
 }
 
-function headOf({ replica }: { readonly replica: Replica }, place: Place, layout: number): Head {
+function headOf(
+  { replica }: { readonly replica: Replica },
+  place: RecordKey,
+  layout: number,
+): Head {
   return { place, layout, flushStamp: replica.flushed.of(place.db) };
 }
 

@@ -2,8 +2,8 @@
 import { andThen, type MaybePromise } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { encodeCausalState } from '../../../model/causal/record-codec.ts';
-import { fillsIn } from '../../../storage/records/fills.ts';
-import { headPlaceOf, type Place } from '../../../storage/records/place.ts';
+import { activeSnapshots } from '../../../storage/records/fills.ts';
+import { parentRecordKey, type RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import type { Explanation } from './coordinator.ts';
 
@@ -13,7 +13,7 @@ export const nothingHeld: Holding = { version: undefined, siblings: 0 };
 
 type Hash = (bytes: Buffer) => Buffer;
 
-export function holdingOf(replica: Replica, hash: Hash, place: Place): MaybePromise<Holding> {
+export function holdingOf(replica: Replica, hash: Hash, place: RecordKey): MaybePromise<Holding> {
   return andThen(replica.readRecord(place), (record) =>
     record.vv.length === 0 && place.isElement
       ? cratedHolding(replica, hash, place)
@@ -33,11 +33,11 @@ function holdingIn(record: Record, hash: Hash): Holding {
  * An element without its own record may be stored in a chunk. It then has the version of the
  * collection's snapshots.
  */
-function cratedHolding(replica: Replica, hash: Hash, place: Place): MaybePromise<Holding> {
-  return andThen(replica.readRecord(headPlaceOf(place)), (head) => {
-    const fills = fillsIn(head);
+function cratedHolding(replica: Replica, hash: Hash, place: RecordKey): MaybePromise<Holding> {
+  return andThen(replica.readRecord(parentRecordKey(place)), (head) => {
+    const fills = activeSnapshots(head);
     if (fills.length === 0) return nothingHeld;
-    return andThen(replica.drafts.shows(place), (isThere) =>
+    return andThen(replica.staging.hasElement(place), (isThere) =>
       isThere ? { ...holdingIn({ vv: fills, siblings: [] }, hash), siblings: 1 } : nothingHeld,
     );
   });

@@ -7,7 +7,7 @@
 import type { RedisError } from '../../../base/errors.ts';
 import { Deferred, type MaybePromise } from '../../../base/later.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { OperationCounts } from './operation-counts.ts';
 import type { OperationSettings } from './parts.ts';
 import { tooFew } from './unanswered.ts';
@@ -42,7 +42,7 @@ export class RingWaits {
    * Returns false if W replicas are reachable, and true if they may be once newly joined nodes are
    * up. Throws otherwise.
    */
-  mustWait(place: Place, w: number): boolean {
+  mustWait(place: RecordKey, w: number): boolean {
     const { ring, counts } = this.#parts;
     const shortage = this.#shortage(place, w);
     if (shortage === undefined) return false;
@@ -56,7 +56,7 @@ export class RingWaits {
    * layout older than `version`. Resolves in the same tick as the change, so that no later write
    * can overtake.
    */
-  untilReady(place: Place, w: number, version: number, limit: WaitLimit): MaybePromise<void> {
+  untilReady(place: RecordKey, w: number, version: number, limit: WaitLimit): MaybePromise<void> {
     const { ring } = this.#parts;
     if (limit.isOver || !(this.mustWait(place, w) || ring.isDisputedFor(version))) return undefined;
     const changed = new Deferred<void>();
@@ -68,7 +68,7 @@ export class RingWaits {
   }
 
   /** Returns the error for the client if fewer than W replicas are reachable. */
-  #shortage({ slot }: Place, w: number): RedisError | undefined {
+  #shortage({ slot }: RecordKey, w: number): RedisError | undefined {
     const { ring, settings } = this.#parts;
     for (const owners of ring.ownerSets(slot)) {
       const needed = Math.min(w, owners.length);

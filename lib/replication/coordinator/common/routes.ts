@@ -10,11 +10,14 @@ import { NotCoordinator } from '../../../base/errors.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Succession } from '../../../cluster/leadership/succession.ts';
 import type { Request } from '../../../cluster/transport/transport.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { OperationSettings } from './parts.ts';
 
 /** True if this node coordinates writes to the key. */
-export function isCoordinatedHere({ ring }: { readonly ring: RingView }, { slot }: Place): boolean {
+export function isCoordinatedHere(
+  { ring }: { readonly ring: RingView },
+  { slot }: RecordKey,
+): boolean {
   return ring.coordinatorOf(slot) === ring.self;
 }
 
@@ -24,7 +27,7 @@ export function isCoordinatedHere({ ring }: { readonly ring: RingView }, { slot 
  */
 export function ownerRoutes(
   { ring }: { readonly ring: RingView },
-  { slot }: Place,
+  { slot }: RecordKey,
 ): readonly number[] {
   const owners = ring.coordinatorsOf(slot).filter((member) => ring.takesWrites(member));
   const acting = owners.filter((owner) => ring.acts(owner));
@@ -39,7 +42,7 @@ export function ownerRoutes(
  */
 export function allRoutes(
   parts: { readonly ring: RingView; readonly settings: () => OperationSettings },
-  place: Place,
+  place: RecordKey,
 ): readonly number[] {
   const { ring, settings } = parts;
   const owners = ownerRoutes(parts, place);

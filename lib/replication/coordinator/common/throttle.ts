@@ -188,7 +188,7 @@ function begun<T>(start: () => MaybePromise<T>): MaybePromise<T> {
     return start();
   } catch (error) {
     const failed = new Deferred<T>();
-    failed.fail(error);
+    failed.reject(error);
     return failed;
   }
 }

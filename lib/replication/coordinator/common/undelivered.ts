@@ -4,7 +4,7 @@
  * could then see a partial transaction.
  */
 import type { Deferred } from '../../../base/later.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 
 export class Undelivered {
   /** The replication outcome of the latest transaction on each key, by key id. */
@@ -21,7 +21,7 @@ export class Undelivered {
   }
 
   /** Returns the pending replication of the transaction that wrote the key, if any. */
-  of({ id }: Place): Deferred<void> | undefined {
+  of({ id }: RecordKey): Deferred<void> | undefined {
     return this.#units.size === 0 ? undefined : this.#units.get(id);
   }
 }

@@ -35,9 +35,9 @@ import {
 } from '../../../model/causal/visible.ts';
 import { type ApplyLimits, applyUpdate } from '../../../model/strings/apply.ts';
 import type { Update, UpdateEffect, VisibleValue } from '../../../model/strings/update.ts';
-import { type Current, HeldRow } from '../../../storage/records/current.ts';
-import { collectionValue, fillsIn } from '../../../storage/records/fills.ts';
-import type { Decision } from '../../../storage/replica/replica.ts';
+import { type CurrentRecord, LazyRecord } from '../../../storage/records/current.ts';
+import { activeSnapshots, encodeCollectionMeta } from '../../../storage/records/fills.ts';
+import type { MutationResult } from '../../../storage/replica/replica.ts';
 import type { PutRequest, UpdateResult } from './coordinator.ts';
 
 /** A SET whose outcome does not depend on the current value. */
@@ -58,11 +58,11 @@ export interface UpdateLimits extends ApplyLimits {
  * With a `clientContext` (TRACK), the write supersedes only the siblings that the context covers.
  */
 export function decideUpdate(
-  current: Current,
+  current: CurrentRecord,
   update: Update,
   limits: UpdateLimits,
   given: VersionVector | undefined,
-): Decision<UpdateResult> {
+): MutationResult<UpdateResult> {
   // A client's context does not cover the elements of a collection.
   const context = given && !holdsCollection(current.record) ? given : undefined;
   if (context === undefined && readsNothing(update)) return overwrite(current, update);
@@ -87,7 +87,7 @@ export function decideUpdate(
 }
 
 /** Replaces the record without reading its value. */
-function overwrite(current: Current, update: BlindSet): Decision<UpdateResult> {
+function overwrite(current: CurrentRecord, update: BlindSet): MutationResult<UpdateResult> {
   const dot = current.issue(current.vv);
   const held = { vv: allSeen(current) };
   const record = putCoveringAll(held, plainSibling(dot, update.bytes, update.expireAtMs));
@@ -99,10 +99,10 @@ function overwrite(current: Current, update: BlindSet): Decision<UpdateResult> {
  * covers.
  */
 export function decidePut(
-  current: Current,
+  current: CurrentRecord,
   request: PutRequest,
   siblingLimit: number,
-): Decision<UpdateResult> {
+): MutationResult<UpdateResult> {
   const { context, value } = request;
   const seen = (vv: VersionVector): UpdateResult => ({
     applied: true,
@@ -136,11 +136,11 @@ export function decidePut(
  * write was retried on another node.
  */
 export function decideCovering(
-  current: Current,
+  current: CurrentRecord,
   first: Sibling,
   unseen: readonly Record[],
   apart: number,
-): Decision<UpdateResult> {
+): MutationResult<UpdateResult> {
   const record = unseen.reduce(mergeRecords, current.record);
   const result = { applied: true, before: undefined, after: first, vv: record.vv };
   const latest = winningSibling(record.siblings);
@@ -158,7 +158,7 @@ function isSuperseded({ vv, siblings }: Record, dot: Dot): boolean {
 }
 
 /** Enforces the sibling limit on the coordinator. Merges on replicas are never rejected. */
-function checkSiblings(current: Current, record: Record, siblingLimit: number): void {
+function checkSiblings(current: CurrentRecord, record: Record, siblingLimit: number): void {
   const { length } = current.record.siblings;
   if (record.siblings.length <= Math.max(length, siblingLimit)) return;
   throw new RedisError(
@@ -172,7 +172,7 @@ function checkSiblings(current: Current, record: Record, siblingLimit: number): 
  * if no context was given.
  */
 function seenBy(
-  current: Current,
+  current: CurrentRecord,
   record: Record | undefined,
   context: VersionVector | undefined,
 ): VersionVector {
@@ -183,7 +183,7 @@ function seenBy(
 }
 
 function write(
-  current: Current,
+  current: CurrentRecord,
   update: Update,
   effect: UpdateEffect,
   context: VersionVector | undefined,
@@ -216,14 +216,17 @@ function write(
 /** A collection recreated on both sides of a network partition keeps the snapshots of both. */
 function withAllFills(shown: Sibling, record: Record): Sibling {
   if (record.siblings.length === 1 || shown.kind !== siblingKind.collection) return shown;
-  return { ...shown, bytes: collectionValue(shown.bytes[0] as number, fillsIn(record)) };
+  return {
+    ...shown,
+    bytes: encodeCollectionMeta(shown.bytes[0] as number, activeSnapshots(record)),
+  };
 }
 
 /**
  * When a delete finds no visible value, removes any live siblings hidden behind a winning tombstone
  * or expired value.
  */
-function endLosers(current: Current, update: Update): Record | undefined {
+function endLosers(current: CurrentRecord, update: Update): Record | undefined {
   if (update.kind !== 'delete' || liveSiblings(current.record, current.nowMs).length === 0) {
     return undefined;
   }
@@ -232,7 +235,7 @@ function endLosers(current: Current, update: Update): Record | undefined {
 }
 
 /** Returns a version vector that covers the key and all its elements on this replica. */
-function allSeen({ vv, elements }: Pick<Current, 'elements' | 'vv'>): VersionVector {
+function allSeen({ vv, elements }: Pick<CurrentRecord, 'elements' | 'vv'>): VersionVector {
   return elements.length === 0 ? vv : joinVectors(vv, elements);
 }
 
@@ -251,7 +254,7 @@ function mayMeetCollection(update: Update): boolean {
 }
 
 /** Creates an empty sibling with a new dot. */
-function newSibling(current: Current, context: VersionVector | undefined): Sibling {
+function newSibling(current: CurrentRecord, context: VersionVector | undefined): Sibling {
   return plainSibling(current.issue(context ?? current.record.vv), emptyBytes);
 }
 
@@ -272,7 +275,7 @@ export class Overwritten implements UpdateResult {
   }
 
   get vv(): VersionVector {
-    return new HeldRow(this.#row, 0).vv;
+    return new LazyRecord(this.#row, 0).vv;
   }
 }
 

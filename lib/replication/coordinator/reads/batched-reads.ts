@@ -5,7 +5,7 @@
  * twenty. They then execute in order, each on the result of the previous one.
  */
 import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Known } from './digest-reads.ts';
 
 interface Waiting {
@@ -16,10 +16,10 @@ interface Waiting {
 export class BatchedReads {
   /** For each key being read, the writes that arrived after that read started. */
   readonly #reading = new Map<string, Waiting[]>();
-  readonly #read: (place: Place, r: number) => MaybePromise<Known>;
+  readonly #read: (place: RecordKey, r: number) => MaybePromise<Known>;
 
   /** `read` is called with the highest R among the writes that share it. */
-  constructor(read: (place: Place, r: number) => MaybePromise<Known>) {
+  constructor(read: (place: RecordKey, r: number) => MaybePromise<Known>) {
     this.#read = read;
   }
 
@@ -27,7 +27,7 @@ export class BatchedReads {
    * Joins the next quorum read of the key. Listeners run in arrival order, in the tick in which it
    * completes.
    */
-  join(place: Place, r: number): Deferred<Known> {
+  join(place: RecordKey, r: number): Deferred<Known> {
     const turn = new Deferred<Known>();
     const late = this.#reading.get(place.id);
     if (late !== undefined) late.push({ r, turn });
@@ -35,7 +35,7 @@ export class BatchedReads {
     return turn;
   }
 
-  #begin(place: Place, batch: readonly Waiting[]): void {
+  #begin(place: RecordKey, batch: readonly Waiting[]): void {
     this.#reading.set(place.id, []);
     const r = batch.reduce((most, waiting) => Math.max(most, waiting.r), 1);
     runWithCallbacks(
@@ -45,13 +45,13 @@ export class BatchedReads {
         this.#goOn(place);
       },
       (error) => {
-        for (const { turn } of batch) turn.fail(error);
+        for (const { turn } of batch) turn.reject(error);
         this.#goOn(place);
       },
     );
   }
 
-  #goOn(place: Place): void {
+  #goOn(place: RecordKey): void {
     const late = this.#reading.get(place.id) ?? [];
     if (late.length > 0) {
       this.#begin(place, late);

@@ -6,7 +6,7 @@
 import { type MaybePromise, noop } from '../../../base/later.ts';
 import type { System } from '../../../base/runtime/ports.ts';
 import type { Store } from '../../../storage/engine/store.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import type { OperationSettings } from '../common/parts.ts';
 import type { ElementReads } from './element-reads.ts';
@@ -39,20 +39,20 @@ export class CatchUp {
       this.#hasFoundAll = true;
     };
     parts.store.verified.listen(found, found);
-    parts.replica.readAhead.onRead = (head) => this.#compare(head);
+    parts.replica.preloader.onLoaded = (head) => this.#compare(head);
   }
 
   get isOver(): boolean {
     const { replica, system } = this.#parts;
-    const { readAhead } = replica;
+    const { preloader } = replica;
     if (this.#isOver) return true;
-    const isThrough = this.#hasFoundAll && !readAhead.isReading;
+    const isThrough = this.#hasFoundAll && !preloader.isLoading;
     this.#isOver = isThrough || system.clock.monotonicMs() >= this.#endAtMs;
-    if (this.#isOver) readAhead.onRead = noop;
+    if (this.#isOver) preloader.onLoaded = noop;
     return this.#isOver;
   }
 
-  #compare(head: Place): MaybePromise<unknown> {
+  #compare(head: RecordKey): MaybePromise<unknown> {
     return this.#elements.confirm(head, this.#parts.settings().quorum(head.db).r);
   }
 }

@@ -11,7 +11,7 @@
 import { isPromise, type MaybePromise } from '../../../base/later.ts';
 import type { LastMessages } from '../../../cluster/leadership/last-messages.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Damage } from '../common/damage.ts';
 import type { TermsView } from '../common/parts.ts';
 
@@ -22,7 +22,7 @@ export function readToDecide<T>(
     readonly ring: RingView;
     readonly terms: TermsView;
   },
-  place: Place,
+  place: RecordKey,
   r: number,
   read: (r: number) => MaybePromise<T>,
 ): MaybePromise<T> {

@@ -15,7 +15,7 @@ import { emptyRecord, mergeRecords, type Record } from '../../../model/causal/re
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
 import { haveSameWinner, visibleSibling, withoutFlushed } from '../../../model/causal/visible.ts';
 import type { VisibleValue } from '../../../model/strings/update.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { type Asked, type Bundled, Bundles } from '../common/bundles.ts';
 import type { Waiting } from '../common/delay-line.ts';
@@ -35,7 +35,7 @@ interface Look<T> {
    * Builds the result when all queried members have this row. `row` is borrowed, and undefined if
    * none of them has the key.
    */
-  held(place: Place, row: Buffer | undefined): T;
+  held(place: RecordKey, row: Buffer | undefined): T;
   /**
    * Builds the result from a merged record. `isReplicated` is true if R nodes already serve its
    * value.
@@ -68,13 +68,13 @@ export class DigestReads {
     this.#secondLooks = new SecondLooks(parts);
     const { replica, expiries } = parts;
     this.#plain = {
-      held: ({ db }, row) => row && replica.plainReader.visibleIn(db, row, false, expiries.latest),
+      held: ({ db }, row) => row && replica.valueReader.visibleIn(db, row, false, expiries.latest),
       merged: (record) => certainlyShown(parts, record),
       told: (shown) => expiries.told(shown),
       mustBeHeld: true,
     };
     this.#whole = {
-      held: (place, row) => (row ? replica.held(place, row).copy() : emptyRecord),
+      held: (place, row) => (row ? replica.decodeRow(place, row).copy() : emptyRecord),
       merged: (record) => record,
       told: (record) => record,
       mustBeHeld: true,
@@ -89,7 +89,7 @@ export class DigestReads {
   }
 
   /** Reads the value for GET from R nodes. Fails with `-CLUSTERDOWN`. */
-  read(place: Place, r: number): MaybePromise<VisibleValue | undefined> {
+  read(place: RecordKey, r: number): MaybePromise<VisibleValue | undefined> {
     return this.#read(place, r, this.#plain);
   }
 
@@ -97,22 +97,22 @@ export class DigestReads {
    * Returns the merged record without flushed siblings, or fails with `-CLUSTERDOWN`. `source` is a
    * member that must be queried because it has executed writes that may not be replicated yet.
    */
-  readRecord(place: Place, r: number, source?: number): MaybePromise<Record> {
+  readRecord(place: RecordKey, r: number, source?: number): MaybePromise<Record> {
     return this.#read(place, r, this.#whole, source);
   }
 
   /**
    * Reads the record for a write, without waiting for lagging replicas. Fails with `-CLUSTERDOWN`.
    */
-  readKnown(place: Place, r: number): MaybePromise<Known> {
+  readKnown(place: RecordKey, r: number): MaybePromise<Known> {
     return this.#read(place, r, this.#known);
   }
 
-  #read<T>(place: Place, least: number, look: Look<T>, source?: number): MaybePromise<T> {
+  #read<T>(place: RecordKey, least: number, look: Look<T>, source?: number): MaybePromise<T> {
     const { ring, replica } = this.#parts;
     const owners = ring.ownersOf(place.slot);
     const isOwner = owners.includes(ring.self);
-    const row = isOwner ? replica.glance(place) : undefined;
+    const row = isOwner ? replica.peek(place) : undefined;
     const asked = isOwner ? [ring.self] : [];
     if (source !== undefined && source !== ring.self) asked.push(source);
     const question = { place, r: Math.max(least, asked.length), look, source };
@@ -131,7 +131,7 @@ export class DigestReads {
 }
 
 interface Question<T> {
-  readonly place: Place;
+  readonly place: RecordKey;
   readonly r: number;
   readonly look: Look<T>;
   readonly source: number | undefined;
@@ -178,7 +178,7 @@ class DigestRead<T> implements Bundled {
     this.#layout = ring.reading.version;
     this.#isOwner = row !== undefined;
     this.#held = look.held(place, row);
-    this.#version = row ? versionOfState(replica.held(place, row).state, mac) : emptyBytes;
+    this.#version = row ? versionOfState(replica.decodeRow(place, row).state, mac) : emptyBytes;
     this.#missing = row ? r - 1 : r;
   }
 
@@ -216,13 +216,13 @@ class DigestRead<T> implements Bundled {
   #settleWith(others: readonly Other[], asked: Asked): void {
     const { replica, ring } = this.#parts;
     const { place, r, look } = this.#question;
-    const row = this.#isOwner ? replica.glance(place) : emptyBytes;
+    const row = this.#isOwner ? replica.peek(place) : emptyBytes;
     if (row === undefined) {
       this.#leave(asked);
       return;
     }
     const flushStamp = replica.flushed.of(place.db);
-    const own = row.length === 0 ? emptyRecord : replica.held(place, row).copy();
+    const own = row.length === 0 ? emptyRecord : replica.decodeRow(place, row).copy();
     const records = others.map(({ bytes }) => withoutFlushed(decodeRecord(bytes), flushStamp));
     const whole = records.reduce(mergeRecords, own);
     const behind = others
@@ -280,7 +280,7 @@ export function countSiblings(
   { replica }: { readonly replica: Replica },
   { siblings }: Record,
 ): void {
-  if (siblings.length > 1) replica.plainReader.readsWithSiblings += 1;
+  if (siblings.length > 1) replica.valueReader.readsWithSiblings += 1;
 }
 
 /** Maximum number of keys awaiting a recheck. Other keys are left for a later read to repair. */
@@ -301,7 +301,7 @@ class SecondLooks {
   }
 
   /** `r` is the quorum of the original read. */
-  add(place: Place, r: number): void {
+  add(place: RecordKey, r: number): void {
     if (this.#keys.size >= looksMax || this.#keys.has(place.memoryHash)) return;
     this.#keys.add(place.memoryHash);
     const look: Waiting = {

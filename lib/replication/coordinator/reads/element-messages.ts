@@ -15,14 +15,14 @@ import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
-import { type Place, readPlace } from '../../../storage/records/place.ts';
+import { type RecordKey, readRecordKey } from '../../../storage/records/place.ts';
 
 const usualBytes = 128;
 
 export interface ElementsRequest {
   /** The sync id of the last complete response, or 0 if there was none. */
   readonly known: number;
-  readonly head: Place;
+  readonly head: RecordKey;
   readonly behind: Buffer;
   /**
    * Number of elements that the sender has in memory, so that the receiver can preload a large
@@ -61,7 +61,7 @@ export function encodeElementsRequest(request: ElementsRequest): Buffer {
 export function decodeElementsRequest(body: Buffer): ElementsRequest {
   const reader = new ByteReader('an elements request', body);
   const known = reader.u48();
-  const head = readPlace(reader);
+  const head = readRecordKey(reader);
   const behind = reader.copy(reader.varint());
   const ready = reader.isAtEnd ? 0 : reader.varint();
   const slotHash = reader.isAtEnd

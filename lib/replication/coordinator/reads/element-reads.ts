@@ -20,9 +20,9 @@ import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord, decodeVersionVector } from '../../../model/causal/record-codec.ts';
 import { withoutFlushed } from '../../../model/causal/visible.ts';
 import type { Store } from '../../../storage/engine/store.ts';
-import { type Place, placeOfStorageKey } from '../../../storage/records/place.ts';
-import { recordIn } from '../../../storage/records/stored-record.ts';
-import { largeMin } from '../../../storage/replica/collections/found-keys.ts';
+import { parseRecordKey, type RecordKey } from '../../../storage/records/place.ts';
+import { encodedRecordInRow } from '../../../storage/records/stored-record.ts';
+import { largeCollectionSize } from '../../../storage/replica/collections/found-keys.ts';
 import type { Damage } from '../common/damage.ts';
 import { timeoutFor } from '../common/deadlines.ts';
 import type { SlotHashes } from '../common/parts.ts';
@@ -78,7 +78,7 @@ export class ElementReads {
    * (`catch-up.ts`).
    */
   confirm(
-    head: Place,
+    head: RecordKey,
     r: number,
     source: number = this.#parts.ring.self,
     least: number = r,
@@ -89,7 +89,7 @@ export class ElementReads {
     // A replica with corrupt rows does not count toward R if the other owners can form a quorum.
     const isHoled = damage.isPossible && this.#hasHoles(head) && least < owners.length;
     const own = owners.includes(ring.self) && !isHoled ? 1 : 0;
-    const isLarge = replica.elements.collections.countOf(head) >= largeMin;
+    const isLarge = replica.elements.collections.countOf(head) >= largeCollectionSize;
     const ready = owners.filter((owner) => !isLarge || ring.acts(owner));
     const wanted = Math.max(least, Math.min(r, ready.length - (isHoled ? 1 : 0)));
     const isDoubtful = damage.isPossible && owners.length > 1;
@@ -106,7 +106,7 @@ export class ElementReads {
         ? (ring.nearest(ready, asked) ?? ring.nearest(ring.ownersOf(head.slot), asked))
         : source;
       if (member === undefined) {
-        if (open === 0) done.fail(tooFew(Math.max(r, needed + own), answered + own));
+        if (open === 0) done.reject(tooFew(Math.max(r, needed + own), answered + own));
         return;
       }
       asked.push(member);
@@ -129,7 +129,7 @@ export class ElementReads {
         },
         (error) => {
           // This node cannot store the elements, so another owner has to coordinate.
-          if (error instanceof StoreError) done.fail(new NotCoordinator());
+          if (error instanceof StoreError) done.reject(new NotCoordinator());
           else close(false);
         },
       );
@@ -142,7 +142,7 @@ export class ElementReads {
    * Like `confirm`, for a write that replaces the collection. That write must supersede as many
    * elements as possible, so fetched elements also overwrite corrupt rows.
    */
-  async confirmToEnd(head: Place, r: number, least: number): Promise<void> {
+  async confirmToEnd(head: RecordKey, r: number, least: number): Promise<void> {
     this.#ending.add(head.id);
     try {
       await this.confirm(head, r, this.#parts.ring.self, least);
@@ -152,7 +152,7 @@ export class ElementReads {
   }
 
   /** Records that the key's metadata record has been read from a quorum and merged locally. */
-  hasRead({ id }: Place): void {
+  hasRead({ id }: RecordKey): void {
     this.#unread.delete(id);
   }
 
@@ -160,7 +160,7 @@ export class ElementReads {
    * Fetches changes from `member` and returns false if there were none. The first caller performs a
    * full sync, and concurrent callers wait for it.
    */
-  #takeFrom(member: number, head: Place): MaybePromise<boolean> {
+  #takeFrom(member: number, head: RecordKey): MaybePromise<boolean> {
     const { ring, replica } = this.#parts;
     // A new owner may have dropped the rows that it had when it last owned the key.
     const layout = ring.coordinatorsOf(head.slot).includes(ring.self) ? 0 : ring.version;
@@ -175,7 +175,7 @@ export class ElementReads {
     });
   }
 
-  async #readFirst(member: number, head: Place, name: string): Promise<boolean> {
+  async #readFirst(member: number, head: RecordKey, name: string): Promise<boolean> {
     const reading = this.#readAll(member, head, name);
     this.#readings.set(name, reading);
     try {
@@ -185,7 +185,7 @@ export class ElementReads {
     }
   }
 
-  #readNews(member: number, head: Place, name: string, known: number): MaybePromise<boolean> {
+  #readNews(member: number, head: RecordKey, name: string, known: number): MaybePromise<boolean> {
     return this.#ask(member, head, known, fromTheFirst).then(({ number, hasMore, elements }) => {
       if (number === 0) return false;
       // There are too many changes for a delta. Compare hashes first, since this node may have them
@@ -198,7 +198,7 @@ export class ElementReads {
     });
   }
 
-  async #readAll(member: number, head: Place, name: string): Promise<boolean> {
+  async #readAll(member: number, head: RecordKey, name: string): Promise<boolean> {
     const from = this.#parts.ring.idOf(member);
     let page = await this.#compare(member, head);
     const { number } = page;
@@ -222,7 +222,7 @@ export class ElementReads {
    * write in flight makes them differ briefly, so the comparison is retried before a large
    * collection is transferred.
    */
-  async #compare(member: number, head: Place): Promise<ElementsPage> {
+  async #compare(member: number, head: RecordKey): Promise<ElementsPage> {
     const { ring, system, trees } = this.#parts;
     for (let left = looksMax; ; left -= 1) {
       // The in-memory hashes do not reflect rows that were corrupted on disk.
@@ -235,11 +235,11 @@ export class ElementReads {
     }
   }
 
-  #hasHoles(head: Place): boolean {
-    return this.#parts.replica.elements.collections.holesOf(head).length > 0;
+  #hasHoles(head: RecordKey): boolean {
+    return this.#parts.replica.elements.collections.corruptRowsOf(head).length > 0;
   }
 
-  #remember(name: string, { id }: Place, number: number): void {
+  #remember(name: string, { id }: RecordKey, number: number): void {
     if (this.#unread.size >= knownMax) {
       this.#known.clear();
       this.#unread.clear();
@@ -256,7 +256,7 @@ export class ElementReads {
    */
   #ask(
     member: number,
-    head: Place,
+    head: RecordKey,
     known: number,
     behind: Buffer,
     slotHash?: Hash64,
@@ -270,8 +270,8 @@ export class ElementReads {
   }
 
   /** Waits for local writes to the elements to commit. Returns false if the commit failed. */
-  #isStored(head: Place): Promise<boolean> {
-    const committed = Promise.resolve(this.#parts.replica.drafts.elementsCommitted(head));
+  #isStored(head: RecordKey): Promise<boolean> {
+    const committed = Promise.resolve(this.#parts.replica.staging.elementsCommitted(head));
     return committed.then(
       () => true,
       () => false,
@@ -282,7 +282,7 @@ export class ElementReads {
    * Merges the elements that differ locally. `elements` is one page of a full sync, in storage
    * order.
    */
-  async #mergeUnlike(from: string, head: Place, elements: Elements): Promise<void> {
+  async #mergeUnlike(from: string, head: RecordKey, elements: Elements): Promise<void> {
     const { replica, store } = this.#parts;
     const hasHoles = this.#hasHoles(head);
     // After a delete, the member may still have millions of superseded rows.
@@ -299,10 +299,10 @@ export class ElementReads {
    * Merges elements received from `from`. They are tracked as changes for every peer except that
    * one.
    */
-  async #merge(from: string, head: Place, elements: Elements): Promise<void> {
+  async #merge(from: string, head: RecordKey, elements: Elements): Promise<void> {
     const { replica } = this.#parts;
     const flushStamp = replica.flushed.of(head.db);
-    const incoming: { readonly place: Place; readonly record: Record }[] = [];
+    const incoming: { readonly place: RecordKey; readonly record: Record }[] = [];
     for (const { element, record } of elements) {
       const place = placeOfElementKey(head, element);
       // Usually both hold the same, and there is nothing to merge.
@@ -312,13 +312,13 @@ export class ElementReads {
     }
     if (incoming.length === 0) return;
     try {
-      await replica.drafts.absorb(incoming, noop, from);
+      await replica.staging.merge(incoming, noop, from);
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
       const isEnding = this.#ending.has(head.id);
       await Promise.all(
         incoming.map(({ place, record }) =>
-          isEnding ? replica.absorb(place, record) : this.#mergeOne(place, record),
+          isEnding ? replica.merge(place, record) : this.#mergeOne(place, record),
         ),
       );
     }
@@ -328,25 +328,25 @@ export class ElementReads {
    * Merges one element. A corrupt local row is first repaired from a quorum, since a single member
    * may have missed the write that it held.
    */
-  async #mergeOne(place: Place, record: Record): Promise<void> {
+  async #mergeOne(place: RecordKey, record: Record): Promise<void> {
     const { replica } = this.#parts;
     try {
       await replica.readRecord(place);
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
       const needed = Math.max(1, soundCopiesNeeded(this.#parts, place.db));
-      await replica.absorb(place, await new QuorumRead(this.#parts, place, needed).start());
+      await replica.merge(place, await new QuorumRead(this.#parts, place, needed).start());
     }
-    await replica.absorb(place, record);
+    await replica.merge(place, record);
   }
 
   /** True if the cache shows that exactly this record is committed locally. */
-  #holds(place: Place, record: Buffer): boolean {
-    const row = this.#parts.replica.glance(place);
-    return row !== undefined && row.length > 0 && recordIn(row).equals(record);
+  #holds(place: RecordKey, record: Buffer): boolean {
+    const row = this.#parts.replica.peek(place);
+    return row !== undefined && row.length > 0 && encodedRecordInRow(row).equals(record);
   }
 }
 
-function placeOfElementKey(head: Place, element: Buffer): Place {
-  return placeOfStorageKey(Buffer.concat([head.storageKey, element]));
+function placeOfElementKey(head: RecordKey, element: Buffer): RecordKey {
+  return parseRecordKey(Buffer.concat([head.storageKey, element]));
 }

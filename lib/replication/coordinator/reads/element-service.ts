@@ -10,12 +10,12 @@ import { encodeRecord } from '../../../model/causal/record-codec.ts';
 import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
 import { withoutFlushed } from '../../../model/causal/visible.ts';
 import { elementRange } from '../../../storage/engine/element-keys.ts';
-import { justAbove } from '../../../storage/engine/keys.ts';
-import type { Put } from '../../../storage/engine/storage.ts';
+import { keySuccessor } from '../../../storage/engine/keys.ts';
+import type { StorageEntry } from '../../../storage/engine/storage.ts';
 import type { Store } from '../../../storage/engine/store.ts';
-import { covers } from '../../../storage/records/head-row.ts';
-import { type Place, placeOfStorageKey } from '../../../storage/records/place.ts';
-import { readRecord, recordIn } from '../../../storage/records/stored-record.ts';
+import { supersedesElement } from '../../../storage/records/head-row.ts';
+import { parseRecordKey, type RecordKey } from '../../../storage/records/place.ts';
+import { encodedRecordInRow, readRecord } from '../../../storage/records/stored-record.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import type { SlotHashes } from '../common/parts.ts';
 import {
@@ -49,9 +49,9 @@ export class ElementService {
     const { known, head, behind, ready = 0 } = request;
     const { replica } = this.#parts;
     const isFirst = behind.length === 0;
-    if (isFirst) replica.readAhead.want(head, ready);
+    if (isFirst) replica.preloader.request(head, ready);
     // Changes made during a paged sync are reported in the next sync.
-    const since = isFirst ? replica.elements.news.since(head.id, from, known) : undefined;
+    const since = isFirst ? replica.elements.changeLog.since(head.id, from, known) : undefined;
     if (since?.isSame === true) return encodeElementsPage(nothingNew);
     return this.#pageFor(from, request, since?.elements).then(encodeElementsPage);
   }
@@ -64,13 +64,13 @@ export class ElementService {
   ): Promise<ElementsPage> {
     const { replica, trees } = this.#parts;
     const isFirst = behind.length === 0;
-    const number = isFirst ? replica.elements.news.begin(head.id, from) : known;
+    const number = isFirst ? replica.elements.changeLog.cursorFor(head.id, from) : known;
     if (changed !== undefined) {
       const elements = await this.#changed(head, changed);
       if (elements !== undefined) return { number, hasMore: false, elements };
     }
     if (!replica.rows.mayHoldElements(head)) return { number, hasMore: false, elements: [] };
-    await replica.drafts.elementsCommitted(head);
+    await replica.staging.elementsCommitted(head);
     if (slotHash !== undefined && trees.complete && hash64Equals(trees.slot(head.slot), slotHash)) {
       return { number, hasMore: false, elements: [] };
     }
@@ -80,8 +80,8 @@ export class ElementService {
   }
 
   /** Returns all elements of a key if they are cached and fit in one page. */
-  #atHand(head: Place): ElementsPage['elements'] | undefined {
-    const rows = this.#parts.replica.rows.glanceElements(head);
+  #atHand(head: RecordKey): ElementsPage['elements'] | undefined {
+    const rows = this.#parts.replica.rows.peekElements(head);
     if (rows === undefined) return undefined;
     if (rows.reduce((bytes, row) => bytes + bytesOf(row), 0) > pageBytes) return undefined;
     return this.#withoutDead(head, rows).map(({ key, value }) =>
@@ -89,14 +89,14 @@ export class ElementService {
     );
   }
 
-  #asSent(head: Place, { key, value }: Put): ElementsPage['elements'][number] {
+  #asSent(head: RecordKey, { key, value }: StorageEntry): ElementsPage['elements'][number] {
     const record = recordUnder(this.#parts.replica.flushed.of(head.db), value);
     return { element: key.subarray(head.storageKey.length), record };
   }
 
   /** Returns the current records of `elements`, or undefined if they do not fit in one page. */
   async #changed(
-    head: Place,
+    head: RecordKey,
     elements: readonly string[],
   ): Promise<ElementsPage['elements'] | undefined> {
     const { replica } = this.#parts;
@@ -104,7 +104,7 @@ export class ElementService {
     let bytes = 0;
     for (const name of elements) {
       const element = Buffer.from(name, 'latin1');
-      const place = placeOfStorageKey(Buffer.concat([head.storageKey, element]));
+      const place = parseRecordKey(Buffer.concat([head.storageKey, element]));
       const held = await replica.readRecord(place);
       if (held.vv.length === 0) continue;
       const record = encodeRecord(held);
@@ -119,7 +119,7 @@ export class ElementService {
     const { store } = this.#parts;
     const range = elementRange(head.storageKey);
     const from =
-      behind.length === 0 ? range.from : justAbove(Buffer.concat([head.storageKey, behind]));
+      behind.length === 0 ? range.from : keySuccessor(Buffer.concat([head.storageKey, behind]));
     const cursor = store.cursor({ ...range, from });
     const elements: { element: Buffer; record: Buffer }[] = [];
     let bytes = 0;
@@ -129,7 +129,7 @@ export class ElementService {
         if (rows.length === 0) return { hasMore: false, elements };
         // Skipping a corrupt row would make the response look complete. Fail, so that another owner
         // is queried.
-        const areSound = rows.every(({ key, value }) => store.sound(key, value));
+        const areSound = rows.every(({ key, value }) => store.verify(key, value));
         if (!areSound) throw new StoreError('corrupt');
         for (const row of this.#withoutDead(head, rows)) {
           elements.push(this.#asSent(head, row));
@@ -146,19 +146,19 @@ export class ElementService {
    * Filters out the elements superseded by the key's version vector. The last row is always kept,
    * because it is the cursor for the next page.
    */
-  #withoutDead(head: Place, rows: readonly Put[]): readonly Put[] {
-    const row = this.#parts.replica.glance(head);
+  #withoutDead(head: RecordKey, rows: readonly StorageEntry[]): readonly StorageEntry[] {
+    const row = this.#parts.replica.peek(head);
     if (row === undefined || row.length === 0) return rows;
-    return rows.filter(({ value }, at) => at === rows.length - 1 || !covers(row, value));
+    return rows.filter(({ value }, at) => at === rows.length - 1 || !supersedesElement(row, value));
   }
 }
 
-function bytesOf({ key, value }: Put): number {
+function bytesOf({ key, value }: StorageEntry): number {
   return key.length + value.length;
 }
 
 /** Returns the encoded record of a row, without flushed siblings. */
 function recordUnder(flushStamp: Timestamp, row: Buffer): Buffer {
-  if (flushStamp === 0) return recordIn(row);
+  if (flushStamp === 0) return encodedRecordInRow(row);
   return encodeRecord(withoutFlushed(readRecord(row), flushStamp));
 }

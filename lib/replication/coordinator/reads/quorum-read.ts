@@ -21,7 +21,7 @@ import {
 import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../../model/causal/record.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { isCorruptThere } from '../common/damage.ts';
@@ -70,7 +70,7 @@ export class QuorumRead implements Waiting {
   /** Resolves with the merged record, or rejects with `-CLUSTERDOWN`. */
   readonly outcome = new Deferred<Record>();
   readonly #parts: ReadParts;
-  readonly #place: Place;
+  readonly #place: RecordKey;
   readonly #core: GetCore;
   readonly #owners: readonly number[];
   /** Members to query once all owners have been tried. */
@@ -94,7 +94,7 @@ export class QuorumRead implements Waiting {
   #hedgeWait: Wait | undefined;
   #deadlineWait: Wait | undefined;
 
-  constructor(parts: ReadParts, place: Place, r: number, options: QuorumReadOptions = {}) {
+  constructor(parts: ReadParts, place: RecordKey, r: number, options: QuorumReadOptions = {}) {
     const { ring, settings } = parts;
     this.#parts = parts;
     this.#place = place;
@@ -167,7 +167,7 @@ export class QuorumRead implements Waiting {
   #ownAnswer(member: number): MaybePromise<Answer | undefined> {
     const { replica, hints, ring, mac } = this.#parts;
     if (this.#owners.includes(member)) {
-      return replica.look(this.#place, (held) => {
+      return replica.inspect(this.#place, (held) => {
         const version = versionOfState(held.state, mac);
         return { member, version, record: held.copy() };
       });
@@ -347,7 +347,7 @@ export class QuorumRead implements Waiting {
       return;
     }
     this.#parts.counts.readFailures += 1;
-    this.outcome.fail(tooFew(needed, reachable));
+    this.outcome.reject(tooFew(needed, reachable));
   }
 
   /** Replicates the merged record to a stale owner, without creating a new dot. */
@@ -366,7 +366,7 @@ export class QuorumRead implements Waiting {
       then();
     };
     if (member === ring.self) {
-      runWithCallbacks(() => replica.absorbIfFits(this.#place, record), over, over);
+      runWithCallbacks(() => replica.mergeIfFits(this.#place, record), over, over);
       return;
     }
     const body = encodeReplicate(writeHead(this.#parts, this.#place), 0, record);

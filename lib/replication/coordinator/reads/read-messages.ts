@@ -19,7 +19,7 @@ import {
   encodeCausalState,
   recordBytes,
 } from '../../../model/causal/record-codec.ts';
-import { type Place, viewPlace } from '../../../storage/records/place.ts';
+import { type RecordKey, readBorrowedRecordKey } from '../../../storage/records/place.ts';
 import { decodeHead, type Head, messageWith } from '../common/heads.ts';
 
 /**
@@ -117,7 +117,7 @@ export const compared = {
 export function writeComparison(
   body: ByteWriter,
   layout: number,
-  { storageKey }: Place,
+  { storageKey }: RecordKey,
   version: Buffer,
 ): void {
   body.varint(layout).lengthPrefixed(storageKey).lengthPrefixed(version);
@@ -131,7 +131,7 @@ export function addOther(body: ByteWriter, record: Record): void {
 /** One entry of a `compare` request. The key and the version are views into the message. */
 export interface Comparison {
   readonly layout: number;
-  readonly place: Place;
+  readonly place: RecordKey;
   readonly version: Buffer;
 }
 
@@ -140,7 +140,7 @@ export function decodeComparisons(body: Buffer): readonly Comparison[] {
   const comparisons: Comparison[] = [];
   while (!reader.isAtEnd) {
     const layout = reader.varint();
-    const place = viewPlace(reader);
+    const place = readBorrowedRecordKey(reader);
     comparisons.push({ layout, place, version: reader.bytes(reader.varint()) });
   }
   return comparisons;

@@ -5,8 +5,8 @@ import { andThen, type MaybePromise } from '../../../base/later.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { encodeCausalState, recordBytes } from '../../../model/causal/record-codec.ts';
-import type { HeldRow } from '../../../storage/records/current.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { LazyRecord } from '../../../storage/records/current.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { refuseStale } from '../common/heads.ts';
@@ -56,10 +56,10 @@ export class ReadService {
     }
     const { replica, hints, ring, mac } = this.#parts;
     const { place, layout } = request;
-    replica.hearFlush(place.db, request.flushStamp);
+    replica.observeFlush(place.db, request.flushStamp);
     refuseStale(request, ring.oldest);
     const look = (held: Copy): Buffer => encodeReadAnswer(answerTo(request, held, mac));
-    if (ring.owns(layout, place.slot)) return replica.look(place, look);
+    if (ring.owns(layout, place.slot)) return replica.inspect(place, look);
     const targets = ring.ownersOf(place.slot).map((owner) => ring.idBytesOf(owner));
     return andThen(hints.read(targets, place), (record) =>
       record === undefined ? encodeReadAnswer({ kind: 'nothing' }) : look(copyOf(record)),
@@ -90,12 +90,12 @@ export class ReadService {
    * Returns the cached row, or undefined if this node is not an owner or cannot answer in this
    * tick.
    */
-  #heldBy(layout: number, place: Place): HeldRow | undefined {
+  #heldBy(layout: number, place: RecordKey): LazyRecord | undefined {
     const { replica, ring, undelivered } = this.#parts;
     const isOwner = layout >= ring.oldest && ring.owns(layout, place.slot);
     const maySay = isOwner && undelivered.of(place) === undefined;
-    const row = maySay ? replica.glance(place) : undefined;
-    return row && replica.held(place, row);
+    const row = maySay ? replica.peek(place) : undefined;
+    return row && replica.decodeRow(place, row);
   }
 }
 

@@ -1,9 +1,9 @@
 /** Compares a page of another owner's collection elements with the local rows. */
 
-import { justAbove } from '../../../storage/engine/keys.ts';
+import { keySuccessor } from '../../../storage/engine/keys.ts';
 import type { Store } from '../../../storage/engine/store.ts';
-import type { Place } from '../../../storage/records/place.ts';
-import { recordIn } from '../../../storage/records/stored-record.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
+import { encodedRecordInRow } from '../../../storage/records/stored-record.ts';
 import type { ElementsPage } from './element-messages.ts';
 
 type Elements = ElementsPage['elements'];
@@ -16,13 +16,16 @@ const rowsAtOnce = 1000;
  */
 export async function unlikeElements(
   store: Store,
-  head: Place,
+  head: RecordKey,
   elements: Elements,
 ): Promise<Elements> {
   const [first, last] = [elements[0], elements.at(-1)];
   if (first === undefined || last === undefined) return [];
   const keyOf = (element: Buffer): Buffer => Buffer.concat([head.storageKey, element]);
-  const cursor = store.cursor({ from: keyOf(first.element), to: justAbove(keyOf(last.element)) });
+  const cursor = store.cursor({
+    from: keyOf(first.element),
+    to: keySuccessor(keyOf(last.element)),
+  });
   const unlike: Elements[number][] = [];
   let at = 0;
   try {
@@ -37,7 +40,7 @@ export async function unlikeElements(
           order = one.element.compare(name);
           if (order > 0) break;
           const isSame =
-            order === 0 && store.sound(key, value) && recordIn(value).equals(one.record);
+            order === 0 && store.verify(key, value) && encodedRecordInRow(value).equals(one.record);
           if (!isSame) unlike.push(one);
         }
       }

@@ -5,7 +5,7 @@
  */
 import { Deferred, noop, runWithCallbacks } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { atDeadline, timeoutFor } from '../common/deadlines.ts';
 import type { DelayLine } from '../common/delay-line.ts';
@@ -25,7 +25,7 @@ export function writeBack(
     readonly replica: Replica;
     readonly undelivered: Undelivered;
   },
-  place: Place,
+  place: RecordKey,
   record: Record,
   members: readonly number[],
   sinceMs: number,
@@ -42,7 +42,7 @@ export function writeBack(
   const send = (): void => {
     for (const member of members) {
       if (member === ring.self) {
-        runWithCallbacks(() => replica.absorbIfFits(place, record), over, over);
+        runWithCallbacks(() => replica.mergeIfFits(place, record), over, over);
         continue;
       }
       const body = encodeReplicate(writeHead(parts, place), 0, record);

@@ -49,14 +49,14 @@ class BundledForward implements Bundled {
   answered(_asked: Asked, outcome: number, more: ByteReader): void {
     const bytes = more.bytes(more.varint());
     if (outcome === outcomes.done) this.answer.resolve(bytes);
-    else this.answer.fail(new PeerError('refused', bytes.toString()));
+    else this.answer.reject(new PeerError('refused', bytes.toString()));
   }
 
   /** Forwards are never hedged, because two coordinators would then execute the write. */
   late(): void {}
 
   failed(_asked: Asked, error: unknown): void {
-    this.answer.fail(error);
+    this.answer.reject(error);
   }
 }
 
@@ -88,7 +88,7 @@ export function answerEach(
       },
       (error) => {
         const text = refusalText(error);
-        if (text === undefined) answer.fail(error);
+        if (text === undefined) answer.reject(error);
         codes[at] = outcomes.refused;
         results[at] = Buffer.from(text ?? '');
         end();

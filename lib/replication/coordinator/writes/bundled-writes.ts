@@ -12,7 +12,7 @@ import type { RedisError } from '../../../base/errors.ts';
 import { Deferred } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import { type Asked, type Bundled, Bundles } from '../common/bundles.ts';
 import { writeHead } from '../common/heads.ts';
 import { peerKinds } from '../common/peer-kinds.ts';
@@ -41,7 +41,7 @@ export class BundledWrites {
    * Sends the write, or returns undefined if it needs a full `Replication`. `record` is already
    * encoded and must not be modified afterwards.
    */
-  start(place: Place, record: Buffer, needs: ReplicationNeeds): Delivery | undefined {
+  start(place: RecordKey, record: Buffer, needs: ReplicationNeeds): Delivery | undefined {
     const { ring } = this.#parts;
     const [owners = [], another] = ring.ownerSets(place.slot);
     const isOwner = needs.ownShare === ring.self && owners.includes(ring.self);
@@ -58,7 +58,7 @@ export class BundledWrites {
 class BundledWrite implements Delivery, Bundled {
   readonly outcome = new Deferred<readonly Record[]>();
   readonly #parts: ReplicationParts;
-  readonly #place: Place;
+  readonly #place: RecordKey;
   readonly #record: Buffer;
   readonly #needs: ReplicationNeeds;
   readonly #owners: readonly number[];
@@ -70,7 +70,7 @@ class BundledWrite implements Delivery, Bundled {
 
   constructor(
     parts: ReplicationParts,
-    place: Place,
+    place: RecordKey,
     record: Buffer,
     owners: readonly number[],
     needs: ReplicationNeeds,
@@ -105,8 +105,8 @@ class BundledWrite implements Delivery, Bundled {
     else this.#replication.resolve();
   }
 
-  fail(): void {
-    this.#leave(this.#parts.system.clock.monotonicMs()).fail();
+  reject(): void {
+    this.#leave(this.#parts.system.clock.monotonicMs()).reject();
   }
 
   answered({ member, atMs }: Asked, code: number): void {
@@ -129,7 +129,7 @@ class BundledWrite implements Delivery, Bundled {
     if (this.#replication !== undefined) this.#replication.expire();
     else if (this.outcome.pending) {
       this.#parts.counts.writesUncertain += 1;
-      this.outcome.fail(this.uncertainty);
+      this.outcome.reject(this.uncertainty);
     }
   }
 

@@ -57,7 +57,7 @@ export class ForwardService {
     const { ring, catchUp, replica, succession } = this.#parts;
     refuseElsewhere(this.#parts, message);
     refuseStale(request, ring.oldest);
-    replica.hearFlush(request.place.db, request.flushStamp);
+    replica.observeFlush(request.place.db, request.flushStamp);
     const isAhead = request.layout > ring.oldest;
     if (this.#gates.areOpen && succession.isServing && !isAhead) return this.#coordinate(request);
     const execute = this.#inTurn(decodeForward(Buffer.from(body)));
@@ -69,7 +69,7 @@ export class ForwardService {
     runWithCallbacks(
       () => catchUp(ring.numberOf(from) ?? ring.self),
       () => caughtUp.resolve(),
-      () => caughtUp.fail(refusal),
+      () => caughtUp.reject(refusal),
     );
     return caughtUp.then(execute);
   }

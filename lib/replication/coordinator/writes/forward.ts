@@ -11,7 +11,7 @@ import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/lat
 import { appendItem } from '../../../base/lists.ts';
 import type { Cohort } from '../../../cluster/leadership/under-way.ts';
 import { isRefusedWith, PeerError } from '../../../cluster/transport/transport.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { atDeadline, timeoutFor } from '../common/deadlines.ts';
 import type { DelayLine } from '../common/delay-line.ts';
@@ -85,7 +85,12 @@ class Forwarding<T> {
   #failure: RedisError | undefined;
   #version: number;
 
-  constructor(parts: ForwardParts, bundled: BundledForwards, place: Place, plan: ForwardPlan<T>) {
+  constructor(
+    parts: ForwardParts,
+    bundled: BundledForwards,
+    place: RecordKey,
+    plan: ForwardPlan<T>,
+  ) {
     this.#parts = parts;
     this.#bundled = bundled;
     this.#plan = plan;
@@ -126,7 +131,7 @@ class Forwarding<T> {
 
   #handedOver(): void {
     const { message, code } = moreUncertain(this.#failure, new NotCoordinator());
-    this.answer.fail(new HandedOver(message, code));
+    this.answer.reject(new HandedOver(message, code));
   }
 
   /**
@@ -227,7 +232,7 @@ class Forwarding<T> {
     const { counts } = this.#parts;
     if (failure.code === 'uncertain') counts.writesUncertain += 1;
     else counts.writeFailures += 1;
-    this.answer.fail(failure);
+    this.answer.reject(failure);
   }
 
   #judge(member: number, error: unknown): { error: RedisError; goesOn: boolean } {
@@ -265,7 +270,7 @@ class Forwarding<T> {
 export function forward<T>(
   parts: ForwardParts & { readonly deadline: DelayLine },
   bundled: BundledForwards,
-  place: Place,
+  place: RecordKey,
   plan: ForwardPlan<T>,
 ): Deferred<T> {
   const forwarding = new Forwarding(parts, bundled, place, plan);

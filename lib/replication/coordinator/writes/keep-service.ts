@@ -18,7 +18,7 @@ import { winningSibling } from '../../../model/causal/visible.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import type { Pending } from '../../../storage/replica/rows/overlay.ts';
+import type { PendingWrite } from '../../../storage/replica/rows/overlay.ts';
 import { accessOfLate } from '../common/damage.ts';
 import { refuseStale } from '../common/heads.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
@@ -58,24 +58,26 @@ export class KeepService {
    */
   #from<T>(member: PeerId, store: () => T): T {
     const { elements } = this.#parts.replica;
-    return elements.news.isIdle ? store() : elements.absorbing(member, store);
+    return elements.changeLog.isIdle ? store() : elements.asRemoteWrite(member, store);
   }
 
   #replicate(request: ReplicateRequest): MaybePromise<Buffer> {
     const written = this.#succeed(request);
-    return written === undefined ? this.#absorb(request) : written.answer(encodeHeld(undefined));
+    return written === undefined
+      ? this.#absorb(request)
+      : written.afterCommit(encodeHeld(undefined));
   }
 
   /**
    * Fast path that stores the encoded record without merging. Returns undefined if it does not
    * apply.
    */
-  #succeed(request: ReplicateRequest): Pending | undefined {
+  #succeed(request: ReplicateRequest): PendingWrite | undefined {
     const { replica, ring } = this.#parts;
     const { place, flags, layout } = request;
     const isUsual = layout >= ring.version && (flags & ~replicateFlags.examine) === 0;
     if (!isUsual || !ring.isOwner(place.slot)) return undefined;
-    replica.hearFlush(place.db, request.flushStamp);
+    replica.observeFlush(place.db, request.flushStamp);
     return replica.applySuccessor(place, request.bytes);
   }
 
@@ -84,14 +86,14 @@ export class KeepService {
     const { place, flags, bytes } = request;
     refuseStale(request, ring.version);
     if (!ring.isOwner(place.slot)) throw new RedisError('ERR this node does not own the key');
-    replica.hearFlush(place.db, request.flushStamp);
+    replica.observeFlush(place.db, request.flushStamp);
     // Copy the bytes if the merged record will be returned after the commit, since it may reference
     // them.
     const kept = (flags & replicateFlags.trade) === 0 ? bytes : ownedCopy(bytes);
     const brought = decodeRecord(kept);
     const isLate = (flags & (replicateFlags.synced | replicateFlags.trade)) !== 0;
     const access = isLate ? accessOfLate(ring) : 'overwrite';
-    const merged = andThen(replica.absorbIfFits(place, brought, access), (held) =>
+    const merged = andThen(replica.mergeIfFits(place, brought, access), (held) =>
       encodeHeld(this.#answerTo(brought, held, flags)),
     );
     if ((flags & replicateFlags.synced) === 0) return merged;
@@ -116,7 +118,7 @@ export class KeepService {
       open -= 1;
       if (open === 0) answer.resolve(codes);
     };
-    let last: Pending | undefined;
+    let last: PendingWrite | undefined;
     for (let at = 0; at < requests.length; at += 1) {
       const request = requests[at] as ReplicateRequest;
       const written = this.#succeed(request);
@@ -133,13 +135,13 @@ export class KeepService {
         },
         (error) => {
           codes[at] = replicated.refused;
-          if (refusalText(error) === undefined) answer.fail(error);
+          if (refusalText(error) === undefined) answer.reject(error);
           else end();
         },
       );
     }
     if (last === undefined) end();
-    else last.listen({ resolve: end, fail: (error) => answer.fail(error) });
+    else last.listen({ resolve: end, reject: (error) => answer.reject(error) });
     return answer;
   }
 
@@ -156,8 +158,8 @@ export class KeepService {
     const request = decodeHint(body);
     const { target, place, record } = request;
     refuseStale(request, ring.version);
-    replica.hearFlush(place.db, request.flushStamp);
-    const kept = hints.keep(target, place, record, 'load-bearing');
+    replica.observeFlush(place.db, request.flushStamp);
+    const kept = hints.put(target, place, record, 'load-bearing');
     return andThen(kept, () => emptyBytes);
   }
 }

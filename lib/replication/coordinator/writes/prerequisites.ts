@@ -8,8 +8,8 @@ import type { Deferred } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { coversDot } from '../../../model/causal/version-vector.ts';
 import { holdsCollection } from '../../../model/causal/visible.ts';
-import type { Current } from '../../../storage/records/current.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { CurrentRecord } from '../../../storage/records/current.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import { QuorumRead } from '../reads/quorum-read.ts';
 import type { WritePlan, WriteTools } from './write-plan.ts';
 
@@ -24,7 +24,7 @@ const comesLater = new Error('an earlier write to the key must execute first');
 
 export class Prerequisites {
   readonly #tools: WriteTools;
-  readonly #place: Place;
+  readonly #place: RecordKey;
   readonly #plan: WritePlan;
   readonly #undecided: Deferred<void>;
   /** The write's position in its key's queue, or undefined if it is not queued. */
@@ -38,7 +38,7 @@ export class Prerequisites {
   #isMended = false;
 
   /** `executed` resolves once the write has executed. */
-  constructor(tools: WriteTools, place: Place, plan: WritePlan, undecided: Deferred<void>) {
+  constructor(tools: WriteTools, place: RecordKey, plan: WritePlan, undecided: Deferred<void>) {
     this.#tools = tools;
     this.#place = place;
     this.#plan = plan;
@@ -49,7 +49,7 @@ export class Prerequisites {
    * Throws an error for `supply` unless the write can execute now. A write that replaces a
    * collection must supersede all known elements. `remoteRecords` are the records of other owners.
    */
-  check(current: Current, elsewhere: readonly Record[], isOwner: boolean): void {
+  check(current: CurrentRecord, elsewhere: readonly Record[], isOwner: boolean): void {
     const records = [current.record, ...elsewhere];
     const isBehind = isOwner && this.#lacksKey(current);
     const knowsElements = this.#knowsElementsIn === this.#tools.parts.replica.actors.epoch;
@@ -71,7 +71,7 @@ export class Prerequisites {
     else if (error === lacksElements) {
       // Merge the metadata first: elements count as seen only if the local key record is a
       // collection.
-      for (const record of elsewhere) await parts.replica.absorb(this.#place, record);
+      for (const record of elsewhere) await parts.replica.merge(this.#place, record);
       const { epoch } = parts.replica.actors;
       await this.#confirmElements(r);
       this.#knowsElementsIn = epoch;
@@ -89,7 +89,7 @@ export class Prerequisites {
     const { parts } = this.#tools;
     this.#knowsKey = true;
     try {
-      await parts.replica.absorb(this.#place, await new QuorumRead(parts, this.#place, r).start());
+      await parts.replica.merge(this.#place, await new QuorumRead(parts, this.#place, r).start());
     } catch (error) {
       if (!(error instanceof RedisError)) throw error;
     }
@@ -100,7 +100,7 @@ export class Prerequisites {
    * missed, whose elements would survive the write. A collection that has expired locally may also
    * have had its TTL extended.
    */
-  #lacksKey({ record }: Current): boolean {
+  #lacksKey({ record }: CurrentRecord): boolean {
     const { context } = this.#plan;
     if (context === undefined || this.#knowsKey) return false;
     return holdsCollection(record) || !context.every((dot) => coversDot(record.vv, dot));

@@ -19,9 +19,9 @@ import { mergeRecords, type Record, type Sibling } from '../../../model/causal/r
 import { encodeRecord, recordBytes } from '../../../model/causal/record-codec.ts';
 import { msToClockTicks } from '../../../model/causal/stamp-clock.ts';
 import { haveSameWinner } from '../../../model/causal/visible.ts';
-import type { Current } from '../../../storage/records/current.ts';
-import type { Place } from '../../../storage/records/place.ts';
-import type { Decision } from '../../../storage/replica/replica.ts';
+import type { CurrentRecord } from '../../../storage/records/current.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
+import type { MutationResult } from '../../../storage/replica/replica.ts';
 import type { UpdateResult } from '../common/coordinator.ts';
 import { atDeadline } from '../common/deadlines.ts';
 import type { WaitLimit } from '../common/ring-waits.ts';
@@ -49,7 +49,7 @@ export class QuorumWrite implements WaitLimit {
   isOver = false;
   over: Deferred<void> | undefined;
   readonly #tools: WriteTools;
-  readonly #place: Place;
+  readonly #place: RecordKey;
   readonly #plan: WritePlan;
   readonly #isFirstRound: boolean;
   /** The time from which the request timeout counts. */
@@ -74,7 +74,7 @@ export class QuorumWrite implements WaitLimit {
   /** The error reply of the command, if it produced one. */
   #refusal: RedisError | undefined;
 
-  constructor(tools: WriteTools, place: Place, plan: WritePlan, first?: FirstRound) {
+  constructor(tools: WriteTools, place: RecordKey, plan: WritePlan, first?: FirstRound) {
     this.#tools = tools;
     this.#place = place;
     this.#plan = plan;
@@ -93,7 +93,7 @@ export class QuorumWrite implements WaitLimit {
     const expire = (): void => {
       this.isOver = true;
       this.over?.resolve();
-      answer.fail(this.#lateness());
+      answer.reject(this.#lateness());
     };
     const deadline = atDeadline(
       this.#tools.parts,
@@ -114,7 +114,7 @@ export class QuorumWrite implements WaitLimit {
         // The first round was already sent, so a failure of the second leaves the outcome
         // uncertain.
         const isSent = !this.#isFirstRound && isRefusal(error);
-        answer.fail(isSent ? this.#lateness() : error);
+        answer.reject(isSent ? this.#lateness() : error);
       },
     );
     return answer;
@@ -187,9 +187,9 @@ export class QuorumWrite implements WaitLimit {
    * reveals the current value to the client, so a value that is not fully replicated is written
    * back before the reply.
    */
-  #decideOnKnown(current: Current, known: Known): Decision<UpdateResult> {
+  #decideOnKnown(current: CurrentRecord, known: Known): MutationResult<UpdateResult> {
     const { replica } = this.#tools.parts;
-    const all = mergedWith(current, replica.forgotten.takeOut(this.#place, known.record));
+    const all = mergedWith(current, replica.prunedActors.strip(this.#place, known.record));
     const decision = this.#answered(all);
     if (decision.record !== undefined) return decision;
     this.#untouched = all.record.siblings;
@@ -197,7 +197,7 @@ export class QuorumWrite implements WaitLimit {
     return isHeld ? decision : { record: all.record, result: decision.result };
   }
 
-  #answered(all: Current): Decision<UpdateResult> {
+  #answered(all: CurrentRecord): MutationResult<UpdateResult> {
     try {
       return this.#plan.decide(all);
     } catch (error) {
@@ -224,7 +224,7 @@ export class QuorumWrite implements WaitLimit {
   #decide(decide: WritePlan['decide']): Deferred<Decided> {
     const decided = new Deferred<Decided>();
     let delivery: Delivery | undefined;
-    const decideAndSend = (current: Current): Decision<UpdateResult> => {
+    const decideAndSend = (current: CurrentRecord): MutationResult<UpdateResult> => {
       if (this.isOver)
         throw new RedisError('CLUSTERDOWN the write timed out before it was executed');
       if (this.#isVoid()) throw new NotCoordinator();
@@ -243,8 +243,8 @@ export class QuorumWrite implements WaitLimit {
         decided.resolve({ result, delivery });
       },
       (error) => {
-        delivery?.fail(error);
-        decided.fail(error);
+        delivery?.reject(error);
+        decided.reject(error);
       },
     );
     return decided;
@@ -289,7 +289,7 @@ export class QuorumWrite implements WaitLimit {
  */
 export function coverUnseen(
   tools: WriteTools,
-  place: Place,
+  place: RecordKey,
   { w, valueBytes }: Pick<WritePlan, 'w' | 'valueBytes'>,
   first: FirstRound,
   unseen: readonly Record[],
@@ -298,8 +298,8 @@ export function coverUnseen(
   assert(sibling !== undefined, 'a plain write must have a value');
   tools.parts.counts.secondRounds += 1;
   const apart = msToClockTicks(tools.parts.expiries.spreadMs());
-  const decide = (current: Current) => {
-    const held = unseen.map((record) => tools.parts.replica.forgotten.takeOut(place, record));
+  const decide = (current: CurrentRecord) => {
+    const held = unseen.map((record) => tools.parts.replica.prunedActors.strip(place, record));
     return decideCovering(current, sibling, held, apart);
   };
   const plan = { w, valueBytes, decide, sendsAlways: true, elsewhere: unseen };
@@ -314,7 +314,7 @@ function isRefusal(error: unknown): boolean {
  * Returns the owner on whose behalf this node stores a write: itself or, on a fallback, the first
  * owner that is down.
  */
-function shareOf({ ring }: WriteParts, { slot }: Place): number {
+function shareOf({ ring }: WriteParts, { slot }: RecordKey): number {
   if (ring.isOwner(slot)) return ring.self;
   const owners = ring.ownersOf(slot);
   const share = owners.find((owner) => ring.isDown(owner)) ?? owners[0];
@@ -323,7 +323,7 @@ function shareOf({ ring }: WriteParts, { slot }: Place): number {
 }
 
 /** Merges the result of a quorum read into the local state. */
-function mergedWith(current: Current, known: Record): Current {
+function mergedWith(current: CurrentRecord, known: Record): CurrentRecord {
   const record = mergeRecords(current.record, known);
   return {
     nowMs: current.nowMs,

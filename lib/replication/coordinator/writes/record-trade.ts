@@ -7,7 +7,7 @@ import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Transport } from '../../../cluster/transport/transport.ts';
 import { emptyRecord, type Record } from '../../../model/causal/record.ts';
 import { compareDots, compareVersions } from '../../../model/causal/version-vector.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { writeHead } from '../common/heads.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
@@ -30,7 +30,7 @@ export async function trade(
     readonly transport: Transport;
   },
   member: number,
-  place: Place,
+  place: RecordKey,
 ): Promise<void> {
   const { ring, transport, replica, counts } = parts;
   const record = await replica.readRecord(place);
@@ -40,12 +40,12 @@ export async function trade(
     .call(ring.idOf(member), peerKinds.replicate, body, timeoutMs)
     .then((answer): MaybePromise<unknown> => {
       const held = decodeHeld(answer);
-      return held && replica.absorbIfFits(place, held);
+      return held && replica.mergeIfFits(place, held);
     });
 }
 
 /** Repairs a corrupt record by reading it from other owners (quorum-read.ts). */
-export async function mend(parts: ReadParts, place: Place): Promise<boolean> {
+export async function mend(parts: ReadParts, place: RecordKey): Promise<boolean> {
   const needed = soundCopiesNeeded(parts, place.db);
   if (needed < 1) return false;
   const { ring, replica } = parts;

@@ -17,8 +17,8 @@ import { Deferred, type MaybePromise, noop, runWithCallbacks } from '../../../ba
 import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
-import type { Waiter } from '../../../storage/engine/write-batch.ts';
-import type { Place } from '../../../storage/records/place.ts';
+import type { CommitWaiter } from '../../../storage/engine/write-batch.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
 import type { HintKind } from '../../../storage/records/standing.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
@@ -68,7 +68,7 @@ export interface Beginning {
 }
 
 /** A write being replicated. It is notified of the local commit, which counts toward W. */
-export interface Delivery extends Waiter {
+export interface Delivery extends CommitWaiter {
   /**
    * Resolves with the records of replicas whose winning sibling the write has not seen (see
    * `reportUnseen`). Rejects with `-UNCERTAIN`, because the write has been sent.
@@ -92,7 +92,7 @@ interface Refusal {
 export class Replication implements Delivery, Waiting {
   readonly outcome = new Deferred<readonly Record[]>();
   readonly #parts: ReplicationParts;
-  readonly #place: Place;
+  readonly #place: RecordKey;
   readonly #core: PutCore;
   readonly #flags: number;
   /** The encoded request, which holds its own copy of the record. */
@@ -117,7 +117,7 @@ export class Replication implements Delivery, Waiting {
   /** Starts replicating `record`, which is borrowed for the current tick. */
   static start(
     parts: ReplicationParts,
-    place: Place,
+    place: RecordKey,
     record: Record,
     needs: ReplicationNeeds,
   ): Replication {
@@ -129,7 +129,7 @@ export class Replication implements Delivery, Waiting {
   /** `record` is borrowed for the current tick. */
   constructor(
     parts: ReplicationParts,
-    place: Place,
+    place: RecordKey,
     record: Record,
     needs: ReplicationNeeds,
     beginning?: Beginning,
@@ -181,7 +181,7 @@ export class Replication implements Delivery, Waiting {
     this.#held(this.#parts.ring.self, this.#ownShare);
   }
 
-  fail(): void {
+  reject(): void {
     this.#missed();
   }
 
@@ -224,7 +224,7 @@ export class Replication implements Delivery, Waiting {
     const { ring, replica } = this.#parts;
     this.#heard.push(ring.self);
     runWithCallbacks(
-      () => behindDecision(() => replica.absorb(this.#place, this.record)),
+      () => behindDecision(() => replica.merge(this.#place, this.record)),
       () => this.#held(ring.self, ring.self),
       () => this.#missed(),
     );
@@ -247,7 +247,7 @@ export class Replication implements Delivery, Waiting {
     const fallback = this.#nextFallback(owner);
     const target = ring.idBytesOf(owner);
     const keep = (kind: HintKind) =>
-      behindDecision(() => hints.keep(target, this.#place, this.record, kind));
+      behindDecision(() => hints.put(target, this.#place, this.record, kind));
     if (fallback === undefined) {
       runWithCallbacks(() => keep('courtesy'), noop, noop);
       return;
@@ -381,7 +381,7 @@ export class Replication implements Delivery, Waiting {
   #fail(): void {
     this.#parts.counts.writesUncertain += 1;
     this.#secondLook?.cancel();
-    this.outcome.fail(this.uncertainty);
+    this.outcome.reject(this.uncertainty);
   }
 }
 

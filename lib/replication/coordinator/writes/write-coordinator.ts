@@ -14,8 +14,8 @@ import { RedisError } from '../../../base/errors.ts';
 import type { Deferred, MaybePromise } from '../../../base/later.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Update } from '../../../model/strings/update.ts';
-import type { Place } from '../../../storage/records/place.ts';
-import { readRecord, recordIn } from '../../../storage/records/stored-record.ts';
+import type { RecordKey } from '../../../storage/records/place.ts';
+import { encodedRecordInRow, readRecord } from '../../../storage/records/stored-record.ts';
 import type { PutRequest, UpdateResult } from '../common/coordinator.ts';
 import { atDeadline } from '../common/deadlines.ts';
 import type { Gates } from '../common/gates.ts';
@@ -66,7 +66,7 @@ export class WriteCoordinator {
    * Fast path for a plain SET of a cached record. `value` is borrowed for the call. Returns
    * undefined if the caller must use `update` instead.
    */
-  overwrite(place: Place, value: BlindSet, w: number): MaybePromise<UpdateResult> | undefined {
+  overwrite(place: RecordKey, value: BlindSet, w: number): MaybePromise<UpdateResult> | undefined {
     const { parts, waits, bundledWrites, lent, undecided } = this.#tools;
     const { ring, replica, system, decisions } = parts;
     if (!lent.areOpen || waits.mustWait(place, w) || ring.isDisputed) return undefined;
@@ -78,7 +78,7 @@ export class WriteCoordinator {
     const { row } = written;
     const needs = { w, examine: true, ownShare: ring.self };
     const delivery =
-      bundledWrites.start(place, recordIn(row), needs) ??
+      bundledWrites.start(place, encodedRecordInRow(row), needs) ??
       Replication.start(parts, place, readRecord(row), needs);
     const valueBytes = value.bytes.length;
     const deadline = atDeadline(parts, valueBytes, () => delivery.expire(), startedAtMs);
@@ -106,7 +106,7 @@ export class WriteCoordinator {
 
   /** With a `context`, replaces exactly the siblings that the client has seen. */
   update(
-    place: Place,
+    place: RecordKey,
     update: Update,
     { w, r, sinceMs }: Needs,
     context: VersionVector | undefined,
@@ -121,7 +121,7 @@ export class WriteCoordinator {
       sinceMs,
       context,
       decide: (current) => {
-        const seen = context && replica.forgotten.takeOutOfContext(place, context);
+        const seen = context && replica.prunedActors.stripFromContext(place, context);
         return replica.ifFits(current, decideUpdate(current, update, settings().limits, seen));
       },
       ...(isBlind && { isPlain: true }),
@@ -131,7 +131,7 @@ export class WriteCoordinator {
 
   /** Returns the client's context plus the new write. */
   put(
-    place: Place,
+    place: RecordKey,
     request: PutRequest,
     { w, sinceMs }: Omit<Needs, 'r'>,
   ): MaybePromise<VersionVector> {
@@ -142,7 +142,7 @@ export class WriteCoordinator {
       valueBytes: request.value?.length ?? 0,
       context: request.context,
       decide: (current) => {
-        const context = replica.forgotten.takeOutOfContext(place, request.context);
+        const context = replica.prunedActors.stripFromContext(place, request.context);
         return decidePut(current, { ...request, context }, settings().limits.siblingLimit);
       },
       sendsAlways: true,
@@ -151,15 +151,15 @@ export class WriteCoordinator {
   }
 
   /** Resolves once the writes now pending on these keys have executed. */
-  settled(places: readonly Place[]): MaybePromise<void> {
+  settled(places: readonly RecordKey[]): MaybePromise<void> {
     return this.#tools.undecided.settled(places);
   }
 
-  #write(place: Place, plan: WritePlan): Deferred<UpdateResult> {
+  #write(place: RecordKey, plan: WritePlan): Deferred<UpdateResult> {
     return new QuorumWrite(this.#tools, place, plan).start();
   }
 
-  #refuseUnlessOwner({ slot }: Place): void {
+  #refuseUnlessOwner({ slot }: RecordKey): void {
     const { ring, counts } = this.#tools.parts;
     if (ring.isOwner(slot)) return;
     counts.writeFailures += 1;

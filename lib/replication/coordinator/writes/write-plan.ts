@@ -4,8 +4,8 @@ import type { LastMessages } from '../../../cluster/leadership/last-messages.ts'
 import type { UnderWay } from '../../../cluster/leadership/under-way.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
-import type { Current } from '../../../storage/records/current.ts';
-import type { Decision } from '../../../storage/replica/replica.ts';
+import type { CurrentRecord } from '../../../storage/records/current.ts';
+import type { MutationResult } from '../../../storage/replica/replica.ts';
 import type { UpdateResult } from '../common/coordinator.ts';
 import type { Damage } from '../common/damage.ts';
 import type { Expiries } from '../common/expiries.ts';
@@ -49,7 +49,7 @@ export interface WritePlan {
   /** Start of the request timeout on the monotonic clock. Defaults to now. */
   readonly sinceMs?: number | undefined;
   /** Computes the new record. Runs at most once per round. */
-  readonly decide: (current: Current) => Decision<UpdateResult>;
+  readonly decide: (current: CurrentRecord) => MutationResult<UpdateResult>;
   /** The read quorum of a read-modify-write. Omitted if the write needs no read. */
   readonly r?: number;
   /** The client's causal context, if the write replaces exactly the siblings in it. */

@@ -20,7 +20,7 @@ import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { isError, StoreError } from '../../../base/errors.ts';
 import { makeDirectories } from '../../../base/runtime/directories.ts';
-import type { LogFile, SmallFiles } from '../storage.ts';
+import type { DataFiles, LogFile } from '../storage.ts';
 
 /** Syncs by file descriptor, because `FileHandle.sync` does not work under Yarn Plug'n'Play. */
 const syncFile = promisify(fsync);
@@ -33,13 +33,13 @@ const statBlockBytes = 512;
  * The disk counts as full with fewer free inodes than this. LevelDB creates fewer files when it
  * opens.
  */
-const filesOfOpening = 32;
+const minFreeInodes = 32;
 /** Number of inodes to reserve, which is enough to open storage for reads. */
-const spareFiles = 12;
+const reservedInodes = 12;
 
-export class DiskFiles implements SmallFiles {
+export class DiskFiles implements DataFiles {
   readonly #directory: string;
-  readonly #slowness: Slowness = { lastMs: Number.NEGATIVE_INFINITY };
+  readonly #slowAppend: SlowAppendState = { lastMs: Number.NEGATIVE_INFINITY };
 
   constructor(directory: string) {
     this.#directory = directory;
@@ -47,17 +47,17 @@ export class DiskFiles implements SmallFiles {
 
   read(name: string): Promise<Buffer | undefined> {
     const path = join(this.#directory, name);
-    return unlessAbsent(naming(path, readFile(path)), undefined);
+    return ignoreMissing(withPathInError(path, readFile(path)), undefined);
   }
 
   /** Returns the file size, or undefined if the file does not exist. */
   async size(name: string): Promise<number | undefined> {
-    return (await unlessAbsent(stat(join(this.#directory, name)), undefined))?.size;
+    return (await ignoreMissing(stat(join(this.#directory, name)), undefined))?.size;
   }
 
-  async *pieces(name: string, bytes: number): AsyncGenerator<Buffer> {
+  async *readChunks(name: string, bytes: number): AsyncGenerator<Buffer> {
     const file = await open(join(this.#directory, name), 'r').catch((error: unknown) => {
-      throw storeError(error);
+      throw toStoreError(error);
     });
     try {
       for (;;) {
@@ -70,14 +70,14 @@ export class DiskFiles implements SmallFiles {
         if (length < bytes) return;
       }
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     } finally {
       await file.close();
     }
   }
 
   names(): Promise<readonly string[]> {
-    return unlessAbsent(readdir(this.#directory), []);
+    return ignoreMissing(readdir(this.#directory), []);
   }
 
   async write(name: string, bytes: Buffer, sync: boolean): Promise<void> {
@@ -92,7 +92,7 @@ export class DiskFiles implements SmallFiles {
       if (sync) await syncDirectory(this.#directory);
     } catch (error) {
       await discard(temporary);
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
@@ -101,7 +101,7 @@ export class DiskFiles implements SmallFiles {
       await rename(join(this.#directory, name), join(this.#directory, to));
       await syncDirectory(this.#directory);
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
@@ -110,7 +110,7 @@ export class DiskFiles implements SmallFiles {
       await rm(join(this.#directory, name), { force: true });
       await syncDirectory(this.#directory);
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
@@ -118,18 +118,18 @@ export class DiskFiles implements SmallFiles {
     try {
       const { bavail, bsize, files, ffree } = await statfs(this.#directory);
       // `files` is 0 on file systems that have no inode limit.
-      const isFullOfFiles = files > 0 && ffree < filesOfOpening;
-      return isFullOfFiles ? 0 : bavail * bsize;
+      const isOutOfInodes = files > 0 && ffree < minFreeInodes;
+      return isOutOfInodes ? 0 : bavail * bsize;
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
   async reserve(name: string, bytes: number): Promise<void> {
     const path = join(this.#directory, name);
-    await this.#reserveFiles(spareFilesOf(path));
+    await this.#reserveInodes(inodeReserveDirectory(path));
     try {
-      const present = await unlessAbsent(stat(path), undefined);
+      const present = await ignoreMissing(stat(path), undefined);
       if (present?.size === bytes && present.blocks * statBlockBytes >= bytes) return;
       await withFile(path, 'w', async (file) => {
         for (let left = bytes; left > 0; left -= zeros.length) {
@@ -140,30 +140,33 @@ export class DiskFiles implements SmallFiles {
       await syncDirectory(this.#directory);
     } catch (error) {
       await discard(path);
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
   /**
    * Reserves inodes by creating empty files. After a failure, the files created so far are kept.
    */
-  async #reserveFiles(folder: string): Promise<void> {
+  async #reserveInodes(folder: string): Promise<void> {
     try {
       await mkdir(folder, { recursive: true, mode: 0o700 });
       const present = (await readdir(folder)).length;
-      for (let count = present; count < spareFiles; count += 1) {
+      for (let count = present; count < reservedInodes; count += 1) {
         await writeFile(join(folder, `${count}`), '', { mode: 0o600 });
       }
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
   async release(name: string): Promise<void> {
     try {
-      await rm(spareFilesOf(join(this.#directory, name)), { recursive: true, force: true });
+      await rm(inodeReserveDirectory(join(this.#directory, name)), {
+        recursive: true,
+        force: true,
+      });
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
     await this.remove(name);
   }
@@ -171,9 +174,9 @@ export class DiskFiles implements SmallFiles {
   async create(name: string): Promise<LogFile> {
     try {
       const file = await open(join(this.#directory, name), 'w', 0o600);
-      return new DiskLogFile(file, this.#directory, this.#slowness);
+      return new DiskLogFile(file, this.#directory, this.#slowAppend);
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 }
@@ -182,12 +185,12 @@ export class DiskFiles implements SmallFiles {
  * Returns the directory of empty files that accompanies a space reservation, since a disk may run
  * out of inodes before bytes.
  */
-function spareFilesOf(path: string): string {
+function inodeReserveDirectory(path: string): string {
   return `${path}-files`;
 }
 
 /** Time of the last slow append, shared by all log files in a directory. */
-interface Slowness {
+interface SlowAppendState {
   lastMs: number;
 }
 
@@ -197,68 +200,68 @@ interface Slowness {
  * thread pool during an fsync and for a while after an append exceeds this threshold.
  */
 const slowMs = 50;
-const distrustMs = 10_000;
+const asyncFallbackMs = 10_000;
 
 class DiskLogFile implements LogFile {
   readonly #file: FileHandle;
   readonly #directory: string;
-  readonly #slowness: Slowness;
-  #isNamed = false;
+  readonly #slowAppend: SlowAppendState;
+  #isDirectorySynced = false;
   #syncs = 0;
   /**
    * Resolves when no fsync is in flight. `close` waits for this because a closed file descriptor
    * may be reused.
    */
-  #still = Promise.resolve();
+  #syncsDone = Promise.resolve();
 
-  constructor(file: FileHandle, directory: string, slowness: Slowness) {
+  constructor(file: FileHandle, directory: string, slowAppend: SlowAppendState) {
     this.#file = file;
     this.#directory = directory;
-    this.#slowness = slowness;
+    this.#slowAppend = slowAppend;
   }
 
   async append(bytes: Buffer): Promise<void> {
     const startMs = performance.now();
-    const isQuick = this.#syncs === 0 && startMs - this.#slowness.lastMs > distrustMs;
+    const useSyncWrite = this.#syncs === 0 && startMs - this.#slowAppend.lastMs > asyncFallbackMs;
     try {
       for (let at = 0; at < bytes.length; ) {
         const left = bytes.length - at;
-        at += isQuick
+        at += useSyncWrite
           ? writeSync(this.#file.fd, bytes, at, left)
-          : await writeAside(this.#file.fd, bytes, at, left);
+          : await writeAsync(this.#file.fd, bytes, at, left);
       }
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
     const endMs = performance.now();
-    if (endMs - startMs > slowMs) this.#slowness.lastMs = endMs;
+    if (endMs - startMs > slowMs) this.#slowAppend.lastMs = endMs;
   }
 
   async sync(): Promise<void> {
     this.#syncs += 1;
     const synced = syncData(this.#file.fd);
-    const others = this.#still;
+    const others = this.#syncsDone;
     const settled = (): Promise<void> => others;
-    this.#still = synced.then(settled, settled);
+    this.#syncsDone = synced.then(settled, settled);
     try {
       await synced;
-      if (!this.#isNamed) await syncDirectory(this.#directory);
-      this.#isNamed = true;
+      if (!this.#isDirectorySynced) await syncDirectory(this.#directory);
+      this.#isDirectorySynced = true;
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     } finally {
       this.#syncs -= 1;
     }
   }
 
   async close(): Promise<void> {
-    await this.#still;
+    await this.#syncsDone;
     await this.#file.close();
   }
 }
 
 /** `fs.write` with a callback costs half as much as the method of a FileHandle. */
-function writeAside(fd: number, bytes: Buffer, start: number, length: number): Promise<number> {
+function writeAsync(fd: number, bytes: Buffer, start: number, length: number): Promise<number> {
   return new Promise((settle, fail) => {
     write(fd, bytes, start, length, null, (error, written) => {
       if (error === null) settle(written);
@@ -285,14 +288,14 @@ export function syncDirectory(path: string): Promise<void> {
  */
 export async function syncFiles(directory: string, names: RegExp): Promise<void> {
   for (const name of await readdir(directory)) {
-    if (names.test(name)) await unlessAbsent(syncPath(join(directory, name)), undefined);
+    if (names.test(name)) await ignoreMissing(syncPath(join(directory, name)), undefined);
   }
 }
 
 export async function directoryBytes(path: string): Promise<number> {
   let sum = 0;
-  for (const name of await unlessAbsent(readdir(path), [])) {
-    const file = await unlessAbsent(stat(join(path, name)), undefined);
+  for (const name of await ignoreMissing(readdir(path), [])) {
+    const file = await ignoreMissing(stat(join(path, name)), undefined);
     sum += file?.size ?? 0;
   }
   return sum;
@@ -307,7 +310,7 @@ export interface DirectoryEntry {
 /** Follows symbolic links. Empty if the directory does not exist. */
 export async function listDirectory(path: string): Promise<readonly DirectoryEntry[]> {
   const entries: DirectoryEntry[] = [];
-  for (const name of await unlessAbsent(readdir(path), [])) {
+  for (const name of await ignoreMissing(readdir(path), [])) {
     // A broken link is still listed, so that reading it reports the problem.
     const found = await stat(join(path, name)).catch(() => undefined);
     const modifiedAtMs = found?.mtimeMs ?? Number.POSITIVE_INFINITY;
@@ -317,29 +320,29 @@ export async function listDirectory(path: string): Promise<readonly DirectoryEnt
 }
 
 export function removeDirectory(path: string): Promise<void> {
-  return unlessAbsent(rm(path, { recursive: true, force: true }), undefined);
+  return ignoreMissing(rm(path, { recursive: true, force: true }), undefined);
 }
 
 export async function exists(path: string): Promise<boolean> {
-  return (await unlessAbsent(stat(path), undefined)) !== undefined;
+  return (await ignoreMissing(stat(path), undefined)) !== undefined;
 }
 
 /**
  * Returns up to `maxBytes` from the end of a file as latin1 text, or an empty string if the file
  * does not exist.
  */
-export async function fileTail(path: string, bytesMax: number): Promise<string> {
-  const size = (await unlessAbsent(stat(path), undefined))?.size ?? 0;
+export async function readFileTail(path: string, maxBytes: number): Promise<string> {
+  const size = (await ignoreMissing(stat(path), undefined))?.size ?? 0;
   if (size === 0) return '';
   return withFile(path, 'r', async (file) => {
-    const tail = Buffer.alloc(Math.min(size, bytesMax));
+    const tail = Buffer.alloc(Math.min(size, maxBytes));
     const { bytesRead } = await file.read(tail, 0, tail.length, size - tail.length);
     return tail.toString('latin1', 0, bytesRead);
   });
 }
 
 /** Converts any failure of the engine or the file system into a StoreError. */
-export function storeError(error: unknown): StoreError {
+export function toStoreError(error: unknown): StoreError {
   if (error instanceof StoreError) return error;
   const cause = isError(error) && isError(error.cause) ? error.cause : error;
   const text = isError(cause) ? cause.message : String(cause);
@@ -368,14 +371,14 @@ async function withFile<T>(
 ): Promise<T> {
   const file = await open(path, flags, 0o600);
   try {
-    return await naming(path, use(file));
+    return await withPathInError(path, use(file));
   } finally {
     await file.close();
   }
 }
 
 /** Adds the path to the error message, because errors on an open file handle do not include it. */
-async function naming<T>(path: string, work: Promise<T>): Promise<T> {
+async function withPathInError<T>(path: string, work: Promise<T>): Promise<T> {
   try {
     return await work;
   } catch (error) {
@@ -393,11 +396,11 @@ async function discard(path: string): Promise<void> {
   await rm(path, { force: true }).catch(() => undefined);
 }
 
-async function unlessAbsent<T, U>(work: Promise<T>, otherwise: U): Promise<T | U> {
+async function ignoreMissing<T, U>(work: Promise<T>, fallback: U): Promise<T | U> {
   try {
     return await work;
   } catch (error) {
-    if (isError(error) && 'code' in error && error.code === 'ENOENT') return otherwise;
-    throw storeError(error);
+    if (isError(error) && 'code' in error && error.code === 'ENOENT') return fallback;
+    throw toStoreError(error);
   }
 }

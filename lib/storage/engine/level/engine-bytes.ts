@@ -10,15 +10,15 @@ import { computeCrc32c } from '../../../base/crc32.ts';
  * Thrown when a file is too corrupt for LevelDB to open safely. The message becomes part of the
  * startup error.
  */
-export class Damage extends Error {
-  constructor(what: string) {
-    super(what);
+export class LevelCorruptionError extends Error {
+  constructor(message: string) {
+    super(message);
     this.name = 'Damage';
   }
 }
 
 /** A sequential reader. Returned buffers share memory with the input. */
-export class EngineReader {
+export class LevelReader {
   readonly #bytes: Buffer;
   #at = 0;
 
@@ -38,17 +38,18 @@ export class EngineReader {
     let value = 0;
     for (let scale = 1; ; scale *= 128) {
       const byte = this.#bytes[this.#at];
-      if (byte === undefined) throw new Damage('a varint is truncated');
+      if (byte === undefined) throw new LevelCorruptionError('a varint is truncated');
       this.#at += 1;
       value += (byte & 127) * scale;
-      if (value > Number.MAX_SAFE_INTEGER) throw new Damage('a varint is too large');
+      if (value > Number.MAX_SAFE_INTEGER) throw new LevelCorruptionError('a varint is too large');
       if (byte < 128) return value;
     }
   }
 
   take(length: number): Buffer {
     const start = this.#at;
-    if (start + length > this.#bytes.length) throw new Damage('a length is out of bounds');
+    if (start + length > this.#bytes.length)
+      throw new LevelCorruptionError('a length is out of bounds');
     this.#at = start + length;
     return this.#bytes.subarray(start, this.#at);
   }
@@ -62,7 +63,7 @@ export class EngineReader {
    * Returns the bytes consumed by `read` as a string, which unlike a view does not keep the input
    * buffer alive.
    */
-  textOf(read: () => void): string {
+  capture(read: () => void): string {
     const start = this.#at;
     read();
     return this.#bytes.toString('latin1', start, this.#at);
@@ -76,12 +77,17 @@ export function maskedChecksum(bytes: Buffer, start: number, end: number): numbe
 }
 
 /** True if the checksum stored at `sumAt` matches bytes[start .. end). */
-export function hasChecksum(bytes: Buffer, start: number, end: number, sumAt: number): boolean {
+export function matchesMaskedChecksum(
+  bytes: Buffer,
+  start: number,
+  end: number,
+  sumAt: number,
+): boolean {
   return maskedChecksum(bytes, start, end) === bytes.readUInt32LE(sumAt);
 }
 
 /** Encodes values in the format that `LevelReader` decodes. */
-export class EngineWriter {
+export class LevelWriter {
   readonly #parts: Buffer[] = [];
 
   get bytes(): Buffer {
@@ -108,12 +114,12 @@ export class EngineWriter {
  * Compares LevelDB internal keys: by user key, then newest first. The last eight bytes hold the
  * sequence number and value type.
  */
-export function compareInternal(a: Buffer, b: Buffer): number {
-  const order = a.subarray(0, -tagBytes).compare(b.subarray(0, -tagBytes));
+export function compareInternalKeys(a: Buffer, b: Buffer): number {
+  const order = a.subarray(0, -internalKeyTagBytes).compare(b.subarray(0, -internalKeyTagBytes));
   if (order !== 0) return order;
-  const tagA = a.readBigUInt64LE(a.length - tagBytes);
-  const tagB = b.readBigUInt64LE(b.length - tagBytes);
+  const tagA = a.readBigUInt64LE(a.length - internalKeyTagBytes);
+  const tagB = b.readBigUInt64LE(b.length - internalKeyTagBytes);
   return tagA === tagB ? 0 : tagA > tagB ? -1 : 1;
 }
 
-export const tagBytes = 8;
+export const internalKeyTagBytes = 8;

@@ -10,39 +10,39 @@
  */
 import type { StoreError } from '../../../base/errors.ts';
 import { damagedFileError } from '../open-failure.ts';
-import type { SmallFiles } from '../storage.ts';
+import type { DataFiles } from '../storage.ts';
 import type { DiskFiles } from './disk-files.ts';
-import { Damage } from './engine-bytes.ts';
+import { LevelCorruptionError } from './engine-bytes.ts';
 import { type LiveTable, Manifest } from './manifest.ts';
-import { repetitionIn } from './repeated-log.ts';
+import { findDuplicateLogRecord } from './repeated-log.ts';
 import { checkTable } from './table-check.ts';
 
 /** Databases up to this size are always checked in full, which takes about a second. */
-const smallMapBytesMax = 512 * 1024 * 1024;
+const maxFullCheckBytes = 512 * 1024 * 1024;
 
 /** Throws `cannot-open` if the files in the LevelDB directory are unsafe to open. */
-export async function checkEngine(
+export async function checkLevelFiles(
   files: Pick<DiskFiles, 'names' | 'read' | 'size'>,
-  { wanted, stoppedCleanly }: { readonly wanted: boolean; readonly stoppedCleanly: boolean },
+  { fullCheck, stoppedCleanly }: { readonly fullCheck: boolean; readonly stoppedCleanly: boolean },
 ): Promise<void> {
   const manifest = await readManifest(files);
-  if (manifest === undefined) return assertNoMap(files);
+  if (manifest === undefined) return assertNoDatabase(files);
   await checkLogs(files, stoppedCleanly ? manifest.logNumber : undefined);
   const { tables } = manifest;
-  const sumBytes = tables.reduce((sum, { bytes }) => sum + bytes, 0);
-  const check = sumBytes > smallMapBytesMax && !wanted ? checkLength : checkOne;
+  const totalBytes = tables.reduce((sum, { bytes }) => sum + bytes, 0);
+  const check = totalBytes > maxFullCheckBytes && !fullCheck ? checkLength : checkContents;
   for (const table of tables) await check(files, table);
 }
 
 /** Reads the current MANIFEST. Returns undefined if the database does not exist yet. */
-export async function readManifest(files: Pick<SmallFiles, 'read'>): Promise<Manifest | undefined> {
+export async function readManifest(files: Pick<DataFiles, 'read'>): Promise<Manifest | undefined> {
   const name = await manifestName(files);
   if (name === undefined) return undefined;
   const bytes = await files.read(name);
-  if (bytes === undefined) throw refusal(name, 'it is missing');
+  if (bytes === undefined) throw levelFileError(name, 'it is missing');
   const manifest = new Manifest();
-  refusing(name, () => manifest.take(bytes));
-  if (!manifest.isWhole) throw refusal(name, 'it is truncated');
+  failOpenOnCorruption(name, () => manifest.feed(bytes));
+  if (!manifest.isComplete) throw levelFileError(name, 'it is truncated');
   return manifest;
 }
 
@@ -50,10 +50,10 @@ export async function readManifest(files: Pick<SmallFiles, 'read'>): Promise<Man
  * Throws if tables or logs exist without CURRENT. LevelDB would create a new database and delete
  * the existing tables.
  */
-async function assertNoMap(files: Pick<SmallFiles, 'names'>): Promise<void> {
+async function assertNoDatabase(files: Pick<DataFiles, 'names'>): Promise<void> {
   const names = await files.names();
   if (names.some((name) => /^\d+\.(ldb|log)$/.test(name)))
-    throw refusal('CURRENT', 'it is missing');
+    throw levelFileError('CURRENT', 'it is missing');
 }
 
 /**
@@ -62,60 +62,61 @@ async function assertNoMap(files: Pick<SmallFiles, 'names'>): Promise<void> {
  * directory entry may be lost.
  */
 async function checkLogs(
-  files: Pick<SmallFiles, 'names' | 'read'>,
-  needed: number | undefined,
+  files: Pick<DataFiles, 'names' | 'read'>,
+  requiredLog: number | undefined,
 ): Promise<void> {
   const logs = (await files.names()).filter((name) => /^\d+\.log$/.test(name));
   for (const name of logs) {
     const log = await files.read(name);
-    if (log !== undefined && repetitionIn(log) !== undefined) {
-      throw refusal(name, 'it contains duplicate records');
+    if (log !== undefined && findDuplicateLogRecord(log) !== undefined) {
+      throw levelFileError(name, 'it contains duplicate records');
     }
   }
-  if (needed === undefined || logs.some((name) => Number.parseInt(name, 10) === needed)) return;
-  throw refusal(`${String(needed).padStart(6, '0')}.log`, 'it is missing');
+  if (requiredLog === undefined || logs.some((name) => Number.parseInt(name, 10) === requiredLog))
+    return;
+  throw levelFileError(`${String(requiredLog).padStart(6, '0')}.log`, 'it is missing');
 }
 
 /** Returns the name of the current MANIFEST, or undefined if the database does not exist yet. */
-export async function manifestName(files: Pick<SmallFiles, 'read'>): Promise<string | undefined> {
+export async function manifestName(files: Pick<DataFiles, 'read'>): Promise<string | undefined> {
   const current = await files.read('CURRENT');
   if (current === undefined) return undefined;
   const [, name] = /^(MANIFEST-\d+)\n$/.exec(current.toString('latin1')) ?? [];
-  if (name === undefined) throw refusal('CURRENT', 'it does not name a manifest');
+  if (name === undefined) throw levelFileError('CURRENT', 'it does not name a manifest');
   return name;
 }
 
 async function checkLength(files: Pick<DiskFiles, 'size'>, table: LiveTable): Promise<void> {
-  const name = nameOf(table);
+  const name = tableFileName(table);
   const bytes = await files.size(name);
-  if (bytes === undefined) throw refusal(name, 'it is missing');
-  if (bytes !== table.bytes) throw refusal(name, 'its length is wrong');
+  if (bytes === undefined) throw levelFileError(name, 'it is missing');
+  if (bytes !== table.bytes) throw levelFileError(name, 'its length is wrong');
 }
 
-function nameOf({ number }: LiveTable): string {
+function tableFileName({ number }: LiveTable): string {
   return `${String(number).padStart(6, '0')}.ldb`;
 }
 
-async function checkOne(files: Pick<SmallFiles, 'read'>, table: LiveTable): Promise<void> {
-  const name = nameOf(table);
+async function checkContents(files: Pick<DataFiles, 'read'>, table: LiveTable): Promise<void> {
+  const name = tableFileName(table);
   const file = await files.read(name);
-  if (file === undefined) throw refusal(name, 'it is missing');
-  refusing(name, () => checkTable(file, table));
+  if (file === undefined) throw levelFileError(name, 'it is missing');
+  failOpenOnCorruption(name, () => checkTable(file, table));
 }
 
 /**
  * Runs `check` and converts a `LevelCorruptionError` into a `cannot-open` error that names the
  * file.
  */
-export function refusing<T>(name: string, check: () => T): T {
+export function failOpenOnCorruption<T>(name: string, check: () => T): T {
   try {
     return check();
   } catch (error) {
-    if (error instanceof Damage) throw refusal(name, error.message);
+    if (error instanceof LevelCorruptionError) throw levelFileError(name, error.message);
     throw error;
   }
 }
 
-function refusal(name: string, what: string): StoreError {
-  return damagedFileError(`level/${name}`, what);
+function levelFileError(name: string, reason: string): StoreError {
+  return damagedFileError(`level/${name}`, reason);
 }

@@ -5,11 +5,11 @@
  * is zero-filled. The last record may be truncated if the writer crashed. Source: LevelDB's
  * doc/log_format.md.
  */
-import { Damage, hasChecksum, maskedChecksum } from './engine-bytes.ts';
+import { LevelCorruptionError, maskedChecksum, matchesMaskedChecksum } from './engine-bytes.ts';
 
-export const blockBytes = 32 * 1024;
-export const headerBytes = 7;
-export const typeAt = 6;
+export const logBlockBytes = 32 * 1024;
+export const fragmentHeaderBytes = 7;
+export const fragmentTypeOffset = 6;
 
 const types = { full: 1, first: 2, middle: 3, last: 4 } as const;
 
@@ -22,10 +22,10 @@ export function beginsRecord(type: number | undefined): boolean {
  * Parses a LevelDB log incrementally. Every input buffer except the last must consist of whole
  * blocks.
  */
-export class EngineLogReader {
+export class LevelLogReader {
   /** Fragments of the record being reassembled. */
-  #begun: Buffer[] | undefined;
-  #isOver = false;
+  #fragments: Buffer[] | undefined;
+  #hasEnded = false;
 
   /**
    * Yields the records that end in `piece`; some share its memory. Throws `LevelCorruptionError`.
@@ -33,27 +33,33 @@ export class EngineLogReader {
   *records(piece: Buffer): Generator<Buffer> {
     let at = 0;
     for (;;) {
-      if (blockBytes - (at % blockBytes) < headerBytes) at += blockBytes - (at % blockBytes);
-      if (at + headerBytes > piece.length) return;
-      const start = at + headerBytes;
+      if (logBlockBytes - (at % logBlockBytes) < fragmentHeaderBytes)
+        at += logBlockBytes - (at % logBlockBytes);
+      if (at + fragmentHeaderBytes > piece.length) return;
+      const start = at + fragmentHeaderBytes;
       const end = start + piece.readUInt16LE(at + 4);
-      if (this.#isOver || end > piece.length || !hasChecksum(piece, at + typeAt, end, at)) {
-        this.#endAt(piece, at, end);
+      if (
+        this.#hasEnded ||
+        end > piece.length ||
+        !matchesMaskedChecksum(piece, at + fragmentTypeOffset, end, at)
+      ) {
+        this.#checkTail(piece, at, end);
         return;
       }
-      const record = this.#joined(piece[at + typeAt], piece.subarray(start, end));
+      const record = this.#reassemble(piece[at + fragmentTypeOffset], piece.subarray(start, end));
       if (record !== undefined) yield record;
       at = end;
     }
   }
 
   /** Returns the complete record, or undefined if more fragments follow. */
-  #joined(type: number | undefined, part: Buffer): Buffer | undefined {
-    const begun = this.#begun;
-    if (beginsRecord(type) !== (begun === undefined)) throw new Damage('a record is incomplete');
-    if (type === types.full) return part;
-    const parts = [...(begun ?? []), part];
-    this.#begun = type === types.last ? undefined : parts;
+  #reassemble(type: number | undefined, fragment: Buffer): Buffer | undefined {
+    const fragments = this.#fragments;
+    if (beginsRecord(type) !== (fragments === undefined))
+      throw new LevelCorruptionError('a record is incomplete');
+    if (type === types.full) return fragment;
+    const parts = [...(fragments ?? []), fragment];
+    this.#fragments = type === types.last ? undefined : parts;
     return type === types.last ? Buffer.concat(parts) : undefined;
   }
 
@@ -61,33 +67,33 @@ export class EngineLogReader {
    * Accepts a truncated last record, or the trailing zeros that a power failure can leave. Anything
    * else is corruption.
    */
-  #endAt(piece: Buffer, at: number, end: number): void {
-    const isCutOff = !this.#isOver && end > piece.length && piece.length % blockBytes !== 0;
-    if (!isCutOff && !piece.subarray(at).every((byte) => byte === 0)) {
-      throw new Damage('a record fails its checksum');
+  #checkTail(piece: Buffer, at: number, end: number): void {
+    const isTruncated = !this.#hasEnded && end > piece.length && piece.length % logBlockBytes !== 0;
+    if (!isTruncated && !piece.subarray(at).every((byte) => byte === 0)) {
+      throw new LevelCorruptionError('a record fails its checksum');
     }
-    this.#isOver = true;
+    this.#hasEnded = true;
   }
 }
 
 /** Encodes records in LevelDB's log format. */
-export function logOf(records: Iterable<Buffer>): Buffer {
+export function encodeLevelLog(records: Iterable<Buffer>): Buffer {
   const parts: Buffer[] = [];
   let at = 0;
   for (const record of records) {
     let from = 0;
     let isFirst = true;
     do {
-      let room = blockBytes - (at % blockBytes);
-      if (room < headerBytes) {
-        parts.push(Buffer.alloc(room));
-        at += room;
-        room = blockBytes;
+      let available = logBlockBytes - (at % logBlockBytes);
+      if (available < fragmentHeaderBytes) {
+        parts.push(Buffer.alloc(available));
+        at += available;
+        available = logBlockBytes;
       }
       // If only the header fits in this block, the fragment is empty.
-      const to = Math.min(record.length, from + room - headerBytes);
-      parts.push(partOf(record.subarray(from, to), isFirst, to === record.length));
-      at += headerBytes + to - from;
+      const to = Math.min(record.length, from + available - fragmentHeaderBytes);
+      parts.push(encodeFragment(record.subarray(from, to), isFirst, to === record.length));
+      at += fragmentHeaderBytes + to - from;
       from = to;
       isFirst = false;
     } while (from < record.length);
@@ -95,12 +101,12 @@ export function logOf(records: Iterable<Buffer>): Buffer {
   return Buffer.concat(parts);
 }
 
-function partOf(bytes: Buffer, isFirst: boolean, isLast: boolean): Buffer {
-  const part = Buffer.alloc(headerBytes + bytes.length);
-  bytes.copy(part, headerBytes);
-  part.writeUInt16LE(bytes.length, 4);
-  if (isFirst) part[typeAt] = isLast ? types.full : types.first;
-  else part[typeAt] = isLast ? types.last : types.middle;
-  part.writeUInt32LE(maskedChecksum(part, typeAt, part.length), 0);
-  return part;
+function encodeFragment(bytes: Buffer, isFirst: boolean, isLast: boolean): Buffer {
+  const fragment = Buffer.alloc(fragmentHeaderBytes + bytes.length);
+  bytes.copy(fragment, fragmentHeaderBytes);
+  fragment.writeUInt16LE(bytes.length, 4);
+  if (isFirst) fragment[fragmentTypeOffset] = isLast ? types.full : types.first;
+  else fragment[fragmentTypeOffset] = isLast ? types.last : types.middle;
+  fragment.writeUInt32LE(maskedChecksum(fragment, fragmentTypeOffset, fragment.length), 0);
+  return fragment;
 }

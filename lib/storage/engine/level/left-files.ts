@@ -9,17 +9,17 @@
  *
  *   file = a checksummed row: lines of `name length crc32`
  */
-import { aloneName, markerName } from '../clean-stop.ts';
+import { shutdownMarkerFileName, singleNodeFileName } from '../clean-stop.ts';
 import { damagedFileError, OpenError } from '../open-failure.ts';
-import { bodyEnd, bodyStart, type Crc32, isSound, sealRow } from '../row.ts';
-import type { SmallFiles } from '../storage.ts';
+import { buildChecksummedRow, type Crc32, isRowIntact, rowBodyEnd, rowBodyStart } from '../row.ts';
+import type { DataFiles } from '../storage.ts';
 
 const listName = 'clean-files';
 const listKey = Buffer.from(listName);
 const enginePattern = /^(?:CURRENT|MANIFEST-\d+|\d+\.log)$/;
 const logPattern = /^level\/(\d+)\.log$/;
 
-interface LeftFile {
+interface InventoryEntry {
   readonly name: string;
   readonly bytes: number;
   readonly crc: number;
@@ -28,14 +28,14 @@ interface LeftFile {
 /**
  * The inventory is stored in the data directory. LevelDB's files are in its `level` subdirectory.
  */
-export class LeftFiles {
-  readonly #files: SmallFiles;
-  readonly #engineFiles: Pick<SmallFiles, 'names'>;
+export class ShutdownInventory {
+  readonly #files: DataFiles;
+  readonly #engineFiles: Pick<DataFiles, 'names'>;
   readonly #crc32: Crc32;
   /** The shutdown marker that was present at startup. */
-  #found: LeftFile | undefined;
+  #startupMarker: InventoryEntry | undefined;
 
-  constructor(files: SmallFiles, engineFiles: Pick<SmallFiles, 'names'>, crc32: Crc32) {
+  constructor(files: DataFiles, engineFiles: Pick<DataFiles, 'names'>, crc32: Crc32) {
     this.#files = files;
     this.#engineFiles = engineFiles;
     this.#crc32 = crc32;
@@ -45,18 +45,23 @@ export class LeftFiles {
    * Writes the inventory. Call after closing LevelDB. Does nothing unless this process has written
    * a shutdown marker.
    */
-  async note(): Promise<void> {
-    const marker = await this.#read(markerName);
-    if (marker === undefined || marker.crc === this.#found?.crc) return;
-    const left = [marker];
+  async write(): Promise<void> {
+    const marker = await this.#read(shutdownMarkerFileName);
+    if (marker === undefined || marker.crc === this.#startupMarker?.crc) return;
+    const entries = [marker];
     for (const name of await this.#engineNames()) {
       const file = await this.#read(name);
-      if (file !== undefined) left.push(file);
+      if (file !== undefined) entries.push(file);
     }
     const body = Buffer.from(
-      left.map(({ name, bytes, crc }) => `${name} ${bytes} ${crc}\n`).join(''),
+      entries.map(({ name, bytes, crc }) => `${name} ${bytes} ${crc}\n`).join(''),
     );
-    const row = sealRow(listKey, body.length, (to, at) => to.set(body, at), this.#crc32);
+    const row = buildChecksummedRow(
+      listKey,
+      body.length,
+      (to, at) => to.set(body, at),
+      this.#crc32,
+    );
     await this.#files.write(listName, row, true);
   }
 
@@ -64,35 +69,35 @@ export class LeftFiles {
    * In a single-node ring, throws `cannot-open` if the files have changed since the clean shutdown.
    */
   async check(): Promise<void> {
-    const present = await this.#read(markerName);
-    this.#found = present;
-    if ((await this.#files.read(aloneName)) === undefined) return;
-    const [marker, ...listed] = await this.#listed();
+    const present = await this.#read(shutdownMarkerFileName);
+    this.#startupMarker = present;
+    if ((await this.#files.read(singleNodeFileName)) === undefined) return;
+    const [marker, ...listed] = await this.#readEntries();
     if (marker === undefined || present === undefined) return;
     // The marker is from a later shutdown, by a release that does not write an inventory.
     if (present.bytes === marker.bytes && present.crc !== marker.crc) return;
-    for (const file of [marker, ...listed]) compare(file, await this.#read(file.name));
+    for (const file of [marker, ...listed]) assertUnchanged(file, await this.#read(file.name));
     const newest = Math.max(...listed.map(({ name }) => logNumber(name)));
-    const later = (await this.#engineNames()).find((name) => logNumber(name) > newest);
-    if (later !== undefined) {
+    const newerLog = (await this.#engineNames()).find((name) => logNumber(name) > newest);
+    if (newerLog !== undefined) {
       throw new OpenError(
-        `${later} is newer than the other files`,
+        `${newerLog} is newer than the other files`,
         'empty the data directory before restoring a backup into it',
       );
     }
   }
 
   /** Deletes the inventory. Call before LevelDB opens and modifies its files. */
-  async forget(): Promise<void> {
+  async remove(): Promise<void> {
     if ((await this.#files.read(listName)) !== undefined) await this.#files.remove(listName);
   }
 
-  async #listed(): Promise<readonly LeftFile[]> {
+  async #readEntries(): Promise<readonly InventoryEntry[]> {
     const row = await this.#files.read(listName);
     if (row === undefined) return [];
-    if (!isSound(listKey, row, this.#crc32))
+    if (!isRowIntact(listKey, row, this.#crc32))
       throw damagedFileError(listName, 'it fails its checksum');
-    const lines = row.toString('latin1', bodyStart, bodyEnd(row)).trimEnd().split('\n');
+    const lines = row.toString('latin1', rowBodyStart, rowBodyEnd(row)).trimEnd().split('\n');
     return lines.map((line) => {
       const [name = '', bytes, crc] = line.split(' ');
       return { name, bytes: Number(bytes), crc: Number(crc) };
@@ -104,7 +109,7 @@ export class LeftFiles {
     return names.filter((name) => enginePattern.test(name)).map((name) => `level/${name}`);
   }
 
-  async #read(name: string): Promise<LeftFile | undefined> {
+  async #read(name: string): Promise<InventoryEntry | undefined> {
     const bytes = await this.#files.read(name);
     return bytes && { name, bytes: bytes.length, crc: this.#crc32(bytes) };
   }
@@ -115,7 +120,7 @@ function logNumber(name: string): number {
   return Number(logPattern.exec(name)?.[1] ?? -1);
 }
 
-function compare(listed: LeftFile, present: LeftFile | undefined): void {
+function assertUnchanged(listed: InventoryEntry, present: InventoryEntry | undefined): void {
   const { name, bytes, crc } = listed;
   if (present === undefined) throw damagedFileError(name, 'it is missing');
   if (present.bytes < bytes) throw damagedFileError(name, 'it is truncated');

@@ -18,35 +18,42 @@ import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { type MaybePromise, noop } from '../../../base/later.ts';
 import { type System, sleepFor } from '../../../base/runtime/ports.ts';
-import { markerName, unreadName } from '../clean-stop.ts';
+import { shutdownMarkerFileName, unverifiedMarkerFileName } from '../clean-stop.ts';
 import { familyRange } from '../keys.ts';
 import type {
   Cursor,
-  Engine,
-  OnFailure,
-  OpenNotes,
-  Purpose,
-  Range,
+  DataFiles,
+  KeyRange,
+  OpenMode,
+  OpenResult,
   RowChange,
-  SmallFiles,
   Snapshot,
+  StorageEngine,
+  StorageFailureHandler,
 } from '../storage.ts';
 import {
   DiskFiles,
   directoryBytes,
   exists,
-  fileTail,
   makeDirectory,
-  storeError,
+  readFileTail,
   syncDirectory,
   syncFiles,
+  toStoreError,
 } from './disk-files.ts';
-import { checkEngine, manifestName, readManifest } from './engine-check.ts';
-import { LeftFiles } from './left-files.ts';
-import { type Level, LevelCursor, LevelView, readLater, toRow, toValue } from './level-view.ts';
-import { salvage, unmergedName } from './salvage.ts';
+import { checkLevelFiles, manifestName, readManifest } from './engine-check.ts';
+import { ShutdownInventory } from './left-files.ts';
+import {
+  fromLevelValue,
+  type Level,
+  LevelCursor,
+  LevelView,
+  readAsync,
+  toLevelValue,
+} from './level-view.ts';
+import { compactionPendingFileName, salvage } from './salvage.ts';
 import { shortenManifest } from './short-manifest.ts';
-import { WritePace } from './write-pace.ts';
+import { CompactionThrottle } from './write-pace.ts';
 
 const levelOptions = {
   keyEncoding: 'buffer',
@@ -74,30 +81,30 @@ const coldReadMs = 0.1;
  * stall does not switch the read mode.
  */
 const readWeight = 1 / 16;
-const readMsMax = 0.5;
+const maxReadMs = 0.5;
 /**
  * While the disk is cold, one in this many reads is synchronous, to detect when it has warmed up.
  */
 const readsPerProbe = 32;
 /** Maximum number of bytes read from LevelDB's LOG file. Opening the database logs far less. */
-const engineLogBytesMax = 1024 * 1024;
+const maxEngineLogBytes = 1024 * 1024;
 /** LevelDB compacts level 1 until it is below this size. */
-const levelOneBytesMax = 10 * 1024 * 1024;
+const maxLevelOneBytes = 10 * 1024 * 1024;
 /**
  * Number of polls without progress after which a checkpoint stops waiting, in case the compaction
  * has failed.
  */
-const checkpointPollsMax = 200;
+const maxCheckpointPolls = 200;
 const checkpointPollMs = 5;
 
-export class LevelStorage implements Engine {
-  readonly files: SmallFiles;
+export class LevelStorage implements StorageEngine {
+  readonly files: DataFiles;
   readonly #directory: string;
   readonly #levelDirectory: string;
   readonly #system: Pick<System, 'clock' | 'timers' | 'log' | 'hashes'>;
   readonly #salvages: boolean;
-  readonly #left: LeftFiles;
-  readonly #pace = new WritePace(() => this.#waitingTables());
+  readonly #inventory: ShutdownInventory;
+  readonly #throttle = new CompactionThrottle(() => this.#levelZeroTables());
   #level: Level | undefined;
   #checked = false;
   /** Descriptions of the corruption that required a salvage, to be reported by `open`. */
@@ -121,27 +128,30 @@ export class LevelStorage implements Engine {
     this.#system = system;
     this.files = new DiskFiles(directory);
     const engineFiles = new DiskFiles(this.#levelDirectory);
-    this.#left = new LeftFiles(this.files, engineFiles, system.hashes.crc32);
+    this.#inventory = new ShutdownInventory(this.files, engineFiles, system.hashes.crc32);
   }
 
-  async open(_onFailure: OnFailure = noop, purpose: Purpose = 'writes'): Promise<OpenNotes> {
+  async open(
+    _onFailure: StorageFailureHandler = noop,
+    purpose: OpenMode = 'writes',
+  ): Promise<OpenResult> {
     if (this.#level !== undefined) throw new StoreError('locked');
     await this.#prepare();
     await this.#checkOnce();
-    if (purpose === 'reads') await this.#removeDeadTables();
+    if (purpose === 'reads') await this.#removeOrphanedTables();
     const created = !(await exists(join(this.#levelDirectory, 'CURRENT')));
     const level: Level = new ClassicLevel(this.#levelDirectory, levelOptions);
     try {
       await level.open();
-      if (created) await this.#settleCreation(level);
-      await this.#merge(level);
-      const dropped = [...this.#damage.splice(0), ...(await this.#dropped())];
+      if (created) await this.#syncNewDatabase(level);
+      await this.#compactAfterSalvage(level);
+      const dropped = [...this.#damage.splice(0), ...(await this.#readDataLossMessages())];
       this.#level = level;
       this.#unsynced = true;
       return { created, dropped };
     } catch (error) {
       await level.close().catch(() => undefined);
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
@@ -151,17 +161,17 @@ export class LevelStorage implements Engine {
     try {
       await level?.close();
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
-    if (level !== undefined) await this.#noteLeft();
+    if (level !== undefined) await this.#writeInventory();
   }
 
   /** A failure is only logged: without the inventory, the next startup just skips that check. */
-  async #noteLeft(): Promise<void> {
+  async #writeInventory(): Promise<void> {
     try {
-      await this.#left.note();
+      await this.#inventory.write();
     } catch (error) {
-      const { message } = storeError(error);
+      const { message } = toStoreError(error);
       this.#system.log.warning('could not write the storage file inventory at shutdown', {
         message,
       });
@@ -171,73 +181,73 @@ export class LevelStorage implements Engine {
   recent(): undefined {}
 
   get(key: Buffer, isUrgent = false): MaybePromise<Buffer | undefined> {
-    const level = this.#open();
+    const level = this.#requireOpen();
     this.#readsSinceProbe += 1;
     const isCold = this.#readMeanMs > coldReadMs && this.#readsSinceProbe < readsPerProbe;
-    if (isCold && !isUrgent) return readLater(level, key);
+    if (isCold && !isUrgent) return readAsync(level, key);
     this.#readsSinceProbe = 0;
     const startMs = this.#system.clock.monotonicMs();
     try {
       const value = level.getSync(key);
-      return value && toRow(value);
+      return value && fromLevelValue(value);
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     } finally {
       const tookMs = this.#system.clock.monotonicMs() - startMs;
-      this.#readMeanMs += (Math.min(tookMs, readMsMax) - this.#readMeanMs) * readWeight;
+      this.#readMeanMs += (Math.min(tookMs, maxReadMs) - this.#readMeanMs) * readWeight;
     }
   }
 
   async batch(changes: readonly RowChange[], sync: boolean): Promise<void> {
-    const pauseMs = this.#pace.takePause();
+    const pauseMs = this.#throttle.takeDelayMs();
     if (pauseMs > 0) await sleepFor(this.#system.timers, pauseMs);
     try {
-      const batch = this.#open().batch();
+      const batch = this.#requireOpen().batch();
       let bytes = 0;
       for (const { key, row } of changes) {
         if (row === undefined) batch.del(key);
-        else batch.put(key, toValue(row));
+        else batch.put(key, toLevelValue(row));
         bytes += key.length + (row === undefined ? 0 : row.length);
       }
       await batch.write({ sync });
-      this.#pace.wrote(bytes);
+      this.#throttle.recordWrite(bytes);
       if (!sync) this.#unsynced = true;
       else if (this.#unsynced) {
         await syncFiles(this.#levelDirectory, /^\d+\.log$/);
         this.#unsynced = false;
       }
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
-  #waitingTables(): number {
+  #levelZeroTables(): number {
     return Number(this.#level?.getProperty('leveldb.num-files-at-level0') ?? 0);
   }
 
   /** Syncs LevelDB's logs. All other data is in tables, which LevelDB has already synced. */
   async sync(): Promise<void> {
-    this.#open();
+    this.#requireOpen();
     try {
       await syncFiles(this.#levelDirectory, /^\d+\.log$/);
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
-  cursor(range: Range): Cursor {
-    return new LevelCursor(this.#open(), range, undefined);
+  cursor(range: KeyRange): Cursor {
+    return new LevelCursor(this.#requireOpen(), range, undefined);
   }
 
   snapshot(): Snapshot {
-    return new LevelView(this.#open());
+    return new LevelView(this.#requireOpen());
   }
 
-  async compact({ from, to }: Range): Promise<void> {
+  async compact({ from, to }: KeyRange): Promise<void> {
     try {
-      await this.#open().compactRange(from, to);
+      await this.#requireOpen().compactRange(from, to);
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
@@ -245,7 +255,7 @@ export class LevelStorage implements Engine {
   async checkpoint(): Promise<void> {
     await this.compact(familyRange('batch'));
     let bytes = this.#upperLevelBytes();
-    for (let polls = 0; bytes > levelOneBytesMax && polls < checkpointPollsMax; polls += 1) {
+    for (let polls = 0; bytes > maxLevelOneBytes && polls < maxCheckpointPolls; polls += 1) {
       await sleepFor(this.#system.timers, checkpointPollMs);
       const before = bytes;
       bytes = this.#upperLevelBytes();
@@ -262,13 +272,13 @@ export class LevelStorage implements Engine {
   /** The size of levels 0 and 1, which one compaction rewrites as a whole. */
   #upperLevelBytes(): number {
     // The columns of this table start with the level, its number of files and its megabytes.
-    const levels = this.#open()
+    const levels = this.#requireOpen()
       .getProperty('leveldb.stats')
       .matchAll(/^ +[01] +\d+ +(\d+) /gm);
     return [...levels].reduce((sum, [, megabytes]) => sum + Number(megabytes) * 2 ** 20, 0);
   }
 
-  async historyBytes(): Promise<number> {
+  async manifestBytes(): Promise<number> {
     const files = new DiskFiles(this.#levelDirectory);
     const name = await manifestName(files);
     return name === undefined ? 0 : ((await files.size(name)) ?? 0);
@@ -283,12 +293,12 @@ export class LevelStorage implements Engine {
     return directoryBytes(this.#levelDirectory);
   }
 
-  async remainsBytes(): Promise<number> {
+  async orphanedBytes(): Promise<number> {
     const engineFiles = new DiskFiles(this.#levelDirectory);
-    return totalBytes(engineFiles, await deadTables(engineFiles));
+    return totalBytes(engineFiles, await orphanedTables(engineFiles));
   }
 
-  #open(): Level {
+  #requireOpen(): Level {
     if (this.#level === undefined) throw new StoreError('closed');
     return this.#level;
   }
@@ -300,12 +310,15 @@ export class LevelStorage implements Engine {
   async #checkOnce(): Promise<void> {
     if (this.#checked) return;
     const engineFiles = new DiskFiles(this.#levelDirectory);
-    const stoppedCleanly = (await this.files.read(markerName)) !== undefined;
-    const diedUnread = (await this.files.read(unreadName)) !== undefined;
+    const stoppedCleanly = (await this.files.read(shutdownMarkerFileName)) !== undefined;
+    const diedUnverified = (await this.files.read(unverifiedMarkerFileName)) !== undefined;
     try {
-      await this.#left.check();
+      await this.#inventory.check();
       await shortenManifest(engineFiles, this.#system.log, () => this.#assertUnlocked());
-      await checkEngine(engineFiles, { wanted: !stoppedCleanly && diedUnread, stoppedCleanly });
+      await checkLevelFiles(engineFiles, {
+        fullCheck: !stoppedCleanly && diedUnverified,
+        stoppedCleanly,
+      });
     } catch (error) {
       // If another process has the database open, its files change during the check. Report the
       // lock instead of corruption.
@@ -316,10 +329,10 @@ export class LevelStorage implements Engine {
       this.#system.log.warning('storage is damaged; salvaging the readable data', { detail });
       await salvage(engineFiles);
       this.#damage.push(detail);
-      await checkEngine(engineFiles, { wanted: true, stoppedCleanly: false });
+      await checkLevelFiles(engineFiles, { fullCheck: true, stoppedCleanly: false });
     }
-    if (!diedUnread) await this.#markUnread();
-    await this.#left.forget();
+    if (!diedUnverified) await this.#markUnverified();
+    await this.#inventory.remove();
     this.#checked = true;
   }
 
@@ -327,11 +340,11 @@ export class LevelStorage implements Engine {
    * Creates the `unread` marker. Tolerates a race with another starting process, since LevelDB's
    * lock admits only one of them.
    */
-  async #markUnread(): Promise<void> {
+  async #markUnverified(): Promise<void> {
     try {
-      await this.files.write(unreadName, emptyBytes, true);
+      await this.files.write(unverifiedMarkerFileName, emptyBytes, true);
     } catch (error) {
-      if ((await this.files.read(unreadName)) === undefined) throw error;
+      if ((await this.files.read(unverifiedMarkerFileName)) === undefined) throw error;
     }
   }
 
@@ -344,7 +357,7 @@ export class LevelStorage implements Engine {
       createIfMissing: false,
       errorIfExists: true,
     });
-    const failure = await level.open().then(() => undefined, storeError);
+    const failure = await level.open().then(() => undefined, toStoreError);
     if (failure?.code === 'locked') throw failure;
   }
 
@@ -354,36 +367,36 @@ export class LevelStorage implements Engine {
       await makeDirectory(this.#directory);
       await makeDirectory(this.#levelDirectory);
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
-  async #removeDeadTables(): Promise<void> {
+  async #removeOrphanedTables(): Promise<void> {
     await this.#assertUnlocked();
     const engineFiles = new DiskFiles(this.#levelDirectory);
-    for (const name of await deadTables(engineFiles)) await engineFiles.remove(name);
+    for (const name of await orphanedTables(engineFiles)) await engineFiles.remove(name);
   }
 
   /**
    * Makes a new database durable. LevelDB syncs neither its manifest nor the directory on creation,
    * so without a synced write the database would not open after a power failure.
    */
-  async #settleCreation(level: Level): Promise<void> {
-    await level.batch().put(emptyKey, toValue(emptyBytes)).del(emptyKey).write({ sync: true });
+  async #syncNewDatabase(level: Level): Promise<void> {
+    await level.batch().put(emptyKey, toLevelValue(emptyBytes)).del(emptyKey).write({ sync: true });
     await syncFiles(this.#levelDirectory, /^(MANIFEST-|CURRENT$)/);
     await syncDirectory(this.#levelDirectory);
   }
 
   /** Runs the full compaction that a salvage, completed or interrupted, has requested. */
-  async #merge(level: Level): Promise<void> {
+  async #compactAfterSalvage(level: Level): Promise<void> {
     const engineFiles = new DiskFiles(this.#levelDirectory);
-    if ((await engineFiles.read(unmergedName)) === undefined) return;
+    if ((await engineFiles.read(compactionPendingFileName)) === undefined) return;
     await level.compactRange(emptyKey, lastKey);
-    await engineFiles.remove(unmergedName);
+    await engineFiles.remove(compactionPendingFileName);
   }
 
-  async #dropped(): Promise<readonly string[]> {
-    const log = await fileTail(join(this.#levelDirectory, 'LOG'), engineLogBytesMax);
+  async #readDataLossMessages(): Promise<readonly string[]> {
+    const log = await readFileTail(join(this.#levelDirectory, 'LOG'), maxEngineLogBytes);
     return log.split('\n').filter((line) => /dropping|Corruption/.test(line));
   }
 }
@@ -400,7 +413,7 @@ async function totalBytes(files: DiskFiles, names: readonly string[]): Promise<n
  * Lists the tables that are not in the manifest, such as the output of a compaction that filled the
  * disk. LevelDB deletes them only after opening, which itself needs space.
  */
-async function deadTables(engineFiles: DiskFiles): Promise<readonly string[]> {
+async function orphanedTables(engineFiles: DiskFiles): Promise<readonly string[]> {
   const manifest = await readManifest(engineFiles);
   if (manifest === undefined) return [];
   const live = new Set(manifest.tables.map(({ number }) => number));

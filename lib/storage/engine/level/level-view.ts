@@ -1,20 +1,20 @@
 /** Cursors, snapshots and asynchronous reads of LevelDB. */
 import type { ClassicLevel, Iterator as LevelIterator } from 'classic-level';
 import { emptyBytes } from '../../../base/bytes.ts';
-import type { Cursor, Put, Range, Snapshot } from '../storage.ts';
-import { storeError } from './disk-files.ts';
+import type { Cursor, KeyRange, Snapshot, StorageEntry } from '../storage.ts';
+import { toStoreError } from './disk-files.ts';
 
 export type Level = ClassicLevel<Buffer, Buffer>;
 type LevelSnapshot = ReturnType<Level['snapshot']>;
 
 /** Approximate limit on the bytes that a cursor fetches per call. */
-const cursorBytesMax = 64 * 1024;
+const maxCursorBytes = 64 * 1024;
 /**
  * The LevelDB binding allocates memory for every requested row and frees it only in a full garbage
  * collection. With one cursor per small hash, that can reach a gigabyte. Cursors therefore start
  * with a small page and grow it on each call.
  */
-const firstRowsMax = 16;
+const maxFirstRows = 16;
 const rowsGrowth = 4;
 
 /**
@@ -23,25 +23,25 @@ const rowsGrowth = 4;
  */
 const emptyValue = Buffer.of(0);
 
-export function toValue(row: Buffer): Buffer {
+export function toLevelValue(row: Buffer): Buffer {
   return row.length === 0 ? emptyValue : row;
 }
 
 /** Reverses `toLevelValue`. Older data may also contain values that really are empty. */
-export function toRow(value: Buffer): Buffer {
+export function fromLevelValue(value: Buffer): Buffer {
   return value.length === 1 && value[0] === 0 ? emptyBytes : value;
 }
 
-export async function readLater(
+export async function readAsync(
   level: Level,
   key: Buffer,
   snapshot?: LevelSnapshot,
 ): Promise<Buffer | undefined> {
   try {
     const value = await level.get(key, snapshot === undefined ? {} : { snapshot });
-    return value && toRow(value);
+    return value && fromLevelValue(value);
   } catch (error) {
-    throw storeError(error);
+    throw toStoreError(error);
   }
 }
 
@@ -56,10 +56,10 @@ export class LevelView implements Snapshot {
   }
 
   get(key: Buffer): Promise<Buffer | undefined> {
-    return readLater(this.#level, key, this.#snapshot);
+    return readAsync(this.#level, key, this.#snapshot);
   }
 
-  cursor(range: Range): Cursor {
+  cursor(range: KeyRange): Cursor {
     return new LevelCursor(this.#level, range, this.#snapshot);
   }
 
@@ -70,9 +70,9 @@ export class LevelView implements Snapshot {
 
 export class LevelCursor implements Cursor {
   readonly #iterator: LevelIterator<Level, Buffer, Buffer>;
-  #rowsMax = firstRowsMax;
+  #maxRows = maxFirstRows;
 
-  constructor(level: Level, range: Range, snapshot: LevelSnapshot | undefined) {
+  constructor(level: Level, range: KeyRange, snapshot: LevelSnapshot | undefined) {
     try {
       this.#iterator = level.iterator({
         gte: range.from,
@@ -80,25 +80,25 @@ export class LevelCursor implements Cursor {
         reverse: range.reverse ?? false,
         values: range.keysOnly !== true,
         fillCache: false,
-        highWaterMarkBytes: cursorBytesMax,
+        highWaterMarkBytes: maxCursorBytes,
         ...(snapshot === undefined ? {} : { snapshot }),
       });
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 
-  async next(count: number): Promise<readonly Put[]> {
-    const asked = Math.min(count, this.#rowsMax);
-    this.#rowsMax = Math.max(this.#rowsMax, asked * rowsGrowth);
+  async next(count: number): Promise<readonly StorageEntry[]> {
+    const pageSize = Math.min(count, this.#maxRows);
+    this.#maxRows = Math.max(this.#maxRows, pageSize * rowsGrowth);
     try {
-      const entries = await this.#iterator.nextv(asked);
+      const entries = await this.#iterator.nextv(pageSize);
       return entries.map(([key, value]) => ({
         key,
-        value: value === undefined ? emptyBytes : toRow(value),
+        value: value === undefined ? emptyBytes : fromLevelValue(value),
       }));
     } catch (error) {
-      throw storeError(error);
+      throw toStoreError(error);
     }
   }
 

@@ -8,8 +8,13 @@
  * MANIFEST. Source: LevelDB's db/version_edit.cc and db/version_set.cc.
  */
 import { fromMapKey, mapKey } from '../../../base/bytes.ts';
-import { Damage, EngineReader, EngineWriter, tagBytes } from './engine-bytes.ts';
-import { EngineLogReader, logOf } from './engine-log.ts';
+import {
+  internalKeyTagBytes,
+  LevelCorruptionError,
+  LevelReader,
+  LevelWriter,
+} from './engine-bytes.ts';
+import { encodeLevelLog, LevelLogReader } from './engine-log.ts';
 
 export interface LiveTable {
   readonly level: number;
@@ -21,25 +26,25 @@ export interface LiveTable {
 }
 
 /** Field tags of a LevelDB VersionEdit. */
-export const tags = {
+export const versionEditTags = {
   comparator: 1,
   logNumber: 2,
   nextFile: 3,
   lastSequence: 4,
   compactPointer: 5,
-  tableLeft: 6,
-  tableCame: 7,
+  deletedFile: 6,
+  newFile: 7,
   previousLog: 9,
 } as const;
 
 /** Reads the field that follows a tag and applies it to the state. */
-type Edit = (edit: EngineReader, state: EditedState) => void;
+type FieldReader = (edit: LevelReader, state: ManifestState) => void;
 
 /**
  * Fields stay encoded and are held as strings, because a buffer view would keep the whole file in
  * memory.
  */
-interface EditedState {
+interface ManifestState {
   /** Live tables by file number. */
   readonly tables: Map<number, string>;
   /** Where to compact next, by level. */
@@ -49,37 +54,37 @@ interface EditedState {
 }
 
 const keepValue =
-  (tag: number, skip: (edit: EngineReader) => void): Edit =>
+  (tag: number, skip: (edit: LevelReader) => void): FieldReader =>
   (edit, { values }) => {
     values.set(
       tag,
-      edit.textOf(() => skip(edit)),
+      edit.capture(() => skip(edit)),
     );
   };
-const keepNumber = (tag: number): Edit => keepValue(tag, (edit) => edit.varint());
+const keepNumber = (tag: number): FieldReader => keepValue(tag, (edit) => edit.varint());
 
-const edits: Readonly<Record<number, Edit>> = {
-  [tags.comparator]: keepValue(tags.comparator, (edit) => edit.string()),
-  [tags.logNumber]: keepNumber(tags.logNumber),
-  [tags.nextFile]: keepNumber(tags.nextFile),
-  [tags.lastSequence]: keepNumber(tags.lastSequence),
-  [tags.previousLog]: keepNumber(tags.previousLog),
-  [tags.compactPointer]: (edit, { pointers }) => {
+const fieldReaders: Readonly<Record<number, FieldReader>> = {
+  [versionEditTags.comparator]: keepValue(versionEditTags.comparator, (edit) => edit.string()),
+  [versionEditTags.logNumber]: keepNumber(versionEditTags.logNumber),
+  [versionEditTags.nextFile]: keepNumber(versionEditTags.nextFile),
+  [versionEditTags.lastSequence]: keepNumber(versionEditTags.lastSequence),
+  [versionEditTags.previousLog]: keepNumber(versionEditTags.previousLog),
+  [versionEditTags.compactPointer]: (edit, { pointers }) => {
     const level = edit.varint();
     pointers.set(
       level,
-      edit.textOf(() => edit.string()),
+      edit.capture(() => edit.string()),
     );
   },
   /** Moving a table to another level deletes it and then adds it within one edit. */
-  [tags.tableLeft]: (edit, { tables }) => {
+  [versionEditTags.deletedFile]: (edit, { tables }) => {
     edit.varint();
     tables.delete(edit.varint());
   },
   /** Level, number, size, first and last key. */
-  [tags.tableCame]: (edit, { tables }) => {
+  [versionEditTags.newFile]: (edit, { tables }) => {
     let number = 0;
-    const text = edit.textOf(() => {
+    const text = edit.capture(() => {
       edit.varint();
       number = edit.varint();
       edit.varint();
@@ -91,19 +96,19 @@ const edits: Readonly<Record<number, Edit>> = {
 };
 
 export class Manifest {
-  readonly #log = new EngineLogReader();
-  readonly #state: EditedState = { tables: new Map(), pointers: new Map(), values: new Map() };
+  readonly #log = new LevelLogReader();
+  readonly #state: ManifestState = { tables: new Map(), pointers: new Map(), values: new Map() };
 
   /**
    * Parses the next piece of the file. All pieces except the last must consist of whole blocks.
    * Throws `LevelCorruptionError`.
    */
-  take(piece: Buffer): void {
+  feed(piece: Buffer): void {
     for (const record of this.#log.records(piece)) {
-      const edit = new EngineReader(record);
+      const edit = new LevelReader(record);
       while (!edit.ended) {
-        const apply = edits[edit.varint()];
-        if (apply === undefined) throw new Damage('an edit has an unknown tag');
+        const apply = fieldReaders[edit.varint()];
+        if (apply === undefined) throw new LevelCorruptionError('an edit has an unknown tag');
         apply(edit, this.#state);
       }
     }
@@ -112,19 +117,25 @@ export class Manifest {
   /**
    * True if all fields that LevelDB requires are present. A power failure may leave an empty file.
    */
-  get isWhole(): boolean {
-    const needed = [tags.logNumber, tags.nextFile, tags.lastSequence];
-    return needed.every((tag) => this.#state.values.has(tag));
+  get isComplete(): boolean {
+    const required = [
+      versionEditTags.logNumber,
+      versionEditTags.nextFile,
+      versionEditTags.lastSequence,
+    ];
+    return required.every((tag) => this.#state.values.has(tag));
   }
 
   /** Number of the oldest log that may contain rows not yet flushed to a table. */
   get logNumber(): number {
-    return new EngineReader(fromMapKey(this.#state.values.get(tags.logNumber) ?? '')).varint();
+    return new LevelReader(
+      fromMapKey(this.#state.values.get(versionEditTags.logNumber) ?? ''),
+    ).varint();
   }
 
   get tables(): readonly LiveTable[] {
     return [...this.#state.tables.values()].map((text) => {
-      const edit = new EngineReader(fromMapKey(text));
+      const edit = new LevelReader(fromMapKey(text));
       const level = edit.varint();
       const number = edit.varint();
       return {
@@ -139,7 +150,7 @@ export class Manifest {
 
   /** Adds a table, replacing any table with the same number. */
   put({ level, number, bytes, smallest, largest }: LiveTable): void {
-    const edit = new EngineWriter().varint(level).varint(number).varint(bytes);
+    const edit = new LevelWriter().varint(level).varint(number).varint(bytes);
     this.#state.tables.set(number, mapKey(edit.string(smallest).string(largest).bytes));
   }
 
@@ -150,16 +161,17 @@ export class Manifest {
   /** The contents of an equivalent MANIFEST with a single edit. */
   get compacted(): Buffer {
     const { tables, pointers, values } = this.#state;
-    const edit = new EngineWriter();
+    const edit = new LevelWriter();
     for (const [tag, text] of values) edit.varint(tag).raw(fromMapKey(text));
     for (const [level, text] of pointers) {
-      edit.varint(tags.compactPointer).varint(level).raw(fromMapKey(text));
+      edit.varint(versionEditTags.compactPointer).varint(level).raw(fromMapKey(text));
     }
-    for (const text of tables.values()) edit.varint(tags.tableCame).raw(fromMapKey(text));
-    return logOf([edit.bytes]);
+    for (const text of tables.values()) edit.varint(versionEditTags.newFile).raw(fromMapKey(text));
+    return encodeLevelLog([edit.bytes]);
   }
 }
 
-function skipInternalKey(edit: EngineReader): void {
-  if (edit.string().length < tagBytes) throw new Damage('a key is too short');
+function skipInternalKey(edit: LevelReader): void {
+  if (edit.string().length < internalKeyTagBytes)
+    throw new LevelCorruptionError('a key is too short');
 }

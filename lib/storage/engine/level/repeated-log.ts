@@ -4,21 +4,26 @@
  *
  * A record starts with its first sequence number (8 bytes) and its write count (4 bytes).
  */
-import { hasChecksum } from './engine-bytes.ts';
-import { beginsRecord, blockBytes, headerBytes, typeAt } from './engine-log.ts';
+import { matchesMaskedChecksum } from './engine-bytes.ts';
+import {
+  beginsRecord,
+  fragmentHeaderBytes,
+  fragmentTypeOffset,
+  logBlockBytes,
+} from './engine-log.ts';
 
-const countAt = headerBytes + 8;
-const leastBytes = countAt + 4;
+const countAt = fragmentHeaderBytes + 8;
+const minRecordBytes = countAt + 4;
 
 /** Returns the offset of the first duplicate record, or undefined if there is none. */
-export function repetitionIn(log: Buffer): number | undefined {
+export function findDuplicateLogRecord(log: Buffer): number | undefined {
   let next = 0;
-  for (let start = 0; start < log.length; start += blockBytes) {
-    for (const at of soundParts(log, start)) {
-      if (!beginsRecord(log[at + typeAt])) continue;
-      const write = Number(log.readBigUInt64LE(at + headerBytes));
-      if (write < next) return at;
-      next = write + log.readUInt32LE(at + countAt);
+  for (let start = 0; start < log.length; start += logBlockBytes) {
+    for (const at of validFragments(log, start)) {
+      if (!beginsRecord(log[at + fragmentTypeOffset])) continue;
+      const sequence = Number(log.readBigUInt64LE(at + fragmentHeaderBytes));
+      if (sequence < next) return at;
+      next = sequence + log.readUInt32LE(at + countAt);
     }
   }
   return undefined;
@@ -28,12 +33,12 @@ export function repetitionIn(log: Buffer): number | undefined {
  * Yields the offsets of a block's valid fragments. Like LevelDB, skips the rest of the block after
  * a bad checksum.
  */
-function* soundParts(log: Buffer, start: number): Generator<number> {
-  const blockEnd = Math.min(start + blockBytes, log.length);
-  for (let at = start; at + headerBytes <= blockEnd; ) {
-    const end = at + headerBytes + log.readUInt16LE(at + 4);
-    if (end > blockEnd || !hasChecksum(log, at + typeAt, end, at)) return;
-    if (end - at >= leastBytes) yield at;
+function* validFragments(log: Buffer, start: number): Generator<number> {
+  const blockEnd = Math.min(start + logBlockBytes, log.length);
+  for (let at = start; at + fragmentHeaderBytes <= blockEnd; ) {
+    const end = at + fragmentHeaderBytes + log.readUInt16LE(at + 4);
+    if (end > blockEnd || !matchesMaskedChecksum(log, at + fragmentTypeOffset, end, at)) return;
+    if (end - at >= minRecordBytes) yield at;
     at = end;
   }
 }

@@ -10,17 +10,22 @@
  * An interrupted salvage can safely be run again.
  */
 import { emptyBytes } from '../../../base/bytes.ts';
-import type { SmallFiles } from '../storage.ts';
-import { compareInternal, Damage, EngineWriter, tagBytes } from './engine-bytes.ts';
-import { logOf } from './engine-log.ts';
-import { type LiveTable, Manifest, tags } from './manifest.ts';
-import { repetitionIn } from './repeated-log.ts';
-import { readableEntries, tableOf } from './salvaged-table.ts';
+import type { DataFiles } from '../storage.ts';
+import {
+  compareInternalKeys,
+  internalKeyTagBytes,
+  LevelCorruptionError,
+  LevelWriter,
+} from './engine-bytes.ts';
+import { encodeLevelLog } from './engine-log.ts';
+import { type LiveTable, Manifest, versionEditTags } from './manifest.ts';
+import { findDuplicateLogRecord } from './repeated-log.ts';
+import { encodeLevelTable, readableEntries } from './salvaged-table.ts';
 import { checkTable } from './table-check.ts';
 
-type EngineFiles = Pick<SmallFiles, 'names' | 'read' | 'write'>;
+type EngineFiles = Pick<DataFiles, 'names' | 'read' | 'write'>;
 
-export const unmergedName = 'unmerged';
+export const compactionPendingFileName = 'unmerged';
 const manifestPattern = /^MANIFEST-(\d+)$/;
 const tablePattern = /^(\d+)\.ldb$/;
 
@@ -28,22 +33,25 @@ const tablePattern = /^(\d+)\.ldb$/;
 export async function salvage(files: EngineFiles): Promise<void> {
   const names = await files.names();
   const logs = names.filter((name) => /^\d+\.log$/.test(name));
-  for (const name of logs) await cutRepetition(files, name);
-  const newest = Math.max(1, ...numbersOf(names, manifestPattern));
+  for (const name of logs) await truncateDuplicates(files, name);
+  const newest = Math.max(1, ...fileNumbers(names, manifestPattern));
   const name = `MANIFEST-${String(newest).padStart(6, '0')}`;
-  const known = names.includes(unmergedName) ? undefined : await readManifest(files, name, names);
-  const manifest = known ?? new Manifest();
-  if (known === undefined) {
-    await files.write(unmergedName, emptyBytes, true);
-    for (const number of numbersOf(names, tablePattern)) manifest.put({ ...unknownTable, number });
+  const existing = names.includes(compactionPendingFileName)
+    ? undefined
+    : await readManifest(files, name, names);
+  const manifest = existing ?? new Manifest();
+  if (existing === undefined) {
+    await files.write(compactionPendingFileName, emptyBytes, true);
+    for (const number of fileNumbers(names, tablePattern))
+      manifest.put({ ...unknownTable, number });
   }
-  let lastWrite = 0;
+  let lastSequence = 0;
   for (const table of manifest.tables) {
-    lastWrite = Math.max(lastWrite, await renew(files, manifest, table));
+    lastSequence = Math.max(lastSequence, await repairTable(files, manifest, table));
   }
-  if (known === undefined) {
-    const all = numbersOf(names, /^(?:MANIFEST-)?(\d+)(?:\.\w+)?$/);
-    manifest.take(logOf([beginning(1 + Math.max(newest, ...all), lastWrite)]));
+  if (existing === undefined) {
+    const all = fileNumbers(names, /^(?:MANIFEST-)?(\d+)(?:\.\w+)?$/);
+    manifest.feed(encodeLevelLog([encodeInitialEdit(1 + Math.max(newest, ...all), lastSequence)]));
   }
   await files.write(name, manifest.compacted, true);
   const current = Buffer.from(`${name}\n`);
@@ -52,13 +60,13 @@ export async function salvage(files: EngineFiles): Promise<void> {
   }
 }
 
-async function cutRepetition(files: EngineFiles, name: string): Promise<void> {
+async function truncateDuplicates(files: EngineFiles, name: string): Promise<void> {
   const log = (await files.read(name)) ?? emptyBytes;
-  const end = repetitionIn(log);
+  const end = findDuplicateLogRecord(log);
   if (end !== undefined) await files.write(name, log.subarray(0, end), true);
 }
 
-function numbersOf(names: readonly string[], pattern: RegExp): readonly number[] {
+function fileNumbers(names: readonly string[], pattern: RegExp): readonly number[] {
   return names.flatMap((name) => pattern.exec(name)?.slice(1).map(Number) ?? []);
 }
 
@@ -70,14 +78,14 @@ async function readManifest(
 ): Promise<Manifest | undefined> {
   const manifest = new Manifest();
   try {
-    manifest.take((await files.read(name)) ?? emptyBytes);
+    manifest.feed((await files.read(name)) ?? emptyBytes);
   } catch (error) {
-    if (!(error instanceof Damage)) throw error;
+    if (!(error instanceof LevelCorruptionError)) throw error;
     return undefined;
   }
-  const present = new Set(numbersOf(names, tablePattern));
+  const present = new Set(fileNumbers(names, tablePattern));
   const isCurrent = manifest.tables.every(({ number }) => present.has(number));
-  return manifest.isWhole && isCurrent ? manifest : undefined;
+  return manifest.isComplete && isCurrent ? manifest : undefined;
 }
 
 /** Tables of unknown level go to level 0, where key ranges may overlap. */
@@ -87,14 +95,19 @@ const unknownTable = { level: 0, bytes: 0, smallest: emptyBytes, largest: emptyB
  * Rebuilds the table if it is corrupt. Returns its highest sequence number, or 0 if it was not
  * rebuilt.
  */
-async function renew(files: EngineFiles, manifest: Manifest, table: LiveTable): Promise<number> {
+async function repairTable(
+  files: EngineFiles,
+  manifest: Manifest,
+  table: LiveTable,
+): Promise<number> {
   const name = `${String(table.number).padStart(6, '0')}.ldb`;
   const file = (await files.read(name)) ?? emptyBytes;
-  if (isFit(file, table)) return 0;
+  if (isSafeToOpen(file, table)) return 0;
   const { level, smallest, largest } = table;
   const entries = readableEntries(file).filter(
     ({ key }) =>
-      level === 0 || (compareInternal(key, smallest) >= 0 && compareInternal(key, largest) <= 0),
+      level === 0 ||
+      (compareInternalKeys(key, smallest) >= 0 && compareInternalKeys(key, largest) <= 0),
   );
   const [first] = entries;
   const last = entries.at(-1);
@@ -102,38 +115,38 @@ async function renew(files: EngineFiles, manifest: Manifest, table: LiveTable): 
     manifest.remove(table.number);
     return 0;
   }
-  const bytes = tableOf(entries);
+  const bytes = encodeLevelTable(entries);
   await files.write(name, bytes, true);
   manifest.put({ ...table, bytes: bytes.length, smallest: first.key, largest: last.key });
-  return entries.reduce((newest, { key }) => Math.max(newest, writeOf(key)), 0);
+  return entries.reduce((newest, { key }) => Math.max(newest, sequenceOf(key)), 0);
 }
 
-function isFit(file: Buffer, table: LiveTable): boolean {
+function isSafeToOpen(file: Buffer, table: LiveTable): boolean {
   try {
     checkTable(file, table);
     return true;
   } catch (error) {
-    if (!(error instanceof Damage)) throw error;
+    if (!(error instanceof LevelCorruptionError)) throw error;
     return false;
   }
 }
 
-function writeOf(key: Buffer): number {
-  return Number(key.readBigUInt64LE(key.length - tagBytes) >> 8n);
+function sequenceOf(key: Buffer): number {
+  return Number(key.readBigUInt64LE(key.length - internalKeyTagBytes) >> 8n);
 }
 
 /**
  * Encodes the base fields of a rebuilt MANIFEST. Log number 0 makes LevelDB replay every existing
  * log.
  */
-function beginning(nextFile: number, lastWrite: number): Buffer {
-  return new EngineWriter()
-    .varint(tags.comparator)
+function encodeInitialEdit(nextFile: number, lastSequence: number): Buffer {
+  return new LevelWriter()
+    .varint(versionEditTags.comparator)
     .string(Buffer.from('leveldb.BytewiseComparator'))
-    .varint(tags.logNumber)
+    .varint(versionEditTags.logNumber)
     .varint(0)
-    .varint(tags.nextFile)
+    .varint(versionEditTags.nextFile)
     .varint(nextFile)
-    .varint(tags.lastSequence)
-    .varint(lastWrite).bytes;
+    .varint(versionEditTags.lastSequence)
+    .varint(lastSequence).bytes;
 }

@@ -10,7 +10,7 @@
 import { StoreError } from '../../../base/errors.ts';
 import type { Log } from '../../../base/runtime/ports.ts';
 import type { DiskFiles } from './disk-files.ts';
-import { manifestName, refusing } from './engine-check.ts';
+import { failOpenOnCorruption, manifestName } from './engine-check.ts';
 import { Manifest } from './manifest.ts';
 
 /** LevelDB replays a MANIFEST up to this size within a second. */
@@ -33,8 +33,8 @@ export async function shortenManifest(
   const megabytes = Math.round(sizeBytes / 1e6);
   log.warning('the LevelDB MANIFEST is large; reading it may take a while', { megabytes });
   const manifest = new Manifest();
-  for await (const piece of files.pieces(name, pieceBytes)) {
-    refusing(name, () => manifest.take(piece));
+  for await (const piece of files.readChunks(name, pieceBytes)) {
+    failOpenOnCorruption(name, () => manifest.feed(piece));
   }
   const { compacted } = manifest;
   if (compacted.length > sizeBytes / 2) return;

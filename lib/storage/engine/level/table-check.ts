@@ -13,99 +13,111 @@
  * table/block.cc.
  */
 import { emptyBytes } from '../../../base/bytes.ts';
-import { compareInternal, Damage, EngineReader, hasChecksum, tagBytes } from './engine-bytes.ts';
+import {
+  compareInternalKeys,
+  internalKeyTagBytes,
+  LevelCorruptionError,
+  LevelReader,
+  matchesMaskedChecksum,
+} from './engine-bytes.ts';
 import type { LiveTable } from './manifest.ts';
 
-interface Handle {
+interface BlockHandle {
   readonly offset: number;
   readonly size: number;
 }
 
-export interface Entry {
+export interface TableEntry {
   readonly key: Buffer;
   readonly value: Buffer;
 }
 
-export const trailerBytes = 5;
+export const blockTrailerBytes = 5;
 export const footerBytes = 48;
-export const magic = Buffer.from('57fb808b247547db', 'hex');
+export const tableMagic = Buffer.from('57fb808b247547db', 'hex');
 export const wordBytes = 4;
 /** LevelDB's value types are 0 (deletion) and 1 (value). */
-export const kindMax = 1;
+export const maxValueType = 1;
 
 /** Throws `LevelCorruptionError` if the table is unsafe to open. `file` holds the entire table. */
 export function checkTable(file: Buffer, table: LiveTable): void {
-  if (file.length !== table.bytes) throw new Damage('its length is wrong');
-  const footer = new EngineReader(file.subarray(-footerBytes, -magic.length));
-  if (file.length < footerBytes || !file.subarray(-magic.length).equals(magic)) {
-    throw new Damage('its footer is damaged');
+  if (file.length !== table.bytes) throw new LevelCorruptionError('its length is wrong');
+  const footer = new LevelReader(file.subarray(-footerBytes, -tableMagic.length));
+  if (file.length < footerBytes || !file.subarray(-tableMagic.length).equals(tableMagic)) {
+    throw new LevelCorruptionError('its footer is damaged');
   }
-  const meta = wholeBlock(file, handleFrom(footer));
-  const index = wholeBlock(file, handleFrom(footer));
-  for (const { value } of entriesOf(meta)) wholeBlock(file, handleFrom(new EngineReader(value)));
-  checkData(file, table, [...entriesOf(index)]);
+  const meta = verifiedBlock(file, readHandle(footer));
+  const index = verifiedBlock(file, readHandle(footer));
+  for (const { value } of blockEntries(meta))
+    verifiedBlock(file, readHandle(new LevelReader(value)));
+  checkData(file, table, [...blockEntries(index)]);
 }
 
 /**
  * Checks the key order in data blocks that fail their checksum. The table's bounds come from the
  * manifest, and block boundaries from the index.
  */
-function checkData(file: Buffer, table: LiveTable, index: readonly Entry[]): void {
-  let before: Buffer | undefined;
-  for (const [place, { key, value }] of index.entries()) {
-    const handle = handleFrom(new EngineReader(value));
+function checkData(file: Buffer, table: LiveTable, index: readonly TableEntry[]): void {
+  let previousKey: Buffer | undefined;
+  for (const [position, { key, value }] of index.entries()) {
+    const handle = readHandle(new LevelReader(value));
     const block = blockAt(file, handle);
-    if (!isWhole(file, handle)) {
+    if (!isIntact(file, handle)) {
       const keys = checkedKeys(block);
-      const first = before ?? table.smallest;
-      const last = place === index.length - 1 ? table.largest : key;
-      const above = before === undefined ? 0 : 1;
-      if (compareInternal(keys.first, first) < above || compareInternal(keys.last, last) > 0) {
-        throw new Damage('keys are out of order');
+      const first = previousKey ?? table.smallest;
+      const last = position === index.length - 1 ? table.largest : key;
+      const above = previousKey === undefined ? 0 : 1;
+      if (
+        compareInternalKeys(keys.first, first) < above ||
+        compareInternalKeys(keys.last, last) > 0
+      ) {
+        throw new LevelCorruptionError('keys are out of order');
       }
     }
-    before = key;
+    previousKey = key;
   }
 }
 
 function checkedKeys(block: Buffer): { readonly first: Buffer; readonly last: Buffer } {
   let first: Buffer | undefined;
   let last: Buffer | undefined;
-  for (const { key } of entriesOf(block)) {
-    if (key.length < tagBytes) throw new Damage('a key is too short');
+  for (const { key } of blockEntries(block)) {
+    if (key.length < internalKeyTagBytes) throw new LevelCorruptionError('a key is too short');
     // LevelDB fails every cursor that reaches a key of unknown type, and never drops that key.
-    if ((key[key.length - tagBytes] as number) > kindMax)
-      throw new Damage('a key has an invalid type');
-    if (last !== undefined && compareInternal(last, key) >= 0) {
-      throw new Damage('keys are out of order');
+    if ((key[key.length - internalKeyTagBytes] as number) > maxValueType)
+      throw new LevelCorruptionError('a key has an invalid type');
+    if (last !== undefined && compareInternalKeys(last, key) >= 0) {
+      throw new LevelCorruptionError('keys are out of order');
     }
     first ??= key;
     last = key;
   }
-  if (first === undefined || last === undefined) throw new Damage('a block is empty');
+  if (first === undefined || last === undefined) throw new LevelCorruptionError('a block is empty');
   return { first, last };
 }
 
-function handleFrom(reader: EngineReader): Handle {
+function readHandle(reader: LevelReader): BlockHandle {
   return { offset: reader.varint(), size: reader.varint() };
 }
 
 /** Returns the contents of a block without its trailer. */
-function blockAt(file: Buffer, { offset, size }: Handle): Buffer {
+function blockAt(file: Buffer, { offset, size }: BlockHandle): Buffer {
   const end = offset + size;
-  if (end + trailerBytes > file.length - footerBytes) throw new Damage('a block is out of bounds');
-  if (file[end] !== 0) throw new Damage('a block is compressed');
+  if (end + blockTrailerBytes > file.length - footerBytes)
+    throw new LevelCorruptionError('a block is out of bounds');
+  if (file[end] !== 0) throw new LevelCorruptionError('a block is compressed');
   return file.subarray(offset, end);
 }
 
-function isWhole(file: Buffer, { offset, size }: Handle): boolean {
+function isIntact(file: Buffer, { offset, size }: BlockHandle): boolean {
   const end = offset + size;
-  return hasChecksum(file, offset, end + 1, end + 1);
+  return matchesMaskedChecksum(file, offset, end + 1, end + 1);
 }
 
-function wholeBlock(file: Buffer, handle: Handle): Buffer {
+function verifiedBlock(file: Buffer, handle: BlockHandle): Buffer {
   const block = blockAt(file, handle);
-  if (!isWhole(file, handle)) throw new Damage('its index or filter fails its checksum');
+  if (!isIntact(file, handle))
+    throw new LevelCorruptionError('its index or filter fails its checksum');
   return block;
 }
 
@@ -114,14 +126,16 @@ function wholeBlock(file: Buffer, handle: Handle): Buffer {
  * key suffix, value), then the suffix and value. An entry at a restart point shares no prefix. The
  * block ends with the restart offsets and their count.
  */
-function* entriesOf(block: Buffer): Generator<Entry> {
-  if (block.length < wordBytes) throw new Damage('a block is too short');
+function* blockEntries(block: Buffer): Generator<TableEntry> {
+  if (block.length < wordBytes) throw new LevelCorruptionError('a block is too short');
   const restartsCount = block.readUInt32LE(block.length - wordBytes);
   const restartsAt = block.length - wordBytes * (1 + restartsCount);
-  if (restartsCount === 0 || restartsAt < 0) throw new Damage('a block has no restart points');
-  const restartAt = (place: number): number => block.readUInt32LE(restartsAt + place * wordBytes);
-  if (restartAt(0) !== 0) throw new Damage('a restart offset is invalid');
-  const reader = new EngineReader(block.subarray(0, restartsAt));
+  if (restartsCount === 0 || restartsAt < 0)
+    throw new LevelCorruptionError('a block has no restart points');
+  const restartAt = (position: number): number =>
+    block.readUInt32LE(restartsAt + position * wordBytes);
+  if (restartAt(0) !== 0) throw new LevelCorruptionError('a restart offset is invalid');
+  const reader = new LevelReader(block.subarray(0, restartsAt));
   let key = emptyBytes;
   let restarts = 1;
   while (!reader.ended) {
@@ -130,10 +144,11 @@ function* entriesOf(block: Buffer): Generator<Entry> {
     const shared = reader.varint();
     const restBytes = reader.varint();
     const valueBytes = reader.varint();
-    if (shared > (isRestart ? 0 : key.length)) throw new Damage('a shared key prefix is too long');
+    if (shared > (isRestart ? 0 : key.length))
+      throw new LevelCorruptionError('a shared key prefix is too long');
     const rest = reader.take(restBytes);
     key = shared === 0 ? rest : Buffer.concat([key.subarray(0, shared), rest]);
     yield { key, value: reader.take(valueBytes) };
   }
-  if (restarts !== restartsCount) throw new Damage('a restart offset is invalid');
+  if (restarts !== restartsCount) throw new LevelCorruptionError('a restart offset is invalid');
 }

@@ -6,7 +6,7 @@
  */
 
 /** Writes are not throttled up to this many level-0 tables. LevelDB starts compacting at four. */
-const tablesAtRest = 3;
+const maxUnthrottledTables = 3;
 /**
  * Delay per megabyte written. It is multiplied by the square of the number of excess level-0
  * tables.
@@ -15,21 +15,21 @@ const pauseMs = 1;
 /** Bytes written between checks of the table count. A new table appears every 8 MB. */
 const stepBytes = 256 * 1024;
 
-export class WritePace {
+export class CompactionThrottle {
   readonly #tables: () => number;
   #bytes = 0;
-  #owedMs = 0;
+  #pendingDelayMs = 0;
 
   /** `tables` returns the number of tables in level 0. */
   constructor(tables: () => number) {
     this.#tables = tables;
   }
 
-  wrote(bytes: number): void {
+  recordWrite(bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes < stepBytes) return;
-    const above = Math.max(0, this.#tables() - tablesAtRest);
-    this.#owedMs += (this.#bytes / 1e6) * pauseMs * above ** 2;
+    const excessTables = Math.max(0, this.#tables() - maxUnthrottledTables);
+    this.#pendingDelayMs += (this.#bytes / 1e6) * pauseMs * excessTables ** 2;
     this.#bytes = 0;
   }
 
@@ -37,10 +37,10 @@ export class WritePace {
    * Returns and resets the delay for the next batch, in milliseconds. Delays below 1 ms are carried
    * over.
    */
-  takePause(): number {
-    if (this.#owedMs < 1) return 0;
-    const owedMs = this.#owedMs;
-    this.#owedMs = 0;
-    return owedMs;
+  takeDelayMs(): number {
+    if (this.#pendingDelayMs < 1) return 0;
+    const delayMs = this.#pendingDelayMs;
+    this.#pendingDelayMs = 0;
+    return delayMs;
   }
 }

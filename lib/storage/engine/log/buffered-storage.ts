@@ -15,86 +15,86 @@ import { type MaybePromise, noop } from '../../../base/later.ts';
 import type { System, Timer } from '../../../base/runtime/ports.ts';
 import type {
   Cursor,
-  Engine,
-  OnFailure,
-  OpenNotes,
-  Purpose,
-  Range,
+  DataFiles,
+  KeyRange,
+  OpenMode,
+  OpenResult,
   RowChange,
-  SmallFiles,
   Snapshot,
   Storage,
+  StorageEngine,
+  StorageFailureHandler,
 } from '../storage.ts';
 import { CommitLog } from './commit-log.ts';
-import { lateCursor, lateSnapshot } from './late-views.ts';
-import { Mover, readMovedFrame } from './mover.ts';
+import { deferredCursor, deferredSnapshot } from './late-views.ts';
+import { BufferFlusher, readLastFlushedFrame } from './mover.ts';
 import { ObjectBuffer } from './object-buffer.ts';
-import { beginningOf, OverlaidCursor, type Stretch } from './overlaid-cursor.ts';
-import { RenewedEngine } from './renewed-engine.ts';
-import { type Series, seriesOf } from './row-lists.ts';
+import { type CursorWindow, firstCursorWindow, MergingCursor } from './overlaid-cursor.ts';
+import { ReopeningEngine } from './renewed-engine.ts';
+import { type RowListRange, rowListsForRange } from './row-lists.ts';
 
 const defaultBufferBytes = 32 * 1024 * 1024;
 /**
  * Flushing starts when buffer usage exceeds the high-water fraction and stops at the low-water
  * fraction.
  */
-const fullShare = 7 / 8;
-const restShare = 13 / 16;
+const highWaterShare = 7 / 8;
+const lowWaterShare = 13 / 16;
 /** Fraction of the buffer that is flushed in one engine batch. */
 const chunkShare = 1 / 64;
 /** Log segment size as a fraction of the buffer. Smaller segments free their disk space sooner. */
 const fileShare = 1 / 8;
 /** The whole buffer is flushed if less than `idleShare` of it is written within `idleMs`. */
-const quietMs = 1000;
-const quietShare = 1 / 64;
+const idleMs = 1000;
+const idleShare = 1 / 64;
 /** Opening the engine takes about 30 ms per MB of MANIFEST. */
-const defaultHistoryBytesMax = 1024 * 1024;
-const defaultLookEveryMs = 60_000;
-const renewalRoomBytes = 64 * 1024 * 1024;
+const defaultMaxManifestBytes = 1024 * 1024;
+const defaultCheckIntervalMs = 60_000;
+const reopenFreeBytes = 64 * 1024 * 1024;
 
 export interface BufferedStorageOptions {
   /** Must be a power of two. */
   readonly bufferBytes?: number;
   /** These options control when the engine is reopened (renewed-engine.ts). */
-  readonly historyBytesMax?: number;
-  readonly lookEveryMs?: number;
-  readonly renewalRoomBytes?: number;
+  readonly maxManifestBytes?: number;
+  readonly checkIntervalMs?: number;
+  readonly reopenFreeBytes?: number;
 }
 
 /** State that exists only while storage is open. */
-interface Opening {
+interface OpenState {
   readonly buffer: ObjectBuffer;
   readonly log: CommitLog;
-  readonly mover: Mover;
+  readonly flusher: BufferFlusher;
 }
 
 export class BufferedStorage implements Storage {
-  readonly files: SmallFiles;
-  readonly #engine: RenewedEngine;
+  readonly files: DataFiles;
+  readonly #engine: ReopeningEngine;
   readonly #system: Pick<System, 'timers' | 'hashes' | 'random'>;
   readonly #bufferBytes: number;
-  #opening: Opening | undefined;
+  #state: OpenState | undefined;
   #writing: Promise<void> | undefined;
   #isWriting = false;
-  #quietTimer: Timer | undefined;
+  #idleTimer: Timer | undefined;
 
   constructor(
-    engine: Engine,
+    engine: StorageEngine,
     system: Pick<System, 'timers' | 'hashes' | 'random'>,
     {
       bufferBytes = defaultBufferBytes,
-      historyBytesMax = defaultHistoryBytesMax,
-      lookEveryMs = defaultLookEveryMs,
-      renewalRoomBytes: roomBytes = renewalRoomBytes,
+      maxManifestBytes = defaultMaxManifestBytes,
+      checkIntervalMs = defaultCheckIntervalMs,
+      reopenFreeBytes: minFreeBytes = reopenFreeBytes,
     }: BufferedStorageOptions = {},
   ) {
     this.files = engine.files;
-    this.#engine = new RenewedEngine(engine, {
+    this.#engine = new ReopeningEngine(engine, {
       timers: system.timers,
-      historyBytesMax,
-      lookEveryMs,
-      roomBytes,
-      check: (notes) => this.#checkRenewed(engine, notes),
+      maxManifestBytes,
+      checkIntervalMs,
+      minFreeBytes,
+      check: (result) => this.#checkReopened(engine, result),
     });
     this.#system = system;
     this.#bufferBytes = bufferBytes;
@@ -104,40 +104,43 @@ export class BufferedStorage implements Storage {
    * When opened for reads, replayed rows stay in the buffer and log, because flushing them needs
    * disk space.
    */
-  async open(onFailure: OnFailure = noop, purpose: Purpose = 'writes'): Promise<OpenNotes> {
+  async open(
+    onFailure: StorageFailureHandler = noop,
+    purpose: OpenMode = 'writes',
+  ): Promise<OpenResult> {
     const { created, dropped } = await this.#engine.open((error) => {
-      this.#opening?.mover.fail(error);
+      this.#state?.flusher.fail(error);
     }, purpose);
     try {
       const { crc32 } = this.#system.hashes;
       const log = new CommitLog(this.files, crc32, this.#bufferBytes * fileShare);
-      const frame = await readMovedFrame(this.#engine, crc32);
-      const left = await log.readLeft(frame, dropped.length > 0);
+      const frame = await readLastFlushedFrame(this.#engine, crc32);
+      const recovered = await log.recover(frame, dropped.length > 0);
       // If the database had to be created, any existing commit log is useless.
-      const frames = created ? [] : left.frames;
-      const mayMove = purpose === 'writes';
+      const frames = created ? [] : recovered.frames;
+      const canFlush = purpose === 'writes';
       const buffer = new ObjectBuffer(
-        mayMove ? this.#bufferBytes : bytesFor(frames, this.#bufferBytes),
+        canFlush ? this.#bufferBytes : bufferSizeFor(frames, this.#bufferBytes),
         this.#system.random.u48() % 2 ** 32,
       );
-      const mover = new Mover(this.#engine, buffer, log, {
+      const flusher = new BufferFlusher(this.#engine, buffer, log, {
         crc32,
         frame,
         chunkBytes: this.#bufferBytes * chunkShare,
         // If a batch is in flight, that batch reports the failure.
         onFailure: (error) => {
-          if (this.#opening !== undefined && !this.#isWriting) onFailure(error);
+          if (this.#state !== undefined && !this.#isWriting) onFailure(error);
         },
       });
-      await restore(frames, buffer, mover);
-      if (mayMove) {
-        await mover.reached();
+      await replay(frames, buffer, flusher);
+      if (canFlush) {
+        await flusher.flushed();
         await this.#engine.sync();
-        await log.removeLeft(mover.frame);
-      } else mover.fail(new StoreError('full'));
-      this.#opening = { buffer, log, mover };
-      const tornOff = created ? 0 : left.tornOff;
-      return { created, dropped: [...dropped, ...left.problems], tornOff };
+        await log.removeRecovered(flusher.frame);
+      } else flusher.fail(new StoreError('full'));
+      this.#state = { buffer, log, flusher };
+      const tornBatches = created ? 0 : recovered.tornBatches;
+      return { created, dropped: [...dropped, ...recovered.problems], tornBatches };
     } catch (error) {
       await this.#engine.close();
       throw error;
@@ -146,31 +149,31 @@ export class BufferedStorage implements Storage {
 
   async close(): Promise<void> {
     await this.#writing?.catch(noop);
-    const opening = this.#opening;
-    this.#opening = undefined;
-    this.#quietTimer?.cancel();
-    this.#quietTimer = undefined;
-    if (opening !== undefined) {
-      const { log, mover } = opening;
-      const isEmpty = await mover.reached().then(
+    const state = this.#state;
+    this.#state = undefined;
+    this.#idleTimer?.cancel();
+    this.#idleTimer = undefined;
+    if (state !== undefined) {
+      const { log, flusher } = state;
+      const isEmpty = await flusher.flushed().then(
         () => true,
         () => false,
       );
-      await mover.stop(new StoreError('closed'));
-      if (isEmpty) await this.#engine.sync().then(() => log.forgetAll(), noop);
+      await flusher.stop(new StoreError('closed'));
+      if (isEmpty) await this.#engine.sync().then(() => log.removeAll(), noop);
       await log.close();
     }
     await this.#engine.close();
   }
 
   get(key: Buffer, isUrgent?: boolean): MaybePromise<Buffer | undefined> {
-    const row = this.#open().buffer.get(key);
+    const row = this.#requireOpen().buffer.get(key);
     if (row === undefined) return this.#engine.get(key, isUrgent);
     return row === 'deleted' ? undefined : ownedCopy(row);
   }
 
   recent(key: Buffer): Buffer | 'deleted' | undefined {
-    const row = this.#opening?.buffer.get(key);
+    const row = this.#state?.buffer.get(key);
     return typeof row === 'object' && row.length > maxBorrowedBytes ? undefined : row;
   }
 
@@ -183,23 +186,23 @@ export class BufferedStorage implements Storage {
   }
 
   async sync(): Promise<void> {
-    await this.#open().mover.sync();
+    await this.#requireOpen().flusher.sync();
   }
 
-  cursor(range: Range): Cursor {
-    const { buffer } = this.#open();
+  cursor(range: KeyRange): Cursor {
+    const { buffer } = this.#requireOpen();
     if (!buffer.mayHold(range)) return this.#engine.cursor(range);
-    const series = range.reverse === true ? undefined : seriesOf(range);
-    if (series === undefined) return this.#movedCursor(range);
-    if (series === 'long') return this.#overlaidCursor(range);
-    return new OverlaidCursor(range, (rest) => this.#stretch(rest));
+    const series = range.reverse === true ? undefined : rowListsForRange(range);
+    if (series === undefined) return this.#cursorAfterFlush(range);
+    if (series === 'long') return this.#mergingCursor(range);
+    return new MergingCursor(range, (rest) => this.#openWindow(rest));
   }
 
   /** Returns a cursor that merges the engine's rows with a full scan of the buffer. */
-  #overlaidCursor(range: Range): Cursor {
-    const { buffer } = this.#open();
-    return new OverlaidCursor(range, () => {
-      return { rows: buffer.rowsOf(range), to: range.to, cursor: this.#engine.cursor(range) };
+  #mergingCursor(range: KeyRange): Cursor {
+    const { buffer } = this.#requireOpen();
+    return new MergingCursor(range, () => {
+      return { rows: buffer.rowsInRange(range), to: range.to, cursor: this.#engine.cursor(range) };
     });
   }
 
@@ -207,94 +210,94 @@ export class BufferedStorage implements Storage {
    * Returns a cursor that reads the engine once all earlier writes are flushed. If flushing has
    * failed, writes have stopped too, so the cursor merges in the buffer instead.
    */
-  #movedCursor(range: Range): Cursor {
-    const { mover } = this.#open();
-    return lateCursor(
-      mover.reached().then(
+  #cursorAfterFlush(range: KeyRange): Cursor {
+    const { flusher } = this.#requireOpen();
+    return deferredCursor(
+      flusher.flushed().then(
         () => this.#engine.cursor(range),
-        () => this.#overlaidCursor(range),
+        () => this.#mergingCursor(range),
       ),
     );
   }
 
-  #stretch(range: Range): Stretch {
-    const { buffer } = this.#open();
-    const beginning = beginningOf(range, seriesOf(range) as Series, buffer);
-    if (beginning !== undefined) {
-      return { ...beginning, cursor: this.#engine.cursor({ ...range, to: beginning.to }) };
+  #openWindow(range: KeyRange): CursorWindow {
+    const { buffer } = this.#requireOpen();
+    const window = firstCursorWindow(range, rowListsForRange(range) as RowListRange, buffer);
+    if (window !== undefined) {
+      return { ...window, cursor: this.#engine.cursor({ ...range, to: window.to }) };
     }
-    return { rows: [], to: range.to, cursor: this.#movedCursor(range) };
+    return { rows: [], to: range.to, cursor: this.#cursorAfterFlush(range) };
   }
 
   snapshot(): Snapshot {
-    const { buffer, mover } = this.#open();
+    const { buffer, flusher } = this.#requireOpen();
     if (buffer.usedBytes === 0) return this.#engine.snapshot();
     const frozen = (): Snapshot => ({
       get: async (key) => this.get(key),
       cursor: (range) => this.cursor(range),
       close: async () => undefined,
     });
-    return lateSnapshot(mover.reached().then(() => this.#engine.snapshot(), frozen));
+    return deferredSnapshot(flusher.flushed().then(() => this.#engine.snapshot(), frozen));
   }
 
-  async compact(range: Range): Promise<void> {
-    await this.#open().mover.reached();
+  async compact(range: KeyRange): Promise<void> {
+    await this.#requireOpen().flusher.flushed();
     await this.#engine.compact(range);
   }
 
   async checkpoint(): Promise<void> {
-    const { log, mover } = this.#open();
+    const { log, flusher } = this.#requireOpen();
     if (!this.#isWriting) log.rotate();
-    await mover.reached();
-    await mover.trimLog();
+    await flusher.flushed();
+    await flusher.trimLog();
     await this.#engine.checkpoint();
   }
 
   /** Buffered rows are written twice more: to the engine's log, and to its tables. */
   async checkpointBytes(): Promise<number> {
-    return 2 * this.#open().buffer.usedBytes + (await this.#engine.checkpointBytes());
+    return 2 * this.#requireOpen().buffer.usedBytes + (await this.#engine.checkpointBytes());
   }
 
   async sizeBytes(): Promise<number> {
-    return (await this.#engine.sizeBytes()) + (this.#opening?.log.bytes ?? 0);
+    return (await this.#engine.sizeBytes()) + (this.#state?.log.bytes ?? 0);
   }
 
-  remainsBytes(): Promise<number> {
-    return this.#engine.remainsBytes();
+  orphanedBytes(): Promise<number> {
+    return this.#engine.orphanedBytes();
   }
 
   async #write(changes: readonly RowChange[], sync: boolean): Promise<void> {
-    const { buffer, log, mover } = this.#open();
-    mover.assertWell();
-    if (buffer.isTooLong(changes)) {
+    const { buffer, log, flusher } = this.#requireOpen();
+    flusher.throwIfFailed();
+    if (buffer.isOversized(changes)) {
       // An oversized batch goes straight to the engine. Flush earlier writes and drop the log
       // first, so that recovery cannot replay them over this batch.
-      await mover.reached();
+      await flusher.flushed();
       await this.#engine.sync();
-      await log.forgetAll();
+      await log.removeAll();
       return this.#engine.batch(changes, true);
     }
     let frame = buffer.add(changes);
     while (frame === undefined) {
-      await mover.progress();
+      await flusher.waitForSpace();
       frame = buffer.add(changes);
     }
     await log.append(frame);
     if (sync) await log.sync();
-    mover.assertWell();
+    flusher.throwIfFailed();
     buffer.publish();
-    if (buffer.usedBytes > this.#bufferBytes * fullShare)
-      mover.leave(this.#bufferBytes * restShare);
-    this.#quietTimer ??= this.#moveIfQuiet(buffer.end);
+    if (buffer.usedBytes > this.#bufferBytes * highWaterShare)
+      flusher.flushDownTo(this.#bufferBytes * lowWaterShare);
+    this.#idleTimer ??= this.#flushIfIdle(buffer.end);
   }
 
-  #moveIfQuiet(end: number): Timer {
-    return this.#system.timers.after(quietMs, () => {
-      this.#quietTimer = undefined;
-      if (this.#opening === undefined) return;
-      const { buffer, mover } = this.#opening;
-      if (buffer.end - end < this.#bufferBytes * quietShare) mover.leave(0);
-      else this.#quietTimer = this.#moveIfQuiet(buffer.end);
+  #flushIfIdle(end: number): Timer {
+    return this.#system.timers.after(idleMs, () => {
+      this.#idleTimer = undefined;
+      if (this.#state === undefined) return;
+      const { buffer, flusher } = this.#state;
+      if (buffer.end - end < this.#bufferBytes * idleShare) flusher.flushDownTo(0);
+      else this.#idleTimer = this.#flushIfIdle(buffer.end);
     });
   }
 
@@ -302,37 +305,37 @@ export class BufferedStorage implements Storage {
    * Throws if the engine lost data while reopening, which forces the whole store to be reopened and
    * verified.
    */
-  async #checkRenewed(engine: Engine, { created, dropped }: OpenNotes): Promise<void> {
-    const frame = await readMovedFrame(engine, this.#system.hashes.crc32);
-    const expected = this.#opening?.mover.frame ?? frame;
+  async #checkReopened(engine: StorageEngine, { created, dropped }: OpenResult): Promise<void> {
+    const frame = await readLastFlushedFrame(engine, this.#system.hashes.crc32);
+    const expected = this.#state?.flusher.frame ?? frame;
     if (created || dropped.length > 0 || frame !== expected) {
-      const what = `${frame} of ${expected} batches; ${dropped.join('; ')}`;
-      throw new StoreError('io', `the storage engine lost data while reopening: ${what}`);
+      const detail = `${frame} of ${expected} batches; ${dropped.join('; ')}`;
+      throw new StoreError('io', `the storage engine lost data while reopening: ${detail}`);
     }
   }
 
-  #open(): Opening {
-    if (this.#opening === undefined) throw new StoreError('closed');
-    return this.#opening;
+  #requireOpen(): OpenState {
+    if (this.#state === undefined) throw new StoreError('closed');
+    return this.#state;
   }
 }
 
 /** Replays recovered log frames into the buffer, flushing whenever it fills up. */
-async function restore(
+async function replay(
   frames: readonly Buffer[],
   buffer: ObjectBuffer,
-  mover: Mover,
+  flusher: BufferFlusher,
 ): Promise<void> {
   for (const frame of frames) {
-    while (!buffer.restore(frame)) await mover.progress();
+    while (!buffer.restore(frame)) await flusher.waitForSpace();
     buffer.publish();
   }
 }
 
 /** Returns a buffer size of at least `minBytes` that can hold all the frames. */
-function bytesFor(frames: readonly Buffer[], leastBytes: number): number {
+function bufferSizeFor(frames: readonly Buffer[], minBytes: number): number {
   const sum = frames.reduce((bytes, frame) => bytes + frame.length, 0);
-  let size = leastBytes;
+  let size = minBytes;
   while (size <= sum) size *= 2;
   return size;
 }

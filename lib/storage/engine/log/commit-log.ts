@@ -13,14 +13,14 @@
 import { emptyBytes, readU48, writeU48 } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import type { Crc32 } from '../row.ts';
-import type { LogFile, SmallFiles } from '../storage.ts';
-import { frameNumber, frameSynced, sealFrame, soundFrames } from './frame.ts';
+import type { DataFiles, LogFile } from '../storage.ts';
+import { frameNumber, lastSyncedFrameNumber, parseValidFrames, sealFrame } from './frame.ts';
 
 const magic = 'redynamo log';
 const format = 1;
 const firstAt = 14;
-const headCrcAt = 20;
-const headBytes = 24;
+const headerCrcAt = 20;
+const headerBytes = 24;
 const namePattern = /^commit-log-(\d+)$/;
 
 /** A log segment created by this process. */
@@ -36,14 +36,14 @@ interface Segment {
 }
 
 /** A log segment found on disk during recovery. */
-interface LeftFile {
+interface RecoveredSegment {
   readonly name: string;
   /** Number of the first frame, or undefined if the segment header is corrupt. */
   readonly first: number | undefined;
   readonly frames: readonly Buffer[];
 }
 
-export interface LeftFrames {
+export interface RecoveredFrames {
   /** The frames to replay, oldest first. */
   readonly frames: readonly Buffer[];
   /** Descriptions of synced frames that are missing. */
@@ -52,21 +52,21 @@ export interface LeftFrames {
    * Lower bound on the batches lost in a torn tail. A surviving frame proves that all earlier
    * frames had been written.
    */
-  readonly tornOff: number;
+  readonly tornBatches: number;
 }
 
 export class CommitLog {
-  readonly #files: SmallFiles;
+  readonly #files: DataFiles;
   readonly #crc32: Crc32;
   readonly #fileBytes: number;
   readonly #segments: Segment[] = [];
-  #left: readonly string[] = [];
+  #recoveredNames: readonly string[] = [];
   #filesCount = 0;
   #last = 0;
   #synced = 0;
 
   /** A new segment starts when the current one reaches `fileBytes`. */
-  constructor(files: SmallFiles, crc32: Crc32, fileBytes: number) {
+  constructor(files: DataFiles, crc32: Crc32, fileBytes: number) {
     this.#files = files;
     this.#crc32 = crc32;
     this.#fileBytes = fileBytes;
@@ -80,28 +80,30 @@ export class CommitLog {
    * Reads the frames after number `flushed`, plus the earlier ones if `engineLostData` is set. Do
    * not append until `removeRecovered` has returned.
    */
-  async readLeft(moved: number, lacks: boolean): Promise<LeftFrames> {
+  async recover(flushed: number, engineLostData: boolean): Promise<RecoveredFrames> {
     const names = (await this.#files.names()).filter((name) => namePattern.test(name));
-    names.sort((a, b) => numberOf(a) - numberOf(b));
-    const files: LeftFile[] = [];
+    names.sort((a, b) => segmentNumber(a) - segmentNumber(b));
+    const files: RecoveredSegment[] = [];
     for (const name of names) {
-      files.push(this.#parsed(name, (await this.#files.read(name)) ?? emptyBytes));
+      files.push(this.#parseSegment(name, (await this.#files.read(name)) ?? emptyBytes));
     }
-    this.#filesCount = Math.max(0, ...names.map(numberOf));
-    this.#left = names;
-    const left = withoutTornTail(files, moved);
-    return lacks ? { ...left, frames: [...framesUpTo(moved, files), ...left.frames] } : left;
+    this.#filesCount = Math.max(0, ...names.map(segmentNumber));
+    this.#recoveredNames = names;
+    const recovered = withoutTornTail(files, flushed);
+    return engineLostData
+      ? { ...recovered, frames: [...framesUpTo(flushed, files), ...recovered.frames] }
+      : recovered;
   }
 
   /**
    * Deletes the recovered segments. The engine must have synced their valid frames, up to number
    * `flushed`.
    */
-  async removeLeft(moved: number): Promise<void> {
-    for (const name of this.#left) await this.#files.remove(name);
-    this.#left = [];
-    this.#last = moved;
-    this.#synced = moved;
+  async removeRecovered(flushed: number): Promise<void> {
+    for (const name of this.#recoveredNames) await this.#files.remove(name);
+    this.#recoveredNames = [];
+    this.#last = flushed;
+    this.#synced = flushed;
   }
 
   /** Numbers and checksums the frame, then writes it without syncing. */
@@ -110,7 +112,7 @@ export class CommitLog {
     sealFrame(frame, number, this.#synced, this.#crc32);
     const newest = this.#segments.at(-1);
     const isFull = newest === undefined || newest.isComplete;
-    const segment = isFull ? await this.#begin() : newest;
+    const segment = isFull ? await this.#createSegment() : newest;
     await segment.file.append(frame);
     segment.bytes += frame.length;
     segment.isComplete = segment.bytes >= this.#fileBytes;
@@ -138,16 +140,16 @@ export class CommitLog {
   }
 
   /** True if a segment could be deleted once the engine has synced all frames up to `number`. */
-  mayForget(number: number): boolean {
+  canTrim(number: number): boolean {
     const oldest = this.#segments[0];
     return oldest?.isComplete === true && oldest.last <= number;
   }
 
-  async forget(number: number): Promise<void> {
-    while (this.mayForget(number)) await this.#removeOldest();
+  async trim(number: number): Promise<void> {
+    while (this.canTrim(number)) await this.#removeOldest();
   }
 
-  async forgetAll(): Promise<void> {
+  async removeAll(): Promise<void> {
     while (this.#segments.length > 0) await this.#removeOldest();
   }
 
@@ -161,17 +163,17 @@ export class CommitLog {
     for (const { file } of this.#segments.splice(0)) await file.close();
   }
 
-  async #begin(): Promise<Segment> {
+  async #createSegment(): Promise<Segment> {
     this.#filesCount += 1;
     const name = `commit-log-${this.#filesCount}`;
     const file = await this.#files.create(name);
-    const head = Buffer.alloc(headBytes);
-    head.write(magic, 'latin1');
-    head[magic.length] = format;
-    writeU48(head, this.#last + 1, firstAt);
-    head.writeUInt32LE(this.#crc32(head.subarray(0, headCrcAt)), headCrcAt);
+    const header = Buffer.alloc(headerBytes);
+    header.write(magic, 'latin1');
+    header[magic.length] = format;
+    writeU48(header, this.#last + 1, firstAt);
+    header.writeUInt32LE(this.#crc32(header.subarray(0, headerCrcAt)), headerCrcAt);
     try {
-      await file.append(head);
+      await file.append(header);
     } catch (error) {
       await file.close();
       throw error;
@@ -179,7 +181,7 @@ export class CommitLog {
     const segment = {
       name,
       file,
-      bytes: headBytes,
+      bytes: headerBytes,
       isComplete: false,
       last: this.#last,
       synced: this.#last,
@@ -188,22 +190,22 @@ export class CommitLog {
     return segment;
   }
 
-  #parsed(name: string, bytes: Buffer): LeftFile {
-    const head = bytes.subarray(0, headBytes);
-    const isSound =
-      head.length === headBytes &&
-      head.toString('latin1', 0, magic.length) === magic &&
-      this.#crc32(head.subarray(0, headCrcAt)) === head.readUInt32LE(headCrcAt);
-    if (isSound && head[magic.length] !== format) {
-      const text = `${name} has format ${head[magic.length]}, which this version cannot read`;
+  #parseSegment(name: string, bytes: Buffer): RecoveredSegment {
+    const header = bytes.subarray(0, headerBytes);
+    const isValid =
+      header.length === headerBytes &&
+      header.toString('latin1', 0, magic.length) === magic &&
+      this.#crc32(header.subarray(0, headerCrcAt)) === header.readUInt32LE(headerCrcAt);
+    if (isValid && header[magic.length] !== format) {
+      const text = `${name} has format ${header[magic.length]}, which this version cannot read`;
       throw new StoreError('cannot-open', text);
     }
-    const first = isSound ? readU48(head, firstAt) : undefined;
-    return { name, first, frames: soundFrames(bytes, headBytes, this.#crc32) };
+    const first = isValid ? readU48(header, firstAt) : undefined;
+    return { name, first, frames: parseValidFrames(bytes, headerBytes, this.#crc32) };
   }
 }
 
-function numberOf(name: string): number {
+function segmentNumber(name: string): number {
   return Number(namePattern.exec(name)?.[1]);
 }
 
@@ -211,7 +213,7 @@ function numberOf(name: string): number {
  * Returns the contiguous run of frames that ends at `last`. Replaying them only restores missing
  * rows, because the newest row of each key is applied last.
  */
-function framesUpTo(last: number, files: readonly LeftFile[]): readonly Buffer[] {
+function framesUpTo(last: number, files: readonly RecoveredSegment[]): readonly Buffer[] {
   const frames: Buffer[] = [];
   for (const frame of files.flatMap((file) => file.frames).reverse()) {
     const next = last - frames.length;
@@ -221,27 +223,27 @@ function framesUpTo(last: number, files: readonly LeftFile[]): readonly Buffer[]
   return frames.reverse();
 }
 
-function withoutTornTail(files: readonly LeftFile[], moved: number): LeftFrames {
+function withoutTornTail(files: readonly RecoveredSegment[], flushed: number): RecoveredFrames {
   const all = files.flatMap((file) => file.frames);
-  const synced = all.reduce((newest, frame) => Math.max(newest, frameSynced(frame)), 0);
+  const synced = all.reduce((newest, frame) => Math.max(newest, lastSyncedFrameNumber(frame)), 0);
   const frames: Buffer[] = [];
   const problems: string[] = [];
   // Flushed segments are deleted, so the oldest remaining one may start at any frame up to the
   // first unflushed frame.
-  let tornOff = 0;
-  let next = Math.min(files[0]?.first ?? moved + 1, moved + 1);
+  let tornBatches = 0;
+  let next = Math.min(files[0]?.first ?? flushed + 1, flushed + 1);
   for (const frame of all) {
     const number = frameNumber(frame);
-    if (number !== next && number > moved + 1) {
-      const firstMissing = Math.max(next, moved + 1);
+    if (number !== next && number > flushed + 1) {
+      const firstMissing = Math.max(next, flushed + 1);
       if (firstMissing > synced) {
-        tornOff = frameNumber(all.at(-1) ?? frame) - firstMissing;
+        tornBatches = frameNumber(all.at(-1) ?? frame) - firstMissing;
         break;
       }
       problems.push(`the commit log is missing ${number - next} batches`);
     }
-    if (number > moved) frames.push(frame);
+    if (number > flushed) frames.push(frame);
     next = number + 1;
   }
-  return { frames, problems, tornOff };
+  return { frames, problems, tornBatches };
 }

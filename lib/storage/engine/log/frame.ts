@@ -12,8 +12,8 @@ import { readU48, view, writeU48 } from '../../../base/bytes.ts';
 import type { Crc32 } from '../row.ts';
 import type { RowChange } from '../storage.ts';
 
-export const frameHeadBytes = 24;
-export const entryHeadBytes = 20;
+export const frameHeaderBytes = 24;
+export const entryHeaderBytes = 20;
 /** The row length of a deletion, as a signed integer. */
 export const deletedLength = -1;
 const crcAt = 4;
@@ -23,20 +23,20 @@ const syncedAt = 14;
 const restAt = 20;
 
 export function frameLength(changes: readonly RowChange[]): number {
-  let length = frameHeadBytes;
+  let length = frameHeaderBytes;
   for (const { key, row } of changes) length += entryLength(key.length, row?.length ?? 0);
   return length;
 }
 
 export function entryLength(keyLength: number, rowLength: number): number {
-  const length = entryHeadBytes + keyLength + rowLength + 7;
+  const length = entryHeaderBytes + keyLength + rowLength + 7;
   return length - (length % 8);
 }
 
 export function sealFrame(frame: Buffer, number: number, synced: number, crc32: Crc32): void {
   writeU48(frame, number, numberAt);
   writeU48(frame, synced, syncedAt);
-  frame.fill(0, restAt, frameHeadBytes);
+  frame.fill(0, restAt, frameHeaderBytes);
   frame.writeUInt32LE(crc32(view(frame, crcEnd, frame.length)), crcAt);
 }
 
@@ -44,7 +44,7 @@ export function frameNumber(bytes: Buffer, start = 0): number {
   return readU48(bytes, start + numberAt);
 }
 
-export function frameSynced(frame: Buffer): number {
+export function lastSyncedFrameNumber(frame: Buffer): number {
   return readU48(frame, syncedAt);
 }
 
@@ -52,11 +52,11 @@ export function frameSynced(frame: Buffer): number {
  * Returns the frames with valid checksums. Stops at a corrupt length, because the next frame cannot
  * be located.
  */
-export function soundFrames(bytes: Buffer, start: number, crc32: Crc32): Buffer[] {
+export function parseValidFrames(bytes: Buffer, start: number, crc32: Crc32): Buffer[] {
   const frames: Buffer[] = [];
-  for (let at = start; at + frameHeadBytes <= bytes.length; ) {
+  for (let at = start; at + frameHeaderBytes <= bytes.length; ) {
     const length = bytes.readUInt32LE(at);
-    if (length < frameHeadBytes || length % 8 !== 0 || at + length > bytes.length) break;
+    if (length < frameHeaderBytes || length % 8 !== 0 || at + length > bytes.length) break;
     const frame = bytes.subarray(at, at + length);
     if (crc32(frame.subarray(crcEnd)) === frame.readUInt32LE(crcAt)) frames.push(frame);
     at += length;

@@ -4,22 +4,22 @@
  */
 import type { Cursor, Snapshot } from '../storage.ts';
 
-export function lateCursor(cursor: PromiseLike<Cursor>): Cursor {
+export function deferredCursor(cursor: PromiseLike<Cursor>): Cursor {
   return {
     next: async (count) => (await cursor).next(count),
-    close: () => closeLate(cursor),
+    close: () => closeWhenReady(cursor),
   };
 }
 
-export function lateSnapshot(snapshot: PromiseLike<Snapshot>): Snapshot {
+export function deferredSnapshot(snapshot: PromiseLike<Snapshot>): Snapshot {
   return {
     get: async (key) => (await snapshot).get(key),
-    cursor: (range) => lateCursor(snapshot.then((view) => view.cursor(range))),
-    close: () => closeLate(snapshot),
+    cursor: (range) => deferredCursor(snapshot.then((view) => view.cursor(range))),
+    close: () => closeWhenReady(snapshot),
   };
 }
 
-async function closeLate(view: PromiseLike<Cursor | Snapshot>): Promise<void> {
+async function closeWhenReady(view: PromiseLike<Cursor | Snapshot>): Promise<void> {
   const opened = await view.then(
     (it) => it,
     () => undefined,

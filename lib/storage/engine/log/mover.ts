@@ -8,52 +8,59 @@
 import { readU48, writeU48 } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { Deferred } from '../../../base/later.ts';
-import { metaKey } from '../keys.ts';
-import { bodyStart, type Crc32, isSound, sealRow } from '../row.ts';
-import type { OnFailure, RowChange, Storage } from '../storage.ts';
+import { nodeMetadataKey } from '../keys.ts';
+import { buildChecksummedRow, type Crc32, isRowIntact, rowBodyStart } from '../row.ts';
+import type { RowChange, Storage, StorageFailureHandler } from '../storage.ts';
 import type { CommitLog } from './commit-log.ts';
 import type { ObjectBuffer } from './object-buffer.ts';
 
-const movedKey = metaKey('moved-frame');
+const flushedFrameKey = nodeMetadataKey('moved-frame');
 
 /** A caller waiting for the buffer to be flushed up to `position`. */
 interface Waiter {
   readonly position: number;
-  readonly reached: Deferred<void>;
+  readonly flushed: Deferred<void>;
 }
 
 /** Returns the number of the last frame flushed to the engine, or 0 if none. */
-export async function readMovedFrame(engine: Storage, crc32: Crc32): Promise<number> {
-  const row = await engine.get(movedKey);
-  return row !== undefined && isSound(movedKey, row, crc32) ? readU48(row, bodyStart) : 0;
+export async function readLastFlushedFrame(engine: Storage, crc32: Crc32): Promise<number> {
+  const row = await engine.get(flushedFrameKey);
+  return row !== undefined && isRowIntact(flushedFrameKey, row, crc32)
+    ? readU48(row, rowBodyStart)
+    : 0;
 }
 
-export interface MoverOptions {
+export interface BufferFlusherOptions {
   readonly crc32: Crc32;
   /** Number of the last frame flushed to the engine. */
   readonly frame: number;
   /** Bytes of frames to flush in one engine batch. */
   readonly chunkBytes: number;
-  readonly onFailure: OnFailure;
+  readonly onFailure: StorageFailureHandler;
 }
 
-export class Mover {
+export class BufferFlusher {
   readonly #engine: Storage;
   readonly #buffer: ObjectBuffer;
   readonly #log: CommitLog;
-  readonly #options: MoverOptions;
+  readonly #options: BufferFlusherOptions;
   #frame: number;
   #failure: StoreError | undefined;
   /** Buffer positions: the flush target, and the end of the synced part of the log. */
-  #goal = 0;
+  #target = 0;
   #synced = 0;
   /** Ordered by position. */
   #waiters: Waiter[] = [];
-  #room = new Deferred<void>();
-  #moving: Promise<void> | undefined;
-  #forgetting: Promise<void> | undefined;
+  #spaceFreed = new Deferred<void>();
+  #flushing: Promise<void> | undefined;
+  #trimming: Promise<void> | undefined;
 
-  constructor(engine: Storage, buffer: ObjectBuffer, log: CommitLog, options: MoverOptions) {
+  constructor(
+    engine: Storage,
+    buffer: ObjectBuffer,
+    log: CommitLog,
+    options: BufferFlusherOptions,
+  ) {
     this.#engine = engine;
     this.#buffer = buffer;
     this.#log = log;
@@ -67,29 +74,29 @@ export class Mover {
   }
 
   /** Flushes the oldest rows until at most `bytes` remain in the buffer. */
-  leave(bytes: number): void {
-    this.#moveTo(this.#buffer.end - bytes);
+  flushDownTo(bytes: number): void {
+    this.#flushTo(this.#buffer.end - bytes);
   }
 
   /**
    * Flushes everything currently in the buffer. Resolves in the tick in which the flush completes.
    */
-  reached(): Deferred<void> {
-    const reached = new Deferred<void>();
+  flushed(): Deferred<void> {
+    const flushed = new Deferred<void>();
     const position = this.#buffer.end;
-    if (this.#failure !== undefined) reached.fail(this.#failure);
-    else if (position === this.#buffer.start) reached.resolve();
+    if (this.#failure !== undefined) flushed.reject(this.#failure);
+    else if (position === this.#buffer.start) flushed.resolve();
     else {
-      this.#waiters.push({ position, reached });
-      this.#moveTo(position);
+      this.#waiters.push({ position, flushed });
+      this.#flushTo(position);
     }
-    return reached;
+    return flushed;
   }
 
   /** Starts flushing, and resolves once the next engine batch has freed buffer space. */
-  progress(): Deferred<void> {
-    if (this.#failure === undefined) this.leave(0);
-    return this.#room;
+  waitForSpace(): Deferred<void> {
+    if (this.#failure === undefined) this.flushDownTo(0);
+    return this.#spaceFreed;
   }
 
   /** Syncs the commit log for everything currently in the buffer. */
@@ -101,105 +108,108 @@ export class Mover {
 
   /** Deletes the complete log segments whose frames have all been flushed. */
   async trimLog(): Promise<void> {
-    await this.#forgetting;
-    this.assertWell();
-    this.#forget();
-    await this.#forgetting;
+    await this.#trimming;
+    this.throwIfFailed();
+    this.#startTrim();
+    await this.#trimming;
   }
 
   /** Reports an engine failure and stops flushing. */
   fail(error: StoreError): void {
-    this.#failed(error);
+    this.#handleFailure(error);
   }
 
-  assertWell(): void {
+  throwIfFailed(): void {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
   /** Rejects all waiters with `reason` and waits for any flush in progress to finish. */
-  async stop(why: StoreError): Promise<void> {
-    this.#end(why);
-    await this.#moving;
-    await this.#forgetting;
+  async stop(reason: StoreError): Promise<void> {
+    this.#abort(reason);
+    await this.#flushing;
+    await this.#trimming;
   }
 
-  #moveTo(goal: number): void {
-    this.#goal = Math.max(this.#goal, goal);
-    if (this.#moving !== undefined || this.#failure !== undefined) return;
-    if (this.#buffer.start >= this.#goal) return;
-    this.#moving = this.#move().then(
+  #flushTo(target: number): void {
+    this.#target = Math.max(this.#target, target);
+    if (this.#flushing !== undefined || this.#failure !== undefined) return;
+    if (this.#buffer.start >= this.#target) return;
+    this.#flushing = this.#flush().then(
       () => {
-        this.#moving = undefined;
+        this.#flushing = undefined;
         // The target may have advanced while the flush was finishing.
-        this.#moveTo(0);
+        this.#flushTo(0);
       },
-      (error: unknown) => this.#failed(error),
+      (error: unknown) => this.#handleFailure(error),
     );
   }
 
-  async #move(): Promise<void> {
+  async #flush(): Promise<void> {
     // Syncing first lets more overwritten rows be skipped, but is not worth delaying a waiting
     // caller.
     if (this.#waiters.length === 0) await this.sync();
-    while (this.#buffer.start < this.#goal && this.#failure === undefined) {
+    while (this.#buffer.start < this.#target && this.#failure === undefined) {
       const to = this.#waiters[0]?.position ?? this.#buffer.end;
       const synced = Math.min(to, this.#synced);
       const {
         changes,
         end,
         number = this.#frame,
-      } = this.#buffer.next(to, synced, this.#options.chunkBytes);
-      await this.#engine.batch([...changes, this.#movedRow(number)], false);
+      } = this.#buffer.nextFlushBatch(to, synced, this.#options.chunkBytes);
+      await this.#engine.batch([...changes, this.#flushedFrameRow(number)], false);
       this.#frame = number;
-      this.#buffer.moved(end);
-      this.#tell(end);
-      this.#forget();
+      this.#buffer.release(end);
+      this.#notifyWaiters(end);
+      this.#startTrim();
     }
   }
 
-  #tell(position: number): void {
-    const room = this.#room;
-    this.#room = new Deferred();
-    room.resolve();
+  #notifyWaiters(position: number): void {
+    const spaceFreed = this.#spaceFreed;
+    this.#spaceFreed = new Deferred();
+    spaceFreed.resolve();
     while ((this.#waiters[0]?.position ?? Number.POSITIVE_INFINITY) <= position) {
-      this.#waiters.shift()?.reached.resolve();
+      this.#waiters.shift()?.flushed.resolve();
     }
   }
 
   /** Syncs the engine, then deletes the log segments that are no longer needed. */
-  #forget(): void {
+  #startTrim(): void {
     const frame = this.#frame;
-    if (this.#forgetting !== undefined || !this.#log.mayForget(frame)) return;
-    this.#forgetting = this.#engine
+    if (this.#trimming !== undefined || !this.#log.canTrim(frame)) return;
+    this.#trimming = this.#engine
       .sync()
-      .then(() => this.#log.forget(frame))
+      .then(() => this.#log.trim(frame))
       .then(
         () => {
-          this.#forgetting = undefined;
+          this.#trimming = undefined;
           // More frames may have been flushed during the sync.
-          if (this.#failure === undefined) this.#forget();
+          if (this.#failure === undefined) this.#startTrim();
         },
-        (error: unknown) => this.#failed(error),
+        (error: unknown) => this.#handleFailure(error),
       );
   }
 
-  #failed(error: unknown): void {
+  #handleFailure(error: unknown): void {
     if (!(error instanceof StoreError)) throw error;
     if (this.#failure !== undefined) return;
-    this.#end(error);
+    this.#abort(error);
     this.#options.onFailure(error);
   }
 
-  #end(why: StoreError): void {
-    this.#failure ??= why;
-    this.#room.fail(why);
-    for (const { reached } of this.#waiters.splice(0)) reached.fail(why);
+  #abort(reason: StoreError): void {
+    this.#failure ??= reason;
+    this.#spaceFreed.reject(reason);
+    for (const { flushed } of this.#waiters.splice(0)) flushed.reject(reason);
   }
 
-  #movedRow(frame: number): RowChange {
+  #flushedFrameRow(frame: number): RowChange {
     const fill = (row: Buffer, offset: number): void => {
       writeU48(row, frame, offset);
     };
-    return { key: movedKey, row: sealRow(movedKey, 6, fill, this.#options.crc32) };
+    return {
+      key: flushedFrameKey,
+      row: buildChecksummedRow(flushedFrameKey, 6, fill, this.#options.crc32),
+    };
   }
 }

@@ -18,16 +18,16 @@ import { arrayBufferView, copyInto, ownedCopy, view } from '../../../base/bytes.
 import { OffsetIndex } from '../../../base/place-index.ts';
 import { consumePrefetched } from '../../../base/prefetch.ts';
 import { hashOfRowKey } from '../keys.ts';
-import type { Range, RowChange } from '../storage.ts';
+import type { KeyRange, RowChange } from '../storage.ts';
 import {
   deletedLength,
-  entryHeadBytes,
+  entryHeaderBytes,
   entryLength,
-  frameHeadBytes,
+  frameHeaderBytes,
   frameLength,
   frameNumber,
 } from './frame.ts';
-import { listCount, listOf } from './row-lists.ts';
+import { rowListCount, rowListOf } from './row-lists.ts';
 
 const hashAt = 8;
 const successorAt = 12;
@@ -35,10 +35,10 @@ const predecessorAt = 16;
 /** Number of 32-bit words from the start of an entry to the end of a typical key. */
 const keyWords = 11;
 /** Maximum number of entries prefetched per frame. Frames rarely have more (write-batch.ts). */
-const aheadMax = 2048;
+const maxPrefetchEntries = 2048;
 
 /** The oldest frames in the buffer, to be flushed to the engine as one batch. */
-export interface Chunk {
+export interface FlushBatch {
   /** Views into the buffer, valid until `release` is called. */
   readonly changes: readonly RowChange[];
   /** Buffer position just past the last frame. */
@@ -60,11 +60,11 @@ export class ObjectBuffer {
   readonly #aligned: Uint32Array;
   readonly #index = new OffsetIndex();
   /** Scratch space for prefetching. Holds a frame's key hashes, then the matching entry offsets. */
-  readonly #ahead = new Uint32Array(aheadMax);
+  readonly #prefetchScratch = new Uint32Array(maxPrefetchEntries);
   /** Number of entries in each key family, indexed by the first key byte. */
-  readonly #families = new Uint32Array(256);
+  readonly #familyCounts = new Uint32Array(256);
   /** Link to the newest entry of each list, encoded as in an entry header. */
-  readonly #lists = new Uint32Array(listCount);
+  readonly #lists = new Uint32Array(rowListCount);
   #start = 0;
   #end = 0;
   /** Position of the frame that has been added but not yet published. */
@@ -99,7 +99,7 @@ export class ObjectBuffer {
   }
 
   /** True if the batch is too large to go through the buffer. */
-  isTooLong(changes: readonly RowChange[]): boolean {
+  isOversized(changes: readonly RowChange[]): boolean {
     return frameLength(changes) > this.#size / 4;
   }
 
@@ -113,7 +113,7 @@ export class ObjectBuffer {
     const at = this.#reserve(length);
     if (at < 0) return undefined;
     this.#words.setUint32(at, length, true);
-    let offset = at + frameHeadBytes;
+    let offset = at + frameHeaderBytes;
     for (const { key, row } of changes) offset = this.#put(offset, key, row);
     return view(this.#bytes, at, at + length);
   }
@@ -125,7 +125,7 @@ export class ObjectBuffer {
     copyInto(this.#bytes, at, frame);
     const end = at + frame.length;
     // Rehash the keys, because the process that wrote the frame used a different secret.
-    for (let entry = at + frameHeadBytes; entry < end; entry = this.#behind(entry)) {
+    for (let entry = at + frameHeaderBytes; entry < end; entry = this.#nextEntry(entry)) {
       const { key } = this.#changeAt(entry);
       this.#words.setUint32(entry + hashAt, hashOfRowKey(key, this.#secret), true);
     }
@@ -136,10 +136,10 @@ export class ObjectBuffer {
   publish(): void {
     const { at, end } = this.#added;
     const frameEnd = at + this.#u32(at);
-    this.#prefetch(at + frameHeadBytes, frameEnd);
-    for (let entry = at + frameHeadBytes; entry < frameEnd; entry = this.#behind(entry)) {
+    this.#prefetch(at + frameHeaderBytes, frameEnd);
+    for (let entry = at + frameHeaderBytes; entry < frameEnd; entry = this.#nextEntry(entry)) {
       const hash = this.#u32(entry + hashAt);
-      const key = entry + entryHeadBytes;
+      const key = entry + entryHeaderBytes;
       const cell = this.#find(hash, this.#bytes, key, this.#u32(entry + 4));
       this.#count(key, 1);
       if (cell < 0) this.#index.insert(hash, entry / 8);
@@ -147,7 +147,7 @@ export class ObjectBuffer {
         this.#words.setUint32(this.#index.offsetAt(cell) * 8 + successorAt, entry / 8 + 1, true);
         this.#index.move(cell, entry / 8);
       }
-      const list = listOf(this.#bytes, key);
+      const list = rowListOf(this.#bytes, key);
       if (list < 0) continue;
       this.#words.setUint32(entry + predecessorAt, this.#lists[list] as number, true);
       this.#lists[list] = entry / 8 + 1;
@@ -157,21 +157,25 @@ export class ObjectBuffer {
 
   /** Loads the list heads and previous rows for these entries into the CPU cache. */
   #prefetch(start: number, end: number): void {
-    const ahead = this.#ahead;
+    const scratch = this.#prefetchScratch;
     const lists = this.#lists;
     let count = 0;
     let sum = 0;
-    for (let entry = start; entry < end && count < aheadMax; entry = this.#behind(entry)) {
-      ahead[count] = this.#u32(entry + hashAt);
+    for (
+      let entry = start;
+      entry < end && count < maxPrefetchEntries;
+      entry = this.#nextEntry(entry)
+    ) {
+      scratch[count] = this.#u32(entry + hashAt);
       count += 1;
-      const list = listOf(this.#bytes, entry + entryHeadBytes);
+      const list = rowListOf(this.#bytes, entry + entryHeaderBytes);
       if (list >= 0) sum ^= lists[list] as number;
     }
-    count = this.#index.firstOffsets(ahead, count, ahead);
+    count = this.#index.firstOffsets(scratch, count, scratch);
     const words = this.#aligned;
     const mask = words.length - 1;
     for (let at = 0; at < count; at += 1) {
-      const word = (ahead[at] as number) * 2;
+      const word = (scratch[at] as number) * 2;
       sum ^= (words[word] as number) ^ (words[(word + keyWords) & mask] as number);
     }
     consumePrefetched(sum);
@@ -185,14 +189,14 @@ export class ObjectBuffer {
     const entry = this.#index.offsetAt(cell) * 8;
     const length = this.#rowLength(entry);
     if (length === deletedLength) return 'deleted';
-    return arrayBufferView(this.#memory, entry + entryHeadBytes + key.length, length);
+    return arrayBufferView(this.#memory, entry + entryHeaderBytes + key.length, length);
   }
 
   /** Whether the buffer may have rows in the range. */
-  mayHold({ from, to }: Range): boolean {
+  mayHold({ from, to }: KeyRange): boolean {
     const last = to.length === 1 ? (to[0] ?? 0) - 1 : (to[0] ?? 0);
     for (let family = from[0] ?? 0; family <= last; family += 1) {
-      if (this.#families[family] !== 0) return true;
+      if (this.#familyCounts[family] !== 0) return true;
     }
     return false;
   }
@@ -206,7 +210,7 @@ export class ObjectBuffer {
    * Returns copies of the list's rows within the range, sorted by key. Returns undefined if that
    * would visit more than `max` entries.
    */
-  listed(list: number, { from, to }: Range, max: number): readonly RowChange[] | undefined {
+  rowsInList(list: number, { from, to }: KeyRange, max: number): readonly RowChange[] | undefined {
     const startAt = this.#start % this.#size;
     const found: RowChange[] = [];
     let newer = this.usedBytes;
@@ -220,7 +224,7 @@ export class ObjectBuffer {
       newer = distance;
       link = this.#u32(entry + predecessorAt);
       if (this.#u32(entry + successorAt) !== 0) continue;
-      if (this.#isBelow(entry, from) || !this.#isBelow(entry, to)) continue;
+      if (this.#isKeyBefore(entry, from) || !this.#isKeyBefore(entry, to)) continue;
       const { key, row } = this.#changeAt(entry);
       found.push({ key: ownedCopy(key), row: row && ownedCopy(row) });
     }
@@ -228,12 +232,12 @@ export class ObjectBuffer {
   }
 
   /** Returns copies of all rows in the range, in iteration order. Scans the whole buffer. */
-  rowsOf({ from, to, reverse = false }: Range): readonly RowChange[] {
+  rowsInRange({ from, to, reverse = false }: KeyRange): readonly RowChange[] {
     const found: RowChange[] = [];
-    this.#eachFrame(this.#end, (at, frameEnd) => {
-      for (let entry = at + frameHeadBytes; entry < frameEnd; entry = this.#behind(entry)) {
+    this.#forEachFrame(this.#end, (at, frameEnd) => {
+      for (let entry = at + frameHeaderBytes; entry < frameEnd; entry = this.#nextEntry(entry)) {
         if (this.#u32(entry + successorAt) !== 0) continue;
-        if (this.#isBelow(entry, from) || !this.#isBelow(entry, to)) continue;
+        if (this.#isKeyBefore(entry, from) || !this.#isKeyBefore(entry, to)) continue;
         const { key, row } = this.#changeAt(entry);
         found.push({ key: ownedCopy(key), row: row && ownedCopy(row) });
       }
@@ -246,30 +250,31 @@ export class ObjectBuffer {
    * Returns about `bytes` of the oldest frames, stopping at position `to`. Omits rows that were
    * overwritten before position `synced`, which must not exceed `to`.
    */
-  next(to: number, synced: number, bytes: number): Chunk {
+  nextFlushBatch(to: number, synced: number, bytes: number): FlushBatch {
     const changes: RowChange[] = [];
     const syncedBytes = synced - this.#start;
     const startAt = this.#start % this.#size;
     let number: number | undefined;
-    const end = this.#eachFrame(Math.min(to, this.#start + bytes), (at, frameEnd) => {
+    const end = this.#forEachFrame(Math.min(to, this.#start + bytes), (at, frameEnd) => {
       number = frameNumber(this.#bytes, at);
-      for (let entry = at + frameHeadBytes; entry < frameEnd; entry = this.#behind(entry)) {
+      for (let entry = at + frameHeaderBytes; entry < frameEnd; entry = this.#nextEntry(entry)) {
         const successor = this.#u32(entry + successorAt);
         const distance = (successor - 1) * 8 - startAt;
-        const isLost = (distance < 0 ? distance + this.#size : distance) >= syncedBytes;
-        if (successor === 0 || isLost) changes.push(this.#changeAt(entry));
+        const isSuccessorUnsynced =
+          (distance < 0 ? distance + this.#size : distance) >= syncedBytes;
+        if (successor === 0 || isSuccessorUnsynced) changes.push(this.#changeAt(entry));
       }
     });
     return { changes, end, number };
   }
 
   /** Drops everything before position `end` after it has been flushed to the engine. */
-  moved(end: number): void {
-    this.#eachFrame(end, (at, frameEnd) => {
-      for (let entry = at + frameHeadBytes; entry < frameEnd; entry = this.#behind(entry)) {
-        const key = entry + entryHeadBytes;
+  release(end: number): void {
+    this.#forEachFrame(end, (at, frameEnd) => {
+      for (let entry = at + frameHeaderBytes; entry < frameEnd; entry = this.#nextEntry(entry)) {
+        const key = entry + entryHeaderBytes;
         this.#count(key, -1);
-        const list = listOf(this.#bytes, key);
+        const list = rowListOf(this.#bytes, key);
         if (list >= 0 && this.#lists[list] === entry / 8 + 1) this.#lists[list] = 0;
         if (this.#u32(entry + successorAt) !== 0) continue;
         this.#index.removeAt(this.#index.cellOf(this.#u32(entry + hashAt), entry / 8));
@@ -298,7 +303,7 @@ export class ObjectBuffer {
    * Visits the frames that start before position `to`, oldest first. Returns the end position of
    * the last one.
    */
-  #eachFrame(to: number, visit: (at: number, end: number) => void): number {
+  #forEachFrame(to: number, visit: (at: number, end: number) => void): number {
     let position = this.#start;
     while (position < to) {
       const at = position % this.#size;
@@ -315,14 +320,14 @@ export class ObjectBuffer {
     this.#words.setUint32(entry + hashAt, hashOfRowKey(key, this.#secret), true);
     this.#words.setUint32(entry + successorAt, 0, true);
     this.#words.setUint32(entry + predecessorAt, 0, true);
-    copyInto(this.#bytes, entry + entryHeadBytes, key);
-    if (row !== undefined) copyInto(this.#bytes, entry + entryHeadBytes + key.length, row);
-    return this.#behind(entry);
+    copyInto(this.#bytes, entry + entryHeaderBytes, key);
+    if (row !== undefined) copyInto(this.#bytes, entry + entryHeaderBytes + key.length, row);
+    return this.#nextEntry(entry);
   }
 
   #changeAt(entry: number): RowChange {
     const length = this.#rowLength(entry);
-    const start = entry + entryHeadBytes;
+    const start = entry + entryHeaderBytes;
     const keyEnd = start + this.#u32(entry + 4);
     return {
       key: arrayBufferView(this.#memory, start, keyEnd - start),
@@ -330,7 +335,7 @@ export class ObjectBuffer {
     };
   }
 
-  #behind(entry: number): number {
+  #nextEntry(entry: number): number {
     const length = this.#rowLength(entry);
     return entry + entryLength(this.#u32(entry + 4), length === deletedLength ? 0 : length);
   }
@@ -340,14 +345,15 @@ export class ObjectBuffer {
     const index = this.#index;
     for (let cell = index.first(hash); cell >= 0; cell = index.next(cell, hash)) {
       const entry = index.offsetAt(cell) * 8;
-      if (this.#u32(entry + 4) === length && this.#isAt(entry, source, start, length)) return cell;
+      if (this.#u32(entry + 4) === length && this.#keyEquals(entry, source, start, length))
+        return cell;
     }
     return -1;
   }
 
-  #isAt(entry: number, source: Buffer, start: number, length: number): boolean {
+  #keyEquals(entry: number, source: Buffer, start: number, length: number): boolean {
     const bytes = this.#bytes;
-    const key = entry + entryHeadBytes;
+    const key = entry + entryHeaderBytes;
     for (let offset = 0; offset < length; offset += 1) {
       if (bytes[key + offset] !== source[start + offset]) return false;
     }
@@ -355,9 +361,9 @@ export class ObjectBuffer {
   }
 
   /** True if the entry's key sorts before `key`. */
-  #isBelow(entry: number, key: Buffer): boolean {
+  #isKeyBefore(entry: number, key: Buffer): boolean {
     const bytes = this.#bytes;
-    const start = entry + entryHeadBytes;
+    const start = entry + entryHeaderBytes;
     const length = this.#u32(entry + 4);
     for (let at = 0; at < length && at < key.length; at += 1) {
       const difference = (bytes[start + at] as number) - (key[at] as number);
@@ -368,7 +374,7 @@ export class ObjectBuffer {
 
   #count(key: number, change: number): void {
     const family = this.#bytes[key] as number;
-    this.#families[family] = (this.#families[family] as number) + change;
+    this.#familyCounts[family] = (this.#familyCounts[family] as number) + change;
   }
 
   /** The length of the entry's row; `deletedLength` if it deletes the key. */

@@ -13,47 +13,47 @@ import { Deferred, type MaybePromise, noop } from '../../../base/later.ts';
 import type { Timer, Timers } from '../../../base/runtime/ports.ts';
 import type {
   Cursor,
-  Engine,
-  OnFailure,
-  OpenNotes,
-  Purpose,
-  Range,
+  DataFiles,
+  KeyRange,
+  OpenMode,
+  OpenResult,
   RowChange,
-  SmallFiles,
   Snapshot,
   Storage,
+  StorageEngine,
+  StorageFailureHandler,
 } from '../storage.ts';
-import { lateCursor, lateSnapshot } from './late-views.ts';
+import { deferredCursor, deferredSnapshot } from './late-views.ts';
 
 /** Maximum time that new cursors and batches are blocked while active ones drain. */
 const drainMs = 100;
 
-export interface RenewalOptions {
+export interface ReopenOptions {
   readonly timers: Timers;
   /**
    * MANIFEST growth that triggers a reopen. The file may always grow to twice its size after the
    * last open.
    */
-  readonly historyBytesMax: number;
+  readonly maxManifestBytes: number;
   /** Reopening needs disk space, so it is skipped when less than this is free. */
-  readonly roomBytes: number;
+  readonly minFreeBytes: number;
   /** Interval between checks of the MANIFEST size. */
-  readonly lookEveryMs: number;
+  readonly checkIntervalMs: number;
   /** Called after a reopen. Throws a `StoreError` if the engine has lost data. */
-  check(notes: OpenNotes): Promise<void>;
+  check(result: OpenResult): Promise<void>;
 }
 
-export class RenewedEngine implements Storage {
-  readonly files: SmallFiles;
-  readonly #engine: Engine;
-  readonly #options: RenewalOptions;
-  #onFailure: OnFailure = noop;
-  #looks: Timer | undefined;
-  #renewal: Promise<void> | undefined;
-  #firstHistoryBytes = 0;
+export class ReopeningEngine implements Storage {
+  readonly files: DataFiles;
+  readonly #engine: StorageEngine;
+  readonly #options: ReopenOptions;
+  #onFailure: StorageFailureHandler = noop;
+  #checkTimer: Timer | undefined;
+  #reopening: Promise<void> | undefined;
+  #initialManifestBytes = 0;
   /** Number of in-flight calls, open cursors and open snapshots. */
   #running = 0;
-  #ended = new Deferred<void>();
+  #drained = new Deferred<void>();
   /**
    * Operations waiting for the reopen, in arrival order. Undefined while operations are not
    * blocked.
@@ -62,25 +62,28 @@ export class RenewedEngine implements Storage {
   /** True while the engine is closed, when point reads must wait too. */
   #isClosed = false;
 
-  constructor(engine: Engine, options: RenewalOptions) {
+  constructor(engine: StorageEngine, options: ReopenOptions) {
     this.files = engine.files;
     this.#engine = engine;
     this.#options = options;
   }
 
   /** `onFailure` is called if a later reopen fails or loses data. */
-  async open(onFailure: OnFailure = noop, purpose: Purpose = 'writes'): Promise<OpenNotes> {
-    const notes = await this.#engine.open(noop, purpose);
+  async open(
+    onFailure: StorageFailureHandler = noop,
+    purpose: OpenMode = 'writes',
+  ): Promise<OpenResult> {
+    const result = await this.#engine.open(noop, purpose);
     this.#onFailure = onFailure;
-    this.#firstHistoryBytes = await this.#engine.historyBytes();
-    const { timers, lookEveryMs } = this.#options;
-    this.#looks = timers.every(lookEveryMs, () => this.#look());
-    return notes;
+    this.#initialManifestBytes = await this.#engine.manifestBytes();
+    const { timers, checkIntervalMs } = this.#options;
+    this.#checkTimer = timers.every(checkIntervalMs, () => this.#poll());
+    return result;
   }
 
   async close(): Promise<void> {
-    this.#looks?.cancel();
-    await this.#renewal;
+    this.#checkTimer?.cancel();
+    await this.#reopening;
     await this.#engine.close();
   }
 
@@ -88,7 +91,7 @@ export class RenewedEngine implements Storage {
 
   get(key: Buffer, isUrgent?: boolean): MaybePromise<Buffer | undefined> {
     if (!this.#isClosed) return this.#engine.get(key, isUrgent);
-    return this.#afterRenewal(() => this.#engine.get(key));
+    return this.#afterReopen(() => this.#engine.get(key));
   }
 
   batch(changes: readonly RowChange[], sync: boolean): Promise<void> {
@@ -99,7 +102,7 @@ export class RenewedEngine implements Storage {
     return this.#call(() => this.#engine.sync());
   }
 
-  compact(range: Range): Promise<void> {
+  compact(range: KeyRange): Promise<void> {
     return this.#call(() => this.#engine.compact(range));
   }
 
@@ -115,22 +118,23 @@ export class RenewedEngine implements Storage {
     return this.#engine.sizeBytes();
   }
 
-  remainsBytes(): Promise<number> {
-    return this.#engine.remainsBytes();
+  orphanedBytes(): Promise<number> {
+    return this.#engine.orphanedBytes();
   }
 
-  cursor(range: Range): Cursor {
+  cursor(range: KeyRange): Cursor {
     if (this.#waiting !== undefined)
-      return lateCursor(this.#afterRenewal(() => this.cursor(range)));
+      return deferredCursor(this.#afterReopen(() => this.cursor(range)));
     const cursor = this.#engine.cursor(range);
-    const end = this.#begin();
+    const end = this.#trackOperation();
     return { next: (count) => cursor.next(count), close: () => cursor.close().finally(end) };
   }
 
   snapshot(): Snapshot {
-    if (this.#waiting !== undefined) return lateSnapshot(this.#afterRenewal(() => this.snapshot()));
+    if (this.#waiting !== undefined)
+      return deferredSnapshot(this.#afterReopen(() => this.snapshot()));
     const snapshot = this.#engine.snapshot();
-    const end = this.#begin();
+    const end = this.#trackOperation();
     return {
       get: (key) => snapshot.get(key),
       cursor: (range) => snapshot.cursor(range),
@@ -139,58 +143,58 @@ export class RenewedEngine implements Storage {
   }
 
   #call(work: () => Promise<void>): Promise<void> {
-    if (this.#waiting !== undefined) return this.#afterRenewal(() => this.#call(work));
-    return work().finally(this.#begin());
+    if (this.#waiting !== undefined) return this.#afterReopen(() => this.#call(work));
+    return work().finally(this.#trackOperation());
   }
 
   /** Registers an active operation and returns an idempotent function that ends it. */
-  #begin(): () => void {
+  #trackOperation(): () => void {
     let isRunning = true;
     this.#running += 1;
     return () => {
       if (!isRunning) return;
       isRunning = false;
       this.#running -= 1;
-      if (this.#running === 0) this.#ended.resolve();
+      if (this.#running === 0) this.#drained.resolve();
     };
   }
 
-  #afterRenewal<T>(work: () => MaybePromise<T>): Promise<T> {
-    return new Promise((settle) => {
-      this.#waiting?.push(() => settle((async () => work())()));
+  #afterReopen<T>(work: () => MaybePromise<T>): Promise<T> {
+    return new Promise((resolve) => {
+      this.#waiting?.push(() => resolve((async () => work())()));
     });
   }
 
-  #look(): void {
-    this.#renewal ??= this.#renewIfLong()
+  #poll(): void {
+    this.#reopening ??= this.#reopenIfNeeded()
       .catch((error: unknown) => {
         if (!(error instanceof StoreError)) throw error;
         // A failure before the engine was closed is harmless: the next check retries.
         if (this.#isClosed) this.#onFailure(error);
       })
       .finally(() => {
-        this.#renewal = undefined;
+        this.#reopening = undefined;
         const waiting = this.#waiting ?? [];
         this.#waiting = undefined;
         this.#isClosed = false;
-        for (const go of waiting) go();
+        for (const resume of waiting) resume();
       });
   }
 
-  async #renewIfLong(): Promise<void> {
-    if ((await this.files.freeBytes()) < this.#options.roomBytes) return;
-    const first = this.#firstHistoryBytes;
-    const bytesMax = first + Math.max(first, this.#options.historyBytesMax);
-    if ((await this.#engine.historyBytes()) <= bytesMax) return;
+  async #reopenIfNeeded(): Promise<void> {
+    if ((await this.files.freeBytes()) < this.#options.minFreeBytes) return;
+    const first = this.#initialManifestBytes;
+    const maxBytes = first + Math.max(first, this.#options.maxManifestBytes);
+    if ((await this.#engine.manifestBytes()) <= maxBytes) return;
     // Flush the memtable first so that the reopen has no log to replay.
     await this.#engine.flush();
     this.#waiting = [];
-    if (!(await this.#haveEnded())) return;
+    if (!(await this.#drain())) return;
     this.#isClosed = true;
     await this.#engine.close();
     try {
       await this.#options.check(await this.#engine.open());
-      this.#firstHistoryBytes = await this.#engine.historyBytes();
+      this.#initialManifestBytes = await this.#engine.manifestBytes();
     } catch (error) {
       await this.#engine.close();
       if (!(error instanceof StoreError)) throw error;
@@ -200,11 +204,11 @@ export class RenewedEngine implements Storage {
   }
 
   /** Waits up to `drainMs` for active operations. Returns true if all of them finished. */
-  async #haveEnded(): Promise<boolean> {
-    this.#ended = new Deferred();
+  async #drain(): Promise<boolean> {
+    this.#drained = new Deferred();
     if (this.#running === 0) return true;
-    const timer = this.#options.timers.after(drainMs, () => this.#ended.resolve());
-    await this.#ended;
+    const timer = this.#options.timers.after(drainMs, () => this.#drained.resolve());
+    await this.#drained;
     timer.cancel();
     return this.#running === 0;
   }

@@ -26,21 +26,21 @@ import { withoutFlushed } from '../../../model/causal/visible.ts';
 import { Elements } from '../../../model/collections/elements.ts';
 import type { ElementOrder } from '../../../model/collections/ordering.ts';
 import { elementKinds } from '../../engine/element-keys.ts';
-import { shownUnder, valueUnder } from '../../records/element-values.ts';
-import { fillsOf } from '../../records/head-row.ts';
-import type { Place } from '../../records/place.ts';
+import { visibleElementValue, winningElementSibling } from '../../records/element-values.ts';
+import { activeSnapshotsInRow } from '../../records/head-row.ts';
+import type { RecordKey } from '../../records/place.ts';
 import { readRecord, recordStart, versionVectorIn } from '../../records/stored-record.ts';
-import { OpenedFills } from './opened-fills.ts';
-import { type Summary, summarize, summaryBytes } from './summary.ts';
-import { noWatermark, type Watermark } from './watermark.ts';
+import { BaseSnapshotLoader } from './opened-fills.ts';
+import { type CollectionSummary, summarize, summaryBytes } from './summary.ts';
+import { noWatermark, type PurgeWatermark } from './watermark.ts';
 
 /** The state to restore if a transaction rolls back. */
 export interface CollectionState {
   readonly seen: VersionVector;
   readonly cleared: VersionVector;
   readonly kinds: ReadonlyMap<number, Elements>;
-  readonly fills: VersionVector;
-  readonly summary: Summary | undefined;
+  readonly snapshots: VersionVector;
+  readonly summary: CollectionSummary | undefined;
 }
 
 export class Collection {
@@ -52,19 +52,19 @@ export class Collection {
    * The most recently changed element, until it commits. Commits are ordered, so waiting for it
    * covers all earlier changes.
    */
-  latest: Place | undefined;
+  lastUncommitted: RecordKey | undefined;
   /** True if a change could not be applied incrementally, so the collection must be reloaded. */
-  isDoubtful = false;
+  isStale = false;
   /** Keys of the corrupt rows skipped during loading, up to a limit. */
-  holes: readonly Place[] = noPlaces;
+  corruptRows: readonly RecordKey[] = noRecordKeys;
   /**
    * Tracks which of this node's element writes are all obsolete, so that their rows can be purged.
    */
-  watermark: Watermark = noWatermark;
+  watermark: PurgeWatermark = noWatermark;
   /** Set if the elements were evicted. `of` must not be called then. */
-  summary: Summary | undefined;
+  summary: CollectionSummary | undefined;
   /** The database's flush timestamp at the time the elements were loaded. */
-  readonly flushStamp: Timestamp;
+  readonly flushTimestamp: Timestamp;
   readonly #seed: number;
   /** The key's version vector. Elements that it covers are dead. */
   #cleared: VersionVector = emptyVersionVector;
@@ -74,29 +74,29 @@ export class Collection {
    */
   #kinds = new Map<number, Elements>();
   /** Dots of the base snapshots on which later element writes build (fills.ts). */
-  #fills: VersionVector;
+  #snapshots: VersionVector;
   /** Holds the elements of the base snapshots while the collection is loading. */
-  #opened: OpenedFills | undefined;
+  #snapshotLoader: BaseSnapshotLoader | undefined;
   /** The result of `summarized`, which has replaced this collection in the cache. */
   #replacement: Collection | undefined;
 
   /** `seed` is the key's hash, which is the same on all nodes. */
   constructor(
-    flushStamp: Timestamp,
+    flushTimestamp: Timestamp,
     seed = 0,
     cleared: VersionVector = emptyVersionVector,
-    fills: VersionVector = emptyVersionVector,
+    snapshots: VersionVector = emptyVersionVector,
   ) {
-    this.flushStamp = flushStamp;
+    this.flushTimestamp = flushTimestamp;
     this.#seed = seed;
     this.#cleared = cleared;
-    this.#fills = fills;
-    this.seen = fills;
+    this.#snapshots = snapshots;
+    this.seen = snapshots;
   }
 
   get bytes(): number {
     if (this.summary !== undefined) return summaryBytes(this.summary);
-    let bytes = this.#opened?.bytes ?? 0;
+    let bytes = this.#snapshotLoader?.bytes ?? 0;
     for (const elements of this.#kinds.values()) bytes += elements.bytes;
     return bytes;
   }
@@ -123,12 +123,12 @@ export class Collection {
    */
   summarized(): Collection | undefined {
     const kind = this.anyKind;
-    const isRegular = !this.isDoubtful && this.holes.length === 0;
+    const isRegular = !this.isStale && this.corruptRows.length === 0;
     if (kind === 0 || !isRegular || this.sizeOf(kind) < this.size) return undefined;
-    const copy = new Collection(this.flushStamp, this.#seed, this.#cleared, this.#fills);
-    copy.summary = summarize(kind, this.of(kind), orders.get(kind) === 'name');
+    const copy = new Collection(this.flushTimestamp, this.#seed, this.#cleared, this.#snapshots);
+    copy.summary = summarize(kind, this.of(kind), sortOrderByKind.get(kind) === 'name');
     copy.seen = this.seen;
-    copy.latest = this.latest;
+    copy.lastUncommitted = this.lastUncommitted;
     copy.watermark = this.watermark;
     this.#replacement = copy;
     return copy;
@@ -139,7 +139,7 @@ export class Collection {
    * that change.
    */
   rolledBack(): void {
-    if (this.#replacement !== undefined) this.#replacement.isDoubtful = true;
+    if (this.#replacement !== undefined) this.#replacement.isStale = true;
   }
 
   /** Returns the elements with the given kind code (storage/engine/element-keys.ts). */
@@ -158,35 +158,35 @@ export class Collection {
     return this.#cleared;
   }
 
-  get fills(): VersionVector {
-    return this.#fills;
+  get snapshots(): VersionVector {
+    return this.#snapshots;
   }
 
   /**
    * Loads one snapshot chunk, yielding periodically. All chunks must be loaded before the element
    * rows.
    */
-  *open(fill: Dot, row: Buffer): Generator<void> {
-    const { siblings } = withoutFlushed(readRecord(row), this.flushStamp);
-    this.#opened ??= new OpenedFills(() => new Elements(this.#seed));
-    for (const { bytes } of siblings) yield* this.#opened.open(fill, bytes);
+  *loadChunk(snapshot: Dot, row: Buffer): Generator<void> {
+    const { siblings } = withoutFlushed(readRecord(row), this.flushTimestamp);
+    this.#snapshotLoader ??= new BaseSnapshotLoader(() => new Elements(this.#seed));
+    for (const { bytes } of siblings) yield* this.#snapshotLoader.loadChunk(snapshot, bytes);
   }
 
   /** Populates an empty collection with the elements of a base snapshot. */
-  fill(kind: number, elements: Elements, fill: Dot): void {
+  installSnapshot(kind: number, elements: Elements, snapshot: Dot): void {
     this.#kinds = new Map([[kind, elements]]);
-    this.#fills = [fill];
-    this.seen = joinVectors(this.seen, this.#fills);
+    this.#snapshots = [snapshot];
+    this.seen = joinVectors(this.seen, this.#snapshots);
   }
 
   /** Like `applyRow`, for the initial load, when no earlier row of the element has been applied. */
-  read(storageKey: Buffer, headEnd: number, row: Buffer): void {
-    const name = nameIn(storageKey, headEnd);
-    const kind = storageKey[headEnd] as number;
-    if (this.#opened !== undefined) {
-      const record = withoutFlushed(readRecord(row), this.flushStamp);
-      const shown = shownUnder(this.#cleared, record.siblings);
-      if (this.#opened.read(name, kind, record.vv, shown)) {
+  loadRow(storageKey: Buffer, metaKeyBytes: number, row: Buffer): void {
+    const name = nameIn(storageKey, metaKeyBytes);
+    const kind = storageKey[metaKeyBytes] as number;
+    if (this.#snapshotLoader !== undefined) {
+      const record = withoutFlushed(readRecord(row), this.flushTimestamp);
+      const visible = winningElementSibling(this.#cleared, record.siblings);
+      if (this.#snapshotLoader.applyRow(name, kind, record.vv, visible)) {
         this.seen = joinVectors(this.seen, record.vv);
         return;
       }
@@ -195,8 +195,8 @@ export class Collection {
     if (value !== undefined) this.of(kind).add(name, value);
   }
 
-  #hasSeenFills(vv: VersionVector): boolean {
-    return this.#fills.every((dot) => coversDot(vv, dot));
+  #coversSnapshots(vv: VersionVector): boolean {
+    return this.#snapshots.every((dot) => coversDot(vv, dot));
   }
 
   /** True if the change only deletes an element row that already had no visible value. */
@@ -208,24 +208,24 @@ export class Collection {
    * Applies an element's latest row, or removes the element if `row` is undefined. `metaKeyBytes`
    * is the length of the collection's prefix in `storageKey`.
    */
-  take(storageKey: Buffer, headEnd: number, row: Buffer | undefined): void {
-    if (row !== undefined && this.#fills.length > 0) {
+  applyRow(storageKey: Buffer, metaKeyBytes: number, row: Buffer | undefined): void {
+    if (row !== undefined && this.#snapshots.length > 0) {
       const vv = versionVectorIn(row);
-      if (!this.#hasSeenFills(vv)) {
+      if (!this.#coversSnapshots(vv)) {
         // The row is from an earlier generation of the key or from the other side of a network
         // partition.
-        if (!vv.every((dot) => coversDot(this.#cleared, dot))) this.isDoubtful = true;
+        if (!vv.every((dot) => coversDot(this.#cleared, dot))) this.isStale = true;
         return;
       }
     }
     this.watermark = noWatermark;
-    const name = nameIn(storageKey, headEnd);
-    const kind = storageKey[headEnd] as number;
+    const name = nameIn(storageKey, metaKeyBytes);
+    const kind = storageKey[metaKeyBytes] as number;
     const value = row && this.#valueIn(row);
     if (value === undefined) this.#kinds.get(kind)?.delete(name);
     else {
       this.of(kind).set(name, value);
-      this.keepOrder(kind);
+      this.maintainIndex(kind);
     }
   }
 
@@ -233,10 +233,10 @@ export class Collection {
    * Call after adding an element. Builds the sorted index while the collection is still small, so
    * that no command has to sort a million elements on demand.
    */
-  keepOrder(kind: number): void {
+  maintainIndex(kind: number): void {
     const elements = this.#kinds.get(kind);
-    const order = orders.get(kind);
-    if (elements?.size === quicklyRanked && order !== undefined) elements.ranked(order);
+    const order = sortOrderByKind.get(kind);
+    if (elements?.size === eagerIndexSize && order !== undefined) elements.ranked(order);
   }
 
   /** Returns the element's visible value, or undefined if it has none. */
@@ -248,7 +248,7 @@ export class Collection {
       winnerView,
     );
     // Avoid a full decode in the common case, since decoding dominates the load time.
-    if (siblings > 1 || this.flushStamp !== 0) return this.#decodedValueIn(row);
+    if (siblings > 1 || this.flushTimestamp !== 0) return this.#decodedValueIn(row);
     this.seen = joinVectors(this.seen, decodeVersionVector(row, start));
     if (siblings === 0 || kind !== siblingKind.value) return undefined;
     if (coversDot(this.#cleared, { actor: dotActor, stamp: dotStamp })) return undefined;
@@ -256,49 +256,49 @@ export class Collection {
   }
 
   #decodedValueIn(row: Buffer): string | undefined {
-    const record = withoutFlushed(readRecord(row), this.flushStamp);
+    const record = withoutFlushed(readRecord(row), this.flushTimestamp);
     this.seen = joinVectors(this.seen, record.vv);
-    return valueUnder(this.#cleared, record);
+    return visibleElementValue(this.#cleared, record);
   }
 
   /**
    * Completes the load and builds the sorted indexes of large collections, yielding periodically.
    * The collection must not change between steps.
    */
-  *end(): Generator<void> {
-    if (this.#opened !== undefined) yield* this.#opened.end(this.#kinds);
-    this.#opened = undefined;
+  *finishLoad(): Generator<void> {
+    if (this.#snapshotLoader !== undefined) yield* this.#snapshotLoader.finish(this.#kinds);
+    this.#snapshotLoader = undefined;
     for (const [kind, elements] of this.#kinds) {
-      const order = orders.get(kind);
-      if (order !== undefined && elements.size >= quicklyRanked) yield* elements.buildIndex(order);
+      const order = sortOrderByKind.get(kind);
+      if (order !== undefined && elements.size >= eagerIndexSize) yield* elements.buildIndex(order);
     }
   }
 
   /** Applies a new metadata row. Returns false if the elements must be reloaded. */
-  followRow(row: Buffer): boolean {
-    const canFollow = this.follow(versionVectorIn(row));
-    return canFollow && compareVersions(this.#fills, fillsOf(row)) === 'equal';
+  applyMetaRow(row: Buffer): boolean {
+    const canFollow = this.applyVersionVector(versionVectorIn(row));
+    return canFollow && compareVersions(this.#snapshots, activeSnapshotsInRow(row)) === 'equal';
   }
 
   /**
    * Applies the key's new version vector. Returns false if it deletes only some of the elements,
    * which requires a reload.
    */
-  follow(vv: VersionVector): boolean {
-    const { actor, gone } = this.watermark;
+  applyVersionVector(vv: VersionVector): boolean {
+    const { actor, deadUpTo } = this.watermark;
     let clears = false;
     let misses = false;
     for (const dot of this.seen) {
-      const stamp = stampOf(vv, dot.actor);
+      const stamp = timestampFor(vv, dot.actor);
       if (stamp < dot.stamp) misses = true;
-      const none = dot.actor === actor ? gone : 0;
-      if (stamp > Math.max(stampOf(this.#cleared, dot.actor), none)) clears = true;
+      const none = dot.actor === actor ? deadUpTo : 0;
+      if (stamp > Math.max(timestampFor(this.#cleared, dot.actor), none)) clears = true;
     }
     if (clears && misses && this.size > 0) return false;
     if (clears) {
       this.#kinds = new Map();
       this.summary = undefined;
-      this.#fills = emptyVersionVector;
+      this.#snapshots = emptyVersionVector;
       this.watermark = noWatermark;
     }
     this.#cleared = vv;
@@ -309,48 +309,54 @@ export class Collection {
    * Returns the empty collection that remains after a flush, or undefined if some elements may be
    * newer than the flush. `isGone` means that the metadata row has been removed too.
    */
-  flushedBy(stamp: Timestamp, isGone = false): Collection | undefined {
-    const isOlder = stamp < this.flushStamp;
-    if (isOlder || this.isDoubtful || this.seen.some((dot) => dot.stamp > stamp)) return undefined;
-    const left = isGone
+  afterFlush(stamp: Timestamp, isGone = false): Collection | undefined {
+    const isOlder = stamp < this.flushTimestamp;
+    if (isOlder || this.isStale || this.seen.some((dot) => dot.stamp > stamp)) return undefined;
+    const emptied = isGone
       ? new Collection(stamp, this.#seed)
-      : new Collection(stamp, this.#seed, this.#cleared, this.#fills);
-    left.latest = this.latest;
-    return left;
+      : new Collection(stamp, this.#seed, this.#cleared, this.#snapshots);
+    emptied.lastUncommitted = this.lastUncommitted;
+    return emptied;
   }
 
   get state(): CollectionState {
     const { seen, summary } = this;
-    return { seen, cleared: this.#cleared, kinds: this.#kinds, fills: this.#fills, summary };
+    return {
+      seen,
+      cleared: this.#cleared,
+      kinds: this.#kinds,
+      snapshots: this.#snapshots,
+      summary,
+    };
   }
 
-  restore({ seen, cleared, kinds, fills, summary }: CollectionState): void {
+  restore({ seen, cleared, kinds, snapshots, summary }: CollectionState): void {
     this.rolledBack();
     this.summary = summary;
     this.seen = seen;
     this.#cleared = cleared;
     this.#kinds = kinds as Map<number, Elements>;
-    this.#fills = fills;
+    this.#snapshots = snapshots;
   }
 }
 
-function nameIn(storageKey: Buffer, headEnd: number): string {
-  return readLatin1(storageKey, headEnd + 1, storageKey.length);
+function nameIn(storageKey: Buffer, metaKeyBytes: number): string {
+  return readLatin1(storageKey, metaKeyBytes + 1, storageKey.length);
 }
 
-function stampOf(vv: VersionVector, actor: number): Timestamp {
+function timestampFor(vv: VersionVector, actor: number): Timestamp {
   return vv.find((entry) => entry.actor === actor)?.stamp ?? 0;
 }
 
 /** Collections smaller than this are sorted lazily, on first use. */
-const quicklyRanked = 10_000;
+const eagerIndexSize = 10_000;
 
 /** The sort order that commands need for each collection kind. */
-export const orders: ReadonlyMap<number, ElementOrder> = new Map([
+export const sortOrderByKind: ReadonlyMap<number, ElementOrder> = new Map([
   [elementKinds.sortedSet, 'value'],
   [elementKinds.list, 'name'],
   [elementKinds.stream, 'name'],
 ]);
 
-const noPlaces: readonly Place[] = [];
+const noRecordKeys: readonly RecordKey[] = [];
 const winnerView = newWinnerView();

@@ -7,86 +7,86 @@ import { StoreError } from '../../../base/errors.ts';
 import { type MaybePromise, noop, runWithCallbacks } from '../../../base/later.ts';
 import { LinkedMap } from '../../../base/linked-map.ts';
 import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
-import { isCrate } from '../../engine/element-keys.ts';
+import { isChunkKey } from '../../engine/element-keys.ts';
 import type { Store } from '../../engine/store.ts';
-import { isNamed } from '../../records/fills.ts';
-import type { FlushStamps } from '../../records/flush-stamps.ts';
-import { collectionIn, fillsOf } from '../../records/head-row.ts';
-import { headPlaceOf, keyIdOf, type Place } from '../../records/place.ts';
-import { readStanding, versionVectorIn } from '../../records/stored-record.ts';
-import type { Pending } from '../rows/overlay.ts';
+import { isChunkReferenced } from '../../records/fills.ts';
+import type { FlushTimestamps } from '../../records/flush-stamps.ts';
+import { activeSnapshotsInRow, storedCollectionKind } from '../../records/head-row.ts';
+import { parentRecordKey, type RecordKey, topLevelKeyId } from '../../records/place.ts';
+import { readRecordStatus, versionVectorIn } from '../../records/stored-record.ts';
+import type { PendingWrite } from '../rows/overlay.ts';
 import { Collection } from './collection.ts';
-import { CollectionReading, type ReadingPorts } from './collection-reading.ts';
-import { type HeldCollection, HeldCollections } from './held-collections.ts';
+import { CollectionLoader, type CollectionLoaderDeps } from './collection-reading.ts';
+import { type CachedCollection, CollectionCache } from './held-collections.ts';
 import { LoadBudget } from './load-budget.ts';
-import { LoadPace } from './load-pace.ts';
+import { LoadRateLimiter } from './load-pace.ts';
 
-export interface CollectionsOptions extends ReadingPorts {
-  readonly bytesMax: number;
-  flushed(): FlushStamps;
+export interface CollectionManagerOptions extends CollectionLoaderDeps {
+  readonly maxBytes: number;
+  flushed(): FlushTimestamps;
   /** Returns the uncommitted element rows of a collection. */
-  pendingElementsOf(head: Place): readonly Pending[];
+  pendingElementsOf(meta: RecordKey): readonly PendingWrite[];
   /** Returns false only if storage definitely has no elements for the key. */
-  mayHoldElements(head: Place): boolean;
+  mayHoldElements(meta: RecordKey): boolean;
 }
 
 /** Lower bound of the limits on loads, which keeps them useful with a tiny cache. */
-const loadBytesMin = 2 * 1024 * 1024;
+const minLoadBytes = 2 * 1024 * 1024;
 /** Number of keys that are remembered as too large to prefetch. */
-const abandonedMax = 10_000;
+const maxAbandoned = 10_000;
 /** Loading this many bytes costs about as much as loading one more row. */
 const rowCostBytes = 1024;
 
-export class Collections {
+export class CollectionManager {
   readonly #store: Store;
-  readonly #options: CollectionsOptions;
-  readonly #held: HeldCollections;
-  readonly #pace = new LoadPace();
+  readonly #options: CollectionManagerOptions;
+  readonly #cache: CollectionCache;
+  readonly #loadLimiter = new LoadRateLimiter();
   readonly #budget: LoadBudget;
   /** The sizes at which prefetches were abandoned, by key id. */
   readonly #abandoned = new LinkedMap<string, number>();
   /** Loads in progress, by key ID. */
-  readonly #readings = new Map<string, CollectionReading>();
+  readonly #loaders = new Map<string, CollectionLoader>();
 
-  constructor(store: Store, options: CollectionsOptions) {
+  constructor(store: Store, options: CollectionManagerOptions) {
     this.#store = store;
     this.#options = options;
-    this.#held = new HeldCollections(options.bytesMax);
-    this.#budget = new LoadBudget(Math.max(options.bytesMax / 2, loadBytesMin));
+    this.#cache = new CollectionCache(options.maxBytes);
+    this.#budget = new LoadBudget(Math.max(options.maxBytes / 2, minLoadBytes));
   }
 
   get bytes(): number {
-    return this.#held.bytes;
+    return this.#cache.bytes;
   }
 
   /** True if less than half of the collection cache is in use. */
-  get isRoomy(): boolean {
-    return this.#held.bytes < this.#options.bytesMax / 2;
+  get hasSpareCapacity(): boolean {
+    return this.#cache.bytes < this.#options.maxBytes / 2;
   }
 
   /** How many elements of a key are in memory. */
-  countOf({ id }: Place): number {
-    const collection = this.#held.get(id)?.collection;
+  countOf({ id }: RecordKey): number {
+    const collection = this.#cache.get(id)?.collection;
     return collection === undefined || collection.summary !== undefined ? 0 : collection.size;
   }
 
   /** Returns the corrupt rows found while loading the collection, or none if it is not cached. */
-  holesOf({ id }: Place): readonly Place[] {
-    return this.#held.get(id)?.collection.holes ?? [];
+  corruptRowsOf({ id }: RecordKey): readonly RecordKey[] {
+    return this.#cache.get(id)?.collection.corruptRows ?? [];
   }
 
-  isBeingRead({ id }: Place): boolean {
-    return this.#readings.has(id);
+  isLoading({ id }: RecordKey): boolean {
+    return this.#loaders.has(id);
   }
 
   /** True if no collection is cached or loading. */
   get isIdle(): boolean {
-    return this.#held.count + this.#readings.size === 0;
+    return this.#cache.count + this.#loaders.size === 0;
   }
 
   /** Returns the cached collection, if any, without marking it as recently used. */
-  glance(head: Place): Collection | undefined {
-    const collection = this.#held.count === 0 ? undefined : this.#valid(head)?.collection;
+  peek(meta: RecordKey): Collection | undefined {
+    const collection = this.#cache.count === 0 ? undefined : this.#validEntry(meta)?.collection;
     return collection?.summary === undefined ? collection : undefined;
   }
 
@@ -94,31 +94,31 @@ export class Collections {
    * Returns the collection if only its summary is cached, and marks it as used. `peek`, `find` and
    * `needsLoad` treat such a key as not cached.
    */
-  findSummarized(head: Place): Collection | undefined {
-    const held = this.#held.count === 0 ? undefined : this.#valid(head);
-    if (held?.collection.summary === undefined) return undefined;
-    held.wasUsed = true;
-    return held.collection;
+  findSummarized(meta: RecordKey): Collection | undefined {
+    const entry = this.#cache.count === 0 ? undefined : this.#validEntry(meta);
+    if (entry?.collection.summary === undefined) return undefined;
+    entry.wasUsed = true;
+    return entry.collection;
   }
 
   /**
    * Like `peek`, but marks the collection as used. If the key definitely has no elements, creates
    * an empty collection, which may evict others. `row` is the key's latest row.
    */
-  find(head: Place, row: Buffer | undefined): Collection | undefined {
-    const held = this.#valid(head);
-    if (held !== undefined && held.collection.summary === undefined) {
-      held.wasUsed = true;
-      return held.collection;
+  find(meta: RecordKey, row: Buffer | undefined): Collection | undefined {
+    const entry = this.#validEntry(meta);
+    if (entry !== undefined && entry.collection.summary === undefined) {
+      entry.wasUsed = true;
+      return entry.collection;
     }
-    const flushStamp = this.#options.flushed().of(head.db);
-    const mayHoldElements = this.#options.mayHoldElements(head);
+    const flushTimestamp = this.#options.flushed().of(meta.db);
+    const mayHoldElements = this.#options.mayHoldElements(meta);
     const isString = row !== undefined && holdsString(row);
     if (mayHoldElements && !isString) return undefined;
-    const collection = collectionUnder(head, row, flushStamp);
+    const collection = createEmptyCollection(meta, row, flushTimestamp);
     // A string may hide concurrently written elements. Skip caching in that case so that they can
     // be loaded later.
-    if (!mayHoldElements) this.#held.keep(head.id, collection);
+    if (!mayHoldElements) this.#cache.put(meta.id, collection);
     return collection;
   }
 
@@ -127,226 +127,225 @@ export class Collections {
    * elements and never need a load, which saves a disk search after startup, when any key might
    * have elements.
    */
-  isMissing(head: Place, row: Buffer | undefined): boolean {
+  needsLoad(meta: RecordKey, row: Buffer | undefined): boolean {
     if (row !== undefined && holdsString(row)) return false;
-    return this.glance(head) === undefined && this.#options.mayHoldElements(head);
+    return this.peek(meta) === undefined && this.#options.mayHoldElements(meta);
   }
 
   /**
    * Loads a collection so that `find` returns it, unless the key is deleted in the meantime. `row`
    * is the key's latest row.
    */
-  load(head: Place, row: Buffer | undefined): MaybePromise<void> {
-    if (this.find(head, row) !== undefined) return undefined;
-    return this.#demand(head, row);
+  load(meta: RecordKey, row: Buffer | undefined): MaybePromise<void> {
+    if (this.find(meta, row) !== undefined) return undefined;
+    return this.#loadOnDemand(meta, row);
   }
 
   /** Loads elements hidden by a concurrently written string, which ordinary commands never load. */
-  loadBelow(head: Place, row: Buffer | undefined): MaybePromise<void> {
-    if (row === undefined || !holdsString(row) || this.glance(head) !== undefined) return undefined;
-    return this.#demand(head, row);
+  loadHidden(meta: RecordKey, row: Buffer | undefined): MaybePromise<void> {
+    if (row === undefined || !holdsString(row) || this.peek(meta) !== undefined) return undefined;
+    return this.#loadOnDemand(meta, row);
   }
 
-  #demand(head: Place, row: Buffer | undefined): MaybePromise<void> {
-    const reading = this.#readings.get(head.id) ?? this.#begin(head, row && ownedCopy(row));
-    reading.bytesMax = Number.POSITIVE_INFINITY;
-    return reading.done;
+  #loadOnDemand(meta: RecordKey, row: Buffer | undefined): MaybePromise<void> {
+    const loader = this.#loaders.get(meta.id) ?? this.#startLoad(meta, row && ownedCopy(row));
+    loader.maxBytes = Number.POSITIVE_INFINITY;
+    return loader.done;
   }
 
   /** Loads a collection that no command waits for, if it fits into the free part of the budget. */
-  loadAhead(head: Place, row: Buffer | undefined): MaybePromise<void> {
-    return this.#prefetch(head, row, this.#options.bytesMax - this.#held.bytes);
+  preload(meta: RecordKey, row: Buffer | undefined): MaybePromise<void> {
+    return this.#prefetch(meta, row, this.#options.maxBytes - this.#cache.bytes);
   }
 
   /** True if the last prefetch of this key exceeded its limit. */
-  isTooLarge({ id }: Place): boolean {
+  isTooLarge({ id }: RecordKey): boolean {
     return this.#abandoned.has(id);
   }
 
-  #prefetch(head: Place, row: Buffer | undefined, roomBytes: number): MaybePromise<void> {
-    if (this.find(head, row) !== undefined) return undefined;
-    const running = this.#readings.get(head.id);
+  #prefetch(meta: RecordKey, row: Buffer | undefined, availableBytes: number): MaybePromise<void> {
+    if (this.find(meta, row) !== undefined) return undefined;
+    const running = this.#loaders.get(meta.id);
     if (running !== undefined) return running.done;
-    const bytesMax = Math.max(roomBytes, loadBytesMin);
+    const maxBytes = Math.max(availableBytes, minLoadBytes);
     // Retry only if much more memory is available than last time.
-    if (bytesMax < 1.5 * (this.#abandoned.get(head.id) ?? 0)) return undefined;
-    const reading = this.#begin(head, row && ownedCopy(row));
-    reading.bytesMax = bytesMax;
-    return reading.done;
+    if (maxBytes < 1.5 * (this.#abandoned.get(meta.id) ?? 0)) return undefined;
+    const loader = this.#startLoad(meta, row && ownedCopy(row));
+    loader.maxBytes = maxBytes;
+    return loader.done;
   }
 
   /**
    * Called after a point lookup of an element. May start loading its collection in the background.
    */
-  loadBehind(head: Place, row: Buffer | undefined): void {
-    if (this.isBeingRead(head)) return;
+  loadInBackground(meta: RecordKey, row: Buffer | undefined): void {
+    if (this.isLoading(meta)) return;
     // Loads in flight may already have claimed the free space.
-    const isRoomy = this.isRoomy && !this.#budget.isContended;
-    if (!isRoomy && !this.#pace.admits()) return;
-    const ended = isRoomy ? noop : () => this.#pace.loaded(this.#costInRows(head));
-    runWithCallbacks(() => this.#prefetch(head, row, this.#options.bytesMax), ended, ended);
+    const hasSpareCapacity = this.hasSpareCapacity && !this.#budget.isContended;
+    if (!hasSpareCapacity && !this.#loadLimiter.tryAdmit()) return;
+    const ended = hasSpareCapacity ? noop : () => this.#loadLimiter.loaded(this.#costInRows(meta));
+    runWithCallbacks(() => this.#prefetch(meta, row, this.#options.maxBytes), ended, ended);
   }
 
   /** The cost of the last load of a key. Large rows count as several. */
-  #costInRows(head: Place): number {
-    const bytes = this.#abandoned.get(head.id) ?? this.#held.get(head.id)?.bytes ?? 0;
-    return Math.max(this.countOf(head), Math.floor(bytes / rowCostBytes));
+  #costInRows(meta: RecordKey): number {
+    const bytes = this.#abandoned.get(meta.id) ?? this.#cache.get(meta.id)?.bytes ?? 0;
+    return Math.max(this.countOf(meta), Math.floor(bytes / rowCostBytes));
   }
 
   /** See `CollectionCache.shrinkPinned`. */
-  shrinkPinned({ id }: Place): void {
-    this.#held.shrinkPinned(id);
+  shrinkPinned({ id }: RecordKey): void {
+    this.#cache.shrinkPinned(id);
   }
 
   /** Protects these collections from eviction until the returned function is called. */
-  need(heads: readonly Place[]): () => void {
-    return this.#held.need(heads);
+  pin(metas: readonly RecordKey[]): () => void {
+    return this.#cache.pin(metas);
   }
 
   /**
    * Applies an element write to the cache and to any running load. `row` is undefined if `previous`
    * was deleted.
    */
-  elementChanged(place: Place, row: Buffer | undefined, previous?: Buffer): void {
-    const head = headPlaceOf(place);
-    const headEnd = head.storageKey.length;
-    this.#readings.get(head.id)?.elementChanged(place, row, previous);
-    const held = this.#held.get(head.id);
-    if (held === undefined) return;
-    const { collection } = held;
-    if (isCrate(place.storageKey, headEnd)) {
+  elementChanged(recordKey: RecordKey, row: Buffer | undefined, previous?: Buffer): void {
+    const meta = parentRecordKey(recordKey);
+    const metaKeyBytes = meta.storageKey.length;
+    this.#loaders.get(meta.id)?.elementChanged(recordKey, row, previous);
+    const entry = this.#cache.get(meta.id);
+    if (entry === undefined) return;
+    const { collection } = entry;
+    if (isChunkKey(recordKey.storageKey, metaKeyBytes)) {
       // A chunk that arrives after its snapshot took effect forces a reload. Local chunks are
       // always written first.
-      const counts = isNamed(collection.fills, place.storageKey, headEnd);
-      if (counts && !place.isNew) collection.isDoubtful = true;
+      const isReferenced = isChunkReferenced(
+        collection.snapshots,
+        recordKey.storageKey,
+        metaKeyBytes,
+      );
+      if (isReferenced && !recordKey.isNew) collection.isStale = true;
       return;
     }
-    if (place.changedIn !== collection && !collection.isNoChange(row, previous)) {
-      if (collection.summary === undefined) collection.take(place.storageKey, headEnd, row);
-      else collection.isDoubtful = true;
+    if (recordKey.appliedTo !== collection && !collection.isNoChange(row, previous)) {
+      if (collection.summary === undefined)
+        collection.applyRow(recordKey.storageKey, metaKeyBytes, row);
+      else collection.isStale = true;
     }
-    place.changedIn = undefined;
-    collection.latest = place;
-    this.#held.weigh(held);
+    recordKey.appliedTo = undefined;
+    collection.lastUncommitted = recordKey;
+    this.#cache.updateSize(entry);
   }
 
   /** Growth is checked against the budget here, because no transaction is half applied. */
-  elementCommitted(place: Place): void {
-    const collection = this.#held.get(headPlaceOf(place).id)?.collection;
+  elementCommitted(recordKey: RecordKey): void {
+    const collection = this.#cache.get(parentRecordKey(recordKey).id)?.collection;
     // Drop the reference, because the key would pin a pooled buffer shared with many others.
-    if (collection?.latest === place) collection.latest = undefined;
-    this.#held.trim();
+    if (collection?.lastUncommitted === recordKey) collection.lastUncommitted = undefined;
+    this.#cache.trim();
   }
 
   /** Applies a new row for a key that is or was a collection. */
-  headChanged({ id, db }: Place, row: Buffer | undefined): void {
-    this.#readings.get(id)?.headChanged(row);
-    if (row === undefined || collectionIn(row) === 0) this.#abandoned.delete(id);
-    const held = this.#held.get(id);
-    if (held === undefined) return;
-    const { collection } = held;
+  metaChanged({ id, db }: RecordKey, row: Buffer | undefined): void {
+    this.#loaders.get(id)?.metaChanged(row);
+    if (row === undefined || storedCollectionKind(row) === 0) this.#abandoned.delete(id);
+    const entry = this.#cache.get(id);
+    if (entry === undefined) return;
+    const { collection } = entry;
     const next =
       row === undefined
-        ? collection.flushedBy(this.#options.flushed().of(db), true)
-        : collection.followRow(row) && collection;
-    if (!next) this.#held.drop(id);
+        ? collection.afterFlush(this.#options.flushed().of(db), true)
+        : collection.applyMetaRow(row) && collection;
+    if (!next) this.#cache.drop(id);
     else {
-      held.collection = next;
-      this.#held.weigh(held);
+      entry.collection = next;
+      this.#cache.updateSize(entry);
     }
   }
 
   /** Evicts a collection after a write that was already applied in memory has been rejected. */
-  forgetKey(place: Place): void {
-    this.spoilReading(place);
-    this.#held.drop(keyIdOf(place));
+  invalidate(recordKey: RecordKey): void {
+    this.invalidateLoad(recordKey);
+    this.#cache.drop(topLevelKeyId(recordKey));
   }
 
   /**
    * Invalidates only a running load. Used when a transaction rolls back the cached collection
    * itself.
    */
-  spoilReading(place: Place): void {
-    this.#readings.get(keyIdOf(place))?.spoil();
+  invalidateLoad(recordKey: RecordKey): void {
+    this.#loaders.get(topLevelKeyId(recordKey))?.invalidate();
   }
 
   /**
    * Drops all cached collections and invalidates running loads. Call when memory may no longer
    * match storage.
    */
-  forget(): void {
-    this.#held.clear();
-    for (const reading of this.#readings.values()) reading.spoil();
+  invalidateAll(): void {
+    this.#cache.clear();
+    for (const loader of this.#loaders.values()) loader.invalidate();
   }
 
   /**
    * Returns the key's cache entry after applying any new flush, or undefined if it is absent or
    * stale.
    */
-  #valid({ id, db }: Place): HeldCollection | undefined {
-    const held = this.#held.get(id);
-    if (held === undefined || held.collection.isDoubtful) return undefined;
-    const flushStamp = this.#options.flushed().of(db);
-    if (held.collection.flushStamp === flushStamp) return held;
-    const left = held.collection.flushedBy(flushStamp);
-    if (left === undefined) return undefined;
-    held.collection = left;
-    this.#held.weigh(held);
-    return held;
+  #validEntry({ id, db }: RecordKey): CachedCollection | undefined {
+    const entry = this.#cache.get(id);
+    if (entry === undefined || entry.collection.isStale) return undefined;
+    const flushTimestamp = this.#options.flushed().of(db);
+    if (entry.collection.flushTimestamp === flushTimestamp) return entry;
+    const emptied = entry.collection.afterFlush(flushTimestamp);
+    if (emptied === undefined) return undefined;
+    entry.collection = emptied;
+    this.#cache.updateSize(entry);
+    return entry;
   }
 
-  #begin(head: Place, row: Buffer | undefined): CollectionReading {
-    const { id } = head;
-    const collection = collectionUnder(head, row, this.#options.flushed().of(head.db));
-    const reading = new CollectionReading(
-      this.#store,
-      this.#options,
-      head,
-      collection,
-      this.#budget,
-    );
-    this.#readings.set(id, reading);
-    reading.read(this.#options.pendingElementsOf(head)).then(
+  #startLoad(meta: RecordKey, row: Buffer | undefined): CollectionLoader {
+    const { id } = meta;
+    const collection = createEmptyCollection(meta, row, this.#options.flushed().of(meta.db));
+    const loader = new CollectionLoader(this.#store, this.#options, meta, collection, this.#budget);
+    this.#loaders.set(id, loader);
+    loader.read(this.#options.pendingElementsOf(meta)).then(
       (read) => {
-        this.#readings.delete(id);
-        this.#noteAbandoned(id, reading.abandonedAtBytes);
+        this.#loaders.delete(id);
+        this.#recordAbandoned(id, loader.abandonedAtBytes);
         if (read !== undefined) {
           // Readers must still wait for the commit of an element that was added to the summary.
-          read.latest = this.#held.get(id)?.collection.latest;
-          this.#held.keep(id, read);
+          read.lastUncommitted = this.#cache.get(id)?.collection.lastUncommitted;
+          this.#cache.put(id, read);
         }
-        reading.done.resolve();
+        loader.done.resolve();
       },
       (error: unknown) => {
-        this.#readings.delete(id);
+        this.#loaders.delete(id);
         // An unreadable block cannot be attributed to a row, so only a full scan can count the
         // damage.
         const isCorrupt = error instanceof StoreError && error.code === 'corrupt';
         if (isCorrupt && this.#store.state === 'ok') this.#store.recount();
-        reading.done.fail(error);
+        loader.done.reject(error);
       },
     );
-    return reading;
+    return loader;
   }
 
-  #noteAbandoned(id: string, bytes: number): void {
+  #recordAbandoned(id: string, bytes: number): void {
     if (bytes === 0) this.#abandoned.delete(id);
     else this.#abandoned.set(id, bytes);
     const { size, oldest } = this.#abandoned;
-    if (size > abandonedMax && oldest !== undefined) this.#abandoned.delete(oldest.key);
+    if (size > maxAbandoned && oldest !== undefined) this.#abandoned.delete(oldest.key);
   }
 }
 
 /** Creates an empty collection from the key's metadata row. */
-function collectionUnder(
-  { hash32 }: Place,
+function createEmptyCollection(
+  { hash32 }: RecordKey,
   row: Buffer | undefined,
-  flushStamp: Timestamp,
+  flushTimestamp: Timestamp,
 ): Collection {
   const vv = row && versionVectorIn(row);
-  return new Collection(flushStamp, hash32, vv, row && fillsOf(row));
+  return new Collection(flushTimestamp, hash32, vv, row && activeSnapshotsInRow(row));
 }
 
 function holdsString(row: Buffer): boolean {
-  return collectionIn(row) === 0 && readStanding(row).standing !== 'deleted';
+  return storedCollectionKind(row) === 0 && readRecordStatus(row).state !== 'deleted';
 }

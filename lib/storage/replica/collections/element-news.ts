@@ -9,7 +9,7 @@
 import { LinkedMap } from '../../../base/linked-map.ts';
 import type { Random } from '../../../base/runtime/ports.ts';
 
-interface News {
+interface PeerLog {
   /** The cursor position of the first entry in `changes`. */
   first: number;
   /** Names of changed elements, in order. `metaChange` marks a change to the key itself. */
@@ -20,28 +20,28 @@ interface News {
  * Maximum number of tracked keys. The least recently requested key is evicted and needs a full
  * comparison next time.
  */
-const keysMax = 100_000;
+const maxKeys = 100_000;
 /**
  * Maximum number of changes logged per key and node. Beyond this, a full read costs little more.
  */
-const changesMax = 5000;
+const maxChanges = 5000;
 /** Maximum number of changes logged across all keys. */
-const notedMax = 200_000;
-const ofKey = '';
+const maxTotalChanges = 200_000;
+const metaChange = '';
 const noChanges = { isSame: true, elements: [] } as const;
 
-export class ElementNews {
+export class ElementChangeLog {
   readonly #random: Random;
   /** Change logs by key ID, then by requesting node. */
-  readonly #news = new LinkedMap<string, Map<string, News>>();
-  #notedCount = 0;
+  readonly #logs = new LinkedMap<string, Map<string, PeerLog>>();
+  #totalChanges = 0;
 
   constructor(random: Random) {
     this.#random = random;
   }
 
   get isIdle(): boolean {
-    return this.#news.size === 0;
+    return this.#logs.size === 0;
   }
 
   /**
@@ -50,15 +50,15 @@ export class ElementNews {
    */
   since(
     key: string,
-    asker: string,
-    number: number,
+    requester: string,
+    cursor: number,
   ): { readonly isSame: boolean; readonly elements: readonly string[] } | undefined {
-    const news = this.#news.get(key)?.get(asker);
-    const told = news === undefined ? -1 : number - news.first;
-    if (news === undefined || told < 0 || told > news.changes.length) return undefined;
-    if (told === news.changes.length) return noChanges;
-    const elements = new Set(news.changes.slice(told));
-    elements.delete(ofKey);
+    const log = this.#logs.get(key)?.get(requester);
+    const offset = log === undefined ? -1 : cursor - log.first;
+    if (log === undefined || offset < 0 || offset > log.changes.length) return undefined;
+    if (offset === log.changes.length) return noChanges;
+    const elements = new Set(log.changes.slice(offset));
+    elements.delete(metaChange);
     return { isSame: false, elements: [...elements] };
   }
 
@@ -66,53 +66,53 @@ export class ElementNews {
    * Returns the current cursor for a requesting node. Call before reading the elements for that
    * node.
    */
-  begin(key: string, asker: string): number {
-    const known = this.#news.get(key) ?? new Map<string, News>();
-    const news = known.get(asker) ?? { first: this.#draw(), changes: [] };
+  cursorFor(key: string, requester: string): number {
+    const logsByPeer = this.#logs.get(key) ?? new Map<string, PeerLog>();
+    const log = logsByPeer.get(requester) ?? { first: this.#randomCursor(), changes: [] };
     // Older entries matter only to a concurrent read, which will then restart.
-    if (news.changes.length > changesMax / 2) {
-      this.#notedCount -= news.changes.length;
-      news.first += news.changes.splice(0).length;
+    if (log.changes.length > maxChanges / 2) {
+      this.#totalChanges -= log.changes.length;
+      log.first += log.changes.splice(0).length;
     }
-    known.set(asker, news);
-    this.#news.set(key, known);
-    const { size, oldest } = this.#news;
-    if (size > keysMax && oldest !== undefined) this.#forget(oldest.key);
-    return news.first + news.changes.length;
+    logsByPeer.set(requester, log);
+    this.#logs.set(key, logsByPeer);
+    const { size, oldest } = this.#logs;
+    if (size > maxKeys && oldest !== undefined) this.#evict(oldest.key);
+    return log.first + log.changes.length;
   }
 
   /**
    * Logs a change to an element, or to the key itself if `element` is omitted. `source` is the
    * coordinator that sent the change and need not be told about it.
    */
-  changed(key: string, by: string | undefined, element: string = ofKey): void {
-    const known = this.#news.get(key);
-    if (known === undefined) return;
-    for (const [asker, { changes }] of known) {
-      if (asker === by) continue;
-      if (changes.length === changesMax) {
-        this.#notedCount -= changes.length;
-        known.delete(asker);
+  changed(key: string, source: string | undefined, element: string = metaChange): void {
+    const logsByPeer = this.#logs.get(key);
+    if (logsByPeer === undefined) return;
+    for (const [requester, { changes }] of logsByPeer) {
+      if (requester === source) continue;
+      if (changes.length === maxChanges) {
+        this.#totalChanges -= changes.length;
+        logsByPeer.delete(requester);
       } else {
         changes.push(element);
-        this.#notedCount += 1;
+        this.#totalChanges += 1;
       }
     }
-    if (known.size === 0) this.#news.delete(key);
-    if (this.#notedCount <= notedMax) return;
-    this.#news.clear();
-    this.#notedCount = 0;
+    if (logsByPeer.size === 0) this.#logs.delete(key);
+    if (this.#totalChanges <= maxTotalChanges) return;
+    this.#logs.clear();
+    this.#totalChanges = 0;
   }
 
-  #forget(key: string): void {
-    for (const { changes } of this.#news.get(key)?.values() ?? []) {
-      this.#notedCount -= changes.length;
+  #evict(key: string): void {
+    for (const { changes } of this.#logs.get(key)?.values() ?? []) {
+      this.#totalChanges -= changes.length;
     }
-    this.#news.delete(key);
+    this.#logs.delete(key);
   }
 
   /** Returns a random nonzero starting cursor with enough headroom never to overflow. */
-  #draw(): number {
+  #randomCursor(): number {
     return 1 + Math.floor(this.#random.u48() / 2);
   }
 }

@@ -10,109 +10,109 @@ import {
   coversDot,
   type VersionVector,
 } from '../../../model/causal/version-vector.ts';
-import { elementKinds, isCrate } from '../../engine/element-keys.ts';
+import { elementKinds, isChunkKey } from '../../engine/element-keys.ts';
 import type { Store } from '../../engine/store.ts';
-import { isNamed } from '../../records/fills.ts';
+import { isChunkReferenced } from '../../records/fills.ts';
 import {
-  collectionIn,
-  covers,
-  coversMore,
-  fillsOf,
+  activeSnapshotsInRow,
   hasSiblings,
-  isSameLife,
+  isSameGeneration,
+  storedCollectionKind,
+  supersedesElement,
+  supersedesMoreWrites,
 } from '../../records/head-row.ts';
-import { headPlaceOf, lastingPlace, type Place } from '../../records/place.ts';
-import { isAlive, readStanding, versionVectorIn } from '../../records/stored-record.ts';
-import { Collections, type CollectionsOptions } from './collections.ts';
-import { ElementNews } from './element-news.ts';
+import { copyRecordKey, parentRecordKey, type RecordKey } from '../../records/place.ts';
+import { isLiveRow, readRecordStatus, versionVectorIn } from '../../records/stored-record.ts';
+import { CollectionManager, type CollectionManagerOptions } from './collections.ts';
+import { ElementChangeLog } from './element-news.ts';
 
 /**
  * Maximum number of keys per cleanup queue. Keys that do not fit are cleaned up when they are
  * purged or next read.
  */
-const notedMax = 100_000;
+const maxQueuedKeys = 100_000;
 
-export interface ElementWatchOptions extends CollectionsOptions {
+export interface ElementTrackerOptions extends CollectionManagerOptions {
   /**
    * Returns the key's latest committed row if it is in memory. An empty buffer means that the key
    * is absent.
    */
-  glance(head: Place): Buffer | undefined;
+  peek(meta: RecordKey): Buffer | undefined;
 }
 
-export class ElementWatch {
-  readonly collections: Collections;
-  readonly news: ElementNews;
+export class ElementTracker {
+  readonly collections: CollectionManager;
+  readonly changeLog: ElementChangeLog;
   /** Called synchronously when an element is added, changed or removed, before the commit. */
-  onElement: (element: Place, isThere: boolean) => void = noop;
+  onElement: (element: RecordKey, exists: boolean) => void = noop;
   /** Called before the commit when a key gets a new base snapshot. */
-  onFill: (head: Place) => void = noop;
+  onSnapshot: (meta: RecordKey) => void = noop;
   /**
    * Called before the commit when a whole collection is deleted or replaced. `kind` is its former
    * type.
    */
-  onEnd: (head: Place, kind: number) => void = noop;
+  onCollectionDeleted: (meta: RecordKey, kind: number) => void = noop;
   /** Called before the commit when a database is flushed. */
   onFlush: () => void = noop;
-  readonly #options: ElementWatchOptions;
+  readonly #options: ElementTrackerOptions;
   /** Collections that were deleted or replaced and have left dead element rows. */
-  readonly #emptied = new Map<string, Place>();
+  readonly #cleared = new Map<string, RecordKey>();
   /** Live collections whose version vector covers some of their element rows. */
-  readonly #thinned = new Map<string, Place>();
+  readonly #trimmed = new Map<string, RecordKey>();
   /** Keys that received an element from a peer while not known to be collections. */
-  readonly #hidden = new Map<string, Place>();
+  readonly #hidden = new Map<string, RecordKey>();
   /** Collections found to have no elements, for example after a peer removed the last one. */
-  readonly #hollow = new Map<string, Place>();
+  readonly #empty = new Map<string, RecordKey>();
   /**
    * Collections with concurrent metadata writes. One side may have deleted the key while the other
    * set a TTL.
    */
-  readonly #contested = new Map<string, Place>();
+  readonly #conflicted = new Map<string, RecordKey>();
   /** Keys with snapshot chunks that may not be referenced yet. */
-  readonly #ahead = new Map<string, Place>();
+  readonly #stagedChunks = new Map<string, RecordKey>();
   /** The coordinator whose write is currently being stored. */
   #source: string | undefined;
   /** True while storing a write that was executed on another node. */
-  #isAbsorbing = false;
+  #isRemoteWrite = false;
 
-  constructor(store: Store, random: Random, options: ElementWatchOptions) {
+  constructor(store: Store, random: Random, options: ElementTrackerOptions) {
     this.#options = options;
-    this.news = new ElementNews(random);
-    this.collections = new Collections(store, options);
+    this.changeLog = new ElementChangeLog(random);
+    this.collections = new CollectionManager(store, options);
   }
 
   /**
    * Runs `store` and treats its writes as remote. `from` is the coordinator, if it sent them
    * directly.
    */
-  absorbing<T>(from: string | undefined, store: () => T): T {
-    const before = { source: this.#source, isAbsorbing: this.#isAbsorbing };
+  asRemoteWrite<T>(from: string | undefined, store: () => T): T {
+    const before = { source: this.#source, isRemoteWrite: this.#isRemoteWrite };
     this.#source = from ?? before.source;
-    this.#isAbsorbing = true;
+    this.#isRemoteWrite = true;
     try {
       return store();
     } finally {
-      this.#isAbsorbing = before.isAbsorbing;
+      this.#isRemoteWrite = before.isRemoteWrite;
       this.#source = before.source;
     }
   }
 
   /** Drains the queue of keys that have leftover or hidden element rows. */
-  takeEmptied(): readonly Place[] {
-    const hidden = [...this.#hidden.values()].filter((head) => !this.shows(head));
-    const emptied = [
-      ...new Map([...this.#emptied, ...hidden.map((head) => [head.id, head] as const)]),
+  takeCleared(): readonly RecordKey[] {
+    const hidden = [...this.#hidden.values()].filter((meta) => !this.isCollection(meta));
+    const cleared = [
+      ...new Map([...this.#cleared, ...hidden.map((meta) => [meta.id, meta] as const)]),
     ];
-    this.#emptied.clear();
+    this.#cleared.clear();
     this.#hidden.clear();
-    return emptied.map(([, head]) => head);
+    return cleared.map(([, meta]) => meta);
   }
 
   /** Drains the queue of live collections that have superseded element rows. */
-  takeThinned(): readonly Place[] {
-    const thinned = [...this.#thinned.values()];
-    this.#thinned.clear();
-    return thinned;
+  takeTrimmed(): readonly RecordKey[] {
+    const trimmed = [...this.#trimmed.values()];
+    this.#trimmed.clear();
+    return trimmed;
   }
 
   /**
@@ -120,156 +120,169 @@ export class ElementWatch {
    * concurrent removals on different nodes, and those with conflicting metadata and no cached
    * elements. Streams are allowed to be empty.
    */
-  takeHollow(): readonly Place[] {
-    const hollow = [
-      ...[...this.#hollow.values()].filter((head) => this.#isHollow(head) !== false),
-      ...[...this.#contested.values()].filter((head) => this.collections.countOf(head) === 0),
+  takeEmpty(): readonly RecordKey[] {
+    const empty = [
+      ...[...this.#empty.values()].filter((meta) => this.#isEmptyCollection(meta) !== false),
+      ...[...this.#conflicted.values()].filter((meta) => this.collections.countOf(meta) === 0),
     ];
-    this.#hollow.clear();
-    this.#contested.clear();
-    return hollow;
+    this.#empty.clear();
+    this.#conflicted.clear();
+    return empty;
   }
 
   /** Queues a key whose metadata may be inconsistent with its elements. */
-  noteDoubtful(head: Place): void {
-    this.noteEmptied(head);
-    this.noteHollow(head);
+  markInconsistent(meta: RecordKey): void {
+    this.markCleared(meta);
+    this.markEmpty(meta);
   }
 
   /** Queues a key whose dead element rows are still on disk. */
-  noteEmptied(head: Place): void {
-    note(this.#emptied, head);
+  markCleared(meta: RecordKey): void {
+    enqueue(this.#cleared, meta);
   }
 
   /** Queues a collection that still exists but has no elements. */
-  noteHollow(head: Place): void {
-    note(this.#hollow, head);
+  markEmpty(meta: RecordKey): void {
+    enqueue(this.#empty, meta);
   }
 
   /** True if the collection exists but has no elements. Returns undefined if it is not cached. */
-  #isHollow(head: Place): boolean | undefined {
-    const row = this.#shownRow(head);
-    if (row === undefined || collectionIn(row) === elementKinds.stream) return false;
+  #isEmptyCollection(meta: RecordKey): boolean | undefined {
+    const row = this.#collectionRow(meta);
+    if (row === undefined || storedCollectionKind(row) === elementKinds.stream) return false;
     // Expired keys are left to the reaper, which removes their elements and then purges them.
-    if (readStanding(row).standing === 'expired') return false;
-    const collection = this.collections.find(head, row);
-    return collection && collection.of(collectionIn(row)).size === 0;
+    if (readRecordStatus(row).state === 'expired') return false;
+    const collection = this.collections.find(meta, row);
+    return collection && collection.of(storedCollectionKind(row)).size === 0;
   }
 
   /** Queues a key whose snapshot chunks may never be referenced. */
-  noteAhead(head: Place): void {
-    note(this.#ahead, head);
+  markStagedChunks(meta: RecordKey): void {
+    enqueue(this.#stagedChunks, meta);
   }
 
   /** Drains the keys queued by `markStagedChunks`. */
-  takeAhead(): readonly Place[] {
-    const ahead = [...this.#ahead.values()];
-    this.#ahead.clear();
-    return ahead;
+  takeStagedChunks(): readonly RecordKey[] {
+    const keys = [...this.#stagedChunks.values()];
+    this.#stagedChunks.clear();
+    return keys;
   }
 
   /** True if the chunk belongs to a snapshot that its metadata record references. */
-  #counts(crate: Place): boolean {
-    const row = this.#options.glance(headPlaceOf(crate));
-    return row !== undefined && row.length > 0 && isNamed(fillsOf(row), crate.storageKey);
+  #isReferenced(chunk: RecordKey): boolean {
+    const row = this.#options.peek(parentRecordKey(chunk));
+    return (
+      row !== undefined &&
+      row.length > 0 &&
+      isChunkReferenced(activeSnapshotsInRow(row), chunk.storageKey)
+    );
   }
 
   /** True if the key holds a collection, even an expired one. False if its row is not in memory. */
-  shows(head: Place): boolean {
-    return this.#shownRow(head) !== undefined;
+  isCollection(meta: RecordKey): boolean {
+    return this.#collectionRow(meta) !== undefined;
   }
 
   /**
    * True if this is an element and its collection's committed version vector covers all of `vv`.
    * False if the metadata row is not in memory.
    */
-  isCovered(place: Place, vv: VersionVector): boolean {
-    const row = place.isElement ? this.#options.glance(headPlaceOf(place)) : undefined;
+  isCovered(recordKey: RecordKey, vv: VersionVector): boolean {
+    const row = recordKey.isElement ? this.#options.peek(parentRecordKey(recordKey)) : undefined;
     if (row === undefined || row.length === 0) return false;
     const seen = versionVectorIn(row);
     return vv.every((dot) => coversDot(seen, dot));
   }
 
-  #shownRow(head: Place): Buffer | undefined {
-    const row = this.#options.glance(head);
-    return row !== undefined && row.length > 0 && collectionIn(row) !== 0 ? row : undefined;
+  #collectionRow(meta: RecordKey): Buffer | undefined {
+    const row = this.#options.peek(meta);
+    return row !== undefined && row.length > 0 && storedCollectionKind(row) !== 0 ? row : undefined;
   }
 
   /** Queues the key for cleanup if a new element from a peer is hidden or already superseded. */
-  #came(element: Place, row: Buffer): void {
-    if (!this.#isAbsorbing) return;
-    const head = headPlaceOf(element);
-    const shown = this.#shownRow(head);
-    if (shown === undefined) note(this.#hidden, head);
-    else if (covers(shown, row)) note(this.#thinned, head);
+  #onElementAdded(element: RecordKey, row: Buffer): void {
+    if (!this.#isRemoteWrite) return;
+    const meta = parentRecordKey(element);
+    const metaRow = this.#collectionRow(meta);
+    if (metaRow === undefined) enqueue(this.#hidden, meta);
+    else if (supersedesElement(metaRow, row)) enqueue(this.#trimmed, meta);
   }
 
-  #tellOf(element: Place): void {
-    const { id, storageKey } = headPlaceOf(element);
+  #logChange(element: RecordKey): void {
+    const { id, storageKey } = parentRecordKey(element);
     const name = readLatin1(element.storageKey, storageKey.length, element.storageKey.length);
-    this.news.changed(id, this.#source, name);
+    this.changeLog.changed(id, this.#source, name);
   }
 
   /** Must be called in the tick in which `row` replaces `previous`. */
-  follow(place: Place, previous: Buffer | undefined, row: Buffer | undefined): void {
-    if (place.isElement) this.#followElement(place, previous, row);
-    else this.#followKey(place, previous, row);
+  observe(recordKey: RecordKey, previous: Buffer | undefined, row: Buffer | undefined): void {
+    if (recordKey.isElement) this.#observeElement(recordKey, previous, row);
+    else this.#observeKey(recordKey, previous, row);
   }
 
-  #followElement(place: Place, previous: Buffer | undefined, row: Buffer | undefined): void {
+  #observeElement(
+    recordKey: RecordKey,
+    previous: Buffer | undefined,
+    row: Buffer | undefined,
+  ): void {
     // A local transaction that removes the last element deletes the key by itself.
-    const isOfUnit = place.changedIn !== undefined;
-    if (!this.collections.isIdle) this.collections.elementChanged(place, row, previous);
+    const isFromTransaction = recordKey.appliedTo !== undefined;
+    if (!this.collections.isIdle) this.collections.elementChanged(recordKey, row, previous);
     // Other nodes need not hear about purged rows. Chunks are logged even if they are not
     // referenced yet.
-    if (row !== undefined && !this.news.isIdle) this.#tellOf(place);
+    if (row !== undefined && !this.changeLog.isIdle) this.#logChange(recordKey);
     // A live previous row does not prove that the element existed: it may be from an earlier
     // generation of the key.
-    const isThere = isAlive(row);
-    const wasThere = isAlive(previous);
-    if (isCrate(place.storageKey)) {
-      if (isThere && !this.#counts(place)) {
-        this.noteAhead(headPlaceOf(place));
+    const exists = isLiveRow(row);
+    const existed = isLiveRow(previous);
+    if (isChunkKey(recordKey.storageKey)) {
+      if (exists && !this.#isReferenced(recordKey)) {
+        this.markStagedChunks(parentRecordKey(recordKey));
         return;
       }
-    } else if (isThere || wasThere) this.onElement(place, isThere);
-    if (isThere && !wasThere) this.#came(place, row as Buffer);
-    const isGone = wasThere && !isThere && !isOfUnit;
-    if (isGone && this.#isHollow(headPlaceOf(place))) this.noteHollow(headPlaceOf(place));
+    } else if (exists || existed) this.onElement(recordKey, exists);
+    if (exists && !existed) this.#onElementAdded(recordKey, row as Buffer);
+    const isGone = existed && !exists && !isFromTransaction;
+    if (isGone && this.#isEmptyCollection(parentRecordKey(recordKey)))
+      this.markEmpty(parentRecordKey(recordKey));
   }
 
-  #followKey(place: Place, previous: Buffer | undefined, row: Buffer | undefined): void {
-    const kind = previous === undefined ? 0 : collectionIn(previous);
+  #observeKey(recordKey: RecordKey, previous: Buffer | undefined, row: Buffer | undefined): void {
+    const kind = previous === undefined ? 0 : storedCollectionKind(previous);
     const hadElements = kind !== 0;
-    const goesOn = hadElements && isSameLife(previous as Buffer, row);
-    if (goesOn && coversMore(previous as Buffer, row as Buffer)) note(this.#thinned, place);
-    if (hadElements && !goesOn) {
-      this.onEnd(place, kind);
-      note(this.#emptied, place);
+    const sameGeneration = hadElements && isSameGeneration(previous as Buffer, row);
+    if (sameGeneration && supersedesMoreWrites(previous as Buffer, row as Buffer))
+      enqueue(this.#trimmed, recordKey);
+    if (hadElements && !sameGeneration) {
+      this.onCollectionDeleted(recordKey, kind);
+      enqueue(this.#cleared, recordKey);
     }
-    const hasElements = row !== undefined && collectionIn(row) !== 0;
-    if (hasElements && hasNewFill(previous, row)) this.onFill(place);
-    if (hasElements && this.#isAbsorbing && hasSiblings(row)) note(this.#contested, place);
+    const hasElements = row !== undefined && storedCollectionKind(row) !== 0;
+    if (hasElements && hasNewSnapshot(previous, row)) this.onSnapshot(recordKey);
+    if (hasElements && this.#isRemoteWrite && hasSiblings(row))
+      enqueue(this.#conflicted, recordKey);
     // Log string writes too, since one may replace a collection that this node never received.
-    if (!this.news.isIdle) this.news.changed(place.id, this.#source);
+    if (!this.changeLog.isIdle) this.changeLog.changed(recordKey.id, this.#source);
     if (this.collections.isIdle) return;
     // Deletes always apply: one may end a newer generation of the collection that this node never
     // saw created.
-    if (hadElements || hasElements || isDeleted(row)) this.collections.headChanged(place, row);
+    if (hadElements || hasElements || isDeleted(row)) this.collections.metaChanged(recordKey, row);
   }
 }
 
-function note(keys: Map<string, Place>, head: Place): void {
-  if (keys.size >= notedMax || keys.has(head.id)) return;
-  keys.set(head.id, lastingPlace(head));
+function enqueue(keys: Map<string, RecordKey>, meta: RecordKey): void {
+  if (keys.size >= maxQueuedKeys || keys.has(meta.id)) return;
+  keys.set(meta.id, copyRecordKey(meta));
 }
 
-function hasNewFill(previous: Buffer | undefined, row: Buffer): boolean {
-  const fills = fillsOf(row);
-  if (fills.length === 0) return false;
-  return previous === undefined || compareVersions(fillsOf(previous), fills) !== 'equal';
+function hasNewSnapshot(previous: Buffer | undefined, row: Buffer): boolean {
+  const snapshots = activeSnapshotsInRow(row);
+  if (snapshots.length === 0) return false;
+  return (
+    previous === undefined || compareVersions(activeSnapshotsInRow(previous), snapshots) !== 'equal'
+  );
 }
 
 function isDeleted(row: Buffer | undefined): boolean {
-  return row !== undefined && readStanding(row).standing === 'deleted';
+  return row !== undefined && readRecordStatus(row).state === 'deleted';
 }

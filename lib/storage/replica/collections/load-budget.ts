@@ -11,15 +11,15 @@ import { LinkedMap } from '../../../base/linked-map.ts';
 const pagesBytes = 128 * 1024;
 
 export class LoadBudget {
-  readonly #bytesMax: number;
+  readonly #maxBytes: number;
   /** Reserved bytes of the loads that have started, oldest first. */
   readonly #started = new Map<object, number>();
   readonly #queued = new LinkedMap<object, Deferred<void>>();
   readonly #paused = new Map<object, Deferred<void>>();
   #bytes = 0;
 
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
   }
 
   /** True while any load waits for memory. */
@@ -29,7 +29,7 @@ export class LoadBudget {
 
   /** Settles when the load may read its first page. */
   start(load: object): MaybePromise<void> {
-    if (this.#queued.size === 0 && this.#sharedBytes() < this.#bytesMax) {
+    if (this.#queued.size === 0 && this.#sharedBytes() < this.#maxBytes) {
       this.#reserve(load, 0);
       return undefined;
     }
@@ -57,7 +57,7 @@ export class LoadBudget {
       this.#paused.delete(other);
       resumed.resolve();
     }
-    while (this.#queued.oldest !== undefined && this.#sharedBytes() < this.#bytesMax) {
+    while (this.#queued.oldest !== undefined && this.#sharedBytes() < this.#maxBytes) {
       const { key: next, value: admitted } = this.#queued.oldest;
       this.#queued.delete(next);
       this.#reserve(next, 0);
@@ -71,7 +71,7 @@ export class LoadBudget {
   }
 
   #mayGrow(load: object): boolean {
-    return this.#sharedBytes() < this.#bytesMax / 2 || this.#started.keys().next().value === load;
+    return this.#sharedBytes() < this.#maxBytes / 2 || this.#started.keys().next().value === load;
   }
 
   #sharedBytes(): number {

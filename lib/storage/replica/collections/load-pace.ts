@@ -7,19 +7,19 @@
  */
 
 /** Credit earned per lookup. Loading this many rows takes a quarter of the time of a lookup. */
-const rowsPerLookUp = 2;
+const rowsPerLookup = 2;
 /** The cost of opening a cursor, expressed in rows read. */
 const cursorRows = 25;
 
-export class LoadPace {
+export class LoadRateLimiter {
   #owedRows = 0;
 
   /**
    * Counts a lookup and returns true if its collection may be loaded. The caller must then call
    * `loaded`.
    */
-  admits(): boolean {
-    this.#owedRows -= rowsPerLookUp;
+  tryAdmit(): boolean {
+    this.#owedRows -= rowsPerLookup;
     if (this.#owedRows > 0) return false;
     this.#owedRows = Number.POSITIVE_INFINITY;
     return true;

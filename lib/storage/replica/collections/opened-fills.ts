@@ -10,8 +10,8 @@ import { coversDot, type Dot, type VersionVector } from '../../../model/causal/v
 import { chunkKind, decodeChunk } from '../../../model/collections/crates.ts';
 import type { Elements } from '../../../model/collections/elements.ts';
 
-interface Opened {
-  readonly fill: Dot;
+interface LoadedSnapshot {
+  readonly dot: Dot;
   readonly kind: number;
   readonly elements: Elements;
 }
@@ -19,24 +19,24 @@ interface Opened {
 /** Number of elements processed between yields. */
 const stepElements = 500;
 
-export class OpenedFills {
+export class BaseSnapshotLoader {
   readonly #newElements: () => Elements;
   /** The snapshots being loaded, oldest first. */
-  readonly #opened: Opened[] = [];
+  readonly #snapshots: LoadedSnapshot[] = [];
 
   constructor(newElements: () => Elements) {
     this.#newElements = newElements;
   }
 
   get bytes(): number {
-    return this.#opened.reduce((sum, { elements }) => sum + elements.bytes, 0);
+    return this.#snapshots.reduce((sum, { elements }) => sum + elements.bytes, 0);
   }
 
   /** Decodes a chunk into its snapshot, yielding periodically. */
-  *open(fill: Dot, crate: Buffer): Generator<void> {
-    const { elements } = this.#find(fill) ?? this.#begin(fill, chunkKind(crate));
+  *loadChunk(dot: Dot, chunk: Buffer): Generator<void> {
+    const { elements } = this.#find(dot) ?? this.#addSnapshot(dot, chunkKind(chunk));
     let count = 0;
-    for (const { name, value } of decodeChunk(crate)) {
+    for (const { name, value } of decodeChunk(chunk)) {
       elements.add(name, value);
       count += 1;
       if (count % stepElements === 0) yield;
@@ -44,38 +44,38 @@ export class OpenedFills {
     yield;
   }
 
-  #find(fill: Dot): Opened | undefined {
-    return this.#opened.find((one) => one.fill === fill);
+  #find(dot: Dot): LoadedSnapshot | undefined {
+    return this.#snapshots.find((snapshot) => snapshot.dot === dot);
   }
 
-  #begin(fill: Dot, kind: number): Opened {
-    const opened = { fill, kind, elements: this.#newElements() };
-    this.#opened.push(opened);
-    this.#opened.sort((a, b) => a.fill.stamp - b.fill.stamp || a.fill.actor - b.fill.actor);
-    return opened;
+  #addSnapshot(dot: Dot, kind: number): LoadedSnapshot {
+    const loaded = { dot, kind, elements: this.#newElements() };
+    this.#snapshots.push(loaded);
+    this.#snapshots.sort((a, b) => a.dot.stamp - b.dot.stamp || a.dot.actor - b.dot.actor);
+    return loaded;
   }
 
   /**
    * Applies an element's own row. It supersedes the element in every snapshot that `seen` covers,
    * and the latest remaining value wins. Returns false if no snapshot is of this kind.
    */
-  read(name: string, kind: number, seen: VersionVector, shown: Sibling | undefined): boolean {
-    const opened = this.#opened.filter((one) => one.kind === kind);
-    const newest = opened.at(-1);
+  applyRow(name: string, kind: number, seen: VersionVector, visible: Sibling | undefined): boolean {
+    const loaded = this.#snapshots.filter((snapshot) => snapshot.kind === kind);
+    const newest = loaded.at(-1);
     if (newest === undefined) return false;
-    for (const { fill, elements } of opened) if (coversDot(seen, fill)) elements.delete(name);
-    if (shown === undefined) return true;
-    const isLater = ({ fill, elements }: Opened): boolean =>
-      fill.stamp > shown.order && elements.has(name);
-    if (opened.some(isLater)) return true;
-    for (const { elements } of opened) elements.delete(name);
-    newest.elements.add(name, mapKey(shown.bytes));
+    for (const { dot, elements } of loaded) if (coversDot(seen, dot)) elements.delete(name);
+    if (visible === undefined) return true;
+    const isNewer = ({ dot, elements }: LoadedSnapshot): boolean =>
+      dot.stamp > visible.order && elements.has(name);
+    if (loaded.some(isNewer)) return true;
+    for (const { elements } of loaded) elements.delete(name);
+    newest.elements.add(name, mapKey(visible.bytes));
     return true;
   }
 
   /** Merges all snapshots into `kinds`, yielding periodically. */
-  *end(kinds: Map<number, Elements>): Generator<void> {
-    for (const { kind, elements } of this.#opened) {
+  *finish(kinds: Map<number, Elements>): Generator<void> {
+    for (const { kind, elements } of this.#snapshots) {
       const earlier = kinds.get(kind);
       if (earlier === undefined) kinds.set(kind, elements);
       else {

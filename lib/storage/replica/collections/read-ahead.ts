@@ -5,64 +5,64 @@
  * outgrows the free memory is abandoned.
  */
 import { type MaybePromise, noop } from '../../../base/later.ts';
-import { lastingPlace, type Place } from '../../records/place.ts';
-import { nonEmpty, type Rows } from '../rows/rows.ts';
-import type { Collections } from './collections.ts';
-import { largeMin } from './found-keys.ts';
+import { copyRecordKey, type RecordKey } from '../../records/place.ts';
+import { nonEmpty, type RowStore } from '../rows/rows.ts';
+import type { CollectionManager } from './collections.ts';
+import { largeCollectionSize } from './found-keys.ts';
 
 /** Maximum number of keys queued for preloading. Further keys are loaded on demand. */
-const waitingMax = 100;
+const maxWaiting = 100;
 /** The queue is discarded after this many keys did not fit: each wastes a full budget of reads. */
-const missesMax = 3;
+const maxMisses = 3;
 
-export class ReadAhead {
+export class CollectionPreloader {
   /** Called after each collection is preloaded. The next load waits for the result. */
-  onRead: (head: Place) => MaybePromise<unknown> = noop;
-  readonly #rows: Rows;
-  readonly #collections: Collections;
+  onLoaded: (meta: RecordKey) => MaybePromise<unknown> = noop;
+  readonly #rows: RowStore;
+  readonly #collections: CollectionManager;
   /** Queued keys, by ID. */
-  readonly #waiting = new Map<string, Place>();
-  #isReading = false;
+  readonly #waiting = new Map<string, RecordKey>();
+  #isLoading = false;
 
-  constructor(rows: Rows, collections: Collections) {
+  constructor(rows: RowStore, collections: CollectionManager) {
     this.#rows = rows;
     this.#collections = collections;
   }
 
-  get isReading(): boolean {
-    return this.#isReading;
+  get isLoading(): boolean {
+    return this.#isLoading;
   }
 
   /** Queues a collection for preloading if it is large. `elements` is a lower bound on its size. */
-  want(head: Place, elements = largeMin): void {
-    if (elements < largeMin || this.#waiting.size >= waitingMax) return;
-    if (this.#collections.countOf(head) > 0 || !this.#collections.isRoomy) return;
-    this.#waiting.set(head.id, lastingPlace(head));
-    if (!this.#isReading) this.#readAll().then(noop, noop);
+  request(meta: RecordKey, elements = largeCollectionSize): void {
+    if (elements < largeCollectionSize || this.#waiting.size >= maxWaiting) return;
+    if (this.#collections.countOf(meta) > 0 || !this.#collections.hasSpareCapacity) return;
+    this.#waiting.set(meta.id, copyRecordKey(meta));
+    if (!this.#isLoading) this.#readAll().then(noop, noop);
   }
 
   async #readAll(): Promise<void> {
-    this.#isReading = true;
+    this.#isLoading = true;
     let misses = 0;
     try {
-      for (const [id, head] of this.#waiting) {
-        if (this.#collections.isRoomy) await this.#read(head);
+      for (const [id, meta] of this.#waiting) {
+        if (this.#collections.hasSpareCapacity) await this.#read(meta);
         this.#waiting.delete(id);
-        if (this.#collections.isTooLarge(head)) misses += 1;
-        if (misses === missesMax) break;
+        if (this.#collections.isTooLarge(meta)) misses += 1;
+        if (misses === maxMisses) break;
       }
     } finally {
       this.#waiting.clear();
-      this.#isReading = false;
+      this.#isLoading = false;
     }
   }
 
-  async #read(head: Place): Promise<void> {
-    const begun = await this.#rows.together([head], (find) => {
-      const row = find(head);
-      return { done: row && this.#collections.loadAhead(head, nonEmpty(row)) };
+  async #read(meta: RecordKey): Promise<void> {
+    const started = await this.#rows.withKeys([meta], (find) => {
+      const row = find(meta);
+      return { done: row && this.#collections.preload(meta, nonEmpty(row)) };
     });
-    await begun.done;
-    await this.onRead(head);
+    await started.done;
+    await this.onLoaded(meta);
   }
 }

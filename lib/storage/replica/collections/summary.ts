@@ -6,7 +6,7 @@
 import type { Elements } from '../../../model/collections/elements.ts';
 import type { Element } from '../../../model/collections/ordering.ts';
 
-export interface Summary {
+export interface CollectionSummary {
   /** The code of the element kind (storage/engine/element-keys.ts). */
   readonly kind: number;
   /** Never 0: removing an element requires the full collection. */
@@ -26,10 +26,14 @@ export interface NameSummary {
 
 type Section = readonly [initial: string, count: number];
 
-const firstValueBytesMax = 64;
+const maxFirstValueBytes = 64;
 
 /** `elements` must not be empty. */
-export function summarize(kind: number, elements: Elements, isOrderedByName: boolean): Summary {
+export function summarize(
+  kind: number,
+  elements: Elements,
+  isOrderedByName: boolean,
+): CollectionSummary {
   const { size } = elements;
   if (!isOrderedByName) return { kind, size, names: undefined };
   const ranked = elements.ranked('name');
@@ -48,12 +52,12 @@ export function summarize(kind: number, elements: Elements, isOrderedByName: boo
 }
 
 /** Returns the summary after an element has been added (`isNew`) or overwritten. */
-export function withElement(
-  { kind, size, names }: Summary,
+export function summaryWithElement(
+  { kind, size, names }: CollectionSummary,
   name: string,
   value: string,
   isNew: boolean,
-): Summary {
+): CollectionSummary {
   return {
     kind,
     size: isNew ? size + 1 : size,
@@ -67,7 +71,10 @@ export function withElement(
 }
 
 /** The number of names that sort before `name`, or undefined if the summary cannot tell. */
-export function rankIn({ size, names }: Summary, name: string): number | undefined {
+export function rankInSummary(
+  { size, names }: CollectionSummary,
+  name: string,
+): number | undefined {
   if (names === undefined) return undefined;
   if (name <= names.first) return 0;
   if (name > names.last) return size;
@@ -76,8 +83,8 @@ export function rankIn({ size, names }: Summary, name: string): number | undefin
 }
 
 /** The memory that depends on the data. The cache adds a fixed overhead for each key. */
-export function summaryBytes({ names }: Summary): number {
-  return names === undefined ? 0 : names.first.length + names.last.length + firstValueBytesMax;
+export function summaryBytes({ names }: CollectionSummary): number {
+  return names === undefined ? 0 : names.first.length + names.last.length + maxFirstValueBytes;
 }
 
 function incremented(sections: readonly Section[], initial: string): readonly Section[] {
@@ -86,5 +93,5 @@ function incremented(sections: readonly Section[], initial: string): readonly Se
 }
 
 function ifShort(value: string): string | undefined {
-  return value.length <= firstValueBytesMax ? value : undefined;
+  return value.length <= maxFirstValueBytes ? value : undefined;
 }

@@ -15,13 +15,13 @@
 import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
 import type { Actor, Dot } from '../../../model/causal/version-vector.ts';
 
-export interface Watermark {
+export interface PurgeWatermark {
   readonly actor: Actor;
   /** No element written by `actor` at or before this timestamp is still live. */
-  readonly gone: Timestamp;
+  readonly deadUpTo: Timestamp;
   readonly mark: Timestamp;
   /** Number of elements that were live at the mark and are still unchanged. */
-  readonly left: number;
+  readonly remaining: number;
   /** Numbers of removed elements whose rows are not purged yet, before and after the mark. */
   readonly removedBefore: number;
   readonly removedSince: number;
@@ -31,14 +31,14 @@ export interface Watermark {
  * Purging scans the whole collection, so it waits for this many removals, in absolute and relative
  * terms.
  */
-const removedMin = 3;
+const minRemoved = 3;
 const removedShare = 1 / 4;
 
-export const noWatermark: Watermark = {
+export const noWatermark: PurgeWatermark = {
   actor: 0,
-  gone: 0,
+  deadUpTo: 0,
   mark: 0,
-  left: 0,
+  remaining: 0,
   removedBefore: 0,
   removedSince: 0,
 };
@@ -47,26 +47,27 @@ export const noWatermark: Watermark = {
  * Returns the watermark after this node removed or overwrote an element with the write `dot`.
  * `replaced` holds the superseded dots, and `size` is the new number of live elements.
  */
-export function afterChange(
-  before: Watermark,
+export function advanceWatermark(
+  before: PurgeWatermark,
   dot: Dot,
   replaced: readonly Dot[],
   isRemoved: boolean,
   size: number,
-): Watermark {
-  const { actor, gone, mark, removedBefore } = before;
-  if (dot.actor !== actor) return { ...noWatermark, actor: dot.actor, mark: dot.stamp, left: size };
-  const wasThere = replaced.some((one) => one.actor !== actor || one.stamp <= mark);
-  const left = before.left - (wasThere ? 1 : 0);
+): PurgeWatermark {
+  const { actor, deadUpTo, mark, removedBefore } = before;
+  if (dot.actor !== actor)
+    return { ...noWatermark, actor: dot.actor, mark: dot.stamp, remaining: size };
+  const wasLiveAtMark = replaced.some((old) => old.actor !== actor || old.stamp <= mark);
+  const remaining = before.remaining - (wasLiveAtMark ? 1 : 0);
   const removedSince = before.removedSince + (isRemoved ? 1 : 0);
-  if (left > 0) return { actor, gone, mark, left, removedBefore, removedSince };
-  const isWorthIt = removedBefore >= Math.max(removedMin, size * removedShare);
+  if (remaining > 0) return { actor, deadUpTo, mark, remaining, removedBefore, removedSince };
+  const shouldPurge = removedBefore >= Math.max(minRemoved, size * removedShare);
   return {
     actor,
-    gone: isWorthIt ? mark : gone,
+    deadUpTo: shouldPurge ? mark : deadUpTo,
     mark: dot.stamp,
-    left: size,
-    removedBefore: removedSince + (isWorthIt ? 0 : removedBefore),
+    remaining: size,
+    removedBefore: removedSince + (shouldPurge ? 0 : removedBefore),
     removedSince: 0,
   };
 }

@@ -15,24 +15,24 @@
  * bound.
  */
 import { assert } from '../../../base/assert.ts';
-import type { Hashed } from './record-follower.ts';
+import type { HashLocation } from './record-follower.ts';
 
-const firstKeys = 64 * 1024;
+const initialCapacity = 64 * 1024;
 const wordsPerBlock = 16;
 const keysPerBlock = 42;
 const bitsPerKey = 6;
 /** Number of obsolete entries that never justifies a rebuild. They take 1.5 MB. */
-const spareKeys = 2 ** 20;
+const toleratedStaleKeys = 2 ** 20;
 
 class Layer {
-  readonly keysMax: number;
+  readonly maxKeys: number;
   keys = 0;
   readonly #words: Uint32Array;
   readonly #blocks: number;
 
-  constructor(keysMax: number) {
-    this.keysMax = keysMax;
-    this.#blocks = Math.ceil(keysMax / keysPerBlock);
+  constructor(maxKeys: number) {
+    this.maxKeys = maxKeys;
+    this.#blocks = Math.ceil(maxKeys / keysPerBlock);
     this.#words = new Uint32Array(this.#blocks * wordsPerBlock);
   }
 
@@ -47,9 +47,9 @@ class Layer {
       bits = Math.imul(bits ^ (bits >>> 15), 0x85ebca6b);
       const word = block + ((bits >>> 5) & (wordsPerBlock - 1));
       const mask = 1 << (bits & 31);
-      const held = this.#words[word] ?? 0;
-      if (set) this.#words[word] = held | mask;
-      else if ((held & mask) === 0) return false;
+      const current = this.#words[word] ?? 0;
+      if (set) this.#words[word] = current | mask;
+      else if ((current & mask) === 0) return false;
     }
     return true;
   }
@@ -59,16 +59,16 @@ class Layer {
  * A scalable Bloom filter. Each layer is twice the size of the previous one and uses about 12 bits
  * per key, for a 0.5% false positive rate.
  */
-class Layers {
-  readonly #layers: Layer[] = [new Layer(firstKeys)];
+class ScalableBloomFilter {
+  readonly #layers: Layer[] = [new Layer(initialCapacity)];
   keys = 0;
 
-  add(key: Remembered): void {
+  add(key: BloomFilterKey): void {
     if (this.mayHold(key)) return;
     let layer = this.#layers.at(-1);
     assert(layer !== undefined, 'a Bloom filter must have at least one layer');
-    if (layer.keys === layer.keysMax) {
-      layer = new Layer(layer.keysMax * 2);
+    if (layer.keys === layer.maxKeys) {
+      layer = new Layer(layer.maxKeys * 2);
       this.#layers.push(layer);
     }
     layer.keys += 1;
@@ -76,7 +76,7 @@ class Layers {
     layer.visit(key.memoryHash, key.slot * 256 + key.db, true);
   }
 
-  mayHold({ memoryHash, slot, db }: Remembered): boolean {
+  mayHold({ memoryHash, slot, db }: BloomFilterKey): boolean {
     for (let at = this.#layers.length - 1; at >= 0; at -= 1) {
       if (this.#layers[at]?.visit(memoryHash, slot * 256 + db, false)) return true;
     }
@@ -85,12 +85,12 @@ class Layers {
 }
 
 class Filters {
-  readonly keys = new Layers();
+  readonly keys = new ScalableBloomFilter();
   /** The keys that have elements. */
-  readonly heads = new Layers();
+  readonly collections = new ScalableBloomFilter();
 }
 
-export class KeyFilter {
+export class KeyBloomFilter {
   /** The active filters. Undefined until the first recount scan completes. */
   #filters: Filters | undefined;
   /** The replacement filters being built by the running recount scan. */
@@ -100,76 +100,76 @@ export class KeyFilter {
    * Adds a key. Call before its first row is submitted to storage. During a recount, call again on
    * each commit, because the scan's snapshot may have missed the row.
    */
-  add(key: Remembered): void {
+  add(key: BloomFilterKey): void {
     this.#filters?.keys.add(key);
     this.#next?.keys.add(key);
   }
 
   /** Like `add` for an element. Also records that its parent key has elements. */
-  addElement(element: Remembered & Hashed): void {
+  addElement(element: BloomFilterKey & HashLocation): void {
     this.add(element);
-    const head = headOf(element);
-    this.#filters?.heads.add(head);
-    this.#next?.heads.add(head);
+    const parent = parentOf(element);
+    this.#filters?.collections.add(parent);
+    this.#next?.collections.add(parent);
   }
 
   /** Returns false only if the key is definitely not stored. */
-  mayHold(key: Remembered): boolean {
+  mayHold(key: BloomFilterKey): boolean {
     return this.#filters === undefined || this.#filters.keys.mayHold(key);
   }
 
   /** Returns false only if the key definitely has no stored elements. */
-  mayHoldElements(head: Hashed): boolean {
-    return this.#filters === undefined || this.#filters.heads.mayHold(headOf(head));
+  mayHoldElements(parent: HashLocation): boolean {
+    return this.#filters === undefined || this.#filters.collections.mayHold(parentOf(parent));
   }
 
   /** False only if storage definitely contains no collection elements at all. */
   get mayHoldAnyElements(): boolean {
-    return this.#filters?.heads.keys !== 0;
+    return this.#filters?.collections.keys !== 0;
   }
 
   /** True if most filter entries are obsolete, given the current number of stored records. */
-  isWorn(records: number): boolean {
+  needsRebuild(records: number): boolean {
     if (this.#filters === undefined) return false;
-    const { keys, heads } = this.#filters;
-    return keys.keys + heads.keys > spareKeys + records * 2;
+    const { keys, collections } = this.#filters;
+    return keys.keys + collections.keys > toleratedStaleKeys + records * 2;
   }
 
-  get isInCensus(): boolean {
+  get isRecounting(): boolean {
     return this.#next !== undefined;
   }
 
-  beginCensus(): void {
+  beginRecount(): void {
     this.#next = new Filters();
   }
 
   /** Adds a key found by the recount scan. */
-  found(key: Remembered): void {
+  found(key: BloomFilterKey): void {
     this.#next?.keys.add(key);
   }
 
-  foundElement(element: Remembered & Hashed): void {
+  foundElement(element: BloomFilterKey & HashLocation): void {
     this.found(element);
-    this.#next?.heads.add(headOf(element));
+    this.#next?.collections.add(parentOf(element));
   }
 
   /**
    * Switches to the new filters if the scan could read every row (`isComplete`), and otherwise
    * discards them.
    */
-  endCensus(isWhole: boolean): void {
-    if (isWhole) this.#filters = this.#next;
+  endRecount(isComplete: boolean): void {
+    if (isComplete) this.#filters = this.#next;
     this.#next = undefined;
   }
 }
 
-export interface Remembered {
+export interface BloomFilterKey {
   readonly memoryHash: number;
   readonly slot: number;
   readonly db: number;
 }
 
 /** Elements share the `hash32` of their key. */
-function headOf({ hash32, slot, db }: Hashed): Remembered {
+function parentOf({ hash32, slot, db }: HashLocation): BloomFilterKey {
   return { memoryHash: hash32, slot, db };
 }

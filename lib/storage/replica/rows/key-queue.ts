@@ -13,15 +13,15 @@ type Step = () => boolean;
 
 export class KeyQueue {
   /** The locked keys, each with its queue of waiting operations. */
-  readonly #held = new Map<string, Fifo<Step>>();
+  readonly #locked = new Map<string, Fifo<Step>>();
   #whenIdle: (() => void)[] = [];
 
   get idle(): boolean {
-    return this.#held.size === 0;
+    return this.#locked.size === 0;
   }
 
-  isHeld(key: string): boolean {
-    return this.#held.has(key);
+  isLocked(key: string): boolean {
+    return this.#locked.has(key);
   }
 
   /** Calls `run` as soon as no key is locked, which may be immediately. */
@@ -32,13 +32,13 @@ export class KeyQueue {
 
   /** Resolves once all currently running and queued operations have finished. */
   settled(): MaybePromise<void> {
-    let open = this.#held.size;
-    if (open === 0) return undefined;
+    let remaining = this.#locked.size;
+    if (remaining === 0) return undefined;
     const done = new Deferred<void>();
-    for (const waiting of this.#held.values()) {
+    for (const waiting of this.#locked.values()) {
       waiting.push(() => {
-        open -= 1;
-        if (open === 0) done.resolve();
+        remaining -= 1;
+        if (remaining === 0) done.resolve();
         return false;
       });
     }
@@ -50,45 +50,45 @@ export class KeyQueue {
    * synchronously. With `isContinuation`, it continues an operation that ends in this tick and goes
    * to the front of the queue.
    */
-  run<T>(key: string, step: () => MaybePromise<T>, goesOn = false): MaybePromise<T> {
-    const waiting = this.#held.get(key);
+  run<T>(key: string, step: () => MaybePromise<T>, isContinuation = false): MaybePromise<T> {
+    const waiting = this.#locked.get(key);
     if (waiting !== undefined) {
       const result = new Deferred<T>();
-      const begin: Step = () => this.#begin(key, step, result);
-      if (goesOn) waiting.unshift(begin);
+      const begin: Step = () => this.#runStep(key, step, result);
+      if (isContinuation) waiting.unshift(begin);
       else waiting.push(begin);
       return result;
     }
-    const answer = step();
-    if (!isPromise(answer)) return answer;
+    const outcome = step();
+    if (!isPromise(outcome)) return outcome;
     const result = new Deferred<T>();
-    this.#held.set(key, new Fifo());
-    this.#follow(key, answer, result);
+    this.#locked.set(key, new Fifo());
+    this.#releaseWhenSettled(key, outcome, result);
     return result;
   }
 
-  #begin<T>(key: string, step: () => MaybePromise<T>, result: Deferred<T>): boolean {
+  #runStep<T>(key: string, step: () => MaybePromise<T>, result: Deferred<T>): boolean {
     try {
-      const answer = step();
-      if (isPromise(answer)) {
-        this.#follow(key, answer, result);
+      const outcome = step();
+      if (isPromise(outcome)) {
+        this.#releaseWhenSettled(key, outcome, result);
         return true;
       }
-      result.resolve(answer);
+      result.resolve(outcome);
     } catch (error) {
-      result.fail(error);
+      result.reject(error);
     }
     return false;
   }
 
-  #follow<T>(key: string, answer: PromiseLike<T>, result: Deferred<T>): void {
-    answer.then(
+  #releaseWhenSettled<T>(key: string, outcome: PromiseLike<T>, result: Deferred<T>): void {
+    outcome.then(
       (value) => {
         result.resolve(value);
         this.#next(key);
       },
       (error: unknown) => {
-        result.fail(error);
+        result.reject(error);
         this.#next(key);
       },
     );
@@ -96,11 +96,11 @@ export class KeyQueue {
 
   /** Runs the key's queued operations until one of them goes asynchronous. */
   #next(key: string): void {
-    const waiting = this.#held.get(key);
+    const waiting = this.#locked.get(key);
     for (let step = waiting?.shift(); step !== undefined; step = waiting?.shift()) {
       if (step()) return;
     }
-    this.#held.delete(key);
+    this.#locked.delete(key);
     if (this.idle) for (const run of this.#whenIdle.splice(0)) run();
   }
 }

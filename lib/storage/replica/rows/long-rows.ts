@@ -5,24 +5,24 @@
  */
 import { ownedCopy } from '../../../base/bytes.ts';
 
-export interface LongRow {
+export interface LargeRowEntry {
   readonly key: Buffer;
   readonly row: Buffer;
   /** Reference bit for second-chance eviction. Set when the row is read. */
   isTouched: boolean;
 }
 
-export class LongRows {
+export class LargeRowCache {
   bytes = 0;
   /** Rows by key hash, oldest first. On a hash collision the newer row replaces the older one. */
-  readonly #rows = new Map<number, LongRow>();
+  readonly #rows = new Map<number, LargeRowEntry>();
 
   get count(): number {
     return this.#rows.size;
   }
 
   /** Returns the entry with this hash. The caller must compare the key. */
-  at(hash: number): LongRow | undefined {
+  at(hash: number): LargeRowEntry | undefined {
     return this.#rows.size === 0 ? undefined : this.#rows.get(hash);
   }
 
@@ -40,7 +40,7 @@ export class LongRows {
   }
 
   /** Evicts the oldest row, or gives it a second chance if it has been read. */
-  age(): void {
+  evictOldest(): void {
     const [oldest] = this.#rows;
     if (oldest === undefined) return;
     const [hash, { key, row, isTouched }] = oldest;

@@ -7,35 +7,35 @@ import { sameBytes } from '../../../base/bytes.ts';
 import { ChainedHashTable, type HashTableItem } from '../../../base/chains.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
 import { Deferred } from '../../../base/later.ts';
-import type { Waiter } from '../../engine/write-batch.ts';
-import { isElementOf, type Place } from '../../records/place.ts';
+import type { CommitWaiter } from '../../engine/write-batch.ts';
+import { isElementOf, type RecordKey } from '../../records/place.ts';
 
-export class Pending implements Hash64, HashTableItem<Pending> {
+export class PendingWrite implements Hash64, HashTableItem<PendingWrite> {
   /** The Merkle tree hash delta to apply on commit (record-follower.ts). */
   low: number;
   high: number;
-  readonly place: Place;
+  readonly recordKey: RecordKey;
   readonly hash32: number;
   /** The new row, or an empty buffer for a delete. */
   readonly row: Buffer;
-  next: Pending | undefined;
-  readonly #onCommitted: (pending: Pending) => void;
-  #writer: Waiter | undefined;
+  next: PendingWrite | undefined;
+  readonly #onCommitted: (pending: PendingWrite) => void;
+  #writer: CommitWaiter | undefined;
   /** Allocated lazily for the first waiter. */
   #done: Deferred<unknown> | undefined;
-  #more: Deferred<unknown>[] | undefined;
+  #otherWaiters: Deferred<unknown>[] | undefined;
   #outcome: 'pending' | 'committed' | { readonly error: unknown } = 'pending';
 
   constructor(
-    place: Place,
+    recordKey: RecordKey,
     row: Buffer,
     { low, high }: Hash64,
-    onCommitted: (pending: Pending) => void,
+    onCommitted: (pending: PendingWrite) => void,
   ) {
     this.low = low;
     this.high = high;
-    this.place = place;
-    this.hash32 = place.memoryHash;
+    this.recordKey = recordKey;
+    this.hash32 = recordKey.memoryHash;
     this.row = row;
     this.#onCommitted = onCommitted;
   }
@@ -48,50 +48,51 @@ export class Pending implements Hash64, HashTableItem<Pending> {
   }
 
   /** Notifies `writer` of the outcome without allocating a `Deferred`. */
-  listen(writer: Waiter): void {
+  listen(writer: CommitWaiter): void {
     this.#writer = writer;
-    this.#tell();
+    this.#notify();
   }
 
   /**
    * Returns a new, unshared `Deferred` that resolves to the given value once the row is committed.
    */
-  answer<T>(answer: T): Deferred<T> {
+  afterCommit<T>(value: T): Deferred<T> {
     const done = new Deferred<T>();
-    done.expect(answer);
+    done.expect(value);
     if (this.#done === undefined) this.#done = done;
     else {
-      this.#more ??= [];
-      this.#more.push(done);
+      this.#otherWaiters ??= [];
+      this.#otherWaiters.push(done);
     }
-    this.#tell();
+    this.#notify();
     return done;
   }
 
   resolve(): void {
     this.#outcome = 'committed';
     this.#onCommitted(this);
-    this.#tell();
+    this.#notify();
   }
 
-  fail(error: unknown): void {
+  reject(error: unknown): void {
     this.#outcome = { error };
-    this.#tell();
+    this.#notify();
   }
 
-  #tell(): void {
+  #notify(): void {
     if (this.#outcome === 'pending') return;
     const writer = this.#writer;
     this.#writer = undefined;
     if (this.#outcome === 'committed') {
       writer?.resolve();
       this.#done?.confirm();
-      if (this.#more !== undefined) for (const done of this.#more) done.confirm();
+      if (this.#otherWaiters !== undefined) for (const done of this.#otherWaiters) done.confirm();
     } else {
       const { error } = this.#outcome;
-      writer?.fail(error);
-      this.#done?.fail(error);
-      if (this.#more !== undefined) for (const done of this.#more) done.fail(error);
+      writer?.reject(error);
+      this.#done?.reject(error);
+      if (this.#otherWaiters !== undefined)
+        for (const done of this.#otherWaiters) done.reject(error);
     }
   }
 }
@@ -100,12 +101,12 @@ export class Pending implements Hash64, HashTableItem<Pending> {
  * Number of buckets. A power of two, far larger than the number of collections written in one
  * batch.
  */
-const countsLength = 16_384;
+const bucketCount = 16_384;
 
-export class Overlay {
-  readonly #rows = new ChainedHashTable<Pending>();
+export class PendingWriteOverlay {
+  readonly #rows = new ChainedHashTable<PendingWrite>();
   /** Number of pending element rows, bucketed by the low bits of the parent key's hash. */
-  readonly #elementCounts = new Int32Array(countsLength);
+  readonly #elementCounts = new Int32Array(bucketCount);
 
   get isEmpty(): boolean {
     return this.#rows.size === 0;
@@ -115,10 +116,10 @@ export class Overlay {
    * Returns a collection's pending element rows. Scans the overlay only if the key's bucket is not
    * empty.
    */
-  elementsOf(head: Place): readonly Pending[] {
-    if (this.#elementCounts[countIndexOf(head)] === 0) return [];
+  elementsOf(meta: RecordKey): readonly PendingWrite[] {
+    if (this.#elementCounts[countIndexOf(meta)] === 0) return [];
     return [...this.#rows].filter(
-      ({ place }) => place.hash32 === head.hash32 && isElementOf(place, head),
+      ({ recordKey }) => recordKey.hash32 === meta.hash32 && isElementOf(recordKey, meta),
     );
   }
 
@@ -127,44 +128,44 @@ export class Overlay {
     return this.#rows.find(hash32, always, undefined) !== undefined;
   }
 
-  get(place: Place): Pending | undefined {
-    return this.#rows.find(place.memoryHash, isAt, place);
+  get(recordKey: RecordKey): PendingWrite | undefined {
+    return this.#rows.find(recordKey.memoryHash, hasKey, recordKey);
   }
 
   /** Adds a row, replacing an older one of the key. */
-  add(pending: Pending): void {
-    const older = this.get(pending.place);
-    if (older === undefined) this.#count(pending.place, 1);
+  add(pending: PendingWrite): void {
+    const older = this.get(pending.recordKey);
+    if (older === undefined) this.#count(pending.recordKey, 1);
     else this.#rows.remove(older);
     this.#rows.add(pending);
   }
 
   /** Removes a row if it is still the newest of its key. */
-  remove(pending: Pending): void {
-    if (this.#rows.remove(pending)) this.#count(pending.place, -1);
+  remove(pending: PendingWrite): void {
+    if (this.#rows.remove(pending)) this.#count(pending.recordKey, -1);
   }
 
   /** Removes and returns all rows. */
-  clear(): readonly Pending[] {
+  clear(): readonly PendingWrite[] {
     this.#elementCounts.fill(0);
     return this.#rows.clear();
   }
 
-  #count(place: Place, change: 1 | -1): void {
-    if (!place.isElement) return;
-    const at = countIndexOf(place);
+  #count(recordKey: RecordKey, change: 1 | -1): void {
+    if (!recordKey.isElement) return;
+    const at = countIndexOf(recordKey);
     this.#elementCounts[at] = (this.#elementCounts[at] as number) + change;
   }
 }
 
-function countIndexOf({ hash32 }: Place): number {
-  return hash32 & (countsLength - 1);
+function countIndexOf({ hash32 }: RecordKey): number {
+  return hash32 & (bucketCount - 1);
 }
 
 function always(): boolean {
   return true;
 }
 
-function isAt(pending: Pending, place: Place): boolean {
-  return sameBytes(pending.place.storageKey, place.storageKey);
+function hasKey(pending: PendingWrite, recordKey: RecordKey): boolean {
+  return sameBytes(pending.recordKey.storageKey, recordKey.storageKey);
 }

@@ -6,32 +6,32 @@ import type { Hash64 } from '../../../base/keyed-hash.ts';
 import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
 
 /** A record's position in the hash space. */
-export interface Hashed {
+export interface HashLocation {
   readonly hash32: number;
   readonly slot: number;
   readonly db: number;
 }
 
-export interface RecordFollower {
+export interface RecordObserver {
   /**
    * Stores in `change` the hash delta of replacing `before` with `row`. Either row may be absent.
    */
-  weigh(
+  computeDelta(
     change: Hash64,
     key: Buffer,
     before: Buffer | undefined,
     row: Buffer | undefined,
-    flushStamp: Timestamp,
+    flushTimestamp: Timestamp,
   ): void;
   /** Called with the hash delta once the change is committed. */
-  committed(place: Hashed, change: Hash64): void;
+  committed(location: HashLocation, change: Hash64): void;
   /** Called when a flush of these databases is committed. */
   flushed(dbs: readonly number[]): void;
   /** Marks the observer's state as unreliable until the next recount scan completes. */
-  doubt(): void;
+  invalidate(): void;
   /** Called in the tick in which the recount takes its snapshot, while no batch is in flight. */
-  beginCensus(): void;
+  beginRecount(): void;
   /** Called for each intact row in the recount's snapshot. */
-  found(place: Hashed, key: Buffer, row: Buffer, flushStamp: Timestamp): void;
-  endCensus(): void;
+  found(location: HashLocation, key: Buffer, row: Buffer, flushTimestamp: Timestamp): void;
+  endRecount(): void;
 }

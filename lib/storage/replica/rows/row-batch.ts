@@ -1,7 +1,7 @@
 /** Collects rows of several keys for an atomic commit. */
 import type { Hash64 } from '../../../base/keyed-hash.ts';
-import type { Change, TallyChange } from '../../engine/batch-row.ts';
-import type { Place } from '../../records/place.ts';
+import type { CounterChange, StoreChange } from '../../engine/batch-row.ts';
+import type { RecordKey } from '../../records/place.ts';
 
 /**
  * Accepts a key's new row (empty for a delete) and the related changes that must commit in the same
@@ -9,39 +9,39 @@ import type { Place } from '../../records/place.ts';
  */
 export interface RowSink<T> {
   write(
-    place: Place,
+    recordKey: RecordKey,
     row: Buffer,
     isNew: boolean,
-    changes: readonly Change[],
-    tallies: readonly TallyChange[],
+    changes: readonly StoreChange[],
+    counters: readonly CounterChange[],
     change: Hash64,
   ): T;
 }
 
 export interface RowWrite {
-  readonly place: Place;
+  readonly recordKey: RecordKey;
   readonly row: Buffer;
   readonly isNew: boolean;
-  readonly tallies: readonly TallyChange[];
+  readonly counters: readonly CounterChange[];
   readonly change: Hash64;
 }
 
 /** Buffers row writes until `RowStore.writeAll` commits them. */
 export class RowBatch implements RowSink<void> {
   readonly writes: RowWrite[] = [];
-  readonly changes: Change[] = [];
-  readonly tallies: TallyChange[] = [];
+  readonly changes: StoreChange[] = [];
+  readonly counters: CounterChange[] = [];
 
   write(
-    place: Place,
+    recordKey: RecordKey,
     row: Buffer,
     isNew: boolean,
-    changes: readonly Change[],
-    tallies: readonly TallyChange[],
+    changes: readonly StoreChange[],
+    counters: readonly CounterChange[],
     { low, high }: Hash64,
   ): void {
-    this.writes.push({ place, row, isNew, tallies, change: { low, high } });
+    this.writes.push({ recordKey, row, isNew, counters, change: { low, high } });
     for (const change of changes) this.changes.push(change);
-    for (const change of tallies) this.tallies.push(change);
+    for (const change of counters) this.counters.push(change);
   }
 }

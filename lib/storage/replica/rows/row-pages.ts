@@ -3,12 +3,12 @@
  * nodes, and an open cursor would prevent the engine from being reopened
  * (storage/engine/log/renewed-engine.ts).
  */
-import { justAbove } from '../../engine/keys.ts';
-import type { Put, Range } from '../../engine/storage.ts';
+import { keySuccessor } from '../../engine/keys.ts';
+import type { KeyRange, StorageEntry } from '../../engine/storage.ts';
 import type { Store } from '../../engine/store.ts';
 
 export interface RowPage {
-  readonly rows: readonly Put[];
+  readonly rows: readonly StorageEntry[];
   /** True if the range is exhausted. False does not guarantee that more rows follow. */
   readonly isLast: boolean;
 }
@@ -17,9 +17,9 @@ export interface RowPage {
 const pageBytes = 64 * 1024;
 
 /** Reads up to `count` rows from the start of a range. */
-export async function readPage(store: Store, range: Range, count: number): Promise<RowPage> {
+export async function readPage(store: Store, range: KeyRange, count: number): Promise<RowPage> {
   const cursor = store.cursor(range);
-  const rows: Put[] = [];
+  const rows: StorageEntry[] = [];
   try {
     for (let bytes = 0; rows.length < count && bytes < pageBytes; ) {
       const more = await cursor.next(count - rows.length);
@@ -36,9 +36,9 @@ export async function readPage(store: Store, range: Range, count: number): Promi
 }
 
 /** Yields all rows of a range in pages of up to `count`. The last page may be empty. */
-export async function* pagesOf(
+export async function* readRowPages(
   store: Store,
-  range: Range,
+  range: KeyRange,
   count: number,
 ): AsyncGenerator<RowPage, void, void> {
   for (let { from } = range; ; ) {
@@ -46,6 +46,6 @@ export async function* pagesOf(
     yield page;
     const last = page.rows.at(-1);
     if (page.isLast || last === undefined) return;
-    from = justAbove(last.key);
+    from = keySuccessor(last.key);
   }
 }

@@ -3,29 +3,29 @@ import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { isPromise, type MaybePromise, noop } from '../../../base/later.ts';
 import type { Store } from '../../engine/store.ts';
-import type { Place } from '../../records/place.ts';
+import type { RecordKey } from '../../records/place.ts';
 
 /**
  * How a row is accessed. `read` and `read-past` cache the absence of a key. `read-past` and
  * `overwrite` treat a corrupt row as absent instead of failing.
  */
-export type Access = 'read' | 'read-past' | 'change' | 'overwrite';
+export type RowAccess = 'read' | 'read-past' | 'change' | 'overwrite';
 
-export function load(
+export function loadRow(
   store: Store,
-  { storageKey }: Place,
-  access: Access,
+  { storageKey }: RecordKey,
+  access: RowAccess,
 ): MaybePromise<Buffer | 'corrupt' | undefined> {
   if (access === 'read' || access === 'change') return store.get(storageKey);
   try {
     const row = store.get(storageKey);
-    return isPromise(row) ? row.then((found) => found, passCorrupt) : row;
+    return isPromise(row) ? row.then((found) => found, catchCorrupt) : row;
   } catch (error) {
-    return passCorrupt(error);
+    return catchCorrupt(error);
   }
 }
 
-function passCorrupt(error: unknown): 'corrupt' {
+function catchCorrupt(error: unknown): 'corrupt' {
   if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
   return 'corrupt';
 }
@@ -35,7 +35,7 @@ function passCorrupt(error: unknown): 'corrupt' {
  * every asynchronous read. Returns an empty buffer if the key is absent, or undefined if the row is
  * corrupt or storage is reopening.
  */
-export function readNow(store: Store, { storageKey }: Place): Buffer | undefined {
+export function readRowSync(store: Store, { storageKey }: RecordKey): Buffer | undefined {
   try {
     const row = store.get(storageKey, true);
     if (!isPromise(row)) return row ?? emptyBytes;

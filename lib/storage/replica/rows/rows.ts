@@ -9,18 +9,18 @@ import { copyIfBorrowed, emptyBytes, maxBorrowedBytes } from '../../../base/byte
 import type { Hash64 } from '../../../base/keyed-hash.ts';
 import { andThen, Deferred, isPromise, type MaybePromise, noop } from '../../../base/later.ts';
 import { heartbeatMinItems } from '../../../base/long-turns.ts';
-import type { Change, TallyChange } from '../../engine/batch-row.ts';
-import type { Put } from '../../engine/storage.ts';
+import type { CounterChange, StoreChange } from '../../engine/batch-row.ts';
+import type { StorageEntry } from '../../engine/storage.ts';
 import type { Store } from '../../engine/store.ts';
-import { headPlaceOf, type Place } from '../../records/place.ts';
-import { ElementLists } from './element-lists.ts';
-import type { KeyFilter } from './key-filter.ts';
+import { parentRecordKey, type RecordKey } from '../../records/place.ts';
+import { ElementNameCache } from './element-lists.ts';
+import type { KeyBloomFilter } from './key-filter.ts';
 import { KeyQueue } from './key-queue.ts';
-import { Overlay, Pending } from './overlay.ts';
+import { PendingWrite, PendingWriteOverlay } from './overlay.ts';
 import { RecordCache } from './record-cache.ts';
-import type { RecordFollower } from './record-follower.ts';
+import type { RecordObserver } from './record-follower.ts';
 import type { RowBatch, RowSink } from './row-batch.ts';
-import { type Access, load, readNow } from './row-reads.ts';
+import { loadRow, type RowAccess, readRowSync } from './row-reads.ts';
 import { clusterDatabase, type SlotCounts } from './slot-counts.ts';
 
 /**
@@ -28,22 +28,22 @@ import { clusterDatabase, type SlotCounts } from './slot-counts.ts';
  * `corrupt` holds a corrupt row that is being treated as absent, and is empty if the engine could
  * not read it.
  */
-export type Use<T> = (
+export type RowCallback<T> = (
   row: Buffer | undefined,
-  pending: Pending | undefined,
+  pending: PendingWrite | undefined,
   corrupt: Buffer | undefined,
 ) => T;
 
 /** An operation's result, and the write that must commit before the result is returned. */
-export interface Step<T> {
-  readonly pending: Pending | undefined;
+export interface RowOperationResult<T> {
+  readonly pending: PendingWrite | undefined;
   readonly result: T;
 }
 
-export interface RowsOptions {
-  readonly filter: KeyFilter;
+export interface RowStoreOptions {
+  readonly filter: KeyBloomFilter;
   readonly cacheBytes: number;
-  readonly follower?: RecordFollower | undefined;
+  readonly observer?: RecordObserver | undefined;
   /** Set if the node emulates Redis Cluster. */
   readonly slotCounts?: SlotCounts | undefined;
 }
@@ -52,37 +52,37 @@ export interface RowsOptions {
  * Returns a key's latest row, committed or not. Returns an empty buffer if the key is absent, or
  * undefined if the row is not in memory.
  */
-export type FindRow = (place: Place) => Buffer | undefined;
+export type FindRow = (recordKey: RecordKey) => Buffer | undefined;
 
 /**
  * Memory for the element name cache, as a fraction of the record cache size and in addition to it.
  */
-export const listsShare: number = 1 / 16;
+export const nameCacheShare: number = 1 / 16;
 
-export class Rows implements RowSink<Pending> {
-  readonly lists: ElementLists;
+export class RowStore implements RowSink<PendingWrite> {
+  readonly elementNames: ElementNameCache;
   readonly #store: Store;
   readonly #cacheBytes: number;
   /** The cache of the newest rows; the overlay knows which of them are not committed yet. */
   #cache: RecordCache;
   readonly #queue = new KeyQueue();
-  readonly #overlay = new Overlay();
-  readonly #filter: KeyFilter;
-  readonly #follower: RecordFollower | undefined;
+  readonly #overlay = new PendingWriteOverlay();
+  readonly #filter: KeyBloomFilter;
+  readonly #observer: RecordObserver | undefined;
   readonly #slotCounts: SlotCounts | undefined;
   /** Called when the newest row of an element is committed. */
-  onElementCommitted: (element: Place) => void = noop;
+  onElementCommitted: (element: RecordKey) => void = noop;
   /** Called for each row of a large batch, so that the node can keep sending heartbeats. */
-  goesOn: () => void = noop;
+  heartbeat: () => void = noop;
 
-  constructor(store: Store, { filter, cacheBytes, follower, slotCounts }: RowsOptions) {
+  constructor(store: Store, { filter, cacheBytes, observer, slotCounts }: RowStoreOptions) {
     this.#store = store;
     this.#filter = filter;
-    this.#follower = follower;
+    this.#observer = observer;
     this.#slotCounts = slotCounts;
     this.#cacheBytes = cacheBytes;
     this.#cache = new RecordCache(cacheBytes);
-    this.lists = new ElementLists(cacheBytes * listsShare);
+    this.elementNames = new ElementNameCache(cacheBytes * nameCacheShare);
   }
 
   get cacheBytes(): number {
@@ -90,8 +90,8 @@ export class Rows implements RowSink<Pending> {
   }
 
   /** True if the Bloom filter should be rebuilt by a recount scan. */
-  get isFilterWorn(): boolean {
-    return this.#filter.isWorn(this.#store.records);
+  get filterNeedsRebuild(): boolean {
+    return this.#filter.needsRebuild(this.#store.records);
   }
 
   /** Calls `run` once no operation is waiting for a disk read. */
@@ -114,28 +114,28 @@ export class Rows implements RowSink<Pending> {
    * empty buffer if the key is absent, or undefined if the caller must use `read`, for example
    * because the key is locked. Never waits for an in-flight write.
    */
-  glance(place: Place): Buffer | undefined {
-    if (!this.#queue.idle && this.#queue.isHeld(place.id)) return undefined;
-    if (!this.#overlay.isEmpty && this.#overlay.get(place) !== undefined) {
-      return this.#store.recent(place.storageKey);
+  peek(recordKey: RecordKey): Buffer | undefined {
+    if (!this.#queue.idle && this.#queue.isLocked(recordKey.id)) return undefined;
+    if (!this.#overlay.isEmpty && this.#overlay.get(recordKey) !== undefined) {
+      return this.#store.recent(recordKey.storageKey);
     }
-    const cached = this.#cache.get(place.memoryHash, place.storageKey);
-    return cached ?? (this.#filter.mayHold(place) ? undefined : emptyBytes);
+    const cached = this.#cache.get(recordKey.memoryHash, recordKey.storageKey);
+    return cached ?? (this.#filter.mayHold(recordKey) ? undefined : emptyBytes);
   }
 
   /**
    * Returns all committed element rows of a collection from memory, in storage order. Returns
    * undefined unless the collection is small and all its names and rows are cached.
    */
-  glanceElements(head: Place): readonly Put[] | undefined {
-    const places = this.lists.placesOf(head);
-    const found: Put[] = [];
-    for (const place of places ?? []) {
-      const value = this.glance(place);
+  peekElements(meta: RecordKey): readonly StorageEntry[] | undefined {
+    const recordKeys = this.elementNames.recordKeysOf(meta);
+    const found: StorageEntry[] = [];
+    for (const recordKey of recordKeys ?? []) {
+      const value = this.peek(recordKey);
       if (value === undefined) return undefined;
-      if (value.length > 0) found.push({ key: place.storageKey, value });
+      if (value.length > 0) found.push({ key: recordKey.storageKey, value });
     }
-    return places && found;
+    return recordKeys && found;
   }
 
   /**
@@ -145,7 +145,7 @@ export class Rows implements RowSink<Pending> {
   cached(hash32: number, db: number, key: Buffer): Buffer | undefined {
     if (!this.#queue.idle) return undefined;
     if (!this.#overlay.isEmpty && this.#overlay.hasHash(hash32)) return undefined;
-    return this.#cache.getOf(hash32, db, key);
+    return this.#cache.getByClientKey(hash32, db, key);
   }
 
   /**
@@ -153,40 +153,43 @@ export class Rows implements RowSink<Pending> {
    * if the key is absent. Returns undefined if the row is not in memory or operations are queued;
    * use `change` then.
    */
-  atHand(place: Place): Buffer | undefined {
-    return this.#queue.idle ? this.#inMemory(place) : undefined;
+  peekForUpdate(recordKey: RecordKey): Buffer | undefined {
+    return this.#queue.idle ? this.#inMemory(recordKey) : undefined;
   }
 
-  #inMemory(place: Place): Buffer | undefined {
+  #inMemory(recordKey: RecordKey): Buffer | undefined {
     const row =
-      this.#cache.get(place.memoryHash, place.storageKey) ??
-      (this.#overlay.isEmpty ? undefined : this.#overlay.get(place)?.row);
-    return row ?? (!place.isNew && this.#filter.mayHold(place) ? undefined : emptyBytes);
+      this.#cache.get(recordKey.memoryHash, recordKey.storageKey) ??
+      (this.#overlay.isEmpty ? undefined : this.#overlay.get(recordKey)?.row);
+    return row ?? (!recordKey.isNew && this.#filter.mayHold(recordKey) ? undefined : emptyBytes);
   }
 
   /** True if no earlier operation has locked the key. */
-  #isFree(place: Place): boolean {
-    return this.#queue.idle || !this.#queue.isHeld(place.id);
+  #isFree(recordKey: RecordKey): boolean {
+    return this.#queue.idle || !this.#queue.isLocked(recordKey.id);
   }
 
   /** True if an operation on this key would have to wait for a large row to commit. */
-  isBusy(place: Place): boolean {
-    return isLong(this.pendingOf(place));
+  isBusy(recordKey: RecordKey): boolean {
+    return isLarge(this.pendingOf(recordKey));
   }
 
   /**
    * Returns an unlocked key's latest row from memory. Element rows are read from disk synchronously
    * if needed.
    */
-  readonly find: FindRow = (place) => {
-    if (!this.#isFree(place)) return undefined;
-    return this.#inMemory(place) ?? (place.isElement ? readNow(this.#store, place) : undefined);
+  readonly find: FindRow = (recordKey) => {
+    if (!this.#isFree(recordKey)) return undefined;
+    return (
+      this.#inMemory(recordKey) ??
+      (recordKey.isElement ? readRowSync(this.#store, recordKey) : undefined)
+    );
   };
 
   /** Returns a copy of a recent row, bypassing the per-key queue. See `readRowSync`. */
-  peek(place: Place): Buffer | undefined {
-    const row = this.#inMemory(place);
-    return row === undefined ? readNow(this.#store, place) : copyIfBorrowed(row);
+  readUnordered(recordKey: RecordKey): Buffer | undefined {
+    const row = this.#inMemory(recordKey);
+    return row === undefined ? readRowSync(this.#store, recordKey) : copyIfBorrowed(row);
   }
 
   /**
@@ -195,48 +198,49 @@ export class Rows implements RowSink<Pending> {
    * will wait, because the keys must then be locked; otherwise its result is not awaited. See
    * `KeyQueue.run` for `isContinuation`.
    */
-  together<T>(
-    places: readonly Place[],
+  withKeys<T>(
+    recordKeys: readonly RecordKey[],
     body: (find: FindRow) => T,
     {
       isReady = () => true,
-      goesOn = false,
-    }: { readonly isReady?: (find: FindRow) => boolean; readonly goesOn?: boolean } = {},
+      isContinuation = false,
+    }: { readonly isReady?: (find: FindRow) => boolean; readonly isContinuation?: boolean } = {},
   ): MaybePromise<T> {
     const { find } = this;
-    const known: FindRow = (place) =>
-      this.#isFree(place) && !this.isBusy(place) ? this.#inMemory(place) : undefined;
-    if (places.every((place) => known(place) !== undefined) && isReady(known)) return body(find);
+    const known: FindRow = (recordKey) =>
+      this.#isFree(recordKey) && !this.isBusy(recordKey) ? this.#inMemory(recordKey) : undefined;
+    if (recordKeys.every((recordKey) => known(recordKey) !== undefined) && isReady(known))
+      return body(find);
     // Lock keys in sorted order so that transactions cannot deadlock.
-    const unique = new Map(places.map((place) => [place.id, place]));
+    const unique = new Map(recordKeys.map((recordKey) => [recordKey.id, recordKey]));
     const sorted = [...unique.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
-    const run = (held: ReadonlyMap<string, Buffer>): T =>
-      body((place) => {
-        const copy = held.get(place.id);
-        return copy === undefined ? find(place) : (this.#inMemory(place) ?? copy);
+    const run = (locked: ReadonlyMap<string, Buffer>): T =>
+      body((recordKey) => {
+        const copy = locked.get(recordKey.id);
+        return copy === undefined ? find(recordKey) : (this.#inMemory(recordKey) ?? copy);
       });
-    return this.#hold(sorted, new Map(), run, goesOn);
+    return this.#lockAll(sorted, new Map(), run, isContinuation);
   }
 
   /** Locks the keys one at a time and saves a copy of each row. */
-  #hold<T>(
-    places: readonly Place[],
-    held: Map<string, Buffer>,
-    body: (held: ReadonlyMap<string, Buffer>) => T,
-    goesOn: boolean,
+  #lockAll<T>(
+    recordKeys: readonly RecordKey[],
+    locked: Map<string, Buffer>,
+    body: (locked: ReadonlyMap<string, Buffer>) => T,
+    isContinuation: boolean,
   ): MaybePromise<T> {
-    const place = places[held.size];
-    if (place === undefined) return body(held);
+    const recordKey = recordKeys[locked.size];
+    if (recordKey === undefined) return body(locked);
     // If the callback returns a promise, the key stays locked until it settles, and its value
     // becomes the result.
     const take = (row: Buffer | undefined): MaybePromise<T> => {
-      if (held.size >= heartbeatMinItems) this.goesOn();
-      held.set(place.id, row === undefined ? emptyBytes : copyIfBorrowed(row));
-      const next = (): MaybePromise<T> => this.#hold(places, held, body, goesOn);
+      if (locked.size >= heartbeatMinItems) this.heartbeat();
+      locked.set(recordKey.id, row === undefined ? emptyBytes : copyIfBorrowed(row));
+      const next = (): MaybePromise<T> => this.#lockAll(recordKeys, locked, body, isContinuation);
       // Cached keys recurse synchronously, so unwind the stack periodically.
-      return held.size % depthMax === 0 ? Promise.resolve().then(next) : next();
+      return locked.size % maxDepth === 0 ? Promise.resolve().then(next) : next();
     };
-    return this.#use(place, 'read', take, goesOn) as MaybePromise<T>;
+    return this.#use(recordKey, 'read', take, isContinuation) as MaybePromise<T>;
   }
 
   /** True if there are no uncommitted rows. */
@@ -245,8 +249,8 @@ export class Rows implements RowSink<Pending> {
   }
 
   /** Returns the uncommitted element rows of a collection. */
-  pendingElementsOf(head: Place): readonly Pending[] {
-    return this.#overlay.elementsOf(head);
+  pendingElementsOf(meta: RecordKey): readonly PendingWrite[] {
+    return this.#overlay.elementsOf(meta);
   }
 
   /** See `KeyBloomFilter`. */
@@ -255,31 +259,33 @@ export class Rows implements RowSink<Pending> {
   }
 
   /** Returns false only if the key definitely has no stored elements. */
-  mayHoldElements(head: Place): boolean {
-    return this.#filter.mayHoldElements(head) && this.lists.countOf(head) !== 0;
+  mayHoldElements(meta: RecordKey): boolean {
+    return this.#filter.mayHoldElements(meta) && this.elementNames.countOf(meta) !== 0;
   }
 
   /** Returns the key's latest uncommitted write, if any. */
-  pendingOf(place: Place): Pending | undefined {
-    return this.#overlay.isEmpty ? undefined : this.#overlay.get(place);
+  pendingOf(recordKey: RecordKey): PendingWrite | undefined {
+    return this.#overlay.isEmpty ? undefined : this.#overlay.get(recordKey);
   }
 
   /** Calls `inspect` with the latest row, and returns its result once that row is committed. */
   read<T>(
-    place: Place,
-    look: (row: Buffer | undefined) => T,
+    recordKey: RecordKey,
+    inspect: (row: Buffer | undefined) => T,
     access: 'read' | 'read-past' = 'read',
   ): MaybePromise<T> {
-    let waitFor: Pending | undefined;
-    const seen = this.#use(place, access, (row, pending) => {
+    let waitFor: PendingWrite | undefined;
+    const seen = this.#use(recordKey, access, (row, pending) => {
       waitFor = pending;
-      return look(row);
+      return inspect(row);
     });
     if (!isPromise(seen) && waitFor === undefined) return seen;
     return andThen(seen, (value) => {
       if (waitFor === undefined) return value;
       // If the commit fails, read again: the row never existed.
-      return waitFor.answer(value).then(undefined, () => this.read(place, look, access));
+      return waitFor
+        .afterCommit(value)
+        .then(undefined, () => this.read(recordKey, inspect, access));
     });
   }
 
@@ -288,19 +294,31 @@ export class Rows implements RowSink<Pending> {
    * after the write that it refers to has committed.
    */
   change<T>(
-    place: Place,
+    recordKey: RecordKey,
     access: 'change' | 'overwrite',
-    decide: Use<MaybePromise<Step<T>>>,
+    execute: RowCallback<MaybePromise<RowOperationResult<T>>>,
   ): MaybePromise<T> {
-    return andThen(this.#use(place, access, decide) as MaybePromise<Step<T>>, resultOf);
+    return andThen(
+      this.#use(recordKey, access, execute) as MaybePromise<RowOperationResult<T>>,
+      resultOf,
+    );
   }
 
-  #use<T>(place: Place, access: Access, use: Use<T>, goesOn = false): MaybePromise<T> {
+  #use<T>(
+    recordKey: RecordKey,
+    access: RowAccess,
+    use: RowCallback<T>,
+    isContinuation = false,
+  ): MaybePromise<T> {
     if (!this.#queue.idle) {
-      return this.#queue.run(place.id, () => this.#fetch(place, access, use), goesOn);
+      return this.#queue.run(
+        recordKey.id,
+        () => this.#fetch(recordKey, access, use),
+        isContinuation,
+      );
     }
-    const fetched = this.#fetch(place, access, use);
-    return isPromise(fetched) ? this.#queue.run(place.id, () => fetched) : fetched;
+    const fetched = this.#fetch(recordKey, access, use);
+    return isPromise(fetched) ? this.#queue.run(recordKey.id, () => fetched) : fetched;
   }
 
   /**
@@ -309,137 +327,146 @@ export class Rows implements RowSink<Pending> {
    * observer.
    */
   write(
-    place: Place,
+    recordKey: RecordKey,
     row: Buffer,
     isNew: boolean,
-    changes: readonly Change[],
-    tallies: readonly TallyChange[],
+    changes: readonly StoreChange[],
+    counters: readonly CounterChange[],
     change: Hash64 = noChange,
-  ): Pending {
-    const pending = new Pending(place, row, change, this.#committedWith(place, tallies));
-    if (isNew) this.#comes(place, row);
-    this.#store.writeFor(pending, changes, tallies);
-    if (!pending.hasFailed) this.#makeNewest(pending);
+  ): PendingWrite {
+    const pending = new PendingWrite(
+      recordKey,
+      row,
+      change,
+      this.#committedWith(recordKey, counters),
+    );
+    if (isNew) this.#registerNew(recordKey, row);
+    this.#store.writeFor(pending, changes, counters);
+    if (!pending.hasFailed) this.#publish(pending);
     return pending;
   }
 
   /** Like `write`, but commits the rows of several keys atomically. */
-  writeAll({ writes, changes, tallies }: RowBatch): MaybePromise<void> {
+  writeAll({ writes, changes, counters }: RowBatch): MaybePromise<void> {
     if (writes.length === 0) return undefined;
-    const goesOn = writes.length < heartbeatMinItems ? noop : this.goesOn;
-    const pendings = writes.map(({ place, row, isNew, change, tallies: own }) => {
-      goesOn();
-      if (isNew) this.#comes(place, row);
-      return new Pending(place, row, change, this.#committedWith(place, own));
+    const heartbeat = writes.length < heartbeatMinItems ? noop : this.heartbeat;
+    const pendings = writes.map(({ recordKey, row, isNew, change, counters: own }) => {
+      heartbeat();
+      if (isNew) this.#registerNew(recordKey, row);
+      return new PendingWrite(recordKey, row, change, this.#committedWith(recordKey, own));
     });
     const done = new Deferred<void>();
     done.expect(undefined);
     const failed = (error: unknown): void => {
-      for (const pending of pendings) pending.fail(error);
-      done.fail(error);
+      for (const pending of pendings) pending.reject(error);
+      done.reject(error);
     };
     const settled = (): void => {
       for (const pending of pendings) {
-        goesOn();
+        heartbeat();
         pending.resolve();
       }
       done.confirm();
     };
-    this.#store.writeFor({ resolve: settled, fail: failed }, changes, tallies);
+    this.#store.writeFor({ resolve: settled, reject: failed }, changes, counters);
     // Update the cache last, because it may overwrite the previous rows that the store has just
     // read.
     for (const pending of done.pending ? pendings : []) {
-      goesOn();
-      this.#makeNewest(pending);
+      heartbeat();
+      this.#publish(pending);
     }
     return done;
   }
 
   /** See `Store.atomically`. */
-  asOne<T>(write: () => T): T {
-    return this.#store.asOne(write);
+  atomically<T>(write: () => T): T {
+    return this.#store.atomically(write);
   }
 
   /**
    * Adds a new key or element to the Bloom filter and name cache before its first row is submitted.
    */
-  #comes(place: Place, row: Buffer): void {
-    if (place.isElement) {
-      if (!this.#filter.mayHoldElements(place)) this.lists.begin(headPlaceOf(place));
-      this.lists.add(place, row.length);
+  #registerNew(recordKey: RecordKey, row: Buffer): void {
+    if (recordKey.isElement) {
+      if (!this.#filter.mayHoldElements(recordKey))
+        this.elementNames.startEmpty(parentRecordKey(recordKey));
+      this.elementNames.add(recordKey, row.length);
     }
-    this.#remember(place);
+    this.#addToFilter(recordKey);
   }
 
-  #remember(place: Place): void {
-    if (place.isElement) this.#filter.addElement(place);
-    else this.#filter.add(place);
+  #addToFilter(recordKey: RecordKey): void {
+    if (recordKey.isElement) this.#filter.addElement(recordKey);
+    else this.#filter.add(recordKey);
   }
 
-  #makeNewest(pending: Pending): void {
-    const { place, row } = pending;
+  #publish(pending: PendingWrite): void {
+    const { recordKey, row } = pending;
     this.#overlay.add(pending);
-    this.#cache.put(place.memoryHash, place.storageKey, row);
+    this.#cache.put(recordKey.memoryHash, recordKey.storageKey, row);
   }
 
   /** Drops all uncommitted rows after a failed commit. */
-  takeBack(): void {
-    this.lists.clear();
-    for (const { place } of this.#overlay.clear()) {
-      this.#cache.remove(place.memoryHash, place.storageKey);
+  rollBack(): void {
+    this.elementNames.clear();
+    for (const { recordKey } of this.#overlay.clear()) {
+      this.#cache.remove(recordKey.memoryHash, recordKey.storageKey);
     }
   }
 
   /**
    * Evicts a row that is corrupt on disk. An intact cached copy would otherwise prevent its repair.
    */
-  uncache({ memoryHash, storageKey }: Place): void {
+  uncache({ memoryHash, storageKey }: RecordKey): void {
     this.#cache.remove(memoryHash, storageKey);
   }
 
   /** Empties the cache, because the storage may have changed. */
-  forget(): void {
+  clearCache(): void {
     this.#cache = new RecordCache(this.#cacheBytes);
-    this.lists.clear();
+    this.elementNames.clear();
   }
 
-  readonly #committed = (pending: Pending): void => {
-    const { place } = pending;
-    this.#follower?.committed(place, pending);
-    if (this.#filter.isInCensus) this.#remember(place);
+  readonly #committed = (pending: PendingWrite): void => {
+    const { recordKey } = pending;
+    this.#observer?.committed(recordKey, pending);
+    if (this.#filter.isRecounting) this.#addToFilter(recordKey);
     this.#overlay.remove(pending);
-    if (!place.isElement || this.#overlay.get(place) !== undefined) return;
-    if (pending.row.length === 0) this.lists.remove(place);
-    this.onElementCommitted(place);
+    if (!recordKey.isElement || this.#overlay.get(recordKey) !== undefined) return;
+    if (pending.row.length === 0) this.elementNames.remove(recordKey);
+    this.onElementCommitted(recordKey);
   };
 
-  #committedWith(place: Place, tallies: readonly TallyChange[]): (pending: Pending) => void {
+  #committedWith(
+    recordKey: RecordKey,
+    counters: readonly CounterChange[],
+  ): (pending: PendingWrite) => void {
     const slotCounts = this.#slotCounts;
-    if (slotCounts === undefined || tallies.length === 0 || place.db !== clusterDatabase) {
+    if (slotCounts === undefined || counters.length === 0 || recordKey.db !== clusterDatabase) {
       return this.#committed;
     }
     return (pending) => {
-      slotCounts.committed(place.slot, tallies);
+      slotCounts.committed(recordKey.slot, counters);
       this.#committed(pending);
     };
   }
 
-  #fetch<T>(place: Place, access: Access, use: Use<T>): MaybePromise<T> {
-    const pending = this.pendingOf(place);
+  #fetch<T>(recordKey: RecordKey, access: RowAccess, use: RowCallback<T>): MaybePromise<T> {
+    const pending = this.pendingOf(recordKey);
     if (pending !== undefined) {
-      if (!isLong(pending)) return use(nonEmpty(pending.row), pending, undefined);
-      const again = (): MaybePromise<T> => this.#fetch(place, access, use);
-      return pending.answer(undefined).then(again, again);
+      if (!isLarge(pending)) return use(nonEmpty(pending.row), pending, undefined);
+      const again = (): MaybePromise<T> => this.#fetch(recordKey, access, use);
+      return pending.afterCommit(undefined).then(again, again);
     }
-    const cached = this.#cache.get(place.memoryHash, place.storageKey);
+    const cached = this.#cache.get(recordKey.memoryHash, recordKey.storageKey);
     if (cached !== undefined) return use(nonEmpty(cached), undefined, undefined);
-    if (!this.#filter.mayHold(place)) return use(undefined, undefined, undefined);
-    return andThen(load(this.#store, place, access), (row) => {
+    if (!this.#filter.mayHold(recordKey)) return use(undefined, undefined, undefined);
+    return andThen(loadRow(this.#store, recordKey, access), (row) => {
       if (row === 'corrupt') {
-        return use(undefined, undefined, this.#store.corruptRow(place.storageKey));
+        return use(undefined, undefined, this.#store.corruptRow(recordKey.storageKey));
       }
       if (row !== undefined || access === 'read' || access === 'read-past') {
-        this.#cache.put(place.memoryHash, place.storageKey, row ?? emptyBytes);
+        this.#cache.put(recordKey.memoryHash, recordKey.storageKey, row ?? emptyBytes);
       }
       return use(row, undefined, undefined);
     });
@@ -447,16 +474,16 @@ export class Rows implements RowSink<Pending> {
 }
 
 /** Maximum number of keys locked recursively before the stack is unwound. */
-const depthMax = 100;
+const maxDepth = 100;
 
 const noChange: Hash64 = { low: 0, high: 0 };
 
-function isLong(pending: Pending | undefined): boolean {
+function isLarge(pending: PendingWrite | undefined): boolean {
   return pending !== undefined && pending.row.length > maxBorrowedBytes;
 }
 
-function resultOf<T>({ pending, result }: Step<T>): MaybePromise<T> {
-  return pending === undefined ? result : pending.answer(result);
+function resultOf<T>({ pending, result }: RowOperationResult<T>): MaybePromise<T> {
+  return pending === undefined ? result : pending.afterCommit(result);
 }
 
 /** The row, or undefined if it is empty. */

@@ -11,9 +11,9 @@
 
 import type { SlotSet } from '../../../model/ring/slot-set.ts';
 import { slotCount } from '../../../model/ring/slots.ts';
-import type { TallyChange } from '../../engine/batch-row.ts';
-import type { Standing } from '../../records/standing.ts';
-import { tallyExpiring, tallyLive } from '../../records/tallies.ts';
+import type { CounterChange } from '../../engine/batch-row.ts';
+import type { RecordState } from '../../records/standing.ts';
+import { expiringKeysCounter, liveKeysCounter } from '../../records/tallies.ts';
 
 /** The only database of a Redis Cluster. */
 export const clusterDatabase = 0;
@@ -31,7 +31,7 @@ export interface SlotCount {
 export class SlotCounts {
   #counts = noCounts();
   /** The counts being built by a running recount, including writes committed since it started. */
-  #census: Counts | undefined;
+  #recount: Counts | undefined;
   /**
    * True if the database was flushed during the recount, so the rest of its snapshot must be
    * ignored.
@@ -59,47 +59,47 @@ export class SlotCounts {
   }
 
   /** Applies the counter changes of a committed row to its slot. */
-  committed(slot: number, changes: readonly TallyChange[]): void {
+  committed(slot: number, changes: readonly CounterChange[]): void {
     for (const change of changes) {
       if ('reset' in change) continue;
       const kind = kinds.get(change.index);
       if (kind === undefined) continue;
       add(this.#counts[kind], slot, change.add);
-      if (this.#census !== undefined) add(this.#census[kind], slot, change.add);
+      if (this.#recount !== undefined) add(this.#recount[kind], slot, change.add);
     }
   }
 
   /** Resets the counts after a flush of database 0 has committed. */
   flushed(): void {
     this.#counts = noCounts();
-    if (this.#census === undefined) return;
-    this.#census = noCounts();
+    if (this.#recount === undefined) return;
+    this.#recount = noCounts();
     this.#flushed = true;
   }
 
-  beginCensus(): void {
-    this.#census = noCounts();
+  beginRecount(): void {
+    this.#recount = noCounts();
     this.#flushed = false;
   }
 
   /** Counts a record of database 0 found by the recount scan. */
-  found(slot: number, standing: Standing | undefined): void {
-    if (this.#census === undefined || this.#flushed) return;
-    if (standing === 'live' || standing === 'expiring') add(this.#census.keys, slot, 1);
-    if (standing === 'expiring') add(this.#census.expires, slot, 1);
+  found(slot: number, state: RecordState | undefined): void {
+    if (this.#recount === undefined || this.#flushed) return;
+    if (state === 'live' || state === 'expiring') add(this.#recount.keys, slot, 1);
+    if (state === 'expiring') add(this.#recount.expires, slot, 1);
   }
 
-  endCensus(): void {
-    if (this.#census === undefined) return;
-    this.#counts = this.#census;
-    this.#census = undefined;
+  endRecount(): void {
+    if (this.#recount === undefined) return;
+    this.#counts = this.#recount;
+    this.#recount = undefined;
     this.#complete = true;
   }
 }
 
 const kinds: ReadonlyMap<number, keyof Counts> = new Map([
-  [tallyLive(clusterDatabase), 'keys'],
-  [tallyExpiring(clusterDatabase), 'expires'],
+  [liveKeysCounter(clusterDatabase), 'keys'],
+  [expiringKeysCounter(clusterDatabase), 'expires'],
 ]);
 
 function noCounts(): Counts {
