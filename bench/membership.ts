@@ -45,8 +45,8 @@ async function measure(count: number, seed: number): Promise<void> {
 
   world.bytes = 0;
   world.changes.length = 0;
-  const facts = { ...entryOf(0).facts, name: 'renamed' };
-  world.node(0).running.say({ facts });
+  const facts = { ...entryOf(0).info, name: 'renamed' };
+  world.node(0).running.updateSelf({ info: facts });
   const changeMs = await world.until(() => world.changes.length >= count, limitMs);
   await world.time.advance(startMs);
   const spentMs = changeMs + startMs;

@@ -50,7 +50,7 @@ export class Node {
       secret,
       binds: machine.binds,
       port: 0,
-      frameBytesMax: 32 * mega,
+      maxFrameBytes: 32 * mega,
       ...options,
     });
     this.transport.handle(1, ({ body }) => Buffer.from(body));
@@ -356,18 +356,18 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const [a, b] = [await start(0), await start(1)];
       expect(await rig.run(a.failure(b, 1))).to.equal('unreachable');
       expect(a.transport.isConnected(b.peerId)).to.equal(false);
-      expect(a.transport.heard(b.peerId)).to.equal(0);
+      expect(a.transport.receiveCount(b.peerId)).to.equal(0);
     });
 
     it('delivers a heartbeat while a reply is still pending', async () => {
       const [a, b] = await pair();
       b.transport.handle(2, () => {
-        b.transport.showLife();
+        b.transport.sendHeartbeat();
         return new Deferred<Buffer>();
       });
-      const before = a.transport.heard(b.peerId);
+      const before = a.transport.receiveCount(b.peerId);
       a.transport.call(b.peerId, 2, emptyBytes, 5000).listen(fail, () => undefined);
-      while (a.transport.heard(b.peerId) === before) {
+      while (a.transport.receiveCount(b.peerId) === before) {
         await rig.run(sleepFor(a.machine.system.timers, 1));
       }
     });
@@ -408,7 +408,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
         heard.push(`${body.length}`);
         return new Deferred<Buffer>();
       });
-      const hasHungUp = b.transport.hungUp(a.peerId);
+      const hasHungUp = b.transport.inboundClosed(a.peerId);
       hasHungUp.listen(() => heard.push('hung up'), fail);
       for (const length of [1, 100_000]) {
         a.transport.call(b.peerId, 2, Buffer.alloc(length), 5000).listen(fail, () => undefined);
@@ -417,7 +417,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       await rig.run(a.transport.stop());
       await rig.run(hasHungUp);
       expect(heard).to.deep.equal(['1', '100000', 'hung up']);
-      await rig.run(b.transport.hungUp(a.peerId));
+      await rig.run(b.transport.inboundClosed(a.peerId));
     });
 
     it('fails in-flight requests when the local transport stops', async () => {
@@ -445,7 +445,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
     it('disconnects from a removed address and retries an address that is not listening yet', async () => {
       const [a, b] = await pair();
       const { address } = b;
-      a.transport.forget(address);
+      a.transport.stopDialling(address);
       expect(a.transport.isConnected(b.peerId)).to.equal(false);
       await rig.run(b.transport.stop());
       a.transport.dial(address);
@@ -456,9 +456,9 @@ export function transportContract(name: string, make: () => Promise<TransportRig
 
     it('counts a reply as evidence that the peer is alive', async () => {
       const [a, b] = await pair();
-      const before = a.transport.heard(b.peerId);
+      const before = a.transport.receiveCount(b.peerId);
       await rig.run(a.ask(b, 'x'));
-      expect(a.transport.heard(b.peerId)).to.be.above(before);
+      expect(a.transport.receiveCount(b.peerId)).to.be.above(before);
     });
 
     it('uses an independent link for each direction', async () => {
@@ -467,7 +467,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       await rig.run(b.connected(a));
       const both = Promise.all([a.ask(b, 'to b'), b.ask(a, 'to a')]);
       expect(await rig.run(both)).to.deep.equal(['to b', 'to a']);
-      a.transport.forget(b.address);
+      a.transport.stopDialling(b.address);
       expect(await rig.run(b.ask(a, 'still'))).to.equal('still');
     });
 
@@ -536,7 +536,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const address = { host: machine.host, port: listener.port };
       a.transport.dial(address);
       await rig.run(told);
-      a.transport.forget(address);
+      a.transport.stopDialling(address);
       await rig.run(listener.close());
     });
 

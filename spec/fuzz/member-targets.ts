@@ -2,24 +2,28 @@
 
 import { CodecError } from '../../lib/base/byte-reader.ts';
 import {
-  decodeMessage,
-  encodeBuckets,
-  encodeEntries,
-  encodeNews,
+  decodeGossipMessage,
+  encodeBucketDigests,
+  encodeBucketEntries,
+  encodeGossipUpdate,
   encodeRumour,
-  type Message,
+  type GossipMessage,
 } from '../../lib/cluster/gossip/gossip-messages.ts';
-import { decodeEntry, type Entry, encodeEntry } from '../../lib/cluster/gossip/member-entry.ts';
 import {
-  type BallotAnswer,
+  decodeMemberEntry,
+  encodeMemberEntry,
+  type MemberEntry,
+} from '../../lib/cluster/gossip/member-entry.ts';
+import {
+  type BallotReply,
   type BallotRequest,
   type BallotState,
-  decodeAnswer,
-  decodeRequest,
-  decodeState,
-  encodeAnswer,
-  encodeRequest,
-  encodeState,
+  decodeBallotReply,
+  decodeBallotRequest,
+  decodeBallotState,
+  encodeBallotReply,
+  encodeBallotRequest,
+  encodeBallotState,
 } from '../../lib/cluster/membership/ballot-messages.ts';
 import {
   decodeDiscoveryReply,
@@ -30,25 +34,29 @@ import {
 import { IdentityError } from '../../lib/cluster/membership/identity.ts';
 import {
   decodeIntroduction,
-  decodeJoin,
-  decodeOffer,
+  decodeJoinRequest,
+  decodeRingOffer,
   encodeIntroduction,
-  encodeJoin,
-  encodeOffer,
+  encodeJoinRequest,
+  encodeRingOffer,
 } from '../../lib/cluster/membership/introduction.ts';
-import { decodeRing, encodeRing, type RingTable } from '../../lib/cluster/membership/ring-table.ts';
+import {
+  decodeRingTable,
+  encodeRingTable,
+  type RingTable,
+} from '../../lib/cluster/membership/ring-table.ts';
 import {
   AcceptorHandshake,
   DiallerHandshake,
-  type Party,
-  type Step,
+  type HandshakeParty,
+  type HandshakeStep,
 } from '../../lib/cluster/transport/handshake.ts';
 import { decodeLayout, encodeLayout } from '../../lib/model/ring/layout.ts';
 import { memberId } from '../model/ring/arbitraries.ts';
 import { facts, hashes, layoutOf, many, membersOf, ringKey } from './samples.ts';
 import { codec, sealed, type Target } from './target.ts';
 
-function party(index: number): Party {
+function party(index: number): HandshakeParty {
   const [nodeId, nonce] = [Buffer.alloc(20, index), Buffer.alloc(16, index)];
   return { nodeId, nonce, clusterName: 'carts', secret: 'secret', hashes };
 }
@@ -59,21 +67,28 @@ const hello = dialler.opening();
 const challenge = acceptor.receive(hello).send;
 const response = dialler.receive(challenge).send;
 
-function challenged(bytes: Buffer): Step | undefined {
+function challenged(bytes: Buffer): HandshakeStep | undefined {
   const step = new DiallerHandshake(party(1)).receive(bytes);
   return step.kind === 'more' && step.send.length > 0 ? step : undefined;
 }
 
-function answered(bytes: Buffer): Step | undefined {
+function answered(bytes: Buffer): HandshakeStep | undefined {
   const other = new AcceptorHandshake(party(2), () => 77);
   other.receive(hello);
   const step = other.receive(bytes);
   return step.kind === 'done' ? step : undefined;
 }
 
-function entryOf(index: number): Entry {
-  const twins = many(index % 4, (twin) => twin + 1);
-  return { id: memberId(index), incarnation: 2 ** 20, state: 'suspect', facts, nonce: 5, twins };
+function entryOf(index: number): MemberEntry {
+  const cloneNonces = many(index % 4, (twin) => twin + 1);
+  return {
+    id: memberId(index),
+    incarnation: 2 ** 20,
+    state: 'suspect',
+    info: facts,
+    nonce: 5,
+    cloneNonces,
+  };
 }
 
 function rumoursOf(count: number) {
@@ -83,16 +98,16 @@ function rumoursOf(count: number) {
   }));
 }
 
-function newsOf(count: number): Message {
+function newsOf(count: number): GossipMessage {
   const [digest, fingerprint] = [Buffer.alloc(8, 1), Buffer.alloc(8, 2)];
   return { kind: 'news', digest, fingerprint, rumours: rumoursOf(count) };
 }
 
-function encodeMessage(message: Message): Buffer {
-  if (message.kind === 'buckets') return encodeBuckets(message.digests);
+function encodeMessage(message: GossipMessage): Buffer {
+  if (message.kind === 'buckets') return encodeBucketDigests(message.digests);
   const rumours = message.rumours.map(encodeRumour);
-  if (message.kind === 'entries') return encodeEntries(message.buckets, rumours);
-  return encodeNews(message.digest, message.fingerprint, rumours);
+  if (message.kind === 'entries') return encodeBucketEntries(message.buckets, rumours);
+  return encodeGossipUpdate(message.digest, message.fingerprint, rumours);
 }
 
 function tableOf(members: number, partitions = 16): RingTable {
@@ -111,7 +126,7 @@ const requests: readonly BallotRequest[] = [
   { kind: 'accept', version: 7, vote: { ballot, value: proposalOf(2) } },
   { kind: 'decided', version: 7, proposal: proposalOf(5) },
 ];
-const answers: readonly BallotAnswer[] = [
+const answers: readonly BallotReply[] = [
   { kind: 'yes', accepted: undefined },
   { kind: 'yes', accepted: { ballot, value: proposalOf(4) } },
   { kind: 'no', round: 300 },
@@ -137,7 +152,7 @@ export const memberTargets: readonly Target[] = [
   sealed('response', [response], answered),
   codec('introduction', {
     values: [undefined, standing].map((ring) => ({
-      ...{ facts, bootstrap: true, ring, foundAt: memberId(1), yourHost: 'here' },
+      ...{ info: facts, bootstrap: true, ring, expectedMember: memberId(1), yourHost: 'here' },
     })),
     write: encodeIntroduction,
     read: decodeIntroduction,
@@ -147,17 +162,17 @@ export const memberTargets: readonly Target[] = [
       identity: { ...settings, nodeId: Buffer.alloc(20, 1), ringKey },
       ring: tableOf(count),
     })),
-    write: encodeOffer,
-    read: decodeOffer,
+    write: encodeRingOffer,
+    read: decodeRingOffer,
     errors: [CodecError, IdentityError],
   }),
   codec('join', {
-    values: [true, false].map((knowsCollections) => ({
-      ...{ id: memberId(1), facts, settings, given: ['databases'], replace: 'a node' },
-      knowsCollections,
+    values: [true, false].map((supportsCollections) => ({
+      ...{ id: memberId(1), info: facts, settings, given: ['databases'], replace: 'a node' },
+      supportsCollections,
     })),
-    write: encodeJoin,
-    read: decodeJoin,
+    write: encodeJoinRequest,
+    read: decodeJoinRequest,
   }),
   codec('discovery request', {
     values: [true, false].map((isProposal) => ({ isProposal, address: { host: '::1', port: 1 } })),
@@ -176,8 +191,12 @@ export const memberTargets: readonly Target[] = [
     write: encodeDiscoveryReply,
     read: decodeDiscoveryReply,
   }),
-  codec('entry of a member', { values: many(4, entryOf), write: encodeEntry, read: decodeEntry }),
-  codec<Message>('gossip', {
+  codec('entry of a member', {
+    values: many(4, entryOf),
+    write: encodeMemberEntry,
+    read: decodeMemberEntry,
+  }),
+  codec<GossipMessage>('gossip', {
     values: [
       newsOf(0),
       newsOf(5),
@@ -185,12 +204,20 @@ export const memberTargets: readonly Target[] = [
       { kind: 'entries', buckets: [0, 63], rumours: rumoursOf(3) },
     ],
     write: encodeMessage,
-    read: decodeMessage,
+    read: decodeGossipMessage,
     sized: newsOf,
   }),
-  codec('request of a ballot', { values: requests, write: encodeRequest, read: decodeRequest }),
-  codec('answer in a ballot', { values: answers, write: encodeAnswer, read: decodeAnswer }),
-  codec('state of a ballot', { values: states, write: encodeState, read: decodeState }),
+  codec('request of a ballot', {
+    values: requests,
+    write: encodeBallotRequest,
+    read: decodeBallotRequest,
+  }),
+  codec('answer in a ballot', {
+    values: answers,
+    write: encodeBallotReply,
+    read: decodeBallotReply,
+  }),
+  codec('state of a ballot', { values: states, write: encodeBallotState, read: decodeBallotState }),
   codec('layout', {
     values: [layoutOf(1, 1), layoutOf(5), { ...layoutOf(3), removed: [memberId(9)] }],
     write: encodeLayout,
@@ -200,8 +227,8 @@ export const memberTargets: readonly Target[] = [
   }),
   codec('ring', {
     values: [tableOf(1), tableOf(5)],
-    write: encodeRing,
-    read: decodeRing,
+    write: encodeRingTable,
+    read: decodeRingTable,
     sized: (count) => tableOf(count),
   }),
 ];

@@ -6,7 +6,7 @@
 import { CodecError } from '../../lib/base/byte-reader.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { runWithCallbacks } from '../../lib/base/later.ts';
-import type { Handler } from '../../lib/cluster/transport/transport.ts';
+import type { PeerRequestHandler } from '../../lib/cluster/transport/transport.ts';
 import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { idOf, SmallWorld } from '../replication/coordinator/small-world.ts';
 import { stream } from '../sim/seeded-random.ts';
@@ -57,7 +57,7 @@ export async function judgeNode(seed: number): Promise<Failure | undefined> {
   return undefined;
 }
 
-function errorOf(handler: Handler, body: Buffer): Promise<unknown> {
+function errorOf(handler: PeerRequestHandler, body: Buffer): Promise<unknown> {
   const request = { from: idOf('b'), fromHost: 'b', body, ageMs: 0 };
   return new Promise((resolve) => {
     runWithCallbacks(

@@ -104,9 +104,9 @@ function readFrames(pieces: readonly Buffer[]): Streamed {
   for (const piece of pieces) {
     reader.push(piece);
     for (let frame = reader.next(); frame !== undefined; frame = reader.next()) frames.push(frame);
-    if (reader.fault !== undefined) break;
+    if (reader.error !== undefined) break;
   }
-  return { items: frames, fault: reader.fault };
+  return { items: frames, fault: reader.error };
 }
 
 function framesOf(count: number, bodyBytes = 1): Buffer {
@@ -183,9 +183,9 @@ const pings = new Pings(replica as unknown as Replica, new RingClock(clock), {
       busPort: 0,
     }),
   trackers: () => ({ adopted: 8, complete: 7, reading: 7, oldest: 7 }),
-  disk: () => ({ opened: 2 ** 40, synced: 7, isEmptied: false }),
-  heard: () => undefined,
-  announced: () => undefined,
+  disk: () => ({ opened: 2 ** 40, synced: 7, isWiped: false }),
+  onProgress: () => undefined,
+  onAnnouncement: () => undefined,
   term: () => 1,
   common: () => 1,
   isDamaged: () => false,
@@ -216,7 +216,7 @@ export const peerTargets: readonly Target[] = [
     name: 'ping',
     corpus: [pings.body()],
     errors: [CodecError],
-    read: (bytes) => pings.hear(1, bytes, 0),
+    read: (bytes) => pings.receive(1, bytes, 0),
   },
   streamOf('frames', [framesOf(0), framesOf(40), framesOf(2, 2500)], readFrames, framesOf),
   codec('record', {

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import type { Member } from '../../lib/cluster/gossip/member.ts';
-import type { MemberFacts } from '../../lib/cluster/gossip/member-facts.ts';
+import type { MemberInfo } from '../../lib/cluster/gossip/member-facts.ts';
 import type { Record } from '../../lib/model/causal/record.ts';
 import { siblingKind } from '../../lib/model/causal/record.ts';
 import type { VersionVector } from '../../lib/model/causal/version-vector.ts';
@@ -54,7 +54,7 @@ export const updates: readonly Update[] = [
   { kind: 'delete' },
 ];
 
-export const facts: MemberFacts = {
+export const facts: MemberInfo = {
   name: 'a node',
   host: '10.0.0.1',
   port: 6379,

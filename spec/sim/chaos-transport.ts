@@ -8,10 +8,10 @@ import { Deferred } from '../../lib/base/later.ts';
 import type { Timers } from '../../lib/base/runtime/ports.ts';
 import { membershipKinds } from '../../lib/cluster/membership/peer-kinds.ts';
 import {
-  type Handler,
   type PeerAddress,
   PeerError,
   type PeerId,
+  type PeerRequestHandler,
   type Transport,
 } from '../../lib/cluster/transport/transport.ts';
 import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
@@ -79,7 +79,7 @@ export class ChaosTransport implements Transport {
     return this.#inner.stop();
   }
 
-  handle(kind: number, handler: Handler): void {
+  handle(kind: number, handler: PeerRequestHandler): void {
     this.#inner.handle(kind, (request) => {
       try {
         return handler(request);
@@ -98,8 +98,8 @@ export class ChaosTransport implements Transport {
     return this.#inner.resolve(host);
   }
 
-  forget(address: PeerAddress): void {
-    this.#inner.forget(address);
+  stopDialling(address: PeerAddress): void {
+    this.#inner.stopDialling(address);
   }
 
   flush(): void {
@@ -110,8 +110,8 @@ export class ChaosTransport implements Transport {
     this.#inner.beforeFlush(run);
   }
 
-  giveUp(peer: PeerId): void {
-    this.#inner.giveUp(peer);
+  failPendingCalls(peer: PeerId): void {
+    this.#inner.failPendingCalls(peer);
   }
 
   isConnected(peer: PeerId): boolean {
@@ -122,16 +122,16 @@ export class ChaosTransport implements Transport {
     this.#inner.redial(peer);
   }
 
-  hungUp(peer: PeerId): Deferred<void> {
-    return this.#inner.hungUp(peer);
+  inboundClosed(peer: PeerId): Deferred<void> {
+    return this.#inner.inboundClosed(peer);
   }
 
-  showLife(): void {
-    this.#inner.showLife();
+  sendHeartbeat(): void {
+    this.#inner.sendHeartbeat();
   }
 
-  heard(peer: PeerId): number {
-    return this.#inner.heard(peer);
+  receiveCount(peer: PeerId): number {
+    return this.#inner.receiveCount(peer);
   }
 
   onConnected(listener: (peer: PeerId, address: PeerAddress) => void): void {

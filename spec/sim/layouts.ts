@@ -7,11 +7,11 @@
  * Other checkers use it to look up the current owners of a key without querying the nodes.
  */
 import { mapKey } from '../../lib/base/bytes.ts';
-import { decodeState } from '../../lib/cluster/membership/ballot-messages.ts';
+import { decodeBallotState } from '../../lib/cluster/membership/ballot-messages.ts';
 import {
-  decodeGeneration,
-  type Generation,
-  ringNames,
+  decodeStoredRingTable,
+  ringRowNames,
+  type StoredRingTable,
 } from '../../lib/cluster/membership/ring-rows.ts';
 import { encodeLayout, type Layout } from '../../lib/model/ring/layout.ts';
 import { partitionOf, slotOf } from '../../lib/model/ring/slots.ts';
@@ -20,7 +20,7 @@ import { rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/row.ts';
 import type { RowChange } from '../../lib/storage/engine/storage.ts';
 import type { SimRing } from './sim-ring.ts';
 
-const ringRows: readonly string[] = ringNames.map((name) => mapKey(nodeMetadataKey(name)));
+const ringRows: readonly string[] = ringRowNames.map((name) => mapKey(nodeMetadataKey(name)));
 const nodeRow = mapKey(nodeMetadataKey('node'));
 const ballotName = mapKey(nodeMetadataKey('ballot'));
 
@@ -46,7 +46,7 @@ export class Layouts {
   readonly #options: LayoutsOptions;
   /** Every layout adopted so far, by version. */
   readonly #adopted = new Map<number, Adopted>();
-  readonly #tables = new WeakMap<Buffer, Generation>();
+  readonly #tables = new WeakMap<Buffer, StoredRingTable>();
   readonly #ids = new WeakMap<Buffer, string>();
   /**
    * The oldest layout version that each host still uses, updated as soon as it starts the disk
@@ -177,9 +177,9 @@ export class Layouts {
   }
 
   /** Returns the newest layout table on the node's disk. */
-  tableOf(node: number): Generation | undefined {
+  tableOf(node: number): StoredRingTable | undefined {
     const { rows } = this.#ring.at(node).disk;
-    let newest: Generation | undefined;
+    let newest: StoredRingTable | undefined;
     for (const name of ringRows) {
       const row = rows.get(name);
       const table = row && remembered(this.#tables, row, tableIn);
@@ -205,7 +205,7 @@ export class Layouts {
     return [...owners.subarray(first, first + n)].map((index) => members[index] ?? '');
   }
 
-  #tablesNow(): readonly Generation[] {
+  #tablesNow(): readonly StoredRingTable[] {
     return this.#ring.present
       .map((node) => this.tableOf(node))
       .filter((table) => table !== undefined);
@@ -216,7 +216,7 @@ export class Layouts {
   }
 
   #noteBallot(row: Buffer): void {
-    const { promised } = decodeState(row.subarray(rowBodyStart, rowBodyEnd(row)));
+    const { promised } = decodeBallotState(row.subarray(rowBodyStart, rowBodyEnd(row)));
     if (promised.round > 1) this.#options.mark('a ballot in several rounds');
   }
 
@@ -265,6 +265,6 @@ function idIn(row: Buffer): string {
   return row.subarray(rowBodyStart + 1, rowBodyEnd(row)).toString('hex');
 }
 
-function tableIn(row: Buffer): Generation {
-  return decodeGeneration(row.subarray(rowBodyStart, rowBodyEnd(row)));
+function tableIn(row: Buffer): StoredRingTable {
+  return decodeStoredRingTable(row.subarray(rowBodyStart, rowBodyEnd(row)));
 }

@@ -49,8 +49,8 @@ export const linearMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/leadership/succession.ts',
-        find: '      await this.#givingWay.to(from, termIn(body));',
-        replace: '      this.#givingWay.enter(from, termIn(body));',
+        find: '      await this.#yielder.yieldTo(from, decodeTerm(body));',
+        replace: '      this.#yielder.recordTerm(from, decodeTerm(body));',
       },
     ],
   },
@@ -61,8 +61,8 @@ export const linearMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/membership/ring-clock.ts',
-        find: 'if (this.#aheadMs === undefined) return this.own.wallMs();',
-        replace: 'if (this.#aheadMs !== -1) return this.own.wallMs();',
+        find: 'if (this.#aheadMs === undefined) return this.local.wallMs();',
+        replace: 'if (this.#aheadMs !== -1) return this.local.wallMs();',
       },
     ],
   },
@@ -73,8 +73,8 @@ export const linearMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/leadership/ring-view.ts',
-        find: '? this.#ports.takesWrites() : !this.isDown(member);',
-        replace: "? this.#ports.takesWrites() : this.verdict(member) === 'up';",
+        find: '? this.#deps.acceptsWrites() : !this.isDown(member);',
+        replace: "? this.#deps.acceptsWrites() : this.status(member) === 'up';",
       },
     ],
   },

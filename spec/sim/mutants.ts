@@ -35,7 +35,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/membership/founding.ts',
-        find: "addressesOf(joining ?? '')",
+        find: "parseAddresses(joining ?? '')",
         replace: '[]',
       },
     ],
@@ -55,7 +55,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/leadership/pings.ts',
-        find: '    this.#options.databases.raiseTo(flushStamps.length);\n',
+        find: '    this.#options.databases.raiseTo(flushTimestamps.length);\n',
         replace: '',
       },
     ],
@@ -240,7 +240,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/membership/ballot-core.ts',
-        find: 'if (isAbove(acceptor.promised, vote.ballot)) return undefined;',
+        find: 'if (isHigherBallot(acceptor.promised, vote.ballot)) return undefined;',
         replace: '',
       },
     ],
@@ -252,8 +252,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/membership/topology.ts',
-        find: 'this.trackersOf(id).complete >= version);',
-        replace: 'this.trackersOf(id).complete >= 0 && version > 0);',
+        find: 'this.progressOf(id).complete >= version);',
+        replace: 'this.progressOf(id).complete >= 0 && version > 0);',
       },
     ],
   },

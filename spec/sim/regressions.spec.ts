@@ -3,7 +3,7 @@
  * an unrelated change shifts the random sequence, so each test forces the state that it needs.
  */
 import { expect } from 'chai';
-import { Addresses } from '../../lib/cluster/membership/addresses.ts';
+import { MemberAddresses } from '../../lib/cluster/membership/addresses.ts';
 import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import { WriteCoordinator } from '../../lib/replication/coordinator/writes/write-coordinator.ts';
 import { unitKinds } from '../../lib/replication/transactions/peer-kinds.ts';
@@ -113,14 +113,14 @@ describe('a corrupt string, with anti-entropy blocked', () => {
 });
 
 describe('a member whose data directory was started twice', () => {
-  const { trustAgain } = Addresses.prototype;
+  const { trustAgain } = MemberAddresses.prototype;
   afterEach(() => {
-    Addresses.prototype.trustAgain = trustAgain;
+    MemberAddresses.prototype.trustAgain = trustAgain;
   });
 
   it('gets its own address back when the clone is gone', async () => {
-    const observers = new Map<Addresses, string>();
-    Addresses.prototype.trustAgain = function (peer) {
+    const observers = new Map<MemberAddresses, string>();
+    MemberAddresses.prototype.trustAgain = function (peer) {
       observers.set(this, peer);
       return trustAgain.call(this, peer);
     };
@@ -129,7 +129,7 @@ describe('a member whose data directory was started twice', () => {
     expect(observers.size).to.equal(2);
     for (const [addresses, peer] of observers) {
       const member = addresses.of(peer) ?? expect.fail('the peer is not a member');
-      addresses.hear(peer, { ...member, port: member.port + 1 });
+      addresses.update(peer, { ...member, port: member.port + 1 });
       addresses.distrust(peer);
       await ring.time.advance(1000);
       expect(addresses.of(peer)).to.deep.equal(member);

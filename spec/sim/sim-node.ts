@@ -105,7 +105,7 @@ export class SimNode {
       secret: '',
       binds: [host],
       port: 17_000,
-      frameBytesMax: 1024 * 1024,
+      maxFrameBytes: 1024 * 1024,
     });
   }
 

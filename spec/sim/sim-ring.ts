@@ -370,7 +370,7 @@ export class SimRing {
       secret: 'sim',
       binds: [host],
       port: peerPort,
-      frameBytesMax,
+      maxFrameBytes: frameBytesMax,
     });
     const chance = this.time.stream(`chaos ${host} ${this.time.nowMs}`);
     return new ChaosTransport(inner, system.timers, chance, {

@@ -88,7 +88,7 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/cluster/leadership/succession.ts',
-        find: 'await tellAll(this.#ports, successionKinds.farewell, this.#term, farewellMsMax, noop);',
+        find: 'await broadcastTerm(this.#deps, leadershipKinds.shutdown, this.#term, shutdownTimeoutMs, noop);',
         replace: '',
       },
     ],

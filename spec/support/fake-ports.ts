@@ -7,7 +7,7 @@
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { isPromise, type MaybePromise, noop } from '../../lib/base/later.ts';
 import { WaitTracker } from '../../lib/base/runtime/long-waits.ts';
-import { HoldBack } from '../../lib/cluster/leadership/hold-back.ts';
+import { RerouteQueue } from '../../lib/cluster/leadership/hold-back.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
 import type { Command } from '../../lib/commands/core/command.ts';
 import type {
@@ -268,18 +268,18 @@ export class Frame {
           find: async () => undefined,
         },
         ring: () => this.ring,
-        members: { allCan: () => true, requireAll: () => undefined },
+        members: { allSupport: () => true, requireAll: () => undefined },
         slotMap: () => this.slotMap,
         changes: this.changes,
         severalMembers: this.coordinator.quorum().n > 1,
         wayChanges: () => 0,
-        holdBack: new HoldBack({
+        holdBack: new RerouteQueue({
           system,
           coordinatorOf: () => 0,
           layout: () => 1,
-          isFilledSoon: () => false,
+          expectsCoordinator: () => false,
           isChanging: () => false,
-          isWaking: () => false,
+          isResuming: () => false,
           timeoutMs: () => 5000,
         }),
         delegate: (peer, body) => this.delegate(peer, body),

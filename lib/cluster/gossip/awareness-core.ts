@@ -7,18 +7,18 @@
  *   a relay sent neither ack nor nack     +1 each
  *   refuted a suspicion, or stalled       +1
  */
-export const scoreMax = 7;
+export const maxHealthScore = 7;
 /** A timer that fires later than this indicates a process pause. */
-export const lateMs = 250;
+export const timerStallMs = 250;
 /**
  * How long after a process pause this node suspects no peer. A silently broken link is detected
  * within 5 s and is redialled every second.
  */
-export const graceMs = 5000;
+export const stallGraceMs = 5000;
 /** The grace period after startup, which is shorter because there are no stale links. */
 export const startGraceMs = 2000;
 
-export class Awareness {
+export class LocalHealth {
   #score = 0;
   #trustedAtMs: number;
 
@@ -40,18 +40,18 @@ export class Awareness {
     return nowMs >= this.#trustedAtMs;
   }
 
-  change(by: number): void {
-    this.#score = Math.min(scoreMax, Math.max(0, this.#score + by));
+  adjust(delta: number): void {
+    this.#score = Math.min(maxHealthScore, Math.max(0, this.#score + delta));
   }
 
   /**
    * Returns true, and starts a grace period, if a timer fired so late that the process must have
    * stalled.
    */
-  noticeLate(dueAtMs: number, nowMs: number): boolean {
-    if (nowMs - dueAtMs <= lateMs) return false;
-    if (this.isTrusted(nowMs)) this.change(1);
-    this.#trustedAtMs = nowMs + graceMs;
+  detectStall(dueAtMs: number, nowMs: number): boolean {
+    if (nowMs - dueAtMs <= timerStallMs) return false;
+    if (this.isTrusted(nowMs)) this.adjust(1);
+    this.#trustedAtMs = nowMs + stallGraceMs;
     return true;
   }
 }

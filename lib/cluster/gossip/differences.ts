@@ -11,35 +11,45 @@
 import type { Deferred } from '../../base/later.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
-import { encodeBuckets, encodeEntries, type Message, type Rumour } from './gossip-messages.ts';
-import { type Entry, encodeEntry } from './member-entry.ts';
+import {
+  encodeBucketDigests,
+  encodeBucketEntries,
+  type GossipMessage,
+  type Rumour,
+} from './gossip-messages.ts';
+import { encodeMemberEntry, type MemberEntry } from './member-entry.ts';
 import type { MemberTable } from './member-table.ts';
 import { gossipKinds } from './peer-kinds.ts';
 
-export interface DifferencesOptions {
+export interface MemberTableSyncOptions {
   /** True if rumours that might explain a digest mismatch are still spreading. */
-  areRumoursHot(): boolean;
-  encode(entry: Entry): Buffer;
+  hasPendingRumours(): boolean;
+  encode(entry: MemberEntry): Buffer;
   /** Decodes and applies a peer's reply. Returns undefined if it is malformed. Must not throw. */
-  hear(peer: PeerId, answer: Buffer): Message | undefined;
+  onReply(peer: PeerId, reply: Buffer): GossipMessage | undefined;
 }
 
 const settleMs = 1000;
 /** Maximum time that a sync is postponed while rumours keep spreading. */
-const patienceMs = 10_000;
-const pauseMs = 200;
+const maxDelayMs = 10_000;
+const minIntervalMs = 200;
 const timeoutMs = 5000;
 
-export class Differences {
+export class MemberTableSync {
   readonly #transport: Transport;
   readonly #clock: Clock;
   readonly #table: MemberTable;
-  readonly #options: DifferencesOptions;
-  #sinceMs: number | undefined;
-  #isUnderWay = false;
+  readonly #options: MemberTableSyncOptions;
+  #mismatchSinceMs: number | undefined;
+  #isInFlight = false;
   #comparedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(transport: Transport, clock: Clock, table: MemberTable, options: DifferencesOptions) {
+  constructor(
+    transport: Transport,
+    clock: Clock,
+    table: MemberTable,
+    options: MemberTableSyncOptions,
+  ) {
     this.#transport = transport;
     this.#clock = clock;
     this.#table = table;
@@ -49,58 +59,59 @@ export class Differences {
   /**
    * Checks a peer's digest for a mismatch. Call it after merging the rumours in the same message.
    */
-  note(peer: PeerId, digest: Buffer): void {
+  checkDigest(peer: PeerId, digest: Buffer): void {
     if (digest.equals(this.#table.digest)) {
-      this.#sinceMs = undefined;
+      this.#mismatchSinceMs = undefined;
       return;
     }
     const nowMs = this.#clock.monotonicMs();
-    this.#sinceMs ??= nowMs;
-    const lastsMs = nowMs - this.#sinceMs;
-    if (lastsMs < (this.#options.areRumoursHot() ? patienceMs : settleMs)) return;
-    this.compare(peer);
+    this.#mismatchSinceMs ??= nowMs;
+    const mismatchMs = nowMs - this.#mismatchSinceMs;
+    if (mismatchMs < (this.#options.hasPendingRumours() ? maxDelayMs : settleMs)) return;
+    this.syncWith(peer);
   }
 
   /** Syncs with the peer now, unless another sync is in flight or started very recently. */
-  compare(peer: PeerId): void {
+  syncWith(peer: PeerId): void {
     const nowMs = this.#clock.monotonicMs();
-    if (this.#isUnderWay || nowMs - this.#comparedAtMs < pauseMs) return;
-    this.#isUnderWay = true;
+    if (this.#isInFlight || nowMs - this.#comparedAtMs < minIntervalMs) return;
+    this.#isInFlight = true;
     this.#comparedAtMs = nowMs;
-    this.#sinceMs = undefined;
+    this.#mismatchSinceMs = undefined;
     const end = (): void => {
-      this.#isUnderWay = false;
+      this.#isInFlight = false;
     };
-    this.#call(peer, encodeBuckets(this.#table.digests)).listen((answer) => {
-      const message = this.#options.hear(peer, answer);
+    this.#call(peer, encodeBucketDigests(this.#table.digests)).listen((reply) => {
+      const message = this.#options.onReply(peer, reply);
       if (message?.kind !== 'entries' || message.buckets.length === 0) return end();
-      const lacking = this.#lackedBy(message.buckets, message.rumours);
-      if (lacking.length === 0) return end();
-      this.#call(peer, encodeEntries([], lacking)).listen((news) => {
-        this.#options.hear(peer, news);
+      const missing = this.#missingEntries(message.buckets, message.rumours);
+      if (missing.length === 0) return end();
+      this.#call(peer, encodeBucketEntries([], missing)).listen((news) => {
+        this.#options.onReply(peer, news);
         end();
       }, end);
     }, end);
   }
 
   /** Builds the reply to a peer's bucket digests. */
-  answer(digests: Buffer): Buffer {
-    const buckets = this.#table.differing(digests);
-    return encodeEntries(buckets, this.#lackedBy(buckets, []));
+  reply(digests: Buffer): Buffer {
+    const buckets = this.#table.differingBuckets(digests);
+    return encodeBucketEntries(buckets, this.#missingEntries(buckets, []));
   }
 
   /** Returns the encoded entries of these buckets, except any that the peer has just sent. */
-  #lackedBy(buckets: readonly number[], told: readonly Rumour[]): readonly Buffer[] {
-    const known = new Map(told.map(({ entry }) => [entry.id, entry]));
-    const lacking: Buffer[] = [];
+  #missingEntries(buckets: readonly number[], received: readonly Rumour[]): readonly Buffer[] {
+    const known = new Map(received.map(({ entry }) => [entry.id, entry]));
+    const missing: Buffer[] = [];
     for (const bucket of buckets) {
       for (const entry of this.#table.inBucket(bucket)) {
         const theirs = known.get(entry.id);
-        if (theirs !== undefined && encodeEntry(theirs).equals(encodeEntry(entry))) continue;
-        lacking.push(this.#options.encode(entry));
+        if (theirs !== undefined && encodeMemberEntry(theirs).equals(encodeMemberEntry(entry)))
+          continue;
+        missing.push(this.#options.encode(entry));
       }
     }
-    return lacking;
+    return missing;
   }
 
   #call(peer: PeerId, body: Buffer): Deferred<Buffer> {

@@ -13,18 +13,23 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { PeerId } from '../transport/transport.ts';
-import { decodeEntry, type Entry, encodeEntry, idBytes } from './member-entry.ts';
-import { bucketsCount, digestBytes } from './member-table.ts';
-import { accusersMax } from './suspicion-core.ts';
+import {
+  decodeMemberEntry,
+  encodeMemberEntry,
+  type MemberEntry,
+  memberIdBytes,
+} from './member-entry.ts';
+import { bucketCount, digestBytes } from './member-table.ts';
+import { maxAccusers } from './suspicion-core.ts';
 
 export interface Rumour {
-  readonly entry: Entry;
+  readonly entry: MemberEntry;
   /** Up to three nodes whose own probes of this suspected member failed. */
   readonly accusers: readonly PeerId[];
 }
 
 /** A decoded gossip message. The digests and the fingerprint are views of the input buffer. */
-export type Message =
+export type GossipMessage =
   | {
       readonly kind: 'news';
       readonly digest: Buffer;
@@ -42,11 +47,11 @@ const fingerprintBytes = 8;
 
 const format = 1;
 const kinds = { news: 1, buckets: 2, entries: 3 } as const;
-const noun = 'a gossip message';
+const subject = 'a gossip message';
 
 export function encodeRumour({ entry, accusers }: Rumour): Buffer {
-  const bytes = encodeEntry(entry);
-  const writer = new ByteWriter(bytes.length + 2 + accusers.length * idBytes)
+  const bytes = encodeMemberEntry(entry);
+  const writer = new ByteWriter(bytes.length + 2 + accusers.length * memberIdBytes)
     .lengthPrefixed(bytes)
     .byte(accusers.length);
   for (const accuser of accusers) writer.bytes(Buffer.from(accuser, 'hex'));
@@ -54,12 +59,12 @@ export function encodeRumour({ entry, accusers }: Rumour): Buffer {
 }
 
 /** `rumours` must already be encoded. */
-export function encodeNews(
+export function encodeGossipUpdate(
   digest: Buffer,
   fingerprint: Buffer,
   rumours: readonly Buffer[],
 ): Buffer {
-  const writer = new ByteWriter(4 + digestBytes + fingerprintBytes + lengthOf(rumours))
+  const writer = new ByteWriter(4 + digestBytes + fingerprintBytes + totalLength(rumours))
     .byte(format)
     .byte(kinds.news)
     .bytes(digest)
@@ -67,7 +72,7 @@ export function encodeNews(
   return writeRumours(writer, rumours).finish();
 }
 
-export function encodeBuckets(digests: Buffer): Buffer {
+export function encodeBucketDigests(digests: Buffer): Buffer {
   return new ByteWriter(2 + digests.length)
     .byte(format)
     .byte(kinds.buckets)
@@ -75,8 +80,11 @@ export function encodeBuckets(digests: Buffer): Buffer {
     .finish();
 }
 
-export function encodeEntries(buckets: readonly number[], rumours: readonly Buffer[]): Buffer {
-  const writer = new ByteWriter(5 + buckets.length + lengthOf(rumours))
+export function encodeBucketEntries(
+  buckets: readonly number[],
+  rumours: readonly Buffer[],
+): Buffer {
+  const writer = new ByteWriter(5 + buckets.length + totalLength(rumours))
     .byte(format)
     .byte(kinds.entries)
     .varint(buckets.length);
@@ -85,23 +93,23 @@ export function encodeEntries(buckets: readonly number[], rumours: readonly Buff
 }
 
 /** Throws a `CodecError` if the message is malformed. */
-export function decodeMessage(bytes: Buffer): Message {
-  const reader = new ByteReader(noun, bytes);
-  const found = reader.byte();
-  if (found !== format) throw reader.error(`has unknown format ${found}`);
+export function decodeGossipMessage(bytes: Buffer): GossipMessage {
+  const reader = new ByteReader(subject, bytes);
+  const version = reader.byte();
+  if (version !== format) throw reader.error(`has unknown format ${version}`);
   switch (reader.byte()) {
     case kinds.news: {
       const [digest, fingerprint] = [reader.bytes(digestBytes), reader.bytes(fingerprintBytes)];
       return { kind: 'news', digest, fingerprint, rumours: readRumours(reader) };
     }
     case kinds.buckets: {
-      const digests = reader.bytes(bucketsCount * digestBytes);
+      const digests = reader.bytes(bucketCount * digestBytes);
       reader.expectEnd();
       return { kind: 'buckets', digests };
     }
     case kinds.entries: {
       const buckets = Array.from(reader.bytes(reader.varint()));
-      if (buckets.some((bucket) => bucket >= bucketsCount))
+      if (buckets.some((bucket) => bucket >= bucketCount))
         throw reader.error('has an invalid bucket index');
       return { kind: 'entries', buckets, rumours: readRumours(reader) };
     }
@@ -120,16 +128,18 @@ function readRumours(reader: ByteReader): readonly Rumour[] {
   const rumours: Rumour[] = [];
   const total = reader.varint();
   for (let index = 0; index < total; index += 1) {
-    const entry = decodeEntry(reader.bytes(reader.varint()));
+    const entry = decodeMemberEntry(reader.bytes(reader.varint()));
     const count = reader.byte();
-    if (count > accusersMax) throw reader.error('has too many accusers');
-    const accusers = Array.from({ length: count }, () => reader.bytes(idBytes).toString('hex'));
+    if (count > maxAccusers) throw reader.error('has too many accusers');
+    const accusers = Array.from({ length: count }, () =>
+      reader.bytes(memberIdBytes).toString('hex'),
+    );
     rumours.push({ entry, accusers });
   }
   reader.expectEnd();
   return rumours;
 }
 
-function lengthOf(parts: readonly Buffer[]): number {
+function totalLength(parts: readonly Buffer[]): number {
   return parts.reduce((sum, { length }) => sum + length, 0);
 }

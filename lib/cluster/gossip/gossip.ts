@@ -20,66 +20,66 @@ import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, noop } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import type { PeerId, Request, Transport } from '../transport/transport.ts';
-import { Awareness, graceMs } from './awareness-core.ts';
-import { Differences } from './differences.ts';
+import type { PeerId, PeerRequest, Transport } from '../transport/transport.ts';
+import { LocalHealth, stallGraceMs } from './awareness-core.ts';
+import { MemberTableSync } from './differences.ts';
 import {
-  decodeMessage,
-  encodeNews,
+  decodeGossipMessage,
+  encodeGossipUpdate,
   encodeRumour,
-  type Message,
+  type GossipMessage,
   type Rumour,
 } from './gossip-messages.ts';
-import { type Entry, mergeEntries, unionOf } from './member-entry.ts';
-import type { MemberFacts } from './member-facts.ts';
+import { type MemberEntry, mergeEntries, mergeNonces } from './member-entry.ts';
+import type { MemberInfo } from './member-facts.ts';
 import { MemberTable } from './member-table.ts';
 import { gossipKinds } from './peer-kinds.ts';
-import { Probes, verdictMs } from './probes.ts';
-import { Spreading } from './spreading.ts';
+import { Probes, probeRoundMs } from './probes.ts';
+import { RumourDisseminator } from './spreading.ts';
 import { Suspicions } from './suspicions.ts';
 
 export interface GossipOptions {
   /** This node's entry: alive, with the incarnation of the current process. */
-  readonly self: Entry;
+  readonly self: MemberEntry;
   /** The member entries loaded from disk. */
-  readonly known: readonly Entry[];
-  rememberIncarnation(incarnation: number): void;
+  readonly known: readonly MemberEntry[];
+  persistIncarnation(incarnation: number): void;
   /** Returns the 8-byte fingerprint of this node's ring layouts. */
   fingerprint(): Buffer;
-  layoutsDiffer(peer: PeerId): void;
+  onLayoutMismatch(peer: PeerId): void;
   /**
    * Called when any entry changes, including this node's. `before` is undefined for a new member.
    */
-  changed(entry: Entry, before: Entry | undefined): void;
+  onChange(entry: MemberEntry, before: MemberEntry | undefined): void;
   /** Used to reject messages from non-members. */
   isMember(peer: PeerId): boolean;
 }
 
 const probePeriodMs = 500;
 /** How long a `left` entry is retained, because stale rumours about the member may still arrive. */
-const leftMs = 72 * 3_600_000;
+const leftRetentionMs = 72 * 3_600_000;
 const sweepPeriodMs = 3_600_000;
 /** Number of peers that a leaving node notifies directly. They gossip to the rest. */
-const farewellPeers = 3;
-const farewellMs = 1000;
+const leaveFanout = 3;
+const leaveTimeoutMs = 1000;
 
 export class Gossip {
   readonly #transport: Transport;
   readonly #system: System;
   readonly #options: GossipOptions;
   readonly #table = new MemberTable();
-  readonly #spreading: Spreading;
-  readonly #awareness: Awareness;
+  readonly #disseminator: RumourDisseminator;
+  readonly #localHealth: LocalHealth;
   readonly #suspicions: Suspicions;
   readonly #probes: Probes;
-  readonly #differences: Differences;
+  readonly #tableSync: MemberTableSync;
   /** When each member became alive again. Links to it may take a while to reconnect. */
-  readonly #backSinceMs = new Map<PeerId, number>();
+  readonly #aliveSinceMs = new Map<PeerId, number>();
   /**
    * This process's member info. A clone running on a copy of the data directory may advertise
    * different values.
    */
-  #facts: MemberFacts;
+  #info: MemberInfo;
   #refuted = 0;
   #isRunning = false;
   #sweeper: Timer | undefined;
@@ -88,37 +88,37 @@ export class Gossip {
     this.#transport = transport;
     this.#system = system;
     this.#options = options;
-    this.#facts = options.self.facts;
-    this.#awareness = new Awareness(this.#nowMs);
+    this.#info = options.self.info;
+    this.#localHealth = new LocalHealth(this.#nowMs);
     const self = options.self.id;
-    this.#suspicions = new Suspicions(system, this.#awareness, {
+    this.#suspicions = new Suspicions(system, this.#localHealth, {
       periodMs: probePeriodMs,
-      presentCount: () => this.#table.presentCount,
-      expired: (id) => this.#giveUp(id),
+      liveCount: () => this.#table.liveCount,
+      onExpired: (id) => this.#markDown(id),
     });
     const { isMember } = options;
     this.#probes = new Probes(
       transport,
       system,
-      { table: this.#table, awareness: this.#awareness },
+      { table: this.#table, localHealth: this.#localHealth },
       {
         self,
         periodMs: probePeriodMs,
         isMember,
-        news: (peer) => this.#news(peer),
-        hear: (peer, answer) => void this.#heard(peer, answer),
-        silent: (peer) => this.#suspect(peer),
+        buildProbe: (peer) => this.#buildUpdate(peer),
+        onReply: (peer, reply) => void this.#handleReply(peer, reply),
+        onProbeFailed: (peer) => this.#suspect(peer),
       },
     );
-    this.#spreading = new Spreading(system, {
-      membersCount: () => this.#table.ids.length,
+    this.#disseminator = new RumourDisseminator(system, {
+      memberCount: () => this.#table.ids.length,
       pick: (count) => this.#probes.pick(count),
       send: (peer, timeoutMs) => this.#send(peer, timeoutMs),
     });
-    this.#differences = new Differences(transport, system.clock, this.#table, {
-      areRumoursHot: () => this.#spreading.isHot,
+    this.#tableSync = new MemberTableSync(transport, system.clock, this.#table, {
+      hasPendingRumours: () => this.#disseminator.hasPendingRumours,
       encode: (entry) => this.#encode(entry),
-      hear: (peer, answer) => this.#heard(peer, answer),
+      onReply: (peer, reply) => this.#handleReply(peer, reply),
     });
     this.#table.put(options.self, this.#nowMs);
     for (const entry of options.known) if (entry.id !== self) this.#table.put(entry, this.#nowMs);
@@ -131,16 +131,16 @@ export class Gossip {
   start(): void {
     if (this.#isRunning) return;
     this.#isRunning = true;
-    this.#transport.handle(gossipKinds.gossip, (request) => this.#answer(request));
-    this.#transport.onConnected((peer) => this.#met(peer));
-    this.#spreading.start();
+    this.#transport.handle(gossipKinds.gossip, (request) => this.#handleRequest(request));
+    this.#transport.onConnected((peer) => this.#onConnected(peer));
+    this.#disseminator.start();
     this.#probes.start();
     this.#sweeper = this.#system.timers.every(sweepPeriodMs, () => {
-      this.#table.forgetLeft(this.#nowMs - leftMs);
+      this.#table.purgeLeft(this.#nowMs - leftRetentionMs);
     });
-    this.#tell(this.#own);
-    const past = this.#options.known.find(({ id }) => id === this.#own.id);
-    if (past !== undefined) this.learn(past);
+    this.#broadcast(this.#own);
+    const stored = this.#options.known.find(({ id }) => id === this.#own.id);
+    if (stored !== undefined) this.learn(stored);
     for (const { id, state, incarnation } of this.#options.known) {
       if (state === 'suspect') this.#suspicions.accuse(id, incarnation, [this.#own.id]);
     }
@@ -151,25 +151,25 @@ export class Gossip {
     this.#probes.stop();
     this.#suspicions.stop();
     this.#sweeper?.cancel();
-    this.#spreading.stop();
+    this.#disseminator.stop();
   }
 
-  entry(id: PeerId): Entry | undefined {
+  entry(id: PeerId): MemberEntry | undefined {
     return this.#table.get(id);
   }
 
-  entries(): Iterable<Entry> {
+  entries(): Iterable<MemberEntry> {
     return this.#table.entries();
   }
 
   /** Merges an entry obtained outside gossip, such as a new member's, and spreads any change. */
-  learn(entry: Entry): void {
+  learn(entry: MemberEntry): void {
     this.#merge({ entry, accusers: [] }, this.#own.id);
   }
 
   /** Updates this node's own entry and spreads the change. */
-  say(change: Partial<Pick<Entry, 'facts' | 'twins'>>): void {
-    this.#claim(this.#own.incarnation, change);
+  updateSelf(change: Partial<Pick<MemberEntry, 'info' | 'cloneNonces'>>): void {
+    this.#announceAlive(this.#own.incarnation, change);
   }
 
   /**
@@ -179,32 +179,32 @@ export class Gossip {
   leave(): Deferred<void> {
     if (this.#own.state !== 'left') this.#put({ ...this.#own, state: 'left' });
     const { digest } = this.#table;
-    const news = encodeNews(digest, this.#options.fingerprint(), [this.#encode(this.#own)]);
-    const heard = new Deferred<void>();
-    const peers = this.#probes.pick(farewellPeers);
-    let unheard = peers.length;
-    if (unheard === 0) heard.resolve();
+    const news = encodeGossipUpdate(digest, this.#options.fingerprint(), [this.#encode(this.#own)]);
+    const acknowledged = new Deferred<void>();
+    const peers = this.#probes.pick(leaveFanout);
+    let pending = peers.length;
+    if (pending === 0) acknowledged.resolve();
     for (const peer of peers) {
-      this.#transport.call(peer, gossipKinds.gossip, news, farewellMs).listen(
-        () => heard.resolve(),
+      this.#transport.call(peer, gossipKinds.gossip, news, leaveTimeoutMs).listen(
+        () => acknowledged.resolve(),
         () => {
-          unheard -= 1;
-          if (unheard === 0) heard.resolve();
+          pending -= 1;
+          if (pending === 0) acknowledged.resolve();
         },
       );
     }
-    return heard;
+    return acknowledged;
   }
 
   /**
    * Probes a member immediately, because request routing has lost contact with it. Other nodes that
    * lost contact do the same.
    */
-  suspectNow(id: PeerId): void {
+  probeNow(id: PeerId): void {
     if (this.#isRunning && this.#table.isPresent(id)) this.#probes.probe(id);
   }
 
-  get #own(): Entry {
+  get #own(): MemberEntry {
     return this.#table.get(this.#options.self.id) ?? this.#options.self;
   }
 
@@ -214,21 +214,21 @@ export class Gossip {
 
   /* Incoming messages. */
 
-  #answer({ from, body }: Request): Buffer {
+  #handleRequest({ from, body }: PeerRequest): Buffer {
     if (!this.#isRunning) throw new RedisError('ERR this node is stopping');
     if (!this.#options.isMember(from)) throw new RedisError(wireText.notMember);
-    const message = decodeMessage(body);
-    if (message.kind === 'buckets') return this.#differences.answer(message.digests);
-    this.#hear(from, message);
-    return this.#news(from);
+    const message = decodeGossipMessage(body);
+    if (message.kind === 'buckets') return this.#tableSync.reply(message.digests);
+    this.#applyMessage(from, message);
+    return this.#buildUpdate(from);
   }
 
   /** Decodes and applies a reply. Returns undefined if it is malformed or gossip has stopped. */
-  #heard(peer: PeerId, answer: Buffer): Message | undefined {
+  #handleReply(peer: PeerId, reply: Buffer): GossipMessage | undefined {
     if (!this.#isRunning) return undefined;
     try {
-      const message = decodeMessage(answer);
-      this.#hear(peer, message);
+      const message = decodeGossipMessage(reply);
+      this.#applyMessage(peer, message);
       return message;
     } catch (error) {
       if (!(error instanceof CodecError)) throw error;
@@ -240,16 +240,17 @@ export class Gossip {
     }
   }
 
-  #hear(from: PeerId, message: Message): void {
+  #applyMessage(from: PeerId, message: GossipMessage): void {
     if (message.kind === 'buckets') return;
     if (message.kind === 'entries') {
-      for (const rumour of message.rumours) this.#merge(doubted(rumour), from);
+      for (const rumour of message.rumours) this.#merge(downToSuspect(rumour), from);
       return;
     }
     // The rumours refer to borrowed bytes, so they must be merged in this tick.
     for (const rumour of message.rumours) this.#merge(rumour, from);
-    this.#differences.note(from, message.digest);
-    if (!message.fingerprint.equals(this.#options.fingerprint())) this.#options.layoutsDiffer(from);
+    this.#tableSync.checkDigest(from, message.digest);
+    if (!message.fingerprint.equals(this.#options.fingerprint()))
+      this.#options.onLayoutMismatch(from);
   }
 
   /**
@@ -259,7 +260,7 @@ export class Gossip {
   #merge({ entry, accusers }: Rumour, from: PeerId): void {
     const { id } = entry;
     if (id === this.#own.id) {
-      this.#hearOfSelf(entry);
+      this.#handleRumourAboutSelf(entry);
       return;
     }
     const known = this.#table.get(id);
@@ -271,7 +272,7 @@ export class Gossip {
       merged.incarnation === entry.incarnation &&
       this.#suspicions.accuse(id, entry.incarnation, accusers.length > 0 ? accusers : [from]);
     if (merged !== known) this.#put(merged);
-    else if (isAccused) this.#tell(merged);
+    else if (isAccused) this.#broadcast(merged);
   }
 
   /**
@@ -279,39 +280,44 @@ export class Gossip {
    * process, only the incarnation matters. Two processes that know they share this ID stop
    * superseding each other's `alive` entries.
    */
-  #hearOfSelf(heard: Entry): void {
+  #handleRumourAboutSelf(received: MemberEntry): void {
     const own = this.#own;
-    if (heard.incarnation < own.incarnation || own.state === 'left') return;
-    const isTold = heard.twins.includes(own.nonce);
-    const twins = isTold ? unionOf(own.twins, heard.twins) : own.twins;
-    if (heard.state !== 'alive') {
+    if (received.incarnation < own.incarnation || own.state === 'left') return;
+    const listsThisProcess = received.cloneNonces.includes(own.nonce);
+    const cloneNonces = listsThisProcess
+      ? mergeNonces(own.cloneNonces, received.cloneNonces)
+      : own.cloneNonces;
+    if (received.state !== 'alive') {
       this.#refuted += 1;
-      this.#awareness.change(1);
-      this.#claim(heard.incarnation, { twins });
-    } else if (twins.length > 0) {
-      const merged = mergeEntries(own, { ...heard, twins });
+      this.#localHealth.adjust(1);
+      this.#announceAlive(received.incarnation, { cloneNonces });
+    } else if (cloneNonces.length > 0) {
+      const merged = mergeEntries(own, { ...received, cloneNonces });
       if (merged !== own) this.#put(merged);
-    } else if (heard.incarnation > own.incarnation || heard.nonce !== own.nonce) {
-      this.#claim(heard.incarnation, {});
+    } else if (received.incarnation > own.incarnation || received.nonce !== own.nonce) {
+      this.#announceAlive(received.incarnation, {});
     }
   }
 
   /** Called when a link to the peer is established or re-established. */
-  #met(peer: PeerId): void {
+  #onConnected(peer: PeerId): void {
     if (!this.#isRunning || !this.#options.isMember(peer)) return;
     if (this.#table.get(peer)?.state !== 'alive') this.#probes.probe(peer);
-    this.#differences.compare(peer);
+    this.#tableSync.syncWith(peer);
   }
 
   /* State changes. */
 
   /** Announces this node as alive, with an incarnation above `superseded`. */
-  #claim(outranked: number, change: Partial<Pick<Entry, 'facts' | 'twins'>>): void {
-    this.#facts = change.facts ?? this.#facts;
-    const [facts, { nonce }] = [this.#facts, this.#options.self];
-    const incarnation = Math.max(outranked, this.#own.incarnation) + 1;
-    this.#options.rememberIncarnation(incarnation);
-    this.#put({ ...this.#own, ...change, facts, nonce, incarnation, state: 'alive' });
+  #announceAlive(
+    superseded: number,
+    change: Partial<Pick<MemberEntry, 'info' | 'cloneNonces'>>,
+  ): void {
+    this.#info = change.info ?? this.#info;
+    const [info, { nonce }] = [this.#info, this.#options.self];
+    const incarnation = Math.max(superseded, this.#own.incarnation) + 1;
+    this.#options.persistIncarnation(incarnation);
+    this.#put({ ...this.#own, ...change, info, nonce, incarnation, state: 'alive' });
   }
 
   /** Marks a member as suspect after this node's own probe failed. */
@@ -319,56 +325,59 @@ export class Gossip {
     const known = this.#table.get(id);
     const nowMs = this.#nowMs;
     if (known === undefined || !this.#isRunning || !this.#table.isPresent(id)) return;
-    if (!this.#awareness.isTrusted(nowMs)) return;
-    const backSinceMs = this.#backSinceMs.get(id) ?? Number.NEGATIVE_INFINITY;
-    if (nowMs - backSinceMs < graceMs && !this.#transport.isConnected(id)) return;
+    if (!this.#localHealth.isTrusted(nowMs)) return;
+    const aliveSinceMs = this.#aliveSinceMs.get(id) ?? Number.NEGATIVE_INFINITY;
+    if (nowMs - aliveSinceMs < stallGraceMs && !this.#transport.isConnected(id)) return;
     // Ignore a probe that may have started before the member came back.
-    if (nowMs - backSinceMs < verdictMs * this.#awareness.factor) return;
+    if (nowMs - aliveSinceMs < probeRoundMs * this.#localHealth.factor) return;
     this.#merge({ entry: { ...known, state: 'suspect' }, accusers: [this.#own.id] }, this.#own.id);
   }
 
-  #giveUp(id: PeerId): void {
+  #markDown(id: PeerId): void {
     const known = this.#table.get(id);
     if (known?.state === 'suspect') this.#put({ ...known, state: 'down' });
   }
 
-  #put(entry: Entry): void {
+  #put(entry: MemberEntry): void {
     const { id, state } = entry;
     const before = this.#table.get(id);
     this.#table.put(entry, this.#nowMs);
     if (state !== 'suspect') this.#suspicions.clear(id);
-    if (state !== 'alive') this.#backSinceMs.delete(id);
+    if (state !== 'alive') this.#aliveSinceMs.delete(id);
     else if (before?.state !== 'alive') {
-      this.#backSinceMs.set(id, this.#nowMs);
+      this.#aliveSinceMs.set(id, this.#nowMs);
     }
-    this.#tell(entry);
-    this.#options.changed(entry, before);
+    this.#broadcast(entry);
+    this.#options.onChange(entry, before);
   }
 
   /* Outgoing messages. */
 
-  #tell(entry: Entry): void {
-    this.#spreading.tell(entry.id, this.#encode(entry));
+  #broadcast(entry: MemberEntry): void {
+    this.#disseminator.enqueue(entry.id, this.#encode(entry));
   }
 
   #send(peer: PeerId, timeoutMs: number): void {
     this.#transport
-      .call(peer, gossipKinds.gossip, this.#news(peer), timeoutMs)
-      .listen((answer) => void this.#heard(peer, answer), noop);
+      .call(peer, gossipKinds.gossip, this.#buildUpdate(peer), timeoutMs)
+      .listen((reply) => void this.#handleReply(peer, reply), noop);
   }
 
   /**
    * Builds a `news` message for a peer. Any claim that the peer is not alive goes first, so that it
    * can refute immediately.
    */
-  #news(to: PeerId): Buffer {
+  #buildUpdate(to: PeerId): Buffer {
     const entry = this.#table.get(to);
     const accusation = entry === undefined || entry.state === 'alive' ? [] : [this.#encode(entry)];
-    const told = this.#spreading.take();
-    return encodeNews(this.#table.digest, this.#options.fingerprint(), [...accusation, ...told]);
+    const rumours = this.#disseminator.take();
+    return encodeGossipUpdate(this.#table.digest, this.#options.fingerprint(), [
+      ...accusation,
+      ...rumours,
+    ]);
   }
 
-  #encode(entry: Entry): Buffer {
+  #encode(entry: MemberEntry): Buffer {
     const accusers = entry.state === 'suspect' ? this.#suspicions.accusersOf(entry.id) : [];
     return encodeRumour({ entry, accusers });
   }
@@ -378,7 +387,7 @@ export class Gossip {
  * Treats a `down` entry received in a table sync as `suspect`. The entry may be stale, and the
  * member may have recovered since.
  */
-function doubted({ entry, accusers }: Rumour): Rumour {
+function downToSuspect({ entry, accusers }: Rumour): Rumour {
   if (entry.state !== 'down') return { entry, accusers };
   return { entry: { ...entry, state: 'suspect' }, accusers: [] };
 }

@@ -15,114 +15,123 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { PeerId } from '../transport/transport.ts';
-import { type MemberFacts, readFacts, writeFacts } from './member-facts.ts';
+import { type MemberInfo, readMemberInfo, writeMemberInfo } from './member-facts.ts';
 
 /** Ordered from best to worst. The indexes are part of the wire format. */
-export const entryStates = ['alive', 'suspect', 'down', 'left'] as const;
-export type EntryState = (typeof entryStates)[number];
+export const gossipStates = ['alive', 'suspect', 'down', 'left'] as const;
+export type GossipState = (typeof gossipStates)[number];
 
-export interface Entry {
+export interface MemberEntry {
   readonly id: PeerId;
   /** Boot epoch * 2^20 + counter. Each node persists its own incarnation. */
   readonly incarnation: number;
-  readonly state: EntryState;
-  readonly facts: MemberFacts;
+  readonly state: GossipState;
+  readonly info: MemberInfo;
   /** The u48 boot nonce of the process that most recently announced itself as alive. */
   readonly nonce: number;
   /**
    * Boot nonces of processes that ran concurrently under this ID, in ascending order. Normally
    * empty.
    */
-  readonly twins: readonly number[];
+  readonly cloneNonces: readonly number[];
 }
 
-export const idBytes = 20;
+export const memberIdBytes = 20;
 /** If there are more clone nonces than this, only the smallest are kept. */
-const twinsMax = 16;
+const maxCloneNonces = 16;
 
 const format = 1;
-const roomBytes = 128;
+const initialCapacity = 128;
 
 /** True if `a` takes precedence over `b`, considering only incarnation and state. */
-export function supersedes(a: Entry, b: Entry): boolean {
+export function supersedes(a: MemberEntry, b: MemberEntry): boolean {
   if (a.incarnation !== b.incarnation) return a.incarnation > b.incarnation;
   return rankOf(a.state) > rankOf(b.state);
 }
 
 /** Merges two entries for the same member. Returns `a` itself if `b` adds nothing. */
-export function mergeEntries(a: Entry, b: Entry): Entry {
+export function mergeEntries(a: MemberEntry, b: MemberEntry): MemberEntry {
   if (a.incarnation !== b.incarnation) return a.incarnation > b.incarnation ? a : b;
   const state = rankOf(b.state) > rankOf(a.state) ? b.state : a.state;
-  const { facts, nonce } = isGreaterProcess(b, a) ? b : a;
-  const twins = unionOf(a.twins, b.twins);
-  const addsNothing = state === a.state && facts === a.facts && nonce === a.nonce;
-  if (addsNothing && twins === a.twins) return a;
-  return { id: a.id, incarnation: a.incarnation, state, facts, nonce, twins };
+  const { info, nonce } = winsTieBreak(b, a) ? b : a;
+  const cloneNonces = mergeNonces(a.cloneNonces, b.cloneNonces);
+  const addsNothing = state === a.state && info === a.info && nonce === a.nonce;
+  if (addsNothing && cloneNonces === a.cloneNonces) return a;
+  return { id: a.id, incarnation: a.incarnation, state, info, nonce, cloneNonces };
 }
 
 /** Returns the sorted union of two nonce lists, or `a` itself if `b` adds nothing. */
-export function unionOf(a: readonly number[], b: readonly number[]): readonly number[] {
+export function mergeNonces(a: readonly number[], b: readonly number[]): readonly number[] {
   if (b.length === 0) return a;
-  const union = [...new Set([...a, ...b])].sort((x, y) => x - y).slice(0, twinsMax);
-  return union.length === a.length && union.every((twin, at) => twin === a[at]) ? a : union;
+  const union = [...new Set([...a, ...b])].sort((x, y) => x - y).slice(0, maxCloneNonces);
+  return union.length === a.length && union.every((cloneNonce, at) => cloneNonce === a[at])
+    ? a
+    : union;
 }
 
-export function encodeEntry({ id, incarnation, state, facts, nonce, twins }: Entry): Buffer {
-  const writer = new ByteWriter(roomBytes)
+export function encodeMemberEntry({
+  id,
+  incarnation,
+  state,
+  info,
+  nonce,
+  cloneNonces,
+}: MemberEntry): Buffer {
+  const writer = new ByteWriter(initialCapacity)
     .byte(format)
     .bytes(Buffer.from(id, 'hex'))
     .timestamp(incarnation)
     .byte(rankOf(state))
     .u48(nonce)
-    .varint(twins.length);
-  for (const twin of twins) writer.u48(twin);
-  writeFacts(writer, facts);
+    .varint(cloneNonces.length);
+  for (const cloneNonce of cloneNonces) writer.u48(cloneNonce);
+  writeMemberInfo(writer, info);
   return writer.finish();
 }
 
 /** Throws a `CodecError` if the entry is malformed. The result does not reference `bytes`. */
-export function decodeEntry(bytes: Buffer): Entry {
+export function decodeMemberEntry(bytes: Buffer): MemberEntry {
   const reader = new ByteReader('a member entry', bytes);
-  const found = reader.byte();
-  if (found !== format) throw reader.error(`has unknown format ${found}`);
-  const id = reader.bytes(idBytes).toString('hex');
+  const version = reader.byte();
+  if (version !== format) throw reader.error(`has unknown format ${version}`);
+  const id = reader.bytes(memberIdBytes).toString('hex');
   const incarnation = reader.timestamp();
-  const state = entryStates[reader.byte()];
+  const state = gossipStates[reader.byte()];
   if (state === undefined) throw reader.error('has an unknown state');
   const nonce = reader.u48();
-  const twins = readTwins(reader);
-  const facts = readFacts(reader);
+  const cloneNonces = readCloneNonces(reader);
+  const info = readMemberInfo(reader);
   reader.expectEnd();
-  return { id, incarnation, state, facts, nonce, twins };
+  return { id, incarnation, state, info, nonce, cloneNonces };
 }
 
-function readTwins(reader: ByteReader): readonly number[] {
+function readCloneNonces(reader: ByteReader): readonly number[] {
   const count = reader.varint();
-  if (count > twinsMax) throw reader.error('has too many clone nonces');
-  const twins: number[] = [];
+  if (count > maxCloneNonces) throw reader.error('has too many clone nonces');
+  const cloneNonces: number[] = [];
   for (let index = 0; index < count; index += 1) {
-    const twin = reader.u48();
-    if (twin <= (twins.at(-1) ?? -1)) throw reader.notCanonical();
-    twins.push(twin);
+    const cloneNonce = reader.u48();
+    if (cloneNonce <= (cloneNonces.at(-1) ?? -1)) throw reader.notCanonical();
+    cloneNonces.push(cloneNonce);
   }
-  return twins;
+  return cloneNonces;
 }
 
-function rankOf(state: EntryState): number {
-  return entryStates.indexOf(state);
+function rankOf(state: GossipState): number {
+  return gossipStates.indexOf(state);
 }
 
 /**
  * Breaks ties between entries of the same incarnation, so that every node picks the same winner.
  */
-function isGreaterProcess(a: Entry, b: Entry): boolean {
+function winsTieBreak(a: MemberEntry, b: MemberEntry): boolean {
   if (a.nonce !== b.nonce) return a.nonce > b.nonce;
-  if (a.facts === b.facts) return false;
-  return Buffer.compare(factsBytes(a.facts), factsBytes(b.facts)) > 0;
+  if (a.info === b.info) return false;
+  return Buffer.compare(encodeInfo(a.info), encodeInfo(b.info)) > 0;
 }
 
-function factsBytes(facts: MemberFacts): Buffer {
-  const writer = new ByteWriter(roomBytes);
-  writeFacts(writer, facts);
+function encodeInfo(info: MemberInfo): Buffer {
+  const writer = new ByteWriter(initialCapacity);
+  writeMemberInfo(writer, info);
   return writer.finish();
 }

@@ -8,10 +8,10 @@ import type { ByteReader } from '../../base/byte-reader.ts';
 import type { ByteWriter } from '../../base/byte-writer.ts';
 import type { Member } from './member.ts';
 
-export type MemberFacts = Omit<Member, 'id'>;
+export type MemberInfo = Omit<Member, 'id'>;
 
 /** Placeholder for a member whose details are not yet known. */
-export const noFacts: MemberFacts = {
+export const emptyMemberInfo: MemberInfo = {
   name: '',
   host: '',
   port: 0,
@@ -20,19 +20,19 @@ export const noFacts: MemberFacts = {
   weight: 1,
 };
 
-const portMax = 65_535;
+const maxPort = 65_535;
 
-export function writeFacts(writer: ByteWriter, facts: MemberFacts): void {
-  for (const text of [facts.name, facts.host, facts.zone]) writer.lengthPrefixed(Buffer.from(text));
-  writer.varint(facts.port).varint(facts.peerPort).varint(facts.weight);
+export function writeMemberInfo(writer: ByteWriter, info: MemberInfo): void {
+  for (const text of [info.name, info.host, info.zone]) writer.lengthPrefixed(Buffer.from(text));
+  writer.varint(info.port).varint(info.peerPort).varint(info.weight);
 }
 
 /** Throws a `CodecError` if the input is malformed. */
-export function readFacts(reader: ByteReader): MemberFacts {
+export function readMemberInfo(reader: ByteReader): MemberInfo {
   const text = (): string => reader.bytes(reader.varint()).toString();
   const [name, host, zone] = [text(), text(), text()];
   const [port, peerPort, weight] = [reader.varint(), reader.varint(), reader.varint()];
-  if (port > portMax || peerPort > portMax) throw reader.error('has a port above 65535');
+  if (port > maxPort || peerPort > maxPort) throw reader.error('has a port above 65535');
   if (weight < 1) throw reader.error('has a weight of 0');
   return { name, host, port, peerPort, zone, weight };
 }

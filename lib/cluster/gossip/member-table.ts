@@ -11,9 +11,9 @@
  */
 import { halfSipHash } from '../../base/keyed-hash.ts';
 import type { PeerId } from '../transport/transport.ts';
-import { type Entry, type EntryState, encodeEntry } from './member-entry.ts';
+import { encodeMemberEntry, type GossipState, type MemberEntry } from './member-entry.ts';
 
-export const bucketsCount = 64;
+export const bucketCount = 64;
 export const digestBytes = 8;
 
 /**
@@ -22,27 +22,27 @@ export const digestBytes = 8;
 const highKeys = [0x243f6a88, 0x85a308d3] as const;
 const lowKeys = [0x13198a2e, 0x03707344] as const;
 
-interface Known {
-  readonly entry: Entry;
+interface HashedEntry {
+  readonly entry: MemberEntry;
   /** The two halves of the entry's hash, or 0 if it is excluded from the digests. */
   readonly high: number;
   readonly low: number;
 }
 
 export class MemberTable {
-  readonly #buckets: readonly Map<PeerId, Known>[];
-  readonly #digests = Buffer.alloc(bucketsCount * digestBytes);
+  readonly #buckets: readonly Map<PeerId, HashedEntry>[];
+  readonly #digests = Buffer.alloc(bucketCount * digestBytes);
   readonly #digest = Buffer.alloc(digestBytes);
   readonly #ids: PeerId[] = [];
-  readonly #counts: Record<EntryState, number> = { alive: 0, suspect: 0, down: 0, left: 0 };
+  readonly #counts: Record<GossipState, number> = { alive: 0, suspect: 0, down: 0, left: 0 };
   /** When this node learned of each member's departure, oldest first. */
   readonly #leftAtMs = new Map<PeerId, number>();
 
   constructor() {
-    this.#buckets = Array.from({ length: bucketsCount }, () => new Map());
+    this.#buckets = Array.from({ length: bucketCount }, () => new Map());
   }
 
-  get(id: PeerId): Entry | undefined {
+  get(id: PeerId): MemberEntry | undefined {
     return this.#bucketOf(id).get(id)?.entry;
   }
 
@@ -52,7 +52,7 @@ export class MemberTable {
   }
 
   /** Number of members that are alive or suspect. */
-  get presentCount(): number {
+  get liveCount(): number {
     return this.#counts.alive + this.#counts.suspect;
   }
 
@@ -62,11 +62,11 @@ export class MemberTable {
     return state === 'alive' || state === 'suspect';
   }
 
-  *entries(): Iterable<Entry> {
+  *entries(): Iterable<MemberEntry> {
     for (const bucket of this.#buckets) for (const { entry } of bucket.values()) yield entry;
   }
 
-  *inBucket(index: number): Iterable<Entry> {
+  *inBucket(index: number): Iterable<MemberEntry> {
     for (const { entry } of this.#buckets[index]?.values() ?? []) yield entry;
   }
 
@@ -81,7 +81,7 @@ export class MemberTable {
   }
 
   /** Returns the indexes of the buckets whose digests differ from a peer's. */
-  differing(digests: Buffer): readonly number[] {
+  differingBuckets(digests: Buffer): readonly number[] {
     const indexes: number[] = [];
     for (let at = 0; at < this.#digests.length; at += digestBytes) {
       const end = at + digestBytes;
@@ -91,60 +91,60 @@ export class MemberTable {
   }
 
   /** Inserts or replaces a member's entry. `nowMs` is monotonic time. */
-  put(entry: Entry, nowMs: number): void {
+  put(entry: MemberEntry, nowMs: number): void {
     const { id, state } = entry;
     const bucket = this.#bucketOf(id);
     const before = bucket.get(id);
     if (before === undefined) this.#ids.push(id);
-    else this.#takeOut(before);
-    const known = knownOf(entry);
-    bucket.set(id, known);
+    else this.#subtract(before);
+    const hashed = hashEntry(entry);
+    bucket.set(id, hashed);
     this.#counts[state] += 1;
-    this.#stir(known);
+    this.#toggleInDigests(hashed);
     if (state !== 'left') this.#leftAtMs.delete(id);
     else if (before?.entry.state !== 'left') this.#leftAtMs.set(id, nowMs);
   }
 
   /** Purges members whose departure was recorded before `beforeMs`. */
-  forgetLeft(beforeMs: number): void {
+  purgeLeft(beforeMs: number): void {
     for (const [id, leftAtMs] of this.#leftAtMs) {
       if (leftAtMs >= beforeMs) return;
       const bucket = this.#bucketOf(id);
-      const known = bucket.get(id);
-      if (known !== undefined) this.#takeOut(known);
+      const hashed = bucket.get(id);
+      if (hashed !== undefined) this.#subtract(hashed);
       bucket.delete(id);
       this.#leftAtMs.delete(id);
       this.#ids.splice(this.#ids.indexOf(id), 1);
     }
   }
 
-  #takeOut(known: Known): void {
-    this.#counts[known.entry.state] -= 1;
-    this.#stir(known);
+  #subtract(hashed: HashedEntry): void {
+    this.#counts[hashed.entry.state] -= 1;
+    this.#toggleInDigests(hashed);
   }
 
   /** XORs the entry's hash into the digests, which either adds or removes it. */
-  #stir({ entry, high, low }: Known): void {
-    mix(this.#digest, 0, high, low);
-    mix(this.#digests, bucketIndexOf(entry.id) * digestBytes, high, low);
+  #toggleInDigests({ entry, high, low }: HashedEntry): void {
+    xorInto(this.#digest, 0, high, low);
+    xorInto(this.#digests, bucketIndexOf(entry.id) * digestBytes, high, low);
   }
 
-  #bucketOf(id: PeerId): Map<PeerId, Known> {
-    return this.#buckets[bucketIndexOf(id)] as Map<PeerId, Known>;
+  #bucketOf(id: PeerId): Map<PeerId, HashedEntry> {
+    return this.#buckets[bucketIndexOf(id)] as Map<PeerId, HashedEntry>;
   }
 }
 
 export function bucketIndexOf(id: PeerId): number {
-  return Number.parseInt(id.slice(0, 2), 16) % bucketsCount;
+  return Number.parseInt(id.slice(0, 2), 16) % bucketCount;
 }
 
-function knownOf(entry: Entry): Known {
+function hashEntry(entry: MemberEntry): HashedEntry {
   if (entry.state === 'left') return { entry, high: 0, low: 0 };
-  const bytes = encodeEntry(entry);
+  const bytes = encodeMemberEntry(entry);
   return { entry, high: halfSipHash(...highKeys, bytes), low: halfSipHash(...lowKeys, bytes) };
 }
 
-function mix(target: Buffer, at: number, high: number, low: number): void {
+function xorInto(target: Buffer, at: number, high: number, low: number): void {
   target.writeInt32BE(target.readInt32BE(at) ^ high, at);
   target.writeInt32BE(target.readInt32BE(at + 4) ^ low, at + 4);
 }

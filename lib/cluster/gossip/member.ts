@@ -19,4 +19,4 @@ export interface Member {
  *   suspect  briefly unresponsive: contacted last, with the shortest wait
  *   down     disconnected or unresponsive for long: not contacted
  */
-export type Verdict = 'up' | 'suspect' | 'down';
+export type PeerStatus = 'up' | 'suspect' | 'down';

@@ -17,8 +17,8 @@ import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
-import type { Awareness } from './awareness-core.ts';
-import { idBytes } from './member-entry.ts';
+import type { LocalHealth } from './awareness-core.ts';
+import { memberIdBytes } from './member-entry.ts';
 import type { MemberTable } from './member-table.ts';
 import { gossipKinds } from './peer-kinds.ts';
 
@@ -27,18 +27,18 @@ export interface ProbesOptions {
   readonly periodMs: number;
   isMember(peer: PeerId): boolean;
   /** Builds the body of a probe for this peer. */
-  news(peer: PeerId): Buffer;
+  buildProbe(peer: PeerId): Buffer;
   /** Handles the peer's reply. Must not throw. */
-  hear(peer: PeerId, answer: Buffer): void;
+  onReply(peer: PeerId, reply: Buffer): void;
   /** Called when both the direct and the indirect probes have failed. */
-  silent(peer: PeerId): void;
+  onProbeFailed(peer: PeerId): void;
 }
 
-const answerMs = 400;
-const relayMs = 600;
+const probeTimeoutMs = 400;
+const relayTimeoutMs = 600;
 /** Total time allowed for a direct probe and the indirect probes that follow it. */
-export const verdictMs = answerMs + relayMs;
-const helpersMax = 3;
+export const probeRoundMs = probeTimeoutMs + relayTimeoutMs;
+const maxRelays = 3;
 /** Number of random draws allowed per member to be picked. */
 const triesPerPick = 4;
 
@@ -46,11 +46,11 @@ export class Probes {
   readonly #transport: Transport;
   readonly #system: System;
   readonly #table: MemberTable;
-  readonly #awareness: Awareness;
+  readonly #localHealth: LocalHealth;
   readonly #options: ProbesOptions;
-  readonly #underWay = new Set<PeerId>();
+  readonly #inFlight = new Set<PeerId>();
   /** Members still to be probed in this round, taken from the end. */
-  #turns: PeerId[] = [];
+  #probeOrder: PeerId[] = [];
   #timer: Timer | undefined;
   #tickedAtMs = 0;
   #ticks = 0;
@@ -58,18 +58,18 @@ export class Probes {
   constructor(
     transport: Transport,
     system: System,
-    { table, awareness }: { readonly table: MemberTable; readonly awareness: Awareness },
+    { table, localHealth }: { readonly table: MemberTable; readonly localHealth: LocalHealth },
     options: ProbesOptions,
   ) {
     this.#transport = transport;
     this.#system = system;
     this.#table = table;
-    this.#awareness = awareness;
+    this.#localHealth = localHealth;
     this.#options = options;
   }
 
   start(): void {
-    this.#transport.handle(gossipKinds.relay, ({ from, body }) => this.#relay(from, body));
+    this.#transport.handle(gossipKinds.relay, ({ from, body }) => this.#handleRelay(from, body));
     this.#tickedAtMs = this.#nowMs;
     this.#timer = this.#system.timers.every(this.#options.periodMs, () => this.#tick());
   }
@@ -79,11 +79,11 @@ export class Probes {
   }
 
   /** Picks up to `count` random members that are live and connected. */
-  pick(count: number, besides?: PeerId): readonly PeerId[] {
+  pick(count: number, exclude?: PeerId): readonly PeerId[] {
     const { ids } = this.#table;
     const picked = new Set<PeerId>();
     const consider = (id: PeerId | undefined): void => {
-      if (id !== undefined && id !== besides && this.#canHelp(id)) picked.add(id);
+      if (id !== undefined && id !== exclude && this.#isEligible(id)) picked.add(id);
     };
     for (let tries = count * triesPerPick; tries > 0 && picked.size < count; tries -= 1) {
       consider(ids[this.#system.random.below(ids.length)]);
@@ -95,26 +95,26 @@ export class Probes {
 
   /** Probes the member now, unless a probe of it is already in flight. */
   probe(peer: PeerId): void {
-    if (this.#underWay.has(peer) || peer === this.#options.self) return;
-    this.#underWay.add(peer);
-    const timeoutMs = answerMs * this.#awareness.factor;
+    if (this.#inFlight.has(peer) || peer === this.#options.self) return;
+    this.#inFlight.add(peer);
+    const timeoutMs = probeTimeoutMs * this.#localHealth.factor;
     const dueAtMs = this.#nowMs + timeoutMs;
-    this.#ask(peer, timeoutMs).listen(
+    this.#probeDirectly(peer, timeoutMs).listen(
       () => {
-        this.#underWay.delete(peer);
-        this.#awareness.change(-1);
+        this.#inFlight.delete(peer);
+        this.#localHealth.adjust(-1);
       },
-      () => this.#askHelpers(peer, dueAtMs),
+      () => this.#probeIndirectly(peer, dueAtMs),
     );
   }
 
   #tick(): void {
     const nowMs = this.#nowMs;
-    this.#awareness.noticeLate(this.#tickedAtMs + this.#options.periodMs, nowMs);
+    this.#localHealth.detectStall(this.#tickedAtMs + this.#options.periodMs, nowMs);
     this.#tickedAtMs = nowMs;
     this.#ticks += 1;
-    if (this.#ticks % this.#awareness.factor !== 0) return;
-    const next = this.#nextTurn();
+    if (this.#ticks % this.#localHealth.factor !== 0) return;
+    const next = this.#nextTarget();
     if (next !== undefined) this.probe(next);
     const { ids } = this.#table;
     const chosen = ids[this.#system.random.below(ids.length)];
@@ -122,31 +122,31 @@ export class Probes {
   }
 
   /** Returns the next member to probe. The order is reshuffled for each round. */
-  #nextTurn(): PeerId | undefined {
+  #nextTarget(): PeerId | undefined {
     for (let tries = this.#table.ids.length; tries > 0; tries -= 1) {
-      if (this.#turns.length === 0) this.#shuffle();
-      const id = this.#turns.pop();
+      if (this.#probeOrder.length === 0) this.#shuffle();
+      const id = this.#probeOrder.pop();
       if (id !== undefined && this.#table.isPresent(id)) return id;
     }
     return undefined;
   }
 
   #shuffle(): void {
-    const turns = this.#table.ids.filter((id) => id !== this.#options.self);
-    for (let at = turns.length - 1; at > 0; at -= 1) {
+    const order = this.#table.ids.filter((id) => id !== this.#options.self);
+    for (let at = order.length - 1; at > 0; at -= 1) {
       const other = this.#system.random.below(at + 1);
-      [turns[at], turns[other]] = [turns[other] as PeerId, turns[at] as PeerId];
+      [order[at], order[other]] = [order[other] as PeerId, order[at] as PeerId];
     }
-    this.#turns = turns;
+    this.#probeOrder = order;
   }
 
   /** Resolves on any reply from the peer, even an error reply. Rejects if none arrives. */
-  #ask(peer: PeerId, timeoutMs: number): Deferred<void> {
-    const { news, hear } = this.#options;
+  #probeDirectly(peer: PeerId, timeoutMs: number): Deferred<void> {
+    const { buildProbe, onReply } = this.#options;
     const outcome = new Deferred<void>();
-    this.#transport.call(peer, gossipKinds.gossip, news(peer), timeoutMs).listen(
-      (answer) => {
-        hear(peer, answer);
+    this.#transport.call(peer, gossipKinds.gossip, buildProbe(peer), timeoutMs).listen(
+      (reply) => {
+        onReply(peer, reply);
         outcome.resolve();
       },
       (error) => {
@@ -157,51 +157,51 @@ export class Probes {
     return outcome;
   }
 
-  #askHelpers(peer: PeerId, dueAtMs: number): void {
-    if (this.#awareness.noticeLate(dueAtMs, this.#nowMs)) {
-      this.#underWay.delete(peer);
+  #probeIndirectly(peer: PeerId, dueAtMs: number): void {
+    if (this.#localHealth.detectStall(dueAtMs, this.#nowMs)) {
+      this.#inFlight.delete(peer);
       return;
     }
-    const timeoutMs = relayMs * this.#awareness.factor;
+    const timeoutMs = relayTimeoutMs * this.#localHealth.factor;
     const endsAtMs = this.#nowMs + timeoutMs;
-    const helpers = this.pick(helpersMax, peer);
-    let [left, unheard, isThere] = [helpers.length, 0, false];
+    const relays = this.pick(maxRelays, peer);
+    let [pending, missedReplies, isAlive] = [relays.length, 0, false];
     const body = Buffer.from(peer, 'hex');
     const end = (): void => {
-      if (left > 0) return;
-      this.#underWay.delete(peer);
-      if (this.#awareness.noticeLate(endsAtMs, this.#nowMs)) return;
-      this.#awareness.change(unheard);
-      if (!isThere) this.#options.silent(peer);
+      if (pending > 0) return;
+      this.#inFlight.delete(peer);
+      if (this.#localHealth.detectStall(endsAtMs, this.#nowMs)) return;
+      this.#localHealth.adjust(missedReplies);
+      if (!isAlive) this.#options.onProbeFailed(peer);
     };
     end();
-    for (const helper of helpers) {
-      this.#transport.call(helper, gossipKinds.relay, body, timeoutMs).listen(
-        (answer) => {
-          left -= 1;
-          isThere ||= answer[0] === 1;
+    for (const relay of relays) {
+      this.#transport.call(relay, gossipKinds.relay, body, timeoutMs).listen(
+        (reply) => {
+          pending -= 1;
+          isAlive ||= reply[0] === 1;
           end();
         },
         () => {
-          left -= 1;
-          unheard += 1;
+          pending -= 1;
+          missedReplies += 1;
           end();
         },
       );
     }
   }
 
-  #relay(from: PeerId, body: Buffer): Deferred<Buffer> {
-    if (!this.#options.isMember(from) || body.length !== idBytes) {
+  #handleRelay(from: PeerId, body: Buffer): Deferred<Buffer> {
+    if (!this.#options.isMember(from) || body.length !== memberIdBytes) {
       throw new RedisError(wireText.notMember);
     }
-    return this.#ask(body.toString('hex'), answerMs).then(
+    return this.#probeDirectly(body.toString('hex'), probeTimeoutMs).then(
       () => Buffer.of(1),
       () => Buffer.of(0),
     );
   }
 
-  #canHelp(id: PeerId): boolean {
+  #isEligible(id: PeerId): boolean {
     if (id === this.#options.self || !this.#transport.isConnected(id)) return false;
     return this.#table.isPresent(id);
   }

@@ -17,11 +17,11 @@ interface Rumour {
  * Returns 4 * ceil(log10(n + 1)), the number of transmissions after which a rumour has almost
  * certainly reached all n members.
  */
-export function tellingsFor(membersCount: number): number {
-  return 4 * Math.ceil(Math.log10(membersCount + 1));
+export function retransmitLimit(memberCount: number): number {
+  return 4 * Math.ceil(Math.log10(memberCount + 1));
 }
 
-export class Rumours {
+export class RumourQueue {
   readonly #current = new Map<PeerId, Rumour>();
   /** Rumours indexed by transmission count, with the newest last in each level. */
   readonly #levels: Rumour[][] = [];
@@ -40,21 +40,21 @@ export class Rumours {
    * Returns the next rumours to send and increments their transmission counts. The first rumour may
    * exceed the byte limit.
    */
-  take(bytesMax: number, tellings: number): Buffer[] {
-    const told: { readonly rumour: Rumour; readonly times: number }[] = [];
+  take(maxBytes: number, maxTransmissions: number): Buffer[] {
+    const selected: { readonly rumour: Rumour; readonly transmissions: number }[] = [];
     let bytes = 0;
     for (let level = this.#firstLevel(); level >= 0; level = this.#firstLevel()) {
       const rumour = this.#level(level).at(-1) as Rumour;
       bytes += rumour.bytes.length;
-      if (bytes > bytesMax && told.length > 0) break;
+      if (bytes > maxBytes && selected.length > 0) break;
       this.#level(level).pop();
-      told.push({ rumour, times: level + 1 });
+      selected.push({ rumour, transmissions: level + 1 });
     }
-    for (const { rumour, times } of told.toReversed()) {
-      if (times >= tellings) this.#current.delete(rumour.id);
-      else this.#level(times).push(rumour);
+    for (const { rumour, transmissions } of selected.toReversed()) {
+      if (transmissions >= maxTransmissions) this.#current.delete(rumour.id);
+      else this.#level(transmissions).push(rumour);
     }
-    return told.map(({ rumour }) => rumour.bytes);
+    return selected.map(({ rumour }) => rumour.bytes);
   }
 
   /** Returns the lowest non-empty level, or -1. Drops any replaced rumours that it encounters. */

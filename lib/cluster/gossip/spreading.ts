@@ -5,10 +5,10 @@
  */
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { PeerId } from '../transport/transport.ts';
-import { Rumours, tellingsFor } from './rumours-core.ts';
+import { RumourQueue, retransmitLimit } from './rumours-core.ts';
 
-export interface SpreadingOptions {
-  membersCount(): number;
+export interface RumourDisseminatorOptions {
+  memberCount(): number;
   /** Picks random live members. */
   pick(count: number): readonly PeerId[];
   /** Sends the peer a message containing the rumours from `take`. */
@@ -16,19 +16,19 @@ export interface SpreadingOptions {
 }
 
 const periodMs = 200;
-const peersCount = 3;
+const fanout = 3;
 /** Maximum size of the rumours in one message. The rest wait for the next message. */
-const bytesMax = 8192;
+const maxBytes = 8192;
 
-export class Spreading {
+export class RumourDisseminator {
   readonly #system: System;
-  readonly #options: SpreadingOptions;
-  readonly #rumours = new Rumours();
+  readonly #options: RumourDisseminatorOptions;
+  readonly #rumours = new RumourQueue();
   #isRunning = false;
-  #isAwake = false;
+  #isScheduled = false;
   #timer: Timer | undefined;
 
-  constructor(system: System, options: SpreadingOptions) {
+  constructor(system: System, options: RumourDisseminatorOptions) {
     this.#system = system;
     this.#options = options;
   }
@@ -42,27 +42,27 @@ export class Spreading {
     this.#timer?.cancel();
   }
 
-  get isHot(): boolean {
+  get hasPendingRumours(): boolean {
     return this.#rumours.count > 0;
   }
 
-  tell(id: PeerId, rumour: Buffer): void {
+  enqueue(id: PeerId, rumour: Buffer): void {
     this.#rumours.add(id, rumour);
-    if (this.#isAwake || !this.#isRunning) return;
-    this.#isAwake = true;
+    if (this.#isScheduled || !this.#isRunning) return;
+    this.#isScheduled = true;
     this.#system.timers.soon(() => this.#round());
   }
 
   /** Returns the rumours to include in an outgoing message. */
   take(): readonly Buffer[] {
-    if (!this.isHot) return [];
-    return this.#rumours.take(bytesMax, tellingsFor(this.#options.membersCount()));
+    if (!this.hasPendingRumours) return [];
+    return this.#rumours.take(maxBytes, retransmitLimit(this.#options.memberCount()));
   }
 
   #round(): void {
-    this.#isAwake = this.#isRunning && this.isHot;
-    if (!this.#isAwake) return;
-    for (const peer of this.#options.pick(peersCount)) this.#options.send(peer, periodMs);
+    this.#isScheduled = this.#isRunning && this.hasPendingRumours;
+    if (!this.#isScheduled) return;
+    for (const peer of this.#options.pick(fanout)) this.#options.send(peer, periodMs);
     this.#timer = this.#system.timers.after(periodMs, () => this.#round());
   }
 }

@@ -9,19 +9,19 @@
  * Here c is the number of accusers after the first, capped at k = 2. A ring that is too small to
  * supply k confirmations uses the minimum.
  */
-const confirmersEnough = 2;
+const expectedConfirmations = 2;
 /** The first accuser plus the confirmations. Further accusers do not shorten the timeout. */
-export const accusersMax = 1 + confirmersEnough;
+export const maxAccusers = 1 + expectedConfirmations;
 
 const minFactor = 4;
 const maxFactor = 6;
 
 /** `liveCount` is the number of members that are not down, including the suspect and this node. */
-export function suspicionMs(accusers: number, presentCount: number, periodMs: number): number {
-  const minMs = minFactor * Math.max(1, Math.log10(presentCount)) * periodMs;
-  if (presentCount - 2 < confirmersEnough) return minMs;
+export function suspicionTimeoutMs(accusers: number, liveCount: number, periodMs: number): number {
+  const minMs = minFactor * Math.max(1, Math.log10(liveCount)) * periodMs;
+  if (liveCount - 2 < expectedConfirmations) return minMs;
   const maxMs = maxFactor * minMs;
-  const confirmers = Math.min(accusers - 1, confirmersEnough);
-  const share = Math.log(confirmers + 1) / Math.log(confirmersEnough + 1);
-  return maxMs - (maxMs - minMs) * share;
+  const confirmations = Math.min(accusers - 1, expectedConfirmations);
+  const fraction = Math.log(confirmations + 1) / Math.log(expectedConfirmations + 1);
+  return maxMs - (maxMs - minMs) * fraction;
 }

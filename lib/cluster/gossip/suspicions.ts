@@ -5,15 +5,15 @@
  */
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { PeerId } from '../transport/transport.ts';
-import type { Awareness } from './awareness-core.ts';
-import { accusersMax, suspicionMs } from './suspicion-core.ts';
+import type { LocalHealth } from './awareness-core.ts';
+import { maxAccusers, suspicionTimeoutMs } from './suspicion-core.ts';
 
 export interface SuspicionsOptions {
   readonly periodMs: number;
   /** The number of members that are not down. */
-  presentCount(): number;
+  liveCount(): number;
   /** Called when a suspected member has not refuted in time. */
-  expired(id: PeerId): void;
+  onExpired(id: PeerId): void;
 }
 
 interface Suspicion {
@@ -29,13 +29,13 @@ const none: readonly PeerId[] = [];
 
 export class Suspicions {
   readonly #system: System;
-  readonly #awareness: Awareness;
+  readonly #localHealth: LocalHealth;
   readonly #options: SuspicionsOptions;
   readonly #byId = new Map<PeerId, Suspicion>();
 
-  constructor(system: System, awareness: Awareness, options: SuspicionsOptions) {
+  constructor(system: System, localHealth: LocalHealth, options: SuspicionsOptions) {
     this.#system = system;
-    this.#awareness = awareness;
+    this.#localHealth = localHealth;
     this.#options = options;
   }
 
@@ -45,11 +45,11 @@ export class Suspicions {
 
   /** Adds accusers, up to the limit, and updates the deadline. Returns true if any were added. */
   accuse(id: PeerId, incarnation: number, accusers: readonly PeerId[]): boolean {
-    const suspicion = this.#of(id, incarnation);
+    const suspicion = this.#getOrCreate(id, incarnation);
     const before = suspicion.accusers.length;
     for (const accuser of accusers) {
       const isKnown = suspicion.accusers.includes(accuser);
-      if (!isKnown && suspicion.accusers.length < accusersMax) suspicion.accusers.push(accuser);
+      if (!isKnown && suspicion.accusers.length < maxAccusers) suspicion.accusers.push(accuser);
     }
     if (suspicion.accusers.length === before) return false;
     this.#arm(suspicion);
@@ -66,7 +66,7 @@ export class Suspicions {
     this.#byId.clear();
   }
 
-  #of(id: PeerId, incarnation: number): Suspicion {
+  #getOrCreate(id: PeerId, incarnation: number): Suspicion {
     const known = this.#byId.get(id);
     if (known?.incarnation === incarnation) return known;
     known?.timer?.cancel();
@@ -87,17 +87,21 @@ export class Suspicions {
     const { clock, timers } = this.#system;
     const { periodMs } = this.#options;
     const nowMs = clock.monotonicMs();
-    const waitMs = suspicionMs(suspicion.accusers.length, this.#options.presentCount(), periodMs);
+    const waitMs = suspicionTimeoutMs(
+      suspicion.accusers.length,
+      this.#options.liveCount(),
+      periodMs,
+    );
     suspicion.dueAtMs = Math.max(nowMs, suspicion.startedAtMs + waitMs);
     suspicion.timer?.cancel();
-    suspicion.timer = timers.after(suspicion.dueAtMs - nowMs, () => this.#end(suspicion));
+    suspicion.timer = timers.after(suspicion.dueAtMs - nowMs, () => this.#onTimeout(suspicion));
   }
 
-  #end(suspicion: Suspicion): void {
+  #onTimeout(suspicion: Suspicion): void {
     const nowMs = this.#system.clock.monotonicMs();
-    if (this.#awareness.noticeLate(suspicion.dueAtMs, nowMs)) {
+    if (this.#localHealth.detectStall(suspicion.dueAtMs, nowMs)) {
       suspicion.startedAtMs = nowMs;
       this.#arm(suspicion);
-    } else this.#options.expired(suspicion.id);
+    } else this.#options.onExpired(suspicion.id);
   }
 }

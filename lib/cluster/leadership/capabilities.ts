@@ -22,10 +22,10 @@ import type { System } from '../../base/runtime/ports.ts';
 import { nodeMetadataKey } from '../../storage/engine/keys.ts';
 import { encodeNodeMetadata } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { damaged, readRow } from '../membership/kept-rows.ts';
+import { corruptRow, readMetadataRow } from '../membership/kept-rows.ts';
 
 /** Each name's index is its bit in a ping. Append only, up to 31 names. */
-const capabilities = [
+const capabilityNames = [
   'take-over',
   'units',
   'trim',
@@ -47,67 +47,67 @@ const capabilities = [
   'read-reports',
   'repeated-values',
 ] as const;
-export type Capability = (typeof capabilities)[number];
+export type Capability = (typeof capabilityNames)[number];
 
 /** A set of capabilities, one bit each. */
-export type Abilities = number;
+export type CapabilitySet = number;
 
-export const ownAbilities: Abilities = 2 ** capabilities.length - 1;
+export const localCapabilities: CapabilitySet = 2 ** capabilityNames.length - 1;
 
-export function includes(abilities: Abilities, capability: Capability): boolean {
-  return (abilities & (1 << capabilities.indexOf(capability))) !== 0;
+export function hasCapability(capabilities: CapabilitySet, capability: Capability): boolean {
+  return (capabilities & (1 << capabilityNames.indexOf(capability))) !== 0;
 }
 
-export interface MemberAbilitiesOptions {
+export interface MemberCapabilitiesOptions {
   /** The last known set of capabilities common to all members. */
-  readonly common: Abilities;
+  readonly common: CapabilitySet;
   /** The set stored on disk, if it differs from `common`. */
-  readonly remembered?: Abilities;
+  readonly persisted?: CapabilitySet;
   /** Returns the other members whose capabilities must be considered. */
   readonly others: () => readonly number[];
   /** Persists a new common set for the next start. */
-  readonly remember: (common: Abilities) => void;
+  readonly persist: (common: CapabilitySet) => void;
 }
 
 /** Tracks the capabilities that each member has advertised. */
-export class MemberAbilities {
-  readonly #options: MemberAbilitiesOptions;
-  readonly #announced = new Map<number, Abilities>();
-  #common: Abilities;
-  #remembered: Abilities;
+export class MemberCapabilities {
+  readonly #options: MemberCapabilitiesOptions;
+  readonly #announced = new Map<number, CapabilitySet>();
+  #common: CapabilitySet;
+  #persisted: CapabilitySet;
 
-  constructor(options: MemberAbilitiesOptions) {
+  constructor(options: MemberCapabilitiesOptions) {
     this.#options = options;
     this.#common = options.common;
-    this.#remembered = options.remembered ?? options.common;
+    this.#persisted = options.persisted ?? options.common;
   }
 
   /** The capabilities that all members support, as far as this node knows. */
-  get common(): Abilities {
+  get common(): CapabilitySet {
     return this.#common;
   }
 
-  of(member: number): Abilities {
+  of(member: number): CapabilitySet {
     return this.#announced.get(member) ?? this.#common;
   }
 
   /** Records a member's capabilities. `common` is that member's view of the ring-wide set. */
-  hear(member: number, abilities: Abilities, common: Abilities): void {
+  update(member: number, capabilities: CapabilitySet, common: CapabilitySet): void {
     // While the common set is incomplete, always recompute it: the member that limited it may have
     // been removed.
-    const isComplete = this.#common === ownAbilities;
-    if (isComplete && this.#announced.get(member) === abilities) return;
-    this.#announced.set(member, abilities);
+    const isComplete = this.#common === localCapabilities;
+    if (isComplete && this.#announced.get(member) === capabilities) return;
+    this.#announced.set(member, capabilities);
     const others = this.#options.others();
-    const told = this.#common | common;
+    const assumed = this.#common | common;
     const known = others.reduce(
-      (all, other) => all & (this.#announced.get(other) ?? told),
-      ownAbilities,
+      (all, other) => all & (this.#announced.get(other) ?? assumed),
+      localCapabilities,
     );
     this.#common = known;
-    if (known === this.#remembered) return;
-    this.#remembered = known;
-    this.#options.remember(known);
+    if (known === this.#persisted) return;
+    this.#persisted = known;
+    this.#options.persist(known);
   }
 }
 
@@ -117,14 +117,18 @@ const rowName = 'capabilities';
  * Loads the stored common set. A missing or corrupt row yields the empty set, which is safe because
  * members advertise their capabilities again.
  */
-export async function readCommon(store: Store): Promise<Abilities> {
-  const found = await readRow(store, nodeMetadataKey(rowName), (bytes) =>
+export async function loadCommonCapabilities(store: Store): Promise<CapabilitySet> {
+  const found = await readMetadataRow(store, nodeMetadataKey(rowName), (bytes) =>
     new ByteReader('a capability set', bytes).varint(),
   );
-  return found === undefined || found === damaged ? 0 : found;
+  return found === undefined || found === corruptRow ? 0 : found;
 }
 
-export function rememberCommon(store: Store, { hashes }: System, common: Abilities): void {
+export function saveCommonCapabilities(
+  store: Store,
+  { hashes }: System,
+  common: CapabilitySet,
+): void {
   const bytes = new ByteWriter(8).varint(common).finish();
   store.write([encodeNodeMetadata(rowName, bytes, hashes.crc32)]).listen(noop, noop);
 }

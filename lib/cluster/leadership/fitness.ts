@@ -8,67 +8,67 @@
  */
 import type { System } from '../../base/runtime/ports.ts';
 
-export interface FitnessPorts {
+export interface CoordinatorFitnessDeps {
   readonly system: Pick<System, 'clock' | 'random'>;
   /** True if this node's network latency makes another member a faster coordinator. */
   isRemote(): boolean;
   /** True if writes would have to wait for data that this node is still loading after startup. */
   isBehind(): boolean;
   /** True if all other members are coordinating and can take over this node's keys. */
-  isSpare(): boolean;
+  isReplaceable(): boolean;
   countOthers(): number;
 }
 
-export class Fitness {
-  readonly #ports: FitnessPorts;
-  readonly #starvation: Starvation;
+export class CoordinatorFitness {
+  readonly #deps: CoordinatorFitnessDeps;
+  readonly #starvation: StarvationDetector;
   /** True if the node has not coordinated since startup because it is still catching up. */
-  #catchesUp = false;
+  #isCatchingUp = false;
   /** Number of checks left before this slow node steps down. Undefined if it is not going to. */
-  #looksLeft: number | undefined;
+  #checksLeft: number | undefined;
 
-  constructor(ports: FitnessPorts) {
-    this.#ports = ports;
-    const { clock } = ports.system;
-    this.#starvation = new Starvation(clock.monotonicMs(), clock.cpuMs());
+  constructor(deps: CoordinatorFitnessDeps) {
+    this.#deps = deps;
+    const { clock } = deps.system;
+    this.#starvation = new StarvationDetector(clock.monotonicMs(), clock.cpuMs());
   }
 
-  get isRelieved(): boolean {
-    return this.#looksLeft === 0;
+  get shouldStepDown(): boolean {
+    return this.#checksLeft === 0;
   }
 
   /**
    * Call once at startup. Returns true if other members should keep coordinating until this node
    * catches up.
    */
-  begin(): boolean {
-    this.#catchesUp = this.#ports.isBehind() && this.#ports.isSpare();
-    if (this.#catchesUp) this.#looksLeft = 0;
-    return this.#catchesUp;
+  start(): boolean {
+    this.#isCatchingUp = this.#deps.isBehind() && this.#deps.isReplaceable();
+    if (this.#isCatchingUp) this.#checksLeft = 0;
+    return this.#isCatchingUp;
   }
 
   /** Re-evaluates whether to step down. Call it periodically. */
-  look(): void {
-    const { clock, random } = this.#ports.system;
-    const isRemote = this.#ports.isRemote();
-    this.#catchesUp &&= this.#ports.isBehind();
-    this.#starvation.look(clock.monotonicMs(), clock.cpuMs());
-    const isSlow = this.#starvation.lasts || isRemote || this.#catchesUp;
-    if (!isSlow || !this.#ports.isSpare()) this.#looksLeft = undefined;
-    else if (this.#looksLeft === undefined) {
-      this.#looksLeft = random.below(this.#ports.countOthers());
-    } else if (this.#looksLeft > 0) this.#looksLeft -= 1;
+  check(): void {
+    const { clock, random } = this.#deps.system;
+    const isRemote = this.#deps.isRemote();
+    this.#isCatchingUp &&= this.#deps.isBehind();
+    this.#starvation.check(clock.monotonicMs(), clock.cpuMs());
+    const isSlow = this.#starvation.isStarved || isRemote || this.#isCatchingUp;
+    if (!isSlow || !this.#deps.isReplaceable()) this.#checksLeft = undefined;
+    else if (this.#checksLeft === undefined) {
+      this.#checksLeft = random.below(this.#deps.countOthers());
+    } else if (this.#checksLeft > 0) this.#checksLeft -= 1;
   }
 }
 
 /** Shorter stalls are ignored, because they affect every node on a busy machine. */
-const standstillMsMin = 200;
+const minStallMs = 200;
 /** Caps the weight of a single stall in the moving average. */
-const standstillMsMax = 500;
+const maxStallMs = 500;
 /**
  * Time constant of the moving average: a sample this old has about a third of its original weight.
  */
-const memoryMs = 1000;
+const decayMs = 1000;
 /** Fractions of time spent stalled at which starvation begins and ends. */
 const starvedShare = 0.5;
 const recoveredShare = 0.25;
@@ -79,32 +79,32 @@ const recoveredShare = 0.25;
  * stall does not count. Neither does a long CPU-bound tick, because another coordinator would have
  * to do the same work.
  */
-class Starvation {
-  #lookedAtMs: number;
-  #usedMs: number;
-  #share = 0;
-  #lasts = false;
+class StarvationDetector {
+  #checkedAtMs: number;
+  #cpuMs: number;
+  #stalledShare = 0;
+  #isStarved = false;
 
   /** `nowMs` is monotonic time, and `cpuMs` is the CPU time that the process has used so far. */
-  constructor(nowMs: number, usedMs: number) {
-    this.#lookedAtMs = nowMs;
-    this.#usedMs = usedMs;
+  constructor(nowMs: number, cpuMs: number) {
+    this.#checkedAtMs = nowMs;
+    this.#cpuMs = cpuMs;
   }
 
-  get lasts(): boolean {
-    return this.#lasts;
+  get isStarved(): boolean {
+    return this.#isStarved;
   }
 
   /** Takes a sample. Call it at intervals much shorter than a stall. */
-  look(nowMs: number, usedMs: number): void {
-    const passedMs = nowMs - this.#lookedAtMs;
-    const stoodMs = passedMs - (usedMs - this.#usedMs);
-    this.#lookedAtMs = nowMs;
-    this.#usedMs = usedMs;
-    if (passedMs <= 0) return;
-    const share = stoodMs < standstillMsMin ? 0 : stoodMs / passedMs;
-    const weight = 1 - Math.exp(-Math.min(passedMs, standstillMsMax) / memoryMs);
-    this.#share += (share - this.#share) * weight;
-    this.#lasts = this.#share > (this.#lasts ? recoveredShare : starvedShare);
+  check(nowMs: number, cpuMs: number): void {
+    const elapsedMs = nowMs - this.#checkedAtMs;
+    const stalledMs = elapsedMs - (cpuMs - this.#cpuMs);
+    this.#checkedAtMs = nowMs;
+    this.#cpuMs = cpuMs;
+    if (elapsedMs <= 0) return;
+    const share = stalledMs < minStallMs ? 0 : stalledMs / elapsedMs;
+    const weight = 1 - Math.exp(-Math.min(elapsedMs, maxStallMs) / decayMs);
+    this.#stalledShare += (share - this.#stalledShare) * weight;
+    this.#isStarved = this.#stalledShare > (this.#isStarved ? recoveredShare : starvedShare);
   }
 }

@@ -18,7 +18,7 @@ const reclaiming =
   'MISCONF no space left on device until earlier deletes have been purged: retry later';
 
 /** The tombstone of a small value is larger than the value, so many of them can fill the disk. */
-const tombstonesMax = 50_000;
+const maxTombstones = 50_000;
 
 export interface WriteCommand {
   /** The command may add data: it has Redis' `denyoom` flag. */
@@ -67,7 +67,7 @@ export class FullDisks {
   ): string | undefined {
     const { space, tombstones } = this.#options;
     if (!command.addsData) {
-      if (space.fits(0) || tombstones() <= tombstonesMax || !this.mayCoordinate) return undefined;
+      if (space.fits(0) || tombstones() <= maxTombstones || !this.mayCoordinate) return undefined;
       // Flushes have no keys and leave no tombstones.
       return command.keysOf(args).length > 0 ? reclaiming : undefined;
     }

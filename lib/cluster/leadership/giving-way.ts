@@ -7,45 +7,45 @@ import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/later.ts';
 import { type System, waitAtMost } from '../../base/runtime/ports.ts';
 import type { PeerId } from '../transport/transport.ts';
-import { firstTerm, type MemberTerm, type Term, type Terms } from './terms.ts';
-import type { UnderWay } from './under-way.ts';
+import { firstTerm, type MemberTerm, type MemberTerms, type Term } from './terms.ts';
+import type { InFlight } from './under-way.ts';
 
 /** Maximum wait for in-flight writes. It counts toward the 9 s allowed for a clean shutdown. */
-export const finishMs = 2500;
+export const drainTimeoutMs = 2500;
 
-export interface GivingWayPorts {
+export interface LeadershipYieldDeps {
   readonly system: System;
-  readonly terms: Terms;
+  readonly terms: MemberTerms;
   readonly self: PeerId;
   /** In-flight operations that this node started for clients or peers. */
-  readonly underWay: UnderWay;
+  readonly inFlight: InFlight;
   /** True if this node considers the member up and routes requests to it. */
-  isThere(id: PeerId): boolean;
+  isUp(id: PeerId): boolean;
   /** True if the member runs release 5394cea, which starts coordinating without a handshake. */
-  isOlder(id: PeerId): boolean;
+  isLegacy(id: PeerId): boolean;
   /** Resolves when the result of `isUp` may have changed. */
   nextChange(): PromiseLike<void>;
   /**
    * True if `member` coordinates the slot only as a substitute for `forId`, which defaults to this
    * node.
    */
-  standsIn(member: number, slot: number, forId?: PeerId): boolean;
+  isSubstitute(member: number, slot: number, forId?: PeerId): boolean;
   /** Returns the member number of a node, or undefined for a non-member. */
   numberOf(id: PeerId): number | undefined;
 }
 
-export class GivingWay {
-  readonly #ports: GivingWayPorts;
+export class LeadershipYield {
+  readonly #deps: LeadershipYieldDeps;
   /** Members that have requested leadership and have priority if this node is acquiring it too. */
   readonly #preferred = new Set<PeerId>();
 
-  constructor(ports: GivingWayPorts) {
-    this.#ports = ports;
+  constructor(deps: LeadershipYieldDeps) {
+    this.#deps = deps;
   }
 
   /** Records the term that a member announced. Throws if the sender is not a member. */
-  enter(id: PeerId, term: Term): MemberTerm {
-    const { numberOf, terms } = this.#ports;
+  recordTerm(id: PeerId, term: Term): MemberTerm {
+    const { numberOf, terms } = this.#deps;
     const known = terms.raise(numberOf(id) ?? -1, term);
     if (known === undefined) throw new RedisError('ERR sender is not a member of this ring');
     return known;
@@ -56,11 +56,11 @@ export class GivingWay {
    * coordinator. A repeated request reuses the first wait, because writes forwarded since then are
    * themselves waiting for the member.
    */
-  async to(id: PeerId, term: Term): Promise<void> {
-    const known = this.enter(id, term);
-    if (known.way === undefined && id < this.#ports.self) this.#preferred.add(id);
-    known.way ??= this.#turnTo(id);
-    await known.way;
+  async yieldTo(id: PeerId, term: Term): Promise<void> {
+    const known = this.recordTerm(id, term);
+    if (known.yielded === undefined && id < this.#deps.self) this.#preferred.add(id);
+    known.yielded ??= this.#drainFor(id);
+    await known.yielded;
   }
 
   /**
@@ -68,13 +68,13 @@ export class GivingWay {
    * queued as its substitute (see `take-over.ts`). Returns true only once per acquisition attempt,
    * because the member may have finished long ago and merely be unreachable from the senders.
    */
-  yieldsOn(slots: readonly number[]): boolean {
-    const { isThere, numberOf, self, standsIn, terms } = this.#ports;
+  mustYieldOn(slots: readonly number[]): boolean {
+    const { isUp, numberOf, self, isSubstitute, terms } = this.#deps;
     const own = numberOf(self) ?? -1;
     const waits = (id: PeerId): boolean =>
-      isThere(id) &&
-      terms.acts(numberOf(id) ?? -1) &&
-      slots.some((slot) => standsIn(own, slot, id));
+      isUp(id) &&
+      terms.isCoordinating(numberOf(id) ?? -1) &&
+      slots.some((slot) => isSubstitute(own, slot, id));
     const waiting = [...this.#preferred].filter(waits);
     for (const id of waiting) this.#preferred.delete(id);
     return waiting.length > 0;
@@ -84,12 +84,12 @@ export class GivingWay {
    * Yields to a member of release 5394cea, which coordinates its keys as soon as it sees its peers.
    * Resolves once this node forwards those keys to it and has stopped coordinating them.
    */
-  welcome(id: PeerId): MaybePromise<void> {
-    const { isOlder, system } = this.#ports;
-    if (!isOlder(id)) return undefined;
-    const known = this.enter(id, firstTerm);
-    known.way ??= waitAtMost(system.timers, finishMs, this.#turnTo(id));
-    return known.way;
+  yieldToLegacy(id: PeerId): MaybePromise<void> {
+    const { isLegacy, system } = this.#deps;
+    if (!isLegacy(id)) return undefined;
+    const known = this.recordTerm(id, firstTerm);
+    known.yielded ??= waitAtMost(system.timers, drainTimeoutMs, this.#drainFor(id));
+    return known.yielded;
   }
 
   /**
@@ -97,9 +97,9 @@ export class GivingWay {
    * not its substitute. Waiting for those could deadlock: a node that is acquiring leadership
    * queues them until this node has yielded.
    */
-  async #turnTo(id: PeerId): Promise<void> {
-    const { isThere, nextChange, standsIn, system, underWay } = this.#ports;
-    while (!isThere(id)) await nextChange();
-    await underWay.settledBut((member, slot) => !standsIn(member, slot, id), system.timers);
+  async #drainFor(id: PeerId): Promise<void> {
+    const { isUp, nextChange, isSubstitute, system, inFlight } = this.#deps;
+    while (!isUp(id)) await nextChange();
+    await inFlight.settledExcept((member, slot) => !isSubstitute(member, slot, id), system.timers);
   }
 }

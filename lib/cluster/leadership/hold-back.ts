@@ -13,29 +13,29 @@ import { NotCoordinator } from '../../base/errors.ts';
 import { addListener, Deferred, isPromise, type MaybePromise } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 
-const lookMs = 10;
+const pollMs = 10;
 
-export interface HoldBackPorts {
+export interface RerouteQueueDeps {
   readonly system: Pick<System, 'clock' | 'timers'>;
   /** Returns the slot's coordinator, or undefined if no owner is coordinating. */
   coordinatorOf(slot: number): number | undefined;
   /** The layout version used for routing. Coordinators reject older versions. */
   layout(): number;
   /** True if the slot is expected to have a coordinator again shortly (see `vacancy.ts`). */
-  isFilledSoon(slot: number): boolean;
+  expectsCoordinator(slot: number): boolean;
   /** True while this node is acquiring leadership or stepping down, which may change routing. */
   isChanging(): boolean;
   /**
    * True while this node steps down after a process pause. Until then, peers may reject its
    * requests as stale.
    */
-  isWaking(): boolean;
+  isResuming(): boolean;
   /** The value of `request-timeout-ms`. */
   timeoutMs(): number;
 }
 
 /** A request's position in arrival order, which it keeps across retries. */
-export interface Ticket {
+export interface RerouteTicket {
   readonly number: number;
   readonly slots: readonly number[];
   /** Arrival time on the monotonic clock. */
@@ -47,84 +47,84 @@ export interface Ticket {
   readonly kind: 'write' | 'batch';
 }
 
-interface Waiting {
-  readonly ticket: Ticket;
-  readonly turn: Deferred<void>;
+interface Waiter {
+  readonly ticket: RerouteTicket;
+  readonly ready: Deferred<void>;
 }
 
-interface Unanswered {
+interface SlotInFlight {
   readonly coordinator: number | undefined;
   readonly layout: number;
   count: number;
 }
 
-export class HoldBack {
-  readonly #ports: HoldBackPorts;
-  readonly #unanswered = new Map<number, Unanswered>();
-  #waiting: Waiting[] = [];
+export class RerouteQueue {
+  readonly #deps: RerouteQueueDeps;
+  readonly #inFlight = new Map<number, SlotInFlight>();
+  #waiting: Waiter[] = [];
   /** The lowest waiting ticket number for each slot. */
   readonly #earliest = new Map<number, number>();
   #tickets = 0;
 
-  constructor(ports: HoldBackPorts) {
-    this.#ports = ports;
+  constructor(deps: RerouteQueueDeps) {
+    this.#deps = deps;
   }
 
-  ticket(slots: readonly number[], kind: Ticket['kind'] = 'write'): Ticket {
+  ticket(slots: readonly number[], kind: RerouteTicket['kind'] = 'write'): RerouteTicket {
     this.#tickets += 1;
-    const sinceMs = this.#ports.system.clock.monotonicMs();
+    const sinceMs = this.#deps.system.clock.monotonicMs();
     return { number: this.#tickets, slots, sinceMs, kind };
   }
 
   /** True if the request may be sent now without overtaking earlier requests on its slots. */
-  admits({ number, slots, kind }: Ticket): boolean {
+  canSend({ number, slots, kind }: RerouteTicket): boolean {
     for (const slot of slots) {
       if ((this.#earliest.get(slot) ?? number) < number) return false;
-      const coordinator = this.#ports.coordinatorOf(slot);
-      if (coordinator === undefined && this.#ports.isFilledSoon(slot)) return false;
-      const unanswered = this.#unanswered.get(slot);
-      if (unanswered === undefined) continue;
-      if (unanswered.coordinator !== coordinator) return false;
-      if (unanswered.layout !== this.#ports.layout()) return false;
+      const coordinator = this.#deps.coordinatorOf(slot);
+      if (coordinator === undefined && this.#deps.expectsCoordinator(slot)) return false;
+      const inFlight = this.#inFlight.get(slot);
+      if (inFlight === undefined) continue;
+      if (inFlight.coordinator !== coordinator) return false;
+      if (inFlight.layout !== this.#deps.layout()) return false;
     }
     // Checked last, because looking up a coordinator may detect a process pause and trigger a
     // step-down.
-    return !(kind === 'write' ? this.#ports.isChanging() : this.#ports.isWaking());
+    return !(kind === 'write' ? this.#deps.isChanging() : this.#deps.isResuming());
   }
 
   /** Counts a request sent in this tick as in flight until its reply arrives. */
-  watch({ slots }: Ticket, answer: MaybePromise<unknown>): void {
-    if (!isPromise(answer)) return;
+  track({ slots }: RerouteTicket, reply: MaybePromise<unknown>): void {
+    if (!isPromise(reply)) return;
     for (const slot of slots) this.#count(slot, 1);
     const end = (): void => {
       for (const slot of slots) this.#count(slot, -1);
     };
-    addListener(answer, { onValue: end, onError: end });
+    addListener(reply, { onValue: end, onError: end });
   }
 
   /**
    * Queues the request. Resolves in the tick in which it may be sent, or rejects with
    * `NotCoordinator` on timeout.
    */
-  turnOf(ticket: Ticket): Deferred<void> {
-    if (this.#waiting.length === 0) this.#lookSoon();
-    const waiting = { ticket, turn: new Deferred<void>() };
-    this.#hold(waiting);
-    return waiting.turn;
+  waitToSend(ticket: RerouteTicket): Deferred<void> {
+    if (this.#waiting.length === 0) this.#schedulePoll();
+    const waiting = { ticket, ready: new Deferred<void>() };
+    this.#enqueue(waiting);
+    return waiting.ready;
   }
 
   #count(slot: number, change: 1 | -1): void {
-    const unanswered = this.#unanswered.get(slot);
-    if (unanswered === undefined) {
-      const coordinator = this.#ports.coordinatorOf(slot);
-      this.#unanswered.set(slot, { coordinator, layout: this.#ports.layout(), count: 1 });
+    const inFlight = this.#inFlight.get(slot);
+    if (inFlight === undefined) {
+      const coordinator = this.#deps.coordinatorOf(slot);
+      this.#inFlight.set(slot, { coordinator, layout: this.#deps.layout(), count: 1 });
       return;
     }
-    unanswered.count += change;
-    if (unanswered.count === 0) this.#unanswered.delete(slot);
+    inFlight.count += change;
+    if (inFlight.count === 0) this.#inFlight.delete(slot);
   }
 
-  #hold(waiting: Waiting): void {
+  #enqueue(waiting: Waiter): void {
     const { number, slots } = waiting.ticket;
     this.#waiting.push(waiting);
     for (const slot of slots) {
@@ -132,24 +132,24 @@ export class HoldBack {
     }
   }
 
-  #lookSoon(): void {
-    this.#ports.system.timers.after(lookMs, () => this.#look());
+  #schedulePoll(): void {
+    this.#deps.system.timers.after(pollMs, () => this.#poll());
   }
 
-  #look(): void {
-    const lateMs = this.#ports.system.clock.monotonicMs() - this.#ports.timeoutMs();
+  #poll(): void {
+    const cutoffMs = this.#deps.system.clock.monotonicMs() - this.#deps.timeoutMs();
     const all = this.#waiting.sort((a, b) => a.ticket.number - b.ticket.number);
     this.#waiting = [];
     this.#earliest.clear();
-    const leaving: Waiting[] = [];
-    for (const one of all) {
-      if (one.ticket.sinceMs < lateMs || this.#isDue(one.ticket)) leaving.push(one);
-      else this.#hold(one);
+    const released: Waiter[] = [];
+    for (const waiter of all) {
+      if (waiter.ticket.sinceMs < cutoffMs || this.#isReady(waiter.ticket)) released.push(waiter);
+      else this.#enqueue(waiter);
     }
-    if (this.#waiting.length > 0) this.#lookSoon();
-    for (const { ticket, turn } of leaving) {
-      if (ticket.sinceMs < lateMs) turn.reject(new NotCoordinator());
-      else turn.resolve();
+    if (this.#waiting.length > 0) this.#schedulePoll();
+    for (const { ticket, ready } of released) {
+      if (ticket.sinceMs < cutoffMs) ready.reject(new NotCoordinator());
+      else ready.resolve();
     }
   }
 
@@ -157,7 +157,7 @@ export class HoldBack {
    * Requires the slots to have nothing in flight, because an earlier request may still be rejected
    * and need resending first.
    */
-  #isDue(ticket: Ticket): boolean {
-    return !ticket.slots.some((slot) => this.#unanswered.has(slot)) && this.admits(ticket);
+  #isReady(ticket: RerouteTicket): boolean {
+    return !ticket.slots.some((slot) => this.#inFlight.has(slot)) && this.canSend(ticket);
   }
 }

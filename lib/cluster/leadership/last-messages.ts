@@ -12,10 +12,10 @@ import { Deferred, type MaybePromise, noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { nodeIdBytes } from '../membership/identity.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
-import { successionKinds } from './peer-kinds.ts';
+import { leadershipKinds } from './peer-kinds.ts';
 
 /** Bounds the wait, because a crashed machine does not close its connections. */
-const waitMsMax = 50;
+const maxWaitMs = 50;
 /**
  * The wait is counted in steps so that a process pause, during which nothing is received, does not
  * use it up.
@@ -24,88 +24,88 @@ const stepMs = 10;
 /** For this long after a member fails, its last writes may exist on only one other member. */
 const recentMs = 10_000;
 
-export interface LastMessagesPorts {
+export interface FailedPeerDrainDeps {
   readonly system: System;
   readonly transport: Transport;
   /** Returns the other members that are up. */
   others(): readonly PeerId[];
 }
 
-interface Loss {
+interface Disconnect {
   readonly sinceMs: number;
   /** Resolves once no more messages can arrive from the member. */
-  readonly isOver: Deferred<void>;
+  readonly drained: Deferred<void>;
 }
 
-export class LastMessages {
-  readonly #ports: LastMessagesPorts;
+export class FailedPeerDrain {
+  readonly #deps: FailedPeerDrainDeps;
   /** Recently disconnected members. */
-  readonly #losses = new Map<PeerId, Loss>();
+  readonly #disconnects = new Map<PeerId, Disconnect>();
 
-  constructor(ports: LastMessagesPorts) {
-    this.#ports = ports;
+  constructor(deps: FailedPeerDrainDeps) {
+    this.#deps = deps;
   }
 
   start(): void {
-    const { transport } = this.#ports;
-    transport.onDisconnected((id) => this.#begin(id));
+    const { transport } = this.#deps;
+    transport.onDisconnected((id) => this.#startDrain(id));
     transport.onConnected((id) => {
-      this.#losses.get(id)?.isOver.resolve();
-      this.#losses.delete(id);
+      this.#disconnects.get(id)?.drained.resolve();
+      this.#disconnects.delete(id);
     });
-    transport.handle(successionKinds.lost, async ({ body }) => {
+    transport.handle(leadershipKinds.peerLost, async ({ body }) => {
       const id = body.toString('hex', 0, nodeIdBytes);
       // The sender may next ask this node to coordinate in place of the failed member.
-      if (!this.#losses.has(id)) this.#begin(id);
-      await this.#allArrived(id);
+      if (!this.#disconnects.has(id)) this.#startDrain(id);
+      await this.#drainLocally(id);
       return emptyBytes;
     });
   }
 
   /** True if a member disconnected within the last `recentMs`. */
-  get areRecent(): boolean {
-    if (this.#losses.size === 0) return false;
-    const nowMs = this.#ports.system.clock.monotonicMs();
-    for (const [id, { sinceMs }] of this.#losses) {
-      if (nowMs - sinceMs > recentMs) this.#losses.delete(id);
+  get hasRecentDisconnect(): boolean {
+    if (this.#disconnects.size === 0) return false;
+    const nowMs = this.#deps.system.clock.monotonicMs();
+    for (const [id, { sinceMs }] of this.#disconnects) {
+      if (nowMs - sinceMs > recentMs) this.#disconnects.delete(id);
     }
-    return this.#losses.size > 0;
+    return this.#disconnects.size > 0;
   }
 
   /** Resolves once the last messages of all disconnected members have arrived on every node. */
-  get arrived(): MaybePromise<void> {
-    if (this.#losses.size === 0) return undefined;
-    const open = [...this.#losses.values()].filter(({ isOver }) => isOver.pending);
-    if (open.length === 0) return undefined;
-    return Promise.all(open.map(({ isOver }) => isOver)).then(noop);
+  get allDrained(): MaybePromise<void> {
+    if (this.#disconnects.size === 0) return undefined;
+    const pending = [...this.#disconnects.values()].filter(({ drained }) => drained.pending);
+    if (pending.length === 0) return undefined;
+    return Promise.all(pending.map(({ drained }) => drained)).then(noop);
   }
 
-  #begin(id: PeerId): void {
-    const { system, transport, others } = this.#ports;
-    const isOver = new Deferred<void>();
-    this.#losses.get(id)?.isOver.resolve();
-    this.#losses.set(id, { sinceMs: system.clock.monotonicMs(), isOver });
+  #startDrain(id: PeerId): void {
+    const { system, transport, others } = this.#deps;
+    const drained = new Deferred<void>();
+    this.#disconnects.get(id)?.drained.resolve();
+    this.#disconnects.set(id, { sinceMs: system.clock.monotonicMs(), drained });
     const body = Buffer.from(id, 'hex');
-    const everywhere = others()
+    const remoteDrains = others()
       .filter((other) => other !== id)
-      .map((other) => transport.call(other, successionKinds.lost, body, 2 * waitMsMax))
-      .map((answer) => answer.then(noop, noop));
-    const end = (): void => isOver.resolve();
-    Promise.all([this.#allArrived(id), ...everywhere]).then(end, end);
+      .map((other) => transport.call(other, leadershipKinds.peerLost, body, 2 * maxWaitMs))
+      .map((reply) => reply.then(noop, noop));
+    const end = (): void => drained.resolve();
+    Promise.all([this.#drainLocally(id), ...remoteDrains]).then(end, end);
   }
 
   /** Resolves once no more messages from the member can arrive at this node. */
-  #allArrived(id: PeerId): MaybePromise<void> {
-    const { system, transport } = this.#ports;
-    const hasArrived = transport.hungUp(id);
-    const isOver = new Deferred<void>();
-    const end = (): void => isOver.resolve();
-    hasArrived.listen(end, end);
-    const step = (leftMs: number): void => {
-      if (leftMs <= 0) end();
-      else if (isOver.pending) system.timers.after(stepMs, () => step(leftMs - stepMs));
+  #drainLocally(id: PeerId): MaybePromise<void> {
+    const { system, transport } = this.#deps;
+    const closed = transport.inboundClosed(id);
+    const drained = new Deferred<void>();
+    const end = (): void => drained.resolve();
+    closed.listen(end, end);
+    const step = (remainingMs: number): void => {
+      if (remainingMs <= 0) end();
+      else if (drained.pending) system.timers.after(stepMs, () => step(remainingMs - stepMs));
     };
-    step(waitMsMax);
-    return isOver;
+    step(maxWaitMs);
+    return drained;
   }
 }

@@ -30,11 +30,11 @@ import { type ClientEndpoint, readEndpoint } from '../../model/ring/client-endpo
 import { type FlushTimestamps, maxDatabases } from '../../storage/records/flush-stamps.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { DiskState } from '../membership/disk-memory.ts';
-import type { Said } from '../membership/membership.ts';
+import type { PingReport } from '../membership/membership.ts';
 import type { RingClock } from '../membership/ring-clock.ts';
-import type { Trackers } from '../membership/topology.ts';
-import { type Abilities, ownAbilities } from './capabilities.ts';
-import { coordinatesIn, firstTerm, type Term } from './terms.ts';
+import type { LayoutProgress } from '../membership/topology.ts';
+import { type CapabilitySet, localCapabilities } from './capabilities.ts';
+import { firstTerm, isCoordinatingTerm, type Term } from './terms.ts';
 
 export interface PingsOptions {
   readonly bootNonce: number;
@@ -42,32 +42,32 @@ export interface PingsOptions {
   /** This node's encoded client endpoint. */
   endpoint(): Buffer;
   /** This node's progress through layout changes. */
-  trackers(): Trackers;
-  disk(): Omit<DiskState, 'nonce'> & Pick<Said, 'isEmptied'>;
+  trackers(): LayoutProgress;
+  disk(): Omit<DiskState, 'nonce'> & Pick<PingReport, 'isWiped'>;
   /** Receives the disk state and layout progress from each ping. */
-  heard(member: number, said: Said): void;
+  onProgress(member: number, report: PingReport): void;
   /** This node's leadership term, which is odd while it coordinates. */
   term(): Term;
   /** Round-trip time to the nearest member, or undefined if unknown. */
   nearestMs(): number | undefined;
   /** The capabilities that all members support, as far as this node knows. */
-  common(): Abilities;
+  common(): CapabilitySet;
   /** True if this node may have lost records. */
   isDamaged(): boolean;
   isDiskFull?(): boolean;
   /** Receives the capabilities, term and health flags from each ping. */
-  announced(member: number, said: Announced): void;
+  onAnnouncement(member: number, report: PeerAnnouncement): void;
 }
 
-export interface Announced {
+export interface PeerAnnouncement {
   /** A random number chosen when the process starts. */
   readonly nonce: number;
-  readonly abilities: Abilities;
+  readonly capabilities: CapabilitySet;
   readonly isDiskFull?: true;
   readonly term: Term;
   /** Round-trip time from the sender to its nearest member, if known. */
   readonly nearestMs: number | undefined;
-  readonly common: Abilities;
+  readonly common: CapabilitySet;
   readonly isDamaged: boolean;
   /** Absent from the pings of older versions. */
   readonly endpoint?: ClientEndpoint;
@@ -80,7 +80,7 @@ export class Pings {
   readonly #clock: RingClock;
   readonly #options: PingsOptions;
   #encoded: Buffer | undefined;
-  #encodedStamps: FlushTimestamps | undefined;
+  #encodedTimestamps: FlushTimestamps | undefined;
   #encodedDatabases = 0;
 
   constructor(replica: Replica, clock: RingClock, options: PingsOptions) {
@@ -92,20 +92,20 @@ export class Pings {
   body(): Buffer {
     const { flushed } = this.#replica;
     const databases = this.#options.databases.current;
-    if (this.#encodedStamps !== flushed || this.#encodedDatabases !== databases) {
-      this.#encodedStamps = flushed;
+    if (this.#encodedTimestamps !== flushed || this.#encodedDatabases !== databases) {
+      this.#encodedTimestamps = flushed;
       this.#encodedDatabases = databases;
       const writer = new ByteWriter(8 * databases).varint(databases);
       for (let db = 0; db < databases; db += 1) writer.timestamp(flushed.of(db));
       this.#encoded = writer.finish();
     }
     const { adopted, complete, reading, oldest } = this.#options.trackers();
-    const { opened, synced, isEmptied } = this.#options.disk();
+    const { opened, synced, isWiped } = this.#options.disk();
     const endpoint = this.#options.endpoint();
     return new ByteWriter(64 + 8 * databases + endpoint.length)
       .byte(version)
       .u48(this.#options.bootNonce)
-      .u48(this.#clock.own.wallMs())
+      .u48(this.#clock.local.wallMs())
       .varint(adopted)
       .varint(complete)
       .varint(reading)
@@ -113,31 +113,32 @@ export class Pings {
       .u48(opened)
       .u48(synced)
       .bytes(this.#encoded ?? Buffer.alloc(0))
-      .varint(ownAbilities)
+      .varint(localCapabilities)
       .varint(this.#options.term())
       .u48(this.#clock.wallMs())
       .varint(Math.ceil((this.#options.nearestMs() ?? -1) + 1))
       .varint(this.#options.common())
       .byte(this.#options.isDamaged() ? 1 : 0)
-      .byte(isEmptied ? 1 : 0)
+      .byte(isWiped ? 1 : 0)
       .byte(this.#options.isDiskFull?.() === true ? 1 : 0)
       .bytes(endpoint)
       .finish();
   }
 
-  hear(member: number, body: Buffer, sentAfterMs: number): void {
+  receive(member: number, body: Buffer, sentAfterMs: number): void {
     const reader = new ByteReader('a ping', body);
     if (reader.byte() !== version) throw reader.error('has an unknown version');
     const nonce = reader.u48();
     const wallMs = reader.u48();
     const adopted = reader.varint();
     const complete = reader.varint();
-    const trackers = { adopted, complete, reading: reader.varint(), oldest: reader.varint() };
+    const progress = { adopted, complete, reading: reader.varint(), oldest: reader.varint() };
     const disk = { nonce, opened: reader.u48(), synced: reader.u48() };
-    const flushStamps: Timestamp[] = [];
-    for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.timestamp());
-    if (flushStamps.length > maxDatabases) throw reader.error('has too many databases');
-    const { abilities, term } = readAbilities(reader);
+    const flushTimestamps: Timestamp[] = [];
+    for (let remaining = reader.varint(); remaining > 0; remaining -= 1)
+      flushTimestamps.push(reader.timestamp());
+    if (flushTimestamps.length > maxDatabases) throw reader.error('has too many databases');
+    const { capabilities, term } = readCapabilities(reader);
     // Older members send no ring time and use their wall clocks.
     const ringMs = reader.isAtEnd ? wallMs : reader.u48();
     const nearest = reader.isAtEnd ? 0 : reader.varint();
@@ -145,16 +146,21 @@ export class Pings {
     const common = reader.isAtEnd ? 0 : reader.varint();
     const isDamaged = !reader.isAtEnd && reader.byte() === 1;
     // Older nodes omit this flag. Treat them as wiped while they are rebuilding.
-    const isEmptied = reader.isAtEnd ? complete < trackers.reading : reader.byte() === 1;
+    const isWiped = reader.isAtEnd ? complete < progress.reading : reader.byte() === 1;
     const isDiskFull = !reader.isAtEnd && reader.byte() === 1;
     const optional = reader.isAtEnd ? {} : { endpoint: readEndpoint(reader) };
-    this.#options.heard(member, { disk, isEmptied, trackers, sentAfterMs });
-    this.#options.databases.raiseTo(flushStamps.length);
-    for (const [db, stamp] of flushStamps.entries()) this.#replica.observeFlush(db, stamp);
-    this.#clock.hear(member, { wallMs, ringMs, isServing: coordinatesIn(term) }, sentAfterMs);
-    this.#options.announced(member, {
+    this.#options.onProgress(member, { disk, isWiped, progress, sentAfterMs });
+    this.#options.databases.raiseTo(flushTimestamps.length);
+    for (const [db, timestamp] of flushTimestamps.entries())
+      this.#replica.observeFlush(db, timestamp);
+    this.#clock.record(
+      member,
+      { wallMs, ringMs, isServing: isCoordinatingTerm(term) },
+      sentAfterMs,
+    );
+    this.#options.onAnnouncement(member, {
       nonce,
-      abilities,
+      capabilities,
       term,
       nearestMs,
       common,
@@ -166,7 +172,7 @@ export class Pings {
 }
 
 /** Release 5394cea sends neither field and coordinates whenever it is up. */
-function readAbilities(reader: ByteReader): Pick<Announced, 'abilities' | 'term'> {
-  if (reader.isAtEnd) return { abilities: 0, term: firstTerm };
-  return { abilities: reader.varint(), term: reader.varint() };
+function readCapabilities(reader: ByteReader): Pick<PeerAnnouncement, 'capabilities' | 'term'> {
+  if (reader.isAtEnd) return { capabilities: 0, term: firstTerm };
+  return { capabilities: reader.varint(), term: reader.varint() };
 }

@@ -16,7 +16,7 @@ const nearFactor = 2.5;
  */
 const nearMs = 10;
 
-export class Remoteness {
+export class RemoteNodeDetector {
   /** Each member's round-trip time to its nearest peer, indexed by member number. */
   readonly #nearest: (number | undefined)[] = [];
   #isRemote = false;
@@ -25,7 +25,7 @@ export class Remoteness {
    * Records a member's report. `nearestMs` is undefined if the member has no measurement or runs an
    * older version.
    */
-  hear(member: number, nearestMs: number | undefined): void {
+  update(member: number, nearestMs: number | undefined): void {
     this.#nearest[member] = nearestMs;
   }
 
@@ -33,13 +33,13 @@ export class Remoteness {
    * Returns true if this node is remote. Call it periodically with the round-trip time to the
    * nearest member.
    */
-  look(nearestMs: number | undefined, others: readonly number[]): boolean {
-    const usualMs = this.#usualOf(others);
+  check(nearestMs: number | undefined, others: readonly number[]): boolean {
+    const typicalMs = this.#typicalLatency(others);
     const factor = this.#isRemote ? nearFactor : remoteFactor;
     this.#isRemote =
       nearestMs !== undefined &&
-      usualMs !== undefined &&
-      nearestMs > factor * Math.max(usualMs, nearMs);
+      typicalMs !== undefined &&
+      nearestMs > factor * Math.max(typicalMs, nearMs);
     return this.#isRemote;
   }
 
@@ -48,13 +48,13 @@ export class Remoteness {
    * uses the lowest report: a fast link is reported by both its ends, so a lone low value may be
    * stale data from a stalled node.
    */
-  #usualOf(others: readonly number[]): number | undefined {
-    const all: number[] = [];
+  #typicalLatency(others: readonly number[]): number | undefined {
+    const reports: number[] = [];
     for (const member of others) {
       const nearestMs = this.#nearest[member];
       if (nearestMs === undefined) return undefined;
-      all.push(nearestMs);
+      reports.push(nearestMs);
     }
-    return all.sort((a, b) => a - b)[Math.max(1, (all.length - 1) >> 1)];
+    return reports.sort((a, b) => a - b)[Math.max(1, (reports.length - 1) >> 1)];
   }
 }

@@ -3,52 +3,52 @@
  * coordinator in the next layout waits for this announcement from all other members
  * (`RingView.isDisputed`), so two nodes never coordinate a key at once.
  */
-import type { UnderWay } from './under-way.ts';
+import type { InFlight } from './under-way.ts';
 
-export interface RetirementPorts {
+export interface LayoutRetirementDeps {
   /** The oldest layout version that this node uses for coordination. */
   oldest(): number;
   /** Writes that this node is coordinating and that have not yet reached W nodes. */
-  readonly decisions: UnderWay;
+  readonly writes: InFlight;
   /** Schedules an announcement to the other members. */
-  tell(): void;
+  announce(): void;
 }
 
-export class Retirement {
-  readonly #ports: RetirementPorts;
-  #said: number;
-  #coming: number;
+export class LayoutRetirement {
+  readonly #deps: LayoutRetirementDeps;
+  #announced: number;
+  #target: number;
 
-  constructor(ports: RetirementPorts) {
-    this.#ports = ports;
-    this.#said = ports.oldest();
-    this.#coming = this.#said;
+  constructor(deps: LayoutRetirementDeps) {
+    this.#deps = deps;
+    this.#announced = deps.oldest();
+    this.#target = this.#announced;
   }
 
   /** The oldest layout version under which a write may still be in flight on this node. */
   get oldest(): number {
-    this.look();
-    return this.#said;
+    this.check();
+    return this.#announced;
   }
 
   /** True if no write started under a retired layout is still in flight on this node. */
-  get isOver(): boolean {
-    this.look();
-    return this.#said === this.#coming;
+  get isDrained(): boolean {
+    this.check();
+    return this.#announced === this.#target;
   }
 
   /**
    * Must be called in the tick in which a layout is retired, because later writes belong to the
    * next layout.
    */
-  look(): void {
-    const { oldest, decisions, tell } = this.#ports;
+  check(): void {
+    const { oldest, writes, announce } = this.#deps;
     const next = oldest();
-    if (next <= this.#coming) return;
-    this.#coming = next;
-    void decisions.settled().then(() => {
-      this.#said = Math.max(this.#said, next);
-      tell();
+    if (next <= this.#target) return;
+    this.#target = next;
+    void writes.settled().then(() => {
+      this.#announced = Math.max(this.#announced, next);
+      announce();
     });
   }
 }

@@ -8,14 +8,19 @@ import { Deferred } from '../../base/later.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { type ActiveLayouts, PreferenceLists } from '../../model/ring/preference-list.ts';
 import { partitionOf } from '../../model/ring/slots.ts';
-import type { Member, Verdict } from '../gossip/member.ts';
-import { noFacts } from '../gossip/member-facts.ts';
+import type { Member, PeerStatus } from '../gossip/member.ts';
+import { emptyMemberInfo } from '../gossip/member-facts.ts';
 import type { Topology } from '../membership/topology.ts';
-import { type Abilities, type Capability, includes, ownAbilities } from './capabilities.ts';
+import {
+  type Capability,
+  type CapabilitySet,
+  hasCapability,
+  localCapabilities,
+} from './capabilities.ts';
 
 /** The part of the failure detector (`cluster/membership/peer-health.ts`) that routing uses. */
 interface Health {
-  verdict(member: number): Verdict;
+  status(member: number): PeerStatus;
   /** Smoothed round-trip time to the member. */
   latencyMs(member: number): number;
 }
@@ -23,46 +28,46 @@ interface Health {
 /** The state of a member, as shown to operators. */
 export type MemberState = 'up' | 'suspect' | 'down' | 'joining' | 'leaving';
 
-export interface RingViewPorts {
+export interface RingViewDeps {
   readonly health: Health;
   /** True if this node's own storage accepts writes. */
-  takesWrites(): boolean;
+  acceptsWrites(): boolean;
   /** Returns the member's state according to gossip. */
-  gossiped(id: string): Verdict;
+  gossipStatus(id: string): PeerStatus;
   /** The capabilities that a member has announced. */
-  abilities(member: number): Abilities;
+  capabilities(member: number): CapabilitySet;
   /** True if the member, which may be this node, currently coordinates writes. */
-  acts(member: number): boolean;
+  isCoordinating(member: number): boolean;
 }
 
 export class RingView {
   readonly self: number;
   readonly #topology: Topology;
-  readonly #ports: RingViewPorts;
+  readonly #deps: RingViewDeps;
   readonly #members: Member[] = [];
   readonly #idBytes: Buffer[] = [];
   readonly #numbers = new Map<string, number>();
   readonly #listeners: (() => void)[] = [];
   #lists: PreferenceLists;
   /** The layouts from which the preference lists were built. */
-  #shown: Partial<ActiveLayouts> = {};
+  #listLayouts: Partial<ActiveLayouts> = {};
   #active: readonly number[] = [];
-  #lasting: readonly number[] = [];
+  #retained: readonly number[] = [];
   #next: Deferred<void> | undefined;
   /** Incremented on every change that is reported to `onChange` listeners. */
   changes = 0;
   #version = 0;
   #oldest = 0;
 
-  constructor(topology: Topology, ports: RingViewPorts) {
+  constructor(topology: Topology, deps: RingViewDeps) {
     this.#topology = topology;
-    this.#ports = ports;
-    this.self = this.#numbered(topology.selfId);
+    this.#deps = deps;
+    this.self = this.#assignNumber(topology.selfId);
     this.#lists = this.#makeLists();
-    this.#look();
+    this.#refresh();
     topology.onChange(() => {
-      this.#look();
-      this.changed();
+      this.#refresh();
+      this.notifyChange();
     });
   }
 
@@ -82,8 +87,8 @@ export class RingView {
   }
 
   /** The active members, excluding removed ones, which will never respond again. */
-  get lasting(): readonly number[] {
-    return this.#lasting;
+  get retained(): readonly number[] {
+    return this.#retained;
   }
 
   /** The active layouts, oldest first; more than one during a change. */
@@ -91,7 +96,7 @@ export class RingView {
     return this.#topology.layouts;
   }
 
-  get reading(): Layout {
+  get readLayout(): Layout {
     return this.#topology.reading;
   }
 
@@ -106,7 +111,7 @@ export class RingView {
   }
 
   get n(): number {
-    return this.reading.n;
+    return this.readLayout.n;
   }
 
   partitionOf(slot: number): number {
@@ -140,7 +145,7 @@ export class RingView {
    * Returns the members that may store a hint for this owner, in order. This node may be one of
    * them.
    */
-  standInsOf(slot: number, owner: number): readonly number[] {
+  hintHoldersOf(slot: number, owner: number): readonly number[] {
     return this.#lists.hintHolders(this.partitionOf(slot), owner);
   }
 
@@ -153,12 +158,12 @@ export class RingView {
   /** True if the given layout version is active and this node owns the slot in it. */
   owns(version: number, slot: number): boolean {
     const { layouts, selfId } = this.#topology;
-    const layout = layouts.find((one) => one.version === version);
+    const layout = layouts.find((candidate) => candidate.version === version);
     if (layout === undefined) return false;
     const { n, members, owners } = layout;
     const at = this.partitionOf(slot) * n;
-    for (let place = 0; place < n; place += 1) {
-      if (members[owners[at + place] ?? -1] === selfId) return true;
+    for (let rank = 0; rank < n; rank += 1) {
+      if (members[owners[at + rank] ?? -1] === selfId) return true;
     }
     return false;
   }
@@ -166,7 +171,7 @@ export class RingView {
   /** True if a newly joined member is not yet reachable and gossip has not marked it down. */
   get awaitsNewcomers(): boolean {
     return this.#topology.newcomers.some((id) => {
-      const member = this.#numbered(id);
+      const member = this.#assignNumber(id);
       return this.isDown(member) && this.stateOf(member) !== 'down';
     });
   }
@@ -178,31 +183,31 @@ export class RingView {
 
   /** Like `isDisputed`, for a request that was routed with the given layout version. */
   isDisputedFor(version: number): boolean {
-    return this.#topology.isDisputed((id) => !this.isDown(this.#numbered(id)), version);
+    return this.#topology.isDisputed((id) => !this.isDown(this.#assignNumber(id)), version);
   }
 
-  verdict(member: number): Verdict {
-    return member === this.self ? 'up' : this.#ports.health.verdict(member);
+  status(member: number): PeerStatus {
+    return member === this.self ? 'up' : this.#deps.health.status(member);
   }
 
   isDown(member: number): boolean {
-    return this.verdict(member) === 'down';
+    return this.status(member) === 'down';
   }
 
   /**
    * True if the member accepts writes: a peer if it is not down, this node if its storage is
    * writable.
    */
-  takesWrites(member: number): boolean {
-    return member === this.self ? this.#ports.takesWrites() : !this.isDown(member);
+  acceptsWrites(member: number): boolean {
+    return member === this.self ? this.#deps.acceptsWrites() : !this.isDown(member);
   }
 
   /**
    * True if the member has announced that it coordinates (see `succession.ts`). Does not check
    * liveness.
    */
-  acts(member: number): boolean {
-    return this.#ports.acts(member);
+  isCoordinating(member: number): boolean {
+    return this.#deps.isCoordinating(member);
   }
 
   /**
@@ -211,23 +216,23 @@ export class RingView {
    */
   coordinatorOf(slot: number): number | undefined {
     for (const member of this.coordinatorsOf(slot)) {
-      if (this.takesWrites(member) && this.#ports.acts(member)) return member;
+      if (this.acceptsWrites(member) && this.#deps.isCoordinating(member)) return member;
     }
     return undefined;
   }
 
   /** Counts the given members that accept writes. */
-  countTaking(members: readonly number[]): number {
+  countWritable(members: readonly number[]): number {
     let count = 0;
-    for (const member of members) if (this.takesWrites(member)) count += 1;
+    for (const member of members) if (this.acceptsWrites(member)) count += 1;
     return count;
   }
 
   /** True if the member's reply is so late that the request should also go to another replica. */
   isOverdue(member: number, waitedMs: number): boolean {
-    if (member === this.self) return waitedMs > overdueFactor * latencyUsualMs;
-    if (this.verdict(member) !== 'up') return true;
-    return waitedMs > overdueFactor * this.#ports.health.latencyMs(member);
+    if (member === this.self) return waitedMs > overdueFactor * localLatencyMs;
+    if (this.status(member) !== 'up') return true;
+    return waitedMs > overdueFactor * this.#deps.health.latencyMs(member);
   }
 
   /**
@@ -236,13 +241,13 @@ export class RingView {
    */
   nearest(members: readonly number[], asked: readonly number[]): number | undefined {
     let nearest: number | undefined;
-    let least = Number.POSITIVE_INFINITY;
+    let minDistance = Number.POSITIVE_INFINITY;
     for (const member of members) {
       if (this.isDown(member) || asked.includes(member)) continue;
       const distance = this.#distance(member);
-      if (distance >= least) continue;
+      if (distance >= minDistance) continue;
       nearest = member;
-      least = distance;
+      minDistance = distance;
     }
     return nearest;
   }
@@ -260,21 +265,21 @@ export class RingView {
    */
   stateOf(member: number): MemberState {
     const id = this.idOf(member);
-    const { reading, newest } = this.#topology;
-    const gossiped = member === this.self ? 'up' : this.#ports.gossiped(id);
-    if (gossiped === 'down') return gossiped;
+    const { reading: readLayout, newest } = this.#topology;
+    const gossipStatus = member === this.self ? 'up' : this.#deps.gossipStatus(id);
+    if (gossipStatus === 'down') return gossipStatus;
     if (!newest.members.includes(id)) return 'leaving';
-    if (!reading.members.includes(id)) return 'joining';
-    return gossiped;
+    if (!readLayout.members.includes(id)) return 'joining';
+    return gossipStatus;
   }
 
-  can(member: number, capability: Capability): boolean {
-    return includes(this.#abilitiesOf(member), capability);
+  supports(member: number, capability: Capability): boolean {
+    return hasCapability(this.#capabilitiesOf(member), capability);
   }
 
   /** True if every member supports the capability (see `capabilities.ts`). */
-  allCan(capability: Capability): boolean {
-    for (const member of this.#lasting) if (!this.can(member, capability)) return false;
+  allSupport(capability: Capability): boolean {
+    for (const member of this.#retained) if (!this.supports(member, capability)) return false;
     return true;
   }
 
@@ -282,25 +287,25 @@ export class RingView {
    * Throws a client error unless every member supports the capability. `command` names the rejected
    * command, and `prefix` is the error prefix.
    */
-  requireAll(capability: Capability, what: string, code = 'ERR'): void {
-    if (this.allCan(capability)) return;
-    const behind = this.#lasting.filter((member) => !this.can(member, capability));
+  requireAll(capability: Capability, command: string, prefix = 'ERR'): void {
+    if (this.allSupport(capability)) return;
+    const behind = this.#retained.filter((member) => !this.supports(member, capability));
     const names = behind.map((member) => this.nameOf(member)).join(', ');
     const verb = behind.length === 1 ? 'does' : 'do';
     throw new RedisError(
-      `${code} ${what} has to wait until all members run this version; ${names} ${verb} not`,
+      `${prefix} ${command} has to wait until all members run this version; ${names} ${verb} not`,
     );
   }
 
   /** Number of members that lack at least one of this node's capabilities. */
   get outdated(): number {
     const isOutdated = (member: number): boolean =>
-      (ownAbilities & ~this.#abilitiesOf(member)) !== 0;
-    return this.#lasting.filter(isOutdated).length;
+      (localCapabilities & ~this.#capabilitiesOf(member)) !== 0;
+    return this.#retained.filter(isOutdated).length;
   }
 
-  #abilitiesOf(member: number): Abilities {
-    return member === this.self ? ownAbilities : this.#ports.abilities(member);
+  #capabilitiesOf(member: number): CapabilitySet {
+    return member === this.self ? localCapabilities : this.#deps.capabilities(member);
   }
 
   idOf(member: number): string {
@@ -330,53 +335,56 @@ export class RingView {
     return this.#next;
   }
 
-  changed(): void {
+  notifyChange(): void {
     this.changes += 1;
     const next = this.#next;
     this.#next = undefined;
     next?.resolve();
-    for (const tell of this.#listeners) tell();
+    for (const listener of this.#listeners) listener();
   }
 
-  #look(): void {
+  #refresh(): void {
     const topology = this.#topology;
-    for (const member of topology.members) this.#members[this.#numbered(member.id)] = member;
+    for (const member of topology.members) this.#members[this.#assignNumber(member.id)] = member;
     this.#version = topology.newest.version;
     this.#oldest = topology.oldest.version;
-    if (this.#shown.layouts === topology.layouts && this.#shown.reading === topology.reading)
+    if (
+      this.#listLayouts.layouts === topology.layouts &&
+      this.#listLayouts.reading === topology.reading
+    )
       return;
-    this.#shown = { layouts: topology.layouts, reading: topology.reading };
+    this.#listLayouts = { layouts: topology.layouts, reading: topology.reading };
     const ids = new Set(topology.layouts.flatMap(({ members }) => members));
-    this.#active = [...ids].map((id) => this.#numbered(id));
-    this.#lasting = this.#active.filter((member) => topology.isActive(this.idOf(member)));
+    this.#active = [...ids].map((id) => this.#assignNumber(id));
+    this.#retained = this.#active.filter((member) => topology.isActive(this.idOf(member)));
     this.#lists = this.#makeLists();
   }
 
   #makeLists(): PreferenceLists {
-    return new PreferenceLists(this.#topology, (id) => this.#numbered(id));
+    return new PreferenceLists(this.#topology, (id) => this.#assignNumber(id));
   }
 
   /** Returns a member's number, assigning the next one if the member is new. */
-  #numbered(id: string): number {
+  #assignNumber(id: string): number {
     const known = this.#numbers.get(id);
     if (known !== undefined) return known;
     const number = this.#members.length;
     this.#numbers.set(id, number);
-    this.#members.push({ ...noFacts, id });
+    this.#members.push({ ...emptyMemberInfo, id });
     this.#idBytes.push(Buffer.from(id, 'hex'));
     return number;
   }
 
   #distance(member: number): number {
     if (member === this.self) return -1;
-    const silentMs = this.verdict(member) === 'up' ? 0 : 1e9;
-    return silentMs + this.#ports.health.latencyMs(member);
+    const penaltyMs = this.status(member) === 'up' ? 0 : 1e9;
+    return penaltyMs + this.#deps.health.latencyMs(member);
   }
 }
 
 /** A reply is overdue after this many smoothed round-trip times. */
 const overdueFactor = 10;
 /** Assumed latency of the local replica, which may have to read from disk. */
-const latencyUsualMs = 20;
+const localLatencyMs = 20;
 
 const noId: Buffer = Buffer.alloc(20);

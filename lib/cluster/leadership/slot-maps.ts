@@ -16,12 +16,12 @@ import type { Member } from '../gossip/member.ts';
 import type { MemberState } from './ring-view.ts';
 
 /** The parts of a RingView that the slot map needs. */
-export interface ShownRing {
+export interface SlotMapSource {
   readonly self: number;
   readonly members: readonly Member[];
   /** Member numbers to include in the slot map. */
   readonly active: readonly number[];
-  readonly reading: Layout;
+  readonly readLayout: Layout;
   stateOf(member: number): MemberState;
   onChange(listener: () => void): void;
 }
@@ -31,50 +31,50 @@ interface Endpoints {
   onChange(listener: () => void): void;
 }
 
-export class SlotMaps {
+export class SlotMapCache {
   readonly #endpoints: Endpoints | undefined;
-  readonly #ring: ShownRing;
+  readonly #ring: SlotMapSource;
   #map: SlotMap | undefined;
   #slots: SlotSet | undefined;
   /** The layout from which the cached map was built. */
   #layout: Layout | undefined;
   #members = '';
-  #mayDiffer = true;
+  #isStale = true;
 
-  constructor(ring: ShownRing, endpoints?: Endpoints) {
+  constructor(ring: SlotMapSource, endpoints?: Endpoints) {
     this.#ring = ring;
     this.#endpoints = endpoints;
     const invalidate = (): void => {
-      this.#mayDiffer = true;
+      this.#isStale = true;
     };
     ring.onChange(invalidate);
     endpoints?.onChange(invalidate);
   }
 
   current(): SlotMap {
-    if (this.#map !== undefined && !this.#mayDiffer) return this.#map;
-    this.#mayDiffer = false;
-    const { reading, members, self } = this.#ring;
-    const shown = this.#shown();
-    const text = JSON.stringify(shown);
-    if (this.#map !== undefined && this.#layout === reading && this.#members === text) {
+    if (this.#map !== undefined && !this.#isStale) return this.#map;
+    this.#isStale = false;
+    const { readLayout, members, self } = this.#ring;
+    const listed = this.#listMembers();
+    const text = JSON.stringify(listed);
+    if (this.#map !== undefined && this.#layout === readLayout && this.#members === text) {
       return this.#map;
     }
-    this.#layout = reading;
+    this.#layout = readLayout;
     this.#members = text;
     this.#slots = undefined;
-    this.#map = createSlotMap(reading, shown, members[self]?.id ?? '');
+    this.#map = createSlotMap(readLayout, listed, members[self]?.id ?? '');
     return this.#map;
   }
 
   /** Returns the slots for which cluster clients see this node as the master. */
-  ofSelf(): SlotSet {
+  ownSlots(): SlotSet {
     const map = this.current();
     this.#slots ??= localMasterSlots(map);
     return this.#slots;
   }
 
-  #shown(): readonly SlotMapMember[] {
+  #listMembers(): readonly SlotMapMember[] {
     const { active, members } = this.#ring;
     return active.flatMap((number) => {
       const member = members[number];

@@ -11,61 +11,61 @@ import { PeerError, type PeerId, type Transport } from '../transport/transport.t
 import type { Term } from './terms.ts';
 
 /** Initial request timeout. It doubles with each retry. */
-const askMsMin = 250;
-const askMsMax = 1000;
-export const askAgainMs = 20;
+const minTimeoutMs = 250;
+const maxTimeoutMs = 1000;
+export const leadershipRetryMs = 20;
 
-export interface ToldMembers {
+export interface BroadcastDeps {
   readonly system: System;
   readonly transport: Transport;
   /** Returns all ring members except this node. */
   others(): readonly PeerId[];
   /** True if this node considers the member up and routes requests to it. */
-  isThere(id: PeerId): boolean;
+  isUp(id: PeerId): boolean;
 }
 
 /** `reply` is undefined if the member rejected the request, as versions without this message do. */
-type Hear = (id: PeerId, answer: Buffer | undefined) => void;
+type ReplyHandler = (id: PeerId, reply: Buffer | undefined) => void;
 
 /**
  * Sends the term to all members. Resolves once every live member has replied or the time limit
  * expires.
  */
-export async function tellAll(
-  members: ToldMembers,
+export async function broadcastTerm(
+  members: BroadcastDeps,
   kind: number,
   term: Term,
   withinMs: number,
-  hear: Hear,
+  onReply: ReplyHandler,
 ): Promise<void> {
   const endAtMs = members.system.clock.monotonicMs() + withinMs;
   const body = new ByteWriter(8).varint(term).finish();
-  const tell = (id: PeerId) => tellOne(members, id, kind, body, endAtMs, hear);
-  await Promise.all(members.others().map(tell));
+  const send = (id: PeerId) => sendWithRetries(members, id, kind, body, endAtMs, onReply);
+  await Promise.all(members.others().map(send));
 }
 
 /** Retries until the member replies, is marked down or the deadline passes. */
-async function tellOne(
-  { transport, isThere, system }: ToldMembers,
+async function sendWithRetries(
+  { transport, isUp, system }: BroadcastDeps,
   id: PeerId,
   kind: number,
   body: Buffer,
   endAtMs: number,
-  hear: Hear,
+  onReply: ReplyHandler,
 ): Promise<void> {
-  for (let askMs = askMsMin; isThere(id); askMs = Math.min(2 * askMs, askMsMax)) {
+  for (let timeoutMs = minTimeoutMs; isUp(id); timeoutMs = Math.min(2 * timeoutMs, maxTimeoutMs)) {
     if (system.clock.monotonicMs() >= endAtMs) return;
     try {
-      hear(id, Buffer.from(await transport.call(id, kind, body, askMs)));
+      onReply(id, Buffer.from(await transport.call(id, kind, body, timeoutMs)));
       return;
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       if (error.code === 'refused') {
-        hear(id, undefined);
+        onReply(id, undefined);
         return;
       }
     }
-    await sleepFor(system.timers, askAgainMs);
+    await sleepFor(system.timers, leadershipRetryMs);
   }
 }
 
@@ -74,26 +74,26 @@ async function tellOne(
  *
  *   newest timestamp | term varint | varint count | count node ids
  */
-export interface Way {
+export interface YieldAck {
   readonly newest: Timestamp;
   readonly term: Term;
   /** The other members that the replying node can reach. */
-  readonly there: readonly PeerId[];
+  readonly reachable: readonly PeerId[];
 }
 
-export function encodeWay({ newest, term, there }: Way): Buffer {
-  const writer = new ByteWriter(64).timestamp(newest).varint(term).varint(there.length);
-  for (const id of there) writer.bytes(Buffer.from(id, 'hex'));
+export function encodeYieldAck({ newest, term, reachable }: YieldAck): Buffer {
+  const writer = new ByteWriter(64).timestamp(newest).varint(term).varint(reachable.length);
+  for (const id of reachable) writer.bytes(Buffer.from(id, 'hex'));
   return writer.finish();
 }
 
-export function decodeWay(answer: Buffer): Way {
-  const reader = new ByteReader('a reply to a leadership request', answer);
+export function decodeYieldAck(reply: Buffer): YieldAck {
+  const reader = new ByteReader('a reply to a leadership request', reply);
   const [newest, term, count] = [reader.timestamp(), reader.varint(), reader.varint()];
-  const there = Array.from({ length: count }, () => reader.bytes(nodeIdBytes).toString('hex'));
-  return { newest, term, there };
+  const reachable = Array.from({ length: count }, () => reader.bytes(nodeIdBytes).toString('hex'));
+  return { newest, term, reachable };
 }
 
-export function termIn(body: Buffer): Term {
+export function decodeTerm(body: Buffer): Term {
   return new ByteReader('a term', body).varint();
 }

@@ -32,48 +32,48 @@ import { Deferred, type MaybePromise, noop } from '../../base/later.ts';
 import { sleepFor, type Timer, waitAtMost } from '../../base/runtime/ports.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { PeerId } from '../transport/transport.ts';
-import { Fitness, type FitnessPorts } from './fitness.ts';
-import { finishMs, GivingWay } from './giving-way.ts';
-import { successionKinds } from './peer-kinds.ts';
-import { encodeWay, tellAll, termIn } from './succession-messages.ts';
-import { strayMs, TakeOver, type TakeOverPorts } from './take-over.ts';
-import { coordinatesIn, firstTerm, type Term } from './terms.ts';
-import type { UnderWay } from './under-way.ts';
+import { CoordinatorFitness, type CoordinatorFitnessDeps } from './fitness.ts';
+import { drainTimeoutMs, LeadershipYield } from './giving-way.ts';
+import { leadershipKinds } from './peer-kinds.ts';
+import { broadcastTerm, decodeTerm, encodeYieldAck } from './succession-messages.ts';
+import { LeadershipAttempt, type LeadershipAttemptDeps, strayRequestMs } from './take-over.ts';
+import { firstTerm, isCoordinatingTerm, type Term } from './terms.ts';
+import type { InFlight } from './under-way.ts';
 
 /**
  * Maximum number of times an unstarted request is rerouted to a new coordinator. If all nodes are
  * short of CPU, leadership may move between them several times.
  */
-export const timesAnew = 5;
+export const maxReroutes = 5;
 
 /** A process pause longer than this fraction of `silenceMs` forces the node to step down. */
-const standstillShare = 0.75;
+const stallFraction = 0.75;
 const tickMs = 50;
 /** Interval between heartbeats during a long event-loop tick. */
-const lifeSignMs = 100;
+const heartbeatIntervalMs = 100;
 /**
  * Heartbeats start after this many steps of work. A tick that is slow with fewer steps indicates
  * CPU starvation.
  */
-const longTurnSteps = 500;
+const longTickSteps = 500;
 /** These timeouts and `drainTimeoutMs` count toward the 9 s allowed for a clean shutdown. */
-const handOverMsMax = 1000;
-const farewellMsMax = 500;
+const stepDownTimeoutMs = 1000;
+const shutdownTimeoutMs = 500;
 /** Maximum time that a node stepping down waits for the requests it has forwarded. */
-const sentMsMax = 500;
+const forwardedTimeoutMs = 500;
 
-export interface SuccessionPorts
-  extends TakeOverPorts,
-    Pick<FitnessPorts, 'isRemote' | 'isBehind'> {
+export interface LeadershipDeps
+  extends LeadershipAttemptDeps,
+    Pick<CoordinatorFitnessDeps, 'isRemote' | 'isBehind'> {
   /** How long a node may be unresponsive before its peers mark it down. */
   readonly silenceMs: number;
   /**
    * Transactions forwarded to other members. They lease their keys using the receiver's routing, so
    * a member that is acquiring leadership need not wait for them; they may be waiting for it.
    */
-  readonly sentUnits: UnderWay;
+  readonly forwardedTransactions: InFlight;
   /** True if this node's storage is writable and its clock is correct. */
-  takesWrites(): boolean;
+  acceptsWrites(): boolean;
   /**
    * True if this node's keys have other owners, and all members can reroute to them when it steps
    * down.
@@ -88,58 +88,58 @@ export interface SuccessionPorts
   newest(): Timestamp;
 }
 
-export class Succession {
-  readonly #ports: SuccessionPorts;
+export class Leadership {
+  readonly #deps: LeadershipDeps;
   #term: Term = 0;
   /**
    * The latest term announced to peers. It is ahead of `#term` while leadership is being acquired.
    */
-  #told: Term = 0;
+  #announcedTerm: Term = 0;
   /**
    * Queued writes wait on this. It resolves when the node acquires leadership and rejects when it
    * steps down. Undefined while the node is serving.
    */
-  #turn: Deferred<void> | undefined = new Deferred();
+  #ready: Deferred<void> | undefined = new Deferred();
   /** ID of the leadership transition in progress, or 0 if there is none. */
   #change = 0;
   /** Incremented whenever a leadership transition may have changed write routing. */
   changes = 0;
   /** True while the node is stepping down after a process pause. */
-  isWaking = false;
+  isResuming = false;
   #ranAtMs = 0;
-  #shownAtMs = 0;
-  readonly #longTurnListeners = new Set<() => void>();
+  #heartbeatAtMs = 0;
+  readonly #heartbeatListeners = new Set<() => void>();
   /** Steps of work reported through `heartbeat` since the periodic timer last ran. */
   #steps = 0;
   /** When this process last resumed from a pause. */
-  #wentOnAtMs = Number.NEGATIVE_INFINITY;
+  #resumedAtMs = Number.NEGATIVE_INFINITY;
   /** Requests that started before this time must no longer be executed on this node. */
-  #ceasedAtMs = Number.NEGATIVE_INFINITY;
-  readonly #fitness: Fitness;
-  readonly #givingWay: GivingWay;
+  #interruptedAtMs = Number.NEGATIVE_INFINITY;
+  readonly #fitness: CoordinatorFitness;
+  readonly #yielder: LeadershipYield;
   #timer: Timer | undefined;
   #isStopping = false;
   /** True while the node finishes its in-flight writes before stepping down. */
-  #isFinishing = false;
+  #isDraining = false;
   /** The current attempt to acquire leadership, if any. */
-  #attempt: TakeOver | undefined;
+  #attempt: LeadershipAttempt | undefined;
   /** True while transactions that this node forwarded may still need to lease its keys. */
-  #isNeeded = false;
+  #mustGrantLeases = false;
 
-  constructor(ports: SuccessionPorts) {
-    this.#ports = ports;
-    this.#givingWay = new GivingWay(ports);
-    this.#fitness = new Fitness({
-      system: ports.system,
-      isRemote: () => ports.isRemote(),
-      isBehind: () => ports.isBehind(),
-      isSpare: () => this.#isSpare(),
-      countOthers: () => ports.others().length,
+  constructor(deps: LeadershipDeps) {
+    this.#deps = deps;
+    this.#yielder = new LeadershipYield(deps);
+    this.#fitness = new CoordinatorFitness({
+      system: deps.system,
+      isRemote: () => deps.isRemote(),
+      isBehind: () => deps.isBehind(),
+      isReplaceable: () => this.#isReplaceable(),
+      countOthers: () => deps.others().length,
     });
   }
 
   get term(): Term {
-    this.#look();
+    this.#checkHealth();
     return this.#term;
   }
 
@@ -148,9 +148,9 @@ export class Succession {
    * step-down: peers still rely on this node, and the next owner would otherwise lease out the same
    * keys.
    */
-  get isActing(): boolean {
-    this.#look();
-    return this.#isFinishing || (this.#turn === undefined && this.#isInTerm());
+  get isCoordinating(): boolean {
+    this.#checkHealth();
+    return this.#isDraining || (this.#ready === undefined && this.#isInTerm());
   }
 
   /**
@@ -158,8 +158,8 @@ export class Succession {
    * full disk, still runs requests that no other owner can.
    */
   get isServing(): boolean {
-    this.#look();
-    return this.#turn === undefined;
+    this.#checkHealth();
+    return this.#ready === undefined;
   }
 
   /**
@@ -167,69 +167,69 @@ export class Succession {
    * for it.
    */
   get isServingSoon(): boolean {
-    return this.#attempt?.isAlmostOver === true || this.isServing;
+    return this.#attempt?.isAlmostDone === true || this.isServing;
   }
 
   /** True if the node is in a leadership transition and will serve requests again afterwards. */
-  get isReturning(): boolean {
+  get willServeAgain(): boolean {
     return !this.#isStopping && !this.isServing;
   }
 
   /** True if the node grants key leases to transactions, including its own. */
-  get isLending(): boolean {
-    return this.isServing || this.#isNeeded;
+  get grantsLeases(): boolean {
+    return this.isServing || this.#mustGrantLeases;
   }
 
   #isInTerm(): boolean {
-    return coordinatesIn(this.#term);
+    return isCoordinatingTerm(this.#term);
   }
 
   /**
    * True if this node has stalled or stepped down since the given monotonic time. A request that
    * was still unexecuted then may have been retried on another node and followed by newer writes.
    */
-  hasCeasedSince(sinceMs: number): boolean {
-    this.#look();
-    return this.#ceasedAtMs > sinceMs;
+  lostLeadershipSince(sinceMs: number): boolean {
+    this.#checkHealth();
+    return this.#interruptedAtMs > sinceMs;
   }
 
   /**
    * True if this process has stalled since the given monotonic time. A client may have retried an
    * earlier request on another node and followed it with newer writes.
    */
-  stoodStillSince(sinceMs: number): boolean {
-    this.#look();
-    return this.#wentOnAtMs > sinceMs;
+  stalledSince(sinceMs: number): boolean {
+    this.#checkHealth();
+    return this.#resumedAtMs > sinceMs;
   }
 
   /**
    * Call for each step of a long synchronous task, so that peers receive heartbeats and do not mark
    * this node down. A node that is merely slow sends none, because its peers should take over.
    */
-  goesOn(steps = 1): void {
+  heartbeat(steps = 1): void {
     this.#steps += steps;
-    if (this.#steps < longTurnSteps) return;
-    const { system, transport } = this.#ports;
+    if (this.#steps < longTickSteps) return;
+    const { system, transport } = this.#deps;
     const nowMs = system.clock.monotonicMs();
-    if (nowMs - this.#shownAtMs < lifeSignMs) return;
-    this.#shownAtMs = nowMs;
-    this.#look();
-    transport.showLife();
-    for (const listener of this.#longTurnListeners) listener();
+    if (nowMs - this.#heartbeatAtMs < heartbeatIntervalMs) return;
+    this.#heartbeatAtMs = nowMs;
+    this.#checkHealth();
+    transport.sendHeartbeat();
+    for (const listener of this.#heartbeatListeners) listener();
   }
 
   /**
    * Calls `listener` on every heartbeat sent during a long tick. Returns a function that
    * unsubscribes it.
    */
-  onLongTurn(listener: () => void): () => void {
-    this.#longTurnListeners.add(listener);
-    return () => void this.#longTurnListeners.delete(listener);
+  onHeartbeat(listener: () => void): () => void {
+    this.#heartbeatListeners.add(listener);
+    return () => void this.#heartbeatListeners.delete(listener);
   }
 
   /** True if a request delayed by `delayMs` may already have been retried on another node. */
-  isElsewhere(heldMs = 0): boolean {
-    return heldMs > standstillShare * this.#ports.silenceMs;
+  mayHaveBeenRetried(delayMs = 0): boolean {
+    return delayMs > stallFraction * this.#deps.silenceMs;
   }
 
   /**
@@ -245,56 +245,56 @@ export class Succession {
    * a forwarded write, so that a deadlock with another node acquiring leadership can be detected.
    */
   run<T>(operation: () => MaybePromise<T>, slot?: number): MaybePromise<T> {
-    if (slot !== undefined) this.#attempt?.keeps(slot);
-    return this.#turn === undefined ? operation() : this.#turn.then(operation);
+    if (slot !== undefined) this.#attempt?.recordQueued(slot);
+    return this.#ready === undefined ? operation() : this.#ready.then(operation);
   }
 
   /**
    * Registers the leadership message handlers. Call it before answering pings: peers would
    * otherwise mistake this node for release 5394cea and not notify it.
    */
-  serve(): void {
-    const { transport, newest, others, isThere } = this.#ports;
-    transport.handle(successionKinds.takeOver, async ({ from, body }) => {
-      await this.#givingWay.to(from, termIn(body));
-      const there = others().filter((id) => id !== from && isThere(id));
-      return encodeWay({ newest: newest(), term: this.#term, there });
+  registerHandlers(): void {
+    const { transport, newest, others, isUp } = this.#deps;
+    transport.handle(leadershipKinds.acquire, async ({ from, body }) => {
+      await this.#yielder.yieldTo(from, decodeTerm(body));
+      const reachable = others().filter((id) => id !== from && isUp(id));
+      return encodeYieldAck({ newest: newest(), term: this.#term, reachable });
     });
-    transport.handle(successionKinds.handOver, ({ from, body }) => {
-      this.#givingWay.enter(from, termIn(body));
+    transport.handle(leadershipKinds.stepDown, ({ from, body }) => {
+      this.#yielder.recordTerm(from, decodeTerm(body));
       return emptyBytes;
     });
-    transport.handle(successionKinds.farewell, async () => {
-      await this.#allAnswered();
+    transport.handle(leadershipKinds.shutdown, async () => {
+      await this.#drainAll();
       return emptyBytes;
     });
   }
 
   /** See `LeadershipYield.yieldToLegacy`. */
-  welcome(id: PeerId): MaybePromise<void> {
-    return this.#givingWay.welcome(id);
+  yieldToLegacy(id: PeerId): MaybePromise<void> {
+    return this.#yielder.yieldToLegacy(id);
   }
 
   /**
    * Resolves once this node coordinates, or has left coordination to its peers while it catches up.
    */
   async start(): Promise<void> {
-    const { system } = this.#ports;
+    const { system } = this.#deps;
     this.#ranAtMs = system.clock.monotonicMs();
     this.#timer = system.timers.every(tickMs, () => {
       this.#steps = 0;
-      this.#fitness.look();
-      this.#look();
-      this.#refuseKept();
-      this.#attempt?.look();
+      this.#fitness.check();
+      this.#checkHealth();
+      this.#rejectQueued();
+      this.#attempt?.checkDeadlock();
     });
-    if (!this.#fitness.begin()) {
-      await this.#takeOver();
+    if (!this.#fitness.start()) {
+      await this.#acquire();
       return;
     }
-    this.#told = firstTerm;
-    await this.#handOver(true);
-    void this.#return();
+    this.#announcedTerm = firstTerm;
+    await this.#stepDown(true);
+    void this.#reacquire();
   }
 
   /** Steps down for shutdown. Resolves once no member depends on this node. */
@@ -302,61 +302,62 @@ export class Succession {
     this.#isStopping = true;
     this.#timer?.cancel();
     this.#attempt?.withdraw();
-    await this.#handOver(false);
+    await this.#stepDown(false);
   }
 
   #isFit(): boolean {
-    return !this.#fitness.isRelieved && this.#ports.takesWrites();
+    return !this.#fitness.shouldStepDown && this.#deps.acceptsWrites();
   }
 
   /** True if all other members are coordinating and can take over this node's keys. */
-  #isSpare(): boolean {
-    const { isThere, numberOf, others, sharesKeys, terms } = this.#ports;
-    const acts = (id: PeerId): boolean => isThere(id) && terms.acts(numberOf(id) ?? -1);
-    return sharesKeys() && others().every(acts);
+  #isReplaceable(): boolean {
+    const { isUp, numberOf, others, sharesKeys, terms } = this.#deps;
+    const coordinates = (id: PeerId): boolean =>
+      isUp(id) && terms.isCoordinating(numberOf(id) ?? -1);
+    return sharesKeys() && others().every(coordinates);
   }
 
   /**
    * Steps down after a process pause or when the node is unfit. Called on every state query, so
    * that a pause is detected before any write executes.
    */
-  #look(): void {
-    const { silenceMs, system } = this.#ports;
+  #checkHealth(): void {
+    const { silenceMs, system } = this.#deps;
     const nowMs = system.clock.monotonicMs();
-    const stoodStill = nowMs - this.#ranAtMs > standstillShare * silenceMs;
+    const stalled = nowMs - this.#ranAtMs > stallFraction * silenceMs;
     this.#ranAtMs = nowMs;
-    if (stoodStill) {
-      this.#wentOnAtMs = nowMs;
-      this.#ceasedAtMs = nowMs;
-      this.#isFinishing = false;
-      this.#isNeeded = false;
+    if (stalled) {
+      this.#resumedAtMs = nowMs;
+      this.#interruptedAtMs = nowMs;
+      this.#isDraining = false;
+      this.#mustGrantLeases = false;
     } else if (this.#isFit()) return;
-    const isActing = this.#turn === undefined && this.#isInTerm();
-    if (isActing && !this.#isStopping) void this.#beginAgain(stoodStill);
+    const isCoordinating = this.#ready === undefined && this.#isInTerm();
+    if (isCoordinating && !this.#isStopping) void this.#stepDownAndReacquire(stalled);
   }
 
   /**
    * Rejects the queued writes if this node can never serve again, since they would wait forever.
    */
-  #refuseKept(): void {
-    const turn = this.#turn;
-    if (turn === undefined || this.#ports.mayServe()) return;
-    this.#turn = new Deferred();
-    turn.reject(new NotCoordinator());
+  #rejectQueued(): void {
+    const ready = this.#ready;
+    if (ready === undefined || this.#deps.mayServe()) return;
+    this.#ready = new Deferred();
+    ready.reject(new NotCoordinator());
   }
 
-  async #beginAgain(stoodStill: boolean): Promise<void> {
-    await this.#handOver(stoodStill);
-    await this.#pause(strayMs);
-    await this.#return();
+  async #stepDownAndReacquire(stalled: boolean): Promise<void> {
+    await this.#stepDown(stalled);
+    await this.#sleep(strayRequestMs);
+    await this.#reacquire();
   }
 
   /** Acquires leadership again as soon as this node is fit to coordinate. */
-  async #return(): Promise<void> {
+  async #reacquire(): Promise<void> {
     if (!this.#isFit()) await this.#untilFit();
     if (this.#isStopping) return;
-    this.#turn = new Deferred();
-    await this.#takeOver();
+    this.#ready = new Deferred();
+    await this.#acquire();
   }
 
   /**
@@ -364,93 +365,102 @@ export class Succession {
    * coordinating.
    */
   async #untilFit(): Promise<void> {
-    this.#turn = undefined;
-    while (!this.#isStopping && !this.#isFit()) await this.#pause(strayMs);
+    this.#ready = undefined;
+    while (!this.#isStopping && !this.#isFit()) await this.#sleep(strayRequestMs);
   }
 
-  async #takeOver(): Promise<void> {
+  async #acquire(): Promise<void> {
     const change = this.#beginChange();
-    const beganAtMs = this.#ports.system.clock.monotonicMs();
-    this.#attempt = new TakeOver(this.#ports, this.#givingWay);
+    const startedAtMs = this.#deps.system.clock.monotonicMs();
+    this.#attempt = new LeadershipAttempt(this.#deps, this.#yielder);
     if (this.#isStopping) this.#attempt.withdraw();
     const isComplete = await this.#attempt.run(() => {
-      this.#told = this.#term + 1;
-      return this.#told;
+      this.#announcedTerm = this.#term + 1;
+      return this.#announcedTerm;
     });
     this.#attempt = undefined;
     // After a process pause, members that had already yielded may have switched to another
     // coordinator.
-    const isInVain = this.hasCeasedSince(beganAtMs) || !isComplete;
-    if (!this.#isStopping && !isInVain) {
-      this.#term = this.#told;
-      const turn = this.#turn;
-      this.#turn = undefined;
-      turn?.resolve();
+    const hasFailed = this.lostLeadershipSince(startedAtMs) || !isComplete;
+    if (!this.#isStopping && !hasFailed) {
+      this.#term = this.#announcedTerm;
+      const ready = this.#ready;
+      this.#ready = undefined;
+      ready?.resolve();
     }
     this.#endChange(change);
-    if (!this.#isStopping && isInVain) await this.#beginAgain(true);
+    if (!this.#isStopping && hasFailed) await this.#stepDownAndReacquire(true);
   }
 
-  async #handOver(stoodStill: boolean): Promise<void> {
+  async #stepDown(stalled: boolean): Promise<void> {
     // Do not finish in-flight writes after a process pause: another node may have coordinated these
     // keys meanwhile.
-    if (this.#turn === undefined && this.#isInTerm() && !stoodStill) {
-      this.#isFinishing = true;
-      this.#isNeeded = true;
+    if (this.#ready === undefined && this.#isInTerm() && !stalled) {
+      this.#isDraining = true;
+      this.#mustGrantLeases = true;
     }
-    const turn = this.#turn ?? new Deferred<void>();
-    this.#turn = turn;
+    const ready = this.#ready ?? new Deferred<void>();
+    this.#ready = ready;
     const change = this.#beginChange();
-    this.isWaking = stoodStill;
-    await this.#inTime(stoodStill ? this.#decided(this.#ports.underWay) : this.#finished());
-    this.#isFinishing = false;
-    this.#isNeeded = false;
+    this.isResuming = stalled;
+    await this.#withDrainTimeout(stalled ? this.#drainLocal(this.#deps.inFlight) : this.#drain());
+    this.#isDraining = false;
+    this.#mustGrantLeases = false;
     this.changes += 1;
     // Requests started so far must not execute here any more, because they may be retried
     // elsewhere.
-    this.#ceasedAtMs = this.#ports.system.clock.monotonicMs();
-    this.#told += this.#told % 2;
-    this.#term = this.#told;
-    const told = tellAll(this.#ports, successionKinds.handOver, this.#term, handOverMsMax, noop);
+    this.#interruptedAtMs = this.#deps.system.clock.monotonicMs();
+    this.#announcedTerm += this.#announcedTerm % 2;
+    this.#term = this.#announcedTerm;
+    const announced = broadcastTerm(
+      this.#deps,
+      leadershipKinds.stepDown,
+      this.#term,
+      stepDownTimeoutMs,
+      noop,
+    );
     // Peers must learn of the step-down before they receive the rejections or rerouted writes.
     // Otherwise they would send those writes back here, and later writes would overtake them at the
     // next owner.
-    await waitAtMost(this.#ports.system.timers, strayMs, told);
-    turn.reject(new NotCoordinator());
-    this.isWaking = false;
+    await waitAtMost(this.#deps.system.timers, strayRequestMs, announced);
+    ready.reject(new NotCoordinator());
+    this.isResuming = false;
     this.#endChange(change);
-    await told;
-    await tellAll(this.#ports, successionKinds.farewell, this.#term, farewellMsMax, noop);
+    await announced;
+    await broadcastTerm(this.#deps, leadershipKinds.shutdown, this.#term, shutdownTimeoutMs, noop);
   }
 
   /**
    * Waits for this node's in-flight operations, and then for the transactions that leased its keys.
    */
-  async #finished(): Promise<void> {
-    const { sentUnits, underWay, system } = this.#ports;
-    const onlySent = Promise.all([this.#decided(underWay), this.#decided(sentUnits)]);
-    await waitAtMost(system.timers, sentMsMax, this.#allAnswered());
-    await onlySent;
-    this.#isNeeded = false;
-    await this.#decided(underWay);
+  async #drain(): Promise<void> {
+    const { forwardedTransactions, inFlight, system } = this.#deps;
+    const localDrained = Promise.all([
+      this.#drainLocal(inFlight),
+      this.#drainLocal(forwardedTransactions),
+    ]);
+    await waitAtMost(system.timers, forwardedTimeoutMs, this.#drainAll());
+    await localDrained;
+    this.#mustGrantLeases = false;
+    await this.#drainLocal(inFlight);
   }
 
   /**
    * Waits for the given operations, except forwarded ones. Their receivers may be stepping down
    * too, and may queue them until this node has replied to theirs.
    */
-  #decided(begun: UnderWay): Promise<void> {
-    return begun.settledBut(() => true, this.#ports.system.timers);
+  #drainLocal(operations: InFlight): Promise<void> {
+    return operations.settledExcept(() => true, this.#deps.system.timers);
   }
 
   /** Waits for all in-flight operations, including forwarded ones. */
-  async #allAnswered(): Promise<void> {
-    const { underWay, sentUnits } = this.#ports;
-    await Promise.all([underWay.settled(), sentUnits.settled()]);
+  async #drainAll(): Promise<void> {
+    const { inFlight, forwardedTransactions } = this.#deps;
+    await Promise.all([inFlight.settled(), forwardedTransactions.settled()]);
   }
 
-  #inTime(finished: Promise<void>): Promise<void> {
-    return waitAtMost(this.#ports.system.timers, finishMs, finished);
+  #withDrainTimeout(finished: Promise<void>): Promise<void> {
+    return waitAtMost(this.#deps.system.timers, drainTimeoutMs, finished);
   }
 
   #beginChange(): number {
@@ -464,7 +474,7 @@ export class Succession {
     this.changes += 1;
   }
 
-  #pause(ms: number): Promise<void> {
-    return sleepFor(this.#ports.system.timers, ms);
+  #sleep(ms: number): Promise<void> {
+    return sleepFor(this.#deps.system.timers, ms);
   }
 }

@@ -10,104 +10,117 @@ import { Deferred } from '../../base/later.ts';
 import { sleepFor, waitAtMost } from '../../base/runtime/ports.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { PeerId } from '../transport/transport.ts';
-import { finishMs, type GivingWay, type GivingWayPorts } from './giving-way.ts';
-import { successionKinds } from './peer-kinds.ts';
-import { askAgainMs, decodeWay, type ToldMembers, tellAll } from './succession-messages.ts';
+import { drainTimeoutMs, type LeadershipYield, type LeadershipYieldDeps } from './giving-way.ts';
+import { leadershipKinds } from './peer-kinds.ts';
+import {
+  type BroadcastDeps,
+  broadcastTerm,
+  decodeYieldAck,
+  leadershipRetryMs,
+} from './succession-messages.ts';
 import type { Term } from './terms.ts';
 
 /** Maximum time to wait for members that are up but do not reply. */
-const takeOverMsMax = 10_000;
+const acquireTimeoutMs = 10_000;
 /** Time allowed for requests sent before a leadership change to arrive. */
-export const strayMs = 100;
+export const strayRequestMs = 100;
 
-export interface TakeOverPorts extends ToldMembers, GivingWayPorts {
+export interface LeadershipAttemptDeps extends BroadcastDeps, LeadershipYieldDeps {
   /** True if the member sees this node as up. */
   isSeenBy(id: PeerId): boolean;
   /** Advances the clock so that all later writes have a higher timestamp than the given one. */
-  follow(stamp: Timestamp): void;
+  observeTimestamp(timestamp: Timestamp): void;
 }
 
-export class TakeOver {
+export class LeadershipAttempt {
   /** True once all members have yielded and only a short final delay remains. */
-  isAlmostOver = false;
-  readonly #ports: TakeOverPorts;
-  readonly #givingWay: GivingWay;
+  isAlmostDone = false;
+  readonly #deps: LeadershipAttemptDeps;
+  readonly #yielder: LeadershipYield;
   readonly #endAtMs: number;
-  readonly #keptSlots = new Set<number>();
+  readonly #queuedSlots = new Set<number>();
   readonly #withdrawn = new Deferred<void>();
 
-  constructor(ports: TakeOverPorts, givingWay: GivingWay) {
-    this.#ports = ports;
-    this.#givingWay = givingWay;
-    this.#endAtMs = ports.system.clock.monotonicMs() + takeOverMsMax;
+  constructor(deps: LeadershipAttemptDeps, yielder: LeadershipYield) {
+    this.#deps = deps;
+    this.#yielder = yielder;
+    this.#endAtMs = deps.system.clock.monotonicMs() + acquireTimeoutMs;
   }
 
   /**
    * Returns false if the attempt was withdrawn. Calls `nextTerm` just before contacting the
    * members.
    */
-  async run(tell: () => Term): Promise<boolean> {
-    await Promise.race([this.#untilAllGaveWay(tell), this.#withdrawn]);
+  async run(nextTerm: () => Term): Promise<boolean> {
+    await Promise.race([this.#waitForAllToYield(nextTerm), this.#withdrawn]);
     return this.#withdrawn.pending;
   }
 
   /** Records that a forwarded write on this slot is queued until the attempt ends. */
-  keeps(slot: number): void {
-    this.#keptSlots.add(slot);
+  recordQueued(slot: number): void {
+    this.#queuedSlots.add(slot);
   }
 
   /** Withdraws if this attempt may be blocking a member with a lower ID. Call it periodically. */
-  look(): void {
-    if (this.#givingWay.yieldsOn([...this.#keptSlots])) this.withdraw();
+  checkDeadlock(): void {
+    if (this.#yielder.mustYieldOn([...this.#queuedSlots])) this.withdraw();
   }
 
   withdraw(): void {
     this.#withdrawn.resolve();
   }
 
-  async #untilAllGaveWay(tell: () => Term): Promise<void> {
-    const { isSeenBy, standsIn, system, underWay } = this.#ports;
+  async #waitForAllToYield(nextTerm: () => Term): Promise<void> {
+    const { isSeenBy, isSubstitute, system, inFlight } = this.#deps;
     const { timers } = system;
-    const sent = underWay.settledBut((member, slot) => !standsIn(member, slot), timers);
-    const answered = waitAtMost(timers, finishMs, sent);
+    const sent = inFlight.settledExcept((member, slot) => !isSubstitute(member, slot), timers);
+    const drained = waitAtMost(timers, drainTimeoutMs, sent);
     // Members running release 5394cea route writes to this node as soon as they see it.
-    while (this.#leftMs() > 0 && !this.#older().every(isSeenBy)) await sleepFor(timers, askAgainMs);
+    while (this.#remainingMs() > 0 && !this.#legacyMembers().every(isSeenBy))
+      await sleepFor(timers, leadershipRetryMs);
     if (!this.#withdrawn.pending) return;
-    const term = tell();
-    while (this.#leftMs() > 0 && !(await this.#askAll(term))) await sleepFor(timers, askAgainMs);
-    await answered;
-    if (this.#older().length === 0) return;
+    const term = nextTerm();
+    while (this.#remainingMs() > 0 && !(await this.#requestFromAll(term)))
+      await sleepFor(timers, leadershipRetryMs);
+    await drained;
+    if (this.#legacyMembers().length === 0) return;
     // Legacy members do not report when their writes as substitutes have finished, so wait a fixed
     // time.
-    this.isAlmostOver = true;
-    await sleepFor(timers, strayMs);
+    this.isAlmostDone = true;
+    await sleepFor(timers, strayRequestMs);
   }
 
   /**
    * Requests leadership from all members. Returns true if every member that any responder can reach
    * has replied.
    */
-  async #askAll(term: Term): Promise<boolean> {
-    const { follow, others } = this.#ports;
-    const silent = new Set(others());
-    const there = new Set<PeerId>();
-    await tellAll(this.#ports, successionKinds.takeOver, term, this.#leftMs(), (id, answer) => {
-      silent.delete(id);
-      if (answer === undefined) return;
-      const way = decodeWay(answer);
-      follow(way.newest);
-      this.#givingWay.enter(id, way.term);
-      for (const one of way.there) there.add(one);
-    });
-    return ![...silent].some((id) => there.has(id));
+  async #requestFromAll(term: Term): Promise<boolean> {
+    const { observeTimestamp, others } = this.#deps;
+    const unanswered = new Set(others());
+    const reachable = new Set<PeerId>();
+    await broadcastTerm(
+      this.#deps,
+      leadershipKinds.acquire,
+      term,
+      this.#remainingMs(),
+      (id, reply) => {
+        unanswered.delete(id);
+        if (reply === undefined) return;
+        const ack = decodeYieldAck(reply);
+        observeTimestamp(ack.newest);
+        this.#yielder.recordTerm(id, ack.term);
+        for (const peer of ack.reachable) reachable.add(peer);
+      },
+    );
+    return ![...unanswered].some((id) => reachable.has(id));
   }
 
-  #leftMs(): number {
-    return this.#withdrawn.pending ? this.#endAtMs - this.#ports.system.clock.monotonicMs() : 0;
+  #remainingMs(): number {
+    return this.#withdrawn.pending ? this.#endAtMs - this.#deps.system.clock.monotonicMs() : 0;
   }
 
-  #older(): readonly PeerId[] {
-    const { isOlder, isThere, others } = this.#ports;
-    return others().filter((id) => isThere(id) && isOlder(id));
+  #legacyMembers(): readonly PeerId[] {
+    const { isLegacy, isUp, others } = this.#deps;
+    return others().filter((id) => isUp(id) && isLegacy(id));
   }
 }

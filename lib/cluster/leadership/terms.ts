@@ -14,9 +14,9 @@ export const firstTerm: Term = 1;
  * How long a member counts as recently started. By then it has reconciled its latest writes with
  * its peers.
  */
-const newMs = 10_000;
+const recentStartMs = 10_000;
 
-export function coordinatesIn(term: Term): boolean {
+export function isCoordinatingTerm(term: Term): boolean {
   return term % 2 === 1;
 }
 
@@ -27,17 +27,17 @@ export interface MemberTerm {
   /** When this node first learned of the term. */
   sinceMs: number;
   /** Resolves once this node has yielded leadership to the member for this term. */
-  way: Promise<void> | undefined;
+  yielded: Promise<void> | undefined;
 }
 
-export class Terms {
+export class MemberTerms {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   /** Indexed by member number. */
   readonly #members: (MemberTerm | undefined)[] = [];
   /** Incremented whenever a member starts or stops coordinating. */
   changes = 0;
   /** When this node last saw a new process in the ring. */
-  #newAtMs = Number.NEGATIVE_INFINITY;
+  #lastStartAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock;
@@ -47,14 +47,14 @@ export class Terms {
    * Records the term from a member's ping. A new boot nonce means that it has restarted, which
    * resets the term.
    */
-  hear(member: number, nonce: number, term: Term): void {
+  update(member: number, nonce: number, term: Term): void {
     if (this.#members[member]?.nonce === nonce) {
       this.raise(member, term);
       return;
     }
-    this.#newAtMs = this.#clock.monotonicMs();
+    this.#lastStartAtMs = this.#clock.monotonicMs();
     this.changes += 1;
-    this.#members[member] = { nonce, term, sinceMs: this.#newAtMs, way: undefined };
+    this.#members[member] = { nonce, term, sinceMs: this.#lastStartAtMs, yielded: undefined };
   }
 
   /** Raises the member's term to at least `term`. Returns undefined if the member is unknown. */
@@ -64,37 +64,37 @@ export class Terms {
       known.term = term;
       this.changes += 1;
       known.sinceMs = this.#clock.monotonicMs();
-      known.way = undefined;
+      known.yielded = undefined;
     }
     return known;
   }
 
-  acts(member: number): boolean {
-    return coordinatesIn(this.#members[member]?.term ?? 0);
+  isCoordinating(member: number): boolean {
+    return isCoordinatingTerm(this.#members[member]?.term ?? 0);
   }
 
   /** True if the member has started but has not yet acquired leadership. */
-  begins(member: number): boolean {
+  isStarting(member: number): boolean {
     return (this.#members[member]?.term ?? 0) === 0;
   }
 
   hasChangedWithin(member: number, ms: number): boolean {
-    return this.awaits(member, this.#clock.monotonicMs() - ms);
+    return this.hasChangedSince(member, this.#clock.monotonicMs() - ms);
   }
 
   /**
    * True if the member's term changed after `startedAtMs`, so it may be waiting for operations that
    * this node started then.
    */
-  awaits(member: number, begunAtMs: number): boolean {
-    return (this.#members[member]?.sinceMs ?? begunAtMs) > begunAtMs;
+  hasChangedSince(member: number, startedAtMs: number): boolean {
+    return (this.#members[member]?.sinceMs ?? startedAtMs) > startedAtMs;
   }
 
   /**
    * True if any member has started recently. Its previous process may have crashed in the middle of
    * a write, leaving that write on only one replica.
    */
-  get hasNewMember(): boolean {
-    return this.#clock.monotonicMs() - this.#newAtMs < newMs;
+  get hasRecentStart(): boolean {
+    return this.#clock.monotonicMs() - this.#lastStartAtMs < recentStartMs;
   }
 }

@@ -5,26 +5,29 @@
  * them until it has acquired leadership, which in turn waits for the sender's in-flight writes.
  */
 import type { RingView } from './ring-view.ts';
-import type { Succession } from './succession.ts';
-import type { Terms } from './terms.ts';
+import type { Leadership } from './succession.ts';
+import type { MemberTerms } from './terms.ts';
 
 /**
  * A member that steps down normally reacquires leadership or exits within this time. Otherwise it
  * is unfit to coordinate, but still runs writes that no other owner can.
  */
-const returnMs = 2500;
+const reacquireMs = 2500;
 
-export interface VacancyParts {
-  readonly ring: Pick<RingView, 'coordinatorsOf' | 'self' | 'takesWrites'>;
-  readonly succession: Pick<Succession, 'isReturning'>;
-  readonly terms: Pick<Terms, 'begins' | 'hasChangedWithin'>;
+export interface VacancyDeps {
+  readonly ring: Pick<RingView, 'coordinatorsOf' | 'self' | 'acceptsWrites'>;
+  readonly leadership: Pick<Leadership, 'willServeAgain'>;
+  readonly terms: Pick<MemberTerms, 'isStarting' | 'hasChangedWithin'>;
 }
 
 /** True if an owner is about to acquire leadership of a slot that has no coordinator. */
-export function isFilledSoon({ ring, succession, terms }: VacancyParts, slot: number): boolean {
-  const there = ring.coordinatorsOf(slot).filter((owner) => ring.takesWrites(owner));
-  const begins = (owner: number): boolean => owner !== ring.self && terms.begins(owner);
-  const returns = (owner: number): boolean =>
-    owner === ring.self ? succession.isReturning : terms.hasChangedWithin(owner, returnMs);
-  return there.length > 0 && (there.every(begins) || there.some(returns));
+export function expectsCoordinator(
+  { ring, leadership, terms }: VacancyDeps,
+  slot: number,
+): boolean {
+  const writable = ring.coordinatorsOf(slot).filter((owner) => ring.acceptsWrites(owner));
+  const isStarting = (owner: number): boolean => owner !== ring.self && terms.isStarting(owner);
+  const isReturning = (owner: number): boolean =>
+    owner === ring.self ? leadership.willServeAgain : terms.hasChangedWithin(owner, reacquireMs);
+  return writable.length > 0 && (writable.every(isStarting) || writable.some(isReturning));
 }

@@ -5,17 +5,17 @@
  */
 import type { Member } from '../gossip/member.ts';
 import type { PeerAddress, PeerId } from '../transport/transport.ts';
-import { nameOfAddress } from './seeds.ts';
+import { addressKey } from './seeds.ts';
 import type { Topology } from './topology.ts';
 
-type Where = Pick<Member, 'name' | 'host' | 'port' | 'peerPort'>;
-type Stored = Pick<Topology, 'members' | 'isActive' | 'noteMember'>;
+type MemberLocation = Pick<Member, 'name' | 'host' | 'port' | 'peerPort'>;
+type MemberStore = Pick<Topology, 'members' | 'isActive' | 'updateMember'>;
 
-export class Addresses {
-  readonly #topology: Stored;
+export class MemberAddresses {
+  readonly #topology: MemberStore;
   readonly #distrusted = new Set<PeerId>();
 
-  constructor(topology: Stored) {
+  constructor(topology: MemberStore) {
     this.#topology = topology;
   }
 
@@ -28,19 +28,19 @@ export class Addresses {
    * node.
    */
   memberAt(address: PeerAddress | undefined): Member | undefined {
-    const where = address && nameOfAddress(address);
+    const addressName = address && addressKey(address);
     return this.#topology.members.find(
       ({ id, host, peerPort }) =>
-        nameOfAddress({ host, port: peerPort }) === where && this.#topology.isActive(id),
+        addressKey({ host, port: peerPort }) === addressName && this.#topology.isActive(id),
     );
   }
 
   /** Applies a member's announcement. An empty host leaves the known host unchanged. */
-  hear(id: PeerId, { name, host, port, peerPort }: Where): void {
+  update(id: PeerId, { name, host, port, peerPort }: MemberLocation): void {
     const known = this.of(id);
     if (known === undefined || this.#distrusted.has(id)) return;
-    const now = { ...known, name, host: host || known.host, port, peerPort };
-    if (!isSamePlace(known, now)) this.#topology.noteMember(now);
+    const updated = { ...known, name, host: host || known.host, port, peerPort };
+    if (!isSameLocation(known, updated)) this.#topology.updateMember(updated);
   }
 
   /** Ignores a member's announcements because two processes are running under its ID. */
@@ -57,6 +57,6 @@ export class Addresses {
   }
 }
 
-export function isSamePlace(a: Where, b: Where): boolean {
+export function isSameLocation(a: MemberLocation, b: MemberLocation): boolean {
   return a.name === b.name && a.host === b.host && a.port === b.port && a.peerPort === b.peerPort;
 }

@@ -36,23 +36,23 @@ export interface Acceptor<T> {
 export const noBallot: Ballot = { round: 0, node: '0'.repeat(40) };
 export const freshAcceptor: Acceptor<never> = { promised: noBallot, accepted: undefined };
 
-export function isAbove(a: Ballot, b: Ballot): boolean {
+export function isHigherBallot(a: Ballot, b: Ballot): boolean {
   return a.round === b.round ? a.node > b.node : a.round > b.round;
 }
 
 /**
  * Handles a prepare request. Returns the new state, or undefined if a higher ballot was promised.
  */
-export function promise<T>(acceptor: Acceptor<T>, ballot: Ballot): Acceptor<T> | undefined {
-  if (isAbove(acceptor.promised, ballot)) return undefined;
+export function handlePrepare<T>(acceptor: Acceptor<T>, ballot: Ballot): Acceptor<T> | undefined {
+  if (isHigherBallot(acceptor.promised, ballot)) return undefined;
   return { promised: ballot, accepted: acceptor.accepted };
 }
 
 /**
  * Handles an accept request. Returns the new state, or undefined if a higher ballot was promised.
  */
-export function accept<T>(acceptor: Acceptor<T>, vote: Vote<T>): Acceptor<T> | undefined {
-  if (isAbove(acceptor.promised, vote.ballot)) return undefined;
+export function handleAccept<T>(acceptor: Acceptor<T>, vote: Vote<T>): Acceptor<T> | undefined {
+  if (isHigherBallot(acceptor.promised, vote.ballot)) return undefined;
   return { promised: vote.ballot, accepted: vote };
 }
 
@@ -69,13 +69,13 @@ export class ProposerCore<T> {
   #phase: 'preparing' | 'accepting' | 'chosen' | 'failed' = 'preparing';
   #value: T;
   /** The highest ballot in which any responding acceptor has already voted. */
-  #found: Ballot = noBallot;
+  #highestAccepted: Ballot = noBallot;
 
-  constructor(acceptors: number, ballot: Ballot, wanted: T) {
-    assert(isAbove(ballot, noBallot), 'a ballot must be higher than noBallot');
+  constructor(acceptors: number, ballot: Ballot, proposed: T) {
+    assert(isHigherBallot(ballot, noBallot), 'a ballot must be higher than noBallot');
     this.ballot = ballot;
     this.#acceptors = acceptors;
-    this.#value = wanted;
+    this.#value = proposed;
   }
 
   get phase(): 'preparing' | 'accepting' | 'chosen' | 'failed' {
@@ -97,8 +97,8 @@ export class ProposerCore<T> {
 
   promised(acceptor: string, accepted: Vote<T> | undefined): void {
     if (this.#phase !== 'preparing') return;
-    if (accepted !== undefined && isAbove(accepted.ballot, this.#found)) {
-      this.#found = accepted.ballot;
+    if (accepted !== undefined && isHigherBallot(accepted.ballot, this.#highestAccepted)) {
+      this.#highestAccepted = accepted.ballot;
       this.#value = accepted.value;
     }
     this.#count(acceptor, this.#yes);

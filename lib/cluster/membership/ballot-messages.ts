@@ -18,7 +18,7 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { ownedCopy } from '../../base/bytes.ts';
 import { decodeLayout, encodeLayout, type Layout } from '../../model/ring/layout.ts';
 import type { Member } from '../gossip/member.ts';
-import { readFacts, writeFacts } from '../gossip/member-facts.ts';
+import { readMemberInfo, writeMemberInfo } from '../gossip/member-facts.ts';
 import type { Acceptor, Ballot, Vote } from './ballot-core.ts';
 import { nodeIdBytes } from './identity.ts';
 
@@ -39,7 +39,7 @@ export type BallotRequest =
   | { readonly kind: 'accept'; readonly version: number; readonly vote: Vote<Proposal> }
   | { readonly kind: 'decided'; readonly version: number; readonly proposal: Proposal };
 
-export type BallotAnswer =
+export type BallotReply =
   | { readonly kind: 'yes'; readonly accepted: Vote<Proposal> | undefined }
   | { readonly kind: 'no'; readonly round: number }
   | { readonly kind: 'newer' }
@@ -53,9 +53,9 @@ export interface BallotState extends Acceptor<Proposal> {
 const format = 1;
 /** Part of the wire format: append only. */
 const requestKinds = { prepare: 1, accept: 2, decided: 3 } as const;
-const answerKinds = { yes: 0, no: 1, newer: 2, older: 3 } as const;
+const replyKinds = { yes: 0, no: 1, newer: 2, older: 3 } as const;
 
-export function encodeRequest(request: BallotRequest): Buffer {
+export function encodeBallotRequest(request: BallotRequest): Buffer {
   const writer = new ByteWriter(64)
     .byte(format)
     .byte(requestKinds[request.kind])
@@ -70,8 +70,8 @@ export function encodeRequest(request: BallotRequest): Buffer {
  * Like all decoders in this file, throws a `CodecError` on malformed input and retains no reference
  * to `bytes`.
  */
-export function decodeRequest(bytes: Buffer): BallotRequest {
-  const reader = readerOf('a Paxos request', bytes);
+export function decodeBallotRequest(bytes: Buffer): BallotRequest {
+  const reader = createReader('a Paxos request', bytes);
   const kind = reader.byte();
   const version = reader.varint();
   const request = readRequest(reader, kind, version);
@@ -93,45 +93,45 @@ function readRequest(reader: ByteReader, kind: number, version: number): BallotR
   return { kind: 'decided', version, proposal };
 }
 
-export function encodeAnswer(answer: BallotAnswer): Buffer {
-  const writer = new ByteWriter(64).byte(format).byte(answerKinds[answer.kind]);
-  if (answer.kind === 'yes') writeOptionalVote(writer, answer.accepted);
-  else if (answer.kind === 'no') writer.varint(answer.round);
+export function encodeBallotReply(reply: BallotReply): Buffer {
+  const writer = new ByteWriter(64).byte(format).byte(replyKinds[reply.kind]);
+  if (reply.kind === 'yes') writeOptionalVote(writer, reply.accepted);
+  else if (reply.kind === 'no') writer.varint(reply.round);
   return writer.finish();
 }
 
-export function decodeAnswer(bytes: Buffer): BallotAnswer {
-  const reader = readerOf('a Paxos reply', bytes);
-  const answer = readAnswer(reader, reader.byte());
+export function decodeBallotReply(bytes: Buffer): BallotReply {
+  const reader = createReader('a Paxos reply', bytes);
+  const reply = readReply(reader, reader.byte());
   reader.expectEnd();
-  return answer;
+  return reply;
 }
 
-function readAnswer(reader: ByteReader, kind: number): BallotAnswer {
-  if (kind === answerKinds.yes) return { kind: 'yes', accepted: readOptionalVote(reader) };
-  if (kind === answerKinds.no) return { kind: 'no', round: reader.varint() };
-  if (kind === answerKinds.newer) return { kind: 'newer' };
-  if (kind === answerKinds.older) return { kind: 'older' };
+function readReply(reader: ByteReader, kind: number): BallotReply {
+  if (kind === replyKinds.yes) return { kind: 'yes', accepted: readOptionalVote(reader) };
+  if (kind === replyKinds.no) return { kind: 'no', round: reader.varint() };
+  if (kind === replyKinds.newer) return { kind: 'newer' };
+  if (kind === replyKinds.older) return { kind: 'older' };
   throw reader.error(`has unknown type ${kind}`);
 }
 
-export function encodeState({ version, promised, accepted }: BallotState): Buffer {
+export function encodeBallotState({ version, promised, accepted }: BallotState): Buffer {
   const writer = new ByteWriter(64).byte(format).varint(version);
   writeBallot(writer, promised);
   writeOptionalVote(writer, accepted);
   return writer.finish();
 }
 
-export function decodeState(bytes: Buffer): BallotState {
-  const reader = readerOf('a ballot', bytes);
+export function decodeBallotState(bytes: Buffer): BallotState {
+  const reader = createReader('a ballot', bytes);
   const version = reader.varint();
   const state = { version, promised: readBallot(reader), accepted: readOptionalVote(reader) };
   reader.expectEnd();
   return state;
 }
 
-function readerOf(noun: string, bytes: Buffer): ByteReader {
-  const reader = new ByteReader(noun, bytes);
+function createReader(subject: string, bytes: Buffer): ByteReader {
+  const reader = new ByteReader(subject, bytes);
   const found = reader.byte();
   if (found !== format) throw reader.error(`has unknown format ${found}`);
   return reader;
@@ -164,9 +164,9 @@ function writeOptionalVote(writer: ByteWriter, vote: Vote<Proposal> | undefined)
 }
 
 function readOptionalVote(reader: ByteReader): Vote<Proposal> | undefined {
-  const isThere = reader.byte();
-  if (isThere > 1) throw reader.notCanonical();
-  return isThere === 1 ? readVote(reader) : undefined;
+  const isPresent = reader.byte();
+  if (isPresent > 1) throw reader.notCanonical();
+  return isPresent === 1 ? readVote(reader) : undefined;
 }
 
 function writeProposal(writer: ByteWriter, { id, layout, members }: Proposal): void {
@@ -178,13 +178,13 @@ function writeProposal(writer: ByteWriter, { id, layout, members }: Proposal): v
   writer.bytes(id).lengthPrefixed(encodeLayout(layout));
   for (const [index, member] of members.entries()) {
     assert(member.id === layout.members[index], 'members must be in layout order');
-    writeFacts(writer, member);
+    writeMemberInfo(writer, member);
   }
 }
 
 function readProposal(reader: ByteReader): Proposal {
   const id = ownedCopy(reader.bytes(proposalIdBytes));
   const layout = decodeLayout(reader.bytes(reader.varint()));
-  const members = layout.members.map((member) => ({ id: member, ...readFacts(reader) }));
+  const members = layout.members.map((member) => ({ id: member, ...readMemberInfo(reader) }));
   return { id, layout, members };
 }

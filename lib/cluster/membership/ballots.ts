@@ -15,24 +15,24 @@ import type { System, Timer } from '../../base/runtime/ports.ts';
 import { encodeLayout, type Layout } from '../../model/ring/layout.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
-import { type Acceptor, accept, freshAcceptor, promise } from './ballot-core.ts';
+import { type Acceptor, freshAcceptor, handleAccept, handlePrepare } from './ballot-core.ts';
 import {
-  type BallotAnswer,
+  type BallotReply,
   type BallotRequest,
   type BallotState,
-  decodeRequest,
-  decodeState,
-  encodeAnswer,
-  encodeRequest,
-  encodeState,
+  decodeBallotRequest,
+  decodeBallotState,
+  encodeBallotReply,
+  encodeBallotRequest,
+  encodeBallotState,
   type Proposal,
 } from './ballot-messages.ts';
-import { readKept, sealKept, writeSynced } from './kept-rows.ts';
+import { readMirrored, sealMirrored, writeSynced } from './kept-rows.ts';
 import { membershipKinds } from './peer-kinds.ts';
-import { answerTimeoutMs, changeInProgress, Proposing } from './proposing.ts';
+import { ballotTimeoutMs, changeInProgressError, LayoutProposer } from './proposing.ts';
 import { ballotRow } from './ring-rows.ts';
 
-export interface BallotsOptions {
+export interface LayoutConsensusOptions {
   readonly self: PeerId;
   /** Returns the newest layout. `busy` is true while a layout change is in progress. */
   current(): { readonly layout: Layout; readonly busy: boolean };
@@ -40,30 +40,30 @@ export interface BallotsOptions {
    * Called when a proposal is chosen as the next layout. Resolves once it is persisted. Must be
    * idempotent.
    */
-  decided(proposal: Proposal): MaybePromise<void>;
+  onDecided(proposal: Proposal): MaybePromise<void>;
   /** Called when a peer has a newer layout than this node. */
-  behind(peer: PeerId): void;
+  onPeerAhead(peer: PeerId): void;
   /** Called when a peer lacks this node's newest layout. */
-  ahead(peer: PeerId): void;
+  onPeerBehind(peer: PeerId): void;
 }
 
 const finishAfterMs = 5000;
 /** Jitter, so that the acceptors of an undecided proposal do not all try to complete it at once. */
-const finishSpreadMs = 2000;
+const finishJitterMs = 2000;
 
-export class Ballots {
+export class LayoutConsensus {
   readonly #store: Store;
   readonly #transport: Transport;
   readonly #system: System;
-  readonly #options: BallotsOptions;
+  readonly #options: LayoutConsensusOptions;
   /** This node's acceptor state, which is either on disk or being written. */
   #state: BallotState = { version: 0, ...freshAcceptor };
   #decided: Proposal | undefined;
-  #proposing: Proposing | undefined;
+  #proposer: LayoutProposer | undefined;
   #finishTimer: Timer | undefined;
   #isRunning = false;
 
-  constructor(store: Store, transport: Transport, system: System, options: BallotsOptions) {
+  constructor(store: Store, transport: Transport, system: System, options: LayoutConsensusOptions) {
     this.#store = store;
     this.#transport = transport;
     this.#system = system;
@@ -75,21 +75,23 @@ export class Ballots {
    * unreadable.
    */
   async restore(): Promise<void> {
-    const state = await readKept(this.#store, ballotRow, decodeState, this.#system);
+    const state = await readMirrored(this.#store, ballotRow, decodeBallotState, this.#system);
     if (state !== undefined) this.#state = state;
   }
 
   start(): void {
     if (this.#isRunning) return;
     this.#isRunning = true;
-    this.#transport.handle(membershipKinds.ballot, ({ from, body }) => this.#hear(from, body));
-    this.#finishLater();
+    this.#transport.handle(membershipKinds.ballot, ({ from, body }) =>
+      this.#handleRequest(from, body),
+    );
+    this.#scheduleCompletion();
   }
 
   stop(): void {
     this.#isRunning = false;
     this.#finishTimer?.cancel();
-    this.#proposing?.stop();
+    this.#proposer?.stop();
   }
 
   /**
@@ -100,9 +102,9 @@ export class Ballots {
   propose(proposal: Proposal): Deferred<Proposal> {
     const outcome = new Deferred<Proposal>();
     const { layout, busy } = this.#options.current();
-    const isLate = proposal.layout.version !== layout.version + 1;
-    if (busy || isLate || this.#proposing !== undefined || !this.#isRunning) {
-      outcome.reject(new RedisError(changeInProgress));
+    const isStale = proposal.layout.version !== layout.version + 1;
+    if (busy || isStale || this.#proposer !== undefined || !this.#isRunning) {
+      outcome.reject(new RedisError(changeInProgressError));
     } else if (!layout.members.includes(this.#options.self)) {
       outcome.reject(new RedisError('ERR this node is not a member of the ring'));
     } else {
@@ -111,25 +113,25 @@ export class Ballots {
     return outcome;
   }
 
-  async #agree(wanted: Proposal, acceptors: readonly PeerId[]): Promise<Proposal> {
+  async #agree(proposed: Proposal, acceptors: readonly PeerId[]): Promise<Proposal> {
     const { self } = this.#options;
-    const proposing = new Proposing(this.#transport, this.#system, wanted, {
+    const proposer = new LayoutProposer(this.#transport, this.#system, proposed, {
       self,
       acceptors,
-      decision: () => this.#decisionOf(wanted),
-      promisedRound: () => this.#acceptorOf(wanted.layout.version).promised.round,
+      decision: () => this.#decisionOf(proposed),
+      promisedRound: () => this.#acceptorOf(proposed.layout.version).promised.round,
       vote: (request) => this.#vote(self, request),
-      behind: (peer) => this.#options.behind(peer),
-      ahead: (peer) => this.#options.ahead(peer),
+      onPeerAhead: (peer) => this.#options.onPeerAhead(peer),
+      onPeerBehind: (peer) => this.#options.onPeerBehind(peer),
     });
-    this.#proposing = proposing;
+    this.#proposer = proposer;
     try {
-      const decided = await proposing.run();
-      this.#tell(decided, acceptors);
+      const decided = await proposer.run();
+      this.#broadcastDecision(decided, acceptors);
       await this.#adopt(decided);
       return decided;
     } finally {
-      this.#proposing = undefined;
+      this.#proposer = undefined;
     }
   }
 
@@ -137,24 +139,24 @@ export class Ballots {
    * Broadcasts the decision, best effort. A member that misses it learns of the new layout from
    * pings.
    */
-  #tell(decided: Proposal, before: readonly PeerId[]): void {
+  #broadcastDecision(decided: Proposal, before: readonly PeerId[]): void {
     const { version, members } = decided.layout;
-    const body = encodeRequest({ kind: 'decided', version, proposal: decided });
+    const body = encodeBallotRequest({ kind: 'decided', version, proposal: decided });
     for (const peer of new Set([...before, ...members])) {
       if (peer === this.#options.self) continue;
-      this.#transport.call(peer, membershipKinds.ballot, body, answerTimeoutMs).listen(noop, noop);
+      this.#transport.call(peer, membershipKinds.ballot, body, ballotTimeoutMs).listen(noop, noop);
     }
   }
 
-  #hear(from: PeerId, body: Buffer): MaybePromise<Buffer> {
+  #handleRequest(from: PeerId, body: Buffer): MaybePromise<Buffer> {
     const { layout } = this.#options.current();
     if (!layout.members.includes(from)) throw new RedisError(wireText.notMember);
     if (!this.#isRunning) throw new RedisError('ERR this node is not voting on layout changes');
-    const request = decodeRequest(body);
-    if (request.kind !== 'decided') return andThen(this.#vote(from, request), encodeAnswer);
-    if (request.version > layout.version + 1) this.#options.behind(from);
+    const request = decodeBallotRequest(body);
+    if (request.kind !== 'decided') return andThen(this.#vote(from, request), encodeBallotReply);
+    if (request.version > layout.version + 1) this.#options.onPeerAhead(from);
     return andThen(this.#adopt(request.proposal), () =>
-      encodeAnswer({ kind: 'yes', accepted: undefined }),
+      encodeBallotReply({ kind: 'yes', accepted: undefined }),
     );
   }
 
@@ -165,36 +167,38 @@ export class Ballots {
   #adopt(decided: Proposal): MaybePromise<void> {
     if (decided.layout.version !== this.#options.current().layout.version + 1) return undefined;
     this.#decided = decided;
-    return this.#options.decided(decided);
+    return this.#options.onDecided(decided);
   }
 
   /** Handles a prepare or accept request in the acceptor role. */
-  #vote(from: PeerId, request: BallotRequest): MaybePromise<BallotAnswer> {
+  #vote(from: PeerId, request: BallotRequest): MaybePromise<BallotReply> {
     const { version } = request;
     const { layout, busy } = this.#options.current();
     if (version > layout.version + 1) {
-      this.#options.behind(from);
+      this.#options.onPeerAhead(from);
       return { kind: 'older' };
     }
     if (version <= layout.version || version < this.#state.version) {
-      if (version <= layout.version) this.#options.ahead(from);
+      if (version <= layout.version) this.#options.onPeerBehind(from);
       return { kind: 'newer' };
     }
-    if (busy) throw new RedisError(changeInProgress);
-    return this.#answer(request);
+    if (busy) throw new RedisError(changeInProgressError);
+    return this.#persistVote(request);
   }
 
-  #answer(request: BallotRequest): MaybePromise<BallotAnswer> {
+  #persistVote(request: BallotRequest): MaybePromise<BallotReply> {
     assert(request.kind !== 'decided', 'a decision must not be voted on');
     const { version } = request;
     const acceptor = this.#acceptorOf(version);
     const isPrepare = request.kind === 'prepare';
-    const next = isPrepare ? promise(acceptor, request.ballot) : accept(acceptor, request.vote);
+    const next = isPrepare
+      ? handlePrepare(acceptor, request.ballot)
+      : handleAccept(acceptor, request.vote);
     if (next === undefined) return { kind: 'no', round: acceptor.promised.round };
     this.#state = { version, ...next };
-    if (!isPrepare) this.#finishLater();
+    if (!isPrepare) this.#scheduleCompletion();
     const accepted = isPrepare ? acceptor.accepted : undefined;
-    const rows = sealKept(ballotRow, encodeState(this.#state), this.#system);
+    const rows = sealMirrored(ballotRow, encodeBallotState(this.#state), this.#system);
     return writeSynced(this.#store, rows).then(() => ({ kind: 'yes', accepted }));
   }
 
@@ -206,31 +210,36 @@ export class Ballots {
    * Returns the decision for the proposal's version, if known. 'another' means that a different
    * layout won, and 'forgotten' that this node has moved on to a later version.
    */
-  #decisionOf(wanted: Proposal): Proposal | 'another' | 'forgotten' | undefined {
-    const { version } = wanted.layout;
+  #decisionOf(proposed: Proposal): Proposal | 'another' | 'forgotten' | undefined {
+    const { version } = proposed.layout;
     if (this.#decided?.layout.version === version) return this.#decided;
     const { layout } = this.#options.current();
     if (layout.version < version) return undefined;
     if (layout.version > version) return 'forgotten';
-    return encodeLayout(layout).equals(encodeLayout(wanted.layout)) ? wanted : 'another';
+    return encodeLayout(layout).equals(encodeLayout(proposed.layout)) ? proposed : 'another';
   }
 
   /** Returns the proposal that this node has accepted but that is still undecided, if any. */
-  #open(): Proposal | undefined {
+  #undecidedProposal(): Proposal | undefined {
     const { version, accepted } = this.#state;
     const isOpen = version === this.#options.current().layout.version + 1;
     return isOpen ? accepted?.value : undefined;
   }
 
-  #finishLater(): void {
-    if (!this.#isRunning || this.#finishTimer !== undefined || this.#open() === undefined) return;
+  #scheduleCompletion(): void {
+    if (
+      !this.#isRunning ||
+      this.#finishTimer !== undefined ||
+      this.#undecidedProposal() === undefined
+    )
+      return;
     const { timers, random, log } = this.#system;
-    this.#finishTimer = timers.after(finishAfterMs + random.below(finishSpreadMs), () => {
+    this.#finishTimer = timers.after(finishAfterMs + random.below(finishJitterMs), () => {
       this.#finishTimer = undefined;
-      const open = this.#open();
+      const open = this.#undecidedProposal();
       if (open === undefined) return;
       log.notice('completing an interrupted layout change', { version: open.layout.version });
-      const again = (): void => this.#finishLater();
+      const again = (): void => this.#scheduleCompletion();
       this.propose(open).listen(again, again);
     });
   }

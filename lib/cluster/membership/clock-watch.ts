@@ -7,13 +7,13 @@
 import type { Log } from '../../base/runtime/ports.ts';
 import type { Refusal } from './standing.ts';
 
-export const clockErrorMaxMs = 1000;
+export const maxClockSkewMs = 1000;
 
 /**
  * Returns how far this node's clock is ahead of the median of all clocks, including its own.
  * `offsetsMs` holds its lead over each peer. With two medians, the nearer one is used.
  */
-export function clockErrorMs(offsetsMs: readonly number[]): number {
+export function clockSkewMs(offsetsMs: readonly number[]): number {
   const [low, high] = medians([0, ...offsetsMs]);
   return low > 0 ? low : Math.min(high, 0);
 }
@@ -25,10 +25,10 @@ export function medians(values: readonly number[]): readonly [low: number, high:
   return [sorted[Math.floor(middle)] ?? 0, sorted[Math.ceil(middle)] ?? 0];
 }
 
-export class ClockWatch {
+export class ClockSkewMonitor {
   readonly #log: Log;
   #refusal: Refusal | undefined;
-  #areTwoApart = false;
+  #isPairSkewed = false;
 
   constructor(log: Log) {
     this.#log = log;
@@ -43,20 +43,20 @@ export class ClockWatch {
    * Re-evaluates the skew. `offsetsMs` holds this node's lead over the clock of each reachable
    * peer.
    */
-  look(offsetsMs: readonly number[]): void {
+  check(offsetsMs: readonly number[]): void {
     const [offsetMs = 0] = offsetsMs;
-    const areTwo = offsetsMs.length === 1;
-    const isApart = areTwo && Math.abs(offsetMs) > clockErrorMaxMs;
-    if (isApart && !this.#areTwoApart) {
+    const isPair = offsetsMs.length === 1;
+    const isSkewed = isPair && Math.abs(offsetMs) > maxClockSkewMs;
+    if (isSkewed && !this.#isPairSkewed) {
       this.#log.warning('the clocks of this node and its only reachable peer differ; check both', {
         aheadMs: offsetMs,
       });
     }
-    this.#areTwoApart = isApart;
+    this.#isPairSkewed = isSkewed;
     // With one peer left, a clock already judged wrong stays so until it agrees with that peer's.
-    if (isApart) return;
-    const errorMs = clockErrorMs(offsetsMs);
-    if (Math.abs(errorMs) > clockErrorMaxMs) this.#refuse(errorMs);
+    if (isSkewed) return;
+    const errorMs = clockSkewMs(offsetsMs);
+    if (Math.abs(errorMs) > maxClockSkewMs) this.#refuse(errorMs);
     else if (this.#refusal !== undefined) {
       this.#refusal = undefined;
       this.#log.notice('the clock of this node is correct again; accepting writes', {});
@@ -69,12 +69,12 @@ export class ClockWatch {
         aheadMs: errorMs,
       });
     }
-    const where = errorMs > 0 ? 'ahead of' : 'behind';
+    const direction = errorMs > 0 ? 'ahead of' : 'behind';
     const seconds = Math.round(Math.abs(errorMs) / 1000);
     this.#refusal = {
-      of: 'writes',
+      scope: 'writes',
       text:
-        `CLUSTERDOWN the clock of this node is ${seconds} s ${where} the other members; ` +
+        `CLUSTERDOWN the clock of this node is ${seconds} s ${direction} the other members; ` +
         'writes are refused until it is corrected',
     };
   }

@@ -30,7 +30,7 @@ export interface DiscoveryReply {
   readonly contacts: readonly Contact[];
 }
 
-export const unavailable: DiscoveryReply = { isAvailable: false, contacts: [] };
+export const unavailableDiscoveryReply: DiscoveryReply = { isAvailable: false, contacts: [] };
 
 const format = 1;
 
@@ -59,7 +59,7 @@ export function decodeDiscoveryReply(bytes: Buffer): DiscoveryReply {
   const reader = readerOf('a discovery reply', bytes);
   const isAvailable = reader.byte() !== 0;
   const contacts: Contact[] = [];
-  for (let left = reader.varint(); left > 0; left -= 1) {
+  for (let remaining = reader.varint(); remaining > 0; remaining -= 1) {
     const isRequired = reader.byte() !== 0;
     const id = reader.bytes(reader.varint()).toString('hex');
     contacts.push({ id, address: readAddress(reader), isRequired });
@@ -68,8 +68,8 @@ export function decodeDiscoveryReply(bytes: Buffer): DiscoveryReply {
   return { isAvailable, contacts };
 }
 
-function readerOf(what: string, bytes: Buffer): ByteReader {
-  const reader = new ByteReader(what, bytes);
+function readerOf(subject: string, bytes: Buffer): ByteReader {
+  const reader = new ByteReader(subject, bytes);
   const found = reader.byte();
   if (found !== format) throw reader.error(`has the unknown format ${found}`);
   return reader;

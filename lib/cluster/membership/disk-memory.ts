@@ -4,14 +4,14 @@
  * startup and its last synced batch.
  *
  * A short rollback only loses writes that other owners still have, and anti-entropy repairs it. A
- * disk rolled back by more than `lastEchoMs` may contain deleted values whose tombstones all owners
+ * disk rolled back by more than `maxMessageEffectMs` may contain deleted values whose tombstones all owners
  * have since purged (replication/antientropy/reaper.ts). These would look like missed writes and be
  * resurrected, so the node must rebuild before it serves as an owner.
  *
  * This applies only if the previous process has exited. Otherwise the new one is a clone running on
  * a copy of its directory (twins.ts). The history is kept in memory only.
  */
-import { lastEchoMs } from '../transport/limits.ts';
+import { maxMessageEffectMs } from '../transport/limits.ts';
 import type { PeerId } from '../transport/transport.ts';
 
 export interface DiskState {
@@ -23,29 +23,29 @@ export interface DiskState {
   readonly synced: number;
 }
 
-interface Mark {
+interface SyncMark {
   readonly atMs: number;
   readonly synced: number;
 }
 
-interface Known {
+interface DiskHistory {
   readonly nonce: number;
   readonly opened: number;
   /**
    * The last batch that was synced well before the latest ping. A restarted node must still have
    * it.
    */
-  settled: number;
+  requiredBatch: number;
   /** More recent sync positions, oldest first. */
-  readonly marks: Mark[];
+  readonly marks: SyncMark[];
   /** When the link to the process was lost. Undefined if it has been heard from since. */
-  goneAtMs: number | undefined;
+  disconnectedAtMs: number | undefined;
 }
 
 const markEveryMs = 5000;
 
-export class DiskMemory {
-  readonly #peers = new Map<PeerId, Known>();
+export class DiskRollbackDetector {
+  readonly #peers = new Map<PeerId, DiskHistory>();
 
   /**
    * Returns false if the peer's disk was rolled back, so that it must rebuild. `isWiped` means that
@@ -55,7 +55,7 @@ export class DiskMemory {
   accepts(
     peer: PeerId,
     disk: DiskState,
-    isEmptied: boolean,
+    isWiped: boolean,
     nowMs: number,
     sentAfterMs = nowMs,
   ): boolean {
@@ -63,23 +63,23 @@ export class DiskMemory {
     const known = this.#peers.get(peer);
     if (known?.nonce === nonce) {
       // A dead process's last pings may be read after its link has closed.
-      if (sentAfterMs > (known.goneAtMs ?? 0)) known.goneAtMs = undefined;
-      note(known, synced, nowMs);
+      if (sentAfterMs > (known.disconnectedAtMs ?? 0)) known.disconnectedAtMs = undefined;
+      recordSync(known, synced, nowMs);
       return true;
     }
-    const before = known?.settled ?? 0;
-    if (opened < before && !isEmptied) return known?.goneAtMs === undefined;
+    const before = known?.requiredBatch ?? 0;
+    if (opened < before && !isWiped) return known?.disconnectedAtMs === undefined;
     // A rebuilding node continues the batch numbers of the stale copy, and that copy must not be
     // accepted if it is restored again.
-    const settled = Math.min(before, opened + 1);
-    this.#peers.set(peer, { nonce, opened, settled, marks: [], goneAtMs: undefined });
+    const requiredBatch = Math.min(before, opened + 1);
+    this.#peers.set(peer, { nonce, opened, requiredBatch, marks: [], disconnectedAtMs: undefined });
     return true;
   }
 
   /** Records that the link to the peer has closed or gone silent. */
-  gone(peer: PeerId, nowMs: number): void {
+  onDisconnected(peer: PeerId, nowMs: number): void {
     const known = this.#peers.get(peer);
-    if (known !== undefined) known.goneAtMs = nowMs;
+    if (known !== undefined) known.disconnectedAtMs = nowMs;
   }
 }
 
@@ -87,14 +87,14 @@ export class DiskMemory {
  * Records a sync position. Once a process has synced any batch, everything it found at startup is
  * durable too.
  */
-function note(known: Known, synced: number, nowMs: number): void {
+function recordSync(known: DiskHistory, synced: number, nowMs: number): void {
   const { marks, opened } = known;
-  if (synced > 0) known.settled = Math.max(known.settled, opened);
+  if (synced > 0) known.requiredBatch = Math.max(known.requiredBatch, opened);
   if (nowMs - (marks.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY) >= markEveryMs) {
     marks.push({ atMs: nowMs, synced });
   }
-  while (marks[0] !== undefined && nowMs - marks[0].atMs >= lastEchoMs) {
-    known.settled = Math.max(known.settled, marks[0].synced);
+  while (marks[0] !== undefined && nowMs - marks[0].atMs >= maxMessageEffectMs) {
+    known.requiredBatch = Math.max(known.requiredBatch, marks[0].synced);
     marks.shift();
   }
 }

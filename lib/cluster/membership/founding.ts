@@ -16,17 +16,17 @@ import type { DataFiles } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { maxDatabases } from '../../storage/records/flush-stamps.ts';
 import { liveKeysCounter } from '../../storage/records/tallies.ts';
-import type { MemberFacts } from '../gossip/member-facts.ts';
+import type { MemberInfo } from '../gossip/member-facts.ts';
 import {
   type PeerAddress,
   PeerError,
   type PeerId,
   type Transport,
 } from '../transport/transport.ts';
-import { Addresses } from './addresses.ts';
-import { Gathering } from './gathering.ts';
+import { MemberAddresses } from './addresses.ts';
+import { RingFormation } from './gathering.ts';
 import {
-  checkAgainst,
+  checkRingSettings,
   type Identity,
   IdentityError,
   nodeIdBytes,
@@ -34,32 +34,32 @@ import {
   ringDirectives,
   ringKeyBytes,
 } from './identity.ts';
-import { encodeJoin, type JoinRequest } from './introduction.ts';
+import { encodeJoinRequest, type JoinRequest } from './introduction.ts';
 import { Introductions } from './introductions.ts';
-import { hostOfAlone, Keeper } from './keeper.ts';
-import { LostFact } from './kept-rows.ts';
+import { MemberConnector, singleNodeHost } from './keeper.ts';
+import { MetadataLostError } from './kept-rows.ts';
 import { membershipKinds } from './peer-kinds.ts';
 import {
-  forgetRing,
-  type Memory,
+  deleteStoredRing,
+  loadMembership,
   type RingMembership,
-  readMemory,
-  rememberAlone,
-  rememberNode,
-  rememberWhetherAlone,
+  type StoredMembership,
+  saveNodeId,
+  saveSingleNodeIdentity,
+  saveSingleNodeRing,
 } from './ring-rows.ts';
 import type { RingTable } from './ring-table.ts';
 import { SeedResolver } from './seed-resolver.ts';
-import { addressesOf, nameOfAddress } from './seeds.ts';
-import { SpareIdentity } from './spare-identity.ts';
+import { addressKey, parseAddresses } from './seeds.ts';
+import { IdentityBackup } from './spare-identity.ts';
 import type { Refusal } from './standing.ts';
 import { Topology } from './topology.ts';
 
-const replacing =
+const rebuildAdvice =
   'To rebuild a ring member from the other replicas, start it with an empty directory, ' +
   "its 'node-name' and 'seeds'";
 
-export interface FoundingOptions {
+export interface RingBootstrapOptions {
   readonly settings: RingSettings;
   readonly isGiven: (directive: string) => boolean;
   readonly seeds: readonly PeerAddress[];
@@ -80,10 +80,10 @@ export interface FoundingOptions {
    * This node's member info. An empty name defaults to a prefix of the node ID, an empty host to
    * the address at which peers reach it, and peer port 0 to the transport's listening port.
    */
-  readonly facts: MemberFacts;
+  readonly info: MemberInfo;
 }
 
-export interface FoundingPorts {
+export interface RingBootstrapDeps {
   readonly system: System;
   readonly files: DataFiles;
   readonly transport: Transport;
@@ -93,10 +93,10 @@ export interface FoundingPorts {
  * The result of bootstrapping: the ring's topology, its members' addresses and the connector that
  * dials them.
  */
-export interface Belonging {
+export interface JoinedRing {
   readonly topology: Topology;
-  readonly addresses: Addresses;
-  readonly keeper: Keeper;
+  readonly addresses: MemberAddresses;
+  readonly connector: MemberConnector;
 }
 
 const tickMs = 1000;
@@ -106,89 +106,92 @@ const waitLogMs = 10_000;
 const joinTimeoutMs = 2000;
 
 /** Writes are rejected while joining, because the node is about to discard its data. */
-const joins: Refusal = { of: 'writes', text: 'LOADING this node is joining a ring' };
+const joiningRefusal: Refusal = { scope: 'writes', text: 'LOADING this node is joining a ring' };
 
 /**
  * Creates, joins or rejoins a ring once the store is open, and maintains the membership until
  * `stop`.
  */
-export class Founding {
+export class RingBootstrap {
   readonly #store: Store;
-  readonly #ports: FoundingPorts;
-  readonly #options: FoundingOptions;
+  readonly #deps: RingBootstrapDeps;
+  readonly #options: RingBootstrapOptions;
   readonly #introductions: Introductions;
-  readonly #spare: SpareIdentity;
+  readonly #identityBackup: IdentityBackup;
   readonly #resolver: SeedResolver;
   readonly #timers: Timer[] = [];
-  #belonging: Belonging | undefined;
+  #joined: JoinedRing | undefined;
   #isJoining = false;
 
-  constructor(store: Store, ports: FoundingPorts, options: FoundingOptions) {
+  constructor(store: Store, deps: RingBootstrapDeps, options: RingBootstrapOptions) {
     this.#store = store;
-    this.#ports = ports;
+    this.#deps = deps;
     this.#options = options;
-    this.#introductions = new Introductions(ports.transport);
-    this.#resolver = new SeedResolver(ports, options.seeds, options.expectedNodes);
-    this.#spare = new SpareIdentity(ports.files, ports.system);
+    this.#introductions = new Introductions(deps.transport);
+    this.#resolver = new SeedResolver(deps, options.seeds, options.expectedNodes);
+    this.#identityBackup = new IdentityBackup(deps.files, deps.system);
   }
 
   /**
    * Resolves once this node has a ring, which may require waiting for other nodes. Rejects with an
    * `IdentityError` if the operator must intervene.
    */
-  async establish(report: OpenReport): Promise<Belonging> {
-    const belonging = await this.#find(report);
-    await this.#spare.follow(belonging.topology);
-    return belonging;
+  async establish(report: OpenReport): Promise<JoinedRing> {
+    const joined = await this.#find(report);
+    await this.#identityBackup.track(joined.topology);
+    return joined;
   }
 
-  async #find(report: OpenReport): Promise<Belonging> {
+  async #find(report: OpenReport): Promise<JoinedRing> {
     const { settings, isGiven } = this.#options;
     // Sync the store's initial batch immediately. If a power failure lost it, an empty node could
     // not tell whether it had also lost data.
     this.#store.sync().listen(noop, noop);
-    const memory = await this.#remember();
-    const { identity, ring } = memory;
+    const stored = await this.#loadState();
+    const { identity, ring } = stored;
     if (identity !== undefined) {
-      checkAgainst(identity, settings, isGiven);
-      return this.#rejoin({ identity, ring: ring ?? (await this.#upgrade(identity)) });
+      checkRingSettings(identity, settings, isGiven);
+      return this.#rejoin({ identity, ring: ring ?? (await this.#storeSingleNodeTable(identity)) });
     }
     if (this.#store.records > 0 || report.lost > 0 || ring !== undefined) {
-      throw await this.#lost(
+      throw await this.#identityLostError(
         'the data directory has records but no readable identity: restore it, or start empty',
       );
     }
-    if (this.#options.seeds.length > 0 || memory.joining !== undefined) return this.#gather(memory);
+    if (this.#options.seeds.length > 0 || stored.joining !== undefined)
+      return this.#formRing(stored);
     if (this.#options.expectedNodes > 1) {
       throw new IdentityError("'bootstrap-expect' needs 'seeds' to find the other nodes");
     }
-    if (this.#options.replace === '') return this.#foundAlone();
+    if (this.#options.replace === '') return this.#createSingleNodeRing();
     throw new IdentityError(
       "'replace-node' needs seeds: set 'seeds' to members of the ring to join",
     );
   }
 
-  async #remember(): Promise<Memory> {
-    const spare = this.#options.salvage ? await this.#spare.read() : undefined;
+  async #loadState(): Promise<StoredMembership> {
+    const backup = this.#options.salvage ? await this.#identityBackup.read() : undefined;
     try {
-      return await readMemory(this.#store, this.#ports.system, spare);
+      return await loadMembership(this.#store, this.#deps.system, backup);
     } catch (error) {
-      throw error instanceof LostFact ? await this.#lost(error.message) : error;
+      throw error instanceof MetadataLostError
+        ? await this.#identityLostError(error.message)
+        : error;
     }
   }
 
-  async #lost(what: string): Promise<IdentityError> {
-    const wasAlone = (await this.#spare.read()) !== undefined;
-    if (!wasAlone) return new IdentityError(`${what}. ${replacing}`);
+  async #identityLostError(problem: string): Promise<IdentityError> {
+    const wasSingleNode = (await this.#identityBackup.read()) !== undefined;
+    if (!wasSingleNode) return new IdentityError(`${problem}. ${rebuildAdvice}`);
     const { salvage } = this.#options;
     return new IdentityError(
-      salvage ? what : `${what}, or recover the readable data with 'salvage yes'`,
+      salvage ? problem : `${problem}, or recover the readable data with 'salvage yes'`,
     );
   }
 
   /** The error returned for writes once this empty node has started to join another ring. */
   get refusal(): Refusal | undefined {
-    return this.#isJoining ? joins : undefined;
+    return this.#isJoining ? joiningRefusal : undefined;
   }
 
   /**
@@ -208,41 +211,41 @@ export class Founding {
   }
 
   async #leaveFor(address: PeerAddress): Promise<void> {
-    const { topology } = this.#belonging ?? {};
+    const { topology } = this.#joined ?? {};
     assert(topology !== undefined, 'a node that accepts commands must have a ring');
-    if (!topology.isAlone) throw new RedisError('ERR this node is already a member of a ring');
-    await emptied(this.#store, this.#ports.system, topology.identity.databases);
-    const name = nameOfAddress(address);
-    const isOwn = name === nameOfAddress({ host: this.#ownHost, port: this.#ports.transport.port });
+    if (!topology.isSingleNode) throw new RedisError('ERR this node is already a member of a ring');
+    await waitUntilEmpty(this.#store, this.#deps.system, topology.identity.databases);
+    const name = addressKey(address);
+    const isOwn = name === addressKey({ host: this.#ownHost, port: this.#deps.transport.port });
     if (isOwn) throw new RedisError(`ERR ${name} is this node`);
-    const peer = await this.#introductions.find(address, this.#ports.system);
+    const peer = await this.#introductions.find(address, this.#deps.system);
     if (peer === undefined)
       throw new RedisError(`ERR no node with this cluster-name is reachable at ${name}`);
     const { settings, isGiven, replace } = this.#options;
     const given = ringDirectives.filter((directive) => isGiven(directive));
-    const facts = this.#factsOf(topology.selfId);
+    const info = this.#memberInfo(topology.selfId);
     const request = {
       id: topology.selfId,
-      facts,
+      info,
       settings,
       given,
       replace,
-      knowsCollections: true,
+      supportsCollections: true,
     };
     await this.#join(peer, request).then(undefined, (error: unknown) => {
       if (!(error instanceof PeerError)) throw error;
       throw new RedisError(error.code === 'refused' ? error.message : `ERR ${error.message}`);
     });
-    await forgetRing(this.#store, name, this.#ports.system);
+    await deleteStoredRing(this.#store, name, this.#deps.system);
   }
 
   get #ownHost(): string {
-    return this.#options.facts.host || hostOfAlone;
+    return this.#options.info.host || singleNodeHost;
   }
 
   #join(peer: PeerId, request: JoinRequest): Deferred<unknown> {
-    const body = encodeJoin(request);
-    return this.#ports.transport.call(peer, membershipKinds.join, body, joinTimeoutMs);
+    const body = encodeJoinRequest(request);
+    return this.#deps.transport.call(peer, membershipKinds.join, body, joinTimeoutMs);
   }
 
   /** Idempotent. If `establish` is still waiting for a ring, it is left unresolved. */
@@ -250,155 +253,155 @@ export class Founding {
     for (const timer of this.#timers.splice(0)) timer.cancel();
   }
 
-  async #foundAlone(): Promise<Belonging> {
-    const { random, log, timers } = this.#ports.system;
+  async #createSingleNodeRing(): Promise<JoinedRing> {
+    const { random, log, timers } = this.#deps.system;
     const { settings } = this.#options;
     const nodeId = random.bytes(nodeIdBytes);
     const identity = { ...settings, nodeId, ringKey: random.bytes(ringKeyBytes) };
-    const ring = await this.#upgrade(identity);
+    const ring = await this.#storeSingleNodeTable(identity);
     log.notice('founded a ring', { ...settings, nodeId: nodeId.toString('hex') });
-    const belonging = await this.#rejoin({ identity, ring });
+    const joined = await this.#rejoin({ identity, ring });
     if (this.#options.listenMs > 0) await sleepFor(timers, this.#options.listenMs);
-    return belonging;
+    return joined;
   }
 
   /**
    * Creates and stores the table of a single-node ring. The oldest directory format has no such
    * table.
    */
-  async #upgrade(identity: Identity): Promise<RingTable> {
+  async #storeSingleNodeTable(identity: Identity): Promise<RingTable> {
     const id = identity.nodeId.toString('hex');
-    const { host, ...facts } = this.#factsOf(id);
-    const layout = createInitialLayout([{ id, ...facts }], identity.partitions, 1);
-    const members = [{ id, host: host || hostOfAlone, ...facts }];
+    const { host, ...info } = this.#memberInfo(id);
+    const layout = createInitialLayout([{ id, ...info }], identity.partitions, 1);
+    const members = [{ id, host: host || singleNodeHost, ...info }];
     const ring = { layouts: [layout], reading: layout.version, pending: [], members };
-    await rememberAlone(this.#store, { identity, ring }, this.#ports.system);
+    await saveSingleNodeRing(this.#store, { identity, ring }, this.#deps.system);
     return ring;
   }
 
-  async #gather({ nodeId: known, joining }: Memory): Promise<Belonging> {
-    const { system } = this.#ports;
+  async #formRing({ nodeId: known, joining }: StoredMembership): Promise<JoinedRing> {
+    const { system } = this.#deps;
     const { settings, isGiven, expectedNodes, replace } = this.#options;
     // A replacement belongs to an existing ring, whatever a shared configuration says.
     const bootstrap = replace === '' && (this.#options.bootstrap || expectedNodes > 0);
     const nodeId = known ?? system.random.bytes(nodeIdBytes);
-    if (known === undefined) await rememberNode(this.#store, nodeId, system);
+    if (known === undefined) await saveNodeId(this.#store, nodeId, system);
     const introductions = this.#introductions;
-    const gathering = new Gathering(this.#store, system, {
+    const formation = new RingFormation(this.#store, system, {
       nodeId,
       settings,
       isGiven,
       seeds: this.#resolver.seeds,
-      remembered: addressesOf(joining ?? ''),
-      transport: this.#ports.transport,
+      storedAddresses: parseAddresses(joining ?? ''),
+      transport: this.#deps.transport,
       expectedNodes,
       bootstrap,
       replace,
-      facts: () => this.#factsOf(nodeId.toString('hex')),
-      ask: (peer) => introductions.ask(peer),
+      info: () => this.#memberInfo(nodeId.toString('hex')),
+      introduce: (peer) => introductions.exchange(peer),
       discover: (peer, request) => introductions.discover(peer, request),
       join: (peer, request) => this.#join(peer, request),
     });
-    introductions.enter(gathering);
+    introductions.enter(formation);
     await this.#open(nodeId);
-    this.#timers.push(this.#resolver.watch(tickMs, () => gathering.updateAddresses()));
-    const seeds = this.#options.seeds.map(nameOfAddress);
-    const say = (): void => {
-      const waitingFor = gathering.waitingFor();
+    this.#timers.push(this.#resolver.watch(tickMs, () => formation.updateAddresses()));
+    const seeds = this.#options.seeds.map(addressKey);
+    const logProgress = (): void => {
+      const waitingFor = formation.waitingFor();
       system.log.notice('waiting for a ring', { waitingFor, bootstrap, seeds });
     };
-    say();
-    this.#every(waitLogMs, say);
+    logProgress();
+    this.#every(waitLogMs, logProgress);
     this.#every(tickMs, () => {
-      gathering.updateAddresses();
-      gathering.refresh();
+      formation.updateAddresses();
+      formation.refresh();
     });
-    const offer = await gathering.done;
+    const offer = await formation.done;
     this.stop();
-    return this.#keep(offer, gathering.addresses);
+    return this.#enterRing(offer, formation.addresses);
   }
 
-  async #rejoin(membership: RingMembership): Promise<Belonging> {
-    const belonging = this.#belong(membership);
-    rememberWhetherAlone(this.#store, membership, this.#ports.system).listen(noop, noop);
-    this.#introductions.enter(belonging.keeper);
+  async #rejoin(membership: RingMembership): Promise<JoinedRing> {
+    const joined = this.#createComponents(membership);
+    saveSingleNodeIdentity(this.#store, membership, this.#deps.system).listen(noop, noop);
+    this.#introductions.enter(joined.connector);
     await this.#open(membership.identity.nodeId);
-    return this.#start(belonging);
+    return this.#start(joined);
   }
 
   /** The connector inherits the `dialled` addresses and drops any that it does not need. */
-  #keep(membership: RingMembership, dialled: readonly PeerAddress[]): Belonging {
-    const belonging = this.#belong(membership);
-    belonging.keeper.setSeeds(dialled);
-    this.#start(belonging);
-    this.#introductions.enter(belonging.keeper);
-    return belonging;
+  #enterRing(membership: RingMembership, dialled: readonly PeerAddress[]): JoinedRing {
+    const joined = this.#createComponents(membership);
+    joined.connector.setSeeds(dialled);
+    this.#start(joined);
+    this.#introductions.enter(joined.connector);
+    return joined;
   }
 
   async #open(nodeId: Buffer): Promise<void> {
-    const { transport } = this.#ports;
+    const { transport } = this.#deps;
     this.#introductions.listen();
     await transport.start(nodeId);
   }
 
-  #belong(membership: RingMembership): Belonging {
-    const { system } = this.#ports;
+  #createComponents(membership: RingMembership): JoinedRing {
+    const { system } = this.#deps;
     const topology = new Topology(this.#store, system, membership);
     assert(
       topology.members.some(({ id }) => id === topology.selfId),
       'a node must be a member of its own ring',
     );
-    const addresses = new Addresses(topology);
-    const keeper = new Keeper(this.#ports, topology, addresses, {
-      facts: () => this.#factsOf(topology.selfId),
-      ask: (peer) => this.#introductions.ask(peer),
+    const addresses = new MemberAddresses(topology);
+    const connector = new MemberConnector(this.#deps, topology, addresses, {
+      info: () => this.#memberInfo(topology.selfId),
+      introduce: (peer) => this.#introductions.exchange(peer),
       isJoining: () => this.#isJoining,
     });
-    return { topology, addresses, keeper };
+    return { topology, addresses, connector };
   }
 
-  #start(belonging: Belonging): Belonging {
-    belonging.keeper.start();
-    const dialSeeds = (): void => belonging.keeper.setSeeds(this.#resolver.memberAddresses);
+  #start(joined: JoinedRing): JoinedRing {
+    joined.connector.start();
+    const dialSeeds = (): void => joined.connector.setSeeds(this.#resolver.memberAddresses);
     this.#timers.push(this.#resolver.watch(resolvePeriodMs, dialSeeds));
-    this.#belonging = belonging;
-    this.#every(tickMs, () => belonging.keeper.refresh());
-    return belonging;
+    this.#joined = joined;
+    this.#every(tickMs, () => joined.connector.refresh());
+    return joined;
   }
 
-  #factsOf(id: string): MemberFacts {
-    const { facts } = this.#options;
+  #memberInfo(id: string): MemberInfo {
+    const { info } = this.#options;
     return {
-      ...facts,
-      name: facts.name || id.slice(0, 8),
-      peerPort: facts.peerPort || this.#ports.transport.port,
+      ...info,
+      name: info.name || id.slice(0, 8),
+      peerPort: info.peerPort || this.#deps.transport.port,
     };
   }
 
   #every(periodMs: number, run: () => void): void {
-    this.#timers.push(this.#ports.system.timers.every(periodMs, run));
+    this.#timers.push(this.#deps.system.timers.every(periodMs, run));
   }
 }
 
 /** Maximum time to wait for deleted records to be purged. */
-const removalMs = 10_000;
+const purgeTimeoutMs = 10_000;
 const pollMs = 50;
 
-const whatElse = "or start it with an empty 'dir' and with seeds";
+const alternative = "or start it with an empty 'dir' and with seeds";
 
 /**
  * Waits until the store is empty, so that the node can switch rings without losing data. Deleted
  * and flushed records are purged within seconds. Rejects with a `RedisError` if live data remains
  * or purging takes too long.
  */
-async function emptied(store: Store, system: System, databases: number): Promise<void> {
+async function waitUntilEmpty(store: Store, system: System, databases: number): Promise<void> {
   const { clock, timers } = system;
-  const untilMs = clock.monotonicMs() + removalMs;
+  const untilMs = clock.monotonicMs() + purgeTimeoutMs;
   while (store.records > 0) {
     refuseIfInUse(store, databases);
     if (clock.monotonicMs() > untilMs) {
       throw new RedisError(
-        `ERR node is not empty yet: wait for deleted keys to be purged, ${whatElse}`,
+        `ERR node is not empty yet: wait for deleted keys to be purged, ${alternative}`,
       );
     }
     await sleepFor(timers, pollMs);
@@ -408,7 +411,7 @@ async function emptied(store: Store, system: System, databases: number): Promise
 function refuseIfInUse(store: Store, databases: number): void {
   for (let db = 0; db < maxDatabases; db += 1) {
     if (store.counter(liveKeysCounter(db)) === 0) continue;
-    const way = db < databases ? 'FLUSHALL' : 'FUNCTION FLUSH';
-    throw new RedisError(`ERR node is not empty: ${way}, ${whatElse}`);
+    const command = db < databases ? 'FLUSHALL' : 'FUNCTION FLUSH';
+    throw new RedisError(`ERR node is not empty: ${command}, ${alternative}`);
   }
 }

@@ -24,7 +24,7 @@ import type { System } from '../../base/runtime/ports.ts';
 import { createInitialLayout } from '../../model/ring/claim.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Member } from '../gossip/member.ts';
-import type { MemberFacts } from '../gossip/member-facts.ts';
+import type { MemberInfo } from '../gossip/member-facts.ts';
 import {
   isRefusedWith,
   type PeerAddress,
@@ -32,9 +32,13 @@ import {
   type PeerId,
   type Transport,
 } from '../transport/transport.ts';
-import { type DiscoveryReply, type DiscoveryRequest, unavailable } from './discovery-messages.ts';
 import {
-  checkAgainst,
+  type DiscoveryReply,
+  type DiscoveryRequest,
+  unavailableDiscoveryReply,
+} from './discovery-messages.ts';
+import {
+  checkRingSettings,
   type Identity,
   IdentityError,
   type RingSettings,
@@ -42,23 +46,23 @@ import {
   ringKeyBytes,
 } from './identity.ts';
 import { type Introduction, type JoinRequest, ringTagOf } from './introduction.ts';
-import type { Phase } from './introductions.ts';
-import { type RingMembership, rememberRing, rememberSeeds } from './ring-rows.ts';
-import { newestOf } from './ring-table.ts';
-import { nameOfAddress, Seeds, type SeedsOptions } from './seeds.ts';
+import type { MembershipPhase } from './introductions.ts';
+import { type RingMembership, saveRing, saveSeeds } from './ring-rows.ts';
+import { newestLayoutOf } from './ring-table.ts';
+import { addressKey, Seeds, type SeedsOptions } from './seeds.ts';
 
-export interface GatheringOptions extends SeedsOptions {
+export interface RingFormationOptions extends SeedsOptions {
   readonly nodeId: Buffer;
   readonly settings: RingSettings;
   readonly isGiven: (directive: string) => boolean;
-  readonly transport: Pick<Transport, 'dial' | 'forget'>;
-  facts(): MemberFacts;
+  readonly transport: Pick<Transport, 'dial' | 'stopDialling'>;
+  info(): MemberInfo;
   /** Name or ID of the dead member to replace, or an empty string. */
   readonly replace: string;
   /**
    * Exchanges introductions with a peer. Resolves after `onIntroduction` has processed the reply.
    */
-  ask(peer: PeerId): Deferred<void>;
+  introduce(peer: PeerId): Deferred<void>;
   discover(peer: PeerId, request: DiscoveryRequest): Deferred<DiscoveryReply>;
   /** Asks a member to admit this node. Rejects with the member's RESP error if it refuses. */
   join(peer: PeerId, request: JoinRequest): Deferred<unknown>;
@@ -70,21 +74,21 @@ interface Choice {
   readonly written: Deferred<RingMembership>;
 }
 
-export class Gathering implements Phase {
+export class RingFormation implements MembershipPhase {
   /** Resolves with this node's ring once it is persisted. */
   readonly done = new Deferred<RingMembership>();
   readonly #store: Store;
   readonly #system: System;
-  readonly #options: GatheringOptions;
+  readonly #options: RingFormationOptions;
   readonly #id: PeerId;
   readonly #seeds: Seeds;
-  #asking = false;
+  #isPolling = false;
   /** The ring being persisted. Once this is set, no other ring is accepted. */
   #chosen: Choice | undefined;
   /** The reason why the most recent join request or offer was rejected. */
-  #refused = '';
+  #lastRejection = '';
 
-  constructor(store: Store, system: System, options: GatheringOptions) {
+  constructor(store: Store, system: System, options: RingFormationOptions) {
     this.#store = store;
     this.#system = system;
     this.#options = options;
@@ -101,42 +105,42 @@ export class Gathering implements Phase {
   updateAddresses(): void {
     if (this.#chosen !== undefined) return;
     const { transport } = this.#options;
-    for (const address of this.#seeds.update()) transport.forget(address);
+    for (const address of this.#seeds.update()) transport.stopDialling(address);
     for (const address of this.#seeds.addresses) transport.dial(address);
   }
 
   /** Polls all seeds again, because a seed that was empty may have joined a ring since. */
   refresh(): void {
-    if (this.#asking || this.#chosen !== undefined) return;
+    if (this.#isPolling || this.#chosen !== undefined) return;
     const peers = this.#seeds.peers();
-    const isProposal = this.#mayFound();
+    const isProposal = this.#canCreateRing();
     const available = new Set<PeerId>();
-    let open = peers.length;
+    let pending = peers.length;
     const finish = (): void => {
-      this.#asking = false;
-      if (!this.#mayFound() || (this.#seeds.needsDiscovery && !isProposal)) return;
-      if (this.#seeds.members().every(({ id }) => available.has(id))) this.#found();
+      this.#isPolling = false;
+      if (!this.#canCreateRing() || (this.#seeds.needsDiscovery && !isProposal)) return;
+      if (this.#seeds.members().every(({ id }) => available.has(id))) this.#createRing();
     };
-    this.#asking = true;
-    if (open === 0) finish();
+    this.#isPolling = true;
+    if (pending === 0) finish();
     for (const peer of peers) {
-      const answered = (isAvailable: boolean): void => {
+      const onReply = (isAvailable: boolean): void => {
         if (isAvailable) available.add(peer);
-        open -= 1;
-        if (open === 0) finish();
+        pending -= 1;
+        if (pending === 0) finish();
       };
-      this.#poll(peer, isProposal).listen(answered, () => {
+      this.#poll(peer, isProposal).listen(onReply, () => {
         this.#seeds.forget(peer);
-        answered(false);
+        onReply(false);
       });
     }
   }
 
   /** Resolves to false if the peer cannot currently be an initial member of a new ring. */
   #poll(peer: PeerId, isProposal: boolean): Deferred<boolean> {
-    return this.#options.ask(peer).then((): MaybePromise<boolean> => {
+    return this.#options.introduce(peer).then((): MaybePromise<boolean> => {
       if (!this.#seeds.needsDiscovery) return true;
-      const { host, peerPort: port } = this.#options.facts();
+      const { host, peerPort: port } = this.#options.info();
       return this.#options.discover(peer, { isProposal, address: { host, port } }).then((reply) => {
         for (const contact of reply.contacts) this.#seeds.learn(contact);
         this.updateAddresses();
@@ -146,27 +150,27 @@ export class Gathering implements Phase {
   }
 
   discover(from: PeerId, { isProposal, address }: DiscoveryRequest): MaybePromise<DiscoveryReply> {
-    if (this.#chosen !== undefined) return unavailable;
+    if (this.#chosen !== undefined) return unavailableDiscoveryReply;
     const sender = { id: from, address, isRequired: false };
     this.#seeds.learn(sender);
     this.updateAddresses();
     const reply = { isAvailable: true, contacts: [sender, ...this.#seeds.contacts()] };
     if (!isProposal) return reply;
-    const proposers = this.#seeds.addProposer(from, address).map(nameOfAddress);
-    return rememberSeeds(this.#store, proposers, this.#system).then(
+    const proposers = this.#seeds.addProposer(from, address).map(addressKey);
+    return saveSeeds(this.#store, proposers, this.#system).then(
       () => reply,
-      () => unavailable,
+      () => unavailableDiscoveryReply,
     );
   }
 
-  connected(peer: PeerId, address: PeerAddress): void {
+  onConnected(peer: PeerId, address: PeerAddress): void {
     this.#seeds.connected(peer, address);
     // Discard any introduction received over the peer's own link, so that the next one counts as
     // new.
     this.#seeds.forget(peer);
   }
 
-  contacted(peer: PeerId, { ring }: Introduction, address: PeerAddress): void {
+  onContacted(peer: PeerId, { ring }: Introduction, address: PeerAddress): void {
     if (!this.#seeds.needsDiscovery) return;
     this.#seeds.learn({ id: peer, address, isRequired: ring !== undefined });
     this.updateAddresses();
@@ -175,7 +179,7 @@ export class Gathering implements Phase {
   /** Lists the conditions that this node is still waiting for, for logging. */
   waitingFor(): readonly string[] {
     const missing = this.#seeds.missing();
-    return this.#refused === '' ? missing : [...missing, this.#refused];
+    return this.#lastRejection === '' ? missing : [...missing, this.#lastRejection];
   }
 
   introduction(to: PeerId, address?: PeerAddress): Introduction {
@@ -187,11 +191,11 @@ export class Gathering implements Phase {
       removedYou: false,
     };
     const yourHost = (address && this.#seeds.hostOf(to)) ?? '';
-    return { facts: this.#options.facts(), bootstrap, ring, foundAt: '', yourHost };
+    return { info: this.#options.info(), bootstrap, ring, expectedMember: '', yourHost };
   }
 
-  heard(peer: PeerId, introduction: Introduction): void {
-    const isNews = this.#seeds.note(peer, introduction);
+  onIntroduction(peer: PeerId, introduction: Introduction): void {
+    const isNew = this.#seeds.recordIntroduction(peer, introduction);
     const { ring } = introduction;
     if (ring?.removedYou === true) {
       this.done.reject(
@@ -205,28 +209,28 @@ export class Gathering implements Phase {
       this.#join(peer);
       return;
     }
-    if (isNews && this.#mayFound()) this.refresh();
+    if (isNew && this.#canCreateRing()) this.refresh();
   }
 
-  gone(peer: PeerId): void {
+  onDisconnected(peer: PeerId): void {
     this.#seeds.forget(peer);
   }
 
-  ownAddress(address: PeerAddress): void {
+  onOwnAddress(address: PeerAddress): void {
     this.#seeds.connected(this.#id, address);
-    if (this.#mayFound()) this.refresh();
+    if (this.#canCreateRing()) this.refresh();
   }
 
-  offered(from: PeerId, offer: RingMembership): MaybePromise<Buffer> {
+  handleOffer(from: PeerId, offer: RingMembership): MaybePromise<Buffer> {
     const tag = ringTagOf(offer.identity.ringKey, this.#system.hashes);
     if (this.#chosen !== undefined && !this.#chosen.tag.equals(tag)) {
       throw new RedisError('ERR this node belongs to another ring');
     }
-    this.#refuseFaulty(offer, from);
+    this.#validateOffer(offer, from);
     return this.#choose(offer, tag).then(() => emptyBytes);
   }
 
-  joins(): MaybePromise<Buffer> {
+  handleJoin(): MaybePromise<Buffer> {
     throw new RedisError('BUSY this node has no ring yet');
   }
 
@@ -238,42 +242,42 @@ export class Gathering implements Phase {
     if (this.#chosen !== undefined) return;
     const { settings, isGiven, replace } = this.#options;
     const given = ringDirectives.filter((name) => isGiven(name));
-    const facts = this.#options.facts();
-    const request = { id: this.#id, facts, settings, given, replace, knowsCollections: true };
+    const info = this.#options.info();
+    const request = { id: this.#id, info, settings, given, replace, supportsCollections: true };
     const admitted = (): void => {
-      this.#refused = '';
+      this.#lastRejection = '';
     };
     this.#options.join(peer, request).listen(admitted, (error) => {
       if (!(error instanceof PeerError) || error.code !== 'refused') return;
       const reason = withoutPrefix(error.message);
       if (isRefusedWith(error, 'generic')) this.done.reject(new IdentityError(reason));
-      else this.#complain('the ring cannot admit this node yet', reason, peer);
+      else this.#warnOnce('the ring cannot admit this node yet', reason, peer);
     });
   }
 
   /** Throws if the offer is invalid. Both nodes log the reason. */
-  #refuseFaulty(offer: RingMembership, from: PeerId): void {
+  #validateOffer(offer: RingMembership, from: PeerId): void {
     try {
-      const fault = this.#faultOf(offer, from);
-      if (fault !== undefined) throw new IdentityError(fault);
-      checkAgainst(offer.identity, this.#options.settings, this.#options.isGiven);
+      const problem = this.#findOfferProblem(offer, from);
+      if (problem !== undefined) throw new IdentityError(problem);
+      checkRingSettings(offer.identity, this.#options.settings, this.#options.isGiven);
     } catch (error) {
       if (!(error instanceof IdentityError)) throw error;
       const { message: reason } = error;
-      this.#complain('rejected an offer to join a ring', reason, from);
+      this.#warnOnce('rejected an offer to join a ring', reason, from);
       throw new RedisError(`ERR ${reason}`);
     }
   }
 
   /** Logs a reason only when it changes, because offers are repeated every second. */
-  #complain(message: string, reason: string, from: PeerId): void {
-    if (this.#refused === reason) return;
-    this.#refused = reason;
+  #warnOnce(message: string, reason: string, from: PeerId): void {
+    if (this.#lastRejection === reason) return;
+    this.#lastRejection = reason;
     this.#system.log.warning(message, { reason, from });
   }
 
-  #faultOf({ identity, ring }: RingMembership, from: PeerId): string | undefined {
-    const layout = newestOf(ring);
+  #findOfferProblem({ identity, ring }: RingMembership, from: PeerId): string | undefined {
+    const layout = newestLayoutOf(ring);
     if (!identity.nodeId.equals(this.#options.nodeId)) return 'the offer is for another node';
     if (!layout.members.includes(this.#id)) return 'the ring does not list this node';
     if (!layout.members.includes(from)) return 'the ring does not list the node that offers it';
@@ -284,20 +288,20 @@ export class Gathering implements Phase {
     return layout.removed.includes(this.#id) ? 'this node was removed from the ring' : undefined;
   }
 
-  #mayFound(): boolean {
+  #canCreateRing(): boolean {
     return (
       this.#options.bootstrap && this.#chosen === undefined && this.#seeds.missing().length === 0
     );
   }
 
-  #found(): void {
+  #createRing(): void {
     const { random, hashes, log } = this.#system;
     const { settings, nodeId, expectedNodes } = this.#options;
     const ringKey = random.bytes(ringKeyBytes);
     const identity: Identity = { ...settings, nodeId, ringKey };
-    const { host: announced, ...facts } = this.#options.facts();
+    const { host: announced, ...info } = this.#options.info();
     const host = announced || (this.#seeds.ownHost ?? '127.0.0.1');
-    const candidates: Member[] = [{ id: this.#id, host, ...facts }, ...this.#seeds.members()];
+    const candidates: Member[] = [{ id: this.#id, host, ...info }, ...this.#seeds.members()];
     if (candidates.length === 1 && this.#seeds.needsDiscovery && expectedNodes === 0) {
       log.warning('the seed names list only this node; set bootstrap-expect to wait for others');
     }
@@ -314,8 +318,8 @@ export class Gathering implements Phase {
   /** Commits to a ring and persists it. Both creating and joining go through this method. */
   #choose(offer: RingMembership, tag: Buffer): Deferred<RingMembership> {
     if (this.#chosen !== undefined) return this.#chosen.written;
-    const written = rememberRing(this.#store, offer, this.#system).then(() => offer);
-    this.#chosen = { tag, members: newestOf(offer.ring).members, written };
+    const written = saveRing(this.#store, offer, this.#system).then(() => offer);
+    this.#chosen = { tag, members: newestLayoutOf(offer.ring).members, written };
     this.done.resolveWith(() => written);
     return written;
   }

@@ -70,21 +70,21 @@ export function decodeIdentity(bytes: Buffer): Identity {
 }
 
 /** Throws if a directive was set explicitly and contradicts the ring. */
-export function checkAgainst(
+export function checkRingSettings(
   identity: Identity,
   settings: RingSettings,
   isGiven: (directive: string) => boolean,
 ): void {
-  const facts = [
+  const checks = [
     ['cluster-name', identity.clusterName, settings.clusterName],
     ['partitions', identity.partitions, settings.partitions],
     ['quorum', identity.n, settings.n],
   ] as const;
-  for (const [directive, ring, configured] of facts) {
+  for (const [directive, ring, configured] of checks) {
     if (ring !== configured && isGiven(directive)) {
-      const what = directive === 'quorum' ? 'N of quorum' : directive;
+      const label = directive === 'quorum' ? 'N of quorum' : directive;
       throw new IdentityError(
-        `${what} is ${configured} in the configuration, but this ring was created with ${ring}`,
+        `${label} is ${configured} in the configuration, but this ring was created with ${ring}`,
       );
     }
   }

@@ -13,7 +13,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { Hashes } from '../../base/runtime/ports.ts';
-import { type MemberFacts, readFacts, writeFacts } from '../gossip/member-facts.ts';
+import { type MemberInfo, readMemberInfo, writeMemberInfo } from '../gossip/member-facts.ts';
 import type { PeerId } from '../transport/transport.ts';
 import {
   decodeIdentity,
@@ -23,20 +23,20 @@ import {
   ringDirectives,
 } from './identity.ts';
 import type { RingMembership } from './ring-rows.ts';
-import { decodeRing, encodeRing } from './ring-table.ts';
+import { decodeRingTable, encodeRingTable } from './ring-table.ts';
 
 export interface Introduction {
   /** An empty host means the address at which the sender was reached. */
-  readonly facts: MemberFacts;
+  readonly info: MemberInfo;
   /** True if the sender is configured to create a ring. */
   readonly bootstrap: boolean;
   /** Undefined if the sender has no ring yet. */
-  readonly ring: RingStanding | undefined;
+  readonly ring: RingStatus | undefined;
   /**
    * Name of the member that the sender expected at the receiver's address. Empty if there is no
    * such conflict.
    */
-  readonly foundAt: string;
+  readonly expectedMember: string;
   /**
    * The host that the sender dialled, which the receiver may not know itself. Empty if it did not
    * dial.
@@ -44,7 +44,7 @@ export interface Introduction {
   readonly yourHost: string;
 }
 
-interface RingStanding {
+interface RingStatus {
   readonly tag: Buffer;
   /** True if the receiver is a member of the sender's ring. */
   readonly listsYou: boolean;
@@ -54,14 +54,14 @@ interface RingStanding {
 
 export interface JoinRequest {
   readonly id: PeerId;
-  readonly facts: MemberFacts;
+  readonly info: MemberInfo;
   readonly settings: RingSettings;
   /** The ring directives that the joining node's configuration sets explicitly. */
   readonly given: readonly string[];
   /** Name or ID of the dead member to replace, or an empty string. */
   readonly replace: string;
   /** False if the joining node, or a member that forwarded its request, runs release 5394cea. */
-  readonly knowsCollections: boolean;
+  readonly supportsCollections: boolean;
 }
 
 const format = 2;
@@ -73,8 +73,8 @@ export function ringTagOf(ringKey: Buffer, hashes: Hashes): Buffer {
   return hashes.sha256(ringKey).subarray(0, tagBytes);
 }
 
-export function encodeIntroduction(said: Introduction): Buffer {
-  const { facts, bootstrap, ring, foundAt, yourHost } = said;
+export function encodeIntroduction(introduction: Introduction): Buffer {
+  const { info, bootstrap, ring, expectedMember, yourHost } = introduction;
   const writer = new ByteWriter(96)
     .byte(format)
     .byte(
@@ -83,37 +83,40 @@ export function encodeIntroduction(said: Introduction): Buffer {
         (ring?.listsYou === true ? flags.listsYou : 0) |
         (ring?.removedYou === true ? flags.removedYou : 0),
     );
-  writeFacts(writer, facts);
+  writeMemberInfo(writer, info);
   if (ring !== undefined) writer.bytes(ring.tag);
-  return writer.lengthPrefixed(Buffer.from(foundAt)).lengthPrefixed(Buffer.from(yourHost)).finish();
+  return writer
+    .lengthPrefixed(Buffer.from(expectedMember))
+    .lengthPrefixed(Buffer.from(yourHost))
+    .finish();
 }
 
 /** Throws a `CodecError` on malformed input. The result does not reference `bytes`. */
 export function decodeIntroduction(bytes: Buffer): Introduction {
   const reader = new ByteReader('an introduction', bytes);
   checkFormat(reader);
-  const said = reader.byte();
-  const facts = readFacts(reader);
-  const inRing = (said & flags.inRing) !== 0;
+  const bits = reader.byte();
+  const info = readMemberInfo(reader);
+  const inRing = (bits & flags.inRing) !== 0;
   const ring = inRing
     ? {
         tag: Buffer.from(reader.bytes(tagBytes)),
-        listsYou: (said & flags.listsYou) !== 0,
-        removedYou: (said & flags.removedYou) !== 0,
+        listsYou: (bits & flags.listsYou) !== 0,
+        removedYou: (bits & flags.removedYou) !== 0,
       }
     : undefined;
-  const foundAt = reader.bytes(reader.varint()).toString();
+  const expectedMember = reader.bytes(reader.varint()).toString();
   const yourHost = reader.bytes(reader.varint()).toString();
   reader.expectEnd();
-  return { facts, bootstrap: (said & flags.bootstrap) !== 0, ring, foundAt, yourHost };
+  return { info, bootstrap: (bits & flags.bootstrap) !== 0, ring, expectedMember, yourHost };
 }
 
-export function encodeOffer({ identity, ring }: RingMembership): Buffer {
-  const [who, what] = [encodeIdentity(identity), encodeRing(ring)];
-  return new ByteWriter(who.length + what.length + 8)
+export function encodeRingOffer({ identity, ring }: RingMembership): Buffer {
+  const [identityBytes, ringBytes] = [encodeIdentity(identity), encodeRingTable(ring)];
+  return new ByteWriter(identityBytes.length + ringBytes.length + 8)
     .byte(format)
-    .lengthPrefixed(who)
-    .bytes(what)
+    .lengthPrefixed(identityBytes)
+    .bytes(ringBytes)
     .finish();
 }
 
@@ -121,36 +124,36 @@ export function encodeOffer({ identity, ring }: RingMembership): Buffer {
  * Throws a `CodecError` or `IdentityError` on malformed input. The result contains views of
  * `bytes`.
  */
-export function decodeOffer(bytes: Buffer): RingMembership {
+export function decodeRingOffer(bytes: Buffer): RingMembership {
   const reader = new ByteReader('a ring offer', bytes);
   checkFormat(reader);
   const identity = decodeIdentity(reader.bytes(reader.varint()));
-  return { identity, ring: decodeRing(reader.rest()) };
+  return { identity, ring: decodeRingTable(reader.rest()) };
 }
 
-export function encodeJoin(request: JoinRequest): Buffer {
-  const { id, facts, settings, given, replace, knowsCollections } = request;
+export function encodeJoinRequest(request: JoinRequest): Buffer {
+  const { id, info, settings, given, replace, supportsCollections } = request;
   const bits = ringDirectives.map((name, at) => (given.includes(name) ? 1 << at : 0));
   const { clusterName, partitions, databases, n } = settings;
   const writer = new ByteWriter(128).byte(format).bytes(Buffer.from(id, 'hex'));
-  writeFacts(writer, facts);
+  writeMemberInfo(writer, info);
   return writer
     .lengthPrefixed(Buffer.from(clusterName))
     .varint(partitions)
     .varint(databases)
     .varint(n)
-    .byte(bits.reduce((mask, bit) => mask | bit, knowsCollections ? collectionsBit : 0))
+    .byte(bits.reduce((mask, bit) => mask | bit, supportsCollections ? collectionsBit : 0))
     .lengthPrefixed(Buffer.from(replace))
     .finish();
 }
 
 /** Throws a `CodecError` on malformed input. */
-export function decodeJoin(bytes: Buffer): JoinRequest {
+export function decodeJoinRequest(bytes: Buffer): JoinRequest {
   const reader = new ByteReader('a join request', bytes);
   checkFormat(reader);
   const text = (): string => reader.bytes(reader.varint()).toString();
   const id = reader.bytes(nodeIdBytes).toString('hex');
-  const facts = readFacts(reader);
+  const info = readMemberInfo(reader);
   const clusterName = text();
   const [partitions, databases, n] = [reader.varint(), reader.varint(), reader.varint()];
   const mask = reader.byte();
@@ -158,7 +161,7 @@ export function decodeJoin(bytes: Buffer): JoinRequest {
   reader.expectEnd();
   const given = ringDirectives.filter((_, at) => (mask & (1 << at)) !== 0);
   const settings = { clusterName, partitions, databases, n };
-  return { id, facts, settings, given, replace, knowsCollections: (mask & collectionsBit) !== 0 };
+  return { id, info, settings, given, replace, supportsCollections: (mask & collectionsBit) !== 0 };
 }
 
 function checkFormat(reader: ByteReader): void {

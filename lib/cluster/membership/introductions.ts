@@ -20,45 +20,45 @@ import {
   decodeDiscoveryRequest,
   encodeDiscoveryReply,
   encodeDiscoveryRequest,
-  unavailable,
+  unavailableDiscoveryReply,
 } from './discovery-messages.ts';
 import { IdentityError } from './identity.ts';
 import {
   decodeIntroduction,
-  decodeJoin,
-  decodeOffer,
+  decodeJoinRequest,
+  decodeRingOffer,
   encodeIntroduction,
   type Introduction,
   type JoinRequest,
 } from './introduction.ts';
 import { membershipKinds } from './peer-kinds.ts';
 import type { RingMembership } from './ring-rows.ts';
-import { nameOfAddress } from './seeds.ts';
+import { addressKey } from './seeds.ts';
 
 /**
  * Handles membership messages, either while the node waits for a ring (`gathering.ts`) or once it
  * has one (`keeper.ts`).
  */
-export interface Phase {
+export interface MembershipPhase {
   /** Builds this node's introduction. `address` is set if this node dialled the peer. */
   introduction(to: PeerId, address?: PeerAddress): Introduction;
-  heard(peer: PeerId, introduction: Introduction, address: PeerAddress | undefined): void;
+  onIntroduction(peer: PeerId, introduction: Introduction, address: PeerAddress | undefined): void;
   /** Called when dialling `address` has reached this peer. */
-  connected?(peer: PeerId, address: PeerAddress): void;
+  onConnected?(peer: PeerId, address: PeerAddress): void;
   /** Called when a peer that listens at `address` introduces itself over an inbound link. */
-  contacted?(peer: PeerId, introduction: Introduction, address: PeerAddress): void;
+  onContacted?(peer: PeerId, introduction: Introduction, address: PeerAddress): void;
   discover?(from: PeerId, request: DiscoveryRequest): MaybePromise<DiscoveryReply>;
-  gone(peer: PeerId): void;
-  ownAddress(address: PeerAddress): void;
-  offered(from: PeerId, offer: RingMembership): MaybePromise<Buffer>;
+  onDisconnected(peer: PeerId): void;
+  onOwnAddress(address: PeerAddress): void;
+  handleOffer(from: PeerId, offer: RingMembership): MaybePromise<Buffer>;
   /**
    * Handles a join request. `fromHost` is the host of the sender: the joining node, or a member
    * that forwarded its request.
    */
-  joins(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer>;
+  handleJoin(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer>;
 }
 
-const whoTimeoutMs = 1000;
+const introductionTimeoutMs = 1000;
 /** The peer may sync its disk before it answers. */
 const discoverTimeoutMs = 5000;
 const findTimeoutMs = 3000;
@@ -66,7 +66,7 @@ const findPeriodMs = 20;
 
 export class Introductions {
   readonly #transport: Transport;
-  #phase: Phase | undefined;
+  #phase: MembershipPhase | undefined;
   /** Connected peers and the address at which each was dialled. */
   readonly #connected = new Map<PeerId, PeerAddress>();
 
@@ -75,9 +75,9 @@ export class Introductions {
   }
 
   /** Starts a phase, and asks all connected peers to introduce themselves again. */
-  enter(phase: Phase): void {
+  enter(phase: MembershipPhase): void {
     this.#phase = phase;
-    for (const peer of this.#connected.keys()) this.ask(peer).listen(noop, noop);
+    for (const peer of this.#connected.keys()) this.exchange(peer).listen(noop, noop);
   }
 
   /**
@@ -86,58 +86,63 @@ export class Introductions {
    */
   listen(): void {
     this.#transport.handle(membershipKinds.discover, ({ from, fromHost, body }) => {
-      const { isProposal, address } = readOrRefuse(() => decodeDiscoveryRequest(body));
+      const { isProposal, address } = decodeOrReject(() => decodeDiscoveryRequest(body));
       const request = { isProposal, address: senderAddress(address, fromHost) };
-      return andThen(this.#current.discover?.(from, request) ?? unavailable, encodeDiscoveryReply);
+      return andThen(
+        this.#current.discover?.(from, request) ?? unavailableDiscoveryReply,
+        encodeDiscoveryReply,
+      );
     });
-    this.#transport.handle(membershipKinds.who, ({ from, fromHost, body }) => {
-      const said = readOrRefuse(() => decodeIntroduction(body));
-      const { host, peerPort: port } = said.facts;
-      this.#current.contacted?.(from, said, senderAddress({ host, port }, fromHost));
-      this.#current.heard(from, said, undefined);
+    this.#transport.handle(membershipKinds.introduce, ({ from, fromHost, body }) => {
+      const introduction = decodeOrReject(() => decodeIntroduction(body));
+      const { host, peerPort: port } = introduction.info;
+      this.#current.onContacted?.(from, introduction, senderAddress({ host, port }, fromHost));
+      this.#current.onIntroduction(from, introduction, undefined);
       return encodeIntroduction(this.#current.introduction(from));
     });
     this.#transport.handle(membershipKinds.offer, ({ from, body }) =>
-      this.#current.offered(
+      this.#current.handleOffer(
         from,
-        readOrRefuse(() => decodeOffer(Buffer.from(body))),
+        decodeOrReject(() => decodeRingOffer(Buffer.from(body))),
       ),
     );
     this.#transport.handle(membershipKinds.join, ({ from, fromHost, body }) =>
-      this.#current.joins(
-        readOrRefuse(() => decodeJoin(body)),
+      this.#current.handleJoin(
+        decodeOrReject(() => decodeJoinRequest(body)),
         from,
         fromHost,
       ),
     );
     this.#transport.onConnected((peer, address) => {
       this.#connected.set(peer, address);
-      this.#current.connected?.(peer, address);
+      this.#current.onConnected?.(peer, address);
       this.#introduce(peer);
     });
     this.#transport.onDisconnected((peer) => {
       this.#connected.delete(peer);
-      this.#current.gone(peer);
+      this.#current.onDisconnected(peer);
     });
-    this.#transport.onOwnAddress((address) => this.#current.ownAddress(address));
+    this.#transport.onOwnAddress((address) => this.#current.onOwnAddress(address));
   }
 
   /** Retries the introduction until the peer replies or disconnects. */
   #introduce(peer: PeerId): void {
-    this.ask(peer).listen(noop, (error) => {
-      const isLost = error instanceof PeerError && error.code === 'timeout';
-      if (isLost && this.#connected.has(peer)) this.#introduce(peer);
+    this.exchange(peer).listen(noop, (error) => {
+      const timedOut = error instanceof PeerError && error.code === 'timeout';
+      if (timedOut && this.#connected.has(peer)) this.#introduce(peer);
     });
   }
 
   /**
    * Exchanges introductions with the peer. Resolves once the current phase has processed the reply.
    */
-  ask(peer: PeerId): Deferred<void> {
+  exchange(peer: PeerId): Deferred<void> {
     const body = encodeIntroduction(this.#current.introduction(peer, this.#connected.get(peer)));
-    return this.#transport.call(peer, membershipKinds.who, body, whoTimeoutMs).then((answer) => {
-      this.#current.heard(peer, decodeIntroduction(answer), this.#connected.get(peer));
-    });
+    return this.#transport
+      .call(peer, membershipKinds.introduce, body, introductionTimeoutMs)
+      .then((reply) => {
+        this.#current.onIntroduction(peer, decodeIntroduction(reply), this.#connected.get(peer));
+      });
   }
 
   /** Older versions refuse this request. Their introduction alone shows that they are empty. */
@@ -156,22 +161,22 @@ export class Introductions {
    * answers in time.
    */
   async find(address: PeerAddress, { timers, clock }: System): Promise<PeerId | undefined> {
-    const name = nameOfAddress(address);
+    const name = addressKey(address);
     const endAtMs = clock.monotonicMs() + findTimeoutMs;
     this.#transport.dial(address);
     for (;;) {
       for (const [peer, dialled] of this.#connected) {
-        if (nameOfAddress(dialled) === name) return peer;
+        if (addressKey(dialled) === name) return peer;
       }
       if (clock.monotonicMs() >= endAtMs) {
-        this.#transport.forget(address);
+        this.#transport.stopDialling(address);
         return undefined;
       }
       await sleepFor(timers, findPeriodMs);
     }
   }
 
-  get #current(): Phase {
+  get #current(): MembershipPhase {
     assert(this.#phase !== undefined, 'a phase must have been entered');
     return this.#phase;
   }
@@ -183,11 +188,11 @@ function senderAddress({ host, port }: PeerAddress, fromHost: string): PeerAddre
 }
 
 /** Decodes a peer's message. Malformed input becomes an error reply rather than a local failure. */
-function readOrRefuse<T>(decode: () => T): T {
+function decodeOrReject<T>(decode: () => T): T {
   try {
     return decode();
   } catch (error) {
-    const isTheirs = error instanceof CodecError || error instanceof IdentityError;
-    throw isTheirs ? new RedisError(`ERR ${error.message}`) : error;
+    const isMalformed = error instanceof CodecError || error instanceof IdentityError;
+    throw isMalformed ? new RedisError(`ERR ${error.message}`) : error;
   }
 }

@@ -15,12 +15,12 @@ import type { Timer } from '../../base/runtime/ports.ts';
 import type { MembershipChange } from '../../model/ring/changes.ts';
 import type { Member } from '../gossip/member.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
-import { checkAgainst, IdentityError } from './identity.ts';
-import { encodeJoin, type JoinRequest } from './introduction.ts';
+import { checkRingSettings, IdentityError } from './identity.ts';
+import { encodeJoinRequest, type JoinRequest } from './introduction.ts';
 import { membershipKinds } from './peer-kinds.ts';
-import type { RingChanges, RingChangesPorts } from './ring-changes.ts';
+import type { RingChanges, RingChangesDeps } from './ring-changes.ts';
 
-export interface JoiningPorts extends Omit<RingChangesPorts, 'ballots'> {
+export interface JoinAdmissionDeps extends Omit<RingChangesDeps, 'consensus'> {
   readonly transport: Transport;
   readonly changes: RingChanges;
   /** Returns false only if this node definitely stores no collections. */
@@ -32,35 +32,35 @@ interface Candidate {
   /** ID of the dead member that this candidate replaces. */
   readonly replaces: PeerId | undefined;
   readonly sinceMs: number;
-  askedAtMs: number;
+  requestedAtMs: number;
 }
 
 const tickMs = 100;
 /** A batch of joins is proposed once no new candidate has appeared for this long. */
 const quietMs = 1000;
 /** Maximum time that the first candidate waits for others to join its batch. */
-const gatherMs = 3000;
+const maxBatchDelayMs = 3000;
 const retryMs = 500;
 /** A candidate expires after this long without a request. Candidates retry every second. */
-const forgetMs = 5000;
+const candidateTtlMs = 5000;
 const forwardTimeoutMs = 1000;
 
-export class Joining {
-  readonly #ports: JoiningPorts;
+export class JoinAdmission {
+  readonly #deps: JoinAdmissionDeps;
   readonly #candidates = new Map<PeerId, Candidate>();
   #timer: Timer | undefined;
   #lastNewMs = 0;
   /** Earliest time for the next proposal after a failed one. */
   #notBeforeMs = 0;
   #lastReason = '';
-  #letting = false;
+  #isProposing = false;
 
-  constructor(ports: JoiningPorts) {
-    this.#ports = ports;
+  constructor(deps: JoinAdmissionDeps) {
+    this.#deps = deps;
   }
 
   start(): void {
-    const { system, topology } = this.#ports;
+    const { system, topology } = this.#deps;
     // Drop a candidate as soon as it becomes a member, so that it is not readmitted if it leaves
     // right away.
     topology.onChange(() => {
@@ -68,7 +68,7 @@ export class Joining {
         if (topology.isActive(id)) this.#candidates.delete(id);
       }
     });
-    this.#timer = system.timers.every(tickMs, () => this.#letIn());
+    this.#timer = system.timers.every(tickMs, () => this.#admitPending());
   }
 
   stop(): void {
@@ -80,11 +80,11 @@ export class Joining {
    * other error means that the node should retry. `fromHost` is used if the node does not know its
    * own host.
    */
-  joins(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer> {
-    const { topology, transport, changes } = this.#ports;
+  handleJoin(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer> {
+    const { topology, transport, changes } = this.#deps;
     if (topology.isActive(request.id)) return emptyBytes;
-    this.#refuseStranger(request);
-    if (from === request.id && !request.knowsCollections && this.#ports.mayHoldCollections()) {
+    this.#validateRequest(request);
+    if (from === request.id && !request.supportsCollections && this.#deps.mayHoldCollections()) {
       throw new RedisError(
         'BUSY the ring may hold collections, which this version cannot store; upgrade the ' +
           'joining node',
@@ -96,12 +96,12 @@ export class Joining {
       if (changes.isBusy) throw new RedisError('BUSY another change is in progress');
       changes.refuseWhileDown();
     }
-    const host = request.facts.host || fromHost.replace(/^::ffff:/, '');
-    const facts = { ...request.facts, host };
-    this.#note({ id: request.id, ...facts }, replaces);
+    const host = request.info.host || fromHost.replace(/^::ffff:/, '');
+    const info = { ...request.info, host };
+    this.#addCandidate({ id: request.id, ...info }, replaces);
     const proposer = this.#proposer();
     if (from === request.id && proposer !== topology.selfId) {
-      const body = encodeJoin({ ...request, facts });
+      const body = encodeJoinRequest({ ...request, info });
       return transport.call(proposer, membershipKinds.join, body, forwardTimeoutMs).then(
         () => emptyBytes,
         (error: unknown) => {
@@ -116,15 +116,15 @@ export class Joining {
     return emptyBytes;
   }
 
-  #refuseStranger({ id, settings, given }: JoinRequest): void {
-    const { topology } = this.#ports;
+  #validateRequest({ id, settings, given }: JoinRequest): void {
+    const { topology } = this.#deps;
     if (topology.isRemoved(id)) {
       throw new RedisError(
         'ERR this node was removed from its ring: restart it with an empty data directory',
       );
     }
     try {
-      checkAgainst(topology.identity, settings, (name) => given.includes(name));
+      checkRingSettings(topology.identity, settings, (name) => given.includes(name));
     } catch (error) {
       if (!(error instanceof IdentityError)) throw error;
       throw new RedisError(`ERR ${error.message}`);
@@ -135,21 +135,21 @@ export class Joining {
    * Returns the dead member that the node replaces, as identified by `replace-node` or by the
    * node's own name.
    */
-  #replacedBy({ id, replace, facts }: JoinRequest): PeerId | undefined {
-    const { topology, verdict, gossiped, changes } = this.#ports;
-    const wanted = replace || facts.name;
-    const isOther = (one: PeerId): boolean => one !== id && topology.isActive(one);
+  #replacedBy({ id, replace, info }: JoinRequest): PeerId | undefined {
+    const { topology, status, gossipStatus, changes } = this.#deps;
+    const wanted = replace || info.name;
+    const isOther = (other: PeerId): boolean => other !== id && topology.isActive(other);
     const member =
-      changes.called(wanted, isOther) ??
-      changes.called(wanted, (one) => one !== id && changes.isDeadLeaver(one));
+      changes.findMember(wanted, isOther) ??
+      changes.findMember(wanted, (other) => other !== id && changes.diedWhileLeaving(other));
     if (member === undefined) {
       // The member that a waiting candidate was going to replace may have been removed meanwhile.
       if (replace === '' || this.#candidates.has(id)) return undefined;
       throw new RedisError(`ERR no member is called '${replace}'`);
     }
-    if (gossiped(member.id) === 'down') return member.id;
-    const isGone = verdict(member.id) === 'down' && member.id !== topology.selfId;
-    if (isGone)
+    if (gossipStatus(member.id) === 'down') return member.id;
+    const isUnreachable = status(member.id) === 'down' && member.id !== topology.selfId;
+    if (isUnreachable)
       throw new RedisError(`BUSY ${member.name} is unreachable but not yet confirmed down`);
     throw new RedisError(
       replace === ''
@@ -158,49 +158,49 @@ export class Joining {
     );
   }
 
-  #note(member: Member, replaces: PeerId | undefined): void {
+  #addCandidate(member: Member, replaces: PeerId | undefined): void {
     const nowMs = this.#nowMs;
     const known = this.#candidates.get(member.id);
     if (known === undefined) {
       this.#lastNewMs = nowMs;
       const { name, host, peerPort } = member;
-      this.#ports.system.log.notice('received a join request', { name, host, peerPort });
+      this.#deps.system.log.notice('received a join request', { name, host, peerPort });
     }
     const sinceMs = known?.sinceMs ?? nowMs;
-    this.#candidates.set(member.id, { member, replaces, sinceMs, askedAtMs: nowMs });
+    this.#candidates.set(member.id, { member, replaces, sinceMs, requestedAtMs: nowMs });
   }
 
   /** Returns the live member with the lowest ID. */
   #proposer(): PeerId {
-    const { topology, verdict } = this.#ports;
-    const isUp = (id: PeerId): boolean => id === topology.selfId || verdict(id) === 'up';
+    const { topology, status } = this.#deps;
+    const isUp = (id: PeerId): boolean => id === topology.selfId || status(id) === 'up';
     return topology.newest.members.find(isUp) ?? topology.selfId;
   }
 
-  #letIn(): void {
-    const { topology, system, changes } = this.#ports;
+  #admitPending(): void {
+    const { topology, system, changes } = this.#deps;
     const nowMs = this.#nowMs;
-    for (const [id, { askedAtMs }] of this.#candidates) {
-      if (nowMs - askedAtMs > forgetMs) this.#candidates.delete(id);
+    for (const [id, { requestedAtMs }] of this.#candidates) {
+      if (nowMs - requestedAtMs > candidateTtlMs) this.#candidates.delete(id);
     }
-    if (this.#letting || changes.isBusy || this.#proposer() !== topology.selfId) return;
-    const candidates = this.#nextIn();
+    if (this.#isProposing || changes.isBusy || this.#proposer() !== topology.selfId) return;
+    const candidates = this.#nextBatch();
     const firstMs = Math.min(...candidates.map(({ sinceMs }) => sinceMs));
-    const isDue = nowMs - this.#lastNewMs >= quietMs || nowMs - firstMs >= gatherMs;
+    const isDue = nowMs - this.#lastNewMs >= quietMs || nowMs - firstMs >= maxBatchDelayMs;
     if (candidates.length === 0 || !isDue || nowMs < this.#notBeforeMs) return;
-    this.#letting = true;
-    const over = (reason: string): void => {
-      this.#letting = false;
+    this.#isProposing = true;
+    const finish = (reason: string): void => {
+      this.#isProposing = false;
       this.#lastReason = reason;
     };
     this.#propose(candidates).listen(
-      () => over(''),
+      () => finish(''),
       (error) => {
         const reason = error instanceof Error ? error.message : String(error);
         if (reason !== this.#lastReason) {
           system.log.notice('cannot admit the joining nodes yet', { reason });
         }
-        over(reason);
+        finish(reason);
         this.#notBeforeMs = this.#nowMs + retryMs;
       },
     );
@@ -210,14 +210,14 @@ export class Joining {
    * Returns the next batch to admit. Replacements go first, because a layout change may be blocked
    * on the dead member.
    */
-  #nextIn(): readonly Candidate[] {
+  #nextBatch(): readonly Candidate[] {
     const all = [...this.#candidates.values()];
-    const substitutes = all.filter(({ replaces }) => replaces !== undefined);
-    return substitutes.length > 0 ? substitutes : all;
+    const replacements = all.filter(({ replaces }) => replaces !== undefined);
+    return replacements.length > 0 ? replacements : all;
   }
 
   #propose(candidates: readonly Candidate[]): Deferred<void> {
-    const { newest } = this.#ports.topology;
+    const { newest } = this.#deps.topology;
     const changes = candidates.flatMap(({ member, replaces }): readonly MembershipChange[] => {
       const { id, weight, zone } = member;
       const candidate = { id, weight, zone };
@@ -229,11 +229,11 @@ export class Joining {
         { kind: 'join', candidate },
       ];
     });
-    const news = candidates.map(({ member }) => member);
-    return this.#ports.changes.agree(() => changes, news);
+    const newMembers = candidates.map(({ member }) => member);
+    return this.#deps.changes.agree(() => changes, newMembers);
   }
 
   get #nowMs(): number {
-    return this.#ports.system.clock.monotonicMs();
+    return this.#deps.system.clock.monotonicMs();
   }
 }

@@ -16,72 +16,72 @@ import { andThen, type Deferred, type MaybePromise, noop } from '../../base/late
 import type { System } from '../../base/runtime/ports.ts';
 import { partitionsOwned } from '../../model/ring/preference-list.ts';
 import type { Member } from '../gossip/member.ts';
-import type { MemberFacts } from '../gossip/member-facts.ts';
+import type { MemberInfo } from '../gossip/member-facts.ts';
 import {
   type PeerAddress,
   PeerError,
   type PeerId,
   type Transport,
 } from '../transport/transport.ts';
-import type { Addresses } from './addresses.ts';
-import { encodeOffer, type Introduction, type JoinRequest, ringTagOf } from './introduction.ts';
-import type { Phase } from './introductions.ts';
+import type { MemberAddresses } from './addresses.ts';
+import { encodeRingOffer, type Introduction, type JoinRequest, ringTagOf } from './introduction.ts';
+import type { MembershipPhase } from './introductions.ts';
 import { membershipKinds } from './peer-kinds.ts';
 import type { RingMembership } from './ring-rows.ts';
-import { nameOfAddress } from './seeds.ts';
+import { addressKey } from './seeds.ts';
 import type { Topology } from './topology.ts';
 
-export interface KeeperOptions {
-  facts(): MemberFacts;
-  ask(peer: PeerId): Deferred<void>;
+export interface MemberConnectorOptions {
+  info(): MemberInfo;
+  introduce(peer: PeerId): Deferred<void>;
   /** True if this node is abandoning its ring to join another. */
   isJoining(): boolean;
 }
 
 /** Callbacks for join requests and for problems with this node's own membership. */
-export interface KeeperEvents {
-  joins(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer>;
+export interface MemberConnectorEvents {
+  handleJoin(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer>;
   /** Called when this node learns that it was removed from the ring. */
-  removed(): void;
+  onRemoved(): void;
   /**
    * Called when this node created a single-node ring at the address where another ring expects its
    * member `name`.
    */
-  lostDisk(name: string): void;
+  onDiskLost(name: string): void;
   /** Called when this node's disk turns out to predate the other members joining its ring. */
-  diskWentBack(): void;
+  onDiskRollback(): void;
 }
 
 /** Allows time for the receiver to persist the ring before it replies. */
 const offerTimeoutMs = 5000;
 
-export class Keeper implements Phase {
+export class MemberConnector implements MembershipPhase {
   readonly #system: System;
   readonly #transport: Transport;
   readonly #topology: Topology;
-  readonly #addresses: Addresses;
-  readonly #options: KeeperOptions;
+  readonly #addresses: MemberAddresses;
+  readonly #options: MemberConnectorOptions;
   readonly #tag: Buffer;
   #seeds: readonly PeerAddress[] = [];
-  #events: KeeperEvents | undefined;
+  #events: MemberConnectorEvents | undefined;
   /** Events queued until `serve` is called. */
-  readonly #untold: ((events: KeeperEvents) => void)[] = [];
+  readonly #queuedEvents: ((events: MemberConnectorEvents) => void)[] = [];
   /** Members that reported having no ring, or a layout that does not include this node. */
   readonly #behind = new Set<PeerId>();
   readonly #offering = new Set<PeerId>();
   /** The address being dialled for each member. */
   readonly #dialled = new Map<PeerId, PeerAddress>();
   /** The last warning logged about each peer, used to suppress repeats. */
-  readonly #complaints = new Map<PeerId, string>();
+  readonly #lastWarnings = new Map<PeerId, string>();
 
   constructor(
-    ports: { readonly system: System; readonly transport: Transport },
+    deps: { readonly system: System; readonly transport: Transport },
     topology: Topology,
-    addresses: Addresses,
-    options: KeeperOptions,
+    addresses: MemberAddresses,
+    options: MemberConnectorOptions,
   ) {
-    this.#system = ports.system;
-    this.#transport = ports.transport;
+    this.#system = deps.system;
+    this.#transport = deps.transport;
     this.#topology = topology;
     this.#addresses = addresses;
     this.#options = options;
@@ -90,9 +90,9 @@ export class Keeper implements Phase {
 
   /** Starts dialling the members. Call it once the transport is listening. */
   start(): void {
-    const facts = this.#options.facts();
-    this.#warnOfLayoutFacts(facts);
-    this.#addresses.hear(this.#topology.selfId, facts);
+    const info = this.#options.info();
+    this.#warnIfPlacementDiffers(info);
+    this.#addresses.update(this.#topology.selfId, info);
     this.#dialAll();
     this.#topology.onChange(() => this.#dialAll());
   }
@@ -102,22 +102,22 @@ export class Keeper implements Phase {
     const before = this.#seeds;
     this.#seeds = seeds;
     for (const address of seeds) this.#transport.dial(address);
-    for (const address of before) this.#forget(address);
+    for (const address of before) this.#stopDialling(address);
   }
 
   /**
    * Registers the callbacks and delivers queued events. Join requests are rejected until this is
    * called.
    */
-  serve(events: KeeperEvents): void {
+  serve(events: MemberConnectorEvents): void {
     this.#events = events;
-    for (const tell of this.#untold.splice(0)) tell(events);
+    for (const emit of this.#queuedEvents.splice(0)) emit(events);
   }
 
   /** Offers the ring again to members that do not have it yet. */
   refresh(): void {
     for (const peer of this.#behind) {
-      if (this.#transport.isConnected(peer)) this.#options.ask(peer).listen(noop, noop);
+      if (this.#transport.isConnected(peer)) this.#options.introduce(peer).listen(noop, noop);
     }
   }
 
@@ -125,55 +125,56 @@ export class Keeper implements Phase {
     const topology = this.#topology;
     const listsYou = topology.isActive(to);
     const ring = { tag: this.#tag, listsYou, removedYou: topology.isRemoved(to) };
-    const foundAt = listsYou ? '' : (this.#addresses.memberAt(address)?.name ?? '');
+    const expectedMember = listsYou ? '' : (this.#addresses.memberAt(address)?.name ?? '');
     const yourHost = address?.host ?? '';
-    return { facts: this.#options.facts(), bootstrap: false, ring, foundAt, yourHost };
+    return { info: this.#options.info(), bootstrap: false, ring, expectedMember, yourHost };
   }
 
-  heard(peer: PeerId, said: Introduction, address: PeerAddress | undefined): void {
-    const { facts, ring } = said;
-    this.#noteOwnHost(said.yourHost);
+  onIntroduction(peer: PeerId, introduction: Introduction, address: PeerAddress | undefined): void {
+    const { info, ring } = introduction;
+    this.#learnOwnHost(introduction.yourHost);
     if (ring?.tag.equals(this.#tag) === true && ring.removedYou)
-      this.#tell((events) => events.removed());
+      this.#emit((events) => events.onRemoved());
     if (!this.#topology.isActive(peer)) {
-      this.#hearStranger(peer, said, address);
+      this.#handleNonMember(peer, introduction, address);
       return;
     }
     this.#behind.delete(peer);
     if (ring !== undefined && !ring.tag.equals(this.#tag)) {
-      this.#complain(peer, 'a member belongs to another ring', { name: facts.name });
+      this.#warnOnce(peer, 'a member belongs to another ring', { name: info.name });
       return;
     }
     if (ring?.listsYou !== true) {
       this.#behind.add(peer);
-      this.#hand(peer);
+      this.#offerRing(peer);
     }
-    this.#addresses.hear(peer, { ...facts, host: facts.host || (address?.host ?? '') });
+    this.#addresses.update(peer, { ...info, host: info.host || (address?.host ?? '') });
   }
 
-  gone(): void {}
+  onDisconnected(): void {}
 
-  ownAddress(): void {}
+  onOwnAddress(): void {}
 
   /**
    * Handles an offer of this node's own ring, usually a retry after a lost reply. Nobody can join a
    * single-node ring without that node's vote, so if the offer contains members that this node has
    * never seen, it is running on an old copy of its disk.
    */
-  offered(_from: PeerId, { identity, ring }: RingMembership): MaybePromise<Buffer> {
+  handleOffer(_from: PeerId, { identity, ring }: RingMembership): MaybePromise<Buffer> {
     if (!ringTagOf(identity.ringKey, this.#system.hashes).equals(this.#tag)) {
       throw new RedisError('ERR this node belongs to another ring');
     }
-    if (!this.#isAlone || ring.layouts.every(({ version }) => version === 1)) return emptyBytes;
-    this.#tell((events) => events.diskWentBack());
-    return andThen(this.#topology.take(ring), () => emptyBytes);
+    if (!this.#hasNeverHadPeers || ring.layouts.every(({ version }) => version === 1))
+      return emptyBytes;
+    this.#emit((events) => events.onDiskRollback());
+    return andThen(this.#topology.adoptFromPeer(ring), () => emptyBytes);
   }
 
-  joins(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer> {
+  handleJoin(request: JoinRequest, from: PeerId, fromHost: string): MaybePromise<Buffer> {
     if (this.#events === undefined) throw new RedisError('BUSY this node is still starting');
     // Two nodes that admitted each other would both wait for a ring forever.
     if (this.#options.isJoining()) throw new RedisError('BUSY this node is joining a ring itself');
-    return this.#events.joins(request, from, fromHost);
+    return this.#events.handleJoin(request, from, fromHost);
   }
 
   #dialAll(): void {
@@ -182,37 +183,37 @@ export class Keeper implements Phase {
       const { id, host, peerPort } = member;
       if (id === selfId || !this.#topology.isKnown(id)) continue;
       const known = this.#dialled.get(id);
-      const now = { host, port: peerPort };
-      if (known !== undefined && nameOfAddress(known) === nameOfAddress(now)) continue;
-      this.#dialled.set(id, now);
-      this.#transport.dial(now);
-      if (known !== undefined) this.#redialled(member, known);
+      const current = { host, port: peerPort };
+      if (known !== undefined && addressKey(known) === addressKey(current)) continue;
+      this.#dialled.set(id, current);
+      this.#transport.dial(current);
+      if (known !== undefined) this.#onMoved(member, known);
     }
     for (const [id, address] of this.#dialled) {
       if (this.#topology.isKnown(id)) continue;
       this.#dialled.delete(id);
-      this.#forget(address);
+      this.#stopDialling(address);
     }
   }
 
-  #redialled({ name, host, peerPort }: Member, before: PeerAddress): void {
+  #onMoved({ name, host, peerPort }: Member, before: PeerAddress): void {
     this.#system.log.notice('a member has changed its address', { member: name, host, peerPort });
-    this.#forget(before);
+    this.#stopDialling(before);
   }
 
-  #forget(address: PeerAddress): void {
-    const where = nameOfAddress(address);
+  #stopDialling(address: PeerAddress): void {
+    const where = addressKey(address);
     const isNeeded =
       this.#isSeed(where) ||
-      [...this.#dialled.values()].some((other) => nameOfAddress(other) === where);
-    if (!isNeeded) this.#transport.forget(address);
+      [...this.#dialled.values()].some((other) => addressKey(other) === where);
+    if (!isNeeded) this.#transport.stopDialling(address);
   }
 
   #isSeed(where: string | undefined): boolean {
-    return this.#seeds.some((seed) => nameOfAddress(seed) === where);
+    return this.#seeds.some((seed) => addressKey(seed) === where);
   }
 
-  #hand(peer: PeerId): void {
+  #offerRing(peer: PeerId): void {
     if (this.#offering.has(peer) || !this.#transport.isConnected(peer)) return;
     this.#offering.add(peer);
     const { identity, table, layouts, newest } = this.#topology;
@@ -221,7 +222,7 @@ export class Keeper implements Phase {
       older === newest || older === undefined ? [] : partitionsOwned(older, peer),
     );
     const owned = older === newest ? [] : partitionsOwned(newest, peer);
-    const body = encodeOffer({
+    const body = encodeRingOffer({
       identity: { ...identity, nodeId: Buffer.from(peer, 'hex') },
       ring: { ...table, pending: owned.filter((partition) => !held.has(partition)) },
     });
@@ -236,29 +237,33 @@ export class Keeper implements Phase {
         this.#offering.delete(peer);
         if (!(error instanceof PeerError) || error.code !== 'refused') return;
         const reason = error.message;
-        this.#complain(peer, 'a member rejected the ring offer', { member, reason });
+        this.#warnOnce(peer, 'a member rejected the ring offer', { member, reason });
       },
     );
   }
 
-  #hearStranger(
+  #handleNonMember(
     id: PeerId,
-    { facts: { name }, ring, foundAt }: Introduction,
+    { info: { name }, ring, expectedMember }: Introduction,
     address: PeerAddress | undefined,
   ): void {
-    const where = address && nameOfAddress(address);
+    const where = address && addressKey(address);
     const member = this.#addresses.memberAt(address);
     const isForeign = ring !== undefined && !ring.tag.equals(this.#tag);
-    if (isForeign && foundAt !== '' && this.#isAlone) {
-      this.#tell((events) => events.lostDisk(foundAt));
+    if (isForeign && expectedMember !== '' && this.#hasNeverHadPeers) {
+      this.#emit((events) => events.onDiskLost(expectedMember));
     } else if (isForeign) {
       if (this.#options.isJoining()) return;
-      const wasMeantToJoin = this.#topology.isAlone && this.#isSeed(where);
-      this.#complain(id, wasMeantToJoin ? staysAlone : foreign, { id, name, where });
+      const wasMeantToJoin = this.#topology.isSingleNode && this.#isSeed(where);
+      this.#warnOnce(id, wasMeantToJoin ? foreignSeedWarning : foreignNodeWarning, {
+        id,
+        name,
+        where,
+      });
     } else if (this.#topology.isRemoved(id)) {
-      this.#complain(id, 'rejected a node that was removed from the ring', { id, name });
+      this.#warnOnce(id, 'rejected a node that was removed from the ring', { id, name });
     } else if (ring === undefined && member !== undefined) {
-      this.#complain(id, 'a member came back empty with a new node ID: it has lost its data', {
+      this.#warnOnce(id, 'a member came back empty with a new node ID: it has lost its data', {
         member: member.name,
         id,
         where,
@@ -267,52 +272,52 @@ export class Keeper implements Phase {
   }
 
   /** True if this node created its ring and no other node has ever joined. */
-  get #isAlone(): boolean {
+  get #hasNeverHadPeers(): boolean {
     const { newest } = this.#topology;
     return newest.version === 1 && newest.members.length === 1;
   }
 
-  #tell(tell: (events: KeeperEvents) => void): void {
-    if (this.#events === undefined) this.#untold.push(tell);
-    else tell(this.#events);
+  #emit(emit: (events: MemberConnectorEvents) => void): void {
+    if (this.#events === undefined) this.#queuedEvents.push(emit);
+    else emit(this.#events);
   }
 
-  #complain(peer: PeerId, message: string, fields: object): void {
+  #warnOnce(peer: PeerId, message: string, fields: object): void {
     const text = message + JSON.stringify(fields);
-    if (this.#complaints.get(peer) === text) return;
-    if (this.#complaints.size >= complaintsMax) this.#complaints.clear();
-    this.#complaints.set(peer, text);
+    if (this.#lastWarnings.get(peer) === text) return;
+    if (this.#lastWarnings.size >= maxWarnings) this.#lastWarnings.clear();
+    this.#lastWarnings.set(peer, text);
     this.#system.log.warning(message, fields);
   }
 
   /**
    * The creator of a single-node ring learns its own host from the first peer that connects to it.
    */
-  #noteOwnHost(host: string): void {
+  #learnOwnHost(host: string): void {
     const self = this.#addresses.of(this.#topology.selfId);
-    if (self?.host !== hostOfAlone || host === '' || this.#options.facts().host !== '') return;
-    this.#addresses.hear(self.id, { ...self, host });
+    if (self?.host !== singleNodeHost || host === '' || this.#options.info().host !== '') return;
+    this.#addresses.update(self.id, { ...self, host });
   }
 
-  #warnOfLayoutFacts(facts: MemberFacts): void {
+  #warnIfPlacementDiffers(info: MemberInfo): void {
     const known = this.#addresses.of(this.#topology.selfId);
     for (const name of ['zone', 'weight'] as const) {
-      if (known === undefined || known[name] === facts[name]) continue;
+      if (known === undefined || known[name] === info[name]) continue;
       this.#system.log.warning(
         `${name} is part of the ring layout and is not changed by a restart`,
         {
           ring: known[name],
-          configured: facts[name],
+          configured: info[name],
         },
       );
     }
   }
 }
 
-const complaintsMax = 1000;
-const foreign = 'found a node of another ring at a peer address';
-const staysAlone =
+const maxWarnings = 1000;
+const foreignNodeWarning = 'found a node of another ring at a peer address';
+const foreignSeedWarning =
   'a seed belongs to another ring, so this node stays in its own; use DYN.RING JOIN to ' +
   'move an empty node';
 /** The host recorded for the creator of a single-node ring until a peer connects to it. */
-export const hostOfAlone = '127.0.0.1';
+export const singleNodeHost = '127.0.0.1';

@@ -13,20 +13,24 @@ import { encodeMetadataCopies, metadataCopyNames, readFact } from '../../storage
 import type { Store } from '../../storage/engine/store.ts';
 import { IdentityError } from './identity.ts';
 
-export class LostFact extends IdentityError {}
+export class MetadataLostError extends IdentityError {}
 
 /** Marks a row that exists but cannot be read. */
-export const damaged = Symbol('damaged');
+export const corruptRow = Symbol('damaged');
 
-export function sealKept(name: string, bytes: Buffer, { hashes }: System): readonly StoreChange[] {
+export function sealMirrored(
+  name: string,
+  bytes: Buffer,
+  { hashes }: System,
+): readonly StoreChange[] {
   return encodeMetadataCopies(name, bytes, hashes.crc32);
 }
 
-export function removeKept(name: string): readonly StoreChange[] {
-  return metadataCopyNames(name).map(removeRow);
+export function removeMirrored(name: string): readonly StoreChange[] {
+  return metadataCopyNames(name).map(removeMetadataRow);
 }
 
-export function removeRow(name: string): StoreChange {
+export function removeMetadataRow(name: string): StoreChange {
   return { key: nodeMetadataKey(name), row: undefined, previous: undefined };
 }
 
@@ -35,45 +39,45 @@ export function removeRow(name: string): StoreChange {
  * corrupt copies exist. It also repairs the other copy, so call it before anything else writes this
  * row.
  */
-export async function readKept<T>(
+export async function readMirrored<T>(
   store: Store,
   name: string,
   decode: (bytes: Buffer) => T,
   system: System,
 ): Promise<T | undefined> {
-  const read = (bytes: Buffer) => ({ bytes, fact: decode(bytes) });
+  const read = (bytes: Buffer) => ({ bytes, value: decode(bytes) });
   const copies = await Promise.all(
-    metadataCopyNames(name).map((copy) => readRow(store, nodeMetadataKey(copy), read)),
+    metadataCopyNames(name).map((copy) => readMetadataRow(store, nodeMetadataKey(copy), read)),
   );
-  const [sound, second] = copies.filter((copy) => copy !== undefined && copy !== damaged);
-  if (copies.includes(damaged)) {
-    if (sound === undefined) throw damageOf(name);
+  const [intact, second] = copies.filter((copy) => copy !== undefined && copy !== corruptRow);
+  if (copies.includes(corruptRow)) {
+    if (intact === undefined) throw metadataLostError(name);
     system.log.warning('one of the two copies of a metadata row is damaged', { row: name });
   }
-  if (sound !== undefined && second?.bytes.equals(sound.bytes) !== true) {
+  if (intact !== undefined && second?.bytes.equals(intact.bytes) !== true) {
     // If the disk is full, the repair is retried on the next start.
-    await store.write(sealKept(name, sound.bytes, system)).then(noop, noop);
+    await store.write(sealMirrored(name, intact.bytes, system)).then(noop, noop);
   }
-  return sound?.fact;
+  return intact?.value;
 }
 
-export async function readRow<T>(
+export async function readMetadataRow<T>(
   store: Store,
   key: Buffer,
   decode: (bytes: Buffer) => T,
-): Promise<T | typeof damaged | undefined> {
+): Promise<T | typeof corruptRow | undefined> {
   try {
     const bytes = await readFact(store, key);
     return bytes && decode(bytes);
   } catch (error) {
     const isCorrupt = error instanceof StoreError && error.code === 'corrupt';
     if (!isCorrupt && !(error instanceof CodecError)) throw error;
-    return damaged;
+    return corruptRow;
   }
 }
 
-export function damageOf(what: string): LostFact {
-  return new LostFact(`the ${what} of this node is damaged: restore the data directory`);
+export function metadataLostError(name: string): MetadataLostError {
+  return new MetadataLostError(`the ${name} of this node is damaged: restore the data directory`);
 }
 
 /**

@@ -14,7 +14,7 @@ import type { System } from '../../base/runtime/ports.ts';
 import { type Layout, layoutFingerprint } from '../../model/ring/layout.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import { membershipKinds } from './peer-kinds.ts';
-import { decodeRing, encodeRing, type RingTable } from './ring-table.ts';
+import { decodeRingTable, encodeRingTable, type RingTable } from './ring-table.ts';
 import type { Topology } from './topology.ts';
 
 const timeoutMs = 1000;
@@ -23,7 +23,7 @@ export class LayoutExchange {
   readonly #transport: Transport;
   readonly #system: System;
   readonly #topology: Topology;
-  readonly #asking = new Map<PeerId, Deferred<void>>();
+  readonly #fetches = new Map<PeerId, Deferred<void>>();
   readonly #conflicts = new Set<PeerId>();
   /** Cached because every gossip probe includes the fingerprint. */
   readonly #fingerprints = new WeakMap<Layout, Buffer>();
@@ -37,7 +37,7 @@ export class LayoutExchange {
   start(): void {
     this.#transport.handle(membershipKinds.layouts, ({ from }) => {
       if (!this.#topology.isKnown(from)) throw new RedisError(wireText.notMember);
-      return encodeRing(this.#topology.table);
+      return encodeRingTable(this.#topology.table);
     });
   }
 
@@ -57,20 +57,20 @@ export class LayoutExchange {
 
   /** Fetches and adopts the peer's layouts. Resolves once they are in use. */
   catchUp(peer: PeerId): Deferred<void> {
-    const asking = this.#asking.get(peer);
-    if (asking !== undefined) return asking;
+    const inFlight = this.#fetches.get(peer);
+    if (inFlight !== undefined) return inFlight;
     const done: Deferred<void> = this.#transport
       .call(peer, membershipKinds.layouts, emptyBytes, timeoutMs)
       .then((body) => {
-        const table = decodeRing(body);
+        const table = decodeRingTable(body);
         this.#compare(peer, table);
-        return this.conflictsWith(peer) ? undefined : this.#topology.take(table);
+        return this.conflictsWith(peer) ? undefined : this.#topology.adoptFromPeer(table);
       });
-    this.#asking.set(peer, done);
-    const over = (): void => {
-      this.#asking.delete(peer);
+    this.#fetches.set(peer, done);
+    const cleanUp = (): void => {
+      this.#fetches.delete(peer);
     };
-    done.listen(over, over);
+    done.listen(cleanUp, cleanUp);
     return done;
   }
 

@@ -13,19 +13,19 @@ import { Deferred } from '../../base/later.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import { membershipKinds } from './peer-kinds.ts';
 
-interface Known {
+interface NonceHistory {
   current: number;
   /** The previous boot nonce, or 0 if none is known. */
-  before: number;
+  previous: number;
 }
 
 const nonceBytes = 6;
 const recallTimeoutMs = 1000;
 
-export class Nonces {
+export class BootNonces {
   readonly #transport: Transport;
   readonly #ownNonce: number;
-  readonly #known = new Map<PeerId, Known>();
+  readonly #known = new Map<PeerId, NonceHistory>();
   readonly #isMember: (peer: PeerId) => boolean;
 
   /** `isMember` restricts which peers are queried and answered. */
@@ -40,16 +40,16 @@ export class Nonces {
       if (!this.#isMember(from) || body.length !== nonceBytes) {
         throw new RedisError(wireText.notMember);
       }
-      this.note(from, readU48(body, 0));
-      return nonceBody(this.#knownOf(from).before);
+      this.record(from, readU48(body, 0));
+      return nonceBody(this.#historyOf(from).previous);
     });
   }
 
   /** Records a peer's current boot nonce. */
-  note(peer: PeerId, nonce: number): void {
-    const known = this.#knownOf(peer);
+  record(peer: PeerId, nonce: number): void {
+    const known = this.#historyOf(peer);
     if (known.current === nonce) return;
-    known.before = known.current;
+    known.previous = known.current;
     known.current = nonce;
   }
 
@@ -57,26 +57,26 @@ export class Nonces {
    * Resolves once a peer confirms that `nonce` belonged to this node's previous process. Peers are
    * queried as they connect. Never resolves if no peer remembers the nonce.
    */
-  remembers(nonce: number, members: readonly PeerId[]): Deferred<void> {
-    const remembered = new Deferred<void>();
-    const ask = (peer: PeerId): void => {
-      if (!remembered.pending || !this.#isMember(peer)) return;
+  confirmPrevious(nonce: number, members: readonly PeerId[]): Deferred<void> {
+    const confirmed = new Deferred<void>();
+    const query = (peer: PeerId): void => {
+      if (!confirmed.pending || !this.#isMember(peer)) return;
       const body = nonceBody(this.#ownNonce);
       this.#transport.call(peer, membershipKinds.recall, body, recallTimeoutMs).listen(
-        (answer) => {
-          const isOurs = answer.length === nonceBytes && readU48(answer, 0) === nonce;
-          if (isOurs && nonce !== 0) remembered.resolve();
+        (reply) => {
+          const isOurs = reply.length === nonceBytes && readU48(reply, 0) === nonce;
+          if (isOurs && nonce !== 0) confirmed.resolve();
         },
         () => undefined,
       );
     };
-    this.#transport.onConnected(ask);
-    for (const peer of members) if (this.#transport.isConnected(peer)) ask(peer);
-    return remembered;
+    this.#transport.onConnected(query);
+    for (const peer of members) if (this.#transport.isConnected(peer)) query(peer);
+    return confirmed;
   }
 
-  #knownOf(peer: PeerId): Known {
-    const known = this.#known.get(peer) ?? { current: 0, before: 0 };
+  #historyOf(peer: PeerId): NonceHistory {
+    const known = this.#known.get(peer) ?? { current: 0, previous: 0 };
     this.#known.set(peer, known);
     return known;
   }

@@ -8,55 +8,55 @@
  *   any      silent for `silenceMs`, or cannot reconnect        -> down
  *   down     a ping is answered                                 -> up
  */
-import type { Verdict } from '../gossip/member.ts';
+import type { PeerStatus } from '../gossip/member.ts';
 
-export const tickMs = 50;
+export const healthTickMs = 50;
 
 export class PeerHealthCore {
   readonly #downTicks: number;
-  #verdict: Verdict = 'down';
-  #heard = 0;
+  #status: PeerStatus = 'down';
+  #received = 0;
   #silentTicks = 0;
 
   constructor(silenceMs: number) {
-    this.#downTicks = Math.ceil(silenceMs / tickMs);
+    this.#downTicks = Math.ceil(silenceMs / healthTickMs);
   }
 
-  get verdict(): Verdict {
-    return this.#verdict;
+  get status(): PeerStatus {
+    return this.#status;
   }
 
   /**
    * `received` is a counter that increases with any traffic from the peer. `isPingPending` is true
    * if a ping has been outstanding since the last tick.
    */
-  tick(heard: number, isAsked: boolean): void {
-    if (heard !== this.#heard) {
-      this.#heard = heard;
+  tick(received: number, isPingPending: boolean): void {
+    if (received !== this.#received) {
+      this.#received = received;
       this.#silentTicks = 0;
-      if (this.#verdict === 'suspect') this.#verdict = 'up';
+      if (this.#status === 'suspect') this.#status = 'up';
       return;
     }
-    if (!isAsked) return;
+    if (!isPingPending) return;
     this.#silentTicks += 1;
-    if (this.#silentTicks >= this.#downTicks) this.#verdict = 'down';
-    else if (4 * this.#silentTicks >= this.#downTicks && this.#verdict === 'up') {
-      this.#verdict = 'suspect';
+    if (this.#silentTicks >= this.#downTicks) this.#status = 'down';
+    else if (4 * this.#silentTicks >= this.#downTicks && this.#status === 'up') {
+      this.#status = 'suspect';
     }
   }
 
-  answered(): void {
+  onPingReply(): void {
     this.#silentTicks = 0;
-    this.#verdict = 'up';
+    this.#status = 'up';
   }
 
-  lost(): void {
+  onLinkLost(): void {
     this.#silentTicks = 0;
-    if (this.#verdict === 'up') this.#verdict = 'suspect';
+    if (this.#status === 'up') this.#status = 'suspect';
   }
 
-  unreachable(): void {
+  onUnreachable(): void {
     this.#silentTicks = 0;
-    this.#verdict = 'down';
+    this.#status = 'down';
   }
 }

@@ -9,11 +9,11 @@ import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import type { Verdict } from '../gossip/member.ts';
+import type { PeerStatus } from '../gossip/member.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
-import { PeerHealthCore, tickMs } from './peer-health-core.ts';
+import { healthTickMs, PeerHealthCore } from './peer-health-core.ts';
 import { membershipKinds } from './peer-kinds.ts';
-import { ShortestTrip } from './shortest-trip.ts';
+import { MinRoundTrip } from './shortest-trip.ts';
 
 export interface PeerHealthOptions {
   /** A peer that sends nothing for this long is marked down. */
@@ -29,7 +29,7 @@ export interface PeerHealthOptions {
    * The reply to this member's ping, which makes it see this node as up, waits until the result
    * resolves.
    */
-  welcome(id: PeerId): MaybePromise<void>;
+  beforePingReply(id: PeerId): MaybePromise<void>;
   /** Called when a member rejects this node's ping. */
   onRefused(reason: string): void;
 }
@@ -39,16 +39,16 @@ const pingTimeoutMs = 1000;
 /** Weight of a new sample in the smoothed round-trip time. */
 const sampleWeight = 1 / 8;
 /** Assumed round-trip time before the first sample. */
-const latencyGuessMs = 1;
+const initialLatencyMs = 1;
 
 interface Peer {
   readonly member: number;
   readonly id: PeerId;
   readonly core: PeerHealthCore;
   latencyMs: number | undefined;
-  readonly shortest: ShortestTrip;
+  readonly shortest: MinRoundTrip;
   pingedAtMs: number;
-  isPinged: boolean;
+  isPingPending: boolean;
   /**
    * True if this node has answered a ping from the peer since the last disconnect, so the peer sees
    * it as up.
@@ -85,9 +85,9 @@ export class PeerHealth {
         id,
         core: new PeerHealthCore(this.#options.silenceMs),
         latencyMs: undefined,
-        shortest: new ShortestTrip(this.#options.silenceMs),
+        shortest: new MinRoundTrip(this.#options.silenceMs),
         pingedAtMs: Number.NEGATIVE_INFINITY,
-        isPinged: false,
+        isPingPending: false,
         hasPinged: false,
       };
       this.#peers[member] = peer;
@@ -118,12 +118,12 @@ export class PeerHealth {
       if (peer === undefined) throw new RedisError(wireText.notMember);
       peer.hasPinged = true;
       this.#options.onPing(peer.member, body, this.#system.clock.monotonicMs() - ageMs);
-      const welcomed = this.#options.welcome(from);
-      if (isPromise(welcomed) && peer.core.verdict === 'down') {
+      const ready = this.#options.beforePingReply(from);
+      if (isPromise(ready) && peer.core.status === 'down') {
         this.#transport.redial(from);
         this.#ping(peer);
       }
-      return andThen(welcomed, () => this.#options.ping());
+      return andThen(ready, () => this.#options.ping());
     });
     this.#transport.onConnected((id) => {
       const peer = this.#byId.get(id);
@@ -133,13 +133,13 @@ export class PeerHealth {
       const peer = this.#byId.get(id);
       if (peer === undefined) return;
       peer.hasPinged = false;
-      this.#judge(peer, () => peer.core.lost());
+      this.#transition(peer, () => peer.core.onLinkLost());
     });
     this.#transport.onUnreachable((id) => {
       const peer = this.#byId.get(id);
-      if (peer !== undefined) this.#judge(peer, () => peer.core.unreachable());
+      if (peer !== undefined) this.#transition(peer, () => peer.core.onUnreachable());
     });
-    this.#timer = this.#system.timers.every(tickMs, () => this.#tick());
+    this.#timer = this.#system.timers.every(healthTickMs, () => this.#tick());
     for (const peer of this.#byId.values()) this.#ping(peer);
   }
 
@@ -147,18 +147,18 @@ export class PeerHealth {
     this.#timer?.cancel();
   }
 
-  verdict(member: number): Verdict {
-    return this.#peers[member]?.core.verdict ?? 'down';
+  status(member: number): PeerStatus {
+    return this.#peers[member]?.core.status ?? 'down';
   }
 
   /** True if this node and the peer both see each other as up. */
   isMutual(member: number): boolean {
-    return this.verdict(member) !== 'down' && this.#peers[member]?.hasPinged === true;
+    return this.status(member) !== 'down' && this.#peers[member]?.hasPinged === true;
   }
 
   /** Returns the smoothed round-trip time to the member. */
   latencyMs(member: number): number {
-    return this.#peers[member]?.latencyMs ?? latencyGuessMs;
+    return this.#peers[member]?.latencyMs ?? initialLatencyMs;
   }
 
   /** The shortest recent ping round trip to any member that is not down. */
@@ -166,7 +166,7 @@ export class PeerHealth {
     const nowMs = this.#system.clock.monotonicMs();
     let nearest: number | undefined;
     for (const { core, shortest } of this.#byId.values()) {
-      const ms = core.verdict === 'down' ? undefined : shortest.lately(nowMs);
+      const ms = core.status === 'down' ? undefined : shortest.minimum(nowMs);
       if (ms !== undefined && ms < (nearest ?? Number.POSITIVE_INFINITY)) nearest = ms;
     }
     return nearest;
@@ -192,34 +192,34 @@ export class PeerHealth {
   /** Ticks that fire back to back after a process pause count as one. */
   #tick(): void {
     const nowMs = this.#system.clock.monotonicMs();
-    if (nowMs - this.#tickedAtMs < tickMs / 2) return;
+    if (nowMs - this.#tickedAtMs < healthTickMs / 2) return;
     this.#tickedAtMs = nowMs;
     for (const peer of this.#byId.values()) {
-      const heard = this.#transport.heard(peer.id);
-      this.#judge(peer, () => peer.core.tick(heard, peer.isPinged));
+      const received = this.#transport.receiveCount(peer.id);
+      this.#transition(peer, () => peer.core.tick(received, peer.isPingPending));
       if (nowMs - peer.pingedAtMs >= pingPeriodMs) this.#ping(peer);
     }
   }
 
   /** Pings the peer unless a ping is already outstanding. `force` sends one regardless. */
-  #ping(peer: Peer, beside?: 'beside'): void {
-    if (peer.isPinged && beside === undefined) return;
+  #ping(peer: Peer, force?: 'beside'): void {
+    if (peer.isPingPending && force === undefined) return;
     if (!this.#transport.isConnected(peer.id)) return;
     const sentAtMs = this.#system.clock.monotonicMs();
     peer.pingedAtMs = sentAtMs;
-    peer.isPinged = true;
+    peer.isPingPending = true;
     const ping = this.#options.ping();
     this.#transport.call(peer.id, membershipKinds.ping, ping, pingTimeoutMs).listen(
       (body) => {
-        peer.isPinged = false;
+        peer.isPingPending = false;
         const nowMs = this.#system.clock.monotonicMs();
         this.observe(peer.member, nowMs - sentAtMs);
         peer.shortest.add(nowMs, nowMs - sentAtMs);
         this.#options.onPing(peer.member, body, sentAtMs);
-        this.#judge(peer, () => peer.core.answered());
+        this.#transition(peer, () => peer.core.onPingReply());
       },
       (error) => {
-        peer.isPinged = false;
+        peer.isPingPending = false;
         if (!(error instanceof PeerError && error.code === 'refused')) return;
         this.#options.onRefused(error.message);
       },
@@ -227,13 +227,13 @@ export class PeerHealth {
   }
 
   /** Applies a state transition, and notifies the listeners if the peer went down or came up. */
-  #judge(peer: Peer, happen: () => void): void {
-    const before = peer.core.verdict;
-    happen();
-    const now = peer.core.verdict;
+  #transition(peer: Peer, apply: () => void): void {
+    const before = peer.core.status;
+    apply();
+    const now = peer.core.status;
     if (before !== 'down' && now === 'down')
-      for (const tell of this.#downListeners) tell(peer.member, peer.id);
+      for (const listener of this.#downListeners) listener(peer.member, peer.id);
     if (before === 'down' && now !== 'down')
-      for (const tell of this.#upListeners) tell(peer.member);
+      for (const listener of this.#upListeners) listener(peer.member);
   }
 }

@@ -6,7 +6,7 @@ export const membershipKinds = {
   /** A liveness ping. The request and the reply have the same format. */
   ping: 1,
   /** Carries the sender's introduction. The reply is the receiver's. */
-  who: 2,
+  introduce: 2,
   /** Offers a ring to a member, which replies once it has persisted the ring. */
   offer: 3,
   /** Sends a boot nonce. The reply is the sender's previous nonce, as the receiver remembers it. */

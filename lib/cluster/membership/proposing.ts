@@ -22,17 +22,17 @@ import type { System, Timer } from '../../base/runtime/ports.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
 import { majorityOf, ProposerCore } from './ballot-core.ts';
 import {
-  type BallotAnswer,
+  type BallotReply,
   type BallotRequest,
-  decodeAnswer,
-  encodeRequest,
+  decodeBallotReply,
+  encodeBallotRequest,
   type Proposal,
 } from './ballot-messages.ts';
 import { membershipKinds } from './peer-kinds.ts';
 
-export const changeInProgress = 'ERR another change is in progress';
+export const changeInProgressError = 'ERR another change is in progress';
 
-export interface ProposingOptions {
+export interface LayoutProposerOptions {
   readonly self: PeerId;
   /** All voting members, including this node. */
   readonly acceptors: readonly PeerId[];
@@ -41,9 +41,9 @@ export interface ProposingOptions {
   /** The highest round that this node has promised. */
   promisedRound(): number;
   /** Casts this node's own vote. Resolves once it is persisted. */
-  vote(request: BallotRequest): MaybePromise<BallotAnswer>;
-  behind(peer: PeerId): void;
-  ahead(peer: PeerId): void;
+  vote(request: BallotRequest): MaybePromise<BallotReply>;
+  onPeerAhead(peer: PeerId): void;
+  onPeerBehind(peer: PeerId): void;
 }
 
 /** The replies received in one ballot. */
@@ -52,29 +52,34 @@ interface Tally {
   readonly reachable: Set<PeerId>;
   /** Acceptors that returned an error, with its text. */
   readonly refused: Map<PeerId, string>;
-  isOneOlder: boolean;
+  hasOutdatedAcceptor: boolean;
 }
 
-export const answerTimeoutMs = 1000;
+export const ballotTimeoutMs = 1000;
 const giveUpMs = 10_000;
-const pauseMinMs = 20;
-const pauseMaxMs = 1000;
+const minBackoffMs = 20;
+const maxBackoffMs = 1000;
 
-export class Proposing {
+export class LayoutProposer {
   readonly #transport: Transport;
   readonly #system: System;
-  readonly #wanted: Proposal;
-  readonly #options: ProposingOptions;
+  readonly #proposal: Proposal;
+  readonly #options: LayoutProposerOptions;
   #roundSeen = 0;
   /** True once any member may have accepted the proposal. */
-  #isSaid = false;
+  #mayBeAccepted = false;
   #isStopped = false;
-  #pause: { readonly over: Deferred<void>; readonly timer: Timer } | undefined;
+  #backoff: { readonly elapsed: Deferred<void>; readonly timer: Timer } | undefined;
 
-  constructor(transport: Transport, system: System, wanted: Proposal, options: ProposingOptions) {
+  constructor(
+    transport: Transport,
+    system: System,
+    proposal: Proposal,
+    options: LayoutProposerOptions,
+  ) {
     this.#transport = transport;
     this.#system = system;
-    this.#wanted = wanted;
+    this.#proposal = proposal;
     this.#options = options;
   }
 
@@ -86,25 +91,25 @@ export class Proposing {
     const { clock } = this.#system;
     const untilMs = clock.monotonicMs() + giveUpMs;
     for (let ballots = 1; ; ballots += 1) {
-      const heard = this.#options.decision();
-      if (heard === 'another') throw new RedisError(changeInProgress);
-      if (heard === 'forgotten') throw this.#refusal(changeInProgress);
-      if (heard !== undefined) return heard;
-      const tally: Tally = { reachable: new Set(), refused: new Map(), isOneOlder: false };
+      const decision = this.#options.decision();
+      if (decision === 'another') throw new RedisError(changeInProgressError);
+      if (decision === 'forgotten') throw this.#refusal(changeInProgressError);
+      if (decision !== undefined) return decision;
+      const tally: Tally = { reachable: new Set(), refused: new Map(), hasOutdatedAcceptor: false };
       const chosen = await this.#ballot(tally);
       if (chosen !== undefined) return chosen;
       const mayAgree = tally.reachable.size - tally.refused.size;
       const isHopeless = mayAgree < this.#majority || tally.refused.has(this.#options.self);
-      const isOver = clock.monotonicMs() >= untilMs || (isHopeless && !this.#isSaid);
-      if (isOver || this.#isStopped) throw this.#failure(tally);
-      await this.#rest(ballots);
+      const shouldGiveUp = clock.monotonicMs() >= untilMs || (isHopeless && !this.#mayBeAccepted);
+      if (shouldGiveUp || this.#isStopped) throw this.#failure(tally);
+      await this.#backOff(ballots);
     }
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#pause?.timer.cancel();
-    this.#pause?.over.resolve();
+    this.#backoff?.timer.cancel();
+    this.#backoff?.elapsed.resolve();
   }
 
   get #majority(): number {
@@ -113,18 +118,18 @@ export class Proposing {
 
   async #ballot(tally: Tally): Promise<Proposal | undefined> {
     const { self, acceptors } = this.#options;
-    const { version } = this.#wanted.layout;
+    const { version } = this.#proposal.layout;
     const round = Math.max(this.#roundSeen, this.#options.promisedRound()) + 1;
-    const core = new ProposerCore(acceptors.length, { round, node: self }, this.#wanted);
+    const core = new ProposerCore(acceptors.length, { round, node: self }, this.#proposal);
     const { ballot } = core;
     const others = acceptors.filter((id) => id !== self);
     const prepare = { kind: 'prepare', version, ballot } as const;
-    if (!(await this.#ask([self], core, prepare, tally))) return undefined;
-    await this.#ask(others, core, prepare, tally);
+    if (!(await this.#runPhase([self], core, prepare, tally))) return undefined;
+    await this.#runPhase(others, core, prepare, tally);
     if (!core.isAccepting) return undefined;
-    this.#isSaid ||= core.value.id.equals(this.#wanted.id);
+    this.#mayBeAccepted ||= core.value.id.equals(this.#proposal.id);
     const vote = { ballot, value: core.value };
-    await this.#ask(acceptors, core, { kind: 'accept', version, vote }, tally);
+    await this.#runPhase(acceptors, core, { kind: 'accept', version, vote }, tally);
     return core.isChosen ? core.value : undefined;
   }
 
@@ -132,7 +137,7 @@ export class Proposing {
    * Sends the request and resolves once a majority agrees or all have replied. The result is true
    * if every reply so far was yes.
    */
-  #ask(
+  #runPhase(
     acceptors: readonly PeerId[],
     core: ProposerCore<Proposal>,
     request: BallotRequest,
@@ -140,86 +145,86 @@ export class Proposing {
   ): Deferred<boolean> {
     const { phase } = core;
     const done = new Deferred<boolean>();
-    const body = encodeRequest(request);
-    let left = acceptors.length;
+    const body = encodeBallotRequest(request);
+    let pending = acceptors.length;
     let isUnanimous = true;
-    const hear = (acceptor: PeerId, answer: BallotAnswer | undefined): void => {
-      left -= 1;
+    const onReply = (acceptor: PeerId, reply: BallotReply | undefined): void => {
+      pending -= 1;
       if (core.phase === phase) {
-        if (answer?.kind !== 'yes') core.refused(acceptor);
-        else if (phase === 'preparing') core.promised(acceptor, answer.accepted);
+        if (reply?.kind !== 'yes') core.refused(acceptor);
+        else if (phase === 'preparing') core.promised(acceptor, reply.accepted);
         else core.accepted(acceptor);
       }
-      isUnanimous &&= answer?.kind === 'yes';
+      isUnanimous &&= reply?.kind === 'yes';
       const hasMajority = core.phase !== phase && core.phase !== 'failed';
-      if (hasMajority || left === 0) done.resolve(isUnanimous);
+      if (hasMajority || pending === 0) done.resolve(isUnanimous);
     };
     for (const acceptor of acceptors) {
       runWithCallbacks(
         () => this.#request(acceptor, request, body),
-        (answer) => hear(acceptor, this.#note(acceptor, answer, tally)),
-        (error) => hear(acceptor, this.#noteError(acceptor, error, tally)),
+        (reply) => onReply(acceptor, this.#recordReply(acceptor, reply, tally)),
+        (error) => onReply(acceptor, this.#recordError(acceptor, error, tally)),
       );
     }
-    if (left === 0) done.resolve(isUnanimous);
+    if (pending === 0) done.resolve(isUnanimous);
     return done;
   }
 
-  #request(acceptor: PeerId, request: BallotRequest, body: Buffer): MaybePromise<BallotAnswer> {
+  #request(acceptor: PeerId, request: BallotRequest, body: Buffer): MaybePromise<BallotReply> {
     if (acceptor === this.#options.self) return this.#options.vote(request);
     return this.#transport
-      .call(acceptor, membershipKinds.ballot, body, answerTimeoutMs)
-      .then(decodeAnswer);
+      .call(acceptor, membershipKinds.ballot, body, ballotTimeoutMs)
+      .then(decodeBallotReply);
   }
 
-  #note(acceptor: PeerId, answer: BallotAnswer, tally: Tally): BallotAnswer {
+  #recordReply(acceptor: PeerId, reply: BallotReply, tally: Tally): BallotReply {
     tally.reachable.add(acceptor);
-    if (answer.kind === 'no') this.#roundSeen = Math.max(this.#roundSeen, answer.round);
-    else if (answer.kind === 'newer') this.#options.behind(acceptor);
-    else if (answer.kind === 'older') this.#noteOlder(acceptor, tally);
-    return answer;
+    if (reply.kind === 'no') this.#roundSeen = Math.max(this.#roundSeen, reply.round);
+    else if (reply.kind === 'newer') this.#options.onPeerAhead(acceptor);
+    else if (reply.kind === 'older') this.#recordOutdated(acceptor, tally);
+    return reply;
   }
 
-  #noteError(acceptor: PeerId, error: unknown, tally: Tally): undefined {
+  #recordError(acceptor: PeerId, error: unknown, tally: Tally): undefined {
     if (error instanceof PeerError && error.code !== 'refused') return;
     tally.reachable.add(acceptor);
-    const text = textOf(error);
+    const text = errorText(error);
     // The acceptor's layout may predate this node joining the ring.
-    if (decodeErrorCode(text) === 'not-member') this.#noteOlder(acceptor, tally);
+    if (decodeErrorCode(text) === 'not-member') this.#recordOutdated(acceptor, tally);
     else tally.refused.set(acceptor, text);
   }
 
-  #noteOlder(acceptor: PeerId, tally: Tally): void {
-    tally.isOneOlder = true;
-    this.#options.ahead(acceptor);
+  #recordOutdated(acceptor: PeerId, tally: Tally): void {
+    tally.hasOutdatedAcceptor = true;
+    this.#options.onPeerBehind(acceptor);
   }
 
-  #rest(ballots: number): Deferred<void> {
-    assert(this.#pause === undefined, 'ballots must not overlap');
+  #backOff(ballots: number): Deferred<void> {
+    assert(this.#backoff === undefined, 'ballots must not overlap');
     const { timers, random } = this.#system;
-    const over = new Deferred<void>();
-    const rangeMs = Math.min(pauseMaxMs, pauseMinMs * 2 ** ballots);
-    const timer = timers.after(pauseMinMs + random.below(rangeMs), () => over.resolve());
-    this.#pause = { over, timer };
-    return over.then(() => {
-      this.#pause = undefined;
+    const elapsed = new Deferred<void>();
+    const rangeMs = Math.min(maxBackoffMs, minBackoffMs * 2 ** ballots);
+    const timer = timers.after(minBackoffMs + random.below(rangeMs), () => elapsed.resolve());
+    this.#backoff = { elapsed, timer };
+    return elapsed.then(() => {
+      this.#backoff = undefined;
     });
   }
 
-  #failure({ reachable, refused, isOneOlder }: Tally): RedisError {
+  #failure({ reachable, refused, hasOutdatedAcceptor }: Tally): RedisError {
     const need = `need ${this.#majority} of ${this.#options.acceptors.length} members to agree`;
     const [refusal] = refused.values();
     const reason =
       reachable.size < this.#majority
         ? `CLUSTERDOWN ${need}, ${reachable.size} reachable`
-        : isOneOlder
+        : hasOutdatedAcceptor
           ? `CLUSTERDOWN ${need}, but some do not have the current layout yet`
-          : (refusal ?? changeInProgress);
+          : (refusal ?? changeInProgressError);
     return this.#refusal(reason);
   }
 
   #refusal(reason: string): RedisError {
-    if (!this.#isSaid) return new RedisError(reason);
+    if (!this.#mayBeAccepted) return new RedisError(reason);
     return new RedisError(
       `UNCERTAIN the change may have been applied or may still be applied: ${reason}`,
     );
@@ -227,7 +232,7 @@ export class Proposing {
 }
 
 /** Formats an error the way the transport reports a peer's error. */
-function textOf(error: unknown): string {
+function errorText(error: unknown): string {
   if (error instanceof StoreError) return `STORE ${error.code}`;
   return error instanceof Error ? error.message : String(error);
 }

@@ -8,36 +8,36 @@ import {
   type TransferPlan,
 } from '../../model/ring/changes.ts';
 import type { Layout } from '../../model/ring/layout.ts';
-import type { Member, Verdict } from '../gossip/member.ts';
+import type { Member, PeerStatus } from '../gossip/member.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { type Proposal, proposalIdBytes } from './ballot-messages.ts';
-import type { Ballots } from './ballots.ts';
-import { changeInProgress } from './proposing.ts';
+import type { LayoutConsensus } from './ballots.ts';
+import { changeInProgressError } from './proposing.ts';
 import type { Topology } from './topology.ts';
 
-export interface RingChangesPorts {
+export interface RingChangesDeps {
   readonly system: System;
   readonly topology: Topology;
-  readonly ballots: Ballots;
+  readonly consensus: LayoutConsensus;
   /** The member's status according to the local failure detector, which reacts within a second. */
-  verdict(id: PeerId): Verdict;
+  status(id: PeerId): PeerStatus;
   /** The member's status according to gossip. */
-  gossiped(id: PeerId): Verdict;
+  gossipStatus(id: PeerId): PeerStatus;
 }
 
 export class RingChanges {
-  readonly #ports: RingChangesPorts;
+  readonly #deps: RingChangesDeps;
 
-  constructor(ports: RingChangesPorts) {
-    this.#ports = ports;
+  constructor(deps: RingChangesDeps) {
+    this.#deps = deps;
   }
 
   /** True if a layout change is in progress and is not blocked by a dead member. */
   get isBusy(): boolean {
-    const { topology, gossiped } = this.#ports;
+    const { topology, gossipStatus } = this.#deps;
     if (!topology.isChanging) return false;
     const needed = topology.layouts.flatMap(({ members }) => members);
-    const isDead = (id: PeerId): boolean => !topology.isRemoved(id) && gossiped(id) === 'down';
+    const isDead = (id: PeerId): boolean => !topology.isRemoved(id) && gossipStatus(id) === 'down';
     return !needed.some(isDead);
   }
 
@@ -57,7 +57,7 @@ export class RingChanges {
   remove(node: string, force: boolean): Deferred<void> {
     const change = (): MembershipChange => {
       const { id, name } = this.#removableOf(node);
-      if (id === this.#ports.topology.selfId || this.#ports.gossiped(id) !== 'down') {
+      if (id === this.#deps.topology.selfId || this.#deps.gossipStatus(id) !== 'down') {
         throw new RedisError(`ERR ${name} is alive: use DYN.RING LEAVE, or stop it first`);
       }
       return { kind: 'remove', id };
@@ -66,7 +66,7 @@ export class RingChanges {
     if (!force) return agreed;
     return agreed.then(undefined, (error: unknown) => {
       if (!isUnavailable(error)) throw error;
-      const { topology, system } = this.#ports;
+      const { topology, system } = this.#deps;
       const { layout, members } = this.#proposal([change()]);
       system.log.warning('removing a member without a majority', { node });
       return topology.adopt(layout, members);
@@ -78,35 +78,35 @@ export class RingChanges {
    * invalid.
    */
   plan(change: PlannedChange): TransferPlan {
-    const { newest } = this.#ports.topology;
-    return planTransfers(newest, this.#layoutAfter([this.#resolved(change)]));
+    const { newest } = this.#deps.topology;
+    return planTransfers(newest, this.#layoutAfter([this.#resolveChange(change)]));
   }
 
-  #resolved(change: PlannedChange): MembershipChange {
+  #resolveChange(change: PlannedChange): MembershipChange {
     if (change.kind === 'remove') return { ...change, id: this.#removableOf(change.node).id };
     if (change.kind !== 'join') return { ...change, id: this.#memberOf(change.node).id };
-    const { hashes } = this.#ports.system;
+    const { hashes } = this.#deps.system;
     const id = hashes.sha256(Buffer.from(change.name)).subarray(0, 20).toString('hex');
     return { kind: 'join', candidate: { id, weight: change.weight, zone: change.zone } };
   }
 
   #memberOf(node: string): Member {
-    const member = this.called(node, (id) => this.#ports.topology.isActive(id));
+    const member = this.findMember(node, (id) => this.#deps.topology.isActive(id));
     if (member === undefined) throw new RedisError(`ERR no member is called '${node}'`);
     return member;
   }
 
   /** Finds the node to remove, preferring one that died while leaving over an active member. */
   #removableOf(node: string): Member {
-    return this.called(node, (id) => this.isDeadLeaver(id)) ?? this.#memberOf(node);
+    return this.findMember(node, (id) => this.diedWhileLeaving(id)) ?? this.#memberOf(node);
   }
 
   /**
    * Finds the node with this name or ID among those that pass `filter`. Throws if several match.
    */
-  called(node: string, isMeant: (id: PeerId) => boolean): Member | undefined {
-    const { members } = this.#ports.topology;
-    const found = members.filter(({ id, name }) => (id === node || name === node) && isMeant(id));
+  findMember(node: string, filter: (id: PeerId) => boolean): Member | undefined {
+    const { members } = this.#deps.topology;
+    const found = members.filter(({ id, name }) => (id === node || name === node) && filter(id));
     if (found.length < 2) return found[0];
     const ids = found.map(({ id }) => id).join(', ');
     throw new RedisError(
@@ -115,9 +115,9 @@ export class RingChanges {
   }
 
   /** True if the node is no longer in any layout but died before announcing that it had left. */
-  isDeadLeaver(id: PeerId): boolean {
-    const { topology, gossiped } = this.#ports;
-    return topology.isKnown(id) && !topology.isActive(id) && gossiped(id) === 'down';
+  diedWhileLeaving(id: PeerId): boolean {
+    const { topology, gossipStatus } = this.#deps;
+    return topology.isKnown(id) && !topology.isActive(id) && gossipStatus(id) === 'down';
   }
 
   #change(make: () => MembershipChange): Deferred<void> {
@@ -128,19 +128,19 @@ export class RingChanges {
    * Proposes the changes and resolves once they are agreed. `newMembers` describes any joining
    * nodes.
    */
-  agree(make: () => readonly MembershipChange[], news: readonly Member[]): Deferred<void> {
-    const { ballots } = this.#ports;
+  agree(make: () => readonly MembershipChange[], newMembers: readonly Member[]): Deferred<void> {
+    const { consensus } = this.#deps;
     const refused = new Deferred<void>();
     try {
       const changes = make();
-      if (this.isBusy) throw new RedisError(changeInProgress);
+      if (this.isBusy) throw new RedisError(changeInProgressError);
       // Removals and replacements are allowed while members are down, because several may be dead
       // at once.
-      const givesUp = changes.every(({ kind }) => kind === 'remove' || kind === 'replace');
-      if (!givesUp) this.refuseWhileDown();
-      const proposal = this.#proposal(changes, news);
-      return ballots.propose(proposal).then((decided) => {
-        if (!decided.id.equals(proposal.id)) throw new RedisError(changeInProgress);
+      const onlyRemoves = changes.every(({ kind }) => kind === 'remove' || kind === 'replace');
+      if (!onlyRemoves) this.refuseWhileDown();
+      const proposal = this.#proposal(changes, newMembers);
+      return consensus.propose(proposal).then((decided) => {
+        if (!decided.id.equals(proposal.id)) throw new RedisError(changeInProgressError);
       });
     } catch (error) {
       refused.reject(error);
@@ -150,29 +150,29 @@ export class RingChanges {
 
   /** Throws if any member is down, because a layout change could not complete without it. */
   refuseWhileDown(): void {
-    const { topology, verdict } = this.#ports;
+    const { topology, status } = this.#deps;
     for (const { id, name } of topology.members) {
       const isNeeded = topology.isActive(id) && id !== topology.selfId;
-      if (!isNeeded || verdict(id) !== 'down') continue;
+      if (!isNeeded || status(id) !== 'down') continue;
       throw new RedisError(
         `CLUSTERDOWN ${name} is down: start, replace (--replace-node ${name}) or remove it first`,
       );
     }
   }
 
-  #proposal(changes: readonly MembershipChange[], news: readonly Member[] = []): Proposal {
-    const { system, topology } = this.#ports;
+  #proposal(changes: readonly MembershipChange[], newMembers: readonly Member[] = []): Proposal {
+    const { system, topology } = this.#deps;
     const layout = this.#layoutAfter(changes);
-    const facts = new Map([...topology.members, ...news].map((member) => [member.id, member]));
+    const byId = new Map([...topology.members, ...newMembers].map((member) => [member.id, member]));
     const members = layout.members.flatMap((id, index) => {
-      const member = facts.get(id);
+      const member = byId.get(id);
       return member === undefined ? [] : { ...member, weight: layout.weights[index] ?? 1 };
     });
     return { id: system.random.bytes(proposalIdBytes), layout, members };
   }
 
   #layoutAfter(changes: readonly MembershipChange[]): Layout {
-    const { newest, identity } = this.#ports.topology;
+    const { newest, identity } = this.#deps.topology;
     try {
       return nextLayout(newest, changes, identity.n);
     } catch (error) {

@@ -12,10 +12,10 @@
  * Redis does.
  */
 import type { Clock } from '../../base/runtime/ports.ts';
-import { clockErrorMaxMs, clockErrorMs, medians } from './clock-watch.ts';
+import { clockSkewMs, maxClockSkewMs, medians } from './clock-watch.ts';
 
 /** The clock values in a ping, as Unix time in ms. */
-export interface Told {
+export interface ClockReport {
   readonly wallMs: number;
   readonly ringMs: number;
   /** True if the sender is coordinating. Until then it may still reset its ring time. */
@@ -23,54 +23,54 @@ export interface Told {
 }
 
 /** A member's clocks, expressed as offsets from this node's monotonic clock. */
-interface Reading extends Told {
+interface Reading extends ClockReport {
   /** Maximum measurement error in either direction. */
   readonly errorMs: number;
   readonly atMs: number;
 }
 
 const agreementRate = 0.002;
-const truthRate = 0.0005;
+const wallClockRate = 0.0005;
 /** Maximum rate at which two members drift apart, including the drift of their monotonic clocks. */
-const driftRate = 2 * (agreementRate + truthRate) + 0.0005;
+const driftRate = 2 * (agreementRate + wallClockRate) + 0.0005;
 /**
  * Caps the interval used for one adjustment, so that a process pause does not cause a large
  * correction.
  */
-const stepMsMax = 1000;
-const beginningErrorMs = 5;
+const maxStepMs = 1000;
+const maxInitialErrorMs = 5;
 /** Compensates for pings carrying whole milliseconds. */
 const roundingMs = 0.5;
 
 export class RingClock implements Clock {
   /** The local machine's clock. */
-  readonly own: Clock;
+  readonly local: Clock;
   readonly #readings = new Map<number, Reading>();
   /** Ring time minus the local monotonic time. Undefined in a single-node ring. */
   #aheadMs: number | undefined;
   #latestMs = 0;
   /** Counts the calls to `timeUs` within the current millisecond. */
-  #told = { ms: 0, count: 0 };
+  #lastCall = { ms: 0, count: 0 };
   #steeredAtMs = 0;
   /** The largest difference from a peer's ring time at the last adjustment. */
   #spreadMs = 0;
 
-  constructor(own: Clock) {
-    this.own = own;
+  constructor(local: Clock) {
+    this.local = local;
   }
 
   monotonicMs(): number {
-    return this.own.monotonicMs();
+    return this.local.monotonicMs();
   }
 
   cpuMs(): number {
-    return this.own.cpuMs();
+    return this.local.cpuMs();
   }
 
   /** Returns ring time in milliseconds. */
   wallMs(): number {
-    if (this.#aheadMs === undefined) return this.own.wallMs();
-    const nowMs = Math.floor(this.own.monotonicMs() + this.#aheadMs);
+    if (this.#aheadMs === undefined) return this.local.wallMs();
+    const nowMs = Math.floor(this.local.monotonicMs() + this.#aheadMs);
     if (nowMs > this.#latestMs) this.#latestMs = nowMs;
     return this.#latestMs;
   }
@@ -81,24 +81,24 @@ export class RingClock implements Clock {
    */
   timeUs(): number {
     const ms = this.wallMs();
-    const count = ms === this.#told.ms ? this.#told.count + 1 : 0;
-    this.#told = { ms, count };
+    const count = ms === this.#lastCall.ms ? this.#lastCall.count + 1 : 0;
+    this.#lastCall = { ms, count };
     return 1000 * ms + Math.min(count, 999);
   }
 
   /** An upper bound on the difference between this node's ring time and any other member's. */
   get spreadMs(): number {
     if (this.#aheadMs === undefined) return 0;
-    const sinceMs = this.own.monotonicMs() - this.#steeredAtMs;
-    return Math.min(clockErrorMaxMs, Math.ceil(this.#spreadMs + sinceMs * driftRate));
+    const sinceMs = this.local.monotonicMs() - this.#steeredAtMs;
+    return Math.min(maxClockSkewMs, Math.ceil(this.#spreadMs + sinceMs * driftRate));
   }
 
   /**
    * Records the clocks from a ping or ping reply that was sent after the local monotonic time
    * `sentAfterMs`.
    */
-  hear(member: number, { wallMs, ringMs, isServing }: Told, sentAfterMs: number): void {
-    const atMs = this.own.monotonicMs();
+  record(member: number, { wallMs, ringMs, isServing }: ClockReport, sentAfterMs: number): void {
+    const atMs = this.local.monotonicMs();
     const sentMs = (atMs + sentAfterMs) / 2 - roundingMs;
     const errorMs = atMs - sentMs;
     const reading = { wallMs: wallMs - sentMs, ringMs: ringMs - sentMs, isServing, errorMs, atMs };
@@ -114,12 +114,12 @@ export class RingClock implements Clock {
   get offsetMs(): number {
     const offsetsMs = [...this.#readings.values()].map(({ wallMs }) => this.#ownAheadMs - wallMs);
     const [first = 0] = offsetsMs;
-    return Math.round(offsetsMs.length === 1 ? first : clockErrorMs(offsetsMs));
+    return Math.round(offsetsMs.length === 1 ? first : clockSkewMs(offsetsMs));
   }
 
   /** Returns this node's wall-clock lead over each member, reduced by the measurement error. */
   offsetsMs(members: readonly number[]): readonly number[] {
-    return this.#of(members).map(({ wallMs, errorMs }) => {
+    return this.#readingsOf(members).map(({ wallMs, errorMs }) => {
       const offsetMs = this.#ownAheadMs - wallMs;
       return Math.sign(offsetMs) * Math.max(0, Math.round(Math.abs(offsetMs) - errorMs));
     });
@@ -129,67 +129,71 @@ export class RingClock implements Clock {
    * True if the members' clocks have been measured precisely enough to initialize ring time. An
    * initial error takes a long time to slew away, and one slow ping gives a poor measurement.
    */
-  knows(members: readonly number[]): boolean {
-    return this.#of(members).every(({ errorMs }) => errorMs <= beginningErrorMs);
+  hasPreciseReadings(members: readonly number[]): boolean {
+    return this.#readingsOf(members).every(({ errorMs }) => errorMs <= maxInitialErrorMs);
   }
 
   /**
    * Initializes ring time from the live members in `others`. Call it before serving. If the whole
    * ring is starting, uses the median wall clock.
    */
-  begin(others: readonly number[]): void {
+  initialize(others: readonly number[]): void {
     const ownMs = this.#ownAheadMs;
-    const serving = this.#of(others).filter(({ isServing }) => isServing);
-    const timesMs = serving.map((one) => nearest(one.ringMs, one, ownMs));
-    const wallsMs = this.#of(others).map((one) => nearest(one.wallMs, one, ownMs));
+    const serving = this.#readingsOf(others).filter(({ isServing }) => isServing);
+    const timesMs = serving.map((reading) => clampToError(reading.ringMs, reading, ownMs));
+    const wallsMs = this.#readingsOf(others).map((reading) =>
+      clampToError(reading.wallMs, reading, ownMs),
+    );
     this.#aheadMs = median(timesMs.length > 0 ? timesMs : [ownMs, ...wallsMs]);
     this.#latestMs = 0;
-    this.#measure(this.#of(others));
+    this.#measure(this.#readingsOf(others));
   }
 
   /** Adjusts ring time toward the live members in `others`. Call it periodically. */
   steer(others: readonly number[]): void {
-    const readings = this.#of(others).filter(({ isServing }) => isServing);
-    const nowMs = this.own.monotonicMs();
-    const sinceMs = Math.min(nowMs - this.#steeredAtMs, stepMsMax);
+    const readings = this.#readingsOf(others).filter(({ isServing }) => isServing);
+    const nowMs = this.local.monotonicMs();
+    const sinceMs = Math.min(nowMs - this.#steeredAtMs, maxStepMs);
     let aheadMs = this.#aheadMs ?? this.#ownAheadMs;
     if (readings.length > 0) {
-      const timesMs = readings.map((one) => nearest(one.ringMs, one, aheadMs));
+      const timesMs = readings.map((reading) => clampToError(reading.ringMs, reading, aheadMs));
       aheadMs += step(median([aheadMs, ...timesMs]) - aheadMs, sinceMs * agreementRate);
-      const wallsMs = readings.map((one) => nearest(one.wallMs, one, aheadMs));
+      const wallsMs = readings.map((reading) => clampToError(reading.wallMs, reading, aheadMs));
       const toMedianMs = distanceToMedian(aheadMs, [this.#ownAheadMs, ...wallsMs]);
-      aheadMs += step(toMedianMs, sinceMs * truthRate);
+      aheadMs += step(toMedianMs, sinceMs * wallClockRate);
     }
-    this.#turnTo(aheadMs);
+    this.#setOffset(aheadMs);
     this.#measure(readings);
   }
 
   /** Reverts to the local wall clock after all other members have left. */
-  beAlone(): void {
+  useLocalClock(): void {
     this.#aheadMs = undefined;
     this.#readings.clear();
   }
 
   get #ownAheadMs(): number {
-    return this.own.wallMs() + roundingMs - this.own.monotonicMs();
+    return this.local.wallMs() + roundingMs - this.local.monotonicMs();
   }
 
-  #of(members: readonly number[]): readonly Reading[] {
-    return members.map((member) => this.#readings.get(member)).filter((one) => one !== undefined);
+  #readingsOf(members: readonly number[]): readonly Reading[] {
+    return members
+      .map((member) => this.#readings.get(member))
+      .filter((reading) => reading !== undefined);
   }
 
-  #turnTo(aheadMs: number): void {
-    if (Math.abs(aheadMs - (this.#aheadMs ?? aheadMs)) > clockErrorMaxMs) this.#latestMs = 0;
+  #setOffset(aheadMs: number): void {
+    if (Math.abs(aheadMs - (this.#aheadMs ?? aheadMs)) > maxClockSkewMs) this.#latestMs = 0;
     this.#aheadMs = aheadMs;
   }
 
   #measure(readings: readonly Reading[]): void {
-    const nowMs = this.own.monotonicMs();
+    const nowMs = this.local.monotonicMs();
     const aheadMs = this.#aheadMs ?? 0;
     this.#steeredAtMs = nowMs;
     this.#spreadMs = readings.reduce((widest, reading) => {
-      const apartMs = Math.abs(reading.ringMs - aheadMs) + errorAt(reading, nowMs);
-      return Math.max(widest, apartMs);
+      const differenceMs = Math.abs(reading.ringMs - aheadMs) + errorAt(reading, nowMs);
+      return Math.max(widest, differenceMs);
     }, 0);
   }
 }
@@ -202,8 +206,8 @@ function errorAt({ errorMs, atMs }: Reading, nowMs: number): number {
  * Returns the value within the reading's error bounds that is closest to `toMs`, so that
  * measurement noise is not followed.
  */
-function nearest(shownMs: number, { errorMs }: Reading, toMs: number): number {
-  return Math.max(shownMs - errorMs, Math.min(shownMs + errorMs, toMs));
+function clampToError(measuredMs: number, { errorMs }: Reading, toMs: number): number {
+  return Math.max(measuredMs - errorMs, Math.min(measuredMs + errorMs, toMs));
 }
 
 /**
@@ -225,7 +229,7 @@ function contradicts(reading: Reading, known: Reading): boolean {
  */
 function median(values: readonly number[]): number {
   const [low, high] = medians(values);
-  return high - low > clockErrorMaxMs ? low : (low + high) / 2;
+  return high - low > maxClockSkewMs ? low : (low + high) / 2;
 }
 
 /** Returns the signed distance to the nearer median, or 0 if the value lies between the two. */
@@ -237,7 +241,7 @@ function distanceToMedian(value: number, values: readonly number[]): number {
 /**
  * Limits a small correction to `maxStepMs`. A correction of more than a second is applied in full.
  */
-function step(distanceMs: number, mostMs: number): number {
-  if (Math.abs(distanceMs) > clockErrorMaxMs) return distanceMs;
-  return Math.max(-mostMs, Math.min(mostMs, distanceMs));
+function step(distanceMs: number, maxStepMs: number): number {
+  if (Math.abs(distanceMs) > maxClockSkewMs) return distanceMs;
+  return Math.max(-maxStepMs, Math.min(maxStepMs, distanceMs));
 }

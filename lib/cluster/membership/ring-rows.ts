@@ -35,22 +35,22 @@ import {
   nodeIdBytes,
 } from './identity.ts';
 import {
-  damaged,
-  damageOf,
-  LostFact,
-  readKept,
-  readRow,
-  removeKept,
-  removeRow,
-  sealKept,
+  corruptRow,
+  MetadataLostError,
+  metadataLostError,
+  readMetadataRow,
+  readMirrored,
+  removeMetadataRow,
+  removeMirrored,
+  sealMirrored,
   writeSynced,
 } from './kept-rows.ts';
-import { decodeRing, encodeRing, type RingTable } from './ring-table.ts';
+import { decodeRingTable, encodeRingTable, type RingTable } from './ring-table.ts';
 
 const nodeFormat = 1;
 const ringFormat = 2;
 /** The two rows that store alternate generations of the ring table. */
-export const ringNames = ['ring-0', 'ring-1'] as const;
+export const ringRowNames = ['ring-0', 'ring-1'] as const;
 /** The row that stores this node's Paxos acceptor state (see `ballots.ts`). */
 export const ballotRow = 'ballot';
 const names = {
@@ -68,14 +68,14 @@ export interface RingMembership {
   readonly ring: RingTable;
 }
 
-export interface Memory {
+export interface StoredMembership {
   readonly nodeId: Buffer | undefined;
   readonly identity: Identity | undefined;
   readonly ring: RingTable | undefined;
   readonly joining: string | undefined;
 }
 
-export interface Generation extends RingTable {
+export interface StoredRingTable extends RingTable {
   /** Incremented each time the table is written. */
   readonly generation: number;
 }
@@ -87,52 +87,58 @@ const generations = new WeakMap<Store, number>();
  * Loads the stored membership, and must be called before any ring row is written. Throws an
  * `IdentityError` if a row is unreadable. `backup` is a fallback identity for a single-node ring.
  */
-export async function readMemory(store: Store, system: System, spare?: Identity): Promise<Memory> {
-  const kept = await readRow(store, backupIdentityKey, decodeIdentity);
-  const alone = kept === damaged ? spare : (kept ?? spare);
+export async function loadMembership(
+  store: Store,
+  system: System,
+  backup?: Identity,
+): Promise<StoredMembership> {
+  const copy = await readMetadataRow(store, backupIdentityKey, decodeIdentity);
+  const singleNodeIdentity = copy === corruptRow ? backup : (copy ?? backup);
   try {
-    const memory = await readRows(store, system);
-    if (memory.identity !== undefined || alone === undefined) return memory;
+    const stored = await readRows(store, system);
+    if (stored.identity !== undefined || singleNodeIdentity === undefined) return stored;
   } catch (error) {
-    if (!(error instanceof LostFact) || alone === undefined) throw error;
+    if (!(error instanceof MetadataLostError) || singleNodeIdentity === undefined) throw error;
   }
   system.log.warning(
     'the ring metadata is lost; recreating this single-node ring from its saved identity',
   );
   generations.set(store, 0);
-  return { nodeId: undefined, identity: alone, ring: undefined, joining: undefined };
+  return { nodeId: undefined, identity: singleNodeIdentity, ring: undefined, joining: undefined };
 }
 
-async function readRows(store: Store, system: System): Promise<Memory> {
-  const node = await readRow(store, nodeMetadataKey(names.node), decodeNodeId);
-  const joining = await readRow(store, nodeMetadataKey(names.joining), (bytes) => bytes.toString());
-  if (joining === damaged) throw damageOf('identity');
-  const identity = await readKept(store, names.identity, decodeIdentity, system);
-  const nodeId = node === damaged ? identity?.nodeId : node;
-  if (node === damaged) {
-    if (nodeId === undefined) throw damageOf('identity');
+async function readRows(store: Store, system: System): Promise<StoredMembership> {
+  const node = await readMetadataRow(store, nodeMetadataKey(names.node), decodeNodeId);
+  const joining = await readMetadataRow(store, nodeMetadataKey(names.joining), (bytes) =>
+    bytes.toString(),
+  );
+  if (joining === corruptRow) throw metadataLostError('identity');
+  const identity = await readMirrored(store, names.identity, decodeIdentity, system);
+  const nodeId = node === corruptRow ? identity?.nodeId : node;
+  if (node === corruptRow) {
+    if (nodeId === undefined) throw metadataLostError('identity');
     // Repair this row, because it is the only copy of the node ID if the node later switches rings.
     await store.write([sealNode(nodeId, system)]).then(noop, noop);
   }
   const newest = await readGenerations(store, system);
   if (identity !== undefined && nodeId !== undefined && newest === undefined) {
-    throw new LostFact('the layout of the ring is missing: restore the data directory');
+    throw new MetadataLostError('the layout of the ring is missing: restore the data directory');
   }
   return { nodeId, identity, ring: newest && tableOf(newest), joining };
 }
 
 /** Returns the newest ring table, and repairs a corrupt row from the other one. */
-async function readGenerations(store: Store, system: System): Promise<Generation | undefined> {
-  let newest: Generation | undefined;
+async function readGenerations(store: Store, system: System): Promise<StoredRingTable | undefined> {
+  let newest: StoredRingTable | undefined;
   let bad: string | undefined;
-  for (const name of ringNames) {
-    const found = await readRow(store, nodeMetadataKey(name), decodeGeneration);
-    if (found === damaged) bad = name;
+  for (const name of ringRowNames) {
+    const found = await readMetadataRow(store, nodeMetadataKey(name), decodeStoredRingTable);
+    if (found === corruptRow) bad = name;
     else if (found !== undefined && found.generation > (newest?.generation ?? 0)) newest = found;
   }
   generations.set(store, newest?.generation ?? 0);
   if (bad === undefined) return newest;
-  if (newest === undefined) throw damageOf('ring');
+  if (newest === undefined) throw metadataLostError('ring');
   const fields = { row: bad, kept: newest.generation };
   system.log.warning('one of the two copies of the ring table is damaged', fields);
   await store.write(sealRing(store, tableOf(newest), system)).then(noop, noop);
@@ -140,20 +146,20 @@ async function readGenerations(store: Store, system: System): Promise<Generation
 }
 
 /** Stores the node ID. Resolves once it is durable. */
-export function rememberNode(store: Store, nodeId: Buffer, system: System): Deferred<void> {
+export function saveNodeId(store: Store, nodeId: Buffer, system: System): Deferred<void> {
   return writeSynced(store, [sealNode(nodeId, system)]);
 }
 
-export function rememberRing(
+export function saveRing(
   store: Store,
   { identity, ring }: RingMembership,
   system: System,
 ): Deferred<void> {
   return writeSynced(store, [
-    ...sealKept(names.identity, encodeIdentity(identity), system),
+    ...sealMirrored(names.identity, encodeIdentity(identity), system),
     ...sealRing(store, ring, system),
-    sealAlone({ identity, ring }, system),
-    removeRow(names.joining),
+    sealSingleNodeIdentity({ identity, ring }, system),
+    removeMetadataRow(names.joining),
   ]);
 }
 
@@ -161,40 +167,43 @@ export function rememberRing(
  * Writes or removes the extra identity copy of a single-node ring, which the oldest directory
  * format lacks.
  */
-export function rememberWhetherAlone(
+export function saveSingleNodeIdentity(
   store: Store,
   membership: RingMembership,
   system: System,
 ): Deferred<void> {
-  return store.write([sealAlone(membership, system)]);
+  return store.write([sealSingleNodeIdentity(membership, system)]);
 }
 
-function sealAlone({ identity, ring }: RingMembership, { hashes }: System): StoreChange {
-  const isAlone = ring.layouts.every(({ members }) => members.length === 1);
-  if (!isAlone) return { key: backupIdentityKey, row: undefined, previous: undefined };
+function sealSingleNodeIdentity(
+  { identity, ring }: RingMembership,
+  { hashes }: System,
+): StoreChange {
+  const isSingleNode = ring.layouts.every(({ members }) => members.length === 1);
+  if (!isSingleNode) return { key: backupIdentityKey, row: undefined, previous: undefined };
   return encodeMetadataRow(backupIdentityKey, encodeIdentity(identity), hashes.crc32);
 }
 
 /** Stores a single-node ring. The node row ensures that a lost table is detected. */
-export function rememberAlone(
+export function saveSingleNodeRing(
   store: Store,
   membership: RingMembership,
   system: System,
 ): Deferred<void> {
-  rememberNode(store, membership.identity.nodeId, system);
-  return rememberRing(store, membership, system);
+  saveNodeId(store, membership.identity.nodeId, system);
+  return saveRing(store, membership, system);
 }
 
 /**
  * Deletes this node's ring so that it can join the seed's. Flush timestamps are deleted too,
  * because the new ring would adopt them and lose its data.
  */
-export function forgetRing(store: Store, seed: string, { hashes }: System): Deferred<void> {
+export function deleteStoredRing(store: Store, seed: string, { hashes }: System): Deferred<void> {
   return writeSynced(store, [
-    ...removeKept(names.identity),
-    ...removeKept(ballotRow),
-    ...removeKept(flushMetaName),
-    ...[...ringNames, reclaimedMetaName].map(removeRow),
+    ...removeMirrored(names.identity),
+    ...removeMirrored(ballotRow),
+    ...removeMirrored(flushMetaName),
+    ...[...ringRowNames, reclaimedMetaName].map(removeMetadataRow),
     { key: backupIdentityKey, row: undefined, previous: undefined },
     encodeNodeMetadata(names.joining, Buffer.from(seed), hashes.crc32),
   ]);
@@ -203,7 +212,7 @@ export function forgetRing(store: Store, seed: string, { hashes }: System): Defe
 /**
  * Stores addresses that this node must consult until it has a ring. Resolves once they are durable.
  */
-export function rememberSeeds(
+export function saveSeeds(
   store: Store,
   seeds: readonly string[],
   { hashes }: System,
@@ -217,7 +226,7 @@ export function rememberSeeds(
  * Stores updated member info without syncing. Losing it is harmless, because members announce it
  * again.
  */
-export function rememberMembers(store: Store, ring: RingTable, system: System): Deferred<void> {
+export function saveMembers(store: Store, ring: RingTable, system: System): Deferred<void> {
   return store.write(sealRing(store, ring, system));
 }
 
@@ -226,18 +235,18 @@ export function rememberMembers(store: Store, ring: RingTable, system: System): 
  * next start reuses the number until gossip shows that it is outdated.
  */
 export async function nextBootEpoch(store: Store, system: System): Promise<number> {
-  const last = (await readKept(store, names.incarnation, decodeEpoch, system)) ?? 0;
+  const last = (await readMirrored(store, names.incarnation, decodeEpoch, system)) ?? 0;
   try {
-    await rememberBootEpoch(store, last + 1, system);
+    await saveBootEpoch(store, last + 1, system);
   } catch (error) {
     if (!(error instanceof StoreError) || error.code !== 'full') throw error;
   }
   return last + 1;
 }
 
-export function rememberBootEpoch(store: Store, epoch: number, system: System): Deferred<void> {
+export function saveBootEpoch(store: Store, epoch: number, system: System): Deferred<void> {
   const row = new ByteWriter(8).varint(epoch).finish();
-  return writeSynced(store, sealKept(names.incarnation, row, system));
+  return writeSynced(store, sealMirrored(names.incarnation, row, system));
 }
 
 function sealNode(nodeId: Buffer, { hashes }: System): StoreChange {
@@ -252,12 +261,16 @@ function sealNode(nodeId: Buffer, { hashes }: System): StoreChange {
 function sealRing(store: Store, ring: RingTable, { hashes }: System): readonly StoreChange[] {
   const last = generations.get(store);
   assert(last !== undefined, 'the ring rows must be read before they are written');
-  const table = encodeRing(ring);
-  const news = last === 0 ? [1, 2] : [last + 1];
-  generations.set(store, news.at(-1) ?? last);
-  return news.map((generation) => {
+  const table = encodeRingTable(ring);
+  const newGenerations = last === 0 ? [1, 2] : [last + 1];
+  generations.set(store, newGenerations.at(-1) ?? last);
+  return newGenerations.map((generation) => {
     const row = new ByteWriter(table.length + 8).byte(ringFormat).varint(generation).bytes(table);
-    return encodeNodeMetadata(ringNames[generation % 2 === 0 ? 0 : 1], row.finish(), hashes.crc32);
+    return encodeNodeMetadata(
+      ringRowNames[generation % 2 === 0 ? 0 : 1],
+      row.finish(),
+      hashes.crc32,
+    );
   });
 }
 
@@ -265,7 +278,7 @@ function sealRing(store: Store, ring: RingTable, { hashes }: System): readonly S
  * Decodes a ring row. Throws a `CodecError` if it is malformed, or an `IdentityError` if its format
  * is unsupported.
  */
-export function decodeGeneration(bytes: Buffer): Generation {
+export function decodeStoredRingTable(bytes: Buffer): StoredRingTable {
   const reader = new ByteReader('the stored ring table', bytes);
   const format = reader.byte();
   if (format !== ringFormat) {
@@ -274,7 +287,7 @@ export function decodeGeneration(bytes: Buffer): Generation {
     );
   }
   const generation = reader.varint();
-  return { generation, ...decodeRing(reader.rest()) };
+  return { generation, ...decodeRingTable(reader.rest()) };
 }
 
 function decodeNodeId(bytes: Buffer): Buffer {
@@ -292,6 +305,6 @@ function decodeEpoch(bytes: Buffer): number {
   return epoch;
 }
 
-function tableOf({ layouts, reading, pending, members }: Generation): RingTable {
+function tableOf({ layouts, reading, pending, members }: StoredRingTable): RingTable {
   return { layouts, reading, pending, members };
 }

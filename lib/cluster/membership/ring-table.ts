@@ -11,15 +11,15 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { decodeLayout, encodeLayout, type Layout } from '../../model/ring/layout.ts';
 import type { Member } from '../gossip/member.ts';
-import { readFacts, writeFacts } from '../gossip/member-facts.ts';
+import { readMemberInfo, writeMemberInfo } from '../gossip/member-facts.ts';
 import { nodeIdBytes } from './identity.ts';
 
-const memberRoomBytes = 64;
+const estimatedMemberBytes = 64;
 /**
  * Maximum number of active layouts. A change blocked by dead members can be followed by further
  * changes that remove them.
  */
-const layoutsMax = 16;
+const maxLayouts = 16;
 
 export interface RingTable {
   /** The active layouts, oldest first. There is only one unless a change is in progress. */
@@ -32,18 +32,18 @@ export interface RingTable {
   readonly members: readonly Member[];
 }
 
-export function newestOf({ layouts }: RingTable): Layout {
+export function newestLayoutOf({ layouts }: RingTable): Layout {
   const newest = layouts.at(-1);
   assert(newest !== undefined, 'a ring must have a layout');
   return newest;
 }
 
-export function encodeRing(table: RingTable): Buffer {
-  const fault = faultOfTable(table);
-  assert(fault === undefined, `cannot encode an invalid ring table: ${fault}`);
+export function encodeRingTable(table: RingTable): Buffer {
+  const problem = validateTable(table);
+  assert(problem === undefined, `cannot encode an invalid ring table: ${problem}`);
   const layouts = table.layouts.map(encodeLayout);
-  const roomBytes = layouts.reduce((total, { length }) => total + length + 8, 16);
-  const writer = new ByteWriter(roomBytes + table.members.length * memberRoomBytes).varint(
+  const layoutBytes = layouts.reduce((total, { length }) => total + length + 8, 16);
+  const writer = new ByteWriter(layoutBytes + table.members.length * estimatedMemberBytes).varint(
     layouts.length,
   );
   for (const layout of layouts) writer.lengthPrefixed(layout);
@@ -56,13 +56,13 @@ export function encodeRing(table: RingTable): Buffer {
   writer.varint(table.members.length);
   for (const member of table.members) {
     writer.bytes(Buffer.from(member.id, 'hex'));
-    writeFacts(writer, member);
+    writeMemberInfo(writer, member);
   }
   return writer.finish();
 }
 
 /** Throws a `CodecError` on malformed input. The result does not reference `bytes`. */
-export function decodeRing(bytes: Buffer): RingTable {
+export function decodeRingTable(bytes: Buffer): RingTable {
   const reader = new ByteReader('a ring table', bytes);
   const layouts = readMany(reader, () => decodeLayout(reader.bytes(reader.varint())));
   const reading = reader.varint();
@@ -73,25 +73,25 @@ export function decodeRing(bytes: Buffer): RingTable {
   });
   const members = readMany(reader, () => ({
     id: reader.bytes(nodeIdBytes).toString('hex'),
-    ...readFacts(reader),
+    ...readMemberInfo(reader),
   }));
   reader.expectEnd();
   const table = { layouts, reading, pending, members };
-  const fault = faultOfTable(table);
-  if (fault !== undefined) throw reader.error(`is invalid: ${fault}`);
+  const problem = validateTable(table);
+  if (problem !== undefined) throw reader.error(`is invalid: ${problem}`);
   return table;
 }
 
 /** Reads a counted list without preallocating, so a bogus count just runs out of input. */
 function readMany<T>(reader: ByteReader, read: () => T): readonly T[] {
   const values: T[] = [];
-  for (let left = reader.varint(); left > 0; left -= 1) values.push(read());
+  for (let remaining = reader.varint(); remaining > 0; remaining -= 1) values.push(read());
   return values;
 }
 
-function faultOfTable({ layouts, reading, pending, members }: RingTable): string | undefined {
+function validateTable({ layouts, reading, pending, members }: RingTable): string | undefined {
   const [first] = layouts;
-  if (first === undefined || layouts.length > layoutsMax) return `${layouts.length} layouts`;
+  if (first === undefined || layouts.length > maxLayouts) return `${layouts.length} layouts`;
   if (layouts.some(({ version }, index) => version !== first.version + index)) {
     return 'layout versions are not consecutive';
   }

@@ -31,12 +31,12 @@ export class SeedResolver {
 
   /** `expectedNodes` is the value of `bootstrap-expect`. */
   constructor(
-    ports: { readonly transport: Transport; readonly system: System },
+    deps: { readonly transport: Transport; readonly system: System },
     seeds: readonly PeerAddress[],
     expectedNodes: number,
   ) {
-    this.#transport = ports.transport;
-    this.#system = ports.system;
+    this.#transport = deps.transport;
+    this.#system = deps.system;
     this.#entries = seeds.map((seed) => ({
       seed,
       addresses: [],
@@ -67,7 +67,7 @@ export class SeedResolver {
     this.#resolveNames();
     this.#onChange = onChange;
     onChange();
-    const timer = this.#entries.some(isName)
+    const timer = this.#entries.some(isDnsName)
       ? this.#system.timers.every(periodMs, () => this.#resolveNames())
       : undefined;
     return {
@@ -80,7 +80,7 @@ export class SeedResolver {
 
   #resolveNames(): void {
     for (const entry of this.#entries) {
-      if (entry.isResolving || !isName(entry)) continue;
+      if (entry.isResolving || !isDnsName(entry)) continue;
       const { host } = entry.seed;
       entry.isResolving = true;
       runWithCallbacks(
@@ -109,7 +109,7 @@ export class SeedResolver {
 }
 
 /** False for an IP address, which resolves to itself. */
-export function isName({ seed, addresses }: ResolvedSeed): boolean {
+export function isDnsName({ seed, addresses }: ResolvedSeed): boolean {
   return addresses[0]?.host !== seed.host;
 }
 

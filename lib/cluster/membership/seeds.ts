@@ -6,17 +6,17 @@
 
 import type { Clock } from '../../base/runtime/ports.ts';
 import type { Member } from '../gossip/member.ts';
-import { addressText } from '../transport/dialler.ts';
+import { formatPeerAddress } from '../transport/dialler.ts';
 import type { PeerAddress, PeerId } from '../transport/transport.ts';
 import type { Contact } from './discovery-messages.ts';
 import type { Introduction } from './introduction.ts';
-import { addressTtlMs, isName, largerFamily, type ResolvedSeed } from './seed-resolver.ts';
+import { addressTtlMs, isDnsName, largerFamily, type ResolvedSeed } from './seed-resolver.ts';
 
 export interface SeedsOptions {
   /** A live view of the configured seeds. */
   readonly seeds: readonly ResolvedSeed[];
   /** Addresses stored by an earlier process: proposers, or the target of DYN.RING JOIN. */
-  readonly remembered: readonly PeerAddress[];
+  readonly storedAddresses: readonly PeerAddress[];
   readonly bootstrap: boolean;
   /** The value of `bootstrap-expect`; 0 if unset. */
   readonly expectedNodes: number;
@@ -29,13 +29,13 @@ export class Seeds {
   readonly #id: PeerId;
   readonly #clock: Clock;
   readonly #options: SeedsOptions;
-  /** These four maps are keyed by `nameOfAddress`. */
+  /** These four maps are keyed by `addressKey`. */
   #addresses = new Map<string, PeerAddress>();
   readonly #learned = new Map<string, Contact & { readonly atMs: number }>();
   readonly #proposers = new Map<string, Contact>();
   readonly #lastPeerAt = new Map<string, PeerId>();
   /** The introductions of the peers that currently answer. */
-  readonly #said = new Map<PeerId, Introduction>();
+  readonly #introductions = new Map<PeerId, Introduction>();
   /** Peers that had a ring when they last answered. */
   readonly #ringMembers = new Set<PeerId>();
   #grewAtMs = 0;
@@ -45,13 +45,13 @@ export class Seeds {
     this.#id = id;
     this.#clock = clock;
     this.#options = options;
-    for (const address of options.remembered) this.addProposer('', address);
+    for (const address of options.storedAddresses) this.addProposer('', address);
   }
 
   /** True if this node may create a ring whose members the configuration does not spell out. */
   get needsDiscovery(): boolean {
     const { bootstrap, expectedNodes, seeds } = this.#options;
-    return bootstrap && (expectedNodes > 0 || seeds.some(isName));
+    return bootstrap && (expectedNodes > 0 || seeds.some(isDnsName));
   }
 
   get addresses(): readonly PeerAddress[] {
@@ -69,8 +69,8 @@ export class Seeds {
       ...this.#options.seeds.flatMap(({ addresses }) => addresses),
       ...this.#discovered().map(({ address }) => address),
     ];
-    this.#addresses = new Map(all.map((address) => [nameOfAddress(address), address]));
-    if (all.some((address) => !before.has(nameOfAddress(address)))) this.#grewAtMs = nowMs;
+    this.#addresses = new Map(all.map((address) => [addressKey(address), address]));
+    if (all.some((address) => !before.has(addressKey(address)))) this.#grewAtMs = nowMs;
     const dropped = [...before].filter(([name]) => !this.#addresses.has(name));
     for (const [name] of dropped) this.#lastPeerAt.delete(name);
     return dropped.map(([, address]) => address);
@@ -83,7 +83,7 @@ export class Seeds {
       return;
     }
     const address = this.#workingAddress(id) ?? reported;
-    const name = nameOfAddress(address);
+    const name = addressKey(address);
     this.#learned.set(name, {
       id,
       address,
@@ -98,7 +98,7 @@ export class Seeds {
    */
   addProposer(id: PeerId, reported: PeerAddress): readonly PeerAddress[] {
     const address = this.#workingAddress(id) ?? reported;
-    this.#proposers.set(nameOfAddress(address), { id, address, isRequired: true });
+    this.#proposers.set(addressKey(address), { id, address, isRequired: true });
     return [...this.#proposers.values()].map((proposer) => proposer.address);
   }
 
@@ -116,7 +116,7 @@ export class Seeds {
 
   /** Records which node, possibly this node itself, was reached at an address. */
   connected(peer: PeerId, address: PeerAddress): void {
-    const name = nameOfAddress(address);
+    const name = addressKey(address);
     this.#lastPeerAt.delete(name);
     this.#lastPeerAt.set(name, peer);
   }
@@ -125,12 +125,12 @@ export class Seeds {
    * Stores a peer's introduction. Returns true if it is new, or if its `bootstrap` or ring status
    * changed.
    */
-  note(peer: PeerId, said: Introduction): boolean {
-    const isNews = !isSame(this.#said.get(peer), said);
-    this.#said.set(peer, said);
-    if (said.ring === undefined) this.#ringMembers.delete(peer);
+  recordIntroduction(peer: PeerId, introduction: Introduction): boolean {
+    const isNew = !hasSameStatus(this.#introductions.get(peer), introduction);
+    this.#introductions.set(peer, introduction);
+    if (introduction.ring === undefined) this.#ringMembers.delete(peer);
     else this.#ringMembers.add(peer);
-    return isNews;
+    return isNew;
   }
 
   /**
@@ -138,7 +138,7 @@ export class Seeds {
    * while the first is connected.
    */
   forget(peer: PeerId): void {
-    this.#said.delete(peer);
+    this.#introductions.delete(peer);
   }
 
   has(peer: PeerId): boolean {
@@ -170,9 +170,9 @@ export class Seeds {
    */
   members(): readonly Member[] {
     return this.peers().flatMap((id) => {
-      const facts = this.#said.get(id)?.facts;
-      if (facts === undefined) return [];
-      return [{ id, ...facts, host: facts.host || (this.hostOf(id) ?? '') }];
+      const info = this.#introductions.get(id)?.info;
+      if (info === undefined) return [];
+      return [{ id, ...info, host: info.host || (this.hostOf(id) ?? '') }];
     });
   }
 
@@ -209,7 +209,7 @@ export class Seeds {
    * family.
    */
   #silentNodes({ seed, addresses }: ResolvedSeed): readonly string[] {
-    if (addresses.length === 0) return [`${nameOfAddress(seed)}: name not resolved yet`];
+    if (addresses.length === 0) return [`${addressKey(seed)}: name not resolved yet`];
     const listed = largerFamily(addresses);
     const answering = addresses.filter((address) => this.#answersAt(address));
     const count = Math.max(largerFamily(answering).length, this.#nodesAt(answering).length);
@@ -222,17 +222,17 @@ export class Seeds {
    * ring.
    */
   #objection(address: PeerAddress): readonly string[] {
-    const name = nameOfAddress(address);
+    const name = addressKey(address);
     const peer = this.#lastPeerAt.get(name) ?? '';
     if (this.#ringMembers.has(peer)) return [`${name}: its offer of the ring`];
-    const said = this.#said.get(peer);
-    if (said === undefined) return [];
+    const introduction = this.#introductions.get(peer);
+    if (introduction === undefined) return [];
     if (!this.#options.bootstrap) {
-      return said.bootstrap
+      return introduction.bootstrap
         ? [`${name}: to create the ring`]
         : [`${name}: empty too, no bootstrap`];
     }
-    return said.bootstrap && peer < this.#id ? [`${name}: to create the ring`] : [];
+    return introduction.bootstrap && peer < this.#id ? [`${name}: to create the ring`] : [];
   }
 
   #discovered(): readonly Contact[] {
@@ -240,16 +240,16 @@ export class Seeds {
   }
 
   #nodesAt(addresses: readonly PeerAddress[]): readonly PeerId[] {
-    return [...new Set(addresses.flatMap((at) => this.#lastPeerAt.get(nameOfAddress(at)) ?? []))];
+    return [...new Set(addresses.flatMap((at) => this.#lastPeerAt.get(addressKey(at)) ?? []))];
   }
 
   #answersAt(address: PeerAddress): boolean {
-    const peer = this.#lastPeerAt.get(nameOfAddress(address)) ?? '';
-    return peer === this.#id || this.#said.has(peer);
+    const peer = this.#lastPeerAt.get(addressKey(address)) ?? '';
+    return peer === this.#id || this.#introductions.has(peer);
   }
 
   #workingAddress(peer: PeerId): PeerAddress | undefined {
-    return this.#said.has(peer) ? this.#addressOf(peer) : undefined;
+    return this.#introductions.has(peer) ? this.#addressOf(peer) : undefined;
   }
 
   /** The address at which the node was reached most recently. */
@@ -260,14 +260,14 @@ export class Seeds {
 }
 
 function noAnswer(address: PeerAddress): string {
-  return `${nameOfAddress(address)}: no answer`;
+  return `${addressKey(address)}: no answer`;
 }
 
 /** Formats an address in the syntax that `parseAddresses` accepts. */
-export const nameOfAddress = addressText;
+export const addressKey = formatPeerAddress;
 
 /** Parses a list such as `host:port,[v6]:port`. Throws a `RangeError` if it is invalid. */
-export function addressesOf(text: string): readonly PeerAddress[] {
+export function parseAddresses(text: string): readonly PeerAddress[] {
   return text
     .split(',')
     .filter((address) => address !== '')
@@ -281,7 +281,7 @@ export function addressesOf(text: string): readonly PeerAddress[] {
     });
 }
 
-function isSame(before: Introduction | undefined, now: Introduction): boolean {
+function hasSameStatus(before: Introduction | undefined, now: Introduction): boolean {
   if (before === undefined || before.bootstrap !== now.bootstrap) return false;
   return (before.ring === undefined) === (now.ring === undefined);
 }

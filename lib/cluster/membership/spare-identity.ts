@@ -21,10 +21,10 @@ import type { Topology } from './topology.ts';
 
 const fileKey = Buffer.from(fileName);
 
-export class SpareIdentity {
+export class IdentityBackup {
   readonly #files: DataFiles;
   readonly #system: System;
-  #last: Promise<void> = Promise.resolve();
+  #lastWrite: Promise<void> = Promise.resolve();
 
   constructor(files: DataFiles, system: System) {
     this.#files = files;
@@ -43,32 +43,34 @@ export class SpareIdentity {
    * Keeps the file present exactly while this node is the only member. Resolves once it reflects
    * the current state.
    */
-  follow(topology: Topology): Promise<void> {
-    let wasAlone: boolean | undefined;
-    const look = (): void => {
-      const { identity, isAlone } = topology;
-      if (isAlone === wasAlone) return;
-      wasAlone = isAlone;
-      this.#last = this.#last.then(() => this.#keep(isAlone ? identity : undefined));
+  track(topology: Topology): Promise<void> {
+    let wasSingleNode: boolean | undefined;
+    const update = (): void => {
+      const { identity, isSingleNode } = topology;
+      if (isSingleNode === wasSingleNode) return;
+      wasSingleNode = isSingleNode;
+      this.#lastWrite = this.#lastWrite.then(() =>
+        this.#write(isSingleNode ? identity : undefined),
+      );
     };
-    look();
-    topology.onChange(look);
-    return this.#last;
+    update();
+    topology.onChange(update);
+    return this.#lastWrite;
   }
 
   /**
    * Writes or deletes the backup. A failure is only logged, because the database rows suffice
    * unless they are corrupted.
    */
-  async #keep(identity: Identity | undefined): Promise<void> {
+  async #write(identity: Identity | undefined): Promise<void> {
     try {
       const row = await this.#files.read(fileName);
       if (identity === undefined) {
         if (row !== undefined) await this.#files.remove(fileName);
         return;
       }
-      const wanted = this.#sealed(encodeIdentity(identity));
-      if (row?.equals(wanted) !== true) await this.#files.write(fileName, wanted, true);
+      const expected = this.#sealed(encodeIdentity(identity));
+      if (row?.equals(expected) !== true) await this.#files.write(fileName, expected, true);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       this.#system.log.verbose('could not write the identity backup', { code: error.code });

@@ -6,14 +6,14 @@
 import type { Log } from '../../base/runtime/ports.ts';
 
 export interface Refusal {
-  readonly of: 'everything' | 'writes';
+  readonly scope: 'everything' | 'writes';
   /** The complete RESP error, including its prefix. */
   readonly text: string;
 }
 
 type Level = 'notice' | 'warning';
 
-export class Standing {
+export class ServingState {
   readonly #log: Pick<Log, Level>;
   #refusal: Refusal | undefined;
 
@@ -29,7 +29,7 @@ export class Standing {
    * Called when this node has created a new ring although an existing ring expects its member
    * `name` at this address.
    */
-  lostDisk(name: string): void {
+  markDiskLost(name: string): void {
     this.#refuse(
       'everything',
       `this node has lost its data: it was member ${name} of an existing ring; restart it ` +
@@ -37,21 +37,21 @@ export class Standing {
     );
   }
 
-  removed(): void {
+  markRemoved(): void {
     this.#refuse(
       'everything',
       'this node was removed from its ring: restart it with an empty data directory',
     );
   }
 
-  left(): void {
+  markLeft(): void {
     const text =
       'this node has left its ring: restart it with an empty data directory to join again';
     this.#refuse('everything', text, 'notice');
   }
 
   /** Called when another process is running under this node's ID. */
-  twin(): void {
+  markCloned(): void {
     this.#refuse(
       'writes',
       'two processes run as this node, on copies of one data directory: stop both, empty ' +
@@ -59,10 +59,10 @@ export class Standing {
     );
   }
 
-  #refuse(of: Refusal['of'], reason: string, level: Level = 'warning'): void {
+  #refuse(scope: Refusal['scope'], reason: string, level: Level = 'warning'): void {
     const text = `CLUSTERDOWN ${reason}`;
-    if (this.#refusal?.of === 'everything' || this.#refusal?.text === text) return;
-    this.#refusal = { of, text };
+    if (this.#refusal?.scope === 'everything' || this.#refusal?.text === text) return;
+    this.#refusal = { scope, text };
     this.#log[level](reason);
   }
 }

@@ -24,11 +24,11 @@ import type { Store } from '../../storage/engine/store.ts';
 import type { Member } from '../gossip/member.ts';
 import type { PeerId } from '../transport/transport.ts';
 import type { Identity } from './identity.ts';
-import { type RingMembership, rememberMembers, rememberRing } from './ring-rows.ts';
-import { newestOf, type RingTable } from './ring-table.ts';
+import { type RingMembership, saveMembers, saveRing } from './ring-rows.ts';
+import { newestLayoutOf, type RingTable } from './ring-table.ts';
 
 /** A node's progress through layout changes, as monotonically increasing layout versions. */
-export interface Trackers {
+export interface LayoutProgress {
   /** The newest layout that the node writes to. */
   readonly adopted: number;
   /** The newest layout for which the node has the data of all its partitions. */
@@ -38,28 +38,28 @@ export interface Trackers {
   readonly oldest: number;
 }
 
-const unknown: Trackers = { adopted: 0, complete: 0, reading: 0, oldest: 0 };
+const unknown: LayoutProgress = { adopted: 0, complete: 0, reading: 0, oldest: 0 };
 
 export class Topology {
   #identity: Identity;
   readonly selfId: PeerId;
   readonly #store: Store;
   readonly #system: System;
-  readonly #peers = new Map<PeerId, Trackers>();
+  readonly #peers = new Map<PeerId, LayoutProgress>();
   /** The boot nonce of the process that reported each entry in `#peers`. */
   readonly #nonces = new Map<PeerId, number>();
   readonly #listeners: (() => void)[] = [];
   /** The ring table currently in effect. */
   #table: RingTable;
   /** The table being written, including changes that take effect only once they are durable. */
-  #ahead: RingTable;
+  #nextTable: RingTable;
   /** The newest layout for which this node had all its data before it adopted the current one. */
   #completeBefore: number;
   /**
    * True from when this process retires a layout until all members report having retired it too.
    */
   #hasRetired = false;
-  #isEmptied = false;
+  #isWiped = false;
   #adopting: Deferred<void> | undefined;
   #known: { readonly members?: readonly Member[]; readonly ids: ReadonlySet<PeerId> } = {
     ids: new Set(),
@@ -71,7 +71,7 @@ export class Topology {
     this.#identity = identity;
     this.selfId = identity.nodeId.toString('hex');
     this.#table = ring;
-    this.#ahead = ring;
+    this.#nextTable = ring;
     this.#completeBefore = Math.min(this.oldest.version, this.newest.version - 1);
   }
 
@@ -94,7 +94,7 @@ export class Topology {
   }
 
   get newest(): Layout {
-    return newestOf(this.#table);
+    return newestLayoutOf(this.#table);
   }
 
   get oldest(): Layout {
@@ -125,7 +125,7 @@ export class Topology {
   }
 
   /** True if this node is the only member of the ring. */
-  get isAlone(): boolean {
+  get isSingleNode(): boolean {
     return !this.isChanging && this.newest.members.length === 1 && this.isActive(this.selfId);
   }
 
@@ -133,8 +133,10 @@ export class Topology {
    * True if this node is the only member and all leaving nodes have finished, so no other node
    * holds data.
    */
-  get isSole(): boolean {
-    return this.isAlone && this.members.every(({ id }) => id === this.selfId || !this.isKnown(id));
+  get isOnlyDataHolder(): boolean {
+    return (
+      this.isSingleNode && this.members.every(({ id }) => id === this.selfId || !this.isKnown(id))
+    );
   }
 
   /** True if the node is in an active layout and has not been removed. */
@@ -151,15 +153,15 @@ export class Topology {
     return this.newest.removed.includes(id);
   }
 
-  get trackers(): Trackers {
+  get progress(): LayoutProgress {
     const { pending, reading } = this.#table;
     const adopted = this.newest.version;
     const complete = pending.length === 0 ? adopted : this.#completeBefore;
     return { adopted, complete, reading, oldest: this.oldest.version };
   }
 
-  trackersOf(peer: PeerId): Trackers {
-    return peer === this.selfId ? this.trackers : (this.#peers.get(peer) ?? unknown);
+  progressOf(peer: PeerId): LayoutProgress {
+    return peer === this.selfId ? this.progress : (this.#peers.get(peer) ?? unknown);
   }
 
   /** Calls the listener when layouts, members or the progress of a member change. */
@@ -168,12 +170,12 @@ export class Topology {
   }
 
   /** True if any live member may still be writing under a layout older than `version`. */
-  isDisputed(isThere: (id: PeerId) => boolean, version = this.oldest.version): boolean {
+  isDisputed(isUp: (id: PeerId) => boolean, version = this.oldest.version): boolean {
     if (!this.#hasRetired) return false;
     // Check all known nodes: a node that left in an earlier change may not know about the latest
     // one.
     return [...this.#ids].some(
-      (id) => id !== this.selfId && isThere(id) && this.trackersOf(id).oldest < version,
+      (id) => id !== this.selfId && isUp(id) && this.progressOf(id).oldest < version,
     );
   }
 
@@ -181,15 +183,15 @@ export class Topology {
    * Records a peer's progress. Pings and ping replies use different links and can be reordered, so
    * a report that goes backwards is ignored unless `nonce` shows that the peer has restarted.
    */
-  heard(peer: PeerId, trackers: Trackers, nonce = 0): void {
-    const known = this.trackersOf(peer);
-    const isEarlier = trackers.reading < known.reading || trackers.oldest < known.oldest;
+  recordProgress(peer: PeerId, progress: LayoutProgress, nonce = 0): void {
+    const known = this.progressOf(peer);
+    const isEarlier = progress.reading < known.reading || progress.oldest < known.oldest;
     if (isEarlier && this.#nonces.get(peer) === nonce) return;
     this.#nonces.set(peer, nonce);
-    if (isSameProgress(known, trackers)) return;
-    this.#peers.set(peer, trackers);
+    if (isSameProgress(known, progress)) return;
+    this.#peers.set(peer, progress);
     this.#advance();
-    this.#tell();
+    this.#notify();
   }
 
   /**
@@ -205,31 +207,31 @@ export class Topology {
     const isNext = !isOnly && layout.version === this.newest.version + 1;
     // When N shrinks, all replicas of a write may be leaving, so the remaining owners must
     // bootstrap too.
-    const held = new Set(isNext && layout.n >= this.newest.n ? this.#held() : []);
-    const pending = partitionsOwned(layout, this.selfId).filter((one) => !held.has(one));
+    const held = new Set(isNext && layout.n >= this.newest.n ? this.#completePartitions() : []);
+    const pending = partitionsOwned(layout, this.selfId).filter((entry) => !held.has(entry));
     const isBefore = ({ version }: Layout): boolean => version < layout.version;
-    const adopting = this.#saveFirst(
+    const adopting = this.#saveThenApply(
       (table) => ({
         // The layout may already be in the table if an earlier attempt failed to write it.
         layouts: isNext ? [...table.layouts.filter(isBefore), layout] : [layout],
         reading: isNext ? table.reading : layout.version,
         pending,
         // Locally known member info wins, because it may have changed since the proposal was made.
-        members: joined(members, table.members),
+        members: mergeMembers(members, table.members),
       }),
       ({ complete }) => {
         this.#completeBefore = complete;
       },
     ).then(() => {
       const { version } = layout;
-      const facts = { version, members: layout.members.length, pending: pending.length };
-      this.#system.log.notice('adopted a new ring layout', facts);
+      const fields = { version, members: layout.members.length, pending: pending.length };
+      this.#system.log.notice('adopted a new ring layout', fields);
     });
-    const over = (): void => {
+    const cleanUp = (): void => {
       this.#adopting = undefined;
     };
     this.#adopting = adopting;
-    adopting.listen(over, over);
+    adopting.listen(cleanUp, cleanUp);
     return adopting;
   }
 
@@ -238,16 +240,16 @@ export class Topology {
    * has retired is retired here too, because nobody should still read from it. If this node does,
    * its disk was rolled back: it switches reads to the next layout and fetches the missing data.
    */
-  take({ layouts, members }: Pick<RingTable, 'layouts' | 'members'>): MaybePromise<void> {
+  adoptFromPeer({ layouts, members }: Pick<RingTable, 'layouts' | 'members'>): MaybePromise<void> {
     const next = layouts.find(({ version }) => version > this.newest.version);
     if (next !== undefined) {
       const adopted = this.adopt(next, members, next === layouts[0]);
-      return andThen(adopted, () => this.take({ layouts, members }));
+      return andThen(adopted, () => this.adoptFromPeer({ layouts, members }));
     }
     const theirOldest = layouts[0]?.version ?? 0;
     if (theirOldest > this.oldest.version) {
       this.#retireBelow(theirOldest);
-      this.#tell();
+      this.#notify();
     }
     return undefined;
   }
@@ -256,12 +258,12 @@ export class Topology {
    * Marks all of this node's partitions for rebuilding after it has lost their data. Resolves once
    * that is persisted.
    */
-  refill(): MaybePromise<void> {
-    return this.#saveFirst(
+  startRebuild(): MaybePromise<void> {
+    return this.#saveThenApply(
       (table) => ({ ...table, pending: partitionsOwned(this.newest, this.selfId) }),
       () => {
         this.#completeBefore = this.reading.version - 1;
-        this.#isEmptied = true;
+        this.#isWiped = true;
       },
     );
   }
@@ -270,18 +272,18 @@ export class Topology {
    * True if this process has called `startRebuild`. A disk that was never wiped may be missing data
    * too.
    */
-  get isEmptied(): boolean {
-    return this.#isEmptied;
+  get isWiped(): boolean {
+    return this.#isWiped;
   }
 
   /** True if this node is still missing data for the layout that serves reads. */
-  get isRefilling(): boolean {
+  get isRebuilding(): boolean {
     const { pending, reading } = this.#table;
     return pending.length > 0 && this.#completeBefore < reading;
   }
 
   /** Returns the partitions for which this node has every write. */
-  #held(): readonly number[] {
+  #completePartitions(): readonly number[] {
     const owned = this.layouts.flatMap((layout) => partitionsOwned(layout, this.selfId));
     return owned.filter((partition) => !this.pending.includes(partition));
   }
@@ -289,12 +291,12 @@ export class Topology {
   /**
    * Records that these partitions have been bootstrapped. Their records must already be durable.
    */
-  filled(partitions: readonly number[]): MaybePromise<void> {
+  markBootstrapped(partitions: readonly number[]): MaybePromise<void> {
     const { version } = this.newest;
-    const isStill = (table: RingTable): boolean => table.layouts.at(-1)?.version === version;
-    return this.#saveFirst((table) => {
-      if (!isStill(table)) return table;
-      return { ...table, pending: table.pending.filter((one) => !partitions.includes(one)) };
+    const isCurrent = (table: RingTable): boolean => table.layouts.at(-1)?.version === version;
+    return this.#saveThenApply((table) => {
+      if (!isCurrent(table)) return table;
+      return { ...table, pending: table.pending.filter((entry) => !partitions.includes(entry)) };
     }).then(() => {
       if (this.pending.length > 0) return;
       this.#system.log.notice(
@@ -318,18 +320,18 @@ export class Topology {
   /** Changes the number of databases immediately and stores it with the next batch. */
   setDatabases(databases: number): void {
     this.#identity = { ...this.#identity, databases };
-    const membership = { identity: this.#identity, ring: this.#ahead };
-    rememberRing(this.#store, membership, this.#system).listen(noop, noop);
+    const membership = { identity: this.#identity, ring: this.#nextTable };
+    saveRing(this.#store, membership, this.#system).listen(noop, noop);
   }
 
   /** Stores a member's new address or name. */
-  noteMember(member: Member): void {
-    this.#save((table) => ({ ...table, members: joined(table.members, [member]) }));
-    this.#tell();
+  updateMember(member: Member): void {
+    this.#save((table) => ({ ...table, members: mergeMembers(table.members, [member]) }));
+    this.#notify();
   }
 
   /** Purges a departed or removed member, unless an active layout still lists it. */
-  forget(id: PeerId): void {
+  purgeMember(id: PeerId): void {
     const isListed = this.layouts.some(({ members }) => members.includes(id));
     if (isListed || id === this.selfId) return;
     if (!this.members.some((member) => member.id === id)) return;
@@ -337,7 +339,7 @@ export class Topology {
       ...table,
       members: table.members.filter((member) => member.id !== id),
     }));
-    this.#tell();
+    this.#notify();
   }
 
   #advance(): void {
@@ -346,7 +348,7 @@ export class Topology {
       return;
     }
     const isComplete = ({ version, members }: Layout): boolean =>
-      members.every((id) => this.trackersOf(id).complete >= version);
+      members.every((id) => this.progressOf(id).complete >= version);
     const best = this.layouts.findLast(isComplete);
     if (best !== undefined && best.version > this.reading.version) {
       const { version } = best;
@@ -355,8 +357,8 @@ export class Topology {
     }
     const all = this.layouts.flatMap(({ members }) => members);
     const waitedFor = all.filter((id) => !this.isRemoved(id));
-    const isRead = Math.min(...waitedFor.map((id) => this.trackersOf(id).reading));
-    if (isRead > this.oldest.version) this.#retireBelow(isRead);
+    const minReadVersion = Math.min(...waitedFor.map((id) => this.progressOf(id).reading));
+    if (minReadVersion > this.oldest.version) this.#retireBelow(minReadVersion);
   }
 
   /** Retires all layouts older than `version`. No member may still be reading from them. */
@@ -365,7 +367,7 @@ export class Topology {
     this.#hasRetired = true;
     this.#save((table) => ({
       ...table,
-      layouts: table.layouts.filter((one) => !isOld(one)),
+      layouts: table.layouts.filter((entry) => !isOld(entry)),
       reading: Math.max(table.reading, version),
     }));
     this.#system.log.notice('retired the layouts older than this version', { version });
@@ -374,35 +376,35 @@ export class Topology {
   /** Applies a change immediately and persists it in the background. */
   #save(change: (table: RingTable) => RingTable): void {
     this.#table = change(this.#table);
-    this.#ahead = change(this.#ahead);
-    rememberMembers(this.#store, this.#ahead, this.#system).listen(noop, noop);
+    this.#nextTable = change(this.#nextTable);
+    saveMembers(this.#store, this.#nextTable, this.#system).listen(noop, noop);
   }
 
   /**
    * Persists a change and then applies it. Calls `onApplied` with the progress from before the
    * change.
    */
-  #saveFirst(
+  #saveThenApply(
     change: (table: RingTable) => RingTable,
-    inForce: (before: Trackers) => void = noop,
+    onApplied: (before: LayoutProgress) => void = noop,
   ): Deferred<void> {
-    this.#ahead = change(this.#ahead);
-    const membership = { identity: this.identity, ring: this.#ahead };
-    return rememberRing(this.#store, membership, this.#system).then(() => {
-      const before = this.trackers;
+    this.#nextTable = change(this.#nextTable);
+    const membership = { identity: this.identity, ring: this.#nextTable };
+    return saveRing(this.#store, membership, this.#system).then(() => {
+      const before = this.progress;
       this.#table = change(this.#table);
-      inForce(before);
+      onApplied(before);
       this.#advance();
-      this.#tell();
+      this.#notify();
     });
   }
 
-  #tell(): void {
-    for (const tell of this.#listeners) tell();
+  #notify(): void {
+    for (const listener of this.#listeners) listener();
   }
 }
 
-export function isSameProgress(a: Trackers, b: Trackers): boolean {
+export function isSameProgress(a: LayoutProgress, b: LayoutProgress): boolean {
   return (
     a.adopted === b.adopted &&
     a.complete === b.complete &&
@@ -412,7 +414,7 @@ export function isSameProgress(a: Trackers, b: Trackers): boolean {
 }
 
 /** Merges two member lists. Entries in `updates` take precedence. */
-function joined(known: readonly Member[], news: readonly Member[]): readonly Member[] {
-  const byId = new Map([...known, ...news].map((member) => [member.id, member]));
+function mergeMembers(known: readonly Member[], updates: readonly Member[]): readonly Member[] {
+  const byId = new Map([...known, ...updates].map((member) => [member.id, member]));
   return [...byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
 }

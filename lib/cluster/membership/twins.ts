@@ -11,12 +11,12 @@
  */
 import type { PeerId } from '../transport/transport.ts';
 
-interface Known {
+interface NonceHistory {
   current: number;
   /** When the peer's nonce last changed to `current`. */
   sinceMs: number;
   /** Earlier nonces, oldest first. */
-  readonly before: number[];
+  readonly previous: number[];
   /** Pairs of clones that have already been reported. */
   readonly pairs: (readonly [number, number])[];
 }
@@ -24,18 +24,18 @@ interface Known {
 /**
  * Maximum number of earlier nonces kept per peer. With more clones than this, some go undetected.
  */
-const rememberedMax = 8;
-const pairsMax = 8;
+const maxNonces = 8;
+const maxPairs = 8;
 
-export class Twins {
-  readonly #peers = new Map<PeerId, Known>();
+export class CloneDetector {
+  readonly #peers = new Map<PeerId, NonceHistory>();
 
   /**
    * Records a peer's boot nonce. `sentAtMs` is a lower bound on when the peer sent it: for a reply,
    * the time this node sent the ping. Returns the nonces of two concurrent processes, older first,
    * the first time that pair is detected.
    */
-  heard(
+  observe(
     peer: PeerId,
     nonce: number,
     sentAtMs: number,
@@ -43,28 +43,28 @@ export class Twins {
   ): readonly [number, number] | undefined {
     const known = this.#peers.get(peer);
     if (known === undefined) {
-      this.#peers.set(peer, { current: nonce, sinceMs: nowMs, before: [], pairs: [] });
+      this.#peers.set(peer, { current: nonce, sinceMs: nowMs, previous: [], pairs: [] });
       return undefined;
     }
     const { current } = known;
     if (nonce === current || sentAtMs <= known.sinceMs) return undefined;
-    const at = known.before.indexOf(nonce);
-    if (at >= 0) known.before.splice(at, 1);
-    known.before.push(current);
-    if (known.before.length > rememberedMax) known.before.shift();
+    const at = known.previous.indexOf(nonce);
+    if (at >= 0) known.previous.splice(at, 1);
+    known.previous.push(current);
+    if (known.previous.length > maxNonces) known.previous.shift();
     known.current = nonce;
     known.sinceMs = nowMs;
-    return at >= 0 ? news(known, nonce, current) : undefined;
+    return at >= 0 ? reportOnce(known, nonce, current) : undefined;
   }
 }
 
-function news(
-  { pairs }: Known,
+function reportOnce(
+  { pairs }: NonceHistory,
   older: number,
   newer: number,
 ): readonly [number, number] | undefined {
-  const isTold = pairs.some((pair) => pair.includes(older) && pair.includes(newer));
-  if (isTold || pairs.length >= pairsMax) return undefined;
+  const isReported = pairs.some((pair) => pair.includes(older) && pair.includes(newer));
+  if (isReported || pairs.length >= maxPairs) return undefined;
   const pair = [older, newer] as const;
   pairs.push(pair);
   return pair;

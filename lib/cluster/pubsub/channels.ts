@@ -5,31 +5,31 @@
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 
 /** The kinds created by SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE. */
-export const clientKinds = ['channel', 'pattern', 'shard'] as const;
-export type ClientKind = (typeof clientKinds)[number];
+export const subscriptionKinds = ['channel', 'pattern', 'shard'] as const;
+export type SubscriptionKind = (typeof subscriptionKinds)[number];
 
 /**
  * The indexes are part of the wire format: append only. `changes` carries key invalidations to
  * nodes whose clients use client-side caching. The name of an `events` topic lists the keyspace
  * event classes that a node wants to receive.
  */
-export const channelKinds = [...clientKinds, 'changes', 'events'] as const;
+export const channelKinds = [...subscriptionKinds, 'changes', 'events'] as const;
 export type ChannelKind = (typeof channelKinds)[number];
 
 /**
  * The only topic of kind `changes`. Each message is a 0 byte followed by a key, or
  * `invalidateAllMessage`.
  */
-export const changesTopic = Buffer.from('changes');
-export const allChanged = Buffer.of(1);
+export const invalidationTopic = Buffer.from('changes');
+export const invalidateAllMessage = Buffer.of(1);
 
 /** The kinds that a message can be published to: all except patterns. */
-export type TargetKind = Exclude<ChannelKind, 'pattern'>;
+export type PublishKind = Exclude<ChannelKind, 'pattern'>;
 
 /** One map per channel kind, keyed by `mapKey(name)`. */
-export type ByKind<T> = { readonly [kind in ChannelKind]: Map<string, T> };
+export type MapsByChannelKind<T> = { readonly [kind in ChannelKind]: Map<string, T> };
 
-export function byKind<T>(): ByKind<T> {
+export function createMapsByKind<T>(): MapsByChannelKind<T> {
   return {
     channel: new Map(),
     pattern: new Map(),
@@ -47,42 +47,42 @@ export class ClientSubscriptions {
     shard: new Set<string>(),
   };
   /** Number of subscribe commands that are awaiting their reply. */
-  #openCount = 0;
+  #pendingCount = 0;
 
   /** True if a subscription is active but has not yet been confirmed to the client. */
-  get isOpening(): boolean {
-    return this.#openCount > 0;
+  get isSubscribePending(): boolean {
+    return this.#pendingCount > 0;
   }
 
-  opens(): void {
-    this.#openCount += 1;
+  beginSubscribe(): void {
+    this.#pendingCount += 1;
   }
 
-  opened(): void {
-    this.#openCount -= 1;
+  endSubscribe(): void {
+    this.#pendingCount -= 1;
   }
 
-  has(kind: ClientKind, name: Buffer): boolean {
+  has(kind: SubscriptionKind, name: Buffer): boolean {
     return this.#names[kind].has(mapKey(name));
   }
 
-  add(kind: ClientKind, name: Buffer): void {
+  add(kind: SubscriptionKind, name: Buffer): void {
     this.#names[kind].add(mapKey(name));
   }
 
-  remove(kind: ClientKind, name: Buffer): boolean {
+  remove(kind: SubscriptionKind, name: Buffer): boolean {
     return this.#names[kind].delete(mapKey(name));
   }
 
-  names(kind: ClientKind): readonly Buffer[] {
+  names(kind: SubscriptionKind): readonly Buffer[] {
     return Array.from(this.#names[kind], fromMapKey);
   }
 
-  count(kind: ClientKind): number {
+  count(kind: SubscriptionKind): number {
     return this.#names[kind].size;
   }
 
   get isEmpty(): boolean {
-    return clientKinds.every((kind) => this.count(kind) === 0);
+    return subscriptionKinds.every((kind) => this.count(kind) === 0);
   }
 }

@@ -12,69 +12,69 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { type ChannelKind, channelKinds, type TargetKind } from './channels.ts';
+import { type ChannelKind, channelKinds, type PublishKind } from './channels.ts';
 
 /** A message's position among all messages sent by one process. */
-export interface Place {
+export interface MessageSequence {
   readonly process: number;
   readonly number: number;
 }
 
-export interface Wanted {
+export interface SubscriberCount {
   readonly kind: ChannelKind;
   readonly name: Buffer;
   readonly clients: number;
 }
 
-export interface Subscriptions {
-  readonly place: Place;
-  readonly begins: boolean;
-  readonly wanted: readonly Wanted[];
+export interface SubscriptionUpdate {
+  readonly sequence: MessageSequence;
+  readonly isReset: boolean;
+  readonly counts: readonly SubscriberCount[];
 }
 
-const usualBytes = 256;
+const initialCapacity = 256;
 
-export function encodeSubscriptions({ place, begins, wanted }: Subscriptions): Buffer {
-  const writer = beginMessage(place).byte(begins ? 1 : 0);
-  for (const { kind, name, clients } of wanted) {
+export function encodeSubscriptions({ sequence, isReset, counts }: SubscriptionUpdate): Buffer {
+  const writer = beginPubSubMessage(sequence).byte(isReset ? 1 : 0);
+  for (const { kind, name, clients } of counts) {
     writer.byte(1).byte(channelKinds.indexOf(kind)).varint(clients).lengthPrefixed(name);
   }
   return writer.byte(0).finish();
 }
 
 /** Throws a `CodecError` on malformed input. The returned names are views of `body`. */
-export function decodeSubscriptions(body: Buffer): Subscriptions {
+export function decodeSubscriptions(body: Buffer): SubscriptionUpdate {
   const reader = new ByteReader('subscriptions', body);
-  const place = readPlace(reader);
-  const begins = reader.byte() === 1;
-  const wanted: Wanted[] = [];
+  const sequence = readSequence(reader);
+  const isReset = reader.byte() === 1;
+  const counts: SubscriberCount[] = [];
   while (reader.byte() === 1) {
     const kind = readKind(reader);
     const clients = reader.varint();
-    wanted.push({ kind, name: reader.bytes(reader.varint()), clients });
+    counts.push({ kind, name: reader.bytes(reader.varint()), clients });
   }
   reader.expectEnd();
-  return { place, begins, wanted };
+  return { sequence, isReset, counts };
 }
 
 /**
  * Starts a peer message. Add published messages with `appendPublished` and finish with
  * `finishPublishBatch`.
  */
-export function beginMessage({ process, number }: Place): ByteWriter {
-  return new ByteWriter(usualBytes).u48(process).varint(number);
+export function beginPubSubMessage({ process, number }: MessageSequence): ByteWriter {
+  return new ByteWriter(initialCapacity).u48(process).varint(number);
 }
 
-export function addMessage(
+export function appendPublished(
   writer: ByteWriter,
-  kind: TargetKind,
+  kind: PublishKind,
   channel: Buffer,
   message: Buffer,
 ): void {
   writer.byte(1).byte(channelKinds.indexOf(kind)).lengthPrefixed(channel).lengthPrefixed(message);
 }
 
-export function endMessages(writer: ByteWriter): Buffer {
+export function finishPublishBatch(writer: ByteWriter): Buffer {
   return writer.byte(0).finish();
 }
 
@@ -82,13 +82,13 @@ export function endMessages(writer: ByteWriter): Buffer {
  * Decodes the whole batch, so malformed input throws a `CodecError` before anything is delivered.
  * The results are views of `body`.
  */
-export function decodeMessages(body: Buffer): {
-  readonly place: Place;
-  readonly messages: readonly (readonly [TargetKind, channel: Buffer, message: Buffer])[];
+export function decodePublishBatch(body: Buffer): {
+  readonly sequence: MessageSequence;
+  readonly messages: readonly (readonly [PublishKind, channel: Buffer, message: Buffer])[];
 } {
   const reader = new ByteReader('a publish batch', body);
-  const place = readPlace(reader);
-  const messages: (readonly [TargetKind, Buffer, Buffer])[] = [];
+  const sequence = readSequence(reader);
+  const messages: (readonly [PublishKind, Buffer, Buffer])[] = [];
   while (reader.byte() === 1) {
     const kind = readKind(reader);
     if (kind === 'pattern') throw reader.error('names a pattern as a channel');
@@ -96,10 +96,10 @@ export function decodeMessages(body: Buffer): {
     messages.push([kind, channel, reader.bytes(reader.varint())]);
   }
   reader.expectEnd();
-  return { place, messages };
+  return { sequence, messages };
 }
 
-function readPlace(reader: ByteReader): Place {
+function readSequence(reader: ByteReader): MessageSequence {
   return { process: reader.u48(), number: reader.varint() };
 }
 

@@ -6,27 +6,27 @@
  * Delivery is at most once, as in Redis: messages lost to a broken link or a crash are not resent.
  */
 import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
-import type { ChannelKind, TargetKind } from './channels.ts';
-import { deliver, type Subscriber, type Topic, Topics } from './topics.ts';
+import type { ChannelKind, PublishKind } from './channels.ts';
+import { deliverToSubscribers, type Subscriber, type Topic, Topics } from './topics.ts';
 
 /** Connects pub/sub to the other members. A single node uses a no-op implementation. */
-export interface Peers {
+export interface PubSubPeers {
   /**
    * Announces this node's subscriber counts for the topics. Resolves once all live members have
    * them.
    */
-  tell(topics: readonly Topic[]): MaybePromise<void>;
+  announce(topics: readonly Topic[]): MaybePromise<void>;
   /** True if the member is currently connected. */
-  reaches(member: string): boolean;
+  isReachable(member: string): boolean;
   /** Resolves once every message sent so far has been delivered or has failed. */
   settled(): MaybePromise<void>;
   /** Sends a message to a member. `channel` and `message` are valid only during this tick. */
-  send(member: string, kind: TargetKind, channel: Buffer, message: Buffer): void;
+  send(member: string, kind: PublishKind, channel: Buffer, message: Buffer): void;
 }
 
-const noPeers: Peers = {
-  tell: () => undefined,
-  reaches: () => false,
+const noPeers: PubSubPeers = {
+  announce: () => undefined,
+  isReachable: () => false,
   send: () => {},
   settled: () => undefined,
 };
@@ -40,7 +40,7 @@ export class PubSub {
   #peers = noPeers;
 
   /** Attaches pub/sub to the members of a ring. */
-  join(peers: Peers): void {
+  join(peers: PubSubPeers): void {
     this.#peers = peers;
   }
 
@@ -53,13 +53,13 @@ export class PubSub {
     kind: ChannelKind,
     names: readonly Buffer[],
     subscriber: Subscriber,
-    isGone: () => boolean,
+    isClosed: () => boolean,
   ): MaybePromise<void> {
-    const wanted = names.map((name) => this.topics.want(kind, name, 1));
-    const told = this.#peers.tell(wanted);
-    for (const name of names) this.topics.add(kind, name, subscriber, isPromise(told));
-    return andThen(told, () => {
-      if (isGone()) this.unsubscribe(kind, names, subscriber);
+    const changed = names.map((name) => this.topics.adjustLocalCount(kind, name, 1));
+    const announced = this.#peers.announce(changed);
+    for (const name of names) this.topics.add(kind, name, subscriber, isPromise(announced));
+    return andThen(announced, () => {
+      if (isClosed()) this.unsubscribe(kind, names, subscriber);
       else for (const name of names) this.topics.confirm(kind, name, subscriber);
     });
   }
@@ -67,41 +67,41 @@ export class PubSub {
   /** Takes effect immediately: no further messages are pushed to the subscriber. */
   unsubscribe(kind: ChannelKind, names: readonly Buffer[], subscriber: Subscriber): void {
     for (const name of names) this.topics.remove(kind, name, subscriber);
-    this.#unwant(kind, names);
+    this.#announceUnsubscribe(kind, names);
   }
 
   /** Replaces this node's own subscription of the given kind. An empty name cancels it. */
-  want(kind: ChannelKind, name: Buffer): void {
-    const before = [...this.topics.of(kind)].filter(({ wantedCount }) => wantedCount > 0);
-    const changed = before.map((topic) => this.topics.want(kind, topic.name, -1));
-    if (name.length > 0) changed.push(this.topics.want(kind, name, 1));
-    void this.#peers.tell(changed);
+  setNodeSubscription(kind: ChannelKind, name: Buffer): void {
+    const before = [...this.topics.of(kind)].filter(({ localCount }) => localCount > 0);
+    const changed = before.map((topic) => this.topics.adjustLocalCount(kind, topic.name, -1));
+    if (name.length > 0) changed.push(this.topics.adjustLocalCount(kind, name, 1));
+    void this.#peers.announce(changed);
   }
 
   /**
    * Publishes a message and returns the number of receivers. `channel` and `message` may be
    * borrowed.
    */
-  publish(kind: TargetKind, channel: Buffer, message: Buffer): number {
+  publish(kind: PublishKind, channel: Buffer, message: Buffer): number {
     const topics = this.topics.matching(kind, channel);
     if (topics.length === 0) return 0;
-    deliver(topics, channel, message, 'here');
+    deliverToSubscribers(topics, channel, message, 'here');
     this.#sendTo(topics, kind, channel, message);
     return this.#receivers(topics);
   }
 
   /** Publishes only to subscribers on other members. */
-  sendElsewhere(kind: TargetKind, channel: Buffer, message: Buffer): void {
+  publishRemotely(kind: PublishKind, channel: Buffer, message: Buffer): void {
     if (this.topics.has(kind)) {
       this.#sendTo(this.topics.matching(kind, channel), kind, channel, message);
     }
   }
 
-  #sendTo(topics: readonly Topic[], kind: TargetKind, channel: Buffer, message: Buffer): void {
-    if (topics.every(({ elsewhere }) => elsewhere.size === 0)) return;
-    const members = new Set(topics.flatMap(({ elsewhere }) => [...elsewhere.keys()]));
+  #sendTo(topics: readonly Topic[], kind: PublishKind, channel: Buffer, message: Buffer): void {
+    if (topics.every(({ remoteCounts }) => remoteCounts.size === 0)) return;
+    const members = new Set(topics.flatMap(({ remoteCounts }) => [...remoteCounts.keys()]));
     for (const member of members) {
-      if (this.#peers.reaches(member)) {
+      if (this.#peers.isReachable(member)) {
         this.#peers.send(member, kind, channel, message);
       }
     }
@@ -116,36 +116,36 @@ export class PubSub {
   }
 
   /** Returns the receiver count that `publish` would return now. */
-  receivers(kind: TargetKind, channel: Buffer): number {
+  receivers(kind: PublishKind, channel: Buffer): number {
     return this.#receivers(this.topics.matching(kind, channel));
   }
 
   /** Counts the clients subscribed to exactly this name, on the whole ring or only on this node. */
-  subscribersOf(kind: ChannelKind, name: Buffer, here: boolean): number {
+  subscribersOf(kind: ChannelKind, name: Buffer, localOnly: boolean): number {
     const topic = this.topics.get(kind, name);
     if (topic === undefined) return 0;
-    return here ? topic.subscribers.size : this.#receivers([topic]);
+    return localOnly ? topic.subscribers.size : this.#receivers([topic]);
   }
 
   /** Returns the channel or pattern names that have subscribers. */
-  names(kind: ChannelKind, here: boolean): readonly Buffer[] {
+  names(kind: ChannelKind, localOnly: boolean): readonly Buffer[] {
     return [...this.topics.of(kind)]
-      .filter((topic) => (here ? topic.subscribers.size : this.#receivers([topic])) > 0)
+      .filter((topic) => (localOnly ? topic.subscribers.size : this.#receivers([topic])) > 0)
       .map(({ name }) => name);
   }
 
   #receivers(topics: readonly Topic[]): number {
     let count = 0;
-    for (const { subscribers, elsewhere } of topics) {
+    for (const { subscribers, remoteCounts } of topics) {
       count += subscribers.size;
-      for (const [member, clients] of elsewhere) {
-        if (this.#peers.reaches(member)) count += clients;
+      for (const [member, clients] of remoteCounts) {
+        if (this.#peers.isReachable(member)) count += clients;
       }
     }
     return count;
   }
 
-  #unwant(kind: ChannelKind, names: readonly Buffer[]): void {
-    void this.#peers.tell(names.map((name) => this.topics.want(kind, name, -1)));
+  #announceUnsubscribe(kind: ChannelKind, names: readonly Buffer[]): void {
+    void this.#peers.announce(names.map((name) => this.topics.adjustLocalCount(kind, name, -1)));
   }
 }

@@ -12,21 +12,21 @@ import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { type Deferred, isPromise, type MaybePromise, noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { PeerId, Request, Transport } from '../transport/transport.ts';
-import { allChanged, changesTopic, type TargetKind } from './channels.ts';
+import type { PeerId, PeerRequest, Transport } from '../transport/transport.ts';
+import { invalidateAllMessage, invalidationTopic, type PublishKind } from './channels.ts';
 import { pubsubKinds } from './peer-kinds.ts';
-import type { Peers, PubSub } from './pubsub.ts';
+import type { PubSub, PubSubPeers } from './pubsub.ts';
 import {
-  addMessage,
-  beginMessage,
-  decodeMessages,
+  appendPublished,
+  beginPubSubMessage,
+  decodePublishBatch,
   decodeSubscriptions,
   encodeSubscriptions,
-  endMessages,
-  type Place,
+  finishPublishBatch,
+  type MessageSequence,
 } from './pubsub-messages.ts';
 import { SubscriptionFeed } from './subscription-feed.ts';
-import { deliver, type Topic } from './topics.ts';
+import { deliverToSubscribers, type Topic } from './topics.ts';
 
 export interface RingMembers {
   /** Returns the IDs of the other members. */
@@ -38,26 +38,26 @@ export interface RingMembers {
 
 const timeoutMs = 2000;
 /** Delay between a failed batch and the cache invalidation that compensates for it. */
-const lossToldMs = 200;
+const invalidationDelayMs = 200;
 /** A batch larger than this is sent without waiting for the end of the tick. */
-const bundleBytesMax = 64 * 1024;
+const maxBatchBytes = 64 * 1024;
 
-const done = Buffer.alloc(0);
+const ack = Buffer.alloc(0);
 
-export class RingPeers implements Peers {
+export class RingPubSubPeers implements PubSubPeers {
   readonly #transport: Transport;
   readonly #system: System;
   readonly #pubsub: PubSub;
   readonly #members: RingMembers;
   readonly #feeds = new Map<PeerId, SubscriptionFeed>();
   /** The batch being built for each member in this tick. */
-  readonly #bundles = new Map<PeerId, ByteWriter>();
+  readonly #batches = new Map<PeerId, ByteWriter>();
   /** Batches that are awaiting acknowledgement. */
-  readonly #sent = new Set<Deferred<Buffer>>();
+  readonly #inFlight = new Set<Deferred<Buffer>>();
   /** Members for which a full cache invalidation is scheduled after a failed batch. */
-  readonly #missing = new Set<PeerId>();
+  readonly #pendingInvalidations = new Set<PeerId>();
   /** The latest sequence number received, by message type and sender. */
-  readonly #heard = new Map<string, Place>();
+  readonly #lastReceived = new Map<string, MessageSequence>();
   readonly #process: number;
   #number = 0;
   #isFlushDue = false;
@@ -72,18 +72,18 @@ export class RingPeers implements Peers {
 
   start(): void {
     const transport = this.#transport;
-    transport.handle(pubsubKinds.subscriptions, (request) => this.#learn(request));
-    transport.handle(pubsubKinds.publish, (request) => this.#deliver(request));
+    transport.handle(pubsubKinds.subscriptions, (request) => this.#handleSubscriptions(request));
+    transport.handle(pubsubKinds.publish, (request) => this.#handlePublish(request));
     transport.onConnected((peer) => {
-      this.#feedOf(peer).begin();
-      this.#voidCachesAt(peer);
+      this.#feedOf(peer).resync();
+      this.#invalidateRemoteCaches(peer);
     });
     transport.onDisconnected((peer) => {
-      this.#feeds.get(peer)?.lose();
-      this.#voidCachesHere(peer);
+      this.#feeds.get(peer)?.disconnect();
+      this.#invalidateLocalCaches(peer);
     });
     for (const peer of this.#members.ids()) {
-      if (transport.isConnected(peer)) this.#feedOf(peer).begin();
+      if (transport.isConnected(peer)) this.#feedOf(peer).resync();
     }
     this.#pubsub.join(this);
   }
@@ -105,88 +105,88 @@ export class RingPeers implements Peers {
    * Drops former members and their subscriptions. Connected nodes are kept, because they may be
    * about to join.
    */
-  forgetRemoved(): void {
+  purgeRemoved(): void {
     for (const [peer, feed] of this.#feeds) {
-      if (this.#members.isMember(peer) || this.reaches(peer)) continue;
-      feed.lose();
+      if (this.#members.isMember(peer) || this.isReachable(peer)) continue;
+      feed.disconnect();
       this.#feeds.delete(peer);
-      this.#pubsub.topics.forget(peer);
+      this.#pubsub.topics.removeMember(peer);
     }
   }
 
-  tell(topics: readonly Topic[]): MaybePromise<void> {
-    const told: PromiseLike<void>[] = [];
+  announce(topics: readonly Topic[]): MaybePromise<void> {
+    const acks: PromiseLike<void>[] = [];
     for (const [peer, feed] of this.#feeds) {
-      const taken = feed.tell(topics);
-      if (isPromise(taken) && this.#members.isUp(peer)) told.push(taken);
+      const acked = feed.announce(topics);
+      if (isPromise(acked) && this.#members.isUp(peer)) acks.push(acked);
     }
-    return told.length === 0 ? undefined : Promise.all(told).then(noop);
+    return acks.length === 0 ? undefined : Promise.all(acks).then(noop);
   }
 
-  reaches(member: PeerId): boolean {
+  isReachable(member: PeerId): boolean {
     return this.#transport.isConnected(member);
   }
 
-  send(member: PeerId, kind: TargetKind, channel: Buffer, message: Buffer): void {
-    const bundle = this.#bundles.get(member) ?? beginMessage(this.#nextPlace());
-    this.#bundles.set(member, bundle);
-    addMessage(bundle, kind, channel, message);
-    if (bundle.length > bundleBytesMax) this.#leave(member, bundle);
+  send(member: PeerId, kind: PublishKind, channel: Buffer, message: Buffer): void {
+    const batch = this.#batches.get(member) ?? beginPubSubMessage(this.#nextSequence());
+    this.#batches.set(member, batch);
+    appendPublished(batch, kind, channel, message);
+    if (batch.length > maxBatchBytes) this.#sendBatch(member, batch);
     else if (!this.#isFlushDue) {
       this.#isFlushDue = true;
       this.#transport.beforeFlush(() => {
         this.#isFlushDue = false;
-        for (const [peer, open] of this.#bundles) this.#leave(peer, open);
+        for (const [peer, batch] of this.#batches) this.#sendBatch(peer, batch);
       });
     }
   }
 
   settled(): MaybePromise<void> {
-    for (const [peer, open] of this.#bundles) this.#leave(peer, open);
-    if (this.#sent.size === 0) return undefined;
-    return Promise.all([...this.#sent].map((one) => one.then(noop, noop))).then(noop);
+    for (const [peer, batch] of this.#batches) this.#sendBatch(peer, batch);
+    if (this.#inFlight.size === 0) return undefined;
+    return Promise.all([...this.#inFlight].map((reply) => reply.then(noop, noop))).then(noop);
   }
 
-  #leave(member: PeerId, bundle: ByteWriter): void {
-    this.#bundles.delete(member);
-    const body = endMessages(bundle);
-    const answer = this.#transport.call(member, pubsubKinds.publish, body, timeoutMs);
-    this.#sent.add(answer);
-    const ended = (): void => void this.#sent.delete(answer);
-    answer.listen(ended, () => {
+  #sendBatch(member: PeerId, batch: ByteWriter): void {
+    this.#batches.delete(member);
+    const body = finishPublishBatch(batch);
+    const reply = this.#transport.call(member, pubsubKinds.publish, body, timeoutMs);
+    this.#inFlight.add(reply);
+    const ended = (): void => void this.#inFlight.delete(reply);
+    reply.listen(ended, () => {
       ended();
-      this.#noteLoss(member);
+      this.#onBatchFailed(member);
     });
   }
 
-  #noteLoss(member: PeerId): void {
-    if (this.#missing.has(member) || !this.#hasCaches(member)) return;
-    this.#missing.add(member);
-    this.#system.timers.after(lossToldMs, () => {
-      this.#missing.delete(member);
-      this.#voidCachesAt(member);
+  #onBatchFailed(member: PeerId): void {
+    if (this.#pendingInvalidations.has(member) || !this.#hasCaches(member)) return;
+    this.#pendingInvalidations.add(member);
+    this.#system.timers.after(invalidationDelayMs, () => {
+      this.#pendingInvalidations.delete(member);
+      this.#invalidateRemoteCaches(member);
     });
   }
 
   #hasCaches(member: PeerId): boolean {
-    return this.#pubsub.topics.get('changes', changesTopic)?.elsewhere.has(member) === true;
+    return this.#pubsub.topics.get('changes', invalidationTopic)?.remoteCounts.has(member) === true;
   }
 
   /**
    * Flushes the client-side caches on a member that may have missed invalidations from this node.
    */
-  #voidCachesAt(member: PeerId): void {
-    if (!this.#hasCaches(member) || !this.reaches(member)) return;
-    this.send(member, 'changes', changesTopic, allChanged);
+  #invalidateRemoteCaches(member: PeerId): void {
+    if (!this.#hasCaches(member) || !this.isReachable(member)) return;
+    this.send(member, 'changes', invalidationTopic, invalidateAllMessage);
   }
 
   /**
    * Flushes the caches of this node's clients, which may have missed invalidations from the peer.
    */
-  #voidCachesHere(peer: PeerId): void {
+  #invalidateLocalCaches(peer: PeerId): void {
     if (!this.#members.isMember(peer)) return;
-    const topics = this.#pubsub.topics.matching('changes', changesTopic);
-    deliver(topics, changesTopic, allChanged, 'elsewhere');
+    const topics = this.#pubsub.topics.matching('changes', invalidationTopic);
+    deliverToSubscribers(topics, invalidationTopic, invalidateAllMessage, 'elsewhere');
   }
 
   #feedOf(peer: PeerId): SubscriptionFeed {
@@ -194,10 +194,10 @@ export class RingPeers implements Peers {
     if (known !== undefined) return known;
     const feed = new SubscriptionFeed({
       timers: this.#system.timers,
-      topics: () => this.#wantedHere(),
-      onKnown: () => this.#voidCachesHere(peer),
-      send: (begins, wanted) => {
-        const body = encodeSubscriptions({ place: this.#nextPlace(), begins, wanted });
+      topics: () => this.#localTopics(),
+      onResynced: () => this.#invalidateLocalCaches(peer),
+      send: (isReset, counts) => {
+        const body = encodeSubscriptions({ sequence: this.#nextSequence(), isReset, counts });
         return this.#transport.call(peer, pubsubKinds.subscriptions, body, timeoutMs);
       },
     });
@@ -205,34 +205,34 @@ export class RingPeers implements Peers {
     return feed;
   }
 
-  *#wantedHere(): Iterable<Topic> {
-    for (const topic of this.#pubsub.topics.all()) if (topic.wantedCount > 0) yield topic;
+  *#localTopics(): Iterable<Topic> {
+    for (const topic of this.#pubsub.topics.all()) if (topic.localCount > 0) yield topic;
   }
 
-  #nextPlace(): Place {
+  #nextSequence(): MessageSequence {
     this.#number += 1;
     return { process: this.#process, number: this.#number };
   }
 
-  #learn({ from, body }: Request): Buffer {
+  #handleSubscriptions({ from, body }: PeerRequest): Buffer {
     this.#checkMember(from);
-    const { place, begins, wanted } = decodeSubscriptions(body);
-    if (this.#isLate(`subscriptions ${from}`, place)) return done;
+    const { sequence, isReset, counts } = decodeSubscriptions(body);
+    if (this.#isStale(`subscriptions ${from}`, sequence)) return ack;
     const { topics } = this.#pubsub;
-    if (begins) topics.forget(from);
-    for (const { kind, name, clients } of wanted) topics.setElsewhere(from, kind, name, clients);
-    return done;
+    if (isReset) topics.removeMember(from);
+    for (const { kind, name, clients } of counts) topics.setRemoteCount(from, kind, name, clients);
+    return ack;
   }
 
-  #deliver({ from, body }: Request): Buffer {
+  #handlePublish({ from, body }: PeerRequest): Buffer {
     this.#checkMember(from);
-    const { place, messages } = decodeMessages(body);
-    if (this.#isLate(`publish ${from}`, place)) return done;
+    const { sequence, messages } = decodePublishBatch(body);
+    if (this.#isStale(`publish ${from}`, sequence)) return ack;
     const { topics } = this.#pubsub;
     for (const [kind, channel, message] of messages) {
-      deliver(topics.matching(kind, channel), channel, message, 'elsewhere');
+      deliverToSubscribers(topics.matching(kind, channel), channel, message, 'elsewhere');
     }
-    return done;
+    return ack;
   }
 
   #checkMember(from: PeerId): void {
@@ -240,10 +240,10 @@ export class RingPeers implements Peers {
   }
 
   /** True if the same or a later message from that process has already been received. */
-  #isLate(line: string, place: Place): boolean {
-    const latest = this.#heard.get(line);
-    if (latest?.process === place.process && latest.number >= place.number) return true;
-    this.#heard.set(line, place);
+  #isStale(stream: string, sequence: MessageSequence): boolean {
+    const latest = this.#lastReceived.get(stream);
+    if (latest?.process === sequence.process && latest.number >= sequence.number) return true;
+    this.#lastReceived.set(stream, sequence);
     return false;
   }
 }

@@ -7,7 +7,7 @@
 import { Deferred, type MaybePromise } from '../../base/later.ts';
 import type { Timer, Timers } from '../../base/runtime/ports.ts';
 import { PeerError } from '../transport/transport.ts';
-import type { Wanted } from './pubsub-messages.ts';
+import type { SubscriberCount } from './pubsub-messages.ts';
 import type { Topic } from './topics.ts';
 
 export interface FeedOptions {
@@ -15,9 +15,9 @@ export interface FeedOptions {
   /** Returns every topic that has subscribers on this node. */
   topics(): Iterable<Topic>;
   /** Called when the member has received a full resync. */
-  onKnown(): void;
+  onResynced(): void;
   /** Sends an update. Resolves when the member acknowledges it. */
-  send(begins: boolean, wanted: readonly Wanted[]): Deferred<unknown>;
+  send(isReset: boolean, counts: readonly SubscriberCount[]): Deferred<unknown>;
 }
 
 const topicsPerMessage = 1000;
@@ -30,11 +30,11 @@ export class SubscriptionFeed {
   /** Callers waiting for changes that have not been sent yet. */
   #waiting: Deferred<void>[] = [];
   /** Callers waiting for the message that is in flight. */
-  #answering: Deferred<void>[] = [];
+  #awaitingAck: Deferred<void>[] = [];
   #state: 'lost' | 'idle' | 'sending' | 'resting' = 'lost';
-  #begins = true;
+  #needsReset = true;
   /** Number of topics in the current resync that the member has not acknowledged. */
-  #untold = 0;
+  #resyncRemaining = 0;
   /** Incremented on each resync or disconnect, so that stale replies are ignored. */
   #round = 0;
   #retry: Timer | undefined;
@@ -46,12 +46,12 @@ export class SubscriptionFeed {
   /**
    * Resends all subscriptions. Call it when a link comes up, because the member may have restarted.
    */
-  begin(): void {
+  resync(): void {
     this.#retry?.cancel();
     this.#changed.clear();
     for (const topic of this.#options.topics()) this.#changed.add(topic);
-    this.#untold = this.#changed.size;
-    this.#begins = true;
+    this.#resyncRemaining = this.#changed.size;
+    this.#needsReset = true;
     this.#round += 1;
     this.#state = 'idle';
     this.#send();
@@ -59,16 +59,17 @@ export class SubscriptionFeed {
 
   /** Retries a failed update now instead of waiting for the timer. */
   retry(): void {
-    if (this.#state === 'resting') this.begin();
+    if (this.#state === 'resting') this.resync();
   }
 
   /** Resolves all waiters, because the member is disconnected or down. */
   release(): void {
-    for (const told of [...this.#answering.splice(0), ...this.#waiting.splice(0)]) told.resolve();
+    for (const acked of [...this.#awaitingAck.splice(0), ...this.#waiting.splice(0)])
+      acked.resolve();
   }
 
   /** Suspends the feed until the next `resync`, because the link is gone. */
-  lose(): void {
+  disconnect(): void {
     this.#retry?.cancel();
     this.#state = 'lost';
     this.#round += 1;
@@ -76,43 +77,43 @@ export class SubscriptionFeed {
   }
 
   /** Queues the topics for sending. Resolves when the member has acknowledged them. */
-  tell(topics: readonly Topic[]): MaybePromise<void> {
+  announce(topics: readonly Topic[]): MaybePromise<void> {
     if (this.#state === 'lost' || topics.length === 0) return undefined;
     for (const topic of topics) this.#changed.add(topic);
-    const told = new Deferred<void>();
-    this.#waiting.push(told);
+    const acked = new Deferred<void>();
+    this.#waiting.push(acked);
     this.#send();
-    return told;
+    return acked;
   }
 
   #send(): void {
-    if (this.#state !== 'idle' || (this.#changed.size === 0 && !this.#begins)) return;
+    if (this.#state !== 'idle' || (this.#changed.size === 0 && !this.#needsReset)) return;
     this.#state = 'sending';
-    const begins = this.#begins;
-    this.#begins = false;
+    const isReset = this.#needsReset;
+    this.#needsReset = false;
     const topics = [...this.#changed].slice(0, topicsPerMessage);
     for (const topic of topics) this.#changed.delete(topic);
-    if (this.#changed.size === 0) this.#answering = this.#waiting.splice(0);
-    const wanted = topics.map(({ kind, name, wantedCount }) => ({
+    if (this.#changed.size === 0) this.#awaitingAck = this.#waiting.splice(0);
+    const counts = topics.map(({ kind, name, localCount }) => ({
       kind,
       name,
-      clients: wantedCount,
+      clients: localCount,
     }));
     const round = this.#round;
-    this.#options.send(begins, wanted).listen(
+    this.#options.send(isReset, counts).listen(
       () => {
-        if (round === this.#round) this.#taken(topics.length);
+        if (round === this.#round) this.#onAck(topics.length);
       },
       (error) => {
-        if (round === this.#round) this.#failed(error);
+        if (round === this.#round) this.#onFailure(error);
       },
     );
   }
 
-  #taken(count: number): void {
-    if (this.#untold > 0 && this.#untold <= count) this.#options.onKnown();
-    this.#untold = Math.max(0, this.#untold - count);
-    for (const told of this.#answering.splice(0)) told.resolve();
+  #onAck(count: number): void {
+    if (this.#resyncRemaining > 0 && this.#resyncRemaining <= count) this.#options.onResynced();
+    this.#resyncRemaining = Math.max(0, this.#resyncRemaining - count);
+    for (const acked of this.#awaitingAck.splice(0)) acked.resolve();
     this.#state = 'idle';
     this.#send();
   }
@@ -121,10 +122,10 @@ export class SubscriptionFeed {
    * Schedules a resync. A member that rejects the update is an older version or is not serving, so
    * it publishes nothing and need not be waited for.
    */
-  #failed(error: unknown): void {
-    this.#waiting.unshift(...this.#answering.splice(0));
+  #onFailure(error: unknown): void {
+    this.#waiting.unshift(...this.#awaitingAck.splice(0));
     if (error instanceof PeerError && error.code === 'refused') this.release();
     this.#state = 'resting';
-    this.#retry = this.#options.timers.after(retryMs, () => this.begin());
+    this.#retry = this.#options.timers.after(retryMs, () => this.resync());
   }
 }

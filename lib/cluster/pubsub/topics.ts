@@ -10,11 +10,11 @@ import { globMatches } from '../../base/glob.ts';
 import { PreparedReply, PushReply, type Reply } from '../../redis/resp/reply.ts';
 import type { PeerId } from '../transport/transport.ts';
 import {
-  byKind,
   type ChannelKind,
-  type ClientKind,
   channelKinds,
-  type TargetKind,
+  createMapsByKind,
+  type PublishKind,
+  type SubscriptionKind,
 } from './channels.ts';
 
 /** A client connection that accepts push messages. */
@@ -27,19 +27,19 @@ export interface Topic {
   readonly kind: ChannelKind;
   readonly name: Buffer;
   /** The number of local subscribers that is announced to other members. */
-  wantedCount: number;
+  localCount: number;
   readonly subscribers: Set<Subscriber>;
   /**
    * Subscribers that other members may not know about yet. They skip remote messages, which may
    * predate the subscription.
    */
-  opening: Set<Subscriber> | undefined;
+  unconfirmed: Set<Subscriber> | undefined;
   /** Subscriber counts on other members. */
-  elsewhere: ReadonlyMap<PeerId, number>;
+  remoteCounts: ReadonlyMap<PeerId, number>;
 }
 
 /** A shared empty map, because most channels have subscribers on only one node. */
-const nowhere: ReadonlyMap<PeerId, number> = new Map();
+const noRemoteCounts: ReadonlyMap<PeerId, number> = new Map();
 
 /** Stored as buffers, which are faster to write than strings. */
 const messageNames = {
@@ -49,7 +49,7 @@ const messageNames = {
 } as const;
 
 export class Topics {
-  readonly #topics = byKind<Topic>();
+  readonly #topics = createMapsByKind<Topic>();
   readonly #subscribedCounts = new Map<ChannelKind, number>();
 
   /** Returns the number of topics of this kind that have local subscribers. */
@@ -58,9 +58,9 @@ export class Topics {
   }
 
   /** Adds `change` to the topic's announced subscriber count and returns the topic. */
-  want(kind: ChannelKind, name: Buffer, change: 1 | -1): Topic {
-    const topic = this.#open(kind, name);
-    topic.wantedCount += change;
+  adjustLocalCount(kind: ChannelKind, name: Buffer, change: 1 | -1): Topic {
+    const topic = this.#getOrCreate(kind, name);
+    topic.localCount += change;
     this.#dropIfUnused(topic);
     return topic;
   }
@@ -69,16 +69,17 @@ export class Topics {
    * Adds a subscriber. If `isUnconfirmed`, it receives only local messages until `confirm` is
    * called.
    */
-  add(kind: ChannelKind, name: Buffer, subscriber: Subscriber, isOpening: boolean): void {
-    const topic = this.#open(kind, name);
+  add(kind: ChannelKind, name: Buffer, subscriber: Subscriber, isUnconfirmed: boolean): void {
+    const topic = this.#getOrCreate(kind, name);
     if (topic.subscribers.size === 0) this.#countSubscribed(kind, 1);
     topic.subscribers.add(subscriber);
-    if (isOpening) topic.opening = (topic.opening ?? new Set()).add(subscriber);
+    if (isUnconfirmed) topic.unconfirmed = (topic.unconfirmed ?? new Set()).add(subscriber);
   }
 
   confirm(kind: ChannelKind, name: Buffer, subscriber: Subscriber): void {
     const topic = this.get(kind, name);
-    if (topic?.opening?.delete(subscriber) && topic.opening.size === 0) topic.opening = undefined;
+    if (topic?.unconfirmed?.delete(subscriber) && topic.unconfirmed.size === 0)
+      topic.unconfirmed = undefined;
   }
 
   remove(kind: ChannelKind, name: Buffer, subscriber: Subscriber): void {
@@ -92,14 +93,14 @@ export class Topics {
   }
 
   /** Records another member's subscriber count for a topic. */
-  setElsewhere(member: PeerId, kind: ChannelKind, name: Buffer, count: number): void {
-    const topic = this.#open(kind, name);
-    this.#setElsewhere(topic, member, count);
+  setRemoteCount(member: PeerId, kind: ChannelKind, name: Buffer, count: number): void {
+    const topic = this.#getOrCreate(kind, name);
+    this.#setRemoteCount(topic, member, count);
   }
 
-  forget(member: PeerId): void {
+  removeMember(member: PeerId): void {
     for (const topic of this.all()) {
-      if (topic.elsewhere.has(member)) this.#setElsewhere(topic, member, 0);
+      if (topic.remoteCounts.has(member)) this.#setRemoteCount(topic, member, 0);
     }
   }
 
@@ -123,7 +124,7 @@ export class Topics {
    * Returns the topics that receive a message to this channel: the channel itself and all matching
    * patterns.
    */
-  matching(kind: TargetKind, channel: Buffer): readonly Topic[] {
+  matching(kind: PublishKind, channel: Buffer): readonly Topic[] {
     const topic = this.get(kind, channel);
     const found = topic === undefined ? [] : [topic];
     if (kind !== 'channel' || this.#topics.pattern.size === 0) return found;
@@ -133,55 +134,60 @@ export class Topics {
     return found;
   }
 
-  #open(kind: ChannelKind, name: Buffer): Topic {
+  #getOrCreate(kind: ChannelKind, name: Buffer): Topic {
     const text = mapKey(name);
     const known = this.#topics[kind].get(text);
     if (known !== undefined) return known;
     const topic: Topic = {
       kind,
       name: fromMapKey(text),
-      wantedCount: 0,
+      localCount: 0,
       subscribers: new Set(),
-      opening: undefined,
-      elsewhere: nowhere,
+      unconfirmed: undefined,
+      remoteCounts: noRemoteCounts,
     };
     this.#topics[kind].set(text, topic);
     return topic;
   }
 
-  #setElsewhere(topic: Topic, member: PeerId, count: number): void {
-    const elsewhere = new Map(topic.elsewhere);
-    if (count > 0) elsewhere.set(member, count);
-    else elsewhere.delete(member);
-    topic.elsewhere = elsewhere.size === 0 ? nowhere : elsewhere;
+  #setRemoteCount(topic: Topic, member: PeerId, count: number): void {
+    const remoteCounts = new Map(topic.remoteCounts);
+    if (count > 0) remoteCounts.set(member, count);
+    else remoteCounts.delete(member);
+    topic.remoteCounts = remoteCounts.size === 0 ? noRemoteCounts : remoteCounts;
     this.#dropIfUnused(topic);
   }
 
-  #dropIfUnused({ kind, name, wantedCount, elsewhere }: Topic): void {
-    if (wantedCount === 0 && elsewhere.size === 0) this.#topics[kind].delete(mapKey(name));
+  #dropIfUnused({ kind, name, localCount, remoteCounts }: Topic): void {
+    if (localCount === 0 && remoteCounts.size === 0) this.#topics[kind].delete(mapKey(name));
   }
 }
 
 /** Pushes a message to local subscribers. `channel` and `message` may be borrowed. */
-export function deliver(
+export function deliverToSubscribers(
   topics: readonly Topic[],
   channel: Buffer,
   message: Buffer,
   from: 'here' | 'elsewhere',
 ): void {
-  for (const { kind, name, subscribers, opening } of topics) {
+  for (const { kind, name, subscribers, unconfirmed } of topics) {
     if (subscribers.size === 0 || kind === 'events') continue;
     const push =
-      kind === 'changes' ? message : new PreparedReply(framed(kind, name, channel, message));
+      kind === 'changes' ? message : new PreparedReply(buildPush(kind, name, channel, message));
     for (const subscriber of subscribers) {
-      if (from === 'here' || opening?.has(subscriber) !== true) subscriber.push(push);
+      if (from === 'here' || unconfirmed?.has(subscriber) !== true) subscriber.push(push);
     }
   }
 }
 
-function framed(kind: ClientKind, name: Buffer, channel: Buffer, message: Buffer): PushReply {
-  const what = messageNames[kind];
+function buildPush(
+  kind: SubscriptionKind,
+  name: Buffer,
+  channel: Buffer,
+  message: Buffer,
+): PushReply {
+  const type = messageNames[kind];
   return new PushReply(
-    kind === 'pattern' ? [what, name, channel, message] : [what, channel, message],
+    kind === 'pattern' ? [type, name, channel, message] : [type, channel, message],
   );
 }

@@ -6,12 +6,12 @@ import { ChainedHashTable, type HashTableItem } from '../../base/chains.ts';
 import { Deferred } from '../../base/later.ts';
 import { PeerError } from './transport.ts';
 
-class Call implements HashTableItem<Call> {
+class PendingCall implements HashTableItem<PendingCall> {
   /** The request ID, which also serves as the hash table key. */
   readonly hash32: number;
   readonly deadlineAtMs: number;
-  readonly answer = new Deferred<Buffer>();
-  next: Call | undefined;
+  readonly reply = new Deferred<Buffer>();
+  next: PendingCall | undefined;
 
   constructor(id: number, deadlineAtMs: number) {
     this.hash32 = id;
@@ -20,14 +20,14 @@ class Call implements HashTableItem<Call> {
 }
 
 /** IDs wrap around at this value, so that V8 can keep them as unboxed small integers. */
-const idMax = 2 ** 30;
+const maxId = 2 ** 30;
 
-export class Calls {
-  readonly #unanswered = new ChainedHashTable<Call>();
+export class PendingCalls {
+  readonly #pending = new ChainedHashTable<PendingCall>();
   #lastId = 0;
 
   get count(): number {
-    return this.#unanswered.size;
+    return this.#pending.size;
   }
 
   /** The request ID of the most recently added call. */
@@ -36,50 +36,50 @@ export class Calls {
   }
 
   add(deadlineAtMs: number): Deferred<Buffer> {
-    this.#lastId = this.#lastId === idMax ? 1 : this.#lastId + 1;
-    const call = new Call(this.#lastId, deadlineAtMs);
-    this.#unanswered.add(call);
-    return call.answer;
+    this.#lastId = this.#lastId === maxId ? 1 : this.#lastId + 1;
+    const call = new PendingCall(this.#lastId, deadlineAtMs);
+    this.#pending.add(call);
+    return call.reply;
   }
 
-  settle(id: number, body: Buffer): void {
+  resolve(id: number, body: Buffer): void {
     this.#take(id)?.resolve(body);
   }
 
-  refuse(id: number, text: string): void {
+  reject(id: number, text: string): void {
     this.#take(id)?.reject(new PeerError('refused', text));
   }
 
   /** Times out the overdue calls and returns the earliest remaining deadline. */
   expire(nowMs: number): number {
     let earliestAtMs = Number.POSITIVE_INFINITY;
-    const due: Call[] = [];
-    for (const call of this.#unanswered) {
+    const due: PendingCall[] = [];
+    for (const call of this.#pending) {
       if (call.deadlineAtMs <= nowMs) due.push(call);
       else earliestAtMs = Math.min(earliestAtMs, call.deadlineAtMs);
     }
     for (const call of this.#inOrder(due)) {
-      if (this.#unanswered.remove(call)) call.answer.reject(new PeerError('timeout'));
+      if (this.#pending.remove(call)) call.reply.reject(new PeerError('timeout'));
     }
     return earliestAtMs;
   }
 
   /** Fails all calls with `lost`, in the order in which they were made. */
-  lose(): void {
+  failAll(): void {
     const lost = new PeerError('lost');
-    for (const call of this.#inOrder(this.#unanswered.clear())) call.answer.reject(lost);
+    for (const call of this.#inOrder(this.#pending.clear())) call.reply.reject(lost);
   }
 
   /** Sorts calls oldest first, allowing for ID wraparound. */
-  #inOrder(calls: Call[]): Call[] {
-    const ageOf = ({ hash32 }: Call): number => (this.#lastId - hash32 + idMax) % idMax;
+  #inOrder(calls: PendingCall[]): PendingCall[] {
+    const ageOf = ({ hash32 }: PendingCall): number => (this.#lastId - hash32 + maxId) % maxId;
     return calls.sort((a, b) => ageOf(b) - ageOf(a));
   }
 
   #take(id: number): Deferred<Buffer> | undefined {
-    const call = this.#unanswered.find(id, isAny, undefined);
-    if (call !== undefined) this.#unanswered.remove(call);
-    return call?.answer;
+    const call = this.#pending.find(id, isAny, undefined);
+    if (call !== undefined) this.#pending.remove(call);
+    return call?.reply;
   }
 }
 

@@ -4,11 +4,11 @@
  * reconnecting therefore cannot flood the log, but an operator still sees every change.
  */
 import type { System } from '../../base/runtime/ports.ts';
-import { complaintPeriodMs, complaintsMax } from './limits.ts';
+import { maxLoggedHosts, peerLogIntervalMs } from './limits.ts';
 
-export type ComplaintLevel = 'verbose' | 'warning';
+export type PeerLogLevel = 'verbose' | 'warning';
 
-export class Complaints {
+export class PeerLogLimiter {
   readonly #system: System;
   /** When each message was last logged, by host. */
   readonly #loggedAtMs = new Map<string, Map<string, number>>();
@@ -17,11 +17,11 @@ export class Complaints {
     this.#system = system;
   }
 
-  complain(level: ComplaintLevel, host: string, reason: string, fields: object = {}): void {
+  log(level: PeerLogLevel, host: string, reason: string, fields: object = {}): void {
     const nowMs = this.#system.clock.monotonicMs();
     const known = this.#reasonsOf(host, nowMs);
     const atMs = known?.get(reason) ?? Number.NEGATIVE_INFINITY;
-    if (known === undefined || nowMs - atMs < complaintPeriodMs) return;
+    if (known === undefined || nowMs - atMs < peerLogIntervalMs) return;
     known.set(reason, nowMs);
     this.#system.log[level](reason, { host, ...fields });
   }
@@ -40,17 +40,17 @@ export class Complaints {
   #reasonsOf(host: string, nowMs: number): Map<string, number> | undefined {
     const known = this.#loggedAtMs.get(host);
     if (known !== undefined) return known;
-    if (this.#loggedAtMs.size >= complaintsMax) this.#forgetOld(nowMs);
-    if (this.#loggedAtMs.size >= complaintsMax) return undefined;
+    if (this.#loggedAtMs.size >= maxLoggedHosts) this.#evictExpired(nowMs);
+    if (this.#loggedAtMs.size >= maxLoggedHosts) return undefined;
     const reasons = new Map<string, number>();
     this.#loggedAtMs.set(host, reasons);
     return reasons;
   }
 
-  #forgetOld(nowMs: number): void {
+  #evictExpired(nowMs: number): void {
     for (const [host, reasons] of this.#loggedAtMs) {
       const lastAtMs = Math.max(...reasons.values());
-      if (nowMs - lastAtMs >= complaintPeriodMs) this.#loggedAtMs.delete(host);
+      if (nowMs - lastAtMs >= peerLogIntervalMs) this.#loggedAtMs.delete(host);
     }
   }
 }

@@ -8,24 +8,24 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { Deferred } from '../../base/later.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
-import { Calls } from './calls.ts';
+import { PendingCalls } from './calls.ts';
 import type { Handshake } from './handshake.ts';
 import {
-  backoffMsMax,
-  backoffMsMin,
+  maxBackoffMs,
+  maxPendingCalls,
+  maxUnsentBytes,
+  minBackoffMs,
   pingAfterMs,
   redialMs,
-  unansweredCallsMax,
-  unsentBytesMax,
 } from './limits.ts';
-import { answerKinds, type Frame, frameHeaderBytes, pingKind } from './peer-frames.ts';
-import { type LinkOwner, type LinkWorld, PeerLink } from './peer-link.ts';
+import { type Frame, frameHeaderBytes, pingKind, replyKinds } from './peer-frames.ts';
+import { type LinkContext, type LinkOwner, PeerLink } from './peer-link.ts';
 import type { Sockets } from './sockets.ts';
 import { type PeerAddress, PeerError, type PeerErrorCode, type PeerId } from './transport.ts';
 import { UnsentCalls } from './unsent-calls.ts';
 
-export interface DiallerPorts {
-  readonly world: LinkWorld;
+export interface DiallerDeps {
+  readonly context: LinkContext;
   readonly sockets: Sockets;
   handshake(): Handshake;
   /** Called when the link has completed its handshake. */
@@ -34,7 +34,7 @@ export interface DiallerPorts {
   onLost(dialler: Dialler): void;
   /** Called when the immediate attempt to replace a lost link has failed. */
   onUnreachable(dialler: Dialler): void;
-  onHeard(peer: PeerId): void;
+  onReceived(peer: PeerId): void;
 }
 
 /** Cannot collide with a call, because request IDs start at 1. */
@@ -43,25 +43,25 @@ const pingId = 0;
 export class Dialler implements LinkOwner {
   readonly address: PeerAddress;
   readonly dialled: string;
-  readonly #ports: DiallerPorts;
-  readonly #calls = new Calls();
+  readonly #deps: DiallerDeps;
+  readonly #calls = new PendingCalls();
   #state: 'resting' | 'dialling' | 'ready' | 'waiting' | 'ended' = 'resting';
   #link: PeerLink | undefined;
   #peerId: PeerId = '';
   /** Current delay between connection attempts. */
-  #backoffMs = backoffMsMin;
+  #backoffMs = minBackoffMs;
   #dialledAtMs = 0;
   #readyAtMs = 0;
   #redial: Timer | undefined;
   /** Calls queued during an immediate reconnect. Undefined at all other times. */
   #unsent: UnsentCalls | undefined;
-  #patience: Timer | undefined;
+  #redialTimeout: Timer | undefined;
   #isPinged = false;
 
-  constructor(ports: DiallerPorts, address: PeerAddress) {
-    this.#ports = ports;
+  constructor(deps: DiallerDeps, address: PeerAddress) {
+    this.#deps = deps;
     this.address = address;
-    this.dialled = addressText(address);
+    this.dialled = formatPeerAddress(address);
   }
 
   /** The peer most recently reached at this address. */
@@ -74,7 +74,7 @@ export class Dialler implements LinkOwner {
     return this.#unsent !== undefined;
   }
 
-  get isResting(): boolean {
+  get isSuspended(): boolean {
     return this.#state === 'resting';
   }
 
@@ -83,36 +83,36 @@ export class Dialler implements LinkOwner {
   }
 
   /** Skips the remaining backoff, because the peer is known to be up again. */
-  hurry(): void {
+  redialNow(): void {
     if (this.#state !== 'waiting') return;
     this.#redial?.cancel();
     this.#dial();
   }
 
   /** Closes this link until `start` is called, because another address reaches the same peer. */
-  rest(): void {
-    this.#leave('resting');
+  suspend(): void {
+    this.#closeLink('resting');
   }
 
   /** Closes the link and stops dialling permanently. */
   end(): void {
-    this.#leave('ended');
+    this.#closeLink('ended');
   }
 
   call(kind: number, body: Buffer, deadlineAtMs: number): Deferred<Buffer> {
     const link = this.#link;
     if (link === undefined || this.#state !== 'ready') {
-      return this.#unsent?.add(kind, body, deadlineAtMs) ?? failed('unreachable');
+      return this.#unsent?.add(kind, body, deadlineAtMs) ?? failedPeerCall('unreachable');
     }
-    if (this.#calls.count >= unansweredCallsMax || link.unsentBytes >= unsentBytesMax) {
-      return failed('overloaded');
+    if (this.#calls.count >= maxPendingCalls || link.unsentBytes >= maxUnsentBytes) {
+      return failedPeerCall('overloaded');
     }
-    if (body.length + frameHeaderBytes > this.#ports.world.frameBytesMax) {
-      return failed('overloaded', 'the request exceeds the maximum frame size');
+    if (body.length + frameHeaderBytes > this.#deps.context.maxFrameBytes) {
+      return failedPeerCall('overloaded', 'the request exceeds the maximum frame size');
     }
-    const answer = this.#calls.add(deadlineAtMs);
+    const reply = this.#calls.add(deadlineAtMs);
     link.send(kind, this.#calls.lastId, link.token, body);
-    return answer;
+    return reply;
   }
 
   /** Times out the overdue calls and returns the earliest remaining deadline. */
@@ -125,11 +125,11 @@ export class Dialler implements LinkOwner {
    * Called every `keepaliveIntervalMs`. Pings an idle peer, and closes the link if it does not
    * respond.
    */
-  pulse(nowMs: number): void {
+  keepalive(nowMs: number): void {
     const link = this.#link;
     if (link === undefined || this.#state !== 'ready') return;
-    link.pulse(nowMs);
-    if (link.silentMs >= this.#ports.world.silenceMs) link.end('the peer is not responding');
+    link.keepalive(nowMs);
+    if (link.silentMs >= this.#deps.context.silenceMs) link.end('the peer is not responding');
     else if (link.silentMs < pingAfterMs) this.#isPinged = false;
     else if (!this.#isPinged) {
       this.#isPinged = true;
@@ -144,31 +144,31 @@ export class Dialler implements LinkOwner {
     const unsent = this.#endRedial();
     this.#state = 'ready';
     this.#peerId = peerId;
-    this.#backoffMs = backoffMsMin;
-    this.#readyAtMs = this.#ports.world.system.clock.monotonicMs();
+    this.#backoffMs = minBackoffMs;
+    this.#readyAtMs = this.#deps.context.system.clock.monotonicMs();
     this.#isPinged = false;
-    this.#ports.onReady(this);
+    this.#deps.onReady(this);
     unsent?.send((kind, body, deadlineAtMs) => this.call(kind, body, deadlineAtMs));
   }
 
-  onHeard(): void {
-    this.#ports.onHeard(this.#peerId);
+  onReceived(): void {
+    this.#deps.onReceived(this.#peerId);
   }
 
   onFrame({ kind, requestId, token, body }: Frame): void {
     const link = this.#link;
     if (link === undefined) return;
     link.token = token;
-    if (kind === answerKinds.ok) this.#calls.settle(requestId, body);
-    else if (kind === answerKinds.refused) this.#calls.refuse(requestId, body.toString());
+    if (kind === replyKinds.ok) this.#calls.resolve(requestId, body);
+    else if (kind === replyKinds.refused) this.#calls.reject(requestId, body.toString());
     else link.abort(`frame type ${kind} is not a reply`);
   }
 
   onClosed(reason: string): void {
-    const { system, complaints } = this.#ports.world;
+    const { system, logLimiter } = this.#deps.context;
     const wasReady = this.#state === 'ready';
     const nowMs = system.clock.monotonicMs();
-    complaints.complain('verbose', this.dialled, 'the connection to a peer failed or was closed', {
+    logLimiter.log('verbose', this.dialled, 'the connection to a peer failed or was closed', {
       reason,
     });
     this.#link = undefined;
@@ -178,46 +178,46 @@ export class Dialler implements LinkOwner {
       return;
     }
     const waitMs = this.#backoffMs + system.random.below(this.#backoffMs / 2);
-    const leftMs = Math.max(0, this.#dialledAtMs + waitMs - nowMs);
-    this.#redial = system.timers.after(leftMs, () => this.#dial());
-    this.#backoffMs = Math.min(2 * this.#backoffMs, backoffMsMax);
+    const remainingMs = Math.max(0, this.#dialledAtMs + waitMs - nowMs);
+    this.#redial = system.timers.after(remainingMs, () => this.#dial());
+    this.#backoffMs = Math.min(2 * this.#backoffMs, maxBackoffMs);
     this.#giveUpRedial();
-    if (wasReady) this.#lose();
+    if (wasReady) this.#onLinkLost();
   }
 
   /** Reconnects immediately, because a broken link does not mean that the peer is down. */
   #dialAgain(): void {
     this.#unsent = new UnsentCalls();
-    const { timers } = this.#ports.world.system;
-    this.#patience = timers.after(redialMs, () => this.#giveUpRedial());
-    this.#lose();
+    const { timers } = this.#deps.context.system;
+    this.#redialTimeout = timers.after(redialMs, () => this.#giveUpRedial());
+    this.#onLinkLost();
     if (this.#state === 'waiting') this.#dial();
   }
 
   #giveUpRedial(): void {
     const unsent = this.#endRedial();
     if (unsent === undefined) return;
-    this.#ports.onUnreachable(this);
+    this.#deps.onUnreachable(this);
     unsent.drop();
   }
 
   #endRedial(): UnsentCalls | undefined {
     const unsent = this.#unsent;
     this.#unsent = undefined;
-    this.#patience?.cancel();
+    this.#redialTimeout?.cancel();
     return unsent;
   }
 
   #dial(): void {
-    const { world, sockets } = this.#ports;
-    const link = new PeerLink(world, this, this.#ports.handshake());
+    const { context, sockets } = this.#deps;
+    const link = new PeerLink(context, this, this.#deps.handshake());
     this.#state = 'dialling';
-    this.#dialledAtMs = world.system.clock.monotonicMs();
+    this.#dialledAtMs = context.system.clock.monotonicMs();
     this.#link = link;
     link.attach(sockets.connect(this.address, link));
   }
 
-  #leave(state: 'resting' | 'ended'): void {
+  #closeLink(state: 'resting' | 'ended'): void {
     if (this.#state === 'ended') return;
     const wasReady = this.#state === 'ready';
     this.#state = state;
@@ -225,21 +225,21 @@ export class Dialler implements LinkOwner {
     this.#link?.close();
     this.#link = undefined;
     this.#giveUpRedial();
-    if (wasReady) this.#lose();
+    if (wasReady) this.#onLinkLost();
   }
 
-  #lose(): void {
-    this.#ports.onLost(this);
-    this.#calls.lose();
+  #onLinkLost(): void {
+    this.#deps.onLost(this);
+    this.#calls.failAll();
   }
 }
 
-export function addressText({ host, port }: PeerAddress): string {
+export function formatPeerAddress({ host, port }: PeerAddress): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-export function failed(code: PeerErrorCode, message?: string): Deferred<Buffer> {
-  const answer = new Deferred<Buffer>();
-  answer.reject(new PeerError(code, message));
-  return answer;
+export function failedPeerCall(code: PeerErrorCode, message?: string): Deferred<Buffer> {
+  const reply = new Deferred<Buffer>();
+  reply.reject(new PeerError(code, message));
+  return reply;
 }

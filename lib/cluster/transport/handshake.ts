@@ -24,7 +24,7 @@ export const nonceBytes = 16;
 const magic = Buffer.from('RDYN');
 const idBytes = 20;
 const proofBytes = 32;
-export const clusterNameBytesMax = 255;
+export const maxClusterNameBytes = 255;
 
 const versionAt = magic.length;
 const nonceAt = versionAt + 1;
@@ -33,13 +33,13 @@ const statusAt = versionAt + 1;
 const challengeBytes = statusAt + 1 + nonceBytes + idBytes + proofBytes;
 const responseBytes = 1 + proofBytes;
 const welcomeBytes = 1 + 6;
-const goOn = 0;
+const statusOk = 0;
 
 /**
  * Reasons for rejecting a link. The codes are part of the wire format: append only. Code 0 is never
  * sent.
  */
-export const refusals = {
+export const handshakeRefusals = {
   stranger: { code: 0, text: 'it does not speak the peer protocol' },
   version: { code: 1, text: 'the versions of the peer protocol differ' },
   cluster: { code: 2, text: 'the cluster-names differ' },
@@ -47,9 +47,9 @@ export const refusals = {
   remote: { code: 4, text: 'without peer-secret only nodes of the same machine may connect' },
 } as const;
 
-type Refusal = keyof typeof refusals;
+type Refusal = keyof typeof handshakeRefusals;
 
-export interface Refused {
+export interface HandshakeRefused {
   readonly kind: 'refused';
   /** Bytes to send before closing the link. May be empty. */
   readonly send: Buffer;
@@ -59,7 +59,7 @@ export interface Refused {
   readonly theirs?: string;
 }
 
-export type Step =
+export type HandshakeStep =
   | { readonly kind: 'more'; readonly send: Buffer }
   | {
       readonly kind: 'done';
@@ -67,20 +67,20 @@ export type Step =
       readonly peerId: Buffer;
       readonly token: number;
     }
-  | Refused;
+  | HandshakeRefused;
 
 export interface Handshake {
   /** Returns this side's first message, which is empty for the acceptor. */
   opening(): Buffer;
   /** Processes received bytes. Must not be called after a `done` or `refused` step. */
-  receive(bytes: Buffer): Step;
+  receive(bytes: Buffer): HandshakeStep;
   /**
    * Called instead of `opening` to reject a node on another machine when no secret is configured.
    */
-  refuseRemote(): Refused;
+  refuseRemote(): HandshakeRefused;
 }
 
-export interface Party {
+export interface HandshakeParty {
   readonly nodeId: Buffer;
   readonly clusterName: string;
   readonly secret: string;
@@ -96,7 +96,7 @@ interface Session {
   readonly acceptorId: Buffer;
 }
 
-function proofOf(role: 'D' | 'A', party: Party, session: Session): Buffer {
+function computeProof(role: 'D' | 'A', party: HandshakeParty, session: Session): Buffer {
   return party.hashes.hmacSha256(
     encodeLossless(party.secret),
     Buffer.from([role.charCodeAt(0), handshakeVersion]),
@@ -108,32 +108,32 @@ function proofOf(role: 'D' | 'A', party: Party, session: Session): Buffer {
   );
 }
 
-function check(party: Party): void {
+function validateParty(party: HandshakeParty): void {
   assert(party.nodeId.length === idBytes, 'a node ID must be 20 bytes');
   assert(party.nonce.length === nonceBytes, 'a nonce must be 16 bytes');
   assert(
-    Buffer.byteLength(party.clusterName) <= clusterNameBytesMax,
+    Buffer.byteLength(party.clusterName) <= maxClusterNameBytes,
     'cluster-name must be at most 255 bytes',
   );
 }
 
-function refuse(refusal: Refusal, send: Buffer, theirs?: string): Refused {
+function refuse(refusal: Refusal, send: Buffer, theirs?: string): HandshakeRefused {
   return { kind: 'refused', send, by: 'us', refusal, ...(theirs !== undefined && { theirs }) };
 }
 
-function refusedByPeer(code: number): Refused {
-  const found = Object.entries(refusals).find(([, row]) => row.code === code);
+function refusedByPeer(code: number): HandshakeRefused {
+  const found = Object.entries(handshakeRefusals).find(([, row]) => row.code === code);
   const refusal = (found?.[0] ?? 'stranger') as Refusal;
   return { kind: 'refused', send: emptyBytes, by: 'peer', refusal };
 }
 
 /** Encodes the rejection that an acceptor sends instead of a challenge. */
 function refusalBytes(refusal: Refusal): Buffer {
-  return Buffer.concat([magic, Buffer.from([handshakeVersion, refusals[refusal].code])]);
+  return Buffer.concat([magic, Buffer.from([handshakeVersion, handshakeRefusals[refusal].code])]);
 }
 
 /** The step returned while a message is incomplete. */
-const more: Step = { kind: 'more', send: emptyBytes };
+const needMore: HandshakeStep = { kind: 'more', send: emptyBytes };
 const stranger = refuse('stranger', emptyBytes);
 
 function beginsWithMagic(bytes: Buffer): boolean {
@@ -142,13 +142,13 @@ function beginsWithMagic(bytes: Buffer): boolean {
 }
 
 export class DiallerHandshake implements Handshake {
-  readonly #party: Party;
-  #heard = emptyBytes;
+  readonly #party: HandshakeParty;
+  #received = emptyBytes;
   /** Set once the acceptor's proof has been verified. */
   #peerId: Buffer | undefined;
 
-  constructor(party: Party) {
-    check(party);
+  constructor(party: HandshakeParty) {
+    validateParty(party);
     this.#party = party;
   }
 
@@ -159,62 +159,62 @@ export class DiallerHandshake implements Handshake {
     return Buffer.concat([magic, version, nonce, nodeId, Buffer.from([name.length]), name]);
   }
 
-  refuseRemote(): Refused {
+  refuseRemote(): HandshakeRefused {
     return refuse('remote', emptyBytes);
   }
 
-  receive(bytes: Buffer): Step {
-    this.#heard = Buffer.concat([this.#heard, bytes]);
-    return this.#peerId === undefined ? this.#challenged() : this.#welcomed(this.#peerId);
+  receive(bytes: Buffer): HandshakeStep {
+    this.#received = Buffer.concat([this.#received, bytes]);
+    return this.#peerId === undefined ? this.#readChallenge() : this.#readWelcome(this.#peerId);
   }
 
-  #challenged(): Step {
-    const heard = this.#heard;
-    if (!beginsWithMagic(heard)) return stranger;
-    if (heard.length <= statusAt) return more;
-    const status = heard[statusAt] as number;
-    if (heard[versionAt] !== handshakeVersion) {
-      return refuse('version', emptyBytes, String(heard[versionAt]));
+  #readChallenge(): HandshakeStep {
+    const received = this.#received;
+    if (!beginsWithMagic(received)) return stranger;
+    if (received.length <= statusAt) return needMore;
+    const status = received[statusAt] as number;
+    if (received[versionAt] !== handshakeVersion) {
+      return refuse('version', emptyBytes, String(received[versionAt]));
     }
-    if (status !== goOn) return refusedByPeer(status);
-    if (heard.length < challengeBytes) return more;
-    if (heard.length > challengeBytes) return stranger;
+    if (status !== statusOk) return refusedByPeer(status);
+    if (received.length < challengeBytes) return needMore;
+    if (received.length > challengeBytes) return stranger;
     const idAt = statusAt + 1 + nonceBytes;
     const session = {
       diallerNonce: this.#party.nonce,
-      acceptorNonce: heard.subarray(statusAt + 1, idAt),
+      acceptorNonce: received.subarray(statusAt + 1, idAt),
       diallerId: this.#party.nodeId,
-      acceptorId: heard.subarray(idAt, idAt + idBytes),
+      acceptorId: received.subarray(idAt, idAt + idBytes),
     };
-    const proof = heard.subarray(idAt + idBytes);
-    if (!this.#party.hashes.equal(proof, proofOf('A', this.#party, session))) {
-      return refuse('secret', Buffer.from([refusals.secret.code]));
+    const proof = received.subarray(idAt + idBytes);
+    if (!this.#party.hashes.equal(proof, computeProof('A', this.#party, session))) {
+      return refuse('secret', Buffer.from([handshakeRefusals.secret.code]));
     }
     this.#peerId = session.acceptorId;
-    this.#heard = emptyBytes;
-    const answer = proofOf('D', this.#party, session);
-    return { kind: 'more', send: Buffer.concat([Buffer.from([goOn]), answer]) };
+    this.#received = emptyBytes;
+    const ownProof = computeProof('D', this.#party, session);
+    return { kind: 'more', send: Buffer.concat([Buffer.from([statusOk]), ownProof]) };
   }
 
-  #welcomed(peerId: Buffer): Step {
-    const heard = this.#heard;
-    const status = heard[0];
-    if (status !== undefined && status !== goOn) return refusedByPeer(status);
-    if (heard.length < welcomeBytes) return more;
-    if (heard.length > welcomeBytes) return stranger;
-    return { kind: 'done', send: emptyBytes, peerId, token: readU48(heard, 1) };
+  #readWelcome(peerId: Buffer): HandshakeStep {
+    const received = this.#received;
+    const status = received[0];
+    if (status !== undefined && status !== statusOk) return refusedByPeer(status);
+    if (received.length < welcomeBytes) return needMore;
+    if (received.length > welcomeBytes) return stranger;
+    return { kind: 'done', send: emptyBytes, peerId, token: readU48(received, 1) };
   }
 }
 
 export class AcceptorHandshake implements Handshake {
-  readonly #party: Party;
+  readonly #party: HandshakeParty;
   readonly #token: () => number;
-  #heard = emptyBytes;
+  #received = emptyBytes;
   #session: Session | undefined;
 
   /** `token` supplies the first clock token, which is sent in the welcome message. */
-  constructor(party: Party, token: () => number) {
-    check(party);
+  constructor(party: HandshakeParty, token: () => number) {
+    validateParty(party);
     this.#party = party;
     this.#token = token;
   }
@@ -223,57 +223,57 @@ export class AcceptorHandshake implements Handshake {
     return emptyBytes;
   }
 
-  refuseRemote(): Refused {
+  refuseRemote(): HandshakeRefused {
     return refuse('remote', refusalBytes('remote'));
   }
 
-  receive(bytes: Buffer): Step {
-    this.#heard = Buffer.concat([this.#heard, bytes]);
-    return this.#session === undefined ? this.#greeted() : this.#answered(this.#session);
+  receive(bytes: Buffer): HandshakeStep {
+    this.#received = Buffer.concat([this.#received, bytes]);
+    return this.#session === undefined ? this.#readHello() : this.#readResponse(this.#session);
   }
 
-  #greeted(): Step {
-    const heard = this.#heard;
+  #readHello(): HandshakeStep {
+    const received = this.#received;
     const { clusterName, nodeId, nonce } = this.#party;
-    if (!beginsWithMagic(heard)) return stranger;
-    const version = heard[versionAt];
-    if (version === undefined) return more;
+    if (!beginsWithMagic(received)) return stranger;
+    const version = received[versionAt];
+    if (version === undefined) return needMore;
     if (version !== handshakeVersion) {
       return refuse('version', refusalBytes('version'), String(version));
     }
-    const nameLength = heard[nameLengthAt];
-    if (nameLength === undefined) return more;
+    const nameLength = received[nameLengthAt];
+    if (nameLength === undefined) return needMore;
     const helloBytes = nameLengthAt + 1 + nameLength;
-    if (heard.length < helloBytes) return more;
-    if (heard.length > helloBytes) return stranger;
-    const name = heard.toString('utf8', nameLengthAt + 1);
+    if (received.length < helloBytes) return needMore;
+    if (received.length > helloBytes) return stranger;
+    const name = received.toString('utf8', nameLengthAt + 1);
     if (name !== clusterName) return refuse('cluster', refusalBytes('cluster'), name);
     const idAt = nonceAt + nonceBytes;
     this.#session = {
-      diallerNonce: heard.subarray(nonceAt, idAt),
+      diallerNonce: received.subarray(nonceAt, idAt),
       acceptorNonce: nonce,
-      diallerId: heard.subarray(idAt, nameLengthAt),
+      diallerId: received.subarray(idAt, nameLengthAt),
       acceptorId: nodeId,
     };
-    this.#heard = emptyBytes;
-    const head = Buffer.concat([magic, Buffer.from([handshakeVersion, goOn]), nonce, nodeId]);
+    this.#received = emptyBytes;
+    const header = Buffer.concat([magic, Buffer.from([handshakeVersion, statusOk]), nonce, nodeId]);
     return {
       kind: 'more',
-      send: Buffer.concat([head, proofOf('A', this.#party, this.#session)]),
+      send: Buffer.concat([header, computeProof('A', this.#party, this.#session)]),
     };
   }
 
-  #answered(session: Session): Step {
-    const heard = this.#heard;
-    const status = heard[0];
-    if (status !== undefined && status !== goOn) return refusedByPeer(status);
-    if (heard.length < responseBytes) return more;
-    if (heard.length > responseBytes) return stranger;
-    if (!this.#party.hashes.equal(heard.subarray(1), proofOf('D', this.#party, session))) {
-      return refuse('secret', Buffer.from([refusals.secret.code]));
+  #readResponse(session: Session): HandshakeStep {
+    const received = this.#received;
+    const status = received[0];
+    if (status !== undefined && status !== statusOk) return refusedByPeer(status);
+    if (received.length < responseBytes) return needMore;
+    if (received.length > responseBytes) return stranger;
+    if (!this.#party.hashes.equal(received.subarray(1), computeProof('D', this.#party, session))) {
+      return refuse('secret', Buffer.from([handshakeRefusals.secret.code]));
     }
     const welcome = Buffer.alloc(welcomeBytes);
-    welcome[0] = goOn;
+    welcome[0] = statusOk;
     const token = this.#token();
     writeU48(welcome, token, 1);
     return { kind: 'done', send: welcome, peerId: session.diallerId, token };

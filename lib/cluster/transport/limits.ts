@@ -4,42 +4,42 @@
  * A connection attempt is abandoned and retried after this long, since its packets were probably
  * lost.
  */
-export const connectMs = 1000;
+export const connectTimeoutMs = 1000;
 /** Time allowed for the whole handshake. */
-export const handshakeMs = 3000;
+export const handshakeTimeoutMs = 3000;
 /** How long a rejected connection stays open so that the other side can read the reason. */
-export const refusedMs = 1000;
+export const refusalLingerMs = 1000;
 /** Maximum number of unauthenticated inbound links. A further one closes the oldest. */
-export const unprovenLinksMax = 1024;
+export const maxUnauthenticatedLinks = 1024;
 
 /**
  * Shortest gap in traffic that counts as a stall. Members ping more often than this, so shorter
  * gaps are normal.
  */
-export const heldMsMin = 250;
+export const minTrafficGapMs = 250;
 /** Interval at which links are checked for inactivity. */
-export const pulseMs = 500;
+export const keepaliveIntervalMs = 500;
 /** An outbound link is pinged after receiving nothing for this long. */
 export const pingAfterMs = 2000;
 /**
  * A link that receives nothing for this long is assumed to be half-open and is closed, so that its
  * calls do not wait forever. A longer `peer-silence-ms` extends this timeout.
  */
-export const silenceMsLeast = 5000;
+export const minLinkTimeoutMs = 5000;
 
 /** Requests that were sent longer ago than this are rejected (rule: maximum message age). */
-export const requestAgeMsMax = 60_000;
+export const maxRequestAgeMs = 60_000;
 /**
  * Upper bound on how long a message can have effects after it was sent. A node that accepts it at
  * the maximum age may still send follow-up messages.
  */
-export const lastEchoMs: number = requestAgeMsMax + 30_000;
+export const maxMessageEffectMs: number = maxRequestAgeMs + 30_000;
 
 /** Maximum size of a link's send buffer. Further calls fail with `overloaded`. */
-export const unsentBytesMax = 64 * 1024 * 1024;
-export const unansweredCallsMax = 20_000;
+export const maxUnsentBytes = 64 * 1024 * 1024;
+export const maxPendingCalls = 20_000;
 /** Maximum number of requests being handled per link. Further ones are rejected with BUSY. */
-export const handledRequestsMax = 20_000;
+export const maxConcurrentRequests = 20_000;
 
 /** Deadlines are rounded up to this granularity, so that one timer expires many calls. */
 export const deadlineStepMs = 10;
@@ -49,14 +49,14 @@ export const deadlineStepMs = 10;
  * succeed within the same time, the peer is unreachable.
  */
 export const redialMs = 500;
-export const backoffMsMin = 50;
-export const backoffMsMax = 1000;
+export const minBackoffMs = 50;
+export const maxBackoffMs = 1000;
 /**
  * Within this time after a node starts listening, every peer that is trying to reach it has
  * dialled.
  */
-export const dialledMs: number = 2 * backoffMsMax;
+export const maxDialDelayMs: number = 2 * maxBackoffMs;
 
 /** Minimum interval between identical log messages about one host. */
-export const complaintPeriodMs = 600_000;
-export const complaintsMax = 1000;
+export const peerLogIntervalMs = 600_000;
+export const maxLoggedHosts = 1000;

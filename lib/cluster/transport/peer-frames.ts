@@ -23,9 +23,9 @@ import {
   writeU48,
 } from '../../base/bytes.ts';
 
-export const requestKindMax = 200;
+export const maxRequestKind = 200;
 
-export const answerKinds = {
+export const replyKinds = {
   ok: 201,
   /** An error reply. The body is the error message. */
   refused: 202,
@@ -39,12 +39,12 @@ export const frameHeaderBytes = lengthBytes + 1 + 4 + 6;
 
 const pageBytes = 16 * 1024;
 /** Larger bodies are sent as separate buffers instead of being copied. */
-const copiedBodyBytesMax = 4 * 1024;
-const heldBytesMin = 256;
+const maxCopiedBodyBytes = 4 * 1024;
+const minBufferBytes = 256;
 /**
  * Once this much of a frame has arrived, its whole buffer is allocated to avoid repeated copying.
  */
-const longBytes = 1024 * 1024;
+const longFrameBytes = 1024 * 1024;
 
 export interface Frame {
   readonly kind: number;
@@ -55,46 +55,46 @@ export interface Frame {
 }
 
 /** A framing error, after which the stream is unusable. */
-export type FrameFault = 'a frame is too long' | 'a frame is too short';
+export type FramingError = 'a frame is too long' | 'a frame is too short';
 
 /** Reads frames from a byte stream with arbitrary chunk boundaries. */
 export class FrameReader {
-  readonly #frameBytesMax: number;
+  readonly #maxFrameBytes: number;
   #chunk = emptyBytes;
-  #at = 0;
+  #offset = 0;
   /** The received part of an incomplete frame. It is copied because chunks are borrowed. */
-  #held = emptyBytes;
-  #heldBytes = 0;
-  #fault: FrameFault | undefined;
+  #partial = emptyBytes;
+  #partialBytes = 0;
+  #error: FramingError | undefined;
 
-  constructor(frameBytesMax: number) {
-    this.#frameBytesMax = frameBytesMax;
+  constructor(maxFrameBytes: number) {
+    this.#maxFrameBytes = maxFrameBytes;
   }
 
   /** The framing error, if any. Once it is set, `next` returns no more frames. */
-  get fault(): FrameFault | undefined {
-    return this.#fault;
+  get error(): FramingError | undefined {
+    return this.#error;
   }
 
   /** Supplies the next chunk. The previous chunk must have been fully consumed. */
   push(chunk: Buffer): void {
-    assert(this.#at === this.#chunk.length, 'the previous chunk must be consumed first');
+    assert(this.#offset === this.#chunk.length, 'the previous chunk must be consumed first');
     this.#chunk = chunk;
-    this.#at = 0;
+    this.#offset = 0;
   }
 
   /** Returns the next frame, or undefined if more bytes are needed or there was a framing error. */
   next(): Frame | undefined {
-    if (this.#fault !== undefined) return undefined;
-    if (this.#heldBytes === 0) {
-      const left = this.#chunk.length - this.#at;
-      if (left >= frameHeaderBytes) {
-        const bytes = this.#frameBytes(this.#chunk, this.#at);
+    if (this.#error !== undefined) return undefined;
+    if (this.#partialBytes === 0) {
+      const remaining = this.#chunk.length - this.#offset;
+      if (remaining >= frameHeaderBytes) {
+        const bytes = this.#frameBytes(this.#chunk, this.#offset);
         if (bytes === undefined) return undefined;
-        if (left >= bytes) return this.#take(bytes);
-      } else if (left === 0) {
+        if (remaining >= bytes) return this.#take(bytes);
+      } else if (remaining === 0) {
         this.#chunk = emptyBytes;
-        this.#at = 0;
+        this.#offset = 0;
         return undefined;
       }
     }
@@ -102,47 +102,47 @@ export class FrameReader {
   }
 
   #take(bytes: number): Frame {
-    const frame = decode(this.#chunk, this.#at, bytes);
-    this.#at += bytes;
+    const frame = decode(this.#chunk, this.#offset, bytes);
+    this.#offset += bytes;
     return frame;
   }
 
   #assemble(): Frame | undefined {
-    if (!this.#hold(frameHeaderBytes)) return undefined;
-    const bytes = this.#frameBytes(this.#held, 0);
-    if (bytes === undefined || !this.#hold(bytes)) return undefined;
-    const frame = decode(this.#held, 0, bytes);
-    this.#held = emptyBytes;
-    this.#heldBytes = 0;
+    if (!this.#buffer(frameHeaderBytes)) return undefined;
+    const bytes = this.#frameBytes(this.#partial, 0);
+    if (bytes === undefined || !this.#buffer(bytes)) return undefined;
+    const frame = decode(this.#partial, 0, bytes);
+    this.#partial = emptyBytes;
+    this.#partialBytes = 0;
     return frame;
   }
 
   /** Copies from the chunk until `bytes` are buffered. Returns false if too few have arrived. */
-  #hold(bytes: number): boolean {
-    const count = Math.min(bytes - this.#heldBytes, this.#chunk.length - this.#at);
+  #buffer(bytes: number): boolean {
+    const count = Math.min(bytes - this.#partialBytes, this.#chunk.length - this.#offset);
     if (count > 0) {
-      const needed = this.#heldBytes + count;
-      if (needed > this.#held.length) this.#grow(needed, bytes);
-      this.#chunk.copy(this.#held, this.#heldBytes, this.#at, this.#at + count);
-      this.#heldBytes = needed;
-      this.#at += count;
+      const needed = this.#partialBytes + count;
+      if (needed > this.#partial.length) this.#grow(needed, bytes);
+      this.#chunk.copy(this.#partial, this.#partialBytes, this.#offset, this.#offset + count);
+      this.#partialBytes = needed;
+      this.#offset += count;
     }
-    return this.#heldBytes >= bytes;
+    return this.#partialBytes >= bytes;
   }
 
   /** Doubles the buffer, up to the frame size. A long frame gets its full size at once. */
   #grow(needed: number, frameBytes: number): void {
-    const isLong = needed >= longBytes;
-    const doubled = isLong ? frameBytes : Math.min(frameBytes, this.#held.length * 2);
-    const grown = Buffer.allocUnsafeSlow(Math.max(needed, doubled, heldBytesMin));
-    this.#held.copy(grown, 0, 0, this.#heldBytes);
-    this.#held = grown;
+    const isLong = needed >= longFrameBytes;
+    const doubled = isLong ? frameBytes : Math.min(frameBytes, this.#partial.length * 2);
+    const grown = Buffer.allocUnsafeSlow(Math.max(needed, doubled, minBufferBytes));
+    this.#partial.copy(grown, 0, 0, this.#partialBytes);
+    this.#partial = grown;
   }
 
   #frameBytes(bytes: Buffer, at: number): number | undefined {
     const length = lengthBytes + readU32(bytes, at);
-    if (length > this.#frameBytesMax) this.#fault = 'a frame is too long';
-    else if (length < frameHeaderBytes) this.#fault = 'a frame is too short';
+    if (length > this.#maxFrameBytes) this.#error = 'a frame is too long';
+    else if (length < frameHeaderBytes) this.#error = 'a frame is too short';
     else return length;
     return undefined;
   }
@@ -177,9 +177,9 @@ export class FrameWriter {
   /** A long body is not copied, so the caller must not change it afterwards. */
   write(kind: number, requestId: number, token: number, body: Buffer): void {
     assert(token >= 0 && token <= maxU48, 'a token must fit in 48 bits');
-    const copied = body.length <= copiedBodyBytesMax;
+    const copied = body.length <= maxCopiedBodyBytes;
     const bytes = frameHeaderBytes + (copied ? body.length : 0);
-    if (this.#end + bytes > this.#page.length) this.#turnPage();
+    if (this.#end + bytes > this.#page.length) this.#newPage();
     const page = this.#page;
     let at = writeU32(page, frameHeaderBytes - lengthBytes + body.length, this.#end);
     page[at] = kind;
@@ -190,28 +190,28 @@ export class FrameWriter {
       this.#end = at + body.length;
     } else {
       this.#end = at;
-      this.#close();
+      this.#finishPart();
       this.#add(body);
     }
   }
 
   /** Returns everything written, in order, and empties the writer. */
   take(): Buffer[] {
-    this.#close();
+    this.#finishPart();
     const parts = this.#parts;
     this.#parts = [];
     this.#partsBytes = 0;
     return parts;
   }
 
-  #turnPage(): void {
-    this.#close();
+  #newPage(): void {
+    this.#finishPart();
     this.#page = Buffer.allocUnsafeSlow(pageBytes);
     this.#start = 0;
     this.#end = 0;
   }
 
-  #close(): void {
+  #finishPart(): void {
     if (this.#end === this.#start) return;
     this.#add(view(this.#page, this.#start, this.#end));
     this.#start = this.#end;

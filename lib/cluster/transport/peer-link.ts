@@ -9,9 +9,14 @@
  */
 
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import type { Complaints } from './complaints.ts';
-import { type Handshake, type Refused, refusals } from './handshake.ts';
-import { connectMs, handshakeMs, pulseMs, refusedMs } from './limits.ts';
+import type { PeerLogLimiter } from './complaints.ts';
+import { type Handshake, type HandshakeRefused, handshakeRefusals } from './handshake.ts';
+import {
+  connectTimeoutMs,
+  handshakeTimeoutMs,
+  keepaliveIntervalMs,
+  refusalLingerMs,
+} from './limits.ts';
 import { type Frame, FrameReader, FrameWriter } from './peer-frames.ts';
 import type { Socket, SocketEvents } from './sockets.ts';
 import type { PeerId } from './transport.ts';
@@ -22,23 +27,23 @@ export interface LinkOwner {
   /** Called when the handshake has completed. */
   onReady(): void;
   /** Called whenever bytes arrive after the handshake, before their frames are handled. */
-  onHeard(): void;
+  onReceived(): void;
   onFrame(frame: Frame): void;
   /** Called once when the link closes, unless the owner closed it. */
   onClosed(reason: string): void;
 }
 
 /** Settings and services shared by all links of a transport. */
-export interface LinkWorld {
+export interface LinkContext {
   readonly system: System;
-  readonly complaints: Complaints;
-  readonly frameBytesMax: number;
+  readonly logLimiter: PeerLogLimiter;
+  readonly maxFrameBytes: number;
   /** A link that receives nothing for this long is closed. */
   readonly silenceMs: number;
   /** Without a secret, only nodes on this machine are accepted as peers. */
   readonly hasSecret: boolean;
   /** Schedules the link's `flush` for the end of this tick. */
-  wake(link: PeerLink): void;
+  scheduleFlush(link: PeerLink): void;
 }
 
 export class PeerLink implements SocketEvents {
@@ -46,7 +51,7 @@ export class PeerLink implements SocketEvents {
   peerId: PeerId = '';
   /** The latest token received. On an outbound link it is a reading of the peer's clock. */
   token = 0;
-  readonly #world: LinkWorld;
+  readonly #context: LinkContext;
   readonly #owner: LinkOwner;
   readonly #handshake: Handshake;
   readonly #reader: FrameReader;
@@ -54,26 +59,26 @@ export class PeerLink implements SocketEvents {
   #state: 'opening' | 'proving' | 'refused' | 'ready' | 'closed' = 'opening';
   #socket: Socket | undefined;
   #deadline: Timer | undefined;
-  #pulseAtMs = 0;
+  #keepaliveAtMs = 0;
   #silentMs = 0;
 
-  constructor(world: LinkWorld, owner: LinkOwner, handshake: Handshake) {
-    this.#world = world;
+  constructor(context: LinkContext, owner: LinkOwner, handshake: Handshake) {
+    this.#context = context;
     this.#owner = owner;
     this.#handshake = handshake;
-    this.#reader = new FrameReader(world.frameBytesMax);
+    this.#reader = new FrameReader(context.maxFrameBytes);
   }
 
   /** Must be called immediately after the socket is created. */
   attach(socket: Socket): void {
     this.#socket = socket;
     if (this.#owner.dialled === undefined) this.onOpen();
-    else this.#expectWithin(connectMs);
+    else this.#setDeadline(connectTimeoutMs);
   }
 
-  #expectWithin(ms: number): void {
+  #setDeadline(ms: number): void {
     this.#deadline?.cancel();
-    this.#deadline = this.#world.system.timers.after(ms, () => this.#tooLate());
+    this.#deadline = this.#context.system.timers.after(ms, () => this.#onTimeout());
   }
 
   /** Number of bytes buffered but not yet handed to the network. */
@@ -88,7 +93,7 @@ export class PeerLink implements SocketEvents {
 
   send(kind: number, requestId: number, token: number, body: Buffer): void {
     if (this.#state !== 'ready') return;
-    if (this.#writer.bytes === 0) this.#world.wake(this);
+    if (this.#writer.bytes === 0) this.#context.scheduleFlush(this);
     this.#writer.write(kind, requestId, token, body);
   }
 
@@ -97,9 +102,9 @@ export class PeerLink implements SocketEvents {
   }
 
   /** Updates the idle time. Called every `keepaliveIntervalMs`. */
-  pulse(nowMs: number): void {
-    this.#silentMs += Math.min(nowMs - this.#pulseAtMs, 2 * pulseMs);
-    this.#pulseAtMs = nowMs;
+  keepalive(nowMs: number): void {
+    this.#silentMs += Math.min(nowMs - this.#keepaliveAtMs, 2 * keepaliveIntervalMs);
+    this.#keepaliveAtMs = nowMs;
   }
 
   /** Closes the link and notifies the owner. */
@@ -111,7 +116,7 @@ export class PeerLink implements SocketEvents {
 
   /** Closes the link because an authenticated peer violated the protocol. */
   abort(reason: string): void {
-    this.#complain(`a peer broke the protocol: ${reason}`);
+    this.#warn(`a peer broke the protocol: ${reason}`);
     this.end(reason);
   }
 
@@ -126,70 +131,70 @@ export class PeerLink implements SocketEvents {
   onOpen(): void {
     if (this.#state !== 'opening') return;
     this.#state = 'proving';
-    this.#expectWithin(handshakeMs);
-    const { hasSecret } = this.#world;
-    if (hasSecret || this.#socket?.isLoopback === true) this.#say(this.#handshake.opening());
+    this.#setDeadline(handshakeTimeoutMs);
+    const { hasSecret } = this.#context;
+    if (hasSecret || this.#socket?.isLoopback === true) this.#writeRaw(this.#handshake.opening());
     else this.#refuse(this.#handshake.refuseRemote());
   }
 
   onBytes(bytes: Buffer): void {
     if (this.#state === 'ready') this.#readFrames(bytes);
-    else if (this.#state === 'proving') this.#prove(bytes);
+    else if (this.#state === 'proving') this.#continueHandshake(bytes);
   }
 
   onClose(reason: string): void {
     this.end(reason);
   }
 
-  #prove(bytes: Buffer): void {
+  #continueHandshake(bytes: Buffer): void {
     const step = this.#handshake.receive(bytes);
     if (step.kind === 'refused') {
       this.#refuse(step);
       return;
     }
-    this.#say(step.send);
+    this.#writeRaw(step.send);
     if (step.kind === 'more') return;
     this.#deadline?.cancel();
     this.#state = 'ready';
     this.peerId = step.peerId.toString('hex');
     this.token = step.token;
-    this.#pulseAtMs = this.#world.system.clock.monotonicMs();
-    this.#world.complaints.clear(this.#host());
+    this.#keepaliveAtMs = this.#context.system.clock.monotonicMs();
+    this.#context.logLimiter.clear(this.#host());
     this.#owner.onReady();
   }
 
   #readFrames(bytes: Buffer): void {
     this.#silentMs = 0;
-    this.#owner.onHeard();
+    this.#owner.onReceived();
     const reader = this.#reader;
     reader.push(bytes);
     for (let frame = reader.next(); frame !== undefined; frame = reader.next()) {
       this.#owner.onFrame(frame);
       if (this.#state !== 'ready') return;
     }
-    if (reader.fault !== undefined) this.abort(reader.fault);
+    if (reader.error !== undefined) this.abort(reader.error);
   }
 
   /**
    * Sends the rejection and closes the link after a delay, because closing discards unsent bytes.
    */
-  #refuse({ by, refusal, theirs, send }: Refused): void {
-    const { text } = refusals[refusal];
-    const what = by === 'us' ? 'a peer was refused' : 'a peer refused this node';
-    this.#complain(`${what}: ${text}`, theirs === undefined ? {} : { theirs });
+  #refuse({ by, refusal, theirs, send }: HandshakeRefused): void {
+    const { text } = handshakeRefusals[refusal];
+    const event = by === 'us' ? 'a peer was refused' : 'a peer refused this node';
+    this.#warn(`${event}: ${text}`, theirs === undefined ? {} : { theirs });
     if (send.length === 0) {
       this.end(text);
       return;
     }
     this.#state = 'refused';
-    this.#say(send);
+    this.#writeRaw(send);
     this.#deadline?.cancel();
-    this.#deadline = this.#world.system.timers.after(refusedMs, () => this.end(text));
+    this.#deadline = this.#context.system.timers.after(refusalLingerMs, () => this.end(text));
   }
 
-  #tooLate(): void {
+  #onTimeout(): void {
     if (this.#owner.dialled === undefined) {
-      this.#complain('a peer was refused: it did not finish the handshake in time');
+      this.#warn('a peer was refused: it did not finish the handshake in time');
     }
     this.end('timed out');
   }
@@ -202,11 +207,11 @@ export class PeerLink implements SocketEvents {
     return this.#owner.dialled ?? this.remoteHost;
   }
 
-  #complain(reason: string, fields: object = {}): void {
-    this.#world.complaints.complain('warning', this.#host(), reason, fields);
+  #warn(reason: string, fields: object = {}): void {
+    this.#context.logLimiter.log('warning', this.#host(), reason, fields);
   }
 
-  #say(bytes: Buffer): void {
+  #writeRaw(bytes: Buffer): void {
     if (bytes.length > 0) this.#socket?.write([bytes]);
   }
 }

@@ -11,15 +11,25 @@ import { assert } from '../../base/assert.ts';
 import { Deferred, type MaybePromise } from '../../base/later.ts';
 import { listenOnAll } from '../../base/runtime/listening.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import { Complaints } from './complaints.ts';
-import { addressText, Dialler, type DiallerPorts, failed } from './dialler.ts';
-import { AcceptorHandshake, DiallerHandshake, nonceBytes, type Party } from './handshake.ts';
-import { deadlineStepMs, pulseMs, silenceMsLeast, unprovenLinksMax } from './limits.ts';
-import { requestKindMax } from './peer-frames.ts';
-import { type LinkWorld, PeerLink } from './peer-link.ts';
-import { ServedLink, type ServedLinkPorts } from './served-link.ts';
+import { PeerLogLimiter } from './complaints.ts';
+import { Dialler, type DiallerDeps, failedPeerCall, formatPeerAddress } from './dialler.ts';
+import {
+  AcceptorHandshake,
+  DiallerHandshake,
+  type HandshakeParty,
+  nonceBytes,
+} from './handshake.ts';
+import {
+  deadlineStepMs,
+  keepaliveIntervalMs,
+  maxUnauthenticatedLinks,
+  minLinkTimeoutMs,
+} from './limits.ts';
+import { maxRequestKind } from './peer-frames.ts';
+import { type LinkContext, PeerLink } from './peer-link.ts';
+import { InboundLink, type InboundLinkDeps } from './served-link.ts';
 import type { Listener, Socket, SocketEvents, Sockets } from './sockets.ts';
-import type { Handler, PeerAddress, PeerId, Transport } from './transport.ts';
+import type { PeerAddress, PeerId, PeerRequestHandler, Transport } from './transport.ts';
 
 export interface PeerTransportOptions {
   /** At most 255 bytes. */
@@ -30,7 +40,7 @@ export interface PeerTransportOptions {
   readonly binds: readonly string[];
   /** Port 0 picks any free port. */
   readonly port: number;
-  readonly frameBytesMax: number;
+  readonly maxFrameBytes: number;
   /** How long a member may be unresponsive. Links stay open for at least this long. */
   readonly silenceMs?: number;
 }
@@ -40,36 +50,38 @@ interface Peer {
   dialler: Dialler | undefined;
   /** The dialler that is reconnecting after a lost link. Calls are queued on it meanwhile. */
   redialling: Dialler | undefined;
-  heard: number;
+  receiveCount: number;
 }
 
 export class PeerTransport implements Transport {
   readonly #sockets: Sockets;
   readonly #system: System;
   readonly #options: PeerTransportOptions;
-  readonly #handlers: (Handler | undefined)[] = new Array(requestKindMax + 1).fill(undefined);
+  readonly #handlers: (PeerRequestHandler | undefined)[] = new Array(maxRequestKind + 1).fill(
+    undefined,
+  );
   readonly #diallers = new Map<string, Dialler>();
   readonly #peers = new Map<PeerId, Peer>();
   /** Inbound links before and after authentication, oldest first. */
-  readonly #unproven = new Set<ServedLink>();
-  readonly #served = new Set<ServedLink>();
-  readonly #hungUp = new Map<PeerId, Deferred<void>>();
+  readonly #unauthenticated = new Set<InboundLink>();
+  readonly #inbound = new Set<InboundLink>();
+  readonly #closeWaiters = new Map<PeerId, Deferred<void>>();
   readonly #connectedListeners: ((peer: PeerId, address: PeerAddress) => void)[] = [];
   readonly #disconnectedListeners: ((peer: PeerId) => void)[] = [];
   readonly #unreachableListeners: ((peer: PeerId) => void)[] = [];
   readonly #ownAddressListeners: ((address: PeerAddress) => void)[] = [];
   readonly #deadlines: Deadlines;
-  readonly #world: LinkWorld;
-  readonly #diallerPorts: DiallerPorts;
-  readonly #servedPorts: ServedLinkPorts;
+  readonly #context: LinkContext;
+  readonly #diallerDeps: DiallerDeps;
+  readonly #inboundDeps: InboundLinkDeps;
   /** Links to flush at the end of this tick. */
-  #woken: PeerLink[] = [];
+  #dirtyLinks: PeerLink[] = [];
   #beforeFlush: (() => void)[] = [];
   #isFlushDue = false;
   #nodeId: Buffer | undefined;
   #listeners: readonly Listener[] = [];
   #port = 0;
-  #pulse: Timer | undefined;
+  #keepaliveTimer: Timer | undefined;
   #stopped: Promise<void> | undefined;
 
   constructor(sockets: Sockets, system: System, options: PeerTransportOptions) {
@@ -77,37 +89,37 @@ export class PeerTransport implements Transport {
     this.#system = system;
     this.#options = options;
     this.#deadlines = new Deadlines(system, (nowMs) => this.#expire(nowMs));
-    this.#world = {
+    this.#context = {
       system,
-      complaints: new Complaints(system),
-      frameBytesMax: options.frameBytesMax,
-      silenceMs: Math.max(silenceMsLeast, options.silenceMs ?? 0),
+      logLimiter: new PeerLogLimiter(system),
+      maxFrameBytes: options.maxFrameBytes,
+      silenceMs: Math.max(minLinkTimeoutMs, options.silenceMs ?? 0),
       hasSecret: options.secret !== '',
-      wake: (link) => this.#wake(link),
+      scheduleFlush: (link) => this.#markDirty(link),
     };
-    this.#diallerPorts = {
-      world: this.#world,
+    this.#diallerDeps = {
+      context: this.#context,
       sockets,
       handshake: () => new DiallerHandshake(this.#party()),
-      onReady: (dialler) => this.#connected(dialler),
-      onLost: (dialler) => this.#lost(dialler),
-      onUnreachable: (dialler) => this.#unreachable(dialler),
-      onHeard: (peer) => {
+      onReady: (dialler) => this.#handleConnected(dialler),
+      onLost: (dialler) => this.#handleLost(dialler),
+      onUnreachable: (dialler) => this.#handleUnreachable(dialler),
+      onReceived: (peer) => {
         const known = this.#peers.get(peer);
-        if (known !== undefined) known.heard += 1;
+        if (known !== undefined) known.receiveCount += 1;
       },
     };
-    this.#servedPorts = {
-      world: this.#world,
+    this.#inboundDeps = {
+      context: this.#context,
       handlerOf: (kind) => this.#handlers[kind],
-      onReady: (served) => {
-        this.#unproven.delete(served);
-        this.#served.add(served);
+      onReady: (inbound) => {
+        this.#unauthenticated.delete(inbound);
+        this.#inbound.add(inbound);
       },
-      onClosed: (served) => {
-        this.#unproven.delete(served);
-        this.#served.delete(served);
-        this.#tellHungUp(served.peerId);
+      onClosed: (inbound) => {
+        this.#unauthenticated.delete(inbound);
+        this.#inbound.delete(inbound);
+        this.#notifyIfClosed(inbound.peerId);
       },
     };
   }
@@ -125,7 +137,7 @@ export class PeerTransport implements Transport {
     );
     this.#listeners = bound.listeners;
     this.#port = bound.port;
-    this.#pulse = this.#system.timers.every(pulseMs, () => this.#beat());
+    this.#keepaliveTimer = this.#system.timers.every(keepaliveIntervalMs, () => this.#keepalive());
     for (const dialler of this.#diallers.values()) dialler.start();
   }
 
@@ -136,26 +148,26 @@ export class PeerTransport implements Transport {
   }
 
   async #stop(): Promise<void> {
-    this.#pulse?.cancel();
+    this.#keepaliveTimer?.cancel();
     this.#deadlines.stop();
     for (const dialler of this.#diallers.values()) dialler.end();
-    for (const served of [...this.#unproven, ...this.#served]) served.close();
-    this.#unproven.clear();
-    this.#served.clear();
-    for (const peer of this.#hungUp.keys()) this.#tellHungUp(peer);
+    for (const inbound of [...this.#unauthenticated, ...this.#inbound]) inbound.close();
+    this.#unauthenticated.clear();
+    this.#inbound.clear();
+    for (const peer of this.#closeWaiters.keys()) this.#notifyIfClosed(peer);
     await Promise.all(this.#listeners.map((listener) => listener.close()));
   }
 
-  handle(kind: number, handler: Handler): void {
-    assert(kind >= 1 && kind <= requestKindMax, 'a request kind must be in 1..200');
+  handle(kind: number, handler: PeerRequestHandler): void {
+    assert(kind >= 1 && kind <= maxRequestKind, 'a request kind must be in 1..200');
     assert(this.#handlers[kind] === undefined, 'a request kind must have only one handler');
     this.#handlers[kind] = handler;
   }
 
   dial(address: PeerAddress): void {
-    const name = addressText(address);
+    const name = formatPeerAddress(address);
     if (this.#stopped !== undefined || this.#diallers.has(name)) return;
-    const dialler = new Dialler(this.#diallerPorts, address);
+    const dialler = new Dialler(this.#diallerDeps, address);
     this.#diallers.set(name, dialler);
     if (this.#nodeId !== undefined) dialler.start();
   }
@@ -164,23 +176,23 @@ export class PeerTransport implements Transport {
     return this.#sockets.resolve(host);
   }
 
-  forget(address: PeerAddress): void {
-    const name = addressText(address);
+  stopDialling(address: PeerAddress): void {
+    const name = formatPeerAddress(address);
     const dialler = this.#diallers.get(name);
     this.#diallers.delete(name);
     dialler?.end();
   }
 
   call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer> {
-    assert(kind >= 1 && kind <= requestKindMax, 'a request kind must be in 1..200');
+    assert(kind >= 1 && kind <= maxRequestKind, 'a request kind must be in 1..200');
     const dialler = this.#diallerOf(peer);
-    if (dialler === undefined) return failed('unreachable');
+    if (dialler === undefined) return failedPeerCall('unreachable');
     const nowMs = this.#system.clock.monotonicMs();
     this.#deadlines.add(nowMs + timeoutMs, nowMs);
     return dialler.call(kind, body, nowMs + timeoutMs);
   }
 
-  giveUp(peer: PeerId): void {
+  failPendingCalls(peer: PeerId): void {
     this.#diallerOf(peer)?.expire(Number.POSITIVE_INFINITY);
   }
 
@@ -194,29 +206,29 @@ export class PeerTransport implements Transport {
   }
 
   redial(peer: PeerId): void {
-    for (const dialler of this.#diallers.values()) if (dialler.peerId === peer) dialler.hurry();
+    for (const dialler of this.#diallers.values()) if (dialler.peerId === peer) dialler.redialNow();
   }
 
-  hungUp(peer: PeerId): Deferred<void> {
-    const isOver = this.#hungUp.get(peer) ?? new Deferred();
-    this.#hungUp.set(peer, isOver);
-    this.#tellHungUp(peer);
-    return isOver;
+  inboundClosed(peer: PeerId): Deferred<void> {
+    const closed = this.#closeWaiters.get(peer) ?? new Deferred();
+    this.#closeWaiters.set(peer, closed);
+    this.#notifyIfClosed(peer);
+    return closed;
   }
 
-  #tellHungUp(peer: PeerId): void {
-    const isOver = this.#hungUp.get(peer);
-    if (isOver === undefined || [...this.#served].some(({ peerId }) => peerId === peer)) return;
-    this.#hungUp.delete(peer);
-    isOver.resolve();
+  #notifyIfClosed(peer: PeerId): void {
+    const closed = this.#closeWaiters.get(peer);
+    if (closed === undefined || [...this.#inbound].some(({ peerId }) => peerId === peer)) return;
+    this.#closeWaiters.delete(peer);
+    closed.resolve();
   }
 
-  showLife(): void {
-    for (const served of this.#served) served.showLife();
+  sendHeartbeat(): void {
+    for (const inbound of this.#inbound) inbound.sendHeartbeat();
   }
 
-  heard(peer: PeerId): number {
-    return this.#peers.get(peer)?.heard ?? 0;
+  receiveCount(peer: PeerId): number {
+    return this.#peers.get(peer)?.receiveCount ?? 0;
   }
 
   onConnected(listener: (peer: PeerId, address: PeerAddress) => void): void {
@@ -235,7 +247,7 @@ export class PeerTransport implements Transport {
     this.#ownAddressListeners.push(listener);
   }
 
-  #party(): Party {
+  #party(): HandshakeParty {
     const { clusterName, secret } = this.#options;
     const { random, hashes } = this.#system;
     assert(this.#nodeId !== undefined, 'the transport must be started before links are created');
@@ -247,20 +259,20 @@ export class PeerTransport implements Transport {
    * that opens idle connections only evicts its own.
    */
   #accept(socket: Socket): SocketEvents {
-    const [oldest] = this.#unproven;
-    if (this.#unproven.size >= unprovenLinksMax)
+    const [oldest] = this.#unauthenticated;
+    if (this.#unauthenticated.size >= maxUnauthenticatedLinks)
       oldest?.end('too many unauthenticated connections');
-    const served = new ServedLink(this.#servedPorts);
+    const inbound = new InboundLink(this.#inboundDeps);
     const token = (): number => Math.floor(this.#system.clock.monotonicMs());
     const handshake = new AcceptorHandshake(this.#party(), token);
-    const link = new PeerLink(this.#world, served, handshake);
-    served.link = link;
-    this.#unproven.add(served);
+    const link = new PeerLink(this.#context, inbound, handshake);
+    inbound.link = link;
+    this.#unauthenticated.add(inbound);
     link.attach(socket);
     return link;
   }
 
-  #connected(dialler: Dialler): void {
+  #handleConnected(dialler: Dialler): void {
     const { peerId, address } = dialler;
     if (peerId === this.#nodeId?.toString('hex')) {
       this.#system.log.debug('a dialled address belongs to this node', address);
@@ -268,44 +280,48 @@ export class PeerTransport implements Transport {
       for (const listener of this.#ownAddressListeners) listener(address);
       return;
     }
-    const peer = this.#peers.get(peerId) ?? { dialler: undefined, redialling: undefined, heard: 0 };
+    const peer = this.#peers.get(peerId) ?? {
+      dialler: undefined,
+      redialling: undefined,
+      receiveCount: 0,
+    };
     const before = peer.dialler;
     if (peer.redialling === dialler) peer.redialling = undefined;
     peer.dialler = dialler;
     this.#peers.set(peerId, peer);
     if (before !== undefined) {
-      this.#tellDisconnected(peerId);
-      before.rest();
+      this.#emitDisconnected(peerId);
+      before.suspend();
     }
     for (const listener of this.#connectedListeners) listener(peerId, address);
   }
 
-  #lost(dialler: Dialler): void {
+  #handleLost(dialler: Dialler): void {
     const { peerId } = dialler;
     const peer = this.#peers.get(peerId);
     if (peer?.dialler !== dialler) return;
     peer.dialler = undefined;
     peer.redialling = dialler.isRedialling ? dialler : undefined;
     for (const other of this.#diallers.values()) {
-      if (other.peerId === peerId && other.isResting) other.start();
+      if (other.peerId === peerId && other.isSuspended) other.start();
     }
-    this.#tellDisconnected(peerId);
-    if (peer.redialling === undefined) this.#tellUnreachable(peerId);
+    this.#emitDisconnected(peerId);
+    if (peer.redialling === undefined) this.#emitUnreachable(peerId);
   }
 
-  #unreachable(dialler: Dialler): void {
+  #handleUnreachable(dialler: Dialler): void {
     const { peerId } = dialler;
     const peer = this.#peers.get(peerId);
     if (peer?.redialling !== dialler) return;
     peer.redialling = undefined;
-    if (peer.dialler === undefined) this.#tellUnreachable(peerId);
+    if (peer.dialler === undefined) this.#emitUnreachable(peerId);
   }
 
-  #tellUnreachable(peer: PeerId): void {
+  #emitUnreachable(peer: PeerId): void {
     for (const listener of this.#unreachableListeners) listener(peer);
   }
 
-  #tellDisconnected(peer: PeerId): void {
+  #emitDisconnected(peer: PeerId): void {
     for (const listener of this.#disconnectedListeners) listener(peer);
   }
 
@@ -317,10 +333,10 @@ export class PeerTransport implements Transport {
     return earliestAtMs;
   }
 
-  #beat(): void {
+  #keepalive(): void {
     const nowMs = this.#system.clock.monotonicMs();
-    for (const dialler of this.#diallers.values()) dialler.pulse(nowMs);
-    for (const served of this.#served) served.pulse(nowMs);
+    for (const dialler of this.#diallers.values()) dialler.keepalive(nowMs);
+    for (const inbound of this.#inbound) inbound.keepalive(nowMs);
   }
 
   beforeFlush(run: () => void): void {
@@ -332,9 +348,9 @@ export class PeerTransport implements Transport {
     if (this.#isFlushDue) this.#flush();
   }
 
-  #wake(link: PeerLink): void {
+  #markDirty(link: PeerLink): void {
     this.#flushSoon();
-    this.#woken.push(link);
+    this.#dirtyLinks.push(link);
   }
 
   #flushSoon(): void {
@@ -346,10 +362,10 @@ export class PeerTransport implements Transport {
     // The loop also runs callbacks that are added during it.
     for (const run of this.#beforeFlush) run();
     this.#beforeFlush = [];
-    const woken = this.#woken;
-    this.#woken = [];
+    const dirtyLinks = this.#dirtyLinks;
+    this.#dirtyLinks = [];
     this.#isFlushDue = false;
-    for (const link of woken) link.flush();
+    for (const link of dirtyLinks) link.flush();
   };
 }
 
@@ -374,14 +390,14 @@ class Deadlines {
     if (deadlineAtMs >= this.#nextAtMs) return;
     this.#timer?.cancel();
     this.#nextAtMs = Math.ceil(deadlineAtMs / deadlineStepMs) * deadlineStepMs;
-    this.#timer = this.#system.timers.after(this.#nextAtMs - nowMs, this.#look);
+    this.#timer = this.#system.timers.after(this.#nextAtMs - nowMs, this.#onTimer);
   }
 
   stop(): void {
     this.#timer?.cancel();
   }
 
-  readonly #look = (): void => {
+  readonly #onTimer = (): void => {
     this.#nextAtMs = Number.POSITIVE_INFINITY;
     const nowMs = this.#system.clock.monotonicMs();
     const earliestAtMs = this.#expire(nowMs);

@@ -5,40 +5,45 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { runWithCallbacks } from '../../base/later.ts';
-import { handledRequestsMax, heldMsMin, requestAgeMsMax, unsentBytesMax } from './limits.ts';
 import {
-  answerKinds,
+  maxConcurrentRequests,
+  maxRequestAgeMs,
+  maxUnsentBytes,
+  minTrafficGapMs,
+} from './limits.ts';
+import {
   type Frame,
   frameHeaderBytes,
+  maxRequestKind,
   pingKind,
-  requestKindMax,
+  replyKinds,
 } from './peer-frames.ts';
-import type { LinkOwner, LinkWorld, PeerLink } from './peer-link.ts';
-import { type Handler, type PeerId, refusalText } from './transport.ts';
+import type { LinkContext, LinkOwner, PeerLink } from './peer-link.ts';
+import { type PeerId, type PeerRequestHandler, refusalText } from './transport.ts';
 
-export interface ServedLinkPorts {
-  readonly world: LinkWorld;
-  handlerOf(kind: number): Handler | undefined;
-  onReady(served: ServedLink): void;
-  onClosed(served: ServedLink): void;
+export interface InboundLinkDeps {
+  readonly context: LinkContext;
+  handlerOf(kind: number): PeerRequestHandler | undefined;
+  onReady(inbound: InboundLink): void;
+  onClosed(inbound: InboundLink): void;
 }
 
 /** Request ID of heartbeat frames, which reply to no request. */
-const lifeSignId = 0;
+const heartbeatId = 0;
 
-export class ServedLink implements LinkOwner {
+export class InboundLink implements LinkOwner {
   readonly dialled = undefined;
-  readonly #ports: ServedLinkPorts;
+  readonly #deps: InboundLinkDeps;
   #link: PeerLink | undefined;
-  #handledCount = 0;
-  #heardSincePulse = false;
-  #saidSincePulse = false;
-  #heardAtMs = 0;
+  #inFlightCount = 0;
+  #receivedSinceKeepalive = false;
+  #sentSinceKeepalive = false;
+  #receivedAtMs = 0;
   /** The duration and end time of the most recent gap in incoming traffic. */
-  #silence = { ms: 0, endedAtMs: 0 };
+  #lastGap = { ms: 0, endedAtMs: 0 };
 
-  constructor(ports: ServedLinkPorts) {
-    this.#ports = ports;
+  constructor(deps: InboundLinkDeps) {
+    this.#deps = deps;
   }
 
   set link(link: PeerLink) {
@@ -63,67 +68,68 @@ export class ServedLink implements LinkOwner {
    * out, as during a slow, large request. Closes the link once the peer has been idle for so long
    * that any request would be stale.
    */
-  pulse(nowMs: number): void {
+  keepalive(nowMs: number): void {
     const link = this.#link;
     if (link === undefined) return;
-    link.pulse(nowMs);
-    if (link.silentMs > requestAgeMsMax) link.end('the peer is not responding');
-    else if (this.#heardSincePulse && !this.#saidSincePulse) this.#ok(lifeSignId, emptyBytes);
-    this.#heardSincePulse = false;
-    this.#saidSincePulse = false;
+    link.keepalive(nowMs);
+    if (link.silentMs > maxRequestAgeMs) link.end('the peer is not responding');
+    else if (this.#receivedSinceKeepalive && !this.#sentSinceKeepalive)
+      this.#ok(heartbeatId, emptyBytes);
+    this.#receivedSinceKeepalive = false;
+    this.#sentSinceKeepalive = false;
   }
 
-  showLife(): void {
-    this.#ok(lifeSignId, emptyBytes);
+  sendHeartbeat(): void {
+    this.#ok(heartbeatId, emptyBytes);
     this.#link?.flush();
   }
 
   onReady(): void {
-    this.#heardAtMs = this.#nowMs();
-    this.#ports.onReady(this);
+    this.#receivedAtMs = this.#nowMs();
+    this.#deps.onReady(this);
   }
 
-  onHeard(): void {
-    this.#heardSincePulse = true;
+  onReceived(): void {
+    this.#receivedSinceKeepalive = true;
     const nowMs = this.#nowMs();
-    const ms = nowMs - this.#heardAtMs;
-    if (ms > heldMsMin) this.#silence = { ms, endedAtMs: nowMs };
-    this.#heardAtMs = nowMs;
+    const ms = nowMs - this.#receivedAtMs;
+    if (ms > minTrafficGapMs) this.#lastGap = { ms, endedAtMs: nowMs };
+    this.#receivedAtMs = nowMs;
   }
 
   onClosed(): void {
-    this.#ports.onClosed(this);
+    this.#deps.onClosed(this);
   }
 
   onFrame(frame: Frame): void {
     const { kind, requestId } = frame;
     const ageMs = Math.max(0, this.#nowMs() - frame.token);
     if (kind === pingKind) this.#ok(requestId, emptyBytes);
-    else if (kind > requestKindMax) this.#link?.abort(`frame type ${kind} is not a request`);
-    else if (ageMs > requestAgeMsMax) this.#refuse(requestId, 'ERR stale request');
+    else if (kind > maxRequestKind) this.#link?.abort(`frame type ${kind} is not a request`);
+    else if (ageMs > maxRequestAgeMs) this.#refuse(requestId, 'ERR stale request');
     else if (this.#isBusy()) this.#refuse(requestId, 'BUSY too many requests are being handled');
     else this.#handle(frame, ageMs);
   }
 
   #handle({ kind, requestId, body, token }: Frame, ageMs: number): void {
-    const handler = this.#ports.handlerOf(kind);
+    const handler = this.#deps.handlerOf(kind);
     if (handler === undefined) {
       this.#refuse(requestId, `ERR unknown request kind ${kind}`);
       return;
     }
     const from = this.#link?.peerId ?? '';
     const fromHost = this.#link?.remoteHost ?? '';
-    const { ms, endedAtMs } = this.#silence;
-    const heldMs = token < endedAtMs ? ms : undefined;
-    this.#handledCount += 1;
+    const { ms, endedAtMs } = this.#lastGap;
+    const delayedMs = token < endedAtMs ? ms : undefined;
+    this.#inFlightCount += 1;
     runWithCallbacks(
-      () => handler({ from, fromHost, body, ageMs, heldMs }),
-      (answer) => {
-        this.#handledCount -= 1;
-        this.#ok(requestId, answer);
+      () => handler({ from, fromHost, body, ageMs, delayedMs }),
+      (reply) => {
+        this.#inFlightCount -= 1;
+        this.#ok(requestId, reply);
       },
       (error) => {
-        this.#handledCount -= 1;
+        this.#inFlightCount -= 1;
         this.#fail(requestId, error);
       },
     );
@@ -131,17 +137,17 @@ export class ServedLink implements LinkOwner {
 
   #isBusy(): boolean {
     const unsentBytes = this.#link?.unsentBytes ?? 0;
-    return this.#handledCount >= handledRequestsMax || unsentBytes >= unsentBytesMax;
+    return this.#inFlightCount >= maxConcurrentRequests || unsentBytes >= maxUnsentBytes;
   }
 
   #ok(requestId: number, body: Buffer): void {
-    if (body.length + frameHeaderBytes <= this.#ports.world.frameBytesMax) {
-      this.#answer(answerKinds.ok, requestId, body);
+    if (body.length + frameHeaderBytes <= this.#deps.context.maxFrameBytes) {
+      this.#sendReply(replyKinds.ok, requestId, body);
     } else this.#refuse(requestId, 'ERR the reply exceeds the maximum frame size');
   }
 
   #refuse(requestId: number, text: string): void {
-    this.#answer(answerKinds.refused, requestId, Buffer.from(text));
+    this.#sendReply(replyKinds.refused, requestId, Buffer.from(text));
   }
 
   /**
@@ -150,16 +156,16 @@ export class ServedLink implements LinkOwner {
   #fail(requestId: number, error: unknown): void {
     const text = refusalText(error);
     if (text !== undefined) this.#refuse(requestId, text);
-    else this.#ports.world.system.timers.soon(() => raise(error));
+    else this.#deps.context.system.timers.soon(() => raise(error));
   }
 
-  #answer(kind: number, requestId: number, body: Buffer): void {
-    this.#saidSincePulse = true;
+  #sendReply(kind: number, requestId: number, body: Buffer): void {
+    this.#sentSinceKeepalive = true;
     this.#link?.send(kind, requestId, Math.floor(this.#nowMs()), body);
   }
 
   #nowMs(): number {
-    return this.#ports.world.system.clock.monotonicMs();
+    return this.#deps.context.system.clock.monotonicMs();
   }
 }
 

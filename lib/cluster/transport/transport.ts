@@ -91,11 +91,11 @@ export function refusalText(error: unknown): string | undefined {
  * True for an expected failure of a peer, its reply or a disk, which may be temporary. False for a
  * bug.
  */
-export function mayPass(error: unknown): error is Error {
+export function isTransientError(error: unknown): error is Error {
   return error instanceof PeerError || refusalText(error) !== undefined;
 }
 
-export interface Request {
+export interface PeerRequest {
   readonly from: PeerId;
   readonly fromHost: string;
   /** Valid only during the current tick. */
@@ -110,14 +110,14 @@ export interface Request {
    * Length of the gap in traffic that may have delayed this request, if there was one. During that
    * gap the peer may have marked this node down and retried elsewhere.
    */
-  readonly heldMs?: number | undefined;
+  readonly delayedMs?: number | undefined;
 }
 
 /**
  * Handles a peer request and returns the reply body. A thrown `RedisError` reaches the caller as a
  * `refused` error with the same text.
  */
-export type Handler = (request: Request) => MaybePromise<Buffer>;
+export type PeerRequestHandler = (request: PeerRequest) => MaybePromise<Buffer>;
 
 export interface Transport {
   /** The listening port, or 0 before `start`. */
@@ -131,14 +131,14 @@ export interface Transport {
    * Registers the handler for a request kind in 1..200. Higher kinds are reserved for the
    * transport.
    */
-  handle(kind: number, handler: Handler): void;
+  handle(kind: number, handler: PeerRequestHandler): void;
 
   /**
    * Keeps a link to this address, reconnecting with backoff. Repeated calls have no effect.
    * Dialling stops if the address turns out to be this node's own (see `onOwnAddress`).
    */
   dial(address: PeerAddress): void;
-  forget(address: PeerAddress): void;
+  stopDialling(address: PeerAddress): void;
   /** All IP addresses of a host. An IP address resolves to itself, synchronously. */
   resolve(host: string): MaybePromise<readonly string[]>;
 
@@ -152,7 +152,7 @@ export interface Transport {
   /** Sends buffered frames now instead of at the end of the tick. */
   flush(): void;
   /** Fails all pending calls to the peer with `timeout`. Call it when the peer is marked down. */
-  giveUp(peer: PeerId): void;
+  failPendingCalls(peer: PeerId): void;
   isConnected(peer: PeerId): boolean;
   /** Reconnects immediately, skipping any backoff, because the peer is known to be up. */
   redial(peer: PeerId): void;
@@ -160,11 +160,11 @@ export interface Transport {
    * Resolves once the peer has no open inbound link, which means that all its requests have
    * arrived.
    */
-  hungUp(peer: PeerId): Deferred<void>;
+  inboundClosed(peer: PeerId): Deferred<void>;
   /** Sends a heartbeat to all peers immediately, for use during a long tick. */
-  showLife(): void;
+  sendHeartbeat(): void;
   /** Returns a counter that increases whenever data arrives on the outbound link to the peer. */
-  heard(peer: PeerId): number;
+  receiveCount(peer: PeerId): number;
 
   /**
    * These listeners run synchronously when an outbound link becomes ready or is lost. A lost link

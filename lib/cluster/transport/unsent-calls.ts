@@ -3,25 +3,25 @@
  * call that fails in this queue has definitely not reached the peer.
  */
 import { Deferred } from '../../base/later.ts';
-import { unansweredCallsMax } from './limits.ts';
+import { maxPendingCalls } from './limits.ts';
 import { PeerError, type PeerErrorCode } from './transport.ts';
 
 interface UnsentCall {
   readonly kind: number;
   readonly body: Buffer;
   readonly deadlineAtMs: number;
-  readonly answer: Deferred<Buffer>;
+  readonly reply: Deferred<Buffer>;
 }
 
 export class UnsentCalls {
   #calls: UnsentCall[] = [];
 
   add(kind: number, body: Buffer, deadlineAtMs: number): Deferred<Buffer> {
-    const answer = new Deferred<Buffer>();
-    if (this.#calls.length < unansweredCallsMax) {
-      this.#calls.push({ kind, body, deadlineAtMs, answer });
-    } else answer.reject(new PeerError('overloaded'));
-    return answer;
+    const reply = new Deferred<Buffer>();
+    if (this.#calls.length < maxPendingCalls) {
+      this.#calls.push({ kind, body, deadlineAtMs, reply });
+    } else reply.reject(new PeerError('overloaded'));
+    return reply;
   }
 
   /** Fails the overdue calls and returns the earliest remaining deadline. */
@@ -37,8 +37,8 @@ export class UnsentCalls {
 
   /** Sends all queued calls through `call`, which behaves like `Dialler.call`. */
   send(call: (kind: number, body: Buffer, deadlineAtMs: number) => Deferred<Buffer>): void {
-    for (const { kind, body, deadlineAtMs, answer } of this.#take()) {
-      answer.resolveWith(() => call(kind, body, deadlineAtMs));
+    for (const { kind, body, deadlineAtMs, reply } of this.#take()) {
+      reply.resolveWith(() => call(kind, body, deadlineAtMs));
     }
   }
 
@@ -54,5 +54,5 @@ export class UnsentCalls {
 }
 
 function failAll(calls: readonly UnsentCall[], code: PeerErrorCode): void {
-  for (const { answer } of calls) answer.reject(new PeerError(code));
+  for (const { reply } of calls) reply.reject(new PeerError(code));
 }

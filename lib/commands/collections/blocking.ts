@@ -250,7 +250,7 @@ async function tryEach(
  */
 function isPassing({ ports }: Call, { comesBack }: Blocking, error: unknown): boolean {
   if (hasCode(error, 'uncertain'))
-    return comesBack === true && ports.cluster.members.allCan('parcels');
+    return comesBack === true && ports.cluster.members.allSupport('parcels');
   return isUnavailable(error);
 }
 

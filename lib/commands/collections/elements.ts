@@ -96,7 +96,7 @@ export function together(
 function onceAllCan(handler: Handler): Handler {
   return (call, args) => {
     const { severalMembers, members } = call.ports.cluster;
-    if (severalMembers && !members.allCan('collections')) {
+    if (severalMembers && !members.allSupport('collections')) {
       members.requireAll('collections', argument(args, 0).toString().toUpperCase());
     }
     return handler(call, args);

@@ -26,7 +26,7 @@ const fewMax = 1000;
  * format.
  */
 export function mayFill({ cluster }: Ports, count: number): boolean {
-  return count > fewMax && (!cluster.severalMembers || cluster.members.allCan('crates'));
+  return count > fewMax && (!cluster.severalMembers || cluster.members.allSupport('crates'));
 }
 
 /** Synchronously writes the elements as a snapshot into `target`, which must be empty. */

@@ -27,7 +27,7 @@ export function atAllMembers(
     const own = handler(call, args);
     if (batched || !ports.cluster.severalMembers || isCluster(ports)) return own;
     const commands = [[Buffer.from('client'), ...args.slice(1)]];
-    const isCounted = ports.cluster.members.allCan('script-lines');
+    const isCounted = ports.cluster.members.allSupport('script-lines');
     const body = encodeBatch({
       db: 0,
       r: undefined,

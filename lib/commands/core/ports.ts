@@ -8,7 +8,7 @@ import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { ProcessStats, System } from '../../base/runtime/ports.ts';
 import type { Member } from '../../cluster/gossip/member.ts';
 import type { FullDisks } from '../../cluster/leadership/full-disks.ts';
-import type { HoldBack } from '../../cluster/leadership/hold-back.ts';
+import type { RerouteQueue } from '../../cluster/leadership/hold-back.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import type { Refusal } from '../../cluster/membership/standing.ts';
@@ -101,7 +101,7 @@ export interface ClusterPort {
   /** The current state of the ring. */
   ring(): Ring;
   /** Checks whether all members support a feature; see `cluster/leadership/capabilities.ts`. */
-  readonly members: Pick<RingView, 'allCan' | 'requireAll'>;
+  readonly members: Pick<RingView, 'allSupport' | 'requireAll'>;
   /** True if the ring has more than one member. The value changes as nodes join and leave. */
   readonly severalMembers: boolean;
   /** The slot map for cluster clients; the same object until it changes. */
@@ -114,7 +114,7 @@ export interface ClusterPort {
    */
   wayChanges(): number;
   /** Preserves the order of command batches forwarded to peers. */
-  readonly holdBack: Pick<HoldBack, 'admits' | 'ticket' | 'turnOf' | 'watch'>;
+  readonly holdBack: Pick<RerouteQueue, 'canSend' | 'ticket' | 'waitToSend' | 'track'>;
   /**
    * Forwards a batch to a peer, which runs it with `Dispatcher.runDelegated`. The reply buffer is
    * valid only during the current tick. Fails with `CLUSTERDOWN` if nothing was sent, and with

@@ -299,7 +299,7 @@ export class Dispatcher implements Dispatch {
     if (refusal === undefined) return this.#diskRefusal(session, entry, args);
     const runsOthers = entry.isScript || (entry.fullName === 'exec' && session.queue !== undefined);
     if (entry.row.flags.includes('stale') && !runsOthers) return undefined;
-    return refusal.of === 'everything' || mayWrite(session, entry, 'writes')
+    return refusal.scope === 'everything' || mayWrite(session, entry, 'writes')
       ? refusal.text
       : undefined;
   }

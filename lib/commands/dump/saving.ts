@@ -65,7 +65,7 @@ function write(call: Call): Promise<void> {
   const { ports } = call;
   ports.cluster.members.requireAll('collections', 'SAVE');
   const refusal = ports.health.refusal();
-  if (refusal?.of === 'everything') throw new RedisError(refusal.text);
+  if (refusal?.scope === 'everything') throw new RedisError(refusal.text);
   return ports.disk.saves.run(ports.settings.text('dbfilename'), {
     chunks: (id) => chunksOf(dumpOf(unseen(call), id)),
     isIncomplete: () => !ports.cluster.severalMembers && ports.metrics.damagedRecords() > 0,

@@ -28,8 +28,8 @@ import { fromMapKey, pooledCopy } from '../../base/bytes.ts';
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
 import { fastFlatMap } from '../../base/lists.ts';
-import type { Ticket } from '../../cluster/leadership/hold-back.ts';
-import { timesAnew } from '../../cluster/leadership/succession.ts';
+import type { RerouteTicket } from '../../cluster/leadership/hold-back.ts';
+import { maxReroutes } from '../../cluster/leadership/succession.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { encodeReply, readReply } from '../../redis/resp/reply-codec.ts';
@@ -82,7 +82,8 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): MaybeProm
   const { db, r, w } = call.session;
   const rules = rulesForScripts(call, batch);
   // Older members do not understand this flag.
-  const isCounted = batch.isCounted === true && call.ports.cluster.members.allCan('script-lines');
+  const isCounted =
+    batch.isCounted === true && call.ports.cluster.members.allSupport('script-lines');
   const { watched, commands, mayStop } = batch;
   const reportsReads = prepareTracking(call, commands, isCounted);
   // Written out, because a spread here costs as much as the rest of this function.
@@ -105,9 +106,9 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): MaybeProm
   for (const args of commands) keepSource(call, args);
   const sending = { call, body, ticket };
   const answer = andThen(pubsub.settled(), () =>
-    holdBack.admits(ticket)
-      ? orAnew(sending, call.ports.cluster.delegate(peer, body), timesAnew)
-      : sendLater(sending, new NotCoordinator(), timesAnew, { peer }),
+    holdBack.canSend(ticket)
+      ? orAnew(sending, call.ports.cluster.delegate(peer, body), maxReroutes)
+      : sendLater(sending, new NotCoordinator(), maxReroutes, { peer }),
   );
   const watch = reportsReads ? call.notifier.caches.watch(call.session, answer) : undefined;
   return andThen(answer, (bytes) => {
@@ -146,7 +147,7 @@ function keepSource({ ownNames, scripts }: Call, args: readonly Buffer[]): void 
 interface Sending {
   readonly call: Call;
   readonly body: Buffer;
-  readonly ticket: Ticket;
+  readonly ticket: RerouteTicket;
 }
 
 /**
@@ -157,7 +158,7 @@ function orAnew(
   answer: MaybePromise<Buffer>,
   times: number,
 ): MaybePromise<Buffer> {
-  sending.call.ports.cluster.holdBack.watch(sending.ticket, answer);
+  sending.call.ports.cluster.holdBack.track(sending.ticket, answer);
   if (!isPromise(answer) || times === 0) return answer;
   return answer.then(undefined, (error: unknown) => {
     if (!(error instanceof RedisError && mayRepeat(sending, error))) throw error;
@@ -199,7 +200,7 @@ function sendLater(
     if (node !== 'here') return ports.cluster.delegate(node.peer, body);
     return runDelegated({ ...call, session: sessionOfPeer(ports), settledHere: true }, body);
   };
-  return ports.cluster.holdBack.turnOf(ticket).then(() => orAnew(sending, send(), times), fail);
+  return ports.cluster.holdBack.waitToSend(ticket).then(() => orAnew(sending, send(), times), fail);
 }
 
 /** Creates the session in which a forwarded batch runs. */
@@ -268,7 +269,7 @@ function encodeAnswer({ ports, session }: Call, reply: Reply): Buffer {
   const encoded = encodeReply(
     reply,
     ports.health.goesOn,
-    ports.cluster.members.allCan('repeated-values'),
+    ports.cluster.members.allSupport('repeated-values'),
   );
   const readKeys = session.caching?.collected;
   if (parcels.length === 0 && readKeys === undefined) return encoded;
@@ -385,7 +386,7 @@ function prepareTracking(
     if (entry === undefined) continue;
     // A command that this node counts has had its keys tracked by `CommandEntry.run`.
     if (!entry.isScript && (isCounted || !entry.row.flags.includes('readonly'))) continue;
-    if (ports.cluster.members.allCan('read-reports')) return true;
+    if (ports.cluster.members.allSupport('read-reports')) return true;
     notifier.caches.reads(session, entry.keysOf(args));
   }
   return false;

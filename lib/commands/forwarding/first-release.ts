@@ -37,7 +37,7 @@ export function refuseUnknownToMembers(
   { members, severalMembers }: Pick<ClusterPort, 'members' | 'severalMembers'>,
   queue: readonly QueuedCommand[],
 ): void {
-  if (!severalMembers || members.allCan('collections')) return;
+  if (!severalMembers || members.allSupport('collections')) return;
   for (const command of queue) {
     if (isOfFirstRelease(command) || !mayTravel(command)) continue;
     members.requireAll('collections', nameOf(command).toUpperCase(), discarded);

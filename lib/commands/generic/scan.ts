@@ -71,12 +71,12 @@ function nextSize(unit: Unit, count: number): number {
  * from any node.
  */
 function cursorOf({ ports }: Call, position: bigint): bigint {
-  return ports.cluster.members.allCan('cursors') ? position / step : position;
+  return ports.cluster.members.allSupport('cursors') ? position / step : position;
 }
 
 /** A cursor beyond the scaled range is a raw position issued by an older release. */
 function positionOf({ ports }: Call, cursor: bigint): bigint {
-  const isStep = cursor < positionEnd / step && ports.cluster.members.allCan('cursors');
+  const isStep = cursor < positionEnd / step && ports.cluster.members.allSupport('cursors');
   return isStep ? cursor * step : cursor;
 }
 

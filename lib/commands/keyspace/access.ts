@@ -218,7 +218,7 @@ const plainDeletion: Deletion = { kind: 'delete' };
  * strings.
  */
 export function stringsOnly({ ports }: Call): { readonly onlyString?: true } {
-  return ports.cluster.members.allCan('collections') ? { onlyString: true } : {};
+  return ports.cluster.members.allSupport('collections') ? { onlyString: true } : {};
 }
 
 /** Counts a read result as a keyspace hit or miss, and returns it unchanged. */

@@ -22,7 +22,7 @@ import {
 } from '../../base/later.ts';
 import { LinkedMap } from '../../base/linked-map.ts';
 import type { System, Timers } from '../../base/runtime/ports.ts';
-import { allChanged, changesTopic } from '../../cluster/pubsub/channels.ts';
+import { invalidateAllMessage, invalidationTopic } from '../../cluster/pubsub/channels.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { Subscriber } from '../../cluster/pubsub/topics.ts';
 import { PushReply, type Reply } from '../../redis/resp/reply.ts';
@@ -133,7 +133,7 @@ export class ClientCaches implements Subscriber {
     if (caching.mode === 'bcast') this.#broadcast.add(client);
     if (!this.#isListening) {
       this.#isListening = true;
-      this.#heard = this.#pubsub.subscribe('changes', [changesTopic], this, () => false);
+      this.#heard = this.#pubsub.subscribe('changes', [invalidationTopic], this, () => false);
     }
     return this.#heard;
   }
@@ -150,7 +150,7 @@ export class ClientCaches implements Subscriber {
     void andThen(this.#heard, () => {
       if (this.#tracking.size > 0 || !this.#isListening) return;
       this.#isListening = false;
-      this.#pubsub.unsubscribe('changes', [changesTopic], this);
+      this.#pubsub.unsubscribe('changes', [invalidationTopic], this);
     });
   }
 
@@ -218,20 +218,20 @@ export class ClientCaches implements Subscriber {
    * not tracking the key when it wrote, so any value that it has read since includes the change.
    */
   changed(key: Buffer, by: Session | undefined, isUnread = false): void {
-    this.#pubsub.sendElsewhere('changes', changesTopic, Buffer.concat([Buffer.of(0), key]));
+    this.#pubsub.publishRemotely('changes', invalidationTopic, Buffer.concat([Buffer.of(0), key]));
     this.#invalidate(key, by, isUnread);
   }
 
   /** Invalidates all keys on all nodes, as required after a database is flushed. */
   flushed(): void {
-    this.#pubsub.sendElsewhere('changes', changesTopic, allChanged);
+    this.#pubsub.publishRemotely('changes', invalidationTopic, invalidateAllMessage);
     this.#invalidateAll();
   }
 
   /** Handles a change notification from a peer. */
   push(message: Reply): void {
     if (!Buffer.isBuffer(message)) return;
-    if (message[0] === allChanged[0]) this.#invalidateAll();
+    if (message[0] === invalidateAllMessage[0]) this.#invalidateAll();
     else this.#invalidate(message.subarray(1), undefined);
   }
 

@@ -95,7 +95,7 @@ export class Notifier {
     this.#pubsub = pubsub;
     const read = (): void => {
       const classes = settings.text('notify-keyspace-events').replace('A', usualEventClasses);
-      pubsub.want('events', Buffer.from(classes));
+      pubsub.setNodeSubscription('events', Buffer.from(classes));
     };
     settings.onChange('notify-keyspace-events', read);
     read();

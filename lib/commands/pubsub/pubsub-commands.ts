@@ -5,7 +5,7 @@
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
-import type { ClientKind } from '../../cluster/pubsub/channels.ts';
+import type { SubscriptionKind } from '../../cluster/pubsub/channels.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { Command, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
@@ -17,7 +17,7 @@ import { subscribeTo, unsubscribeFrom } from './subscribing.ts';
 /**
  * Inside a transaction, the message is published only once the transaction's writes are visible.
  */
-function publishTo(kind: Exclude<ClientKind, 'pattern'>): Handler {
+function publishTo(kind: Exclude<SubscriptionKind, 'pattern'>): Handler {
   return ({ ports, unit }, args) => {
     const [channel, message] = [argument(args, 1), argument(args, 2)];
     if (unit === undefined) return ports.connections.pubsub.publish(kind, channel, message);
@@ -27,7 +27,7 @@ function publishTo(kind: Exclude<ClientKind, 'pattern'>): Handler {
   };
 }
 
-function channelsOf(kind: Exclude<ClientKind, 'pattern'>): Handler {
+function channelsOf(kind: Exclude<SubscriptionKind, 'pattern'>): Handler {
   return ({ ports }, args) => {
     if (args.length > 3) throw new RedisError(wrongSubcommand('pubsub', args[1]));
     const pattern = args[2];
@@ -36,7 +36,7 @@ function channelsOf(kind: Exclude<ClientKind, 'pattern'>): Handler {
   };
 }
 
-function subscribersOf(kind: Exclude<ClientKind, 'pattern'>): Handler {
+function subscribersOf(kind: Exclude<SubscriptionKind, 'pattern'>): Handler {
   return ({ ports }, args) =>
     args
       .slice(2)
@@ -52,7 +52,7 @@ const publishing = ['pubsub', 'loading', 'stale', 'fast'] as const;
 const looking = ['pubsub', 'loading', 'stale'] as const;
 const allNames = { first: 1, last: -1, step: 1 } as const;
 
-function subscribeRow(name: string, kind: ClientKind, what: string): Command {
+function subscribeRow(name: string, kind: SubscriptionKind, what: string): Command {
   return {
     ...common,
     name,
@@ -66,7 +66,7 @@ function subscribeRow(name: string, kind: ClientKind, what: string): Command {
   };
 }
 
-function unsubscribeRow(name: string, kind: ClientKind, what: string): Command {
+function unsubscribeRow(name: string, kind: SubscriptionKind, what: string): Command {
   return {
     ...common,
     name,

@@ -4,9 +4,9 @@
  */
 import { Deferred, type MaybePromise } from '../../base/later.ts';
 import {
-  type ClientKind,
   ClientSubscriptions,
-  clientKinds,
+  type SubscriptionKind,
+  subscriptionKinds,
 } from '../../cluster/pubsub/channels.ts';
 import type { Subscriber } from '../../cluster/pubsub/topics.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -24,7 +24,7 @@ export function subscriptionsOf(
   const held = new ClientSubscriptions();
   session.subscriptions = held;
   session.onLeave(() => {
-    for (const kind of clientKinds)
+    for (const kind of subscriptionKinds)
       ports.connections.pubsub.unsubscribe(kind, held.names(kind), subscriber);
   });
   return held;
@@ -38,14 +38,14 @@ export function beforeMessages(call: Call, run: () => MaybePromise<Reply>): Mayb
   if (client === undefined) return run();
   const held = subscriptionsOf(call, client);
   const reply = new Deferred<Reply>();
-  const opened = (): void => held.opened();
-  held.opens();
+  const opened = (): void => held.endSubscribe();
+  held.beginSubscribe();
   reply.listen(opened, opened);
   reply.resolveWith(run);
   return reply;
 }
 
-export function unsubscribe({ session, ports }: Call, kind: ClientKind, name: Buffer): void {
+export function unsubscribe({ session, ports }: Call, kind: SubscriptionKind, name: Buffer): void {
   const client = ports.connections.clients.byId(session.id);
   if (client === undefined || session.subscriptions?.remove(kind, name) !== true) return;
   ports.connections.pubsub.unsubscribe(kind, [name], client);
@@ -53,7 +53,7 @@ export function unsubscribe({ session, ports }: Call, kind: ClientKind, name: Bu
 
 /** Removes all subscriptions without sending confirmations, as RESET requires. */
 export function unsubscribeFromAll(call: Call): void {
-  for (const kind of clientKinds) {
+  for (const kind of subscriptionKinds) {
     for (const name of call.session.subscriptions?.names(kind) ?? []) unsubscribe(call, kind, name);
   }
 }

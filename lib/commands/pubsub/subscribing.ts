@@ -6,19 +6,19 @@
 import { mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/later.ts';
-import type { ClientKind, ClientSubscriptions } from '../../cluster/pubsub/channels.ts';
+import type { ClientSubscriptions, SubscriptionKind } from '../../cluster/pubsub/channels.ts';
 import { PushReply, type Reply, ReplySequence } from '../../redis/resp/reply.ts';
 import type { Handler } from '../core/command.ts';
 import type { Session } from '../session/session.ts';
 import { subscriptionsOf, unsubscribe } from './subscribed.ts';
 
-const verbs: { readonly [kind in ClientKind]: readonly [on: string, off: string] } = {
+const verbs: { readonly [kind in SubscriptionKind]: readonly [on: string, off: string] } = {
   channel: ['subscribe', 'unsubscribe'],
   pattern: ['psubscribe', 'punsubscribe'],
   shard: ['ssubscribe', 'sunsubscribe'],
 };
 
-export function subscribeTo(kind: ClientKind): Handler {
+export function subscribeTo(kind: SubscriptionKind): Handler {
   return (call, args) => {
     const { session, ports, batched } = call;
     if (kind === 'shard' && batched) {
@@ -30,10 +30,10 @@ export function subscribeTo(kind: ClientKind): Handler {
     const held = subscriptionsOf(call, client);
     const unique = new Map(names.map((name) => [mapKey(name), name])).values();
     const fresh = [...unique].filter((name) => !held.has(kind, name));
-    held.opens();
+    held.beginSubscribe();
     const heard = ports.connections.pubsub.subscribe(kind, fresh, client, () => session.isGone);
     return andThen(heard, () => {
-      held.opened();
+      held.endSubscribe();
       return confirmed(session, kind, names, held);
     });
   };
@@ -41,7 +41,7 @@ export function subscribeTo(kind: ClientKind): Handler {
 
 function confirmed(
   session: Session,
-  kind: ClientKind,
+  kind: SubscriptionKind,
   names: readonly Buffer[],
   held: ClientSubscriptions,
 ): Reply {
@@ -54,7 +54,7 @@ function confirmed(
   );
 }
 
-export function unsubscribeFrom(kind: ClientKind): Handler {
+export function unsubscribeFrom(kind: SubscriptionKind): Handler {
   return (call, args) => {
     const held = call.session.subscriptions;
     const named = args.slice(1).map(ownedCopy);
@@ -70,7 +70,7 @@ export function unsubscribeFrom(kind: ClientKind): Handler {
   };
 }
 
-function countOf(held: ClientSubscriptions | undefined, kind: ClientKind): number {
+function countOf(held: ClientSubscriptions | undefined, kind: SubscriptionKind): number {
   if (held === undefined) return 0;
   return kind === 'shard' ? held.count('shard') : held.count('channel') + held.count('pattern');
 }

@@ -136,7 +136,7 @@ function runFirst(call: Call, scripts: readonly Waiting[]): MaybePromise<readonl
   const { db, r, w } = session;
   const alone = (): MaybePromise<readonly Reply[]> =>
     andThen(answerOf(call, scripts[0], 'alone'), (reply) => [reply]);
-  if (scripts.length === 1 || !ports.cluster.members.allCan('script-lines')) return alone();
+  if (scripts.length === 1 || !ports.cluster.members.allSupport('script-lines')) return alone();
   const keys = scripts.flatMap((script) => script.keys);
   const node = ports.keyspace.units.nodeFor(db, keys);
   if (node === 'several') return alone();

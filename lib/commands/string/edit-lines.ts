@@ -18,7 +18,7 @@ import {
   runWithCallbacks,
 } from '../../base/later.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
-import { timesAnew } from '../../cluster/leadership/succession.ts';
+import { maxReroutes } from '../../cluster/leadership/succession.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { keyText } from '../../replication/transactions/unit.ts';
 import type { Call, Command, EditScheduler, Handler } from '../core/command.ts';
@@ -197,5 +197,5 @@ function runTogether(first: Waiting, all: readonly Waiting[]): MaybePromise<read
       movesLeft > 0 ? () => attempt(movesLeft - 1) : undefined,
     );
   };
-  return attempt(timesAnew);
+  return attempt(maxReroutes);
 }

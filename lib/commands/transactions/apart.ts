@@ -24,7 +24,7 @@ export function refuseApart({ ports, session }: Call, keys: readonly Key[], text
   const isElsewhere = typeof ports.keyspace.units.nodeFor(session.db, names) === 'object';
   if (session.contexts !== undefined && isElsewhere) throw new RedisError(tracked);
   const areDown =
-    ports.cluster.members.allCan('units') && ports.keyspace.units.haveCommonOwner(keys);
+    ports.cluster.members.allSupport('units') && ports.keyspace.units.haveCommonOwner(keys);
   throw new RedisError(areDown ? ownersDown : text);
 }
 
@@ -44,7 +44,7 @@ export function refuseWithoutOwners(call: Call, queue: readonly QueuedCommand[])
  * transactions.
  */
 export function lackOwners({ ports, session }: Call, keys: readonly Buffer[]): boolean {
-  if (!ports.cluster.members.allCan('units')) return false;
+  if (!ports.cluster.members.allSupport('units')) return false;
   return keys.some((key) => ports.keyspace.units.nodeFor(session.db, [key]) === 'several');
 }
 

@@ -35,7 +35,7 @@ export function execWhere(call: Call, batch: Batch, movesLeft: number): MaybePro
   }
   if (ports.keyspace.units.mayRunHere(db, keys)) return execTogether(call, batch, elsewhere);
   const maySplit = session.contexts === undefined && !setsTermsForRing(queue);
-  return maySplit && ports.cluster.members.allCan('keyless-batches')
+  return maySplit && ports.cluster.members.allSupport('keyless-batches')
     ? delegateSome(call, node, batch)
     : execApart(call, watched, queue, keys);
 }

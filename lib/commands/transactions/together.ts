@@ -6,7 +6,7 @@
 import { assert } from '../../base/assert.ts';
 import { andThen, isExpected, isPromise, type MaybePromise, mapResult } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { timesAnew } from '../../cluster/leadership/succession.ts';
+import { maxReroutes } from '../../cluster/leadership/succession.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
 import { notHere, type Unit } from '../../replication/transactions/unit.ts';
@@ -184,7 +184,7 @@ export function asUnit(
     if (isPromise(answer) && !isExpected(answer)) kept = copiedAll(args);
     return answer;
   };
-  return (call, args) => run(call, args, timesAnew);
+  return (call, args) => run(call, args, maxReroutes);
 }
 
 function asQueue({ ownNames }: Call, args: readonly Buffer[]): readonly QueuedCommand[] {

@@ -9,7 +9,7 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { fastFlatMap } from '../../base/lists.ts';
-import { timesAnew } from '../../cluster/leadership/succession.ts';
+import { maxReroutes } from '../../cluster/leadership/succession.ts';
 import { ErrorReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import { keyText } from '../../replication/transactions/unit.ts';
 import { noteDenial } from '../acl/denials.ts';
@@ -90,7 +90,7 @@ function exec(call: Call): MaybePromise<Reply> {
   const run = (allowed: readonly QueuedCommand[]): MaybePromise<Reply> => {
     const used = fastFlatMap(allowed, ({ entry, args }) => entry.keysOf(args));
     const batch = { db, watched, queue: allowed, used };
-    const moves = call.settledHere ? 0 : timesAnew;
+    const moves = call.settledHere ? 0 : maxReroutes;
     if (!allowed.some(changesSubscriptions)) return execWhere(call, batch, moves);
     return beforeMessages(call, () => execWhere(call, batch, moves));
   };

@@ -8,7 +8,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import type { MaybePromise } from '../../base/later.ts';
-import type { Handler, PeerId } from '../../cluster/transport/transport.ts';
+import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { differing, leavesAtOnce, partitionsAtOnce, slotsAtOnce } from './exchange.ts';
 import type { LeafRecords } from './leaf-reader.ts';
@@ -121,7 +121,7 @@ export class ExchangeService {
 
   #handle(kind: number, handler: (body: Buffer, from: PeerId) => MaybePromise<Buffer>): void {
     const { transport, refuse } = this.#ports;
-    const handle: Handler = ({ from, body }) => {
+    const handle: PeerRequestHandler = ({ from, body }) => {
       refuse(from);
       if (this.partner !== undefined && this.partner !== from) {
         throw new RedisError('ERR another anti-entropy exchange is in progress');

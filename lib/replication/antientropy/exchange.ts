@@ -11,7 +11,7 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
-import { mayPass, PeerError, type PeerId } from '../../cluster/transport/transport.ts';
+import { isTransientError, PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
 import { include, type LeafEntry, type LeafRecords, rangeOf } from './leaf-reader.ts';
@@ -90,7 +90,7 @@ export class Exchange {
       counts.exchanges += 1;
       return this.#end;
     } catch (error) {
-      if (!mayPass(error)) throw error;
+      if (!isTransientError(error)) throw error;
       system.log.debug('anti-entropy exchange aborted', {
         peer: this.#peer,
         reason: error.message,

@@ -4,7 +4,7 @@ import { RedisError, StoreError } from '../../base/errors.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import { noop } from '../../base/later.ts';
-import type { Handler } from '../../cluster/transport/transport.ts';
+import type { PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { prunableDots } from '../../model/causal/record.ts';
 import {
   commonDots,
@@ -285,7 +285,7 @@ export class ReaperService {
     run: (entries: readonly T[]) => Promise<Buffer>,
   ): void {
     const { transport, refuse, ring } = this.#ports;
-    const handler: Handler = ({ from, body }) => {
+    const handler: PeerRequestHandler = ({ from, body }) => {
       refuse(from);
       const { version, entries } = decode(body);
       if (!ring.isAtRest || version !== ring.version) {

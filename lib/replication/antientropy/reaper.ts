@@ -33,7 +33,7 @@
  */
 
 import type { Timer } from '../../base/runtime/ports.ts';
-import { mayPass, type PeerId } from '../../cluster/transport/transport.ts';
+import { isTransientError, type PeerId } from '../../cluster/transport/transport.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import { type CleanupIndexKind, parseCleanupIndexKey } from '../../storage/engine/keys.ts';
 import { parseRecordKey, type RecordKey } from '../../storage/records/place.ts';
@@ -159,7 +159,7 @@ export class Reaper {
       await this.#forgetBrief();
       await this.#forgetRipe();
     } catch (error) {
-      if (!mayPass(error)) throw error;
+      if (!isTransientError(error)) throw error;
       system.log.debug('tombstone purge postponed', { reason: error.message });
     }
   }

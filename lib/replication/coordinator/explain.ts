@@ -58,10 +58,10 @@ export async function explain(
   return {
     slot: place.slot,
     partition: ring.partitionOf(place.slot),
-    layout: ring.reading.version,
+    layout: ring.readLayout.version,
     owners: ring.ownersOf(place.slot).map((owner) => ({
       node: ring.nameOf(owner),
-      state: ring.verdict(owner),
+      state: ring.status(owner),
       version: known.get(owner)?.version ?? undefined,
       siblings: known.get(owner)?.siblings ?? 0,
     })),

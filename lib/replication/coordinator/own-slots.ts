@@ -5,7 +5,7 @@
  * its hints.
  */
 import type { MaybePromise } from '../../base/later.ts';
-import type { SlotMaps } from '../../cluster/leadership/slot-maps.ts';
+import type { SlotMapCache } from '../../cluster/leadership/slot-maps.ts';
 import { SlotSet } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import {
@@ -30,22 +30,22 @@ export function keysInSlot(
 }
 
 export class OwnSlots {
-  readonly #maps: SlotMaps;
+  readonly #maps: SlotMapCache;
   readonly #counts: SlotCounts;
 
-  constructor(maps: SlotMaps, counts: SlotCounts) {
+  constructor(maps: SlotMapCache, counts: SlotCounts) {
     this.#maps = maps;
     this.#counts = counts;
   }
 
   scan(parts: ScanParts, from: number, count: number): Promise<Page> {
-    const slots = this.#maps.ofSelf();
+    const slots = this.#maps.ownSlots();
     return scanRing(parts, { db: clusterDatabase, from, count, slots });
   }
 
   /** Falls back to scanning the slots while the per-slot counters are being rebuilt. */
   count({ scanner }: { readonly scanner: KeyScanner }): MaybePromise<SlotCount> {
-    const slots = this.#maps.ofSelf();
+    const slots = this.#maps.ownSlots();
     return this.#counts.complete ? this.#counts.sum(slots) : scanner.count(clusterDatabase, slots);
   }
 

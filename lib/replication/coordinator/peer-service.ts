@@ -5,7 +5,7 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { andThen } from '../../base/later.ts';
-import type { Handler, PeerId } from '../../cluster/transport/transport.ts';
+import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { Gates } from './common/gates.ts';
 import { peerKinds } from './common/peer-kinds.ts';
@@ -112,7 +112,7 @@ export class PeerService {
    * Checks the sender first, so that unknown and removed nodes cannot change anything (invariant
    * I24).
    */
-  #handle(kind: number, service: Service, handler: Handler): void {
+  #handle(kind: number, service: Service, handler: PeerRequestHandler): void {
     this.#parts.transport.handle(kind, (request) => {
       this.#refuse(request.from, service);
       return handler(request);

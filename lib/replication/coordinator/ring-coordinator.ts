@@ -9,11 +9,11 @@ import { andThen, type Deferred, isPromise, type MaybePromise } from '../../base
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { HoldBack, Ticket } from '../../cluster/leadership/hold-back.ts';
-import type { LastMessages } from '../../cluster/leadership/last-messages.ts';
+import type { RerouteQueue, RerouteTicket } from '../../cluster/leadership/hold-back.ts';
+import type { FailedPeerDrain } from '../../cluster/leadership/last-messages.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import { timesAnew } from '../../cluster/leadership/succession.ts';
-import type { Cohort, UnderWay } from '../../cluster/leadership/under-way.ts';
+import { maxReroutes } from '../../cluster/leadership/succession.ts';
+import type { InFlight, OperationCohort } from '../../cluster/leadership/under-way.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
@@ -94,20 +94,20 @@ export interface RingCoordinatorDeps {
   /** Limits the concurrent operations of this node's clients. */
   readonly throttle: Throttle;
   /** All operations in flight on this node, for clients and for peers. */
-  readonly underWay: UnderWay;
+  readonly underWay: InFlight;
   /**
    * Writes that this node is coordinating and that have not reached W replicas yet
    * (`retirement.ts`).
    */
-  readonly decisions: UnderWay;
+  readonly decisions: InFlight;
   readonly undelivered: Undelivered;
-  readonly lastMessages: Pick<LastMessages, 'areRecent' | 'arrived'>;
+  readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
   /** Reports which other members act as coordinators. */
   readonly terms: TermsView;
   /** Reports whether this node acts as a coordinator. */
-  readonly succession: LeadershipView;
+  readonly leadership: LeadershipView;
   /** Preserves the order of requests forwarded to other coordinators. */
-  readonly holdBack: HoldBack;
+  readonly holdBack: RerouteQueue;
   /** Timers for hedged requests, which fire after the response time of a healthy node. */
   readonly hedge: DelayLine;
   /** Timers that fire after `request-timeout-ms`. */
@@ -134,14 +134,14 @@ interface Attempt {
   /** Arrival time of the request, on the monotonic clock. */
   readonly sinceMs: number;
   /** The group of in-flight operations in which the write is counted; see `ForwardPlan`. */
-  readonly cohort?: Cohort | undefined;
+  readonly cohort?: OperationCohort | undefined;
 }
 
 type StartWrite<T> = (attempt: Attempt) => MaybePromise<T>;
 
 /** The state of a client write across its attempts. */
 interface Write<T> {
-  readonly ticket: Ticket;
+  readonly ticket: RerouteTicket;
   readonly place: RecordKey;
   readonly start: StartWrite<T>;
   /** Number of times that the write may still be rerouted. */
@@ -227,7 +227,7 @@ export class RingCoordinator implements Coordinator {
       return this.#run(place, () => start({ sinceMs, mayBeginAnew: false }));
     }
     const ticket = holdBack.ticket([place.slot]);
-    return this.#try({ ticket, place, start, timesLeft: timesAnew, hadRoom: false });
+    return this.#try({ ticket, place, start, timesLeft: maxReroutes, hadRoom: false });
   }
 
   /**
@@ -237,7 +237,7 @@ export class RingCoordinator implements Coordinator {
   #try<T>(write: Write<T>): MaybePromise<T> {
     const { holdBack, throttle, underWay } = this.#parts;
     const { ticket, place, timesLeft } = write;
-    if (!holdBack.admits(ticket)) return this.#tryAfter(holdBack.turnOf(ticket), write);
+    if (!holdBack.canSend(ticket)) return this.#tryAfter(holdBack.waitToSend(ticket), write);
     const { hadRoom } = write;
     write.hadRoom = true;
     if (throttle.isFull) {
@@ -247,12 +247,12 @@ export class RingCoordinator implements Coordinator {
     const mayBeginAnew = timesLeft > 0 && !isHere;
     const attempt = { sinceMs: ticket.sinceMs, mayBeginAnew, cohort: underWay.current };
     const written = throttle.runNow(place.slot, () => write.start(attempt));
-    if (!isHere) holdBack.watch(ticket, written);
+    if (!isHere) holdBack.track(ticket, written);
     if (timesLeft === 0 || !isPromise(written)) return written;
     return written.then(undefined, (error: unknown) => {
       if (!hasNotBegun(error)) throw error;
       write.timesLeft -= 1;
-      return this.#tryAfter(holdBack.turnOf(ticket), write).then(undefined, (failure) => {
+      return this.#tryAfter(holdBack.waitToSend(ticket), write).then(undefined, (failure) => {
         throw moreUncertain(error, failure);
       });
     });
@@ -264,7 +264,7 @@ export class RingCoordinator implements Coordinator {
    */
   #tryAfter<T>(wait: Deferred<void>, write: Write<T>): PromiseLike<T> {
     return wait.then(() => {
-      if (this.#parts.succession.stoodStillSince(write.ticket.sinceMs)) throw new NotCoordinator();
+      if (this.#parts.leadership.stalledSince(write.ticket.sinceMs)) throw new NotCoordinator();
       return this.#try(write);
     });
   }
@@ -281,7 +281,7 @@ export class RingCoordinator implements Coordinator {
     update: Update,
     options?: WriteOptions,
   ): MaybePromise<UpdateResult> {
-    const { throttle, locator, succession } = this.#parts;
+    const { throttle, locator, leadership: succession } = this.#parts;
     const place = locator.locate(db, key);
     const isHeldUp = throttle.isFull || succession.isChanging;
     const mustWait = isHeldUp && !this.#options.isBatched;

@@ -55,14 +55,14 @@ export async function scanRing(
   endMs: number = parts.system.clock.monotonicMs() + parts.settings().timeoutMs,
 ): Promise<Page> {
   const { ring, system } = parts;
-  const { reading } = ring;
+  const { readLayout } = ring;
   const answers = await askAll(parts, peerKinds.scan, encodeScan(request), {
     here: () => ownPage(parts, request),
     decode: decodePage,
     timeoutMs: Math.max(0, endMs - system.clock.monotonicMs()),
   });
   // The layout has changed, and a new owner may have responded before it finished bootstrapping.
-  if (ring.reading !== reading) return scanRing(parts, request, endMs);
+  if (ring.readLayout !== readLayout) return scanRing(parts, request, endMs);
   const next = Math.min(...answers.map(({ answer }) => answer.next ?? scanPositionEnd));
   const gap = gapIn(parts, request, { to: next, answered: answers.map(({ member }) => member) });
   if (gap !== undefined) throw gap;
@@ -106,7 +106,7 @@ function gapIn(
 ): Error | undefined {
   const needed = overlappingR(ring.n, settings().quorum(db).w);
   const last = ring.partitionOf(Math.min(slotAt(to), slotCount - 1));
-  const slotsEach = slotCount / ring.reading.partitions;
+  const slotsEach = slotCount / ring.readLayout.partitions;
   for (let partition = ring.partitionOf(slotAt(from)); partition <= last; partition += 1) {
     const first = partition * slotsEach;
     if (slots !== undefined && slots.nextFrom(first) >= first + slotsEach) continue;
@@ -126,8 +126,8 @@ export async function countRing(
     here: () => ownCounts(parts, db),
     decode: decodeCounts,
   });
-  const { partitions } = ring.reading;
-  const loads = loadsOf(ring.reading);
+  const { partitions } = ring.readLayout;
+  const loads = loadsOf(ring.readLayout);
   const counted = answers.filter(({ member }) => loads.has(ring.idOf(member)));
   const places = counted.reduce((sum, { member }) => sum + (loads.get(ring.idOf(member)) ?? 0), 0);
   const sum = (of: (counts: DatabaseCounts) => number): number => {

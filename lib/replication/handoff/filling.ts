@@ -14,7 +14,7 @@ import { StoreError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { forEachConcurrently } from '../../base/runtime/side-by-side.ts';
-import { mayPass } from '../../cluster/transport/transport.ts';
+import { isTransientError } from '../../cluster/transport/transport.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -139,7 +139,7 @@ export class Filling {
   /** Copies one range. Returns true if enough old owners sent all their records. */
   async #fill({ first, partitions, sources }: Run): Promise<boolean> {
     const { ring } = this.#parts;
-    const slotsEach = slotCount / ring.reading.partitions;
+    const slotsEach = slotCount / ring.readLayout.partitions;
     const slots = { from: first * slotsEach, to: (first + partitions.length) * slotsEach };
     const askable = sources.filter((source) => source !== ring.self && !ring.isDown(source));
     const needed = this.#options.needed(first);
@@ -161,7 +161,7 @@ export class Filling {
     try {
       return await pull(this.#parts, source, { version, slots, skipsEqual: true, isOver });
     } catch (error) {
-      if (!mayPass(error)) throw error;
+      if (!isTransientError(error)) throw error;
       this.#reason = `${ring.nameOf(source)}: ${error.message}`;
       system.log.verbose('partition transfer failed and will be retried', { reason: this.#reason });
       return false;

@@ -83,7 +83,7 @@ export class Handoff {
     const { ring, hints, system } = this.#parts;
     if (hints.pending === 0) return;
     for (const member of ring.active) {
-      if (member !== ring.self && ring.verdict(member) === 'up') this.peerBack(member);
+      if (member !== ring.self && ring.status(member) === 'up') this.peerBack(member);
     }
     const nowMs = system.clock.monotonicMs();
     if (this.#searching !== undefined || nowMs - this.#searchedAtMs < searchMs) return;

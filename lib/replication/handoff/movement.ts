@@ -67,7 +67,7 @@ export class Movement {
     });
     this.#filling = new Filling(parts, {
       pending: () => (this.isEmptying ? [] : topology.pending),
-      filled: (partitions) => topology.filled(partitions),
+      filled: (partitions) => topology.markBootstrapped(partitions),
       sourcesOf: (partition) => this.#sourcesOf(partition),
       needed: (partition) => this.#sourcesNeeded(partition),
     });
@@ -78,7 +78,7 @@ export class Movement {
     this.#refill = new Refill(parts, {
       hasSources: () => this.#hasSources(),
       hasTwin: () => options.hasTwin(),
-      emptied: () => topology.refill(),
+      emptied: () => topology.startRebuild(),
     });
     ring.onChange(() => this.#follow());
   }
@@ -176,7 +176,7 @@ export class Movement {
   /** Returns the old owners from which a partition is bootstrapped. */
   #sourcesOf(partition: number): readonly number[] {
     const { ring } = this.#parts;
-    const slot = (partition * slotCount) / ring.reading.partitions;
+    const slot = (partition * slotCount) / ring.readLayout.partitions;
     return ring
       .coordinatorsOf(slot)
       .filter((owner) => owner !== ring.self && !this.#topology.isRemoved(ring.idOf(owner)));

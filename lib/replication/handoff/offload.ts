@@ -11,7 +11,7 @@ import { StoreError } from '../../base/errors.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
 import { forEachConcurrently } from '../../base/runtime/side-by-side.ts';
-import { mayPass } from '../../cluster/transport/transport.ts';
+import { isTransientError } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
@@ -158,7 +158,7 @@ export class Offload {
   /** Returns the slot ranges that this node does not own in any active layout. */
   #foreignRuns(): readonly SlotInterval[] {
     const { ring } = this.#parts;
-    const slotsEach = slotCount / ring.reading.partitions;
+    const slotsEach = slotCount / ring.readLayout.partitions;
     const runs: SlotInterval[] = [];
     for (let from = 0; from < slotCount; from += slotsEach) {
       if (ring.isOwner(from)) continue;
@@ -222,7 +222,7 @@ export class Offload {
         try {
           for (const one of await this.#options.heldByAll(owners, some)) held.add(one);
         } catch (error) {
-          if (!mayPass(error)) throw error;
+          if (!isTransientError(error)) throw error;
         }
       }),
     );
@@ -246,7 +246,7 @@ export class Offload {
       }
       return await replica.maintenance.dropIfUnchanged(place, row);
     } catch (error) {
-      if (!mayPass(error)) throw error;
+      if (!isTransientError(error)) throw error;
       system.log.debug('failed to hand off an unowned record', { reason: error.message });
       return false;
     }

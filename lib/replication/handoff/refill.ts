@@ -22,7 +22,11 @@ import { type MaybePromise, noop } from '../../base/later.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { sleepFor } from '../../base/runtime/ports.ts';
-import { damaged, readRow, removeRow } from '../../cluster/membership/kept-rows.ts';
+import {
+  corruptRow,
+  readMetadataRow,
+  removeMetadataRow,
+} from '../../cluster/membership/kept-rows.ts';
 import { familyRange, nodeMetadataKey } from '../../storage/engine/keys.ts';
 import { encodeNodeMetadata } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -62,14 +66,16 @@ const openedName = 'old-disk';
  * number saved before it.
  */
 export async function openedBatch(store: Store): Promise<number> {
-  const kept = await readRow(store, nodeMetadataKey(openedName), (bytes) => readU48(bytes, 0));
+  const kept = await readMetadataRow(store, nodeMetadataKey(openedName), (bytes) =>
+    readU48(bytes, 0),
+  );
   if (kept === undefined) return store.openedBatch;
-  return kept === damaged ? 0 : Math.min(kept, store.openedBatch);
+  return kept === corruptRow ? 0 : Math.min(kept, store.openedBatch);
 }
 
 /** True if a previous process scheduled a wipe of this disk and did not finish it. */
 export async function isOldDisk(store: Store): Promise<boolean> {
-  return (await readRow(store, nodeMetadataKey(openedName), () => true)) !== undefined;
+  return (await readMetadataRow(store, nodeMetadataKey(openedName), () => true)) !== undefined;
 }
 
 export class Refill {
@@ -117,7 +123,7 @@ export class Refill {
       const records = await this.#empty();
       if (this.#stopped) return;
       await this.#options.emptied();
-      await store.write([removeRow(openedName)]);
+      await store.write([removeMetadataRow(openedName)]);
       log.notice('deleted all local records; rebuilding from the other owners', { records });
     } catch (error) {
       // Peers will report the stale disk again on the next ping, which restarts the wipe.

@@ -133,7 +133,7 @@ export class Transfers {
     if (ring.layouts.at(-1)?.members.includes(from) !== true) {
       throw new RedisError(`ERR the requesting node is not a member of layout ${ring.version}`);
     }
-    const slotsEach = slotCount / ring.reading.partitions;
+    const slotsEach = slotCount / ring.readLayout.partitions;
     const last = ring.partitionOf(slots.to - 1);
     for (let partition = ring.partitionOf(slots.from); partition <= last; partition += 1) {
       if (!ring.owns(ring.oldest, partition * slotsEach)) {

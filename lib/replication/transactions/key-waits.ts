@@ -76,7 +76,7 @@ interface Waiter {
 
 interface WaitParts extends AskingParts {
   readonly locator: KeyLocator;
-  readonly succession: LeadershipView;
+  readonly leadership: LeadershipView;
   readonly terms: TermsView;
 }
 
@@ -246,11 +246,9 @@ export class KeyWaits {
     { joinedAtMs }: Waiter,
     nowMs: number,
   ): boolean {
-    const { succession, terms } = this.#parts;
+    const { leadership: succession, terms } = this.#parts;
     if (isUnsure || this.#ownerOf(place) !== owner) return true;
-    return (
-      terms.hasChangedWithin(owner, nowMs - joinedAtMs) || succession.stoodStillSince(joinedAtMs)
-    );
+    return terms.hasChangedWithin(owner, nowMs - joinedAtMs) || succession.stalledSince(joinedAtMs);
   }
 
   #ownerOf(place: RecordKey): number {

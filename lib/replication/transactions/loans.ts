@@ -12,7 +12,7 @@
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import { andThen, Deferred, type MaybePromise, noop } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import type { UnderWay } from '../../cluster/leadership/under-way.ts';
+import type { InFlight } from '../../cluster/leadership/under-way.ts';
 import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
 import type { Gates } from '../coordinator/common/gates.ts';
@@ -125,7 +125,7 @@ class OwnLoan implements Loan {
 }
 
 interface BorrowerParts extends AskingParts {
-  readonly succession: LeadershipView;
+  readonly leadership: LeadershipView;
 }
 
 export class Borrower {
@@ -147,20 +147,20 @@ export class Borrower {
    * not apply.
    */
   #takeOwn({ slot }: RecordKey, places: readonly RecordKey[]): MaybePromise<Loan> | undefined {
-    const { ring, succession } = this.#parts;
+    const { ring, leadership: succession } = this.#parts;
     const { lent, apart, settled } = this.#ports;
-    const isOwn = ring.coordinatorOf(slot) === ring.self && succession.isLending;
+    const isOwn = ring.coordinatorOf(slot) === ring.self && succession.grantsLeases;
     const letGo = isOwn && apart.areOpen ? lent.holdIfFree(slot) : undefined;
     if (letGo === undefined) return undefined;
     return andThen(settled(places), () => {
-      if (succession.isLending) return new OwnLoan(ring.self, letGo);
+      if (succession.grantsLeases) return new OwnLoan(ring.self, letGo);
       letGo();
       throw new NotCoordinator();
     });
   }
 
   async #takeInOrder(places: readonly RecordKey[]): Promise<Loan> {
-    const { ring, succession, system, transport } = this.#parts;
+    const { ring, leadership: succession, system, transport } = this.#parts;
     const byOwner = new Map<number, RecordKey[]>();
     for (const place of places) {
       const owner = ownerRoutes(this.#parts, place)[0] ?? ring.self;
@@ -180,9 +180,9 @@ export class Borrower {
       for (const owner of this.#inOrder([...byOwner.keys()])) {
         const wanted = byOwner.get(owner) ?? [];
         if (owner === ring.self) {
-          if (succession.isLending) ends.push(await holdHere(this.#ports, wanted));
+          if (succession.grantsLeases) ends.push(await holdHere(this.#ports, wanted));
           // This node may have stepped down while it waited for the locks.
-          if (!succession.isLending) throw new NotCoordinator();
+          if (!succession.grantsLeases) throw new NotCoordinator();
         } else {
           ends.push(() => this.#returnTo(owner, id));
           endsAtMs.set(owner, await this.#borrow(owner, id, wanted));
@@ -199,7 +199,7 @@ export class Borrower {
         void renew();
         transport.flush();
       };
-      ends.push(() => timer.cancel(), succession.onLongTurn(renewNow));
+      ends.push(() => timer.cancel(), succession.onHeartbeat(renewNow));
     }
     const isInForce = (): boolean => {
       const nowMs = system.clock.monotonicMs();
@@ -269,7 +269,7 @@ export class Borrower {
 
 interface LenderParts extends TimeLimit {
   readonly system: System;
-  readonly underWay: UnderWay;
+  readonly underWay: InFlight;
 }
 
 interface Lent {

@@ -92,7 +92,7 @@ export class ParcelNews {
     const { ring, system } = this.#parts;
     system.timers.after(againMs, () => {
       const isAway = ring.isDown(owner);
-      if (isAway && ring.lasting.includes(owner)) {
+      if (isAway && ring.retained.includes(owner)) {
         this.#await(owner, true);
         return;
       }

@@ -49,7 +49,7 @@ interface ParcelParts extends AskingParts {
   readonly newestStamp: () => Timestamp;
   readonly replica: Replica;
   readonly store: Store;
-  readonly succession: LeadershipView;
+  readonly leadership: LeadershipView;
 }
 
 interface Contents {
@@ -314,10 +314,10 @@ export class Parcels {
 
   /** True if this node may have missed the acknowledgement. */
   #wasAway({ isLeftOver, sinceMs }: Kept, { db, slot }: RecordKey): boolean {
-    const { ring, settings, succession } = this.#parts;
+    const { ring, settings, leadership: succession } = this.#parts;
     const owners = ring.ownersOf(slot);
     const needed = Math.min(settings().quorum(db).wanted, owners.length);
-    return isLeftOver || succession.stoodStillSince(sinceMs) || ring.countTaking(owners) < needed;
+    return isLeftOver || succession.stalledSince(sinceMs) || ring.countWritable(owners) < needed;
   }
 
   /** Requeues a pop if this node holds it. Otherwise an owner does so after the timeout. */

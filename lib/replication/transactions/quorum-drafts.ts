@@ -5,7 +5,7 @@
 import { NotCoordinator, StoreError } from '../../base/errors.ts';
 import { andThen, awaitAll, type MaybePromise } from '../../base/later.ts';
 import { fastFlatMap } from '../../base/lists.ts';
-import type { LastMessages } from '../../cluster/leadership/last-messages.ts';
+import type { FailedPeerDrain } from '../../cluster/leadership/last-messages.ts';
 import { mergeRecords, type Record } from '../../model/causal/record.ts';
 import { coversDot, emptyVersionVector } from '../../model/causal/version-vector.ts';
 import { haveSameWinner, holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
@@ -49,9 +49,9 @@ export interface Terms {
 interface QuorumParts extends ReadParts {
   readonly damage: Damage;
   readonly expiries: Expiries;
-  readonly lastMessages: Pick<LastMessages, 'areRecent' | 'arrived'>;
+  readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
   readonly store: Store;
-  readonly succession: LeadershipView;
+  readonly leadership: LeadershipView;
   readonly terms: TermsView;
 }
 
@@ -74,7 +74,7 @@ export class QuorumDrafts {
     terms: Terms,
     turn: (nowMs: number, known: OpenStagedRecord, open: OpenStagedRecord) => A,
   ): Promise<{ readonly answer: A } | undefined> {
-    const { replica, system, expiries, succession } = this.#parts;
+    const { replica, system, expiries, leadership: succession } = this.#parts;
     const { looksUp, usesSummaries, loan, life } = terms;
     const { flushed } = replica;
     const { epoch } = replica.actors;
@@ -87,7 +87,7 @@ export class QuorumDrafts {
       if (!life.isOver.pending) throw late();
       if (!loan.isInForce()) return undefined;
       // Another node may have coordinated this node's keys in the meantime.
-      if (succession.hasCeasedSince(beganMs)) return undefined;
+      if (succession.lostLeadershipSince(beganMs)) return undefined;
       // Corrupt rows were found during loading, and must first be restored from other owners.
       if (replica.actors.epoch !== epoch) return undefined;
       const openKnown: OpenStagedRecord = (place, flushedBy = 0) => {

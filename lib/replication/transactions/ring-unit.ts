@@ -6,7 +6,7 @@
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
 import { Deferred, type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
 import type { WaitTracker } from '../../base/runtime/long-waits.ts';
-import type { UnderWay } from '../../cluster/leadership/under-way.ts';
+import type { InFlight } from '../../cluster/leadership/under-way.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { KeyLocator, RecordKey } from '../../storage/records/place.ts';
@@ -27,7 +27,7 @@ import type { VoidRuns } from './void-runs.ts';
 export interface UnitParts extends CommitParts {
   readonly locator: KeyLocator;
   readonly longWaits: WaitTracker;
-  readonly underWay: UnderWay;
+  readonly underWay: InFlight;
 }
 
 /** State shared by all ring transactions of a node. */
@@ -181,7 +181,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
   standOn(basis: Basis): void {
     this.#basis = basis;
     this.nowMs = basis.atMs;
-    this.#isHeldUp = this.#parts.succession.stoodStillSince(this.sinceMs);
+    this.#isHeldUp = this.#parts.leadership.stalledSince(this.sinceMs);
   }
 
   commit(outcome: Outcome): MaybePromise<void> {
@@ -193,7 +193,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
     if (this.#isHeldUp && (changes > 0 || isForPeer)) throw heldUp;
     this.deadline.renew(outcome.changed.length);
     const terms = { loan: this.#basis?.loan.id ?? 0, needs: this.needs, life: this };
-    return decisions.watch(underWay.watch(this.#around.commits.commit(outcome, terms)));
+    return decisions.track(underWay.track(this.#around.commits.commit(outcome, terms)));
   }
 
   guess(place: RecordKey): StagedRecord {
@@ -216,7 +216,7 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
   }
 
   goesOn(steps?: number): void {
-    this.#parts.succession.goesOn(steps);
+    this.#parts.leadership.heartbeat(steps);
   }
 
   withoutForgotten(place: RecordKey, context: VersionVector): VersionVector {

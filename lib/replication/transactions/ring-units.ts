@@ -86,7 +86,9 @@ export class RingUnits implements Units {
 
   mayRunHere(db: number, keys: readonly Buffer[]): boolean {
     const { ring, locator } = this.#parts;
-    return ring.allCan('units') && keys.every((key) => ring.isOwner(locator.locate(db, key).slot));
+    return (
+      ring.allSupport('units') && keys.every((key) => ring.isOwner(locator.locate(db, key).slot))
+    );
   }
 
   run<T>(

@@ -124,7 +124,7 @@ export class UnitCommits {
    */
   #unlessOvertaken(done: MaybePromise<void>, { sinceMs }: Life): MaybePromise<void> {
     return andThen(done, () => {
-      if (this.#parts.succession.stoodStillSince(sinceMs)) throw new RedisError(overtaken);
+      if (this.#parts.leadership.stalledSince(sinceMs)) throw new RedisError(overtaken);
     });
   }
 
@@ -150,7 +150,7 @@ export class UnitCommits {
       const owners = ring.ownersOf(place.slot);
       const wanted = this.#wantedFor(place, needs.w);
       const needed = Math.min(wanted, owners.length);
-      const reachable = ring.countTaking(owners);
+      const reachable = ring.countWritable(owners);
       if (reachable >= needed && this.#isAtRest(owners)) continue;
       isHintable ??= mayBeHinted(this.#parts, changed, needs);
       if (reachable < needed && !isHintable) {
@@ -199,7 +199,7 @@ export class UnitCommits {
     const { ring, replica } = this.#parts;
     const wanted = this.#wantedFor(first.recordKey, needs.w);
     const records = changed.map(({ recordKey: place, record }, at) => {
-      if (at >= heartbeatMinItems) this.#parts.succession.goesOn();
+      if (at >= heartbeatMinItems) this.#parts.leadership.heartbeat();
       return { head: writeHead(this.#parts, place), record: encodeRecord(record) };
     });
     const owners = ring.ownersOf(first.recordKey.slot);
@@ -207,7 +207,7 @@ export class UnitCommits {
       isSameSet(ring.ownersOf(slot), owners),
     );
     const isTaker = taken.length > 0 && flushes.size === 0;
-    const isParcel = isTaker && life.recipient && ring.allCan('parcels');
+    const isParcel = isTaker && life.recipient && ring.allSupport('parcels');
     if (isParcel && this.#comesTooLate(life)) throw late();
     const parcel = isParcel ? this.#parcels.pack(taken) : undefined;
     life.parcel = parcel?.sent;

@@ -94,7 +94,7 @@ export class UnitDelivery implements CommitWaiter {
     const own = this.#plan;
     const goesAlike = loan === own.loan && w === own.w && isSameSet(owners, own.owners);
     const isSecondParcel = share.parcel !== undefined && this.#parcels.length > 0;
-    if (isSecondParcel && !this.#parts.ring.allCan('shared-parcels')) return false;
+    if (isSecondParcel && !this.#parts.ring.allSupport('shared-parcels')) return false;
     return goesAlike && this.#bytes + bytesOf(share) <= sharedBytesMax;
   }
 

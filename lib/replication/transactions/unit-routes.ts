@@ -24,7 +24,7 @@ export function nodeForUnit(
   target: Buffer | undefined,
 ): KeysCoordinator {
   const { ring, locator } = parts;
-  if (!ring.allCan('units')) return 'several';
+  if (!ring.allSupport('units')) return 'several';
   const places = keys.map((key) => locator.locate(db, key));
   const node =
     firstOwnerOfAll(parts, places) ??
@@ -56,10 +56,10 @@ function ownerOfAll(
   family: Buffer,
 ): number | undefined {
   const { ring, locator } = parts;
-  const able = [ring.self, ...ring.others.filter((member) => ring.takesWrites(member))].filter(
+  const able = [ring.self, ...ring.others.filter((member) => ring.acceptsWrites(member))].filter(
     (member) => places.every(({ slot }) => ring.ownersOf(slot).includes(member)),
   );
-  const acting = able.filter((member) => ring.acts(member));
+  const acting = able.filter((member) => ring.isCoordinating(member));
   const owners = acting.length > 0 ? acting : able;
   if (family.length === 0) return owners[0];
   const meeting = ownerRoutes(parts, locator.locate(db, family))[0];

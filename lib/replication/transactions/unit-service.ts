@@ -3,7 +3,7 @@ import { emptyBytes, ownedCopy, pooledCopy } from '../../base/bytes.ts';
 import { NotCoordinator, RedisError } from '../../base/errors.ts';
 import { andThen, Deferred, isPromise, type MaybePromise, noop } from '../../base/later.ts';
 import { minHeartbeatBytes } from '../../base/long-turns.ts';
-import type { UnderWay } from '../../cluster/leadership/under-way.ts';
+import type { InFlight } from '../../cluster/leadership/under-way.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
@@ -24,8 +24,8 @@ import type { WaitingRoom } from './waiting-room.ts';
 
 interface ServiceParts extends AskingParts {
   readonly replica: Replica;
-  readonly succession: LeadershipView;
-  readonly underWay: UnderWay;
+  readonly leadership: LeadershipView;
+  readonly underWay: InFlight;
 }
 
 /** Number of times a lost wakeup message is resent, for example after a broken link. */
@@ -73,7 +73,7 @@ export class UnitService {
     });
     transport.handle(unitKinds.renew, ({ from, body }) => {
       // The next coordinator is about to grant leases and does not know about this one.
-      if (!this.#parts.succession.isLending) throw new NotCoordinator();
+      if (!this.#parts.leadership.grantsLeases) throw new NotCoordinator();
       this.#lender.renew(from, decodeLoan(body));
       return emptyBytes;
     });
@@ -86,8 +86,8 @@ export class UnitService {
   }
 
   #refuseUnlessLending(): void {
-    const { ring, succession } = this.#parts;
-    if (!succession.isLending || !ring.allCan('units')) throw new NotCoordinator();
+    const { ring, leadership: succession } = this.#parts;
+    if (!succession.grantsLeases || !ring.allSupport('units')) throw new NotCoordinator();
   }
 
   /**
@@ -169,8 +169,8 @@ export class UnitService {
   }
 
   #store(from: PeerId, body: Buffer): MaybePromise<Buffer> {
-    const { ring, replica, succession } = this.#parts;
-    const goesOn = body.length < minHeartbeatBytes ? noop : () => succession.goesOn();
+    const { ring, replica, leadership: succession } = this.#parts;
+    const goesOn = body.length < minHeartbeatBytes ? noop : () => succession.heartbeat();
     const { loan, records } = decodeCommit(body, goesOn);
     for (const request of records) {
       refuseStale(request, ring.version);

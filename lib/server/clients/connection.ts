@@ -143,7 +143,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
    */
   push(message: Reply): void {
     if (this.#state !== 'open') return;
-    if (this.#isStreaming || this.session.subscriptions?.isOpening === true) {
+    if (this.#isStreaming || this.session.subscriptions?.isSubscribePending === true) {
       this.pushBehind(message);
       return;
     }

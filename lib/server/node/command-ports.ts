@@ -6,7 +6,7 @@
 import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import { WeightedSemaphore } from '../../base/runtime/weighted-gate.ts';
-import type { Founding } from '../../cluster/membership/founding.ts';
+import type { RingBootstrap } from '../../cluster/membership/founding.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { Command } from '../../commands/core/command.ts';
@@ -58,7 +58,7 @@ type Components = InfoSources & {
   readonly replica: Replica;
   readonly sweeper: Sweeper;
   readonly counts: OperationCounts;
-  readonly founding: Founding;
+  readonly founding: RingBootstrap;
   readonly topology: Topology;
   readonly coordination: Coordination;
   readonly readiness: Readiness;

@@ -6,16 +6,16 @@ import type { MaybePromise } from '../../base/later.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import { type System, sleepFor, type Timer } from '../../base/runtime/ports.ts';
-import type { HoldBack } from '../../cluster/leadership/hold-back.ts';
+import type { RerouteQueue } from '../../cluster/leadership/hold-back.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import { SlotMaps } from '../../cluster/leadership/slot-maps.ts';
-import type { Addresses } from '../../cluster/membership/addresses.ts';
-import type { Keeper } from '../../cluster/membership/keeper.ts';
+import { SlotMapCache } from '../../cluster/leadership/slot-maps.ts';
+import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
+import type { MemberConnector } from '../../cluster/membership/keeper.ts';
 import type { Membership } from '../../cluster/membership/membership.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
-import { RingPeers } from '../../cluster/pubsub/ring-peers.ts';
+import { RingPubSubPeers } from '../../cluster/pubsub/ring-peers.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Ring } from '../../commands/core/ports.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
@@ -62,8 +62,8 @@ interface CoordinationDeps {
   readonly slotCounts: SlotCounts | undefined;
   readonly counts: OperationCounts;
   readonly topology: Topology;
-  readonly addresses: Addresses;
-  readonly keeper: Keeper;
+  readonly addresses: MemberAddresses;
+  readonly connector: MemberConnector;
   readonly pubsub: PubSub;
 }
 
@@ -82,14 +82,14 @@ export class Coordination {
   readonly operations: Operations;
   readonly refusals: Refusals;
   readonly delegation: Delegation;
-  readonly slotMaps: SlotMaps;
+  readonly slotMaps: SlotMapCache;
   readonly healing: Healing;
   readonly scripts: ScriptExchange;
   readonly #needed: CoordinationDeps;
   readonly #parts: RingParts;
   readonly #databases: DatabaseCount;
   readonly #time: RingTime;
-  readonly #pubsubPeers: RingPeers;
+  readonly #pubsubPeers: RingPubSubPeers;
   readonly #movement: Movement;
   #timers: readonly Timer[] = [];
 
@@ -126,11 +126,11 @@ export class Coordination {
     this.#time = new RingTime(needed.ringClock, ring, topology, system.log);
     this.refusals = new Refusals({
       ...{ topology, time: this.#time },
-      standing: membership.standing,
+      standing: membership.servingState,
       exchange: membership.exchange,
       isEmptying: () => this.#movement.isEmptying,
     });
-    this.slotMaps = new SlotMaps(ring, endpoints);
+    this.slotMaps = new SlotMapCache(ring, endpoints);
     this.operations = new Operations(parts, {
       topology,
       ownSlots: slotCounts && new OwnSlots(this.slotMaps, slotCounts),
@@ -148,19 +148,19 @@ export class Coordination {
     });
     this.#movement = new Movement(parts, topology, {
       leastW: () => leastW(needed.config, topology.identity.n),
-      hasTwin: () => membership.standing.refusal !== undefined,
-      hasRetired: () => parts.retirement.isOver,
+      hasTwin: () => membership.servingState.refusal !== undefined,
+      hasRetired: () => parts.retirement.isDrained,
       heldByAll: (owners, records) => this.healing.heldByAll(owners, records),
     });
     this.scripts = new ScriptExchange(transport, {
       others: () => membership.others().values(),
-      isUp: (id) => membership.verdict(id) !== 'down',
+      isUp: (id) => membership.status(id) !== 'down',
       refuse: (from) => this.refusals.check(from, 'read'),
     });
-    this.#pubsubPeers = new RingPeers(transport, system, needed.pubsub, {
+    this.#pubsubPeers = new RingPubSubPeers(transport, system, needed.pubsub, {
       ids: () => membership.others().values(),
       isMember: (id) => topology.isKnown(id),
-      isUp: (id) => membership.verdict(id) !== 'down',
+      isUp: (id) => membership.status(id) !== 'down',
     });
     topology.onChange(() => this.#follow());
   }
@@ -171,26 +171,26 @@ export class Coordination {
   }
 
   /**
-   * True if the process has stalled since `sinceMs`; see `Succession`. Always false on a single
+   * True if the process has stalled since `sinceMs`; see `Leadership`. Always false on a single
    * node, where no other coordinator can take over.
    */
   stoodStillSince(sinceMs: number): boolean {
-    return this.severalMembers && this.#parts.succession.stoodStillSince(sinceMs);
+    return this.severalMembers && this.#parts.leadership.stalledSince(sinceMs);
   }
 
-  /** Sends a heartbeat during long synchronous work. See `Succession`. */
+  /** Sends a heartbeat during long synchronous work. See `Leadership`. */
   goesOn(): void {
-    if (this.severalMembers) this.#parts.succession.goesOn();
+    if (this.severalMembers) this.#parts.leadership.heartbeat();
   }
 
-  get holdBack(): HoldBack {
+  get holdBack(): RerouteQueue {
     return this.#parts.holdBack;
   }
 
   /** A counter that increases whenever routing may have changed. See `ClusterPort.wayChanges`. */
   get wayChanges(): number {
-    const { ring, succession, terms } = this.#parts;
-    return ring.changes + succession.changes + terms.changes;
+    const { ring, leadership, terms } = this.#parts;
+    return ring.changes + leadership.changes + terms.changes;
   }
 
   /** The offset of this node's clock from those of its peers. */
@@ -200,7 +200,7 @@ export class Coordination {
 
   get membersUp(): number {
     const { ring } = this.#parts;
-    return ring.active.filter((member) => ring.verdict(member) === 'up').length;
+    return ring.active.filter((member) => ring.status(member) === 'up').length;
   }
 
   get fullDisks(): RingParts['fullDisks'] {
@@ -208,7 +208,10 @@ export class Coordination {
   }
 
   /** The members' shared capabilities and their reachability. */
-  get members(): Pick<RingView, 'active' | 'allCan' | 'requireAll' | 'outdated' | 'takesWrites'> {
+  get members(): Pick<
+    RingView,
+    'active' | 'allSupport' | 'requireAll' | 'outdated' | 'acceptsWrites'
+  > {
     return this.#parts.ring;
   }
 
@@ -250,7 +253,7 @@ export class Coordination {
   vouchFor(bootNonce: number): MaybePromise<void> {
     if (!this.severalMembers) return undefined;
     const others = [...this.membership.others().values()];
-    return this.membership.nonces.remembers(bootNonce, others);
+    return this.membership.nonces.confirmPrevious(bootNonce, others);
   }
 
   /** Returns the size of the key's latest local row, or undefined if the row is not in memory. */
@@ -270,10 +273,10 @@ export class Coordination {
    * short timeout. `serve` executes the command batches that peers forward.
    */
   async start(serve: (batch: Buffer) => MaybePromise<Buffer>, known: KnownScripts): Promise<void> {
-    const { lastMessages, succession, system } = this.#parts;
-    if (this.#needed.topology.isRefilling) await this.#movement.resumeEmptying();
+    const { lastMessages, leadership, system } = this.#parts;
+    if (this.#needed.topology.isRebuilding) await this.#movement.resumeEmptying();
     this.operations.start();
-    succession.serve();
+    leadership.registerHandlers();
     lastMessages.start();
     this.scripts.start(known);
     this.#pubsubPeers.start();
@@ -293,24 +296,24 @@ export class Coordination {
     this.#time.begin();
     this.#time.compare();
     await this.#reconcileDatabases();
-    await succession.start();
+    await leadership.start();
   }
 
   async #reconcileDatabases(): Promise<void> {
     const before = this.#databases.current;
     await this.#databases.reconcile({
-      allCanGrow: () => this.#parts.ring.allCan('more-databases'),
+      allCanGrow: () => this.#parts.ring.allSupport('more-databases'),
       countKeys: (db) => this.operations.coordinator.counts(db, 'whole ring'),
     });
     if (this.#databases.current > before) this.membership.health.pingAll();
   }
 
   async stop(): Promise<void> {
-    const { succession, transport } = this.#parts;
+    const { leadership, transport } = this.#parts;
     await this.#givenAway();
-    await succession.stop();
+    await leadership.stop();
     for (const timer of this.#timers) timer.cancel();
-    if (this.#mayGo()) await this.membership.left();
+    if (this.#mayGo()) await this.membership.announceLeft();
     this.membership.stop();
     // Closing the transport fails requests to unresponsive peers immediately, so shutdown need not
     // wait for their timeouts.
@@ -323,25 +326,25 @@ export class Coordination {
     const { ring, transport } = this.#parts;
     const { health } = this.membership;
     health.onUp((member) => {
-      ring.changed();
+      ring.notifyChange();
       this.#movement.peerBack(member);
       this.healing.peerBack(member);
       this.scripts.peerUp(ring.idOf(member));
     });
     health.onDown((_, id) => {
-      ring.changed();
+      ring.notifyChange();
       this.#pubsubPeers.peerDown(id);
       this.operations.peerDown(id);
-      transport.giveUp(id);
+      transport.failPendingCalls(id);
     });
   }
 
   /** Called when the layouts change, or when a member makes progress in a layout change. */
   #follow(): void {
-    if (this.operations.isAlone && !this.#needed.topology.isAlone) this.#keepTrees();
+    if (this.operations.isAlone && !this.#needed.topology.isSingleNode) this.#keepTrees();
     this.operations.follow();
     if (this.#needed.topology.isChanging) this.#pubsubPeers.ringChanged();
-    this.#pubsubPeers.forgetRemoved();
+    this.#pubsubPeers.purgeRemoved();
   }
 
   /**
@@ -387,8 +390,8 @@ export class Coordination {
    * other members have already dropped it.
    */
   #leaveWhenDone(): void {
-    const isDone = !this.#movement.isPending || this.membership.isForgotten;
-    if (this.#mayGo() && isDone) void this.membership.left();
+    const isDone = !this.#movement.isPending || this.membership.wasRejectedAsNonMember;
+    if (this.#mayGo() && isDone) void this.membership.announceLeft();
   }
 
   /**

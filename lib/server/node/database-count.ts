@@ -33,7 +33,8 @@ interface DatabaseCountDeps {
 export function openDatabases(config: Config, topology: Topology, store: Store): void {
   const { databases: stored, n } = topology.identity;
   const requested = requestedCount(config, topology);
-  const lowers = requested < stored && topology.isSole && store.counter(hintsCounter) === 0;
+  const lowers =
+    requested < stored && topology.isOnlyDataHolder && store.counter(hintsCounter) === 0;
   const used = usedCount(store, stored);
   if (lowers && used > requested) {
     throw new ConfigError(
@@ -46,10 +47,10 @@ export function openDatabases(config: Config, topology: Topology, store: Store):
 }
 
 /** The directive's default never lowers the count, and never changes that of a whole ring. */
-function requestedCount(config: Config, { identity, isSole }: Topology): number {
+function requestedCount(config: Config, { identity, isOnlyDataHolder }: Topology): number {
   const configured = Number(config.configured('databases'));
   if (config.isGiven('databases')) return configured;
-  return isSole ? Math.max(configured, identity.databases) : identity.databases;
+  return isOnlyDataHolder ? Math.max(configured, identity.databases) : identity.databases;
 }
 
 /** The smallest count that covers all keys on this node. Function libraries are not keys. */

@@ -6,7 +6,7 @@ import type { RedisError } from '../../base/errors.ts';
 import { Deferred, type MaybePromise, runWithCallbacks } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import type { UnderWay } from '../../cluster/leadership/under-way.ts';
+import type { InFlight } from '../../cluster/leadership/under-way.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import { whileAwaited } from '../../replication/coordinator/common/deadlines.ts';
@@ -25,10 +25,10 @@ interface Needed extends Pick<RingParts, 'sentUnits'> {
   readonly counts: OperationCounts;
   readonly ring: RingView;
   readonly settings: () => OperationSettings;
-  readonly succession: LeadershipView;
+  readonly leadership: LeadershipView;
   readonly system: System;
   readonly transport: Transport;
-  readonly underWay: UnderWay;
+  readonly underWay: InFlight;
 }
 
 /**
@@ -54,7 +54,7 @@ export class Delegation {
         if (error.code === 'refused') return this.#refused(peer, error.toRedisError());
         throw new Unanswered(error, 'no reply from the coordinator of these keys');
       });
-    return this.#begun().watchSent(answer);
+    return this.#begun().trackForwarded(answer);
   }
 
   /**
@@ -76,14 +76,14 @@ export class Delegation {
    * be rejected.
    */
   serve(run: (batch: Buffer) => MaybePromise<Buffer>, refuse: (from: PeerId) => void): void {
-    const { transport, succession, system } = this.#parts;
+    const { transport, leadership: succession, system } = this.#parts;
     transport.handle(peerKinds.delegate, (message) => {
       const { from, body } = message;
       refuse(from);
       refuseElsewhere(this.#parts, message);
-      if (succession.isServing) return this.#begun().watch(run(body));
+      if (succession.isServing) return this.#begun().track(run(body));
       const batch = Buffer.from(body);
-      const begin = (): MaybePromise<Buffer> => this.#begun().watch(run(batch));
+      const begin = (): MaybePromise<Buffer> => this.#begun().track(run(batch));
       return succession.run(whileAwaited(system, this.#awaitedMs(), begin));
     });
   }
@@ -97,8 +97,8 @@ export class Delegation {
    * Returns the tracker for in-flight batches. If a member lacks support for transactions, a batch
    * depends on its sender's routing and is tracked as an ordinary write.
    */
-  #begun(): UnderWay {
+  #begun(): InFlight {
     const { ring, sentUnits, underWay } = this.#parts;
-    return ring.allCan('units') ? sentUnits : underWay;
+    return ring.allSupport('units') ? sentUnits : underWay;
   }
 }

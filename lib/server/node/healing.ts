@@ -6,7 +6,7 @@
 
 import { RedisError } from '../../base/errors.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import { lastEchoMs } from '../../cluster/transport/limits.ts';
+import { maxMessageEffectMs } from '../../cluster/transport/limits.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { partitionsOwned } from '../../model/ring/preference-list.ts';
@@ -83,7 +83,7 @@ export class Healing {
       ring: reaperRing(ring, options),
       isEmpty: (place) => dead.cleanKey(place),
       seenBelow: (place) => dead.elementVersionVector(place),
-      waitMs: lastEchoMs,
+      waitMs: maxMessageEffectMs,
       noisySlots: async (sinceMs) => {
         return options.isQuietSince(sinceMs) ? hints.slotsSince(sinceMs) : allSlots;
       },
@@ -132,8 +132,8 @@ export class Healing {
 
   /** Number of owned partitions whose Merkle trees are still being rebuilt. */
   get treesRebuilding(): number {
-    const { reading, self } = this.#ring;
-    return this.#trees.isRebuilding ? partitionsOwned(reading, this.#ring.idOf(self)).length : 0;
+    const { readLayout, self } = this.#ring;
+    return this.#trees.isRebuilding ? partitionsOwned(readLayout, this.#ring.idOf(self)).length : 0;
   }
 }
 
@@ -152,13 +152,13 @@ function reaperRing(ring: RingView, { isAtRest, holders }: HealingOptions): Reap
       return isAtRest();
     },
     get isWhole() {
-      return isAtRest() && holders().every((id) => ring.verdict(ring.numberOf(id) ?? -1) === 'up');
+      return isAtRest() && holders().every((id) => ring.status(ring.numberOf(id) ?? -1) === 'up');
     },
     get canTrim() {
-      return ring.allCan('trim');
+      return ring.allSupport('trim');
     },
     get canTellStrays() {
-      return ring.allCan('strays');
+      return ring.allSupport('strays');
     },
     ownersOf: (slot) => ring.ownersOf(slot).map((member) => ring.idOf(member)),
   };
@@ -178,38 +178,38 @@ class SharedPartitions implements SyncRing {
   }
 
   get version(): number {
-    return this.#ring.reading.version;
+    return this.#ring.readLayout.version;
   }
 
   get partitions(): number {
-    return this.#ring.reading.partitions;
+    return this.#ring.readLayout.partitions;
   }
 
   get coOwners(): readonly PeerId[] {
-    const { members } = this.#ring.reading;
+    const { members } = this.#ring.readLayout;
     return members.filter((peer) => peer !== this.#self && this.sharedWith(peer).length > 0);
   }
 
   sharedWith(peer: PeerId): readonly number[] {
-    const { reading } = this.#ring;
-    if (this.#layout !== reading) this.#shared.clear();
-    this.#layout = reading;
+    const { readLayout } = this.#ring;
+    if (this.#layout !== readLayout) this.#shared.clear();
+    this.#layout = readLayout;
     const known = this.#shared.get(peer);
     if (known !== undefined) return known;
-    const theirs = new Set(partitionsOwned(reading, peer));
-    const shared = partitionsOwned(reading, this.#self).filter((one) => theirs.has(one));
+    const theirs = new Set(partitionsOwned(readLayout, peer));
+    const shared = partitionsOwned(readLayout, this.#self).filter((one) => theirs.has(one));
     this.#shared.set(peer, shared);
     return shared;
   }
 
   isUp(peer: PeerId): boolean {
     const member = this.#ring.numberOf(peer);
-    return member !== undefined && this.#ring.verdict(member) === 'up';
+    return member !== undefined && this.#ring.status(member) === 'up';
   }
 
   knowsStretches(peer: PeerId): boolean {
     const member = this.#ring.numberOf(peer);
-    return member !== undefined && this.#ring.can(member, 'stretches');
+    return member !== undefined && this.#ring.supports(member, 'stretches');
   }
 
   get #self(): PeerId {

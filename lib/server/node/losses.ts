@@ -7,7 +7,7 @@
  */
 import { noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { damaged, readRow } from '../../cluster/membership/kept-rows.ts';
+import { corruptRow, readMetadataRow } from '../../cluster/membership/kept-rows.ts';
 import { nodeMetadataKey } from '../../storage/engine/keys.ts';
 import { encodeNodeMetadata } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -27,12 +27,12 @@ export class Losses {
   }
 
   static async remembered(store: Store, system: System, isAlone: () => boolean): Promise<Losses> {
-    const found = await readRow(store, nodeMetadataKey(rowName), (row) =>
+    const found = await readMetadataRow(store, nodeMetadataKey(rowName), (row) =>
       row[0] === version ? row.readUIntBE(1, 6) : undefined,
     );
     const isKnown = found !== undefined;
     // Even a corrupt row proves that at least one record was lost.
-    const losses = new Losses(store, system, found === damaged ? 1 : (found ?? 0));
+    const losses = new Losses(store, system, found === corruptRow ? 1 : (found ?? 0));
     if (isKnown && !isAlone()) losses.forget();
     else if (isKnown) losses.#tell();
     store.verified.listen(() => {

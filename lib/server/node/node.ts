@@ -9,11 +9,11 @@ import { Deferred, noop, runWithCallbacks } from '../../base/later.ts';
 import { AdmissionController } from '../../base/runtime/admission-controller.ts';
 import { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { includes, readCommon } from '../../cluster/leadership/capabilities.ts';
-import type { Addresses } from '../../cluster/membership/addresses.ts';
-import { type Belonging, Founding } from '../../cluster/membership/founding.ts';
-import type { Keeper } from '../../cluster/membership/keeper.ts';
-import { damaged, readKept, readRow } from '../../cluster/membership/kept-rows.ts';
+import { hasCapability, loadCommonCapabilities } from '../../cluster/leadership/capabilities.ts';
+import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
+import { type JoinedRing, RingBootstrap } from '../../cluster/membership/founding.ts';
+import type { MemberConnector } from '../../cluster/membership/keeper.ts';
+import { corruptRow, readMetadataRow, readMirrored } from '../../cluster/membership/kept-rows.ts';
 import { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
@@ -81,10 +81,10 @@ interface Anatomy {
   /** Key counts per slot. Defined only with `cluster-enabled yes`. */
   readonly slotCounts: SlotCounts | undefined;
   readonly counts: OperationCounts;
-  readonly founding: Founding;
+  readonly founding: RingBootstrap;
   readonly topology: Topology;
-  readonly addresses: Addresses;
-  readonly keeper: Keeper;
+  readonly addresses: MemberAddresses;
+  readonly connector: MemberConnector;
   readonly pubsub: PubSub;
   readonly coordination: Coordination;
   readonly readiness: Readiness;
@@ -151,13 +151,18 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const report = await store.open();
   clock.advanceTo(report.ceiling);
   const foundingPorts = { system, transport, files: storage.files };
-  const founding = new Founding(store, foundingPorts, foundingOptions(config, ports));
+  const founding = new RingBootstrap(store, foundingPorts, foundingOptions(config, ports));
   const belonging = await belong({ founding, store, transport }, isReady, report, config);
   const { topology } = belonging;
   const { databases, ringKey } = topology.identity;
-  trees.begin(ringKey, !topology.isAlone);
+  trees.begin(ringKey, !topology.isSingleNode);
   const shelf = { files: storage.files, crc32: system.hashes.crc32, log: system.log };
-  await restoreTrees(shelf, trees, store.sums, includes(await readCommon(store), 'crates'));
+  await restoreTrees(
+    shelf,
+    trees,
+    store.sums,
+    hasCapability(await loadCommonCapabilities(store), 'crates'),
+  );
 
   const replica = new Replica(store, system, clock, {
     ...{ ...counted, databases, background },
@@ -176,9 +181,9 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const scanner = new KeyScanner(replica, store, system);
   // Pending hints must delay tombstone purging: a hint for a removed member is merged locally and
   // may be older than a tombstone.
-  const isSingleNode = (): boolean => topology.isSole && hints.pending === 0;
+  const isSingleNode = (): boolean => topology.isOnlyDataHolder && hints.pending === 0;
   const sweeper = new Sweeper(replica, store, system, { databases, isSingleNode });
-  const losses = await Losses.remembered(store, system, () => topology.isSole);
+  const losses = await Losses.remembered(store, system, () => topology.isOnlyDataHolder);
   const libraryNames = await keptLibraryNames(store, system);
   const saves = await Saves.open(storage.files, system, config.text('dbfilename'));
 
@@ -222,7 +227,7 @@ async function start(anatomy: Anatomy, dispatch: Dispatcher, report: OpenReport)
 function numberClients(clients: Clients, topology: Topology): void {
   const hexDigits = 5;
   const number = 1 + Number.parseInt(topology.selfId.slice(0, hexDigits), 16);
-  const begin = (): void => clients.numberAbove(topology.isSole ? 0 : number * 2 ** 32);
+  const begin = (): void => clients.numberAbove(topology.isOnlyDataHolder ? 0 : number * 2 ** 32);
   begin();
   topology.onChange(begin);
 }
@@ -276,7 +281,7 @@ async function belong(
   isReady: Deferred<void>,
   report: OpenReport,
   config: Config,
-): Promise<Belonging> {
+): Promise<JoinedRing> {
   try {
     const belonging = await founding.establish(report);
     openDatabases(config, belonging.topology, store);
@@ -299,7 +304,7 @@ async function flushedStamps(
   databases: number,
   system: System,
 ): Promise<FlushTimestamps> {
-  const found = await readKept(store, flushMetaName, FlushTimestamps.decode, system);
+  const found = await readMirrored(store, flushMetaName, FlushTimestamps.decode, system);
   return found ?? FlushTimestamps.none(databases);
 }
 
@@ -308,8 +313,12 @@ async function flushedStamps(
  * reclamation simply runs again.
  */
 async function reclaimedStamps(store: Store, databases: number): Promise<FlushTimestamps> {
-  const found = await readRow(store, nodeMetadataKey(reclaimedMetaName), FlushTimestamps.decode);
-  return found === undefined || found === damaged ? FlushTimestamps.none(databases) : found;
+  const found = await readMetadataRow(
+    store,
+    nodeMetadataKey(reclaimedMetaName),
+    FlushTimestamps.decode,
+  );
+  return found === undefined || found === corruptRow ? FlushTimestamps.none(databases) : found;
 }
 
 /**

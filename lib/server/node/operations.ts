@@ -62,7 +62,7 @@ export class Operations {
 
   constructor(parts: RingCoordinatorDeps, { topology, ownSlots, refuse }: OperationsPorts) {
     this.#topology = topology;
-    this.#isAlone = topology.isAlone;
+    this.#isAlone = topology.isSingleNode;
     const records = new DigestReads(parts);
     const elements = new ElementReads(parts);
     this.catchUp = new CatchUp(parts, elements);
@@ -103,7 +103,7 @@ export class Operations {
         gates,
         limits: () => parts.settings().limits,
         isAlone: () => this.#isAlone,
-        isSole: () => topology.isSole && parts.hints.pending === 0,
+        isSole: () => topology.isOnlyDataHolder && parts.hints.pending === 0,
         parcels,
       }),
       amongPeers: new RingUnits(parts, { records, elements }, this.coordinator, {
@@ -132,8 +132,8 @@ export class Operations {
    * Switches between the single-node and replicated paths. Call it after every membership change.
    */
   follow(): void {
-    if (this.#topology.isAlone === this.#isAlone) return;
-    this.#isAlone = this.#topology.isAlone;
+    if (this.#topology.isSingleNode === this.#isAlone) return;
+    this.#isAlone = this.#topology.isSingleNode;
     this.coordinator.turnTo(this.#way);
   }
 
@@ -181,7 +181,7 @@ function amongPeers(
       const places = keys.map((key) => parts.locator.locate(db, key));
       // If a member was downgraded to release 5394cea, wait for transactions that started before
       // the downgrade.
-      const isApart = !lent.areOpen && !parts.ring.allCan('units');
+      const isApart = !lent.areOpen && !parts.ring.allSupport('units');
       if (isApart) for (const { slot } of places) await lent.pass(slot, noop);
       await writes.settled(places);
     },

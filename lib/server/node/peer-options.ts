@@ -3,10 +3,10 @@
  * configuration.
  */
 
-import type { FoundingOptions } from '../../cluster/membership/founding.ts';
-import { addressesOf } from '../../cluster/membership/seeds.ts';
-import { clusterNameBytesMax } from '../../cluster/transport/handshake.ts';
-import { dialledMs } from '../../cluster/transport/limits.ts';
+import type { RingBootstrapOptions } from '../../cluster/membership/founding.ts';
+import { parseAddresses } from '../../cluster/membership/seeds.ts';
+import { maxClusterNameBytes } from '../../cluster/transport/handshake.ts';
+import { maxDialDelayMs } from '../../cluster/transport/limits.ts';
 import type { PeerTransportOptions } from '../../cluster/transport/peer-transport.ts';
 import type { PeerAddress } from '../../cluster/transport/transport.ts';
 import { type Config, ConfigError } from '../config/config.ts';
@@ -24,8 +24,8 @@ const u32Max = 2 ** 32 - 1;
 export function peerTransportOptions(config: Config): PeerTransportOptions {
   const binds = config.text('peer-bind') || config.text('bind');
   const clusterName = config.text('cluster-name');
-  if (Buffer.byteLength(clusterName) > clusterNameBytesMax) {
-    throw new ConfigError(`bad value for 'cluster-name': at most ${clusterNameBytesMax} bytes`);
+  if (Buffer.byteLength(clusterName) > maxClusterNameBytes) {
+    throw new ConfigError(`bad value for 'cluster-name': at most ${maxClusterNameBytes} bytes`);
   }
   const longest = config.number('proto-max-bulk-len') * longestValuesMax;
   return {
@@ -33,7 +33,7 @@ export function peerTransportOptions(config: Config): PeerTransportOptions {
     secret: config.text('peer-secret'),
     binds: binds.split(' '),
     port: peerPortOf(config),
-    frameBytesMax: Math.min(longest + frameOverheadBytes, u32Max),
+    maxFrameBytes: Math.min(longest + frameOverheadBytes, u32Max),
     silenceMs: config.number('peer-silence-ms'),
   };
 }
@@ -41,7 +41,7 @@ export function peerTransportOptions(config: Config): PeerTransportOptions {
 export function foundingOptions(
   config: Config,
   { clientPort }: { readonly clientPort: number },
-): FoundingOptions {
+): RingBootstrapOptions {
   if (Buffer.byteLength(config.text('zone')) > zoneBytesMax) {
     throw new ConfigError(`bad value for 'zone': at most ${zoneBytesMax} bytes`);
   }
@@ -60,8 +60,8 @@ export function foundingOptions(
     salvage: config.flag('salvage'),
     // Without a peer secret there can be no members on other machines, so there is no need to wait
     // for one to connect.
-    listenMs: config.text('peer-secret') === '' ? 0 : dialledMs,
-    facts: {
+    listenMs: config.text('peer-secret') === '' ? 0 : maxDialDelayMs,
+    info: {
       name: config.text('node-name'),
       host: config.text('announce-host') || hostOf(config),
       port: config.number('announce-port') || clientPort,
@@ -109,7 +109,7 @@ const ownMachine = /^(127\.|::1$|localhost$|fe80:)/i;
 
 function seedsOf(text: string): readonly PeerAddress[] {
   try {
-    return addressesOf(text);
+    return parseAddresses(text);
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     throw new ConfigError(`bad value for 'seeds': ${error.message}`);

@@ -43,7 +43,7 @@ export class Readiness {
     }
     const { r, w } = operations.coordinator.quorum(0);
     const needed = Math.max(r, w);
-    const there = members.active.filter((member) => members.takesWrites(member)).length;
+    const there = members.active.filter((member) => members.acceptsWrites(member)).length;
     return there >= needed ? undefined : tooFew(needed, there).message;
   }
 

@@ -4,20 +4,20 @@
  */
 import { RedisError } from '../../base/errors.ts';
 import type { LayoutExchange } from '../../cluster/membership/layout-exchange.ts';
-import type { Refusal, Standing } from '../../cluster/membership/standing.ts';
+import type { Refusal, ServingState } from '../../cluster/membership/standing.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { Service } from '../../replication/coordinator/peer-service.ts';
 import type { RingTime } from './ring-time.ts';
 
 const fillsAnew: Refusal = {
-  of: 'everything',
+  scope: 'everything',
   text: 'CLUSTERDOWN this node has lost its data and is rebuilding from other replicas',
 };
 
 export interface RefusalsPorts {
-  readonly topology: Pick<Topology, 'isKnown' | 'isRefilling'>;
-  readonly standing: Pick<Standing, 'refusal'>;
+  readonly topology: Pick<Topology, 'isKnown' | 'isRebuilding'>;
+  readonly standing: Pick<ServingState, 'refusal'>;
   readonly exchange: Pick<LayoutExchange, 'conflictsWith'>;
   readonly time: Pick<RingTime, 'refusal'>;
   /** Whether this node is about to delete everything it holds. */
@@ -44,7 +44,7 @@ export class Refusals {
   get current(): Refusal | undefined {
     const { topology, standing, time } = this.#ports;
     if (standing.refusal !== undefined) return standing.refusal;
-    return topology.isRefilling || this.#ports.isEmptying() ? fillsAnew : time.refusal;
+    return topology.isRebuilding || this.#ports.isEmptying() ? fillsAnew : time.refusal;
   }
 
   /** Throws a `RedisError` if this node must not provide the service to that peer. */
@@ -57,7 +57,7 @@ export class Refusals {
       );
     }
     const refusal = this.current;
-    if (refusal === undefined || (refusal.of === 'writes' && service === 'read')) return;
+    if (refusal === undefined || (refusal.scope === 'writes' && service === 'read')) return;
     // A rebuilding node accepts replicated writes as soon as it has wiped its old data.
     if (refusal === fillsAnew && service === 'keep' && !this.#ports.isEmptying()) return;
     // A wrong local clock does not affect replicated writes, whose timestamps come from other

@@ -7,27 +7,27 @@ import type { AdmissionController } from '../../base/runtime/admission-controlle
 import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { System } from '../../base/runtime/ports.ts';
 import {
-  MemberAbilities,
-  ownAbilities,
-  readCommon,
-  rememberCommon,
+  loadCommonCapabilities,
+  localCapabilities,
+  MemberCapabilities,
+  saveCommonCapabilities,
 } from '../../cluster/leadership/capabilities.ts';
 import { FullDisks } from '../../cluster/leadership/full-disks.ts';
-import { HoldBack } from '../../cluster/leadership/hold-back.ts';
-import { LastMessages } from '../../cluster/leadership/last-messages.ts';
+import { RerouteQueue } from '../../cluster/leadership/hold-back.ts';
+import { FailedPeerDrain } from '../../cluster/leadership/last-messages.ts';
 import { Pings } from '../../cluster/leadership/pings.ts';
-import { Remoteness } from '../../cluster/leadership/remoteness.ts';
-import { Retirement } from '../../cluster/leadership/retirement.ts';
+import { RemoteNodeDetector } from '../../cluster/leadership/remoteness.ts';
+import { LayoutRetirement } from '../../cluster/leadership/retirement.ts';
 import { RingView } from '../../cluster/leadership/ring-view.ts';
-import { Succession, type SuccessionPorts } from '../../cluster/leadership/succession.ts';
-import { Terms } from '../../cluster/leadership/terms.ts';
-import { UnderWay } from '../../cluster/leadership/under-way.ts';
-import { isFilledSoon } from '../../cluster/leadership/vacancy.ts';
-import type { Addresses } from '../../cluster/membership/addresses.ts';
-import type { Keeper } from '../../cluster/membership/keeper.ts';
+import { Leadership, type LeadershipDeps } from '../../cluster/leadership/succession.ts';
+import { MemberTerms } from '../../cluster/leadership/terms.ts';
+import { InFlight } from '../../cluster/leadership/under-way.ts';
+import { expectsCoordinator } from '../../cluster/leadership/vacancy.ts';
+import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
+import type { MemberConnector } from '../../cluster/membership/keeper.ts';
 import { Membership } from '../../cluster/membership/membership.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
-import type { Topology, Trackers } from '../../cluster/membership/topology.ts';
+import type { LayoutProgress, Topology } from '../../cluster/membership/topology.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { HashTrees } from '../../replication/antientropy/hash-trees.ts';
 import { Damage } from '../../replication/coordinator/common/damage.ts';
@@ -51,12 +51,12 @@ import { followSettings, leastW } from './ring-settings.ts';
 
 export interface RingParts extends RingCoordinatorDeps {
   readonly membership: Membership;
-  readonly succession: Succession;
-  readonly terms: Terms;
-  readonly lastMessages: LastMessages;
-  /** In-flight transactions that were forwarded to other members. See `SuccessionPorts`. */
-  readonly sentUnits: UnderWay;
-  readonly retirement: Retirement;
+  readonly leadership: Leadership;
+  readonly terms: MemberTerms;
+  readonly lastMessages: FailedPeerDrain;
+  /** In-flight transactions that were forwarded to other members. See `LeadershipDeps`. */
+  readonly sentUnits: InFlight;
+  readonly retirement: LayoutRetirement;
   readonly fullDisks: FullDisks;
 }
 
@@ -74,8 +74,8 @@ interface RingPartsDeps {
   readonly scanner: KeyScanner;
   readonly counts: OperationCounts;
   readonly topology: Topology;
-  readonly addresses: Addresses;
-  readonly keeper: Keeper;
+  readonly addresses: MemberAddresses;
+  readonly connector: MemberConnector;
 }
 
 /** Late-bound references that break the dependency cycles between components. */
@@ -83,7 +83,7 @@ interface Late {
   ring?: RingView;
   parts?: RingParts;
   pings?: Pings;
-  succession?: Succession;
+  succession?: Leadership;
 }
 
 /** Maximum number of client operations in flight on one node. */
@@ -114,48 +114,50 @@ export async function makeRingParts(
   const membership = await Membership.create(needed, needed, {
     silenceMs: silenceMsOf(needed),
     ping: () => late.pings?.body() ?? emptyBytes,
-    onPing: (member, body, sentAfterMs) => late.pings?.hear(member, body, sentAfterMs),
-    welcome: (id) => late.succession?.welcome(id),
+    onPing: (member, body, sentAfterMs) => late.pings?.receive(member, body, sentAfterMs),
+    beforePingReply: (id) => late.succession?.yieldToLegacy(id),
     numberOf: (id) => late.ring?.numberOf(id),
-    diskWentBack: () => ports.diskWentBack(),
-    stateChanged: () => late.ring?.changed(),
+    onDiskRollback: () => ports.diskWentBack(),
+    onStateChange: () => late.ring?.notifyChange(),
     mayHoldCollections: () => needed.replica.rows.mayHoldAnyElements,
   });
   const abilities = await abilitiesOf(needed, late);
-  const terms = new Terms(system.clock);
+  const terms = new MemberTerms(system.clock);
   const ring = new RingView(topology, {
     health: membership.health,
-    takesWrites: () => store.state !== 'fenced' && late.parts?.fullDisks.mayCoordinate !== false,
-    gossiped: (id) => membership.gossiped(id),
-    abilities: (member) => abilities.of(member),
-    acts: (member) =>
-      member === ring.self ? late.succession?.isActing === true : terms.acts(member),
+    acceptsWrites: () => store.state !== 'fenced' && late.parts?.fullDisks.mayCoordinate !== false,
+    gossipStatus: (id) => membership.gossipStatus(id),
+    capabilities: (member) => abilities.of(member),
+    isCoordinating: (member) =>
+      member === ring.self
+        ? late.succession?.isCoordinating === true
+        : terms.isCoordinating(member),
   });
   late.ring = ring;
-  const remoteness = new Remoteness();
-  const underWay = new UnderWay();
-  const sentUnits = new UnderWay();
-  const decisions = new UnderWay();
-  const retirement = new Retirement({
+  const remoteness = new RemoteNodeDetector();
+  const underWay = new InFlight();
+  const forwardedTransactions = new InFlight();
+  const writes = new InFlight();
+  const retirement = new LayoutRetirement({
     oldest: () => topology.oldest.version,
-    decisions,
-    tell: () => membership.health.pingAll(),
+    writes,
+    announce: () => membership.health.pingAll(),
   });
-  ring.onChange(() => retirement.look());
+  ring.onChange(() => retirement.check());
   const members = { ring, membership };
   const succession = successionOf(needed, members, {
-    ...{ terms, underWay, sentUnits },
-    takesWrites: () => ring.takesWrites(ring.self) && !ports.isClockWrong(),
+    ...{ terms, inFlight: underWay, forwardedTransactions },
+    acceptsWrites: () => ring.takesWrites(ring.self) && !ports.isClockWrong(),
     isBehind: () => !ports.hasCaughtUp(),
     // With W = 1, the coordinator's own acknowledgement suffices, so its distance from peers does
     // not matter.
     isRemote: () =>
-      remoteness.look(membership.health.nearestMs, ring.others) &&
+      remoteness.check(membership.health.nearestMs, ring.others) &&
       leastW(needed.config, needed.topology.identity.n) > 1,
   });
   late.succession = succession;
-  needed.replica.rows.heartbeat = () => succession.goesOn();
-  const lastMessages = new LastMessages({
+  needed.replica.rows.heartbeat = () => succession.heartbeat();
+  const lastMessages = new FailedPeerDrain({
     ...{ system, transport: needed.transport },
     others: () => ring.others.filter((one) => !ring.isDown(one)).map((one) => ring.idOf(one)),
   });
@@ -164,26 +166,26 @@ export async function makeRingParts(
     bootNonce: store.bootNonce,
     databases: ports.databases,
     endpoint: () => ports.endpoints.encoded,
-    trackers: () => withOldest(topology.trackers, retirement.oldest),
-    disk: () => ({ opened, synced: store.syncedBatch, isEmptied: topology.isEmptied }),
-    heard: (member, said) => membership.heard(ring.idOf(member), said),
+    trackers: () => withOldest(topology.progress, retirement.oldest),
+    disk: () => ({ opened, synced: store.syncedBatch, isWiped: topology.isWiped }),
+    onProgress: (member, said) => membership.applyPing(ring.idOf(member), said),
     term: () => succession.term,
     nearestMs: () => membership.health.nearestMs,
     common: () => abilities.common,
     isDamaged: () => damage.isPossible,
     isDiskFull: () => store.space.isFull,
-    announced: (member, said) => {
+    onAnnouncement: (member, said) => {
       late.parts?.fullDisks.setPeer(member, said.isDiskFull === true);
       damage.hear(member, said.isDamaged);
-      abilities.hear(member, said.abilities, said.common);
-      terms.hear(member, said.nonce, said.term);
-      remoteness.hear(member, said.nearestMs);
+      abilities.update(member, said.capabilities, said.common);
+      terms.update(member, said.nonce, said.term);
+      remoteness.update(member, said.nearestMs);
       ports.endpoints.set(ring.idOf(member), said.endpoint);
     },
   });
   late.parts = partsOf(needed, {
-    ...{ ...members, terms, succession, lastMessages, damage },
-    ...{ underWay, sentUnits, decisions, retirement },
+    ...{ ...members, terms, leadership: succession, lastMessages, damage },
+    ...{ underWay, sentUnits: forwardedTransactions, decisions: writes, retirement },
   });
   return late.parts;
 }
@@ -191,19 +193,22 @@ export async function makeRingParts(
 async function abilitiesOf(
   { store, system, topology }: RingPartsDeps,
   late: Late,
-): Promise<MemberAbilities> {
-  const remembered = await readCommon(store);
-  return new MemberAbilities({
+): Promise<MemberCapabilities> {
+  const remembered = await loadCommonCapabilities(store);
+  return new MemberCapabilities({
     // A member that joins a single node is assumed to have the same capabilities until it announces
     // its own.
-    common: topology.isAlone ? ownAbilities : remembered,
-    remembered,
-    others: () => late.ring?.lasting.filter((member) => member !== late.ring?.self) ?? [],
-    remember: (common) => rememberCommon(store, system, common),
+    common: topology.isSingleNode ? localCapabilities : remembered,
+    persisted: remembered,
+    others: () => late.ring?.retained.filter((member) => member !== late.ring?.self) ?? [],
+    persist: (common) => saveCommonCapabilities(store, system, common),
   });
 }
 
-function withOldest({ adopted, complete, reading }: Trackers, oldest: number): Trackers {
+function withOldest(
+  { adopted, complete, reading }: LayoutProgress,
+  oldest: number,
+): LayoutProgress {
   return { adopted, complete, reading, oldest };
 }
 
@@ -215,42 +220,42 @@ function successionOf(
   needed: RingPartsDeps,
   { ring, membership }: Pick<RingParts, 'ring' | 'membership'>,
   own: Pick<
-    SuccessionPorts,
-    'terms' | 'underWay' | 'sentUnits' | 'takesWrites' | 'isRemote' | 'isBehind'
+    LeadershipDeps,
+    'terms' | 'inFlight' | 'forwardedTransactions' | 'acceptsWrites' | 'isRemote' | 'isBehind'
   >,
-): Succession {
+): Leadership {
   const { system, transport } = needed;
   const { peerTimestamps } = needed.replica;
-  return new Succession({
+  return new Leadership({
     system,
     transport,
     silenceMs: silenceMsOf(needed),
     ...own,
     self: ring.idOf(ring.self),
     others: () => ring.others.map((one) => ring.idOf(one)),
-    isThere: (id) => !ring.isDown(ring.numberOf(id) ?? -1),
-    isOlder: (id) => !ring.can(ring.numberOf(id) ?? ring.self, 'take-over'),
+    isUp: (id) => !ring.isDown(ring.numberOf(id) ?? -1),
+    isLegacy: (id) => !ring.supports(ring.numberOf(id) ?? ring.self, 'take-over'),
     isSeenBy: (id) => membership.health.isMutual(ring.numberOf(id) ?? -1),
-    mayServe: () => membership.standing.refusal === undefined,
+    mayServe: () => membership.servingState.refusal === undefined,
     nextChange: () => ring.nextChange(),
     // Members running release 5394cea would keep forwarding writes to this node after it stepped
     // down.
-    sharesKeys: () => ring.n > 1 && ring.allCan('take-over'),
-    standsIn: (member, slot, forId = ring.idOf(ring.self)) => {
+    sharesKeys: () => ring.n > 1 && ring.allSupport('take-over'),
+    isSubstitute: (member, slot, forId = ring.idOf(ring.self)) => {
       const owners = ring.coordinatorsOf(slot);
       const rank = owners.indexOf(ring.numberOf(forId) ?? -1);
       return rank >= 0 && !owners.slice(0, rank + 1).includes(member);
     },
     numberOf: (id) => ring.numberOf(id),
     newest: () => peerTimestamps.newestPlausible,
-    follow: (stamp) => peerTimestamps.advanceTo(stamp),
+    observeTimestamp: (stamp) => peerTimestamps.advanceTo(stamp),
   });
 }
 
 type Made = Pick<
   RingParts,
   | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'sentUnits')
-  | ('damage' | 'succession' | 'terms' | 'underWay')
+  | ('damage' | 'leadership' | 'terms' | 'underWay')
 >;
 
 function partsOf(needed: RingPartsDeps, made: Made): RingParts {
@@ -279,13 +284,13 @@ function partsOf(needed: RingPartsDeps, made: Made): RingParts {
       underWay,
       longWaits: needed.longWaits,
     }),
-    holdBack: new HoldBack({
+    holdBack: new RerouteQueue({
       system,
       coordinatorOf: (slot) => ring.coordinatorOf(slot),
       layout: () => ring.oldest,
-      isFilledSoon: (slot) => isFilledSoon(made, slot),
-      isChanging: () => made.succession.isChanging,
-      isWaking: () => made.succession.isWaking,
+      expectsCoordinator: (slot) => expectsCoordinator(made, slot),
+      isChanging: () => made.leadership.isChanging,
+      isResuming: () => made.leadership.isResuming,
       timeoutMs: () => settings().timeoutMs,
     }),
     undelivered: new Undelivered(),

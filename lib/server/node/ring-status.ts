@@ -53,7 +53,7 @@ function shown(ring: RingView, topology: Topology, gossip: Gossip): readonly num
 function pendingOf(id: PeerId, topology: Topology): number {
   const { newest, oldest, selfId, isChanging } = topology;
   if (id === selfId) return topology.pending.length;
-  const isFilling = isChanging && topology.trackersOf(id).complete < newest.version;
+  const isFilling = isChanging && topology.progressOf(id).complete < newest.version;
   return isFilling ? gained(oldest, newest, id) : 0;
 }
 

@@ -5,7 +5,7 @@
 
 import type { Log } from '../../base/runtime/ports.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import { ClockWatch } from '../../cluster/membership/clock-watch.ts';
+import { ClockSkewMonitor } from '../../cluster/membership/clock-watch.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Refusal } from '../../cluster/membership/standing.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
@@ -13,29 +13,29 @@ import type { Topology } from '../../cluster/membership/topology.ts';
 export class RingTime {
   readonly #clock: RingClock;
   readonly #ring: Pick<RingView, 'others' | 'isDown'>;
-  readonly #topology: Pick<Topology, 'isAlone'>;
-  readonly #watch: ClockWatch;
+  readonly #topology: Pick<Topology, 'isSingleNode'>;
+  readonly #watch: ClockSkewMonitor;
 
   constructor(
     clock: RingClock,
     ring: Pick<RingView, 'others' | 'isDown'>,
-    topology: Pick<Topology, 'isAlone'>,
+    topology: Pick<Topology, 'isSingleNode'>,
     log: Log,
   ) {
     this.#clock = clock;
     this.#ring = ring;
     this.#topology = topology;
-    this.#watch = new ClockWatch(log);
+    this.#watch = new ClockSkewMonitor(log);
   }
 
   /** True once the other members' ring time is known. */
   get isKnown(): boolean {
-    return this.#clock.knows(this.#there);
+    return this.#clock.hasPreciseReadings(this.#there);
   }
 
   /** Adopts the ring time of the live members at startup. */
   begin(): void {
-    if (!this.#topology.isAlone) this.#clock.begin(this.#there);
+    if (!this.#topology.isSingleNode) this.#clock.initialize(this.#there);
   }
 
   /**
@@ -43,10 +43,10 @@ export class RingTime {
    * stands while no other member is reachable.
    */
   compare(): void {
-    const { isAlone } = this.#topology;
+    const { isSingleNode } = this.#topology;
     const there = this.#there;
-    if (there.length > 0 || isAlone) this.#watch.look(this.#clock.offsetsMs(there));
-    if (isAlone) this.#clock.beAlone();
+    if (there.length > 0 || isSingleNode) this.#watch.check(this.#clock.offsetsMs(there));
+    if (isSingleNode) this.#clock.useLocalClock();
     else this.#clock.steer(there);
   }
 

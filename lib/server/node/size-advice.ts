@@ -36,7 +36,7 @@ export function adviseOnSize({
   const look = (): void => {
     const { r, w } = settings().quorum(0);
     // Use the newest layout: while a small ring grows, the read layout still has a lower N.
-    const { n, members: ids } = ring.layouts.at(-1) ?? ring.reading;
+    const { n, members: ids } = ring.layouts.at(-1) ?? ring.readLayout;
     const members = ids.length;
     const advice = adviceOnSize(members, { n, r, w });
     if (advice !== undefined && advice !== said) {

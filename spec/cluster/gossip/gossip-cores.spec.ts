@@ -3,37 +3,37 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import {
-  Awareness,
-  graceMs,
-  lateMs,
-  scoreMax,
+  LocalHealth,
+  maxHealthScore,
+  stallGraceMs,
   startGraceMs,
+  timerStallMs,
 } from '../../../lib/cluster/gossip/awareness-core.ts';
 import {
-  decodeMessage,
-  encodeBuckets,
-  encodeEntries,
-  encodeNews,
+  decodeGossipMessage,
+  encodeBucketDigests,
+  encodeBucketEntries,
+  encodeGossipUpdate,
   encodeRumour,
 } from '../../../lib/cluster/gossip/gossip-messages.ts';
-import { Rumours, tellingsFor } from '../../../lib/cluster/gossip/rumours-core.ts';
-import { suspicionMs } from '../../../lib/cluster/gossip/suspicion-core.ts';
+import { RumourQueue, retransmitLimit } from '../../../lib/cluster/gossip/rumours-core.ts';
+import { suspicionTimeoutMs } from '../../../lib/cluster/gossip/suspicion-core.ts';
 import { entryOf, idOf } from './gossip-world.ts';
 
 describe('suspicion timeout', () => {
   it('drops from six times the minimum to the minimum as two peers confirm the suspicion', () => {
-    expect(suspicionMs(1, 10, 500)).to.equal(12_000);
-    expect(suspicionMs(2, 10, 500)).to.be.closeTo(
+    expect(suspicionTimeoutMs(1, 10, 500)).to.equal(12_000);
+    expect(suspicionTimeoutMs(2, 10, 500)).to.be.closeTo(
       12_000 - (10_000 * Math.log(2)) / Math.log(3),
       1e-6,
     );
-    expect(suspicionMs(3, 10, 500)).to.equal(2000);
-    expect(suspicionMs(3, 1000, 500)).to.be.closeTo(6000, 1e-6);
-    expect(suspicionMs(1, 1000, 500)).to.be.closeTo(36_000, 1e-6);
+    expect(suspicionTimeoutMs(3, 10, 500)).to.equal(2000);
+    expect(suspicionTimeoutMs(3, 1000, 500)).to.be.closeTo(6000, 1e-6);
+    expect(suspicionTimeoutMs(1, 1000, 500)).to.be.closeTo(36_000, 1e-6);
   });
 
   it('uses the minimum when the ring is too small for two confirmations', () => {
-    for (const present of [1, 2, 3]) expect(suspicionMs(1, present, 500)).to.equal(2000);
+    for (const present of [1, 2, 3]) expect(suspicionTimeoutMs(1, present, 500)).to.equal(2000);
   });
 
   it('never increases with more accusers or decreases with more members', () => {
@@ -41,8 +41,12 @@ describe('suspicion timeout', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 6 }), counts, counts, (accusers, a, b) => {
         const [few, many] = [Math.min(a, b), Math.max(a, b)];
-        expect(suspicionMs(accusers + 1, few, 500)).to.be.at.most(suspicionMs(accusers, few, 500));
-        expect(suspicionMs(accusers, few, 500)).to.be.at.most(suspicionMs(accusers, many, 500));
+        expect(suspicionTimeoutMs(accusers + 1, few, 500)).to.be.at.most(
+          suspicionTimeoutMs(accusers, few, 500),
+        );
+        expect(suspicionTimeoutMs(accusers, few, 500)).to.be.at.most(
+          suspicionTimeoutMs(accusers, many, 500),
+        );
       }),
     );
   });
@@ -52,10 +56,10 @@ describe('LocalHealth', () => {
   it('keeps the health score within its bounds', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: -3, max: 3 })), (changes) => {
-        const awareness = new Awareness(0);
+        const awareness = new LocalHealth(0);
         for (const by of changes) {
-          awareness.change(by);
-          expect(awareness.score).to.be.within(0, scoreMax);
+          awareness.adjust(by);
+          expect(awareness.score).to.be.within(0, maxHealthScore);
           expect(awareness.factor).to.equal(awareness.score + 1);
         }
       }),
@@ -63,15 +67,15 @@ describe('LocalHealth', () => {
   });
 
   it('applies a grace period after startup and after a stall, and scores each stall once', () => {
-    const awareness = new Awareness(0);
+    const awareness = new LocalHealth(0);
     expect(awareness.isTrusted(startGraceMs - 1)).to.equal(false);
     expect(awareness.isTrusted(startGraceMs)).to.equal(true);
-    expect(awareness.noticeLate(20_000, 20_000 + lateMs)).to.equal(false);
-    expect(awareness.noticeLate(20_000, 80_000)).to.equal(true);
-    expect(awareness.noticeLate(20_100, 80_000)).to.equal(true);
+    expect(awareness.detectStall(20_000, 20_000 + timerStallMs)).to.equal(false);
+    expect(awareness.detectStall(20_000, 80_000)).to.equal(true);
+    expect(awareness.detectStall(20_100, 80_000)).to.equal(true);
     expect(awareness.score).to.equal(1);
-    expect(awareness.isTrusted(80_000 + graceMs - 1)).to.equal(false);
-    expect(awareness.isTrusted(80_000 + graceMs)).to.equal(true);
+    expect(awareness.isTrusted(80_000 + stallGraceMs - 1)).to.equal(false);
+    expect(awareness.isTrusted(80_000 + stallGraceMs)).to.equal(true);
   });
 });
 
@@ -79,7 +83,7 @@ describe('RumourQueue', () => {
   const bytes = (text: string): Buffer => Buffer.from(text);
 
   it('sends the least transmitted rumours first, and the newest among those', () => {
-    const rumours = new Rumours();
+    const rumours = new RumourQueue();
     rumours.add('a', bytes('a1'));
     rumours.add('b', bytes('b1'));
     expect(rumours.take(3, 4).map(String)).to.deep.equal(['b1']);
@@ -93,7 +97,7 @@ describe('RumourQueue', () => {
     const adds = fc.array(fc.tuple(fc.nat(5), fc.nat(9)), { minLength: 1, maxLength: 30 });
     fc.assert(
       fc.property(adds, fc.integer({ min: 1, max: 9 }), fc.nat(12), (added, tellings, room) => {
-        const rumours = new Rumours();
+        const rumours = new RumourQueue();
         const last = new Map(added.map(([id, value]) => [String(id), `${id}-${value}`]));
         for (const [id, value] of added) rumours.add(String(id), bytes(`${id}-${value}`));
         const told = new Map<string, number>();
@@ -111,7 +115,7 @@ describe('RumourQueue', () => {
   });
 
   it('raises the retransmit limit as the ring grows', () => {
-    expect([1, 9, 10, 99, 100, 1000].map(tellingsFor)).to.deep.equal([4, 4, 8, 8, 12, 16]);
+    expect([1, 9, 10, 99, 100, 1000].map(retransmitLimit)).to.deep.equal([4, 4, 8, 8, 12, 16]);
   });
 });
 
@@ -124,23 +128,23 @@ describe('gossip message encoding', () => {
   ];
   const encoded = rumours.map(encodeRumour);
   const messages = {
-    news: encodeNews(digest, fingerprint, encoded),
-    buckets: encodeBuckets(Buffer.alloc(512, 7)),
-    entries: encodeEntries([0, 63], encoded),
+    news: encodeGossipUpdate(digest, fingerprint, encoded),
+    buckets: encodeBucketDigests(Buffer.alloc(512, 7)),
+    entries: encodeBucketEntries([0, 63], encoded),
   };
 
   it('round-trips every message type', () => {
-    expect(decodeMessage(messages.news)).to.deep.equal({
+    expect(decodeGossipMessage(messages.news)).to.deep.equal({
       kind: 'news',
       digest,
       fingerprint,
       rumours,
     });
-    expect(decodeMessage(messages.buckets)).to.deep.equal({
+    expect(decodeGossipMessage(messages.buckets)).to.deep.equal({
       kind: 'buckets',
       digests: Buffer.alloc(512, 7),
     });
-    expect(decodeMessage(messages.entries)).to.deep.equal({
+    expect(decodeGossipMessage(messages.entries)).to.deep.equal({
       kind: 'entries',
       buckets: [0, 63],
       rumours,
@@ -150,11 +154,11 @@ describe('gossip message encoding', () => {
   it('throws a CodecError for truncated input, trailing bytes or an unknown format', () => {
     for (const bytes of Object.values(messages)) {
       for (let at = 0; at < bytes.length; at += 1) {
-        expect(() => decodeMessage(bytes.subarray(0, at))).to.throw(CodecError);
+        expect(() => decodeGossipMessage(bytes.subarray(0, at))).to.throw(CodecError);
       }
-      expect(() => decodeMessage(Buffer.concat([bytes, Buffer.of(0)]))).to.throw(CodecError);
-      expect(() => decodeMessage(Buffer.concat([Buffer.of(9), bytes]))).to.throw(CodecError);
+      expect(() => decodeGossipMessage(Buffer.concat([bytes, Buffer.of(0)]))).to.throw(CodecError);
+      expect(() => decodeGossipMessage(Buffer.concat([Buffer.of(9), bytes]))).to.throw(CodecError);
     }
-    expect(() => decodeMessage(encodeEntries([64], []))).to.throw(CodecError);
+    expect(() => decodeGossipMessage(encodeBucketEntries([64], []))).to.throw(CodecError);
   });
 });

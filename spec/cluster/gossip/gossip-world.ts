@@ -6,13 +6,13 @@
 import { Deferred, isPromise } from '../../../lib/base/later.ts';
 import type { System } from '../../../lib/base/runtime/ports.ts';
 import { Gossip } from '../../../lib/cluster/gossip/gossip.ts';
-import type { Entry, EntryState } from '../../../lib/cluster/gossip/member-entry.ts';
+import type { GossipState, MemberEntry } from '../../../lib/cluster/gossip/member-entry.ts';
 import { frameHeaderBytes } from '../../../lib/cluster/transport/peer-frames.ts';
 import {
-  type Handler,
   type PeerAddress,
   PeerError,
   type PeerId,
+  type PeerRequestHandler,
   type Transport,
 } from '../../../lib/cluster/transport/transport.ts';
 import { SeededRandom } from '../../sim/seeded-random.ts';
@@ -30,8 +30,8 @@ export interface GossipWorldOptions {
 export interface Change {
   readonly at: GossipNode;
   readonly atMs: number;
-  readonly entry: Entry;
-  readonly before: Entry | undefined;
+  readonly entry: MemberEntry;
+  readonly before: MemberEntry | undefined;
 }
 
 const latencyMsMax = 5;
@@ -44,7 +44,7 @@ export function idOf(index: number): PeerId {
   return (index * 2_654_435_761).toString(16).padStart(40, '0').split('').reverse().join('');
 }
 
-export function entryOf(index: number, change: Partial<Entry> = {}): Entry {
+export function entryOf(index: number, change: Partial<MemberEntry> = {}): MemberEntry {
   const facts = {
     name: `node-${index}`,
     host: `10.0.${index >> 8}.${index & 255}`,
@@ -58,9 +58,9 @@ export function entryOf(index: number, change: Partial<Entry> = {}): Entry {
     id: idOf(index),
     incarnation,
     state: 'alive',
-    facts,
+    info: facts,
     nonce: index + 1,
-    twins: [],
+    cloneNonces: [],
     ...change,
   };
 }
@@ -166,7 +166,7 @@ export class GossipWorld {
     if (this.options.hints !== true) return;
     for (const other of this.running) {
       const noticedMs = this.random.unit() * latencyMsMax;
-      this.time.timers().after(noticedMs, () => other.gossip?.suspectNow(node.id));
+      this.time.timers().after(noticedMs, () => other.gossip?.probeNow(node.id));
     }
   }
 
@@ -205,7 +205,7 @@ export class GossipWorld {
   #break(from: GossipNode, to: GossipNode): void {
     this.#broken.add(`${from.index}>${to.index}`);
     from.lost(to.id);
-    if (this.options.hints === true) from.enter(() => from.gossip?.suspectNow(to.id));
+    if (this.options.hints === true) from.enter(() => from.gossip?.probeNow(to.id));
   }
 
   #redial(from: GossipNode, to: GossipNode): void {
@@ -227,13 +227,13 @@ export class GossipNode implements Transport {
   /** Offset added to this node's monotonic clock. */
   aheadMs = 0;
   /** The node's own persisted entry, used on restart. */
-  remembered: Entry;
-  disk: readonly Entry[] = [];
+  remembered: MemberEntry;
+  disk: readonly MemberEntry[] = [];
   layoutsDiffered = 0;
   fingerprint: Buffer = Buffer.alloc(8);
   readonly strangers = new Set<PeerId>();
   readonly #random: SeededRandom;
-  #handlers = new Map<number, Handler>();
+  #handlers = new Map<number, PeerRequestHandler>();
   #listeners: ((peer: PeerId, address: PeerAddress) => void)[] = [];
   #missedTimers: (() => void)[] = [];
   #missed: (() => void)[] = [];
@@ -248,20 +248,20 @@ export class GossipNode implements Transport {
     this.#random = new SeededRandom((world.options.seed ?? 1) * 10_007 + index);
   }
 
-  begin(self: Entry, known: readonly Entry[] = []): void {
+  begin(self: MemberEntry, known: readonly MemberEntry[] = []): void {
     this.#life += 1;
     this.remembered = self;
     const gossip = new Gossip(this, this.#system(), {
       self,
       known,
-      rememberIncarnation: (incarnation) => {
+      persistIncarnation: (incarnation) => {
         this.remembered = { ...this.remembered, incarnation };
       },
       fingerprint: () => this.fingerprint,
-      layoutsDiffer: () => {
+      onLayoutMismatch: () => {
         this.layoutsDiffered += 1;
       },
-      changed: (entry, before) => {
+      onChange: (entry, before) => {
         const atMs = this.world.time.nowMs;
         this.world.changes.push({ at: this, atMs, entry, before });
       },
@@ -289,7 +289,7 @@ export class GossipNode implements Transport {
     this.#underWay.clear();
   }
 
-  stateOf(index: number): EntryState | undefined {
+  stateOf(index: number): GossipState | undefined {
     return this.gossip?.entry(idOf(index))?.state;
   }
 
@@ -317,7 +317,7 @@ export class GossipNode implements Transport {
     }
   }
 
-  handle(kind: number, handler: Handler): void {
+  handle(kind: number, handler: PeerRequestHandler): void {
     this.#handlers.set(kind, handler);
   }
 
@@ -327,7 +327,7 @@ export class GossipNode implements Transport {
     run();
   }
 
-  hungUp(): Deferred<void> {
+  inboundClosed(): Deferred<void> {
     throw new Error('gossip is not expected to call this method');
   }
 
@@ -357,7 +357,7 @@ export class GossipNode implements Transport {
     return answer;
   }
 
-  giveUp(): void {}
+  failPendingCalls(): void {}
 
   isConnected(peer: PeerId): boolean {
     const to = this.world.byId(peer);
@@ -368,10 +368,10 @@ export class GossipNode implements Transport {
     this.#listeners.push(listener);
   }
 
-  showLife(): void {}
+  sendHeartbeat(): void {}
   redial(): void {}
 
-  heard(): number {
+  receiveCount(): number {
     return 0;
   }
 
@@ -387,7 +387,7 @@ export class GossipNode implements Transport {
   resolve(host: string): readonly string[] {
     return [host];
   }
-  forget(): void {}
+  stopDialling(): void {}
   onDisconnected(): void {}
   onUnreachable(): void {}
   onOwnAddress(): void {}

@@ -3,7 +3,7 @@
  * rumours.
  */
 import { expect } from 'chai';
-import { encodeEntries, encodeRumour } from '../../../lib/cluster/gossip/gossip-messages.ts';
+import { encodeBucketEntries, encodeRumour } from '../../../lib/cluster/gossip/gossip-messages.ts';
 import { gossipKinds } from '../../../lib/cluster/gossip/peer-kinds.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
 import { entryOf, type GossipNode, GossipWorld, idOf } from './gossip-world.ts';
@@ -24,7 +24,9 @@ async function worldOf(count: number, options: { seed?: number; hints?: boolean 
 function isOneView(world: GossipWorld): boolean {
   const views = world.running.map(({ running }) =>
     [...running.entries()]
-      .map(({ id, state, incarnation, facts }) => `${id} ${state} ${incarnation} ${facts.name}`)
+      .map(
+        ({ id, state, incarnation, info: facts }) => `${id} ${state} ${incarnation} ${facts.name}`,
+      )
       .sort()
       .join('\n'),
   );
@@ -94,10 +96,10 @@ describe('gossip', () => {
 
   it('spreads a change to all members within 3 s and reports it once on each', async () => {
     const world = await worldOf(50);
-    const facts = { ...entryOf(9).facts, name: 'moved', host: '10.9.9.9' };
-    world.node(9).running.say({ facts });
+    const facts = { ...entryOf(9).info, name: 'moved', host: '10.9.9.9' };
+    world.node(9).running.updateSelf({ info: facts });
     const hasAll = () =>
-      world.nodes.every(({ running }) => running.entry(idOf(9))?.facts.name === 'moved');
+      world.nodes.every(({ running }) => running.entry(idOf(9))?.info.name === 'moved');
     expect(await world.until(hasAll, minuteMs)).to.be.below(3000);
     expect(world.changes).to.have.length(50);
     expect(world.node(9).remembered.incarnation).to.equal(2 ** 20 + 1);
@@ -251,8 +253,8 @@ describe('gossip', () => {
   it('supersedes its old entry when a node restarts with a lower incarnation', async () => {
     const world = await worldOf(5);
     const node = world.node(1);
-    node.running.say({});
-    node.running.say({});
+    node.running.updateSelf({});
+    node.running.updateSelf({});
     await world.time.advance(3000);
     world.kill(node);
     node.begin(entryOf(1, { nonce: 50 }), node.disk);
@@ -286,7 +288,7 @@ describe('gossip', () => {
     await world.until(() => world.view(2) === 'down', minuteMs);
     const [teller, hearer] = [world.node(1), world.node(0)];
     const tell = (entry: ReturnType<typeof entryOf>) => {
-      const body = encodeEntries([], [encodeRumour({ entry, accusers: [] })]);
+      const body = encodeBucketEntries([], [encodeRumour({ entry, accusers: [] })]);
       return teller.call(hearer.id, gossipKinds.gossip, body, 1000);
     };
     await world.time.run(tell(entryOf(2)));
@@ -323,20 +325,27 @@ describe('gossip', () => {
   it('reports both processes of a cloned data directory without endless refutations', async () => {
     const world = await worldOf(5);
     const twins = [2, 3000];
-    world.node(0).running.learn({ ...entryOf(1), twins });
+    world.node(0).running.learn({ ...entryOf(1), cloneNonces: twins });
     await world.time.advance(3000);
     for (const { running } of world.nodes) {
-      expect(running.entry(idOf(1))?.twins).to.deep.equal(twins);
+      expect(running.entry(idOf(1))?.cloneNonces).to.deep.equal(twins);
     }
     // The clone announces a higher incarnation. The original knows of the clone and does not
     // refute.
-    world.node(0).running.learn({ ...entryOf(1), incarnation: 2 ** 21, nonce: 3000, twins });
+    world
+      .node(0)
+      .running.learn({ ...entryOf(1), incarnation: 2 ** 21, nonce: 3000, cloneNonces: twins });
     await world.time.advance(3000);
     expect(isOneView(world)).to.equal(true);
-    expect(world.node(1).running.entry(idOf(1))).to.deep.include({ nonce: 3000, twins });
-    world.node(0).running.learn({ ...entryOf(1), incarnation: 2 ** 21, state: 'suspect', twins });
+    expect(world.node(1).running.entry(idOf(1))).to.deep.include({
+      nonce: 3000,
+      cloneNonces: twins,
+    });
+    world
+      .node(0)
+      .running.learn({ ...entryOf(1), incarnation: 2 ** 21, state: 'suspect', cloneNonces: twins });
     await world.time.advance(3000);
-    expect(world.node(4).running.entry(idOf(1))).to.deep.include({ nonce: 2, twins });
+    expect(world.node(4).running.entry(idOf(1))).to.deep.include({ nonce: 2, cloneNonces: twins });
     expect(world.node(1).running.refuted).to.equal(1);
   });
 
@@ -368,7 +377,7 @@ describe('gossip', () => {
   it('sends no messages after it is stopped', async () => {
     const world = await worldOf(3);
     for (const { running } of world.nodes) {
-      running.say({});
+      running.updateSelf({});
       running.stop();
       running.stop();
     }

@@ -3,10 +3,10 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import {
-  decodeEntry,
-  type Entry,
-  encodeEntry,
-  entryStates,
+  decodeMemberEntry,
+  encodeMemberEntry,
+  gossipStates,
+  type MemberEntry,
   mergeEntries,
   supersedes,
 } from '../../../lib/cluster/gossip/member-entry.ts';
@@ -16,11 +16,11 @@ const text = fc.string({ unit: 'grapheme', maxLength: 8 });
 const port = fc.nat(65_535);
 
 /** Small value ranges make partially equal entries likely. */
-const entries: fc.Arbitrary<Entry> = fc.record({
+const entries: fc.Arbitrary<MemberEntry> = fc.record({
   id: fc.constant(id),
   incarnation: fc.constantFrom(1, 2, 2 ** 20, 2 ** 52),
-  state: fc.constantFrom(...entryStates),
-  facts: fc.record({
+  state: fc.constantFrom(...gossipStates),
+  info: fc.record({
     name: fc.constantFrom('a', 'b'),
     host: text,
     port,
@@ -29,12 +29,14 @@ const entries: fc.Arbitrary<Entry> = fc.record({
     weight: fc.constantFrom(1, 7),
   }),
   nonce: fc.constantFrom(1, 2, 2 ** 48 - 1),
-  twins: fc.uniqueArray(fc.nat(30), { maxLength: 12 }).map((twins) => twins.sort((a, b) => a - b)),
+  cloneNonces: fc
+    .uniqueArray(fc.nat(30), { maxLength: 12 })
+    .map((twins) => twins.sort((a, b) => a - b)),
 });
 
-function entry(state: Entry['state'], incarnation: number): Entry {
+function entry(state: MemberEntry['state'], incarnation: number): MemberEntry {
   const facts = { name: 'n', host: 'h', port: 1, peerPort: 2, zone: '', weight: 1 };
-  return { id, incarnation, state, facts, nonce: 5, twins: [] };
+  return { id, incarnation, state, info: facts, nonce: 5, cloneNonces: [] };
 }
 
 describe('member entries', () => {
@@ -65,7 +67,11 @@ describe('member entries', () => {
     );
   });
 
-  const beats: readonly (readonly [Entry['state'], readonly Entry['state'][], boolean])[] = [
+  const beats: readonly (readonly [
+    MemberEntry['state'],
+    readonly MemberEntry['state'][],
+    boolean,
+  ])[] = [
     ['alive', ['alive', 'suspect', 'down', 'left'], false],
     ['suspect', ['alive'], true],
     ['suspect', ['suspect', 'down', 'left'], false],
@@ -85,33 +91,33 @@ describe('member entries', () => {
 
   it('accumulates clone nonces within an incarnation and resets them at a higher one', () => {
     const [a, b] = [
-      { ...entry('alive', 3), twins: [1, 5] },
-      { ...entry('alive', 3), twins: [2, 5] },
+      { ...entry('alive', 3), cloneNonces: [1, 5] },
+      { ...entry('alive', 3), cloneNonces: [2, 5] },
     ];
-    expect(mergeEntries(a, b).twins).to.deep.equal([1, 2, 5]);
-    expect(mergeEntries(a, entry('alive', 4)).twins).to.deep.equal([]);
+    expect(mergeEntries(a, b).cloneNonces).to.deep.equal([1, 2, 5]);
+    expect(mergeEntries(a, entry('alive', 4)).cloneNonces).to.deep.equal([]);
   });
 
   it('round-trips an entry through its encoding', () => {
     fc.assert(
       fc.property(entries, (a) => {
-        expect(decodeEntry(encodeEntry(a))).to.deep.equal(a);
+        expect(decodeMemberEntry(encodeMemberEntry(a))).to.deep.equal(a);
       }),
     );
-    expect(encodeEntry(entry('alive', 2 ** 40)).length).to.be.below(100);
+    expect(encodeMemberEntry(entry('alive', 2 ** 40)).length).to.be.below(100);
   });
 
   it('throws only CodecError for truncated or corrupt input', () => {
-    const bytes = encodeEntry({ ...entry('alive', 9), twins: [3, 4] });
+    const bytes = encodeMemberEntry({ ...entry('alive', 9), cloneNonces: [3, 4] });
     for (let at = 0; at < bytes.length; at += 1) {
-      expect(() => decodeEntry(bytes.subarray(0, at))).to.throw(CodecError);
+      expect(() => decodeMemberEntry(bytes.subarray(0, at))).to.throw(CodecError);
     }
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, value) => {
         const damaged = Buffer.from(bytes);
         damaged[at] = value;
         try {
-          decodeEntry(damaged);
+          decodeMemberEntry(damaged);
         } catch (error) {
           expect(error).to.be.instanceOf(CodecError);
         }

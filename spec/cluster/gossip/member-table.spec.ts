@@ -1,7 +1,7 @@
 /** Tests the member table and the digests that locate differences between two tables. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { type Entry, entryStates } from '../../../lib/cluster/gossip/member-entry.ts';
+import { gossipStates, type MemberEntry } from '../../../lib/cluster/gossip/member-entry.ts';
 import { bucketIndexOf, MemberTable } from '../../../lib/cluster/gossip/member-table.ts';
 import { entryOf, idOf } from './gossip-world.ts';
 
@@ -9,11 +9,11 @@ const puts = fc.array(
   fc.record({
     index: fc.nat(20),
     incarnation: fc.integer({ min: 1, max: 3 }),
-    state: fc.constantFrom(...entryStates),
+    state: fc.constantFrom(...gossipStates),
   }),
 );
 
-function tableOf(entries: Iterable<Entry>): MemberTable {
+function tableOf(entries: Iterable<MemberEntry>): MemberTable {
   const table = new MemberTable();
   for (const entry of entries) table.put(entry, 0);
   return table;
@@ -27,9 +27,9 @@ describe('MemberTable', () => {
         const table = tableOf(entries);
         const again = tableOf([...table.entries()].reverse());
         expect(again.digest.equals(table.digest)).to.equal(true);
-        expect(again.differing(table.digests)).to.deep.equal([]);
+        expect(again.differingBuckets(table.digests)).to.deep.equal([]);
         const present = [...table.entries()].filter(({ id }) => table.isPresent(id));
-        expect(table.presentCount).to.equal(present.length);
+        expect(table.liveCount).to.equal(present.length);
         expect([...table.ids].sort()).to.deep.equal(
           [...table.entries()].map(({ id }) => id).sort(),
         );
@@ -43,12 +43,12 @@ describe('MemberTable', () => {
     for (const [change, index] of [
       [{ state: 'down' as const }, 17],
       [{ nonce: 99 }, 44],
-      [{ twins: [1, 2] }, 3],
+      [{ cloneNonces: [1, 2] }, 3],
     ] as const) {
       const other = tableOf(entries);
       other.put(entryOf(index, change), 0);
       expect(other.digest.equals(table.digest)).to.equal(false);
-      expect(other.differing(table.digests)).to.deep.equal([bucketIndexOf(idOf(index))]);
+      expect(other.differingBuckets(table.digests)).to.deep.equal([bucketIndexOf(idOf(index))]);
       expect([...other.inBucket(bucketIndexOf(idOf(index)))].map(({ id }) => id)).to.include(
         idOf(index),
       );
@@ -60,9 +60,9 @@ describe('MemberTable', () => {
     table.put(entryOf(1, { state: 'left' }), 1000);
     const digest = Buffer.from(table.digest);
     expect(digest.equals(tableOf([0, 2].map((index) => entryOf(index))).digest)).to.equal(true);
-    table.forgetLeft(1000);
+    table.purgeLeft(1000);
     expect(table.get(idOf(1))?.state).to.equal('left');
-    table.forgetLeft(1001);
+    table.purgeLeft(1001);
     expect(table.get(idOf(1))).to.equal(undefined);
     expect([...table.ids].sort()).to.deep.equal([idOf(0), idOf(2)].sort());
     expect(table.digest.equals(digest)).to.equal(true);

@@ -1,11 +1,11 @@
 /** Tests how the ring's common capabilities are computed and persisted. */
 import { expect } from 'chai';
 import {
-  type Abilities,
-  MemberAbilities,
-  ownAbilities,
-  readCommon,
-  rememberCommon,
+  type CapabilitySet,
+  loadCommonCapabilities,
+  localCapabilities,
+  MemberCapabilities,
+  saveCommonCapabilities,
 } from '../../../lib/cluster/leadership/capabilities.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { Disk } from '../membership/stores.ts';
@@ -13,64 +13,67 @@ import { Disk } from '../membership/stores.ts';
 const [one, two] = [1, 2];
 
 describe('MemberCapabilities', () => {
-  let remembered: Abilities[];
+  let remembered: CapabilitySet[];
 
   beforeEach(() => {
     remembered = [];
   });
 
-  const started = (common: Abilities): MemberAbilities =>
-    new MemberAbilities({
+  const started = (common: CapabilitySet): MemberCapabilities =>
+    new MemberCapabilities({
       common,
       others: () => [one, two],
-      remember: (now) => remembered.push(now),
+      persist: (now) => remembered.push(now),
     });
 
   it('assumes no capabilities until a member advertises some, then uses the latest set', () => {
     const abilities = started(0);
     expect(abilities.of(one)).to.equal(0);
-    abilities.hear(one, ownAbilities, 0);
-    expect([one, two].map((member) => abilities.of(member))).to.deep.equal([ownAbilities, 0]);
-    abilities.hear(one, 0, 0);
+    abilities.update(one, localCapabilities, 0);
+    expect([one, two].map((member) => abilities.of(member))).to.deep.equal([localCapabilities, 0]);
+    abilities.update(one, 0, 0);
     expect(abilities.of(one)).to.equal(0);
   });
 
   it('persists the common capabilities and assumes them for a member that is down', () => {
     const before = started(0);
-    before.hear(one, ownAbilities, 0);
+    before.update(one, localCapabilities, 0);
     expect(remembered).to.deep.equal([]);
-    before.hear(two, ownAbilities, 0);
-    before.hear(two, ownAbilities, 0);
-    expect(remembered).to.deep.equal([ownAbilities]);
-    const now = started(ownAbilities);
-    now.hear(one, ownAbilities, 0);
-    expect(now.of(two)).to.equal(ownAbilities);
+    before.update(two, localCapabilities, 0);
+    before.update(two, localCapabilities, 0);
+    expect(remembered).to.deep.equal([localCapabilities]);
+    const now = started(localCapabilities);
+    now.update(one, localCapabilities, 0);
+    expect(now.of(two)).to.equal(localCapabilities);
     expect(remembered).to.have.length(1);
   });
 
   it('uses the common set reported by a peer for a member it has never heard from', () => {
     const abilities = started(0);
-    abilities.hear(one, ownAbilities, ownAbilities);
-    expect(abilities.of(two)).to.equal(ownAbilities);
-    abilities.hear(two, 0, 0);
+    abilities.update(one, localCapabilities, localCapabilities);
+    expect(abilities.of(two)).to.equal(localCapabilities);
+    abilities.update(two, 0, 0);
     expect([abilities.of(two), abilities.common]).to.deep.equal([0, 0]);
-    abilities.hear(one, ownAbilities, ownAbilities);
+    abilities.update(one, localCapabilities, localCapabilities);
     expect(abilities.of(two), "a member's own report takes precedence").to.equal(0);
   });
 
   it('persists the common capabilities once a member that never advertised any is removed', () => {
     const counting = [one, two];
     const options = { common: 0, others: () => counting };
-    const abilities = new MemberAbilities({ ...options, remember: (now) => remembered.push(now) });
-    abilities.hear(one, ownAbilities, 0);
+    const abilities = new MemberCapabilities({
+      ...options,
+      persist: (now) => remembered.push(now),
+    });
+    abilities.update(one, localCapabilities, 0);
     counting.pop();
-    abilities.hear(one, ownAbilities, 0);
-    expect(remembered).to.deep.equal([ownAbilities]);
+    abilities.update(one, localCapabilities, 0);
+    expect(remembered).to.deep.equal([localCapabilities]);
   });
 
   it('shrinks the persisted set when a member is downgraded', () => {
-    const abilities = started(ownAbilities);
-    abilities.hear(two, 0, 0);
+    const abilities = started(localCapabilities);
+    abilities.update(two, 0, 0);
     expect(remembered).to.deep.equal([0]);
   });
 
@@ -78,9 +81,9 @@ describe('MemberCapabilities', () => {
     const time = new VirtualTime(1);
     const disk = new Disk(time);
     await disk.open();
-    expect(await time.run(readCommon(disk.store))).to.equal(0);
-    rememberCommon(disk.store, disk.system, ownAbilities);
+    expect(await time.run(loadCommonCapabilities(disk.store))).to.equal(0);
+    saveCommonCapabilities(disk.store, disk.system, localCapabilities);
     await time.run(disk.store.settled());
-    expect(await time.run(readCommon(disk.store))).to.equal(ownAbilities);
+    expect(await time.run(loadCommonCapabilities(disk.store))).to.equal(localCapabilities);
   });
 });

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { wireText } from '../../../lib/base/error-codes.ts';
 import { Deferred } from '../../../lib/base/later.ts';
-import { HoldBack, type Ticket } from '../../../lib/cluster/leadership/hold-back.ts';
+import { RerouteQueue, type RerouteTicket } from '../../../lib/cluster/leadership/hold-back.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
 const timeoutMs = 5000;
@@ -10,24 +10,24 @@ function rig() {
   const time = new VirtualTime(1);
   const ring = { coordinator: 1 as number | undefined, layout: 1, isFilledSoon: true };
   const own = { isChanging: false, isWaking: false };
-  const holdBack = new HoldBack({
+  const holdBack = new RerouteQueue({
     system: time.system(),
     coordinatorOf: () => ring.coordinator,
     layout: () => ring.layout,
-    isFilledSoon: () => ring.isFilledSoon,
+    expectsCoordinator: () => ring.isFilledSoon,
     isChanging: () => own.isChanging,
-    isWaking: () => own.isWaking,
+    isResuming: () => own.isWaking,
     timeoutMs: () => timeoutMs,
   });
   const left: unknown[] = [];
-  const wait = (ticket: Ticket): void =>
-    holdBack.turnOf(ticket).listen(
+  const wait = (ticket: RerouteTicket): void =>
+    holdBack.waitToSend(ticket).listen(
       () => left.push(ticket.number),
       (error) => left.push((error as Error).message),
     );
-  const send = (ticket: Ticket): Deferred<void> => {
+  const send = (ticket: RerouteTicket): Deferred<void> => {
     const answer = new Deferred<void>();
-    holdBack.watch(ticket, answer);
+    holdBack.track(ticket, answer);
     return answer;
   };
   return { time, ring, own, holdBack, left, wait, send };
@@ -38,7 +38,7 @@ describe('RerouteQueue', () => {
     it(`allows concurrent requests on a slot only while its ${what} is unchanged`, () => {
       const { ring, holdBack, send } = rig();
       const answer = send(holdBack.ticket([7]));
-      const admits = (slot: number): boolean => holdBack.admits(holdBack.ticket([slot]));
+      const admits = (slot: number): boolean => holdBack.canSend(holdBack.ticket([slot]));
       expect(admits(7)).to.equal(true);
       ring[what] = 2;
       expect([admits(7), admits(8)]).to.deep.equal([false, true]);
@@ -50,7 +50,7 @@ describe('RerouteQueue', () => {
   it('holds writes during any leadership change, but batches only after a process pause', () => {
     const { own, holdBack } = rig();
     const admitted = () =>
-      (['write', 'batch'] as const).filter((kind) => holdBack.admits(holdBack.ticket([7], kind)));
+      (['write', 'batch'] as const).filter((kind) => holdBack.canSend(holdBack.ticket([7], kind)));
     own.isChanging = true;
     expect(admitted()).to.deep.equal(['batch']);
     own.isWaking = true;
@@ -76,7 +76,7 @@ describe('RerouteQueue', () => {
     const earlier = holdBack.ticket([8]);
     wait(holdBack.ticket([7, 8]));
     const later = [8, 9].map((slot) => holdBack.ticket([slot]));
-    expect([earlier, ...later].map((one) => holdBack.admits(one))).to.deep.equal([
+    expect([earlier, ...later].map((one) => holdBack.canSend(one))).to.deep.equal([
       true,
       false,
       true,
@@ -95,6 +95,6 @@ describe('RerouteQueue', () => {
     await time.advance(200);
     expect(left).to.deep.equal([wireText.notCoordinator]);
     ring.isFilledSoon = false;
-    expect(holdBack.admits(holdBack.ticket([7]))).to.equal(true);
+    expect(holdBack.canSend(holdBack.ticket([7]))).to.equal(true);
   });
 });

@@ -2,14 +2,14 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { andThen, noop } from '../../../lib/base/later.ts';
-import { LastMessages } from '../../../lib/cluster/leadership/last-messages.ts';
+import { FailedPeerDrain } from '../../../lib/cluster/leadership/last-messages.ts';
 import { Node } from '../../contract/transport-contract.ts';
 import { hostOf, type SimRig, simRig } from '../transport/sim-rig.ts';
 
 const commitKind = 2;
 
 interface Member extends Node {
-  lastMessages: LastMessages;
+  lastMessages: FailedPeerDrain;
   readonly heard: string[];
 }
 
@@ -23,7 +23,7 @@ async function ring(rig: SimRig): Promise<readonly [Member, Member, Member]> {
       heard.push(body.toString());
       return emptyBytes;
     });
-    member.lastMessages = new LastMessages({
+    member.lastMessages = new FailedPeerDrain({
       system: machine.system,
       transport,
       others: () => members.map(({ peerId }) => peerId).filter((id) => transport.isConnected(id)),
@@ -57,8 +57,8 @@ describe('FailedPeerDrain', () => {
       await rig.time.advance(1);
       await rig.run(dying.transport.stop());
       await rig.time.advance(5);
-      expect(deciding.lastMessages.areRecent).to.equal(true);
-      const heard = andThen(deciding.lastMessages.arrived, () => [
+      expect(deciding.lastMessages.hasRecentDisconnect).to.equal(true);
+      const heard = andThen(deciding.lastMessages.allDrained, () => [
         ...deciding.heard,
         ...other.heard,
       ]);

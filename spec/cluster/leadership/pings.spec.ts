@@ -2,12 +2,12 @@
 import { expect } from 'chai';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { varintBytes } from '../../../lib/base/bytes.ts';
-import { ownAbilities } from '../../../lib/cluster/leadership/capabilities.ts';
-import { type Announced, Pings } from '../../../lib/cluster/leadership/pings.ts';
+import { localCapabilities } from '../../../lib/cluster/leadership/capabilities.ts';
+import { type PeerAnnouncement, Pings } from '../../../lib/cluster/leadership/pings.ts';
 import { firstTerm } from '../../../lib/cluster/leadership/terms.ts';
-import type { Said } from '../../../lib/cluster/membership/membership.ts';
+import type { PingReport } from '../../../lib/cluster/membership/membership.ts';
 import { RingClock } from '../../../lib/cluster/membership/ring-clock.ts';
-import type { Trackers } from '../../../lib/cluster/membership/topology.ts';
+import type { LayoutProgress } from '../../../lib/cluster/membership/topology.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
 
@@ -15,16 +15,16 @@ const databases = 3;
 
 /** Truncates a ping to the format of release 5394cea, which ends after the flush timestamps. */
 const firstRelease = (body: Buffer): Buffer =>
-  body.subarray(0, -2 * varintBytes(ownAbilities) - 11);
+  body.subarray(0, -2 * varintBytes(localCapabilities) - 11);
 
 describe('pings', () => {
   let rigs: readonly ReplicaRig[];
   let time: VirtualTime;
-  let trackers: Trackers;
-  let heard: (readonly [number, Said])[];
-  let announced: (readonly [number, Announced])[];
+  let trackers: LayoutProgress;
+  let heard: (readonly [number, PingReport])[];
+  let announced: (readonly [number, PeerAnnouncement])[];
   let nearestMs: number | undefined;
-  let isEmptied: boolean;
+  let isWiped: boolean;
 
   beforeEach(async () => {
     time = new VirtualTime(1);
@@ -33,7 +33,7 @@ describe('pings', () => {
     heard = [];
     announced = [];
     nearestMs = 3;
-    isEmptied = false;
+    isWiped = false;
   });
 
   afterEach(async () => {
@@ -51,34 +51,34 @@ describe('pings', () => {
       databases: { current: told, raiseTo: () => undefined },
       endpoint: () => Buffer.alloc(0),
       trackers: () => trackers,
-      disk: () => ({ opened: 2 ** 40, synced: 7, isEmptied }),
-      heard: (member, said) => heard.push([member, said]),
-      announced: (member, said) => announced.push([member, said]),
+      disk: () => ({ opened: 2 ** 40, synced: 7, isWiped }),
+      onProgress: (member, said) => heard.push([member, said]),
+      onAnnouncement: (member, said) => announced.push([member, said]),
       term: () => 3,
       nearestMs: () => nearestMs,
-      common: () => ownAbilities,
+      common: () => localCapabilities,
       isDamaged: () => true,
     });
   }
 
   it("carries the sender's boot nonce, disk state and layout progress", () => {
-    pings(0).hear(4, pings(1).body(), 123);
+    pings(0).receive(4, pings(1).body(), 123);
     const disk = { nonce: 2 ** 47 + 1, opened: 2 ** 40, synced: 7 };
     expect(heard).to.deep.equal([[4, { disk, isEmptied: false, trackers, sentAfterMs: 123 }]]);
     trackers = { adopted: 9, complete: 9, reading: 9, oldest: 9 };
-    pings(0).hear(4, pings(1).body(), 124);
-    expect(heard[1]?.[1].trackers).to.deep.equal(trackers);
+    pings(0).receive(4, pings(1).body(), 124);
+    expect(heard[1]?.[1].progress).to.deep.equal(trackers);
   });
 
   it('reports a wiped disk, and assumes one for an older node that is rebuilding', () => {
     for (const complete of [6, 7]) {
-      for (isEmptied of [false, true]) {
+      for (isWiped of [false, true]) {
         trackers = { ...trackers, complete };
         const body = pings(1).body();
-        pings(0).hear(4, body, 0);
-        pings(0).hear(4, firstRelease(body), 0);
-        const told = heard.splice(0).map(([, said]) => said.isEmptied);
-        expect(told).to.deep.equal([isEmptied, complete < trackers.reading]);
+        pings(0).receive(4, body, 0);
+        pings(0).receive(4, firstRelease(body), 0);
+        const told = heard.splice(0).map(([, said]) => said.isWiped);
+        expect(told).to.deep.equal([isWiped, complete < trackers.reading]);
       }
     }
   });
@@ -87,10 +87,10 @@ describe('pings', () => {
     const [here, there] = rigs as readonly [ReplicaRig, ReplicaRig];
     const stamp = there.replica.flushed.of(1) + there.clock.last + 4096;
     const [said, listening] = [pings(1), pings(0)];
-    listening.hear(1, said.body(), 0);
+    listening.receive(1, said.body(), 0);
     expect(here.replica.flushed.of(1)).to.equal(0);
     await time.run(there.replica.flush([1], stamp));
-    listening.hear(1, said.body(), 0);
+    listening.receive(1, said.body(), 0);
     await time.advance(100);
     expect([0, 1, 2].map((db) => here.replica.flushed.of(db))).to.deep.equal([0, stamp, 0]);
   });
@@ -98,17 +98,17 @@ describe('pings', () => {
   it('carries capabilities and term, with defaults for release 5394cea', () => {
     const body = pings(1).body();
     const nonce = 2 ** 47 + 1;
-    pings(0).hear(3, body, 0);
-    pings(0).hear(4, firstRelease(body), 0);
+    pings(0).receive(3, body, 0);
+    pings(0).receive(4, firstRelease(body), 0);
     expect(announced).to.deep.equal([
       [
         3,
         {
           nonce,
-          abilities: ownAbilities,
+          abilities: localCapabilities,
           term: 3,
           nearestMs: 3,
-          common: ownAbilities,
+          common: localCapabilities,
           isDamaged: true,
         },
       ],
@@ -127,19 +127,19 @@ describe('pings', () => {
       [203.7, 204],
     ]) {
       nearestMs = told;
-      pings(0).hear(3, pings(1).body(), 0);
+      pings(0).receive(3, pings(1).body(), 0);
       expect(announced.at(-1)?.[1].nearestMs, `${told}`).to.equal(heard);
     }
   });
 
   it('is accepted by nodes with a different number of databases', () => {
     for (const told of [1, 2]) {
-      pings(0, told).hear(1, pings(1).body(), 0);
-      pings(0).hear(1, pings(1, told).body(), 0);
+      pings(0, told).receive(1, pings(1).body(), 0);
+      pings(0).receive(1, pings(1, told).body(), 0);
     }
     expect(heard).to.have.length(4);
-    expect(announced.map(([, said]) => said.abilities)).to.deep.equal(
-      heard.map(() => ownAbilities),
+    expect(announced.map(([, said]) => said.capabilities)).to.deep.equal(
+      heard.map(() => localCapabilities),
     );
   });
 
@@ -147,19 +147,21 @@ describe('pings', () => {
     const { clock } = time.system();
     const ahead = new RingClock({ ...clock, wallMs: () => clock.wallMs() + 5000 });
     const here = new RingClock(clock);
-    pings(0, databases, here).hear(1, pings(1, databases, ahead).body(), clock.monotonicMs());
+    pings(0, databases, here).receive(1, pings(1, databases, ahead).body(), clock.monotonicMs());
     expect(here.offsetMs).to.equal(-5000);
-    here.begin([1]);
+    here.initialize([1]);
     expect(here.wallMs()).to.equal(clock.wallMs() + 5000);
   });
 
   it('rejects a truncated ping or an unknown version', () => {
     const body = pings(1).body();
     for (let length = 0; length < firstRelease(body).length; length += 1) {
-      expect(() => pings(0).hear(1, body.subarray(0, length), 0), `${length}`).to.throw(CodecError);
+      expect(() => pings(0).receive(1, body.subarray(0, length), 0), `${length}`).to.throw(
+        CodecError,
+      );
     }
     const later = Buffer.from(body);
     later[0] = 9;
-    expect(() => pings(0).hear(1, later, 0)).to.throw(CodecError, 'version');
+    expect(() => pings(0).receive(1, later, 0)).to.throw(CodecError, 'version');
   });
 });

@@ -1,17 +1,17 @@
 /** Tests the detection of a member whose latency makes it a poor coordinator. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { Remoteness } from '../../../lib/cluster/leadership/remoteness.ts';
+import { RemoteNodeDetector } from '../../../lib/cluster/leadership/remoteness.ts';
 
 /**
  * True if `member` considers itself remote, given every member's round-trip time to its nearest
  * peer.
  */
 function remoteAt(nearest: readonly (number | undefined)[], member: number): boolean {
-  const remoteness = new Remoteness();
+  const remoteness = new RemoteNodeDetector();
   const others = nearest.map((_, at) => at).filter((at) => at !== member);
-  for (const other of others) remoteness.hear(other, nearest[other]);
-  return remoteness.look(nearest[member], others);
+  for (const other of others) remoteness.update(other, nearest[other]);
+  return remoteness.check(nearest[member], others);
 }
 
 const remote = (...nearest: readonly (number | undefined)[]): readonly number[] =>
@@ -49,10 +49,10 @@ describe('remote member detection', () => {
   });
 
   it('keeps a member flagged until its latency falls to half the threshold', () => {
-    const remoteness = new Remoteness();
-    remoteness.hear(1, 1);
-    remoteness.hear(2, 1);
-    const seen = [45, 55, 45, 26, 25, 45].map((ms) => remoteness.look(ms, [1, 2]));
+    const remoteness = new RemoteNodeDetector();
+    remoteness.update(1, 1);
+    remoteness.update(2, 1);
+    const seen = [45, 55, 45, 26, 25, 45].map((ms) => remoteness.check(ms, [1, 2]));
     expect(seen).to.deep.equal([false, true, true, true, false, false]);
   });
 });

@@ -1,9 +1,12 @@
 /** Tests routing across layout changes: member numbers, owners, fallbacks and coordinators. */
 import { expect } from 'chai';
-import type { Verdict } from '../../../lib/cluster/gossip/member.ts';
-import { type Abilities, ownAbilities } from '../../../lib/cluster/leadership/capabilities.ts';
+import type { PeerStatus } from '../../../lib/cluster/gossip/member.ts';
+import {
+  type CapabilitySet,
+  localCapabilities,
+} from '../../../lib/cluster/leadership/capabilities.ts';
 import { RingView } from '../../../lib/cluster/leadership/ring-view.ts';
-import { readMemory } from '../../../lib/cluster/membership/ring-rows.ts';
+import { loadMembership } from '../../../lib/cluster/membership/ring-rows.ts';
 import { Topology } from '../../../lib/cluster/membership/topology.ts';
 import { type MembershipChange, nextLayout } from '../../../lib/model/ring/changes.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
@@ -23,9 +26,9 @@ describe('RingView', () => {
   let time: VirtualTime;
   let topology: Topology;
   let view: RingView;
-  const verdicts = new Map<number, Verdict>();
+  const verdicts = new Map<number, PeerStatus>();
   const latencies = new Map<number, number>();
-  const abilities = new Map<number, Abilities>();
+  const abilities = new Map<number, CapabilitySet>();
   const resting = new Set<number>();
 
   beforeEach(async () => {
@@ -36,27 +39,27 @@ describe('RingView', () => {
     time = new VirtualTime(1);
     const disk = new Disk(time);
     await disk.open();
-    await time.run(readMemory(disk.store, disk.system));
+    await time.run(loadMembership(disk.store, disk.system));
     const nodeId = Buffer.from(self, 'hex');
     const identity = { ...settings, partitions, nodeId, ringKey: Buffer.alloc(32, 1) };
     const ring = { layouts: [first], reading: 1, pending: [], members: membersOf(first) };
     topology = new Topology(disk.store, disk.system, { identity, ring });
     view = new RingView(topology, {
       health: {
-        verdict: (member) => verdicts.get(member) ?? 'up',
+        status: (member) => verdicts.get(member) ?? 'up',
         latencyMs: (member) => latencies.get(member) ?? 1,
       },
-      takesWrites: () => true,
-      gossiped: (id) => (id === b ? 'suspect' : 'up'),
-      abilities: (member) => abilities.get(member) ?? ownAbilities,
-      acts: (member) => !resting.has(member),
+      acceptsWrites: () => true,
+      gossipStatus: (id) => (id === b ? 'suspect' : 'up'),
+      capabilities: (member) => abilities.get(member) ?? localCapabilities,
+      isCoordinating: (member) => !resting.has(member),
     });
   });
 
   async function change(...changes: readonly MembershipChange[]): Promise<Layout> {
     const next = nextLayout(topology.newest, changes, 3);
     await time.run(topology.adopt(next, membersOf(next)));
-    await time.run(topology.filled(topology.pending));
+    await time.run(topology.markBootstrapped(topology.pending));
     return next;
   }
 
@@ -72,7 +75,7 @@ describe('RingView', () => {
       reading: least('reading'),
       oldest: least('oldest'),
     };
-    for (const { id } of topology.members) if (id !== self) topology.heard(id, trackers);
+    for (const { id } of topology.members) if (id !== self) topology.recordProgress(id, trackers);
   }
 
   /** Returns the IDs of a slot's owners in a layout. */
@@ -101,7 +104,7 @@ describe('RingView', () => {
       kind: 'join',
       candidate: { id: memberId(9), weight: 1, zone: '' },
     });
-    expect([view.version, view.oldest, view.reading.version]).to.deep.equal([2, 1, 1]);
+    expect([view.version, view.oldest, view.readLayout.version]).to.deep.equal([2, 1, 1]);
     const expectRows = (reading: Layout): void => {
       for (const slot of slots) {
         const [was, will] = [rowOf(first, slot), rowOf(next, slot)];
@@ -118,7 +121,7 @@ describe('RingView', () => {
     };
     expectRows(first);
     everybody('complete', 2);
-    expect(view.reading.version).to.equal(2);
+    expect(view.readLayout.version).to.equal(2);
     expectRows(next);
     everybody('reading', 2);
     expect([view.oldest, view.active.length]).to.deep.equal([2, 5]);
@@ -174,7 +177,7 @@ describe('RingView', () => {
     expect(told).to.be.above(0);
     expect(waited).to.equal(1);
     const before = told;
-    view.changed();
+    view.notifyChange();
     expect([told, waited]).to.deep.equal([before + 1, 1]);
   });
 
@@ -205,19 +208,19 @@ describe('RingView', () => {
     expect(view.isOverdue(near, 11)).to.equal(true);
     expect(view.isOverdue(far, 11)).to.equal(false);
     expect(view.isOverdue(silent, 0)).to.equal(true);
-    expect(view.takesWrites(silent)).to.equal(true);
+    expect(view.acceptsWrites(silent)).to.equal(true);
     verdicts.set(silent, 'down');
-    expect([view.isDown(silent), view.takesWrites(silent)]).to.deep.equal([true, false]);
+    expect([view.isDown(silent), view.acceptsWrites(silent)]).to.deep.equal([true, false]);
     expect([view.nearest([silent], []), view.countUp(all)]).to.deep.equal([undefined, 3]);
-    expect(view.verdict(view.self)).to.equal('up');
+    expect(view.status(view.self)).to.equal('up');
   });
 
   it('requires a capability on all active members and names the ones that lack it', () => {
     const [one, two] = view.others as readonly [number, number];
     view.requireAll('take-over', 'EVAL');
-    expect([view.allCan('take-over'), view.outdated]).to.deep.equal([true, 0]);
+    expect([view.allSupport('take-over'), view.outdated]).to.deep.equal([true, 0]);
     abilities.set(two, 0);
-    expect([view.allCan('take-over'), view.outdated]).to.deep.equal([false, 1]);
+    expect([view.allSupport('take-over'), view.outdated]).to.deep.equal([false, 1]);
     const all = 'ERR EVAL has to wait until all members run this version;';
     const [first, second] = [view.nameOf(one), view.nameOf(two)];
     expect(() => view.requireAll('take-over', 'EVAL')).to.throw(`${all} ${second} does not`);
@@ -229,9 +232,9 @@ describe('RingView', () => {
 
   it('ignores the capabilities of a removed member that is still in an active layout', async () => {
     abilities.set(view.numberOf(d) ?? -1, 0);
-    expect(view.allCan('units')).to.equal(false);
+    expect(view.allSupport('units')).to.equal(false);
     await change({ kind: 'remove', id: d });
-    expect([view.allCan('units'), view.outdated]).to.deep.equal([true, 0]);
+    expect([view.allSupport('units'), view.outdated]).to.deep.equal([true, 0]);
     expect(view.active).to.include(view.numberOf(d));
   });
 

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import type { MemberState } from '../../../lib/cluster/leadership/ring-view.ts';
-import { type ShownRing, SlotMaps } from '../../../lib/cluster/leadership/slot-maps.ts';
+import { SlotMapCache, type SlotMapSource } from '../../../lib/cluster/leadership/slot-maps.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
 import { alike, memberId } from '../../model/ring/arbitraries.ts';
 
-class FakeRing implements ShownRing {
+class FakeRing implements SlotMapSource {
   readonly self = 1;
   readonly members = [0, 1, 2].map((index) => ({
     id: memberId(index),
@@ -18,7 +18,7 @@ class FakeRing implements ShownRing {
   }));
   readonly states: MemberState[] = ['up', 'up', 'up'];
   active = [0, 1, 2];
-  reading = createInitialLayout(alike(3), 8, 2);
+  readLayout = createInitialLayout(alike(3), 8, 2);
   #tell = (): void => {};
 
   stateOf(member: number): MemberState {
@@ -37,12 +37,12 @@ class FakeRing implements ShownRing {
 describe('SlotMapCache', () => {
   it('returns the same slot map object until its contents change', () => {
     const ring = new FakeRing();
-    const maps = new SlotMaps(ring);
+    const maps = new SlotMapCache(ring);
     const first = maps.current();
     expect(first.members[first.self]?.id).to.equal(memberId(1));
     ring.changed();
     expect(maps.current()).to.equal(first);
-    expect(maps.ofSelf()).to.equal(maps.ofSelf());
+    expect(maps.ownSlots()).to.equal(maps.ownSlots());
 
     ring.states[0] = 'down';
     expect(maps.current(), 'no change has been signalled yet').to.equal(first);
@@ -59,12 +59,12 @@ describe('SlotMapCache', () => {
 
   it('rebuilds the slot map when the read layout changes', () => {
     const ring = new FakeRing();
-    const maps = new SlotMaps(ring);
-    const slots = maps.ofSelf();
+    const maps = new SlotMapCache(ring);
+    const slots = maps.ownSlots();
     expect(slots.nextFrom(0)).to.be.below(slotCount);
-    ring.reading = { ...createInitialLayout(alike(1), 8, 1), version: 2 };
+    ring.readLayout = { ...createInitialLayout(alike(1), 8, 1), version: 2 };
     ring.changed();
     expect(maps.current().version).to.equal(2);
-    expect(maps.ofSelf().nextFrom(0), 'the node no longer owns any slots').to.equal(slotCount);
+    expect(maps.ownSlots().nextFrom(0), 'the node no longer owns any slots').to.equal(slotCount);
   });
 });

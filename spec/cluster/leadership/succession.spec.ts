@@ -2,13 +2,13 @@ import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { wireText } from '../../../lib/base/error-codes.ts';
 import { Deferred, runWithCallbacks } from '../../../lib/base/later.ts';
-import { Succession } from '../../../lib/cluster/leadership/succession.ts';
-import { Terms } from '../../../lib/cluster/leadership/terms.ts';
-import { UnderWay } from '../../../lib/cluster/leadership/under-way.ts';
+import { Leadership } from '../../../lib/cluster/leadership/succession.ts';
+import { MemberTerms } from '../../../lib/cluster/leadership/terms.ts';
+import { InFlight } from '../../../lib/cluster/leadership/under-way.ts';
 import {
-  type Handler,
   PeerError,
   type PeerId,
+  type PeerRequestHandler,
   type Transport,
 } from '../../../lib/cluster/transport/transport.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
@@ -17,9 +17,9 @@ const names: readonly PeerId[] = ['a', 'b', 'c'].map((name) => name.repeat(40));
 const wayMs = 1;
 
 interface Member {
-  readonly succession: Succession;
-  readonly terms: Terms;
-  readonly underWay: UnderWay;
+  readonly succession: Leadership;
+  readonly terms: MemberTerms;
+  readonly underWay: InFlight;
 }
 
 /**
@@ -44,9 +44,9 @@ async function members(
   inTurn: readonly string[] = ['a', 'b', 'c'],
   copies = 3,
 ): Promise<ReadonlyMap<PeerId, Member>> {
-  const handlers = new Map<PeerId, Map<number, Handler>>();
-  const transportOf = (from: PeerId): Pick<Transport, 'call' | 'handle' | 'showLife'> => ({
-    showLife: () => {
+  const handlers = new Map<PeerId, Map<number, PeerRequestHandler>>();
+  const transportOf = (from: PeerId): Pick<Transport, 'call' | 'handle' | 'sendHeartbeat'> => ({
+    sendHeartbeat: () => {
       turn.lifeSigns += 1;
     },
     handle: (kind, handler) => handlers.get(from)?.set(kind, handler),
@@ -66,37 +66,37 @@ async function members(
   const all = new Map<PeerId, Member>();
   for (const name of names) {
     handlers.set(name, new Map());
-    const underWay = new UnderWay();
+    const underWay = new InFlight();
     const { clock, ...others } = time.system();
     const monotonicMs = (): number =>
       clock.monotonicMs() + (inTurn.includes(name.charAt(0)) ? turn.ms : 0);
     const system = { ...others, clock: { ...clock, monotonicMs } };
-    const terms = new Terms(system.clock);
-    const succession = new Succession({
+    const terms = new MemberTerms(system.clock);
+    const succession = new Leadership({
       system,
       terms,
       self: name,
       transport: transportOf(name) as Transport,
       silenceMs: 800,
-      underWay,
-      sentUnits: new UnderWay(),
+      inFlight: underWay,
+      forwardedTransactions: new InFlight(),
       others: () => names.filter((other) => other !== name),
-      takesWrites: () => true,
+      acceptsWrites: () => true,
       mayServe: () => true,
-      isThere: () => true,
-      isOlder: (id) => turn.older === id.charAt(0),
+      isUp: () => true,
+      isLegacy: (id) => turn.older === id.charAt(0),
       isSeenBy: () => turn.olderSees !== false,
       isRemote: () => turn.remote === name.charAt(0),
       isBehind: () => turn.behind === name.charAt(0),
       nextChange: () => new Deferred(),
-      standsIn: () => true,
+      isSubstitute: () => true,
       sharesKeys: () => copies > 1,
       numberOf: (id) => names.indexOf(id),
       newest: () => 1,
-      follow: () => undefined,
+      observeTimestamp: () => undefined,
     });
-    for (const member of names.keys()) terms.hear(member, 1, 0);
-    succession.serve();
+    for (const member of names.keys()) terms.update(member, 1, 0);
+    succession.registerHandlers();
     all.set(name, { succession, terms, underWay });
   }
   const first = [...all.values()].slice(turn.behind === undefined ? 0 : 1);
@@ -115,7 +115,7 @@ describe('leadership during shutdown', () => {
       hasGone = true;
     });
     await time.advance(100);
-    expect([b.terms.acts(0), hasGone]).to.deep.equal([false, false]);
+    expect([b.terms.isCoordinating(0), hasGone]).to.deep.equal([false, false]);
     asked.end();
     await time.advance(10);
     expect(hasGone).to.equal(true);
@@ -127,11 +127,11 @@ describe('leadership during shutdown', () => {
     const begun = a.underWay.begin();
     const stopped = a.succession.stop();
     await time.advance(100);
-    expect([a.succession.isActing, b.terms.acts(0)]).to.deep.equal([true, true]);
+    expect([a.succession.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([true, true]);
     expect(a.succession.isServing, 'the node starts no new writes').to.equal(false);
     begun.end();
     await time.run(stopped);
-    expect([a.succession.isActing, b.terms.acts(0)]).to.deep.equal([false, false]);
+    expect([a.succession.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([false, false]);
   });
 });
 
@@ -152,7 +152,7 @@ describe('leadership after a process pause', () => {
     const turn = { ms: 0, lifeSigns: 0 };
     const { a, c, begun } = await beforeTakingOver(time, turn);
     // `c` has yielded, and routes its writes to `a` until `a` stalls.
-    const kept = c.underWay.watch(a.succession.run(() => 'decided'));
+    const kept = c.underWay.track(a.succession.run(() => 'decided'));
     turn.ms += standstillMs;
     const begunElsewhere = c.underWay.begin();
     begun.end();
@@ -161,10 +161,10 @@ describe('leadership after a process pause', () => {
       wireText.notCoordinator,
     );
     await time.advance(1000);
-    expect(a.succession.isActing).to.equal(false);
+    expect(a.succession.isCoordinating).to.equal(false);
     begunElsewhere.end();
     await time.advance(1000);
-    expect(a.succession.isActing).to.equal(true);
+    expect(a.succession.isCoordinating).to.equal(true);
   });
 
   it('stops granting leases after a stall, even if draining operations need them', async () => {
@@ -174,9 +174,9 @@ describe('leadership after a process pause', () => {
     a.underWay.begin();
     void a.succession.stop();
     await time.advance(100);
-    expect(a.succession.isLending).to.equal(true);
+    expect(a.succession.grantsLeases).to.equal(true);
     turn.ms += standstillMs;
-    expect(a.succession.isLending).to.equal(false);
+    expect(a.succession.grantsLeases).to.equal(false);
   });
 
   it('is not treated as a coordinator if it shuts down while acquiring leadership', async () => {
@@ -186,7 +186,7 @@ describe('leadership after a process pause', () => {
     await time.advance(100);
     begun.end();
     await time.run(stopped);
-    expect(b.terms.acts(0)).to.equal(false);
+    expect(b.terms.isCoordinating(0)).to.equal(false);
   });
 });
 
@@ -196,11 +196,11 @@ describe('leadership during a long event-loop tick', () => {
     const turn = { ms: 0, lifeSigns: 0 };
     const [a] = [...(await members(time, turn)).values()] as [Member];
     const beganAtMs = time.nowMs;
-    for (; turn.ms < 2000; turn.ms += 1) a.succession.goesOn();
-    expect(a.succession.hasCeasedSince(beganAtMs)).to.equal(false);
+    for (; turn.ms < 2000; turn.ms += 1) a.succession.heartbeat();
+    expect(a.succession.lostLeadershipSince(beganAtMs)).to.equal(false);
     expect(turn.lifeSigns).to.be.greaterThan(15);
     turn.ms += 700;
-    expect(a.succession.hasCeasedSince(beganAtMs)).to.equal(true);
+    expect(a.succession.lostLeadershipSince(beganAtMs)).to.equal(true);
   });
 
   it('sends no heartbeats when the node is merely starved of CPU', async () => {
@@ -209,7 +209,7 @@ describe('leadership during a long event-loop tick', () => {
     const [a] = [...(await members(time, turn)).values()] as [Member];
     for (let standstill = 0; standstill < 20; standstill += 1) {
       turn.ms += 450;
-      for (let step = 0; step < 100; step += 1) a.succession.goesOn();
+      for (let step = 0; step < 100; step += 1) a.succession.heartbeat();
       await time.advance(50);
     }
     expect(turn.lifeSigns).to.equal(0);
@@ -217,7 +217,10 @@ describe('leadership during a long event-loop tick', () => {
 });
 
 describe('leadership of a node that must catch up after startup', () => {
-  const state = ([a, b]: readonly [Member, Member]) => [a.succession.isActing, b.terms.acts(0)];
+  const state = ([a, b]: readonly [Member, Member]) => [
+    a.succession.isCoordinating,
+    b.terms.isCoordinating(0),
+  ];
 
   it('serves immediately but coordinates only after catching up', async () => {
     const time = new VirtualTime(1);
@@ -248,7 +251,11 @@ describe('leadership of a remote node', () => {
     const time = new VirtualTime(1);
     const turn: LongTurn = { ms: 0, lifeSigns: 0, remote: 'a' };
     const [a, b] = [...(await members(time, turn)).values()] as [Member, Member];
-    const state = () => [a.succession.isActing, b.terms.acts(0), b.succession.isActing];
+    const state = () => [
+      a.succession.isCoordinating,
+      b.terms.isCoordinating(0),
+      b.succession.isCoordinating,
+    ];
     await time.advance(300);
     expect(state()).to.deep.equal([false, false, true]);
     turn.remote = undefined;
@@ -271,11 +278,14 @@ describe('leadership of a CPU-starved node', () => {
     const turn = { ms: 0, lifeSigns: 0 };
     const [a, b] = [...(await members(time, turn, ['a'])).values()] as [Member, Member];
     await starve(time, turn, 1);
-    expect([a.succession.isActing, b.terms.acts(0)], 'after one stall').to.deep.equal([true, true]);
+    expect(
+      [a.succession.isCoordinating, b.terms.isCoordinating(0)],
+      'after one stall',
+    ).to.deep.equal([true, true]);
     await starve(time, turn, 3);
-    expect([a.succession.isActing, b.terms.acts(0)]).to.deep.equal([false, false]);
+    expect([a.succession.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([false, false]);
     await time.advance(3000);
-    expect([a.succession.isActing, b.terms.acts(0)]).to.deep.equal([true, true]);
+    expect([a.succession.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([true, true]);
   });
 
   it('steps down after at most six stalls, for any random seed', async () => {
@@ -284,7 +294,7 @@ describe('leadership of a CPU-starved node', () => {
       const turn = { ms: 0, lifeSigns: 0 };
       const [a] = [...(await members(time, turn, ['a'])).values()] as [Member];
       await starve(time, turn, 6);
-      expect(a.succession.isActing, `seed ${seed}`).to.equal(false);
+      expect(a.succession.isCoordinating, `seed ${seed}`).to.equal(false);
     }
   });
 
@@ -295,7 +305,11 @@ describe('leadership of a CPU-starved node', () => {
     const begun = a.underWay.begin();
     await starve(time, turn, 4);
     const { succession } = a;
-    const state = () => [succession.isActing, succession.isServing, b.terms.acts(0)];
+    const state = () => [
+      succession.isCoordinating,
+      succession.isServing,
+      b.terms.isCoordinating(0),
+    ];
     expect(state()).to.deep.equal([true, false, true]);
     begun.end();
     await time.advance(20);
@@ -309,12 +323,15 @@ describe('leadership of a CPU-starved node', () => {
     const beganAtMs = time.nowMs;
     a.underWay.begin();
     await starve(time, turn, 4);
-    expect([b.terms.acts(0), a.succession.hasCeasedSince(beganAtMs)]).to.deep.equal([true, false]);
+    expect([b.terms.isCoordinating(0), a.succession.lostLeadershipSince(beganAtMs)]).to.deep.equal([
+      true,
+      false,
+    ]);
     await time.advance(1000);
     const lateMs = time.nowMs;
     await time.advance(2000);
-    expect(a.succession.hasCeasedSince(beganAtMs)).to.equal(true);
-    expect(a.succession.hasCeasedSince(lateMs)).to.equal(true);
+    expect(a.succession.lostLeadershipSince(beganAtMs)).to.equal(true);
+    expect(a.succession.lostLeadershipSince(lateMs)).to.equal(true);
   });
 
   it('keeps coordinating if its keys have no other owner', async () => {
@@ -322,14 +339,14 @@ describe('leadership of a CPU-starved node', () => {
     const turn = { ms: 0, lifeSigns: 0 };
     const [a] = [...(await members(time, turn, ['a'], 1)).values()] as [Member];
     await starve(time, turn, 10);
-    expect(a.succession.isActing).to.equal(true);
+    expect(a.succession.isCoordinating).to.equal(true);
   });
 
   it('lets only one member step down when all are starved', async () => {
     const time = new VirtualTime(1);
     const turn = { ms: 0, lifeSigns: 0 };
     const all = [...(await members(time, turn)).values()];
-    const acting = (): number => all.filter(({ succession }) => succession.isActing).length;
+    const acting = (): number => all.filter(({ succession }) => succession.isCoordinating).length;
     await starve(time, turn, 20);
     for (let round = 0; round < 20; round += 1) {
       await starve(time, turn, 1);
@@ -346,10 +363,10 @@ describe('leadership with a member running release 5394cea', () => {
     Object.assign(turn, { behind: undefined, older: 'b', olderSees: false });
     void a.succession.start();
     await time.advance(1000);
-    expect(a.succession.isActing).to.equal(false);
+    expect(a.succession.isCoordinating).to.equal(false);
     turn.olderSees = true;
     await time.advance(300);
-    expect(a.succession.isActing).to.equal(true);
+    expect(a.succession.isCoordinating).to.equal(true);
   });
 
   it('answers a legacy member only after the writes coordinated in its place have finished', async () => {
@@ -359,7 +376,7 @@ describe('leadership with a member running release 5394cea', () => {
     turn.older = 'a';
     const begun = b.underWay.begin();
     let isSeen = false;
-    void Promise.resolve(b.succession.welcome(names[0] ?? '')).then(() => {
+    void Promise.resolve(b.succession.yieldToLegacy(names[0] ?? '')).then(() => {
       isSeen = true;
     });
     await time.advance(100);

@@ -6,14 +6,14 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import {
   type Acceptor,
-  accept,
   type Ballot,
   freshAcceptor,
-  isAbove,
+  handleAccept,
+  handlePrepare,
+  isHigherBallot,
   majorityOf,
   noBallot,
   ProposerCore,
-  promise,
   type Vote,
 } from '../../../lib/cluster/membership/ballot-core.ts';
 
@@ -69,7 +69,7 @@ class Parliament {
 
   #prepare(core: Core, to: string): void {
     const before = this.acceptor(to);
-    const next = promise(before, core.ballot);
+    const next = handlePrepare(before, core.ballot);
     if (next !== undefined) this.acceptors.set(to, next);
     const answer = (): void => {
       if (next === undefined) core.refused(to);
@@ -94,7 +94,7 @@ class Parliament {
   }
 
   #accept(core: Core, to: string, vote: Vote<string>): void {
-    const next = accept(this.acceptor(to), vote);
+    const next = handleAccept(this.acceptor(to), vote);
     if (next !== undefined) {
       this.acceptors.set(to, next);
       this.#noteAccepted(to, vote);
@@ -202,8 +202,10 @@ describe('single-decree Paxos', () => {
     fc.assert(
       fc.property(ballots, ballots, (a, b) => {
         const isSame = a.round === b.round && a.node === b.node;
-        expect([isAbove(a, b), isAbove(b, a), isSame].filter(Boolean)).to.have.length(1);
-        expect(isAbove(a, noBallot)).to.equal(true);
+        expect([isHigherBallot(a, b), isHigherBallot(b, a), isSame].filter(Boolean)).to.have.length(
+          1,
+        );
+        expect(isHigherBallot(a, noBallot)).to.equal(true);
       }),
     );
   });
@@ -213,10 +215,12 @@ describe('single-decree Paxos', () => {
       Ballot,
       Ballot,
     ];
-    const acceptor = accept<string>(freshAcceptor, { ballot: high, value: 'high' });
+    const acceptor = handleAccept<string>(freshAcceptor, { ballot: high, value: 'high' });
     expect(acceptor?.promised).to.deep.equal(high);
-    expect(accept(acceptor ?? freshAcceptor, { ballot: low, value: 'low' })).to.equal(undefined);
-    expect(promise(acceptor ?? freshAcceptor, low)).to.equal(undefined);
+    expect(handleAccept(acceptor ?? freshAcceptor, { ballot: low, value: 'low' })).to.equal(
+      undefined,
+    );
+    expect(handlePrepare(acceptor ?? freshAcceptor, low)).to.equal(undefined);
   });
 
   it('counts each acceptor once', () => {

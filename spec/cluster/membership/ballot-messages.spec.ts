@@ -3,15 +3,15 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import {
-  type BallotAnswer,
+  type BallotReply,
   type BallotRequest,
   type BallotState,
-  decodeAnswer,
-  decodeRequest,
-  decodeState,
-  encodeAnswer,
-  encodeRequest,
-  encodeState,
+  decodeBallotReply,
+  decodeBallotRequest,
+  decodeBallotState,
+  encodeBallotReply,
+  encodeBallotRequest,
+  encodeBallotState,
   type Proposal,
 } from '../../../lib/cluster/membership/ballot-messages.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
@@ -55,7 +55,7 @@ const requests: fc.Arbitrary<BallotRequest> = versions.chain((version) =>
   ),
 );
 
-const answers: fc.Arbitrary<BallotAnswer> = fc.oneof(
+const answers: fc.Arbitrary<BallotReply> = fc.oneof(
   fc.record({
     kind: fc.constant('yes' as const),
     accepted: fc.option(votes(7), { nil: undefined }),
@@ -72,9 +72,9 @@ const states: fc.Arbitrary<BallotState> = fc.record({
 });
 
 const codecs = [
-  ['request', requests, encodeRequest, decodeRequest],
-  ['reply', answers, encodeAnswer, decodeAnswer],
-  ['acceptor state', states, encodeState, decodeState],
+  ['request', requests, encodeBallotRequest, decodeBallotRequest],
+  ['reply', answers, encodeBallotReply, decodeBallotReply],
+  ['acceptor state', states, encodeBallotState, decodeBallotState],
 ] as const;
 
 for (const [name, arbitrary, encode, decode] of codecs) {

@@ -1,6 +1,6 @@
 /** Nodes that share one configuration create one ring, whatever DNS tells each of them. */
 import { expect } from 'chai';
-import { addressesOf, nameOfAddress } from '../../../lib/cluster/membership/seeds.ts';
+import { addressKey, parseAddresses } from '../../../lib/cluster/membership/seeds.ts';
 import { simulateBootstrap } from '../../sim/bootstrap.ts';
 import { type Site, type SiteOptions, World } from './sites.ts';
 
@@ -169,7 +169,7 @@ describe('bootstrap with DNS names', () => {
 
   it('stores IPv6 addresses in a form that it can read', () => {
     const address = { host: '::1', port: 16_379 };
-    expect(addressesOf(nameOfAddress(address))).to.deep.equal([address]);
+    expect(parseAddresses(addressKey(address))).to.deep.equal([address]);
   });
 
   it('creates one ring under random faults', async () => {

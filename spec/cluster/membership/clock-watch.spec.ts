@@ -2,9 +2,9 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
-  ClockWatch,
-  clockErrorMaxMs,
-  clockErrorMs,
+  ClockSkewMonitor,
+  clockSkewMs,
+  maxClockSkewMs,
 } from '../../../lib/cluster/membership/clock-watch.ts';
 import { LogBook } from '../../support/logs.ts';
 
@@ -12,11 +12,11 @@ const monthMs = 30 * 86_400_000;
 
 describe('ClockSkewMonitor', () => {
   let log: LogBook;
-  let watch: ClockWatch;
+  let watch: ClockSkewMonitor;
 
   beforeEach(() => {
     log = new LogBook();
-    watch = new ClockWatch(log);
+    watch = new ClockSkewMonitor(log);
   });
 
   it('treats the majority of clocks as correct, however wrong the rest are', () => {
@@ -28,10 +28,10 @@ describe('ClockSkewMonitor', () => {
       fc.property(clocks, ({ right, wrong }) => {
         const all = [...right, ...wrong.slice(0, right.length - 1)];
         for (const [index, own] of all.entries()) {
-          const errorMs = clockErrorMs(all.flatMap((at, one) => (one === index ? [] : own - at)));
-          const isRight = Math.abs(errorMs) <= clockErrorMaxMs;
+          const errorMs = clockSkewMs(all.flatMap((at, one) => (one === index ? [] : own - at)));
+          const isRight = Math.abs(errorMs) <= maxClockSkewMs;
           if (index < right.length) expect(isRight).to.equal(true);
-          else if (Math.abs(own) > 400 + clockErrorMaxMs) expect(isRight).to.equal(false);
+          else if (Math.abs(own) > 400 + maxClockSkewMs) expect(isRight).to.equal(false);
         }
       }),
       { seed: 1, numRuns: 300 },
@@ -39,28 +39,28 @@ describe('ClockSkewMonitor', () => {
   });
 
   it('rejects writes on a node with a skewed clock until it is corrected', () => {
-    watch.look([monthMs, monthMs]);
-    watch.look([monthMs, monthMs]);
+    watch.check([monthMs, monthMs]);
+    watch.check([monthMs, monthMs]);
     expect(watch.refusal).to.deep.equal({
-      of: 'writes',
+      scope: 'writes',
       text:
         'CLUSTERDOWN the clock of this node is 2592000 s ahead of those of the others: it takes ' +
         'writes are refused until it is corrected',
     });
-    watch.look([-5000, -5000]);
+    watch.check([-5000, -5000]);
     expect(watch.refusal?.text, 'set too far back').to.include('5 s behind');
     expect(log.lines).to.have.length(1);
-    watch.look([monthMs]);
+    watch.check([monthMs]);
     expect(
       watch.refusal,
       'a single remaining peer that disagrees does not clear the error',
     ).to.not.equal(undefined);
-    watch.look([3, -3]);
+    watch.check([3, -3]);
     expect(watch.refusal).to.equal(undefined);
   });
 
   it('warns once but keeps accepting writes when the clocks of two nodes disagree', () => {
-    for (const offsetMs of [monthMs, monthMs, -monthMs]) watch.look([offsetMs]);
+    for (const offsetMs of [monthMs, monthMs, -monthMs]) watch.check([offsetMs]);
     expect([watch.refusal, log.lines.length]).to.deep.equal([undefined, 1]);
   });
 });

@@ -9,8 +9,8 @@ import {
   IdentityError,
   nodeIdBytes,
 } from '../../../lib/cluster/membership/identity.ts';
-import { removeKept, removeRow } from '../../../lib/cluster/membership/kept-rows.ts';
-import { ringNames } from '../../../lib/cluster/membership/ring-rows.ts';
+import { removeMetadataRow, removeMirrored } from '../../../lib/cluster/membership/kept-rows.ts';
+import { ringRowNames } from '../../../lib/cluster/membership/ring-rows.ts';
 import { encodeLayout } from '../../../lib/model/ring/layout.ts';
 import { backupIdentityKey, nodeMetadataKey } from '../../../lib/storage/engine/keys.ts';
 import { encodeNodeMetadata } from '../../../lib/storage/engine/meta.ts';
@@ -108,7 +108,7 @@ describe('a node without seeds', () => {
       (target, offset) => target.fill(1, offset),
       hashes.crc32,
     );
-    const gone = [...removeKept('identity'), ...ringNames.map(removeRow), noneAlone];
+    const gone = [...removeMirrored('identity'), ...ringRowNames.map(removeMetadataRow), noneAlone];
     await world.time.run(store.write([{ key, row, previous: undefined }, ...gone]));
     site.crash('process');
     expect(await refusal()).to.match(/has records but no readable identity/);
@@ -142,12 +142,12 @@ describe('a node without seeds', () => {
   it('keeps its identity after its ring metadata rows are corrupted or deleted', async () => {
     site.start();
     const [founded] = await world.settled(site);
-    const facts = ['identity', 'identity-1', 'node', ...ringNames];
+    const facts = ['identity', 'identity-1', 'node', ...ringRowNames];
     site.crash('process');
     for (const name of facts) site.disk.flipBit((key) => key.equals(nodeMetadataKey(name)));
     site.start();
     expect(await world.settled(site)).to.deep.equal([founded]);
-    await world.time.run(site.store?.write(facts.map(removeRow)));
+    await world.time.run(site.store?.write(facts.map(removeMetadataRow)));
     await world.time.run(site.store?.sync());
     site.crash('process');
     site.start();
@@ -324,7 +324,7 @@ describe('creating a multi-node ring', () => {
 
   it('offers the ring again to a member that lost it but kept its node ID', async () => {
     const before = await found();
-    const gone = [...removeKept('identity'), ...ringNames.map(removeRow)];
+    const gone = [...removeMirrored('identity'), ...ringRowNames.map(removeMetadataRow)];
     await world.time.run(c.store?.write(gone));
     await world.time.run(c.store?.sync());
     c.crash('process');
@@ -397,11 +397,11 @@ describe('creating a multi-node ring', () => {
   it('refuses to start if the stored layout is corrupt or missing', async () => {
     await found();
     b.crash('process');
-    for (const name of ringNames) b.disk.flipBit((key) => key.equals(nodeMetadataKey(name)));
+    for (const name of ringRowNames) b.disk.flipBit((key) => key.equals(nodeMetadataKey(name)));
     b.start();
     await world.time.advance(1000);
     expect(String(b.error)).to.match(/ring of this node is damaged/);
-    await world.time.run(c.store?.write(ringNames.map(removeRow)));
+    await world.time.run(c.store?.write(ringRowNames.map(removeMetadataRow)));
     await world.time.run(c.store?.sync());
     c.crash('process');
     c.start();

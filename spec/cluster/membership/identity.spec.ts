@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
-  checkAgainst,
+  checkRingSettings,
   decodeIdentity,
   encodeIdentity,
   type Identity,
@@ -53,7 +53,7 @@ describe('node identity', () => {
     for (const [given, change, message] of changes) {
       const wanted = { ...settings, ...change };
       const check = (isGiven: boolean) => () =>
-        checkAgainst(identity, wanted, (directive) => isGiven && directive === given);
+        checkRingSettings(identity, wanted, (directive) => isGiven && directive === given);
       expect(check(true), given).to.throw(IdentityError, message);
       expect(check(false), given).to.not.throw();
     }

@@ -10,11 +10,11 @@ import {
 } from '../../../lib/cluster/membership/identity.ts';
 import {
   decodeIntroduction,
-  decodeJoin,
-  decodeOffer,
+  decodeJoinRequest,
+  decodeRingOffer,
   encodeIntroduction,
-  encodeJoin,
-  encodeOffer,
+  encodeJoinRequest,
+  encodeRingOffer,
   type JoinRequest,
 } from '../../../lib/cluster/membership/introduction.ts';
 import type { RingMembership } from '../../../lib/cluster/membership/ring-rows.ts';
@@ -37,15 +37,15 @@ const ring = fc.record({
   removedYou: fc.boolean(),
 });
 const introductions = fc.record({
-  facts,
+  info: facts,
   bootstrap: fc.boolean(),
   ring: fc.option(ring, { nil: undefined }),
-  foundAt: text,
+  expectedMember: text,
   yourHost: text,
 });
 const joins: fc.Arbitrary<JoinRequest> = fc.record({
   id: fc.uint8Array({ minLength: nodeIdBytes, maxLength: nodeIdBytes }).map(hexOf),
-  facts,
+  info: facts,
   settings: fc.record({
     clusterName: text,
     partitions: fc.nat(16_384),
@@ -54,7 +54,7 @@ const joins: fc.Arbitrary<JoinRequest> = fc.record({
   }),
   given: fc.subarray([...ringDirectives]),
   replace: text,
-  knowsCollections: fc.boolean(),
+  supportsCollections: fc.boolean(),
 });
 
 const offers: fc.Arbitrary<RingMembership> = fc
@@ -119,10 +119,10 @@ describe('introduction encoding', () => {
     for (const wrong of [{ port: 65_536 }, { peerPort: 65_536 }, { weight: 0 }]) {
       const wrongFacts = { ...sound, ...wrong };
       const said = {
-        facts: wrongFacts,
+        info: wrongFacts,
         bootstrap: false,
         ring: undefined,
-        foundAt: '',
+        expectedMember: '',
         yourHost: '',
       };
       expect(() => decodeIntroduction(encodeIntroduction(said))).to.throw(CodecError);
@@ -134,26 +134,26 @@ describe('ring offer encoding', () => {
   it('round-trips a ring offer', () => {
     fc.assert(
       fc.property(offers, (offer) => {
-        expect(decodeOffer(encodeOffer(offer))).to.deep.equal(offer);
+        expect(decodeRingOffer(encodeRingOffer(offer))).to.deep.equal(offer);
       }),
     );
   });
 
   it('rejects a truncated ring offer', () => {
     const [offer] = fc.sample(offers, { numRuns: 1, seed: 5 });
-    if (offer !== undefined) expectRefusals(decodeOffer, encodeOffer(offer));
+    if (offer !== undefined) expectRefusals(decodeRingOffer, encodeRingOffer(offer));
   });
 
   it('throws only decoding errors when any byte is corrupted', () => {
     const [offer] = fc.sample(offers, { numRuns: 1, seed: 8 });
     if (offer === undefined) throw new Error('no sample');
-    const bytes = encodeOffer(offer);
+    const bytes = encodeRingOffer(offer);
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, byte) => {
         const changed = Buffer.from(bytes);
         changed[at] = byte;
         try {
-          decodeOffer(changed);
+          decodeRingOffer(changed);
         } catch (error) {
           expect(isRefusal(error), String(error)).to.equal(true);
         }
@@ -167,7 +167,7 @@ describe('join request encoding', () => {
   it('round-trips a join request', () => {
     fc.assert(
       fc.property(joins, (request) => {
-        expect(decodeJoin(encodeJoin(request))).to.deep.equal(request);
+        expect(decodeJoinRequest(encodeJoinRequest(request))).to.deep.equal(request);
       }),
     );
   });
@@ -175,9 +175,9 @@ describe('join request encoding', () => {
   it('rejects a truncated join request or an unknown format', () => {
     const [request] = fc.sample(joins, { numRuns: 1, seed: 4 });
     if (request === undefined) throw new Error('no sample');
-    const bytes = encodeJoin(request);
-    expectRefusals(decodeJoin, bytes);
+    const bytes = encodeJoinRequest(request);
+    expectRefusals(decodeJoinRequest, bytes);
     bytes[0] = 9;
-    expect(() => decodeJoin(bytes)).to.throw(CodecError, 'format 9');
+    expect(() => decodeJoinRequest(bytes)).to.throw(CodecError, 'format 9');
   });
 });

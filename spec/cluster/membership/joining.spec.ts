@@ -72,7 +72,7 @@ describe('joining a ring', () => {
     expect(state?.layout).to.include({ version: 3, n: 3 });
     const index = state?.layout.members.indexOf(d.id) ?? -1;
     expect([state?.layout.weights[index], state?.layout.zones[index]]).to.deep.equal([2, 'z']);
-    await world.until(() => [a, b, c].every((site) => site.membership?.verdict(d.id) === 'up'));
+    await world.until(() => [a, b, c].every((site) => site.membership?.status(d.id) === 'up'));
   });
 
   it('keeps a joined node as a member after a ring-wide power failure, without seeds', async () => {
@@ -82,7 +82,7 @@ describe('joining a ring', () => {
     for (const site of [c, b, a]) site.start();
     await world.rest(3, a, b, c);
     expect(c.id).to.equal(before);
-    await world.until(() => b.membership?.verdict(c.id) === 'up');
+    await world.until(() => b.membership?.status(c.id) === 'up');
   });
 
   it('admits a node that repeatedly loses power while joining', async () => {
@@ -239,7 +239,7 @@ describe("a ring's creator that has lost its disk", () => {
     a.start({ facts: { host: 'a' } });
     await world.until(() => a.refusal !== undefined);
     expect(a.refusal).to.equal(lostDisk);
-    expect(a.membership?.standing.refusal?.of).to.equal('everything');
+    expect(a.membership?.servingState.refusal?.scope).to.equal('everything');
     expect(b.refusal).to.equal(undefined);
     expect(b.ring.layout.members).to.have.length(3);
   });
@@ -382,7 +382,7 @@ describe('DYN.RING JOIN on an empty node', () => {
     await b.stop();
     b.start({ seeds: ['a'] });
     await world.time.advance(5000);
-    expect(b.topology.isAlone).to.equal(true);
+    expect(b.topology.isSingleNode).to.equal(true);
     expect(b.said(/this node stays in its own; use DYN.RING JOIN to move an empty node/)).to.equal(
       true,
     );
@@ -426,6 +426,6 @@ describe('DYN.RING JOIN on an empty node', () => {
     await world.time.advance(1000);
     expect(await join(b, 'a')).to.equal('ERR a live member is already named a');
     expect(hasRow(b, 'identity')).to.equal(true);
-    expect(b.topology.isAlone).to.equal(true);
+    expect(b.topology.isSingleNode).to.equal(true);
   });
 });

@@ -1,17 +1,21 @@
 /** Tests how a peer confirms that a shutdown marker belongs to a node's most recent process. */
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
-import { Nonces } from '../../../lib/cluster/membership/nonces.ts';
-import type { Handler, PeerId, Transport } from '../../../lib/cluster/transport/transport.ts';
+import { BootNonces } from '../../../lib/cluster/membership/nonces.ts';
+import type {
+  PeerId,
+  PeerRequestHandler,
+  Transport,
+} from '../../../lib/cluster/transport/transport.ts';
 
 /** Two fake transports that answer each other synchronously once `join` is called. */
 class Pair {
-  readonly handlers = new Map<PeerId, Map<number, Handler>>();
+  readonly handlers = new Map<PeerId, Map<number, PeerRequestHandler>>();
   readonly #listeners: [PeerId, (peer: PeerId) => void][] = [];
   joined = false;
 
   transport(self: PeerId, other: PeerId): Transport {
-    const own = new Map<number, Handler>();
+    const own = new Map<number, PeerRequestHandler>();
     this.handlers.set(self, own);
     return {
       port: 0,
@@ -20,7 +24,7 @@ class Pair {
       handle: (kind, handler) => own.set(kind, handler),
       dial: () => {},
       resolve: (host) => [host],
-      forget: () => {},
+      stopDialling: () => {},
       call: (peer, kind, body) => {
         const answer = new Deferred<Buffer>();
         const handler = this.handlers.get(peer)?.get(kind);
@@ -33,12 +37,12 @@ class Pair {
       },
       beforeFlush: (run) => run(),
       flush: () => {},
-      giveUp: () => undefined,
+      failPendingCalls: () => undefined,
       isConnected: (peer) => this.joined && peer === other,
-      showLife: () => undefined,
+      sendHeartbeat: () => undefined,
       redial: () => undefined,
-      heard: () => 0,
-      hungUp: () => new Deferred(),
+      receiveCount: () => 0,
+      inboundClosed: () => new Deferred(),
       onConnected: (listener) => this.#listeners.push([self, (peer) => listener(peer, nowhere)]),
       onDisconnected: () => {},
       onUnreachable: () => {},
@@ -58,55 +62,55 @@ const isMember = (peer: PeerId): boolean => members.includes(peer);
 
 describe('boot nonces', () => {
   let pair: Pair;
-  let peer: Nonces;
+  let peer: BootNonces;
 
   beforeEach(() => {
     pair = new Pair();
-    peer = new Nonces(pair.transport('b', 'a'), 900, isMember);
+    peer = new BootNonces(pair.transport('b', 'a'), 900, isMember);
     peer.start();
   });
 
-  function processOfA(nonce: number): Nonces {
-    return new Nonces(pair.transport('a', 'b'), nonce, isMember);
+  function processOfA(nonce: number): BootNonces {
+    return new BootNonces(pair.transport('a', 'b'), nonce, isMember);
   }
 
   it('confirms the nonce of the previous process if the peer saw it', () => {
-    peer.note('a', 1);
+    peer.record('a', 1);
     pair.join();
-    expect(processOfA(2).remembers(1, members).pending).to.equal(false);
+    expect(processOfA(2).confirmPrevious(1, members).pending).to.equal(false);
   });
 
   it('confirms the previous nonce even after the peer has seen the new process', () => {
-    peer.note('a', 1);
-    peer.note('a', 2);
-    peer.note('a', 2);
+    peer.record('a', 1);
+    peer.record('a', 2);
+    peer.record('a', 2);
     pair.join();
-    expect(processOfA(2).remembers(1, members).pending).to.equal(false);
+    expect(processOfA(2).confirmPrevious(1, members).pending).to.equal(false);
   });
 
   it('asks a peer for confirmation when it connects', () => {
-    peer.note('a', 1);
-    const remembered = processOfA(2).remembers(1, members);
+    peer.record('a', 1);
+    const remembered = processOfA(2).confirmPrevious(1, members);
     expect(remembered.pending).to.equal(true);
     pair.join();
     expect(remembered.pending).to.equal(false);
   });
 
   it('does not confirm the nonce of a process older than the previous one', () => {
-    peer.note('a', 1);
-    peer.note('a', 2);
+    peer.record('a', 1);
+    peer.record('a', 2);
     pair.join();
-    expect(processOfA(3).remembers(1, members).pending).to.equal(true);
+    expect(processOfA(3).confirmPrevious(1, members).pending).to.equal(true);
   });
 
   it('does not confirm a nonce if the peer has no history', () => {
     pair.join();
-    expect(processOfA(2).remembers(1, members).pending).to.equal(true);
-    expect(processOfA(3).remembers(0, members).pending).to.equal(true);
+    expect(processOfA(2).confirmPrevious(1, members).pending).to.equal(true);
+    expect(processOfA(3).confirmPrevious(0, members).pending).to.equal(true);
   });
 
   it('rejects a recall request that is malformed or comes from a non-member', () => {
-    peer.note('x', 1);
+    peer.record('x', 1);
     const recall = pair.handlers.get('b')?.get(4);
     const ask = (from: PeerId, body: Buffer) => () =>
       recall?.({ from, fromHost: '', body, ageMs: 0 });

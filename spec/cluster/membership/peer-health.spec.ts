@@ -16,7 +16,7 @@ const silenceMs = 800;
 describe('PeerHealthCore', () => {
   function upCore(): PeerHealthCore {
     const core = new PeerHealthCore(silenceMs);
-    core.answered();
+    core.onPingReply();
     core.tick(1, true);
     return core;
   }
@@ -28,50 +28,50 @@ describe('PeerHealthCore', () => {
   it('treats a peer as down until it answers a ping', () => {
     const core = new PeerHealthCore(silenceMs);
     core.tick(1, true);
-    expect(core.verdict).to.equal('down');
-    core.answered();
-    expect(core.verdict).to.equal('up');
+    expect(core.status).to.equal('down');
+    core.onPingReply();
+    expect(core.status).to.equal('up');
   });
 
   it('suspects a peer after 4 silent ticks and clears the suspicion on any traffic', () => {
     const core = upCore();
     silence(core, 3);
-    expect(core.verdict).to.equal('up');
+    expect(core.status).to.equal('up');
     silence(core, 1);
-    expect(core.verdict).to.equal('suspect');
+    expect(core.status).to.equal('suspect');
     core.tick(2, true);
-    expect(core.verdict).to.equal('up');
+    expect(core.status).to.equal('up');
   });
 
   it('marks a peer down after 16 silent ticks, until it answers a ping', () => {
     const core = upCore();
     silence(core, 15);
-    expect(core.verdict).to.equal('suspect');
+    expect(core.status).to.equal('suspect');
     silence(core, 1);
-    expect(core.verdict).to.equal('down');
+    expect(core.status).to.equal('down');
     core.tick(2, true);
-    expect(core.verdict).to.equal('down');
-    core.answered();
-    expect(core.verdict).to.equal('up');
+    expect(core.status).to.equal('down');
+    core.onPingReply();
+    expect(core.status).to.equal('up');
   });
 
   it('ignores silence while no ping is outstanding', () => {
     const core = upCore();
     for (let tick = 0; tick < 100; tick += 1) core.tick(1, false);
-    expect(core.verdict).to.equal('up');
+    expect(core.status).to.equal('up');
   });
 
   it('suspects a peer when its link is lost and marks it down if reconnecting fails', () => {
     const core = upCore();
-    core.lost();
-    expect(core.verdict).to.equal('suspect');
-    core.unreachable();
-    expect(core.verdict).to.equal('down');
-    core.lost();
-    expect(core.verdict).to.equal('down');
-    core.answered();
+    core.onLinkLost();
+    expect(core.status).to.equal('suspect');
+    core.onUnreachable();
+    expect(core.status).to.equal('down');
+    core.onLinkLost();
+    expect(core.status).to.equal('down');
+    core.onPingReply();
     silence(core, 3);
-    expect(core.verdict).to.equal('up');
+    expect(core.status).to.equal('up');
   });
 });
 
@@ -104,13 +104,13 @@ describe('PeerHealth', () => {
         secret: '',
         binds: [host],
         port: 17_000,
-        frameBytesMax: 1024 * 1024,
+        maxFrameBytes: 1024 * 1024,
       });
       const [news, heard]: [string[], Set<string>] = [[], new Set()];
       const health = new PeerHealth(transport, system, {
         silenceMs,
         ping: () => Buffer.from(host),
-        welcome: () => undefined,
+        beforePingReply: () => undefined,
         onPing: (member, body) => {
           if (refusing.has(host)) throw new RedisError('ERR not now');
           heard.add(`${member}:${body}`);
@@ -148,7 +148,7 @@ describe('PeerHealth', () => {
   }
 
   function verdicts(index: number): readonly string[] {
-    return hosts.map((_, member) => (member === index ? 'up' : at(index).health.verdict(member)));
+    return hosts.map((_, member) => (member === index ? 'up' : at(index).health.status(member)));
   }
 
   it('marks all peers up once they are connected, and delivers their ping payloads', () => {
@@ -249,7 +249,7 @@ describe('PeerHealth', () => {
       secret: '',
       binds: ['x'],
       port: 17_000,
-      frameBytesMax: 1024,
+      maxFrameBytes: 1024,
     });
     await time.run(stranger.start(Buffer.alloc(20, 9)));
     stranger.dial({ host: 'a', port: 17_000 });

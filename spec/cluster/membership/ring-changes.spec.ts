@@ -27,7 +27,7 @@ describe('RingChanges', () => {
 
   function downOf(site: Site): readonly string[] {
     const { members } = site.topology.newest;
-    return members.filter((id) => site.membership?.verdict(id) !== 'up');
+    return members.filter((id) => site.membership?.status(id) !== 'up');
   }
 
   function changesOf(site: Site): RingChanges {
@@ -53,7 +53,9 @@ describe('RingChanges', () => {
   }
 
   async function gossipedDown(id: string, ...sites: readonly Site[]): Promise<void> {
-    await world.until(() => sites.every(({ membership }) => membership?.gossiped(id) === 'down'));
+    await world.until(() =>
+      sites.every(({ membership }) => membership?.gossipStatus(id) === 'down'),
+    );
   }
 
   function expectOneLayout(...sites: readonly Site[]): void {
@@ -120,7 +122,7 @@ describe('RingChanges', () => {
     expect(a.topology.isActive(c.id)).to.equal(false);
     expect(a.topology.isRemoved(c.id)).to.equal(false);
     expect(a.ring.layout).to.include({ version: 3, n: 2 });
-    void c.membership?.left();
+    void c.membership?.announceLeft();
     expect(c.refusal).to.equal(
       'CLUSTERDOWN this node has left its ring: restart it with an empty data directory to join again',
     );
@@ -168,7 +170,7 @@ describe('RingChanges', () => {
     await world.settled(c);
     await world.time.advance(10_000);
     expect(c.refusal).to.equal(undefined);
-    expect(c.topology.isAlone).to.equal(true);
+    expect(c.topology.isSingleNode).to.equal(true);
   });
 
   it('never lets the last member leave', async () => {
@@ -176,7 +178,7 @@ describe('RingChanges', () => {
       expect(await run(changesOf(a).leave(site.host))).to.equal('OK');
       await world.until(() => !a.topology.isChanging);
     }
-    expect(a.topology.isAlone).to.equal(true);
+    expect(a.topology.isSingleNode).to.equal(true);
     expect(await run(changesOf(a).leave('a'))).to.match(/^ERR the last member/);
   });
 
@@ -263,7 +265,7 @@ describe('RingChanges', () => {
 
   it('rejects an ambiguous member name but accepts the ID', async () => {
     for (const member of a.topology.members) {
-      if (member.id === c.id) a.topology.noteMember({ ...member, name: 'b' });
+      if (member.id === c.id) a.topology.updateMember({ ...member, name: 'b' });
     }
     expect(() => changesOf(a).plan({ kind: 'leave', node: 'b' })).to.throw(c.id);
     expect(await run(changesOf(a).weight('b', 2))).to.match(/^ERR several members are called 'b'/);
@@ -298,7 +300,7 @@ describe('RingChanges', () => {
     expect(await world.time.run(alone.joinAnother('b'))).to.equal(
       'BUSY another change is in progress',
     );
-    expect(alone.topology.isAlone).to.equal(true);
+    expect(alone.topology.isSingleNode).to.equal(true);
     await alone.stop();
     d.crash('process');
     d.start();
@@ -357,11 +359,11 @@ describe('a cloned data directory', () => {
       c.crash('process');
       copy.disk.copyOf(c.disk);
       c.start();
-      await world.until(() => b.membership?.verdict(id) === 'up');
+      await world.until(() => b.membership?.status(id) === 'up');
       copy.start();
       await world.until(() => c.refusal !== undefined && copy.refusal !== undefined);
       for (const site of [c, copy]) {
-        expect(site.membership?.standing.refusal?.of).to.equal('writes');
+        expect(site.membership?.servingState.refusal?.scope).to.equal('writes');
         expect(site.refusal).to.match(/^CLUSTERDOWN two processes run as this node/);
       }
       expect([a.refusal, b.refusal]).to.deep.equal([undefined, undefined]);
@@ -371,7 +373,7 @@ describe('a cloned data directory', () => {
       await world.rest(3, a, b, c);
       await world.time.advance(20_000);
       expect(c.refusal).to.equal(undefined);
-      expect([a, b].map((site) => site.membership?.verdict(c.id))).to.deep.equal(['up', 'up']);
+      expect([a, b].map((site) => site.membership?.status(c.id))).to.deep.equal(['up', 'up']);
     }
   });
 });

@@ -42,15 +42,15 @@ class World {
         const sentMs = asking.clock.monotonicMs();
         this.nowMs += this.wayMs();
         const { clock, isServing } = asked;
-        const told = { wallMs: clock.own.wallMs(), ringMs: clock.wallMs(), isServing };
+        const told = { wallMs: clock.local.wallMs(), ringMs: clock.wallMs(), isServing };
         this.nowMs += this.wayMs();
-        asking.clock.hear(to, told, sentMs);
+        asking.clock.record(to, told, sentMs);
       }
     }
     for (const [at, { clock, isServing }] of this.machines.entries()) {
       const others = [...this.machines.keys()].filter((one) => one !== at);
       if (isServing) clock.steer(others);
-      else clock.begin(others);
+      else clock.initialize(others);
     }
     for (const machine of this.machines) machine.isServing = true;
   }
@@ -76,7 +76,7 @@ describe('RingClock', () => {
     for (const wayMs of [30, 0.3]) {
       world.wayMs = () => wayMs;
       world.round();
-      knows.push(clock.knows([1, 2]));
+      knows.push(clock.hasPreciseReadings([1, 2]));
     }
     expect(knows).to.deep.equal([false, true]);
   });
@@ -182,7 +182,7 @@ describe('RingClock', () => {
     const { clock } = world.add(0);
     world.add(100);
     world.pass(500);
-    clock.beAlone();
-    expect([clock.wallMs(), clock.spreadMs]).to.deep.equal([clock.own.wallMs(), 0]);
+    clock.useLocalClock();
+    expect([clock.wallMs(), clock.spreadMs]).to.deep.equal([clock.local.wallMs(), 0]);
   });
 });

@@ -4,18 +4,18 @@ import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { type Identity, IdentityError } from '../../../lib/cluster/membership/identity.ts';
 import {
-  forgetRing,
-  type Memory,
+  deleteStoredRing,
+  loadMembership,
   nextBootEpoch,
-  readMemory,
-  rememberAlone,
-  rememberMembers,
-  rememberNode,
-  rememberRing,
+  type StoredMembership,
+  saveMembers,
+  saveNodeId,
+  saveRing,
+  saveSingleNodeRing,
 } from '../../../lib/cluster/membership/ring-rows.ts';
 import {
-  decodeRing,
-  encodeRing,
+  decodeRingTable,
+  encodeRingTable,
   type RingTable,
 } from '../../../lib/cluster/membership/ring-table.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
@@ -66,7 +66,7 @@ describe('ring table encoding', () => {
   it('round-trips a ring table', () => {
     fc.assert(
       fc.property(tables, (table) => {
-        expect(decodeRing(encodeRing(table))).to.deep.equal(table);
+        expect(decodeRingTable(encodeRingTable(table))).to.deep.equal(table);
       }),
     );
   });
@@ -74,11 +74,11 @@ describe('ring table encoding', () => {
   it('throws only CodecError for corrupt or truncated input', () => {
     fc.assert(
       fc.property(tables, fc.nat(), fc.nat(255), fc.boolean(), (table, at, byte, isCut) => {
-        const bytes = encodeRing(table);
+        const bytes = encodeRingTable(table);
         bytes[at % bytes.length] = byte;
         const given = isCut ? bytes.subarray(0, at % bytes.length) : bytes;
         try {
-          decodeRing(given);
+          decodeRingTable(given);
         } catch (error) {
           expect(error).to.be.instanceOf(CodecError);
         }
@@ -98,7 +98,7 @@ describe('ring table encoding', () => {
       { ...one, members: [...one.members].reverse() },
       { ...one, members: one.members.slice(1) },
     ]) {
-      expect(() => encodeRing(wrong)).to.throw('cannot encode an invalid ring table');
+      expect(() => encodeRingTable(wrong)).to.throw('cannot encode an invalid ring table');
     }
   });
 });
@@ -112,13 +112,13 @@ describe('stored ring membership', () => {
     await read();
   });
 
-  function read(): Promise<Memory> {
-    return disk.time.run(readMemory(disk.store, disk.system));
+  function read(): Promise<StoredMembership> {
+    return disk.time.run(loadMembership(disk.store, disk.system));
   }
 
   async function remember(ring: RingTable): Promise<void> {
-    await disk.time.run(rememberNode(disk.store, nodeId, disk.system));
-    await disk.time.run(rememberRing(disk.store, { identity, ring }, disk.system));
+    await disk.time.run(saveNodeId(disk.store, nodeId, disk.system));
+    await disk.time.run(saveRing(disk.store, { identity, ring }, disk.system));
   }
 
   async function refusal(): Promise<string> {
@@ -154,8 +154,8 @@ describe('stored ring membership', () => {
     const written = [1, 2, 3, 4].map((version) => {
       const ring = tableOf(3, version);
       return version % 2 === 0
-        ? rememberMembers(disk.store, ring, disk.system)
-        : rememberRing(disk.store, { identity, ring }, disk.system);
+        ? saveMembers(disk.store, ring, disk.system)
+        : saveRing(disk.store, { identity, ring }, disk.system);
     });
     for (const one of written) await disk.time.run(one);
     await disk.restart('process');
@@ -215,7 +215,7 @@ describe('stored ring membership', () => {
       [1, lost],
     ] as const) {
       const ring = tableOf(members);
-      await disk.time.run(rememberAlone(disk.store, { identity, ring }, disk.system));
+      await disk.time.run(saveSingleNodeRing(disk.store, { identity, ring }, disk.system));
       await disk.restart('power');
       expect(await read()).to.deep.include({ nodeId, identity, ring });
       disk.crash('process');
@@ -269,7 +269,7 @@ describe('stored ring membership', () => {
   it('keeps only the node ID and the join address after the ring is deleted', async () => {
     await remember(tableOf(3, 1));
     await remember(tableOf(3, 2));
-    await disk.time.run(forgetRing(disk.store, 'b:17000', disk.system));
+    await disk.time.run(deleteStoredRing(disk.store, 'b:17000', disk.system));
     await disk.restart('power');
     const forgotten = { nodeId, identity: undefined, ring: undefined, joining: 'b:17000' };
     expect(await read()).to.deep.include(forgotten);
@@ -282,7 +282,7 @@ describe('stored ring membership', () => {
   it('refuses to write a table before the existing ones have been read', async () => {
     const unread = new Disk(new VirtualTime(4));
     await unread.open();
-    expect(() => rememberMembers(unread.store, tableOf(1), unread.system)).to.throw('must be read');
+    expect(() => saveMembers(unread.store, tableOf(1), unread.system)).to.throw('must be read');
   });
 
   it('increments the boot epoch on every start', async () => {

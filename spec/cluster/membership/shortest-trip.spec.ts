@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { ShortestTrip } from '../../../lib/cluster/membership/shortest-trip.ts';
+import { MinRoundTrip } from '../../../lib/cluster/membership/shortest-trip.ts';
 
 describe('MinRoundTrip', () => {
   it('returns the minimum of the samples within the window', () => {
     const trip = fc.record({ passedMs: fc.nat({ max: 30 }), ms: fc.nat({ max: 20 }) });
     fc.assert(
       fc.property(fc.array(trip), (trips) => {
-        const shortest = new ShortestTrip(100);
+        const shortest = new MinRoundTrip(100);
         const all: { atMs: number; ms: number }[] = [];
         let nowMs = 0;
         for (const { passedMs, ms } of trips) {
@@ -15,9 +15,9 @@ describe('MinRoundTrip', () => {
           shortest.add(nowMs, ms);
           all.push({ atMs: nowMs, ms });
           const latest = all.filter(({ atMs }) => atMs >= nowMs - 100).map((one) => one.ms);
-          expect(shortest.lately(nowMs)).to.equal(Math.min(...latest));
+          expect(shortest.minimum(nowMs)).to.equal(Math.min(...latest));
         }
-        expect(shortest.lately(nowMs + 101)).to.equal(undefined);
+        expect(shortest.minimum(nowMs + 101)).to.equal(undefined);
       }),
       { seed: 1 },
     );

@@ -5,10 +5,10 @@
 import { runWithCallbacks } from '../../../lib/base/later.ts';
 import type { System } from '../../../lib/base/runtime/ports.ts';
 import type { Member } from '../../../lib/cluster/gossip/member.ts';
-import type { MemberFacts } from '../../../lib/cluster/gossip/member-facts.ts';
-import { type Belonging, Founding } from '../../../lib/cluster/membership/founding.ts';
+import type { MemberInfo } from '../../../lib/cluster/gossip/member-facts.ts';
+import { type JoinedRing, RingBootstrap } from '../../../lib/cluster/membership/founding.ts';
 import type { Identity, RingSettings } from '../../../lib/cluster/membership/identity.ts';
-import { Membership, type Said } from '../../../lib/cluster/membership/membership.ts';
+import { Membership, type PingReport } from '../../../lib/cluster/membership/membership.ts';
 import type { Topology } from '../../../lib/cluster/membership/topology.ts';
 import { PeerTransport } from '../../../lib/cluster/transport/peer-transport.ts';
 import type { PeerAddress, PeerId } from '../../../lib/cluster/transport/transport.ts';
@@ -33,7 +33,7 @@ export interface SiteOptions {
   readonly expectedNodes?: number;
   readonly given?: readonly string[];
   readonly settings?: Partial<RingSettings>;
-  readonly facts?: Partial<MemberFacts>;
+  readonly facts?: Partial<MemberInfo>;
   readonly peerPort?: number;
   /** Name or ID of the dead member to replace. */
   readonly replace?: string;
@@ -115,7 +115,7 @@ export class Site {
   readonly host: string;
   readonly log: string[] = [];
   /** The running process's ring, once it has one. */
-  belonging: Belonging | undefined;
+  belonging: JoinedRing | undefined;
   /** The running process's membership components, once they have started. */
   membership: Membership | undefined;
   /** The error that aborted startup, if any. */
@@ -125,7 +125,7 @@ export class Site {
   disk: SimStorage;
   store: Store | undefined;
   transport: PeerTransport | undefined;
-  #founding: Founding | undefined;
+  #founding: RingBootstrap | undefined;
   #life = 0;
 
   constructor(world: World, host: string) {
@@ -158,7 +158,7 @@ export class Site {
 
   /** The error that this node currently returns to clients, if any. */
   get refusal(): string | undefined {
-    return (this.#founding?.refusal ?? this.membership?.standing.refusal)?.text;
+    return (this.#founding?.refusal ?? this.membership?.servingState.refusal)?.text;
   }
 
   /** Starts a process without waiting for it. The outcome appears in `joined` or `error`. */
@@ -170,11 +170,11 @@ export class Site {
       secret: '',
       binds: [this.host],
       port: options.peerPort ?? peerPort,
-      frameBytesMax: 1024 * 1024,
+      maxFrameBytes: 1024 * 1024,
     });
     const given = options.given ?? [];
     const ports = { system, transport, files: this.disk.files };
-    const founding = new Founding(store, ports, {
+    const founding = new RingBootstrap(store, ports, {
       settings: { ...settings, ...options.settings },
       isGiven: (directive) => given.includes(directive),
       seeds: (options.seeds ?? []).map(addressOf),
@@ -183,7 +183,7 @@ export class Site {
       replace: options.replace ?? '',
       salvage: options.salvage ?? false,
       listenMs: 0,
-      facts: {
+      info: {
         name: this.host,
         host: '',
         port: 7000,
@@ -279,7 +279,7 @@ type NodePorts = Parameters<typeof Membership.create>[0];
  */
 async function memberOf(
   ports: NodePorts,
-  belonging: Belonging,
+  belonging: JoinedRing,
   fills: boolean,
 ): Promise<Membership> {
   const { topology } = belonging;
@@ -291,16 +291,21 @@ async function memberOf(
   const { store, system } = ports;
   const membership = await Membership.create(ports, belonging, {
     silenceMs: 800,
-    ping: () => Buffer.from(JSON.stringify([store.bootNonce, topology.trackers])),
-    welcome: () => undefined,
+    ping: () => Buffer.from(JSON.stringify([store.bootNonce, topology.progress])),
+    beforePingReply: () => undefined,
     onPing: (member, body, sentAfterMs) => {
-      const [nonce, trackers] = JSON.parse(body.toString()) as [number, Said['trackers']];
+      const [nonce, trackers] = JSON.parse(body.toString()) as [number, PingReport['progress']];
       const disk = { nonce, opened: 0, synced: 0 };
-      membership.heard(ids[member] ?? '', { disk, isEmptied: false, trackers, sentAfterMs });
+      membership.applyPing(ids[member] ?? '', {
+        disk,
+        isWiped: false,
+        progress: trackers,
+        sentAfterMs,
+      });
     },
     numberOf,
-    diskWentBack: () => system.log.notice('will be rebuilt'),
-    stateChanged: () => {},
+    onDiskRollback: () => system.log.notice('will be rebuilt'),
+    onStateChange: () => {},
     mayHoldCollections: () => false,
   });
   let isFilling = !fills;
@@ -310,7 +315,7 @@ async function memberOf(
     const over = (): void => {
       isFilling = false;
     };
-    runWithCallbacks(() => topology.filled(topology.pending), over, over);
+    runWithCallbacks(() => topology.markBootstrapped(topology.pending), over, over);
   };
   topology.onChange(() => system.timers.soon(fill));
   fill();

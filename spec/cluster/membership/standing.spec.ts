@@ -1,34 +1,38 @@
 /** Tests the conditions under which a node refuses to serve clients. */
 import { expect } from 'chai';
-import { Standing } from '../../../lib/cluster/membership/standing.ts';
+import { ServingState } from '../../../lib/cluster/membership/standing.ts';
 import { LogBook, silentLog } from '../../support/logs.ts';
 
 describe('ServingState', () => {
   it('refuses no requests initially', () => {
-    expect(new Standing(silentLog).refusal).to.equal(undefined);
+    expect(new ServingState(silentLog).refusal).to.equal(undefined);
   });
 
   it('includes the remedy in the client error and logs it once', () => {
-    const reasons: readonly (readonly [(standing: Standing) => void, string, RegExp])[] = [
-      [(standing) => standing.lostDisk('n1'), 'everything', /lost its data.* --replace-node n1$/],
+    const reasons: readonly (readonly [(standing: ServingState) => void, string, RegExp])[] = [
       [
-        (standing) => standing.removed(),
+        (standing) => standing.markDiskLost('n1'),
+        'everything',
+        /lost its data.* --replace-node n1$/,
+      ],
+      [
+        (standing) => standing.markRemoved(),
         'everything',
         /was removed .* restart it with an empty data directory$/,
       ],
       [
-        (standing) => standing.left(),
+        (standing) => standing.markLeft(),
         'everything',
         /has left .* restart it with an empty data directory to join again$/,
       ],
-      [(standing) => standing.twin(), 'writes', /copies of one data directory: stop both/],
+      [(standing) => standing.markCloned(), 'writes', /copies of one data directory: stop both/],
     ];
     for (const [happen, of, text] of reasons) {
       const log = new LogBook();
-      const standing = new Standing(log);
+      const standing = new ServingState(log);
       happen(standing);
       happen(standing);
-      expect(standing.refusal?.of).to.equal(of);
+      expect(standing.refusal?.scope).to.equal(of);
       expect(standing.refusal?.text)
         .to.match(/^CLUSTERDOWN /)
         .and.to.match(text);
@@ -39,12 +43,12 @@ describe('ServingState', () => {
   });
 
   it('replaces a refusal only with a more severe one', () => {
-    const standing = new Standing(silentLog);
-    standing.twin();
-    standing.removed();
+    const standing = new ServingState(silentLog);
+    standing.markCloned();
+    standing.markRemoved();
     expect(standing.refusal?.text).to.match(/was removed/);
-    standing.twin();
-    standing.left();
+    standing.markCloned();
+    standing.markLeft();
     expect(standing.refusal?.text).to.match(/was removed/);
   });
 });

@@ -1,9 +1,9 @@
 /** Tests each step of a layout change, with progress reports arriving in any order. */
 import { expect } from 'chai';
 import { isPromise, type MaybePromise, noop, runWithCallbacks } from '../../../lib/base/later.ts';
-import { readMemory, rememberRing } from '../../../lib/cluster/membership/ring-rows.ts';
+import { loadMembership, saveRing } from '../../../lib/cluster/membership/ring-rows.ts';
 import type { RingTable } from '../../../lib/cluster/membership/ring-table.ts';
-import { Topology, type Trackers } from '../../../lib/cluster/membership/topology.ts';
+import { type LayoutProgress, Topology } from '../../../lib/cluster/membership/topology.ts';
 import type { PeerId } from '../../../lib/cluster/transport/transport.ts';
 import { type MembershipChange, nextLayout } from '../../../lib/model/ring/changes.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
@@ -48,7 +48,7 @@ class Walker {
   async start(offer: RingTable): Promise<void> {
     await this.disk.open();
     const { store, system, time } = this.disk;
-    const { identity, ring } = await time.run(readMemory(store, system));
+    const { identity, ring } = await time.run(loadMembership(store, system));
     const membership = {
       identity: identity ?? {
         ...settings,
@@ -57,7 +57,7 @@ class Walker {
       },
       ring: ring ?? offer,
     };
-    if (ring === undefined) await time.run(rememberRing(store, membership, system));
+    if (ring === undefined) await time.run(saveRing(store, membership, system));
     this.#topology = new Topology(store, system, membership);
     this.isUp = true;
   }
@@ -97,13 +97,13 @@ describe('Topology', () => {
   function hear(step: 'a2' | 'c2' | 'r2' | 'o2', ...peers: readonly PeerId[]): void {
     const at = ['a2', 'c2', 'r2', 'o2'].indexOf(step);
     const [complete, reading, oldest] = [1, 2, 3].map((least) => (at >= least ? 2 : 1));
-    const trackers = { adopted: 2, complete, reading, oldest } as Trackers;
-    for (const peer of peers) node.topology.heard(peer, trackers);
+    const trackers = { adopted: 2, complete, reading, oldest } as LayoutProgress;
+    for (const peer of peers) node.topology.recordProgress(peer, trackers);
   }
 
   async function begun(layout = second): Promise<Topology> {
     await time.run(node.adopt(layout));
-    await time.run(node.topology.filled(node.topology.pending));
+    await time.run(node.topology.markBootstrapped(node.topology.pending));
     return node.topology;
   }
 
@@ -112,10 +112,10 @@ describe('Topology', () => {
     node.topology.onChange(() => told.push(node.topology.layouts.length));
     const adopting = node.adopt(second);
     expect([node.versions, told]).to.deep.equal([[1], []]);
-    expect(node.topology.trackers.adopted).to.equal(1);
+    expect(node.topology.progress.adopted).to.equal(1);
     await time.run(adopting);
     expect([node.versions, told]).to.deep.equal([[1, 2], [2]]);
-    expect(node.topology.trackers).to.include({ adopted: 2, reading: 1, oldest: 1 });
+    expect(node.topology.progress).to.include({ adopted: 2, reading: 1, oldest: 1 });
     node.crash('power');
     await node.start(atRest(first));
     expect(node.versions).to.deep.equal([1, 2]);
@@ -146,7 +146,7 @@ describe('Topology', () => {
     expect(topology.reading.version).to.equal(1);
     hear('c2', newcomer);
     expect(topology.reading.version).to.equal(2);
-    expect(topology.trackers).to.include({ reading: 2, oldest: 1 });
+    expect(topology.progress).to.include({ reading: 2, oldest: 1 });
     expect(node.versions).to.deep.equal([1, 2]);
   });
 
@@ -163,16 +163,16 @@ describe('Topology', () => {
     expect(topology.pending).to.deep.equal(gained);
     expect(gained).not.to.deep.equal([]);
     const trackers = { adopted: 3, complete: 3, reading: 2, oldest: 2 };
-    for (const peer of [c, newcomer]) topology.heard(peer, trackers);
+    for (const peer of [c, newcomer]) topology.recordProgress(peer, trackers);
     expect(topology.reading.version).to.equal(2);
-    expect(topology.trackers).to.include({ adopted: 3, complete: 2 });
-    await time.run(topology.filled(gained.slice(1)));
+    expect(topology.progress).to.include({ adopted: 3, complete: 2 });
+    await time.run(topology.markBootstrapped(gained.slice(1)));
     expect(topology.reading.version).to.equal(2);
     node.crash('power');
     await node.start(atRest(first));
     expect(node.topology.pending).to.deep.equal(gained.slice(0, 1));
-    for (const peer of [c, newcomer]) node.topology.heard(peer, trackers);
-    await time.run(node.topology.filled(gained.slice(0, 1)));
+    for (const peer of [c, newcomer]) node.topology.recordProgress(peer, trackers);
+    await time.run(node.topology.markBootstrapped(gained.slice(0, 1)));
     expect(node.topology.reading.version).to.equal(3);
   });
 
@@ -183,7 +183,7 @@ describe('Topology', () => {
     expect(node.versions).to.deep.equal([1, 2]);
     hear('r2', c);
     expect(node.versions).to.deep.equal([2]);
-    expect(node.topology.trackers).to.include({ adopted: 2, complete: 2, reading: 2, oldest: 2 });
+    expect(node.topology.progress).to.include({ adopted: 2, complete: 2, reading: 2, oldest: 2 });
   });
 
   it('adopts a layout even if an older one is retired while it is being persisted', async () => {
@@ -194,7 +194,7 @@ describe('Topology', () => {
     expect(node.versions).to.deep.equal([2]);
     await time.run(adopting);
     expect(node.versions).to.deep.equal([2, 3]);
-    for (const member of membersOf(third)) topology.noteMember(member);
+    for (const member of membersOf(third)) topology.updateMember(member);
     await time.run(node.disk.store.sync());
     node.crash('power');
     await node.start(atRest(first));
@@ -213,12 +213,12 @@ describe('Topology', () => {
     ).to.deep.equal([]);
     expect(topology.reading.version).to.equal(1);
     for (const peer of [b, c]) {
-      topology.heard(peer, { adopted: 3, complete: 3, reading: 1, oldest: 1 });
+      topology.recordProgress(peer, { adopted: 3, complete: 3, reading: 1, oldest: 1 });
     }
     expect(topology.reading.version).to.equal(3);
     expect(node.versions).to.deep.equal([1, 2, 3]);
     for (const peer of [b, c]) {
-      topology.heard(peer, { adopted: 3, complete: 3, reading: 3, oldest: 1 });
+      topology.recordProgress(peer, { adopted: 3, complete: 3, reading: 3, oldest: 1 });
     }
     expect(node.versions).to.deep.equal([3]);
   });
@@ -233,7 +233,7 @@ describe('Topology', () => {
     hear('r2', c);
     expect(node.versions).to.deep.equal([2]);
     expect([topology.isActive(c), topology.isKnown(c)]).to.deep.equal([false, true]);
-    topology.forget(c);
+    topology.purgeMember(c);
     expect(topology.isKnown(c)).to.equal(false);
   });
 
@@ -264,12 +264,12 @@ describe('Topology', () => {
   it('ignores an outdated progress report unless the peer has restarted', async () => {
     const topology = await begun(nextLayout(first, [{ kind: 'weight', id: b, weight: 2 }], n));
     const earlier = { adopted: 2, complete: 2, reading: 2, oldest: 1 };
-    topology.heard(b, earlier, 7);
-    topology.heard(c, earlier, 8);
-    topology.heard(b, { ...earlier, oldest: 2 }, 7);
-    topology.heard(b, earlier, 7);
+    topology.recordProgress(b, earlier, 7);
+    topology.recordProgress(c, earlier, 8);
+    topology.recordProgress(b, { ...earlier, oldest: 2 }, 7);
+    topology.recordProgress(b, earlier, 7);
     expect(topology.isDisputed((id) => id === b)).to.equal(false);
-    topology.heard(b, earlier, 9);
+    topology.recordProgress(b, earlier, 9);
     expect(topology.isDisputed((id) => id === b)).to.equal(true);
   });
 
@@ -280,10 +280,10 @@ describe('Topology', () => {
     hear('o2', b);
     await begun(nextLayout(second, [{ kind: 'weight', id: b, weight: 2 }], n));
     const last = { adopted: 3, complete: 3, reading: 3, oldest: 3 };
-    topology.heard(b, last);
+    topology.recordProgress(b, last);
     expect(node.versions).to.deep.equal([3]);
     expect(topology.isDisputed(() => true)).to.equal(true);
-    topology.heard(c, last);
+    topology.recordProgress(c, last);
     expect(topology.isDisputed(() => true)).to.equal(false);
   });
 
@@ -295,15 +295,15 @@ describe('Topology', () => {
     await one.start(atRest(six));
     await time.run(one.adopt(five));
     const { topology } = one;
-    expect(topology.trackers).to.include({ adopted: 2, complete: 1 });
-    await time.run(Promise.all([topology.filled(topology.pending), one.adopt(four)]));
-    expect(topology.trackers).to.include({ adopted: 3, complete: 2 });
+    expect(topology.progress).to.include({ adopted: 2, complete: 1 });
+    await time.run(Promise.all([topology.markBootstrapped(topology.pending), one.adopt(four)]));
+    expect(topology.progress).to.include({ adopted: 3, complete: 2 });
   });
 
   it('adopts the layout of a peer that is one version ahead', async () => {
     const members = membersOf(second);
     const theirs = { layouts: [first, second], reading: 1, pending: [], members };
-    await time.run(node.topology.take(theirs));
+    await time.run(node.topology.adoptFromPeer(theirs));
     expect(node.versions).to.deep.equal([1, 2]);
     expect(node.topology.members.map(({ id }) => id)).to.deep.equal([...second.members]);
   });
@@ -311,7 +311,7 @@ describe('Topology', () => {
   it('adopts layouts in order from a peer that is two versions ahead', async () => {
     const third = nextLayout(second, [candidate(4)], n);
     const members = membersOf(third);
-    await time.run(node.topology.take({ layouts: [first, second, third], members }));
+    await time.run(node.topology.adoptFromPeer({ layouts: [first, second, third], members }));
     expect(node.versions).to.deep.equal([1, 2, 3]);
     expect(node.topology.reading.version).to.equal(1);
     const held = new Set(partitionsOwned(first, self));
@@ -320,10 +320,10 @@ describe('Topology', () => {
   });
 
   it('rebuilds all partitions if a peer has already retired every local layout', async () => {
-    await time.run(node.topology.take({ layouts: [second], members: membersOf(second) }));
+    await time.run(node.topology.adoptFromPeer({ layouts: [second], members: membersOf(second) }));
     expect(node.versions).to.deep.equal([2]);
     expect(node.topology.pending).to.deep.equal(partitionsOwned(second, self));
-    expect(node.topology.isRefilling).to.equal(true);
+    expect(node.topology.isRebuilding).to.equal(true);
   });
 
   it('retires a layout that a peer has retired', async () => {
@@ -331,25 +331,25 @@ describe('Topology', () => {
     const members = membersOf(second);
     const theirs = { layouts: [second], reading: 2, pending: [], members };
     hear('c2', b, c, newcomer);
-    await topology.take({ layouts: [first, second], members });
+    await topology.adoptFromPeer({ layouts: [first, second], members });
     expect(node.versions, 'the peer has not retired it yet').to.deep.equal([1, 2]);
-    await topology.take(theirs);
+    await topology.adoptFromPeer(theirs);
     expect(node.versions).to.deep.equal([2]);
   });
 
   it('stops reading from a layout that a peer has retired, as after a disk restore', async () => {
     const topology = await begun();
-    expect(isPromise(topology.take({ layouts: [second], members: membersOf(second) }))).to.equal(
-      false,
-    );
+    expect(
+      isPromise(topology.adoptFromPeer({ layouts: [second], members: membersOf(second) })),
+    ).to.equal(false);
     expect(node.versions).to.deep.equal([2]);
-    expect(topology.trackers.reading).to.equal(2);
+    expect(topology.progress.reading).to.equal(2);
   });
 
   it("keeps a member's new address across a restart", async () => {
     const [, moved] = membersOf(first);
     if (moved === undefined) throw new Error('no second member');
-    node.topology.noteMember({ ...moved, host: 'elsewhere' });
+    node.topology.updateMember({ ...moved, host: 'elsewhere' });
     await time.run(node.disk.store.sync());
     node.crash('power');
     await node.start(atRest(first));
@@ -360,10 +360,10 @@ describe('Topology', () => {
     const alone = new Walker(time, self);
     const one = createInitialLayout([{ id: self, weight: 1, zone: '' }], partitions, n);
     await alone.start(atRest(one));
-    expect(alone.topology.isAlone).to.equal(true);
+    expect(alone.topology.isSingleNode).to.equal(true);
     await time.run(alone.adopt(nextLayout(one, [candidate(3)], n)));
-    expect(alone.topology.isAlone).to.equal(false);
-    expect(node.topology.isAlone).to.equal(false);
+    expect(alone.topology.isSingleNode).to.equal(false);
+    expect(node.topology.isSingleNode).to.equal(false);
   });
 });
 
@@ -437,7 +437,7 @@ class Party {
       const other = this.pick();
       if (other !== walker) {
         if (dice === 1) this.#take(topology, other);
-        topology.heard(other.id, other.topology.trackers);
+        topology.recordProgress(other.id, other.topology.progress);
       }
     }
     await time.advance(time.random.below(3));
@@ -450,7 +450,7 @@ class Party {
         for (const other of this.there) {
           if (other.id === topology.selfId) continue;
           this.#take(topology, other);
-          topology.heard(other.id, other.topology.trackers);
+          topology.recordProgress(other.id, other.topology.progress);
         }
         if (topology.pending.length > 0) this.#fill(topology, topology.pending);
       }
@@ -460,22 +460,22 @@ class Party {
     for (const { topology } of this.there) {
       const { version } = this.newest;
       const all = { adopted: version, complete: version, reading: version, oldest: version };
-      expect(topology.trackers).to.deep.equal(all);
+      expect(topology.progress).to.deep.equal(all);
       expect(topology.isDisputed((id) => this.walkers.has(id))).to.equal(false);
     }
   }
 
   #take(topology: Topology, from: Walker): void {
-    runWithCallbacks(() => topology.take(from.topology.table), noop, noop);
+    runWithCallbacks(() => topology.adoptFromPeer(from.topology.table), noop, noop);
   }
 
   #fill(topology: Topology, some: readonly number[]): void {
-    runWithCallbacks(() => topology.filled(some), noop, noop);
+    runWithCallbacks(() => topology.markBootstrapped(some), noop, noop);
   }
 
   check(): void {
     for (const { id, topology } of this.there) {
-      const { adopted, complete, reading } = topology.trackers;
+      const { adopted, complete, reading } = topology.progress;
       expect(adopted, 'the adopted version never decreases').to.be.at.least(
         this.#adopted.get(id) ?? 0,
       );
@@ -490,8 +490,8 @@ class Party {
       this.#reading.set(id, Math.max(reading, this.#reading.get(id) ?? 0));
     }
     for (const { topology } of this.there) {
-      this.#expectAll(topology, topology.trackers.reading, this.#complete, 'reads');
-      this.#expectAll(topology, topology.trackers.oldest, this.#reading, 'retires');
+      this.#expectAll(topology, topology.progress.reading, this.#complete, 'reads');
+      this.#expectAll(topology, topology.progress.oldest, this.#reading, 'retires');
     }
   }
 

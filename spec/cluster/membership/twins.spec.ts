@@ -1,23 +1,23 @@
 /** Tests the detection of two concurrent processes with the same node ID. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { Twins } from '../../../lib/cluster/membership/twins.ts';
+import { CloneDetector } from '../../../lib/cluster/membership/twins.ts';
 
 const peer = 'a'.repeat(40);
 
 describe('CloneDetector', () => {
   it('detects a clone when the older process answers a ping sent after the newer was seen', () => {
-    const twins = new Twins();
-    expect(twins.heard(peer, 1, 0, 10)).to.equal(undefined);
-    expect(twins.heard(peer, 2, 20, 30)).to.equal(undefined);
-    expect(twins.heard(peer, 1, 40, 50)).to.deep.equal([1, 2]);
+    const twins = new CloneDetector();
+    expect(twins.observe(peer, 1, 0, 10)).to.equal(undefined);
+    expect(twins.observe(peer, 2, 20, 30)).to.equal(undefined);
+    expect(twins.observe(peer, 1, 40, 50)).to.deep.equal([1, 2]);
   });
 
   it('reports each pair of clones once', () => {
-    const twins = new Twins();
+    const twins = new CloneDetector();
     const told: unknown[] = [];
     for (let ms = 0; ms < 1000; ms += 10) {
-      const pair = twins.heard(peer, 1 + ((ms / 10) % 3), ms, ms + 5);
+      const pair = twins.observe(peer, 1 + ((ms / 10) % 3), ms, ms + 5);
       if (pair !== undefined) told.push(pair);
     }
     expect(told).to.deep.equal([
@@ -28,20 +28,20 @@ describe('CloneDetector', () => {
   });
 
   it('ignores a late reply from the previous process', () => {
-    const twins = new Twins();
-    twins.heard(peer, 1, 0, 10);
-    twins.heard(peer, 2, 20, 30);
-    expect(twins.heard(peer, 1, 25, 1000)).to.equal(undefined);
-    expect(twins.heard(peer, 1, 30, 1001)).to.equal(undefined);
-    expect(twins.heard(peer, 2, 1002, 1003)).to.equal(undefined);
+    const twins = new CloneDetector();
+    twins.observe(peer, 1, 0, 10);
+    twins.observe(peer, 2, 20, 30);
+    expect(twins.observe(peer, 1, 25, 1000)).to.equal(undefined);
+    expect(twins.observe(peer, 1, 30, 1001)).to.equal(undefined);
+    expect(twins.observe(peer, 2, 1002, 1003)).to.equal(undefined);
   });
 
   it('does not mistake two different nodes for clones', () => {
-    const twins = new Twins();
+    const twins = new CloneDetector();
     const other = 'b'.repeat(40);
     for (let ms = 0; ms < 100; ms += 10) {
-      expect(twins.heard(peer, 1, ms, ms + 1)).to.equal(undefined);
-      expect(twins.heard(other, 2, ms, ms + 1)).to.equal(undefined);
+      expect(twins.observe(peer, 1, ms, ms + 1)).to.equal(undefined);
+      expect(twins.observe(other, 2, ms, ms + 1)).to.equal(undefined);
     }
   });
 
@@ -54,7 +54,7 @@ describe('CloneDetector', () => {
     const lives = fc.array(fc.integer({ min: 1, max: 100 }), { minLength: 1, maxLength: 30 });
     fc.assert(
       fc.property(lives, fc.array(ping, { maxLength: 200 }), (lengthsMs, pings) => {
-        const twins = new Twins();
+        const twins = new CloneDetector();
         const nonceAt = (ms: number): number => {
           let endMs = 0;
           return lengthsMs.findIndex((lengthMs) => {
@@ -69,7 +69,7 @@ describe('CloneDetector', () => {
           })
           .sort((a, b) => a.nowMs - b.nowMs);
         for (const { sentAtMs, nonce, nowMs } of answers) {
-          expect(twins.heard(peer, nonce, sentAtMs, nowMs)).to.equal(undefined);
+          expect(twins.observe(peer, nonce, sentAtMs, nowMs)).to.equal(undefined);
         }
       }),
       { numRuns: 1000 },
@@ -80,12 +80,12 @@ describe('CloneDetector', () => {
     const restarts = fc.uniqueArray(fc.integer({ min: 10, max: 1000 }), { maxLength: 40 });
     fc.assert(
       fc.property(restarts, fc.array(fc.boolean(), { maxLength: 30 }), (nonces, whoAnswers) => {
-        const twins = new Twins();
+        const twins = new CloneDetector();
         let ms = 0;
         const told: unknown[] = [];
         for (const nonce of [...nonces, ...whoAnswers.map((is) => (is ? 1 : 2)), 1, 2, 1, 2]) {
           ms += 10;
-          const pair = twins.heard(peer, nonce, ms, ms + 5);
+          const pair = twins.observe(peer, nonce, ms, ms + 5);
           if (pair !== undefined) told.push([...pair].sort());
         }
         expect(told).to.deep.equal([[1, 2]]);

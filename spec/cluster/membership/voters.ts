@@ -5,8 +5,8 @@
 import { type MaybePromise, noop } from '../../../lib/base/later.ts';
 import type { Member } from '../../../lib/cluster/gossip/member.ts';
 import type { Proposal } from '../../../lib/cluster/membership/ballot-messages.ts';
-import { Ballots } from '../../../lib/cluster/membership/ballots.ts';
-import { readMemory, rememberRing } from '../../../lib/cluster/membership/ring-rows.ts';
+import { LayoutConsensus } from '../../../lib/cluster/membership/ballots.ts';
+import { loadMembership, saveRing } from '../../../lib/cluster/membership/ring-rows.ts';
 import { PeerTransport } from '../../../lib/cluster/transport/peer-transport.ts';
 import type { PeerId } from '../../../lib/cluster/transport/transport.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
@@ -115,7 +115,7 @@ export class Voter {
   readonly ahead: PeerId[] = [];
   /** If true, the voter fetches newer layouts from its peers, as a real node does. */
   learns = true;
-  ballots: Ballots | undefined;
+  ballots: LayoutConsensus | undefined;
   transport: PeerTransport | undefined;
 
   constructor(parliament: Parliament, id: PeerId, first: Layout) {
@@ -134,24 +134,24 @@ export class Voter {
     const { time, network, voters } = this.#parliament;
     await this.disk.open();
     const { store, system } = this.disk;
-    const memory = await time.run(readMemory(store, system));
+    const memory = await time.run(loadMembership(store, system));
     this.layout = memory.ring?.layouts[0] ?? this.#first;
     const transport = new PeerTransport(network.sockets(this.host), system, {
       clusterName: 'carts',
       secret: '',
       binds: [this.host],
       port: peerPort,
-      frameBytesMax: 1024 * 1024,
+      maxFrameBytes: 1024 * 1024,
     });
-    const ballots = new Ballots(store, transport, system, {
+    const ballots = new LayoutConsensus(store, transport, system, {
       self: this.id,
       current: () => ({ layout: this.layout, busy: this.isBusy }),
-      decided: ({ layout }) => this.#adopt(layout),
-      behind: (peer) => {
+      onDecided: ({ layout }) => this.#adopt(layout),
+      onPeerAhead: (peer) => {
         this.behind.push(peer);
         this.learnFrom(this.#parliament.of(peer));
       },
-      ahead: (peer) => {
+      onPeerBehind: (peer) => {
         this.ahead.push(peer);
         const other = this.#parliament.of(peer);
         if (other?.isUp) other.learnFrom(this);
@@ -196,7 +196,7 @@ export class Voter {
     const members = membersOf(layout);
     const ring = { layouts: [layout], reading: layout.version, pending: [], members };
     const { store, system } = this.disk;
-    return rememberRing(store, { identity, ring }, system).then(() => {
+    return saveRing(store, { identity, ring }, system).then(() => {
       this.#parliament.noteAdopted(layout);
       if (this.isUp && layout.version > this.layout.version) this.layout = layout;
     });

@@ -5,9 +5,9 @@ import {
   AcceptorHandshake,
   DiallerHandshake,
   type Handshake,
-  type Party,
-  type Refused,
-  type Step,
+  type HandshakeParty,
+  type HandshakeRefused,
+  type HandshakeStep,
 } from '../../../lib/cluster/transport/handshake.ts';
 import { silentLog } from '../../support/logs.ts';
 
@@ -16,21 +16,26 @@ const diallerId = Buffer.alloc(20, 0xd1);
 const acceptorId = Buffer.alloc(20, 0xac);
 const firstToken = 1_234_567_890_123;
 
-function party(nodeId: Buffer, over: Partial<Party> = {}): Party {
+function party(nodeId: Buffer, over: Partial<HandshakeParty> = {}): HandshakeParty {
   const nonce = random.bytes(16);
   return { nodeId, clusterName: 'redynamo', secret: 'secret', nonce, hashes, ...over };
 }
 
-const dialler = (over: Partial<Party> = {}) => new DiallerHandshake(party(diallerId, over));
-const acceptor = (over: Partial<Party> = {}) =>
+const dialler = (over: Partial<HandshakeParty> = {}) =>
+  new DiallerHandshake(party(diallerId, over));
+const acceptor = (over: Partial<HandshakeParty> = {}) =>
   new AcceptorHandshake(party(acceptorId, over), () => firstToken);
 
 /**
  * Feeds the bytes in chunks of `pieceBytes`. Returns the last step and everything sent in response.
  */
-function feed(to: Handshake, bytes: Buffer, pieceBytes = 1000): { step: Step; said: Buffer } {
+function feed(
+  to: Handshake,
+  bytes: Buffer,
+  pieceBytes = 1000,
+): { step: HandshakeStep; said: Buffer } {
   const said: Buffer[] = [];
-  let step: Step = { kind: 'more', send: Buffer.alloc(0) };
+  let step: HandshakeStep = { kind: 'more', send: Buffer.alloc(0) };
   for (let at = 0; at < bytes.length && step.kind === 'more'; at += pieceBytes) {
     step = to.receive(bytes.subarray(at, at + pieceBytes));
     said.push(step.send);
@@ -39,8 +44,8 @@ function feed(to: Handshake, bytes: Buffer, pieceBytes = 1000): { step: Step; sa
 }
 
 interface Outcome {
-  readonly dialled: Step;
-  readonly accepted: Step;
+  readonly dialled: HandshakeStep;
+  readonly accepted: HandshakeStep;
 }
 
 function meet(a: Handshake, b: Handshake, pieceBytes = 1000): Outcome {
@@ -54,7 +59,7 @@ function meet(a: Handshake, b: Handshake, pieceBytes = 1000): Outcome {
   };
 }
 
-function refusal(step: Step): Pick<Refused, 'by' | 'refusal'> | string {
+function refusal(step: HandshakeStep): Pick<HandshakeRefused, 'by' | 'refusal'> | string {
   return step.kind === 'refused' ? { by: step.by, refusal: step.refusal } : step.kind;
 }
 

@@ -74,7 +74,7 @@ describe('peer frames', () => {
       fc.property(frames, splits, (list, lengths) => {
         const reader = new FrameReader(mega);
         expect(readAll(reader, split(bytesOf(list), lengths))).to.deep.equal(list);
-        expect(reader.fault).to.equal(undefined);
+        expect(reader.error).to.equal(undefined);
       }),
       { numRuns: 200 },
     );
@@ -108,7 +108,7 @@ describe('peer frames', () => {
     const chunk = bytesOf([{ kind: 1, requestId: 2, token: 3, body: Buffer.alloc(100) }]);
     const reader = new FrameReader(100 + frameHeaderBytes - 1);
     expect(readAll(reader, [chunk.subarray(0, frameHeaderBytes)])).to.deep.equal([]);
-    expect(reader.fault).to.equal('a frame is too long');
+    expect(reader.error).to.equal('a frame is too long');
     const exact = new FrameReader(100 + frameHeaderBytes);
     expect(readAll(exact, [chunk])).to.have.length(1);
   });
@@ -118,7 +118,7 @@ describe('peer frames', () => {
     const whole = bytesOf([{ kind: 1, requestId: 2, token: 3, body: Buffer.alloc(0) }]);
     whole.writeUInt32BE(10, 0);
     expect(readAll(reader, split(whole, [5]))).to.deep.equal([]);
-    expect(reader.fault).to.equal('a frame is too short');
+    expect(reader.error).to.equal('a frame is too short');
   });
 
   it('allocates memory for the bytes received, not for the declared length', () => {

@@ -273,7 +273,7 @@ describe('peer links under faults', () => {
     await rig.time.advance(10 * minuteMs);
     expect(events).to.deep.equal(['-', '+other-name']);
     expect(await rig.run(a.ask(b, 'over one of them'))).to.equal('over one of them');
-    a.transport.forget({ host: 'other-name', port: 100 });
+    a.transport.stopDialling({ host: 'other-name', port: 100 });
     await rig.time.advance(1000);
     expect(events).to.deep.equal(['-', '+other-name', '-', '+n1']);
     expect(await rig.run(a.ask(b, 'over the other'))).to.equal('over the other');

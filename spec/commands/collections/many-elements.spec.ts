@@ -16,7 +16,7 @@ const names = (count: number): string[] => Array.from({ length: count }, (_, at)
 describe('storing a very large result', () => {
   function storing(count: number, name: string, allCan: boolean): () => unknown {
     const call = {
-      ports: { cluster: { severalMembers: true, members: { allCan: () => allCan } } },
+      ports: { cluster: { severalMembers: true, members: { allSupport: () => allCan } } },
     };
     const elements = new Array(count).fill([name, '']);
     const event = setEvent('sunionstore');

@@ -175,7 +175,7 @@ describe('a node that is not allowed to serve clients', () => {
     const text =
       'CLUSTERDOWN this node was removed from its ring: restart it with an empty data directory';
     await bench.run('set', 'a', 1);
-    bench.frame.refusal = { of: 'everything', text };
+    bench.frame.refusal = { scope: 'everything', text };
     for (const line of ['get a', 'set a 2', 'keys *', 'dyn.get a', 'dyn.put a  1']) {
       expect(await bench.run(...line.split(' ')), line).to.equal(`-${text}`);
     }
@@ -183,7 +183,7 @@ describe('a node that is not allowed to serve clients', () => {
       const answer = await bench.run(...line.split(' '));
       expect(String(answer), line).not.to.match(/^-/);
     }
-    bench.frame.refusal = { of: 'writes', text };
+    bench.frame.refusal = { scope: 'writes', text };
     expect(await bench.run('get', 'a')).to.equal('1');
     for (const line of ['set a 2', 'del a', 'incr a', 'flushall']) {
       expect(await bench.run(...line.split(' ')), line).to.equal(`-${text}`);
@@ -204,7 +204,7 @@ describe('a node that is not allowed to serve clients', () => {
       ['multi', '+OK'],
       ['set a 2', '+QUEUED'],
     ]);
-    bench.frame.refusal = { of: 'writes', text };
+    bench.frame.refusal = { scope: 'writes', text };
     await bench.answers([
       ['exec', `-EXECABORT Transaction discarded because of: ${text}`],
       ['get a', null],

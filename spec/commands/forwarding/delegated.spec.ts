@@ -137,7 +137,7 @@ describe('EXEC in a multi-node ring', () => {
     const requireAll = (_: string, what: string): never => {
       throw new RedisError(`ERR ${what} has to wait`);
     };
-    Object.assign(pair.home.ports.cluster, { members: { allCan: () => false, requireAll } });
+    Object.assign(pair.home.ports.cluster, { members: { allSupport: () => false, requireAll } });
     await pair.run('acl setuser u on nopass ~p +@all');
     await pair.run('auth u x');
     expect(await pair.run('EVAL return{1} 1 p')).to.equal(

@@ -133,7 +133,7 @@ describe('multi-key requests with thousands of keys', () => {
     it(`keeps the keys locked until ${command} has started its last write, in a ring with older nodes`, async () => {
       const frame = new Frame();
       frame.units.isOff = true;
-      frame.ports.cluster.members.allCan = () => false;
+      frame.ports.cluster.members.allSupport = () => false;
       const session = frame.connect();
       const exclusive: Coordinator['exclusive'] = frame.coordinator.exclusive.bind(
         frame.coordinator,

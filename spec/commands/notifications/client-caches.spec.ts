@@ -21,12 +21,12 @@ describe('client-side caching', () => {
     const frame = new Frame();
     const told: { readonly clients: number; readonly taken: Deferred<void> }[] = [];
     frame.pubsub.join({
-      tell: (topics: readonly Topic[]) => {
+      announce: (topics: readonly Topic[]) => {
         const taken = new Deferred<void>();
-        told.push({ clients: topics[0]?.wantedCount ?? 0, taken });
+        told.push({ clients: topics[0]?.localCount ?? 0, taken });
         return taken;
       },
-      reaches: () => true,
+      isReachable: () => true,
       settled: () => undefined,
       send: () => {},
     });

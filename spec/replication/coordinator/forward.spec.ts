@@ -40,7 +40,7 @@ describe('a forwarded write', () => {
       const changed = {
         ...parts,
         transport: { ...parts.transport, call },
-        terms: { ...parts.terms, awaits: () => isWaiting },
+        terms: { ...parts.terms, hasChangedSince: () => isWaiting },
       };
       const update = { kind: 'increment', by: 1n } as const;
       const answer = forward(changed, new BundledForwards(changed), placeOf('k'), {
@@ -75,8 +75,8 @@ describe('a forwarded write', () => {
       return asked.length === 1 ? first : new Deferred();
     };
     let hasStoodStill = false;
-    const succession = { ...parts.succession, stoodStillSince: () => hasStoodStill };
-    const changed = { ...parts, succession, transport: { ...parts.transport, call } };
+    const succession = { ...parts.leadership, stalledSince: () => hasStoodStill };
+    const changed = { ...parts, leadership: succession, transport: { ...parts.transport, call } };
     const update = { kind: 'set', bytes: Buffer.alloc(10_000), expireAtMs: 0 } as const;
     const answer = forward(changed, new BundledForwards(changed), placeOf('k'), {
       routes: () => ['b', 'c'].map((name) => parts.ring.numberOf(idOf(name)) ?? 0),
@@ -112,7 +112,7 @@ describe('a forwarded write', () => {
       return answer;
     };
     // This node stalls too, and does not resume coordinating before the deadline.
-    Object.defineProperty(parts.succession, 'isChanging', { get: () => sent > 1 });
+    Object.defineProperty(parts.leadership, 'isChanging', { get: () => sent > 1 });
     const changed = { ...parts, transport: { ...parts.transport, call } };
     const here = new RingCoordinator(changed, operations, new DigestReads(changed), {
       isBatched: false,
@@ -141,19 +141,19 @@ describe('a forwarded write', () => {
       const { parts, operations } = world.node('a');
       const place = placeOf('k');
       let isLater = false;
-      const succession: typeof parts.succession = {
-        ...parts.succession,
+      const succession: typeof parts.leadership = {
+        ...parts.leadership,
         get isServing() {
           return stateOf(isLater).isServing;
         },
-        hasCeasedSince: () => stateOf(isLater).hasCeased,
+        lostLeadershipSince: () => stateOf(isLater).hasCeased,
         run: (operation) => {
           if (!stateOf(isLater).isServing) throw new NotCoordinator();
           return operation();
         },
       };
       const gates = new Gates();
-      const service = new ForwardService({ ...parts, succession }, operations, gates);
+      const service = new ForwardService({ ...parts, leadership: succession }, operations, gates);
       const transaction = new Deferred<void>();
       const held = gates.hold([place.slot], () => transaction);
       const update = { kind: 'set', bytes: Buffer.from('old'), expireAtMs: 0 } as const;

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { Deferred } from '../../../lib/base/later.ts';
-import type { Request } from '../../../lib/cluster/transport/transport.ts';
+import type { PeerRequest } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
 import { scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
@@ -99,7 +99,7 @@ describe('during a layout change', () => {
       { timeoutMs: 1000, w: 2, r: 2 },
       { op: 'update', update: { kind: 'delete' }, context: undefined },
     );
-    const execute = async () => service.execute({ from: idOf('b'), ageMs: 0, body } as Request);
+    const execute = async () => service.execute({ from: idOf('b'), ageMs: 0, body } as PeerRequest);
     const error = await world.time.run(failureOf(execute()));
     expect(error)
       .to.be.instanceOf(RedisError)

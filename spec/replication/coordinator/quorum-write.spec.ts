@@ -89,8 +89,8 @@ describe('a plain SET', () => {
     for (const name of ['b', 'c']) await world.node(name).absorb(place, record);
     const { operations, parts } = world.node('a');
     let hasStoodStill = false;
-    const stoodStillSince = (): boolean => hasStoodStill;
-    Object.assign(parts, { succession: { ...parts.succession, stoodStillSince } });
+    const stalledSince = (): boolean => hasStoodStill;
+    Object.assign(parts, { leadership: { ...parts.leadership, stalledSince } });
     const update = { kind: 'set', bytes: Buffer.from('mine'), expireAtMs: 0 } as const;
     const written = operations.update(place, update, { w: 3, r: 1 }, undefined);
     const told = Promise.resolve(written).catch((error: Error) => error.message);
@@ -119,7 +119,7 @@ describe('plain writes to the same key', () => {
     const first = set('first');
     await world.time.advance(10);
     isDisputed = false;
-    parts.ring.changed();
+    parts.ring.notifyChange();
     await world.time.run(Promise.all([first, set('second')]));
     const { siblings } = await world.wholeOf(place);
     expect(winningSibling(siblings)?.bytes.toString()).to.equal('second');

@@ -17,7 +17,7 @@ describe('RingCoordinator', () => {
       const { slot } = world.node('a').parts.locator.locate(0, key);
       const decides = ({ parts: { ring } }: SmallNode) => ring.coordinatorOf(slot) === ring.self;
       const { parts, operations } = [...world.nodes.values()].find(decides) as SmallNode;
-      Object.assign(parts.succession, { isChanging: true });
+      Object.assign(parts.leadership, { isChanging: true });
       const here = new RingCoordinator(parts, operations, new DigestReads(parts), {
         isBatched: false,
       });
@@ -25,7 +25,7 @@ describe('RingCoordinator', () => {
       await world.time.advance(100);
       const place = parts.locator.locate(0, key);
       expect((await world.wholeOf(place)).siblings).to.have.length(0);
-      Object.assign(parts.succession, { isChanging: false });
+      Object.assign(parts.leadership, { isChanging: false });
       await world.time.run(written);
       expect((await world.wholeOf(place)).siblings).to.have.length(1);
       await world.end();

@@ -10,17 +10,17 @@ import { Deferred, runWithCallbacks } from '../../../lib/base/later.ts';
 import { AdmissionController } from '../../../lib/base/runtime/admission-controller.ts';
 import { WaitTracker } from '../../../lib/base/runtime/long-waits.ts';
 import type { Member } from '../../../lib/cluster/gossip/member.ts';
-import { ownAbilities } from '../../../lib/cluster/leadership/capabilities.ts';
-import { HoldBack } from '../../../lib/cluster/leadership/hold-back.ts';
+import { localCapabilities } from '../../../lib/cluster/leadership/capabilities.ts';
+import { RerouteQueue } from '../../../lib/cluster/leadership/hold-back.ts';
 import { RingView } from '../../../lib/cluster/leadership/ring-view.ts';
-import { UnderWay } from '../../../lib/cluster/leadership/under-way.ts';
-import { readMemory } from '../../../lib/cluster/membership/ring-rows.ts';
+import { InFlight } from '../../../lib/cluster/leadership/under-way.ts';
+import { loadMembership } from '../../../lib/cluster/membership/ring-rows.ts';
 import { Topology } from '../../../lib/cluster/membership/topology.ts';
 import {
-  type Handler,
   PeerError,
   type PeerId,
-  type Request,
+  type PeerRequest,
+  type PeerRequestHandler,
   type Transport,
 } from '../../../lib/cluster/transport/transport.ts';
 import { emptyRecord, mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
@@ -164,7 +164,7 @@ export class SmallWorld {
 
   async #add(name: string, layout: Layout): Promise<void> {
     const rig = await ReplicaRig.started(0, this.time);
-    await this.time.run(readMemory(rig.store, this.time.system()));
+    await this.time.run(loadMembership(rig.store, this.time.system()));
     this.nodes.set(idOf(name), new SmallNode(this, name, rig, layout));
   }
 
@@ -173,7 +173,7 @@ export class SmallWorld {
     const there = [...this.nodes.values()].filter(({ id }) => !this.down.has(id));
     for (const { topology, id } of there) {
       for (const other of there) {
-        if (other.id !== id) topology.heard(other.id, other.topology.trackers);
+        if (other.id !== id) topology.recordProgress(other.id, other.topology.progress);
       }
     }
   }
@@ -189,7 +189,7 @@ export class SmallNode {
   readonly offload: Offload;
   readonly handoff: Handoff;
   readonly operations: WriteCoordinator;
-  readonly handlers = new Map<number, Handler>();
+  readonly handlers = new Map<number, PeerRequestHandler>();
 
   constructor(world: SmallWorld, name: string, rig: ReplicaRig, layout: Layout) {
     this.name = name;
@@ -210,15 +210,15 @@ export class SmallNode {
     this.topology = topology;
     const view = new RingView(topology, {
       health: {
-        verdict: (member) => (world.down.has(view.idOf(member)) ? 'down' : 'up'),
+        status: (member) => (world.down.has(view.idOf(member)) ? 'down' : 'up'),
         latencyMs: (member) => (world.far.has(view.idOf(member)) ? 2 : 1),
       },
-      takesWrites: () => true,
-      gossiped: () => 'up',
-      abilities: () => ownAbilities,
-      acts: () => true,
+      acceptsWrites: () => true,
+      gossipStatus: () => 'up',
+      capabilities: () => localCapabilities,
+      isCoordinating: () => true,
     });
-    const underWay = new UnderWay();
+    const underWay = new InFlight();
     const longWaits = new WaitTracker(system.clock);
     const settings: OperationSettings = {
       timeoutMs: 500,
@@ -253,31 +253,31 @@ export class SmallNode {
         longWaits,
       }),
       underWay,
-      decisions: new UnderWay(),
+      decisions: new InFlight(),
       undelivered: new Undelivered(),
       expiries: new Expiries(system, () => world.spreadMs),
       damage: new Damage(rig.store),
-      lastMessages: { areRecent: false, arrived: undefined },
-      terms: { hasNewMember: false, awaits: () => false, hasChangedWithin: () => false },
-      succession: {
+      lastMessages: { hasRecentDisconnect: false, allDrained: undefined },
+      terms: { hasRecentStart: false, hasChangedSince: () => false, hasChangedWithin: () => false },
+      leadership: {
         isServing: true,
         isServingSoon: true,
-        isLending: true,
+        grantsLeases: true,
         isChanging: false,
         run: (operation) => operation(),
-        hasCeasedSince: () => false,
-        stoodStillSince: () => false,
-        goesOn: () => undefined,
-        onLongTurn: () => () => undefined,
-        isElsewhere: (heldMs = 0) => heldMs > 600,
+        lostLeadershipSince: () => false,
+        stalledSince: () => false,
+        heartbeat: () => undefined,
+        onHeartbeat: () => () => undefined,
+        mayHaveBeenRetried: (heldMs = 0) => heldMs > 600,
       },
-      holdBack: new HoldBack({
+      holdBack: new RerouteQueue({
         system,
         coordinatorOf: (slot) => this.parts.ring.coordinatorOf(slot),
         layout: () => this.parts.ring.oldest,
-        isFilledSoon: () => false,
-        isChanging: () => this.parts.succession.isChanging,
-        isWaking: () => false,
+        expectsCoordinator: () => false,
+        isChanging: () => this.parts.leadership.isChanging,
+        isResuming: () => false,
         timeoutMs: () => 500,
       }),
       hedge: new DelayLine(system, () => 80),
@@ -286,7 +286,7 @@ export class SmallNode {
     const old = () => topology.oldest;
     this.filling = new Filling(this.parts, {
       pending: () => topology.pending,
-      filled: (filled) => topology.filled(filled),
+      filled: (filled) => topology.markBootstrapped(filled),
       sourcesOf: (partition) => {
         const { n, members: ids, owners } = old();
         const row = Array.from(owners.subarray(partition * n, (partition + 1) * n));
@@ -372,16 +372,16 @@ function transportOf(world: SmallWorld, node: SmallNode): Transport {
     stop: async () => undefined,
     handle: (kind, handler) => node.handlers.set(kind, handler),
     dial: () => undefined,
-    forget: () => undefined,
+    stopDialling: () => undefined,
     call,
     beforeFlush: timers.soon,
     flush: () => {},
-    giveUp: () => undefined,
+    failPendingCalls: () => undefined,
     isConnected: (peer) => !isCut(peer),
-    showLife: () => undefined,
+    sendHeartbeat: () => undefined,
     redial: () => undefined,
-    heard: () => 0,
-    hungUp: () => new Deferred(),
+    receiveCount: () => 0,
+    inboundClosed: () => new Deferred(),
     onConnected: () => undefined,
     onDisconnected: () => undefined,
     onUnreachable: () => undefined,
@@ -391,7 +391,7 @@ function transportOf(world: SmallWorld, node: SmallNode): Transport {
 }
 
 /** Calls the handler, then overwrites the request buffer, which is valid for only one tick. */
-function served(handler: Handler, request: Request): ReturnType<Handler> {
+function served(handler: PeerRequestHandler, request: PeerRequest): ReturnType<PeerRequestHandler> {
   const answer = handler(request);
   request.body.fill(0xdd);
   return answer ?? emptyBytes;

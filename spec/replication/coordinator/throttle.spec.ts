@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
 import { WaitTracker } from '../../../lib/base/runtime/long-waits.ts';
-import { UnderWay } from '../../../lib/cluster/leadership/under-way.ts';
+import { InFlight } from '../../../lib/cluster/leadership/under-way.ts';
 import { Throttle } from '../../../lib/replication/coordinator/common/throttle.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
@@ -9,7 +9,7 @@ const of = (max: number): Throttle => {
   return new Throttle(new VirtualTime(1).system().clock, {
     max,
     deadlineMs: () => 500,
-    underWay: new UnderWay(),
+    underWay: new InFlight(),
     longWaits: new WaitTracker(new VirtualTime(1).system().clock),
   });
 };
@@ -23,7 +23,7 @@ async function openWith(millisOf: (open: number) => number): Promise<number> {
   const throttle = new Throttle(time.system().clock, {
     max: 500,
     deadlineMs: () => 500,
-    underWay: new UnderWay(),
+    underWay: new InFlight(),
     longWaits: new WaitTracker(new VirtualTime(1).system().clock),
   });
   let open = 0;

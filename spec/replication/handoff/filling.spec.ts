@@ -72,7 +72,7 @@ describe('partition bootstrap', () => {
     const { topology } = world.node('d');
     await world.time.advance(5000);
     expect(topology.pending).not.to.deep.equal([]);
-    expect(topology.trackers.complete).to.equal(1);
+    expect(topology.progress.complete).to.equal(1);
     // A node that comes back cannot serve as a source until it has adopted the new layout.
     world.down.delete(idOf('b'));
     await world.time.advance(5000);

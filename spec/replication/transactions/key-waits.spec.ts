@@ -27,14 +27,14 @@ describe('a blocked client', () => {
       system: time.system(),
       locator,
       settings: () => ({ timeoutMs: 5000 }),
-      succession: { stoodStillSince: () => false },
+      leadership: { stalledSince: () => false },
       terms: { hasChangedWithin: () => false },
       ring: {
         self: 0,
         idOf: (member: number) => `n${member}`,
         coordinatorsOf: () => [owner.now],
-        takesWrites: () => true,
-        acts: () => true,
+        acceptsWrites: () => true,
+        isCoordinating: () => true,
       },
       transport: {
         call: (to: string, kind: number, body: Buffer) => {

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { wireText } from '../../../lib/base/error-codes.ts';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { Deferred, type MaybePromise } from '../../../lib/base/later.ts';
-import { UnderWay } from '../../../lib/cluster/leadership/under-way.ts';
-import type { Handler } from '../../../lib/cluster/transport/transport.ts';
+import { InFlight } from '../../../lib/cluster/leadership/under-way.ts';
+import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
 import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
 import { Borrower, Lender } from '../../../lib/replication/transactions/loans.ts';
 import { unitKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
@@ -28,7 +28,7 @@ describe('keys locked by a command-by-command transaction, as in release 5394cea
   it('are leased only after that transaction ends', async () => {
     const apart = new Gates();
     const lent = new Gates();
-    const parts = { system: new ManualTime().system(), settings, underWay: new UnderWay() };
+    const parts = { system: new ManualTime().system(), settings, underWay: new InFlight() };
     const lender = new Lender(parts, { lent, apart, settled: () => undefined });
     const isOver = new Deferred<void>();
     void apart.hold([place.slot], () => isOver);
@@ -50,7 +50,7 @@ describe('a granted lease', () => {
   it('lasts while the holder renews it, and expires soon after renewals stop', async () => {
     const lent = new Gates();
     const time = new ManualTime();
-    const parts = { system: time.system(), settings, underWay: new UnderWay() };
+    const parts = { system: time.system(), settings, underWay: new InFlight() };
     const lender = new Lender(parts, { lent, apart: new Gates(), settled: () => undefined });
     await lender.lend('n2', 1, [place]);
     let isFree = false;
@@ -71,7 +71,7 @@ describe('a granted lease', () => {
   it('is reclaimed early when the holder goes down, but not while the holder could still use it', async () => {
     const lent = new Gates();
     const time = new ManualTime();
-    const parts = { system: time.system(), settings, underWay: new UnderWay() };
+    const parts = { system: time.system(), settings, underWay: new InFlight() };
     const lender = new Lender(parts, { lent, apart: new Gates(), settled: () => undefined });
     await lender.lend('n2', 1, [place]);
     let isFree = false;
@@ -90,7 +90,7 @@ describe('a granted lease', () => {
   it('is released only after all commits made under it are applied', async () => {
     const lent = new Gates();
     const system = new ManualTime().system();
-    const parts = { system, settings, underWay: new UnderWay() };
+    const parts = { system, settings, underWay: new InFlight() };
     const lender = new Lender(parts, { lent, apart: new Gates(), settled: () => undefined });
     await lender.lend('n2', 1, [place]);
     const [first, second] = [new Deferred<void>(), new Deferred<void>()];
@@ -111,16 +111,18 @@ describe('a granted lease', () => {
    * Starts a lease grantor and returns a function that sends it requests. `merge` stores commits.
    */
   const ownerOf = (succession: object, merge: () => MaybePromise<void> = () => undefined) => {
-    const handlers = new Map<number, Handler>();
+    const handlers = new Map<number, PeerRequestHandler>();
     const lent = new Gates();
     const parts = {
       system: new ManualTime().system(),
       settings,
-      succession,
-      underWay: new UnderWay(),
-      ring: { version: 1, numberOf: () => 1, coordinatorOf: () => 0, allCan: () => true },
+      leadership: succession,
+      underWay: new InFlight(),
+      ring: { version: 1, numberOf: () => 1, coordinatorOf: () => 0, allSupport: () => true },
       replica: { staging: { settled: () => undefined, merge } },
-      transport: { handle: (kind: number, handler: Handler) => handlers.set(kind, handler) },
+      transport: {
+        handle: (kind: number, handler: PeerRequestHandler) => handlers.set(kind, handler),
+      },
     } as unknown as ConstructorParameters<typeof UnitService>[0];
     const ports = { lent, apart: new Gates(), settled: () => undefined, refuse: () => undefined };
     new UnitService(parts, ports as unknown as UnitServicePorts).start();
@@ -169,7 +171,7 @@ describe('an acquired lease', () => {
     const isLender = a.parts.ring.coordinatorOf(place.slot) === a.parts.ring.self;
     const { parts } = isLender ? b : a;
     const listeners = new Set<() => void>();
-    const onLongTurn = (listener: () => void) => {
+    const onHeartbeat = (listener: () => void) => {
       listeners.add(listener);
       return () => void listeners.delete(listener);
     };
@@ -183,9 +185,11 @@ describe('an acquired lease', () => {
       },
       flush: () => void sent.push('flush'),
     } as unknown as typeof parts.transport;
-    const succession = { ...parts.succession, onLongTurn };
+    const succession = { ...parts.leadership, onHeartbeat };
     const ports = { lent: new Gates(), apart: new Gates(), settled: () => undefined };
-    const loan = await new Borrower({ ...parts, succession, transport }, ports).take([place]);
+    const loan = await new Borrower({ ...parts, leadership: succession, transport }, ports).take([
+      place,
+    ]);
     for (const listener of listeners) listener();
     loan.giveBack();
     expect(sent).to.deep.equal([unitKinds.lend, unitKinds.renew, 'flush', unitKinds.giveBack]);

@@ -20,8 +20,8 @@ function owner({ wentOnAtMs = 0 } = {}) {
   const parts = {
     system: time.system(),
     settings: () => ({ timeoutMs, quorum: () => ({ wanted: 2 }) }),
-    ring: { ...ring, ownerSets: () => [[0, 1]], isOwner: () => true, countTaking: () => 2 },
-    succession: { stoodStillSince: (ms: number) => beganAtMs + wentOnAtMs > ms },
+    ring: { ...ring, ownerSets: () => [[0, 1]], isOwner: () => true, countWritable: () => 2 },
+    leadership: { stalledSince: (ms: number) => beganAtMs + wentOnAtMs > ms },
     replica: { flushed: { of: () => 0 } },
     store: {
       writeFor: (_: unknown, [{ row }]: readonly [{ row?: Buffer }]) =>

@@ -1,16 +1,16 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { Deferred, noop } from '../../../lib/base/later.ts';
-import type { Handler } from '../../../lib/cluster/transport/transport.ts';
+import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
 import { ScriptExchange } from '../../../lib/replication/transactions/script-exchange.ts';
 
 /** A set of members connected by synchronous calls. */
 class Members {
   readonly told = new Map<string, string[]>();
-  readonly #handlers = new Map<string, Map<number, Handler>>();
+  readonly #handlers = new Map<string, Map<number, PeerRequestHandler>>();
 
   add(name: string, libraries: readonly string[]): ScriptExchange {
-    const handlers = new Map<number, Handler>();
+    const handlers = new Map<number, PeerRequestHandler>();
     const told: string[] = [];
     this.#handlers.set(name, handlers);
     this.told.set(name, told);

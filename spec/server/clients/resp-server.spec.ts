@@ -68,9 +68,9 @@ describe('RESP server', () => {
       session.subscriptions = subscriptions;
       onlyClient().push('early');
       await client.receiveUntil('early\r\n');
-      subscriptions.opens();
+      subscriptions.beginSubscribe();
       onlyClient().push('message');
-      subscriptions.opened();
+      subscriptions.endSubscribe();
       server.dispatch.answer('pop', 'subscribed');
       const bytes = await client.receiveUntil('message\r\n');
       expect(`${bytes}`).to.equal('$10\r\nsubscribed\r\n$7\r\nmessage\r\n');

@@ -11,13 +11,13 @@ interface State {
   readonly isDisputed?: boolean;
 }
 
-const twin: Refusal = { of: 'writes', text: 'CLUSTERDOWN two processes' };
-const removed: Refusal = { of: 'everything', text: 'CLUSTERDOWN removed' };
-const clock: Refusal = { of: 'writes', text: 'CLUSTERDOWN clock' };
+const twin: Refusal = { scope: 'writes', text: 'CLUSTERDOWN two processes' };
+const removed: Refusal = { scope: 'everything', text: 'CLUSTERDOWN removed' };
+const clock: Refusal = { scope: 'writes', text: 'CLUSTERDOWN clock' };
 
 function refusalsOf(state: State): Refusals {
   return new Refusals({
-    topology: { isKnown: (id) => id === 'member', isRefilling: state.isRefilling === true },
+    topology: { isKnown: (id) => id === 'member', isRebuilding: state.isRefilling === true },
     standing: { refusal: state.standing },
     exchange: { conflictsWith: () => state.isDisputed === true },
     time: { refusal: state.clock },

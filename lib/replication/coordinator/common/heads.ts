@@ -60,7 +60,7 @@ export function readHead(
   parts: { readonly replica: Replica; readonly ring: RingView },
   place: RecordKey,
 ): Head {
-  return headOf(parts, place, parts.ring.reading.version);
+  return headOf(parts, place, parts.ring.readLayout.version);
 }
 
 /** Forwarded writes use the oldest active layout, which determines the coordinator. */

@@ -2,8 +2,8 @@
 import type { Hash64 } from '../../../base/keyed-hash.ts';
 import type { System } from '../../../base/runtime/ports.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
-import type { Succession } from '../../../cluster/leadership/succession.ts';
-import type { Terms } from '../../../cluster/leadership/terms.ts';
+import type { Leadership } from '../../../cluster/leadership/succession.ts';
+import type { MemberTerms } from '../../../cluster/leadership/terms.ts';
 import type { Transport } from '../../../cluster/transport/transport.ts';
 import type { UpdateLimits } from './update-core.ts';
 
@@ -44,10 +44,13 @@ export interface AskingParts {
 
 /** Reports whether this node currently acts as a coordinator. */
 export type LeadershipView = Pick<
-  Succession,
-  | ('isChanging' | 'isElsewhere' | 'isLending' | 'isServing' | 'isServingSoon')
-  | ('run' | 'goesOn' | 'onLongTurn' | 'hasCeasedSince' | 'stoodStillSince')
+  Leadership,
+  | ('isChanging' | 'mayHaveBeenRetried' | 'grantsLeases' | 'isServing' | 'isServingSoon')
+  | ('run' | 'heartbeat' | 'onHeartbeat' | 'lostLeadershipSince' | 'stalledSince')
 >;
 
 /** Reports which other members act as coordinators. */
-export type TermsView = Pick<Terms, 'awaits' | 'hasChangedWithin' | 'hasNewMember'>;
+export type TermsView = Pick<
+  MemberTerms,
+  'hasChangedSince' | 'hasChangedWithin' | 'hasRecentStart'
+>;

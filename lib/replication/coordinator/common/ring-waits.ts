@@ -72,13 +72,13 @@ export class RingWaits {
     const { ring, settings } = this.#parts;
     for (const owners of ring.ownerSets(slot)) {
       const needed = Math.min(w, owners.length);
-      const up = ring.countTaking(owners);
+      const up = ring.countWritable(owners);
       if (up >= needed) continue;
-      const away = owners.filter((owner) => !ring.takesWrites(owner));
+      const away = owners.filter((owner) => !ring.acceptsWrites(owner));
       const standIns = new Set(
-        settings().strict ? [] : away.flatMap((owner) => ring.standInsOf(slot, owner)),
+        settings().strict ? [] : away.flatMap((owner) => ring.hintHoldersOf(slot, owner)),
       );
-      const usable = [...standIns].filter((member) => ring.takesWrites(member)).length;
+      const usable = [...standIns].filter((member) => ring.acceptsWrites(member)).length;
       const reachable = up + Math.min(usable, away.length);
       if (reachable >= needed) continue;
       return tooFew(needed, reachable);

@@ -8,8 +8,8 @@
  */
 import { NotCoordinator } from '../../../base/errors.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
-import type { Succession } from '../../../cluster/leadership/succession.ts';
-import type { Request } from '../../../cluster/transport/transport.ts';
+import type { Leadership } from '../../../cluster/leadership/succession.ts';
+import type { PeerRequest } from '../../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 import type { OperationSettings } from './parts.ts';
 
@@ -29,8 +29,8 @@ export function ownerRoutes(
   { ring }: { readonly ring: RingView },
   { slot }: RecordKey,
 ): readonly number[] {
-  const owners = ring.coordinatorsOf(slot).filter((member) => ring.takesWrites(member));
-  const acting = owners.filter((owner) => ring.acts(owner));
+  const owners = ring.coordinatorsOf(slot).filter((member) => ring.acceptsWrites(member));
+  const acting = owners.filter((owner) => ring.isCoordinating(owner));
   return acting.length === owners.length
     ? owners
     : [...acting, ...owners.filter((owner) => !acting.includes(owner))];
@@ -47,13 +47,13 @@ export function allRoutes(
   const { ring, settings } = parts;
   const owners = ownerRoutes(parts, place);
   if (settings().strict) return owners;
-  const fallbacks = ring.fallbacksOf(place.slot).filter((member) => ring.takesWrites(member));
+  const fallbacks = ring.fallbacksOf(place.slot).filter((member) => ring.acceptsWrites(member));
   return [...owners, ...fallbacks];
 }
 
 interface RefusingParts {
-  readonly ring: Pick<RingView, 'can' | 'numberOf' | 'self'>;
-  readonly succession: Pick<Succession, 'isServingSoon' | 'isElsewhere'>;
+  readonly ring: Pick<RingView, 'supports' | 'numberOf' | 'self'>;
+  readonly leadership: Pick<Leadership, 'isServingSoon' | 'mayHaveBeenRetried'>;
 }
 
 /**
@@ -62,9 +62,10 @@ interface RefusingParts {
  * runs release 5394cea, which tries the next owner instead of waiting.
  */
 export function refuseElsewhere(
-  { ring, succession }: RefusingParts,
-  { from, heldMs }: Pick<Request, 'from' | 'heldMs'>,
+  { ring, leadership: succession }: RefusingParts,
+  { from, delayedMs }: Pick<PeerRequest, 'from' | 'delayedMs'>,
 ): void {
-  const waits = succession.isServingSoon || ring.can(ring.numberOf(from) ?? ring.self, 'take-over');
-  if (succession.isElsewhere(heldMs) || !waits) throw new NotCoordinator();
+  const waits =
+    succession.isServingSoon || ring.supports(ring.numberOf(from) ?? ring.self, 'take-over');
+  if (succession.mayHaveBeenRetried(delayedMs) || !waits) throw new NotCoordinator();
 }

@@ -20,7 +20,7 @@ import {
 } from '../../../base/later.ts';
 import type { WaitTracker } from '../../../base/runtime/long-waits.ts';
 import type { Clock } from '../../../base/runtime/ports.ts';
-import type { Cohort, UnderWay } from '../../../cluster/leadership/under-way.ts';
+import type { InFlight, OperationCohort } from '../../../cluster/leadership/under-way.ts';
 
 export interface ThrottleOptions {
   /** Upper bound for the adaptive concurrency limit. */
@@ -28,7 +28,7 @@ export interface ThrottleOptions {
   /** The timeout of one operation. The throttle keeps latency well below it. */
   deadlineMs(): number;
   /** Tracks every operation in flight. */
-  readonly underWay: UnderWay;
+  readonly underWay: InFlight;
   readonly longWaits: WaitTracker;
 }
 
@@ -159,10 +159,10 @@ export class Throttle {
 class Operation implements Listener<unknown> {
   readonly slot: number;
   readonly beganMs: number;
-  readonly cohort: Cohort;
+  readonly cohort: OperationCohort;
   readonly #throttle: Throttle;
 
-  constructor(throttle: Throttle, slot: number, beganMs: number, cohort: Cohort) {
+  constructor(throttle: Throttle, slot: number, beganMs: number, cohort: OperationCohort) {
     this.#throttle = throttle;
     this.slot = slot;
     this.beganMs = beganMs;

@@ -9,7 +9,7 @@
  * lost records.
  */
 import { isPromise, type MaybePromise } from '../../../base/later.ts';
-import type { LastMessages } from '../../../cluster/leadership/last-messages.ts';
+import type { FailedPeerDrain } from '../../../cluster/leadership/last-messages.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Damage } from '../common/damage.ts';
@@ -18,7 +18,7 @@ import type { TermsView } from '../common/parts.ts';
 export function readToDecide<T>(
   parts: {
     readonly damage: Damage;
-    readonly lastMessages: Pick<LastMessages, 'areRecent' | 'arrived'>;
+    readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
     readonly ring: RingView;
     readonly terms: TermsView;
   },
@@ -27,10 +27,10 @@ export function readToDecide<T>(
   read: (r: number) => MaybePromise<T>,
 ): MaybePromise<T> {
   const { damage, lastMessages, ring, terms } = parts;
-  const { arrived } = lastMessages;
-  if (isPromise(arrived)) return arrived.then(() => readToDecide(parts, place, r, read));
+  const { allDrained } = lastMessages;
+  if (isPromise(allDrained)) return allDrained.then(() => readToDecide(parts, place, r, read));
   const owners = ring.ownersOf(place.slot);
-  const isUsual = !terms.hasNewMember && !lastMessages.areRecent;
+  const isUsual = !terms.hasRecentStart && !lastMessages.hasRecentDisconnect;
   if (isUsual && !damage.isPossibleAmong(owners)) return read(r);
   // Suspect owners are left out, because they would block every write until they are marked down.
   const readMost = (count: number): MaybePromise<T> => {
@@ -39,5 +39,5 @@ export function readToDecide<T>(
     // An owner may fail during the read, so retry with one fewer.
     return isPromise(known) ? known.then(undefined, () => readMost(count - 1)) : known;
   };
-  return readMost(owners.filter((owner) => ring.verdict(owner) === 'up').length);
+  return readMost(owners.filter((owner) => ring.status(owner) === 'up').length);
 }

@@ -175,7 +175,7 @@ class DigestRead<T> implements Bundled {
     this.#parts = parts;
     this.#question = question;
     this.#secondLooks = secondLooks;
-    this.#layout = ring.reading.version;
+    this.#layout = ring.readLayout.version;
     this.#isOwner = row !== undefined;
     this.#held = look.held(place, row);
     this.#version = row ? versionOfState(replica.decodeRow(place, row).state, mac) : emptyBytes;

@@ -90,7 +90,7 @@ export class ElementReads {
     const isHoled = damage.isPossible && this.#hasHoles(head) && least < owners.length;
     const own = owners.includes(ring.self) && !isHoled ? 1 : 0;
     const isLarge = replica.elements.collections.countOf(head) >= largeCollectionSize;
-    const ready = owners.filter((owner) => !isLarge || ring.acts(owner));
+    const ready = owners.filter((owner) => !isLarge || ring.isCoordinating(owner));
     const wanted = Math.max(least, Math.min(r, ready.length - (isHoled ? 1 : 0)));
     const isDoubtful = damage.isPossible && owners.length > 1;
     const needed = Math.max(wanted - own, source === ring.self && !isDoubtful ? 0 : 1);
@@ -226,7 +226,7 @@ export class ElementReads {
     const { ring, system, trees } = this.#parts;
     for (let left = looksMax; ; left -= 1) {
       // The in-memory hashes do not reflect rows that were corrupted on disk.
-      const mayCompare = ring.allCan('same-slot') && !this.#hasHoles(head);
+      const mayCompare = ring.allSupport('same-slot') && !this.#hasHoles(head);
       const isStored = mayCompare && (await this.#isStored(head));
       const slotHash = isStored && trees.complete ? trees.slot(head.slot) : undefined;
       const page = await this.#ask(member, head, 0, fromTheFirst, slotHash);
@@ -262,7 +262,9 @@ export class ElementReads {
     slotHash?: Hash64,
   ): Deferred<ElementsPage> {
     const { ring, transport, replica } = this.#parts;
-    const ready = ring.allCan('same-slot') ? replica.elements.collections.countOf(head) : undefined;
+    const ready = ring.allSupport('same-slot')
+      ? replica.elements.collections.countOf(head)
+      : undefined;
     const body = encodeElementsRequest({ known, head, behind, ready, slotHash });
     return transport
       .call(ring.idOf(member), peerKinds.elements, body, timeoutFor(this.#parts, 0))

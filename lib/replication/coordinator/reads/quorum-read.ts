@@ -103,7 +103,7 @@ export class QuorumRead implements Waiting {
     const { source } = options;
     this.#source = source !== undefined && ring.isDown(source) ? undefined : source;
     this.#owners = ring.ownersOf(place.slot);
-    this.#version = ring.reading.version;
+    this.#version = ring.readLayout.version;
     this.#fallbacks = settings().strict ? noMembers : ring.fallbacksOf(place.slot);
   }
 
@@ -339,7 +339,7 @@ export class QuorumRead implements Waiting {
     if (!this.outcome.pending) return;
     this.#stopWaiting();
     const { needed } = this.#core;
-    if (this.#parts.ring.reading.version !== this.#version) {
+    if (this.#parts.ring.readLayout.version !== this.#version) {
       const again = { source: this.#source };
       this.outcome.resolveWith(() =>
         new QuorumRead(this.#parts, this.#place, needed, again).start(),

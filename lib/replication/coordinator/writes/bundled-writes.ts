@@ -47,7 +47,7 @@ export class BundledWrites {
     const isOwner = needs.ownShare === ring.self && owners.includes(ring.self);
     if (another !== undefined || !isOwner) return undefined;
     if (record.length > recordBytesMax) return undefined;
-    for (const owner of owners) if (ring.verdict(owner) !== 'up') return undefined;
+    for (const owner of owners) if (ring.status(owner) !== 'up') return undefined;
     const write = new BundledWrite(this.#parts, place, record, owners, needs);
     for (const owner of owners) if (owner !== ring.self) this.#requests.add(owner, write);
     return write;

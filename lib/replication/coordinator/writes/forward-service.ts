@@ -3,8 +3,8 @@ import { NotCoordinator, RedisError } from '../../../base/errors.ts';
 import { andThen, Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
 import type { System } from '../../../base/runtime/ports.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
-import type { UnderWay } from '../../../cluster/leadership/under-way.ts';
-import type { Request } from '../../../cluster/transport/transport.ts';
+import type { InFlight } from '../../../cluster/leadership/under-way.ts';
+import type { PeerRequest } from '../../../cluster/transport/transport.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { ownRequest, ownUpdate } from '../common/borrowed.ts';
 import type { UpdateResult } from '../common/coordinator.ts';
@@ -21,9 +21,9 @@ export interface ForwardServiceDeps {
   readonly catchUp: (member: number) => MaybePromise<void>;
   readonly replica: Replica;
   readonly ring: RingView;
-  readonly succession: LeadershipView;
+  readonly leadership: LeadershipView;
   readonly system: System;
-  readonly underWay: UnderWay;
+  readonly underWay: InFlight;
 }
 type ForwardRequest = ReturnType<typeof decodeForward>;
 
@@ -49,12 +49,12 @@ export class ForwardService {
    * rejected because its sender has given up. For a batch, `body` is one of the writes in the
    * message.
    */
-  execute(message: Request, body: Buffer = message.body): MaybePromise<Buffer> {
+  execute(message: PeerRequest, body: Buffer = message.body): MaybePromise<Buffer> {
     const { from, ageMs } = message;
     const request = decodeForward(body);
     const { options } = request;
     if (ageMs > options.timeoutMs + tokenAgeMs) throw new RedisError(tooLate);
-    const { ring, catchUp, replica, succession } = this.#parts;
+    const { ring, catchUp, replica, leadership: succession } = this.#parts;
     refuseElsewhere(this.#parts, message);
     refuseStale(request, ring.oldest);
     replica.observeFlush(request.place.db, request.flushStamp);
@@ -81,10 +81,10 @@ export class ForwardService {
    */
   #inTurn(request: ForwardRequest): () => MaybePromise<Buffer> {
     const { place, options } = request;
-    const { system, succession } = this.#parts;
+    const { system, leadership: succession } = this.#parts;
     const cameAtMs = system.clock.monotonicMs();
     const execute = whileAwaited(system, options.timeoutMs, () => {
-      if (succession.hasCeasedSince(cameAtMs)) throw new NotCoordinator();
+      if (succession.lostLeadershipSince(cameAtMs)) throw new NotCoordinator();
       return this.#coordinate(request);
     });
     return () => this.#gates.pass(place.slot, () => succession.run(execute, place.slot));
@@ -92,7 +92,7 @@ export class ForwardService {
 
   #coordinate(request: ForwardRequest): MaybePromise<Buffer> {
     refuseStale(request, this.#parts.ring.oldest);
-    return this.#parts.underWay.watch(this.#decide(request));
+    return this.#parts.underWay.track(this.#decide(request));
   }
 
   #decide({ place, options, what }: ForwardRequest): MaybePromise<Buffer> {

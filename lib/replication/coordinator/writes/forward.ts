@@ -9,7 +9,7 @@
 import { isUnavailable, NotCoordinator, RedisError, StoreError } from '../../../base/errors.ts';
 import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
 import { appendItem } from '../../../base/lists.ts';
-import type { Cohort } from '../../../cluster/leadership/under-way.ts';
+import type { OperationCohort } from '../../../cluster/leadership/under-way.ts';
 import { isRefusedWith, PeerError } from '../../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
@@ -29,7 +29,7 @@ interface ForwardParts extends AskingParts {
   readonly counts: OperationCounts;
   readonly hedge: DelayLine;
   readonly replica: Replica;
-  readonly succession: LeadershipView;
+  readonly leadership: LeadershipView;
   readonly terms: TermsView;
 }
 
@@ -46,7 +46,7 @@ export interface ForwardPlan<T> {
    * The group of in-flight operations that counts this write. It tracks which member the write is
    * waiting for.
    */
-  readonly cohort?: Cohort | undefined;
+  readonly cohort?: OperationCohort | undefined;
   readonly what: Forwarded;
   readonly decode: (body: Buffer) => T;
   /** Executes the write on this node. */
@@ -106,11 +106,11 @@ class Forwarding<T> {
 
   tryNext(): void {
     if (!this.answer.pending) return;
-    const { system, succession } = this.#parts;
+    const { system, leadership: succession } = this.#parts;
     const leftMs = this.#endAtMs - system.clock.monotonicMs();
     // After a stall, the client may have retried on another node, and later writes may have been
     // applied.
-    const isHeldUp = succession.stoodStillSince(this.#plan.sinceMs);
+    const isHeldUp = succession.stalledSince(this.#plan.sinceMs);
     const member = leftMs > 0 && !isHeldUp ? this.#next() : undefined;
     if (member === undefined) {
       if (this.#open === 0) this.#fail(this.#failure ?? this.#noCoordinator());
@@ -140,7 +140,7 @@ class Forwarding<T> {
    */
   #isAwaitedBy(member: number): boolean {
     if (!this.#plan.mayBeginAnew || this.#open > 0) return false;
-    return this.#parts.terms.awaits(member, this.#begunAtMs);
+    return this.#parts.terms.hasChangedSince(member, this.#begunAtMs);
   }
 
   /**
@@ -176,7 +176,7 @@ class Forwarding<T> {
     this.waitsFor(member);
     const mayShare = this.#plan.repeatable && this.#body.length <= forwardBytesMax;
     const asked =
-      mayShare && ring.allCan('forward-all')
+      mayShare && ring.allSupport('forward-all')
         ? this.#bundled.ask(member, this.#body)
         : transport.call(ring.idOf(member), peerKinds.forward, this.#body, leftMs);
     return asked.then(this.#plan.decode);

@@ -10,7 +10,11 @@ import { emptyBytes, ownedCopy } from '../../../base/bytes.ts';
 import { RedisError } from '../../../base/errors.ts';
 import { andThen, Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
-import { type PeerId, type Request, refusalText } from '../../../cluster/transport/transport.ts';
+import {
+  type PeerId,
+  type PeerRequest,
+  refusalText,
+} from '../../../cluster/transport/transport.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
 import { compareDots, coversDot } from '../../../model/causal/version-vector.ts';
@@ -48,7 +52,7 @@ export class KeepService {
     this.#parts = parts;
   }
 
-  replicate({ from, body }: Request): MaybePromise<Buffer> {
+  replicate({ from, body }: PeerRequest): MaybePromise<Buffer> {
     return this.#from(from, () => this.#replicate(decodeReplicate(body)));
   }
 
@@ -101,7 +105,7 @@ export class KeepService {
   }
 
   /** Handles a batch, treating each write like a separate `replicate` request. */
-  replicateAll({ from, body }: Request): MaybePromise<Buffer> {
+  replicateAll({ from, body }: PeerRequest): MaybePromise<Buffer> {
     return this.#from(from, () => this.#replicateAll(decodeReplicateAll(body)));
   }
 
@@ -153,7 +157,7 @@ export class KeepService {
     return held;
   }
 
-  hint({ body }: Request): MaybePromise<Buffer> {
+  hint({ body }: PeerRequest): MaybePromise<Buffer> {
     const { hints, replica, ring } = this.#parts;
     const request = decodeHint(body);
     const { target, place, record } = request;

@@ -14,7 +14,7 @@
 import { assert } from '../../../base/assert.ts';
 import { NotCoordinator, RedisError, StoreError } from '../../../base/errors.ts';
 import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
-import type { Cohort } from '../../../cluster/leadership/under-way.ts';
+import type { OperationCohort } from '../../../cluster/leadership/under-way.ts';
 import { mergeRecords, type Record, type Sibling } from '../../../model/causal/record.ts';
 import { encodeRecord, recordBytes } from '../../../model/causal/record-codec.ts';
 import { msToClockTicks } from '../../../model/causal/stamp-clock.ts';
@@ -60,7 +60,7 @@ export class QuorumWrite implements WaitLimit {
   #delivery: Delivery | undefined;
   /** The siblings on which the reply is based, if the write changed nothing. */
   #untouched: readonly Sibling[] = [];
-  readonly #decision: Cohort;
+  readonly #decision: OperationCohort;
   /** The layout version under which the write was routed to this node. */
   readonly #layout: number;
   /**
@@ -212,9 +212,9 @@ export class QuorumWrite implements WaitLimit {
    * later ones.
    */
   #isVoid(): boolean {
-    const { succession } = this.#tools.parts;
-    const hasCeased = succession.hasCeasedSince(this.#begunHereAtMs);
-    return hasCeased || succession.stoodStillSince(this.#startedAtMs);
+    const { leadership: succession } = this.#tools.parts;
+    const hasCeased = succession.lostLeadershipSince(this.#begunHereAtMs);
+    return hasCeased || succession.stalledSince(this.#startedAtMs);
   }
 
   /**

@@ -213,7 +213,7 @@ export class Replication implements Delivery, Waiting {
         this.#again({ error, member: owner, version }, () => this.#replicate(owner), giveUp);
       },
     );
-    if (ring.verdict(owner) === 'suspect') this.#standIn(owner);
+    if (ring.status(owner) === 'suspect') this.#standIn(owner);
   }
 
   /**
@@ -318,8 +318,8 @@ export class Replication implements Delivery, Waiting {
     const { ring, settings } = this.#parts;
     if (this.#isStrict || settings().strict) return undefined;
     return ring
-      .standInsOf(this.#place.slot, owner)
-      .find((member) => !this.#fallbacks.includes(member) && ring.verdict(member) === 'up');
+      .hintHoldersOf(this.#place.slot, owner)
+      .find((member) => !this.#fallbacks.includes(member) && ring.status(member) === 'up');
   }
 
   /** Hedges by storing hints for owners that are slower than usual. */

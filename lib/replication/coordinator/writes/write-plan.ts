@@ -1,7 +1,7 @@
 /** The parameters and dependencies of a quorum write (quorum-write.ts). */
 
-import type { LastMessages } from '../../../cluster/leadership/last-messages.ts';
-import type { UnderWay } from '../../../cluster/leadership/under-way.ts';
+import type { FailedPeerDrain } from '../../../cluster/leadership/last-messages.ts';
+import type { InFlight } from '../../../cluster/leadership/under-way.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { CurrentRecord } from '../../../storage/records/current.ts';
@@ -21,10 +21,10 @@ import type { ReplicationParts } from './replication.ts';
 
 export interface WriteParts extends ReadParts, ReplicationParts {
   readonly damage: Damage;
-  readonly decisions: UnderWay;
+  readonly decisions: InFlight;
   readonly expiries: Expiries;
-  readonly lastMessages: Pick<LastMessages, 'areRecent' | 'arrived'>;
-  readonly succession: LeadershipView;
+  readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
+  readonly leadership: LeadershipView;
   readonly terms: TermsView;
 }
 
