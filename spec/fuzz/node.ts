@@ -7,7 +7,7 @@ import { CodecError } from '../../lib/base/byte-reader.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { runWithCallbacks } from '../../lib/base/later.ts';
 import type { PeerRequestHandler } from '../../lib/cluster/transport/transport.ts';
-import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { idOf, SmallWorld } from '../replication/coordinator/small-world.ts';
 import { stream } from '../sim/seeded-random.ts';
 import { inputOf } from './inputs.ts';
@@ -16,15 +16,15 @@ import type { Failure } from './verdict.ts';
 
 /** Maps each request kind to the fuzz target that provides its corpus. */
 const bodies: readonly (readonly [kind: number, target: string])[] = [
-  [peerKinds.replicate, 'replicate'],
-  [peerKinds.hint, 'hint'],
-  [peerKinds.read, 'read'],
-  [peerKinds.explain, 'read'],
-  [peerKinds.forward, 'forward'],
-  [peerKinds.scan, 'scan'],
-  [peerKinds.count, 'scan'],
-  [peerKinds.randomKey, 'scan'],
-  [peerKinds.transfer, 'transfer'],
+  [coordinatorKinds.replicate, 'replicate'],
+  [coordinatorKinds.hint, 'hint'],
+  [coordinatorKinds.read, 'read'],
+  [coordinatorKinds.explain, 'read'],
+  [coordinatorKinds.forward, 'forward'],
+  [coordinatorKinds.scan, 'scan'],
+  [coordinatorKinds.count, 'scan'],
+  [coordinatorKinds.randomKey, 'scan'],
+  [coordinatorKinds.transfer, 'transfer'],
 ];
 const declared = [CodecError, RedisError, StoreError];
 

@@ -21,56 +21,56 @@ import {
 } from '../../lib/redis/resp/reply.ts';
 import { decodeReply, encodeReply } from '../../lib/redis/resp/reply-codec.ts';
 import {
-  decodeCondemned,
   decodeLeafHashes,
-  deeds,
-  encodeCondemned,
+  decodePurgeEntries,
   encodeLeafHashes,
+  encodePurgeEntries,
+  purgeActions,
 } from '../../lib/replication/antientropy/reaping-messages.ts';
 import {
-  addLarge,
-  addOffer,
-  decodeDiffering,
-  decodeHashes,
-  decodeLeaves,
-  decodeOffers,
-  decodeStretch,
-  decodeStretchRequest,
-  encodeDiffering,
-  encodeHashes,
-  encodeLeaves,
-  encodeStretch,
-  encodeStretchRequest,
-  type OfferedRecord,
+  decodeDifferingPartitions,
+  decodeLeafRequest,
+  decodeLeafSegment,
+  decodeLeafSegmentRequest,
+  decodeLeafSummaries,
+  decodeTreeHashRequest,
+  encodeDifferingPartitions,
+  encodeLeafRequest,
+  encodeLeafSegment,
+  encodeLeafSegmentRequest,
+  encodeTreeHashRequest,
+  type RecordSummary,
+  writeLargeLeafMarker,
+  writeLeafSummary,
 } from '../../lib/replication/antientropy/sync-messages.ts';
 import type { UpdateResult } from '../../lib/replication/coordinator/common/coordinator.ts';
 import {
-  addReplicate,
-  decodeHeld,
   decodeHint,
   decodeReplicate,
   decodeReplicateAll,
-  encodeHeld,
+  decodeReplicateResponse,
   encodeHint,
   encodeReplicate,
+  encodeReplicateResponse,
   type ReplicateRequest,
+  writeReplicateRequest,
 } from '../../lib/replication/coordinator/common/replicate-messages.ts';
 import {
-  type Comparison,
+  type DigestComparison,
   decodeComparisons,
-  decodeRead,
-  decodeReadAnswer,
-  encodeRead,
-  encodeReadAnswer,
-  type ReadAnswer,
+  decodeReadRequest,
+  decodeReadResponse,
+  encodeReadRequest,
+  encodeReadResponse,
+  type ReadResponse,
   writeComparison,
 } from '../../lib/replication/coordinator/reads/read-messages.ts';
 import { decodeFlush, encodeFlush } from '../../lib/replication/coordinator/ring-flush.ts';
 import {
   decodeScan,
-  decodePage as decodeScanPage,
+  decodeScanPage,
   encodeScan,
-  encodePage as encodeScanPage,
+  encodeScanPage,
 } from '../../lib/replication/coordinator/ring-scan.ts';
 import {
   decodeForward,
@@ -79,13 +79,13 @@ import {
   encodeForward,
   encodeUpdateResult,
   encodeVersionVector,
-  type Forwarded,
+  type ForwardedWrite,
 } from '../../lib/replication/coordinator/writes/forward-messages.ts';
 import {
-  decodePage,
-  decodeTransfer,
-  encodePage,
-  encodeTransfer,
+  decodeTransferPage,
+  decodeTransferRequest,
+  encodeTransferPage,
+  encodeTransferRequest,
 } from '../../lib/replication/handoff/transfer-messages.ts';
 import { FlushTimestamps } from '../../lib/storage/records/flush-stamps.ts';
 import type { Replica } from '../../lib/storage/replica/replica.ts';
@@ -95,7 +95,7 @@ import { codec, type Streamed, streamOf, type Target } from './target.ts';
 const frameBytesMax = 1024 * 1024;
 /** Errors allowed for messages that contain a storage key, which may also be corrupt. */
 const keyed = [CodecError, StoreError];
-const head = { place: placeOf(7), layout: 3, flushStamp: 77 };
+const head = { recordKey: placeOf(7), layout: 3, flushStamp: 77 };
 const hash = { low: -5, high: 2 ** 30 };
 
 function readFrames(pieces: readonly Buffer[]): Streamed {
@@ -115,14 +115,14 @@ function framesOf(count: number, bodyBytes = 1): Buffer {
   return Buffer.concat(writer.take());
 }
 
-const forwarded: readonly Forwarded[] = [
+const forwarded: readonly ForwardedWrite[] = [
   ...updates.map((update) => ({ op: 'update', update, context: vectors[1] }) as const),
   { op: 'update', update: { kind: 'delete' }, context: undefined },
   { op: 'put', request: { context: vectorOf(2), value: Buffer.from('v'), expireAtMs: 9, w: 2 } },
   { op: 'put', request: { context: vectorOf(1), value: undefined, expireAtMs: 0, w: 2 } },
 ];
 
-const answers: readonly ReadAnswer[] = [
+const answers: readonly ReadResponse[] = [
   { kind: 'nothing' },
   { kind: 'same' },
   { kind: 'version', version: Buffer.from('version') },
@@ -152,13 +152,13 @@ function hashedOf(count: number, each: number) {
   return many(count, (at) => ({ at, hashes: many(each, () => hash) }));
 }
 
-function offerOf(count: number): readonly OfferedRecord[] {
+function offerOf(count: number): readonly RecordSummary[] {
   const marks = { isFresh: true, isDead: false, isCorrupt: false };
-  return many(count, (index) => ({ ...hash, ...marks, place: placeOf(index) }));
+  return many(count, (index) => ({ ...hash, ...marks, recordKey: placeOf(index) }));
 }
 
 function pageOf(count: number) {
-  const rows = many(count, (index) => ({ place: placeOf(index), record: recordOf(1) }));
+  const rows = many(count, (index) => ({ recordKey: placeOf(index), record: recordOf(1) }));
   return { flushStamps: [0, 5], next: placeOf(1).storageKey, records: rows };
 }
 
@@ -192,10 +192,10 @@ const pings = new Pings(replica as unknown as Replica, new RingClock(clock), {
   nearestMs: () => 3,
 });
 
-function comparisonsOf(count: number): readonly Comparison[] {
+function comparisonsOf(count: number): readonly DigestComparison[] {
   return many(count, (index) => ({
     layout: index,
-    place: placeOf(index),
+    recordKey: placeOf(index),
     version: Buffer.from('version'),
   }));
 }
@@ -207,7 +207,8 @@ function replicateRequest(): ReplicateRequest {
 
 function bundleOf(requests: readonly ReplicateRequest[]): Buffer {
   const body = new ByteWriter(100);
-  for (const request of requests) addReplicate(body, request, request.flags, request.bytes);
+  for (const request of requests)
+    writeReplicateRequest(body, request, request.flags, request.bytes);
   return body.finish();
 }
 
@@ -254,7 +255,11 @@ export const peerTargets: readonly Target[] = [
     sized: (count) => many(count, replicateRequest),
     errors: keyed,
   }),
-  codec('replicated', { values: [undefined, ...records], write: encodeHeld, read: decodeHeld }),
+  codec('replicated', {
+    values: [undefined, ...records],
+    write: encodeReplicateResponse,
+    read: decodeReplicateResponse,
+  }),
   codec('hint', {
     values: records.map((record) => ({ ...head, target: Buffer.alloc(20, 3), record })),
     write: (said) => encodeHint(said, said.target, said.record),
@@ -265,27 +270,28 @@ export const peerTargets: readonly Target[] = [
     values: (['record', 'compare'] as const).map((mode) => ({
       ...{ ...head, mode, version: Buffer.from('version') },
     })),
-    write: (said) => encodeRead(said, said.mode, said.version),
-    read: decodeRead,
+    write: (said) => encodeReadRequest(said, said.mode, said.version),
+    read: decodeReadRequest,
     errors: keyed,
   }),
   codec('compare', {
     values: [comparisonsOf(0), comparisonsOf(3)],
     write: (all) => {
       const body = new ByteWriter(100);
-      for (const { layout, place, version } of all) writeComparison(body, layout, place, version);
+      for (const { layout, recordKey, version } of all)
+        writeComparison(body, layout, recordKey, version);
       return body.finish();
     },
     read: decodeComparisons,
     errors: keyed,
     sized: comparisonsOf,
   }),
-  codec('answer to read', { values: answers, write: encodeReadAnswer, read: decodeReadAnswer }),
+  codec('answer to read', { values: answers, write: encodeReadResponse, read: decodeReadResponse }),
   codec('forward', {
-    values: forwarded.map((what) => ({
-      ...{ ...head, options: { timeoutMs: 450, w: 2, r: 3 }, what },
+    values: forwarded.map((write) => ({
+      ...{ ...head, options: { timeoutMs: 450, w: 2, r: 3 }, write },
     })),
-    write: (said) => encodeForward(said, said.options, said.what),
+    write: (said) => encodeForward(said, said.options, said.write),
     read: decodeForward,
     errors: keyed,
   }),
@@ -332,72 +338,72 @@ export const peerTargets: readonly Target[] = [
   }),
   codec('transfer', {
     values: [
-      { version: 1, slots: { from: 4, to: 6 }, behind: undefined, hashes: [hash, hash] },
-      { version: 1, slots: { from: 0, to: 16384 }, behind: placeOf(1).storageKey, hashes: [] },
+      { version: 1, slots: { from: 4, to: 6 }, resumeAfter: undefined, hashes: [hash, hash] },
+      { version: 1, slots: { from: 0, to: 16384 }, resumeAfter: placeOf(1).storageKey, hashes: [] },
     ],
-    write: encodeTransfer,
-    read: decodeTransfer,
+    write: encodeTransferRequest,
+    read: decodeTransferRequest,
     errors: keyed,
   }),
   codec('page of a transfer', {
     values: [pageOf(0), pageOf(9)],
-    write: encodePage,
-    read: decodePage,
+    write: encodeTransferPage,
+    read: decodeTransferPage,
     errors: keyed,
     sized: pageOf,
   }),
   codec('hashes', {
     values: [1, 64].map((count) => ({ version: 3, items: hashedOf(count, 16) })),
-    write: encodeHashes,
-    read: (bytes) => decodeHashes(bytes, 16, 64),
+    write: encodeTreeHashRequest,
+    read: (bytes) => decodeTreeHashRequest(bytes, 16, 64),
   }),
   codec('differing hashes', {
     values: [hashedOf(2, 16)],
-    write: encodeDiffering,
-    read: (bytes) => decodeDiffering(bytes, 16),
+    write: encodeDifferingPartitions,
+    read: (bytes) => decodeDifferingPartitions(bytes, 16),
     sized: (count) => hashedOf(count, 16),
   }),
   codec<{ version: number; leaves: readonly number[] }>('leaves', {
     values: [{ version: 3, leaves: [5, 70_000] }],
-    write: ({ version, leaves }) => encodeLeaves(version, leaves),
-    read: (bytes) => decodeLeaves(bytes, 32),
+    write: ({ version, leaves }) => encodeLeafRequest(version, leaves),
+    read: (bytes) => decodeLeafRequest(bytes, 32),
   }),
   codec('records of leaves', {
     values: [[], [offerOf(0), offerOf(3)], [offerOf(20), undefined, offerOf(1)]],
     write: (offers) => {
       const writer = new ByteWriter(64);
       for (const offer of offers) {
-        if (offer === undefined) addLarge(writer);
-        else addOffer(writer, offer);
+        if (offer === undefined) writeLargeLeafMarker(writer);
+        else writeLeafSummary(writer, offer);
       }
       return writer.finish();
     },
-    read: decodeOffers,
+    read: decodeLeafSummaries,
     errors: keyed,
     sized: (count) => [offerOf(count)],
   }),
   codec('the request for a part of a leaf', {
     values: [{ version: 3, from: placeOf(1).storageKey, to: placeOf(2).storageKey, hash }],
-    write: encodeStretchRequest,
-    read: decodeStretchRequest,
+    write: encodeLeafSegmentRequest,
+    read: decodeLeafSegmentRequest,
   }),
-  codec<{ end: Buffer; offer: readonly OfferedRecord[] } | undefined>('a part of a leaf', {
-    values: [undefined, { end: placeOf(1).storageKey, offer: offerOf(3) }],
-    write: (part) => (part === undefined ? emptyBytes : encodeStretch(part.end, part.offer)),
-    read: decodeStretch,
+  codec<{ end: Buffer; summary: readonly RecordSummary[] } | undefined>('a part of a leaf', {
+    values: [undefined, { end: placeOf(1).storageKey, summary: offerOf(3) }],
+    write: (part) => (part === undefined ? emptyBytes : encodeLeafSegment(part.end, part.summary)),
+    read: decodeLeafSegment,
     errors: keyed,
-    sized: (count) => ({ end: placeOf(1).storageKey, offer: offerOf(count) }),
+    sized: (count) => ({ end: placeOf(1).storageKey, summary: offerOf(count) }),
   }),
   codec('records to forget', {
-    values: deeds.map((deed, index) => ({
+    values: purgeActions.map((action, index) => ({
       version: 3,
       entries: many(index * 9, (at) => ({
-        ...{ ...hash, deed, place: placeOf(at) },
-        seen: deed === 'leave' ? [{ actor: at, stamp: 7 }] : undefined,
+        ...{ ...hash, action, recordKey: placeOf(at) },
+        seen: action === 'leave' ? [{ actor: at, stamp: 7 }] : undefined,
       })),
     })),
-    write: ({ version, entries }) => encodeCondemned(version, entries),
-    read: decodeCondemned,
+    write: ({ version, entries }) => encodePurgeEntries(version, entries),
+    read: decodePurgeEntries,
     errors: keyed,
   }),
   codec('leaves to give up', {

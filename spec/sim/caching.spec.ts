@@ -1,7 +1,7 @@
 /** Client-side caching when invalidation messages between nodes are lost. */
 import { expect } from 'chai';
 import { pubsubKinds } from '../../lib/cluster/pubsub/peer-kinds.ts';
-import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 /** Ways to change a key at `owner` so that the invalidation never reaches the client on node 0. */
@@ -83,7 +83,10 @@ describe('client-side caching in a ring', () => {
   it('invalidates the whole cache after an uncertain write, and again later', async () => {
     const { ring, told } = await ringWithCache();
     const key = await keyOf(ring, 1);
-    ring.withheld.add(peerKinds.replicate).add(peerKinds.replicateAll).add(peerKinds.hint);
+    ring.withheld
+      .add(coordinatorKinds.replicate)
+      .add(coordinatorKinds.replicateAll)
+      .add(coordinatorKinds.hint);
     expect(await ring.run(1, 'SET', key, 'new')).to.match(/^-UNCERTAIN/);
     ring.withheld.clear();
     await ring.time.advance(1000);

@@ -14,7 +14,7 @@ import {
   type PeerRequestHandler,
   type Transport,
 } from '../../lib/cluster/transport/transport.ts';
-import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 /** The probability of each message fault, and the maximum delay. */
@@ -42,9 +42,9 @@ const withheldMs = 200;
 export const noChaos: Chaos = { lose: 0, loseAnswer: 0, repeat: 0, delay: 0, delayMaxMs: 0 };
 
 const forwards: ReadonlySet<number> = new Set([
-  peerKinds.forward,
-  peerKinds.forwardAll,
-  peerKinds.delegate,
+  coordinatorKinds.forward,
+  coordinatorKinds.forwardAll,
+  coordinatorKinds.forwardCommands,
 ]);
 const atMostOnce: ReadonlySet<number> = new Set([membershipKinds.ping, ...forwards]);
 
@@ -185,9 +185,9 @@ export class ChaosTransport implements Transport {
   }
 
   #note(kind: number, body: Buffer): void {
-    if (kind === peerKinds.delegate) this.#options.mark('transaction forwarded');
-    if (kind === peerKinds.elements) this.#options.mark('elements asked for');
-    if (kind !== peerKinds.forward) return;
+    if (kind === coordinatorKinds.forwardCommands) this.#options.mark('transaction forwarded');
+    if (kind === coordinatorKinds.elements) this.#options.mark('elements asked for');
+    if (kind !== coordinatorKinds.forward) return;
     if (this.#forwarded.has(body)) this.#options.mark('forwarded write retried');
     this.#forwarded.add(body);
   }

@@ -47,8 +47,8 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/server/node/command-ports.ts',
-        find: 'const unit = (one: Unit): void => one.revive(db, key);',
-        replace: 'const unit = (_one: Unit): void => undefined;',
+        find: 'const unit = (one: Transaction): void => one.reconcile(db, key);',
+        replace: 'const unit = (_one: Transaction): void => undefined;',
       },
     ],
   },
@@ -71,7 +71,7 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/key-elements.ts',
-        find: 'this.#isOver() ? joinVectors(known, elements) : known;',
+        find: 'this.#isExpired() ? joinVectors(known, elements) : known;',
         replace: 'known;',
       },
     ],
@@ -83,10 +83,9 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/key-elements.ts',
-        find: '    const dot = this.#head.issue(vv);\n',
+        find: '    const dot = this.#meta.issue(vv);\n',
         replace:
-          '    const dot = this.#head.issue(vv);\n' +
-          '    expireAtMs ||= this.#head.record.siblings[0]?.expireAtMs ?? 0;\n',
+          '    const dot = this.#meta.issue(vv);\n    expireAtMs ||= this.#meta.record.siblings[0]?.expireAtMs ?? 0;\n',
       },
     ],
   },
@@ -134,8 +133,8 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/coordinator/reads/element-reads.ts',
-        find: 'const isDoubtful = damage.isPossible &&',
-        replace: 'const isDoubtful = false &&',
+        find: 'const mayBeDamaged = damage.isPossible &&',
+        replace: 'const mayBeDamaged = false &&',
       },
       {
         file: 'lib/storage/replica/replica.ts',
@@ -199,8 +198,8 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/quorum-drafts.ts',
-        find: 'if (this.#isBehind(place, record))',
-        replace: 'if (this.#isBehind(place, record) && r < 0)',
+        find: 'if (this.#isBehind(recordKey, record))',
+        replace: 'if (this.#isBehind(recordKey, record) && r < 0)',
       },
     ],
   },

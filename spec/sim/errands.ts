@@ -5,8 +5,8 @@
  */
 
 import type { Random } from '../../lib/base/runtime/ports.ts';
-import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
-import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { loseRows } from './lost-rows.ts';
 import type { Status } from './people.ts';
 import { describe } from './requests.ts';
@@ -91,7 +91,7 @@ export async function runErrands(
   const startedMs = ring.time.nowMs;
   try {
     await ring.found();
-    if (!hasHints) ring.withheld.add(syncKinds.roots);
+    if (!hasHints) ring.withheld.add(antiEntropyKinds.roots);
     const errands = new Errands(ring, members);
     const found = await play(errands, random);
     failures.push(...found.failures);
@@ -273,8 +273,8 @@ export class Errands {
     if (this.#isChanged) return false;
     this.#isChanged = true;
     const { withheld, time } = this.ring;
-    withheld.add(peerKinds.transfer);
-    time.timers().after(fillMs, () => withheld.delete(peerKinds.transfer));
+    withheld.add(coordinatorKinds.transfer);
+    time.timers().after(fillMs, () => withheld.delete(coordinatorKinds.transfer));
     return true;
   }
 

@@ -24,9 +24,9 @@ export const linearMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/ring-units.ts',
-        find: '    const { loan, giveBack } = await this.#take(places, life);\n',
+        find: '    const { lease, release } = await this.#take(recordKeys, request);\n',
         replace:
-          '    const { loan, giveBack } = await this.#take(places, life);\n    loan.giveBack();\n',
+          '    const { lease, release } = await this.#take(recordKeys, request);\n    lease.release();\n',
       },
     ],
   },
@@ -85,8 +85,8 @@ export const linearMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/coordinator/reads/digest-reads.ts',
-        find: 'if (isHeld || !look.mustBeHeld) settle();',
-        replace: 'if (isHeld || look.mustBeHeld) settle();',
+        find: 'if (isReplicated || !mapper.needsWriteBack) settle();',
+        replace: 'if (isReplicated || mapper.needsWriteBack) settle();',
       },
     ],
   },

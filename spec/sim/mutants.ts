@@ -143,8 +143,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/coordinator/ring-coordinator.ts',
-        find: '      repeatable: false,',
-        replace: '      repeatable: true,',
+        find: '      isRetryable: false,',
+        replace: '      isRetryable: true,',
       },
     ],
   },
@@ -170,10 +170,9 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/coordinator/reads/quorum-read.ts',
-        find: "    if (answer.kind === 'record') this.#core.record(member, answer.record);",
+        find: "    if (response.kind === 'record') this.#tracker.record(member, response.record);",
         replace:
-          "    if (answer.kind === 'nothing') this.#core.record(member, { vv: [], siblings: [] });\n" +
-          "    if (answer.kind === 'record') this.#core.record(member, answer.record);",
+          "    if (response.kind === 'nothing') this.#tracker.record(member, { vv: [], siblings: [] });\n    if (response.kind === 'record') this.#tracker.record(member, response.record);",
       },
     ],
   },
@@ -205,8 +204,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/coordinator/ring-scan.ts',
-        find: 'if (asked < needed) return',
-        replace: 'if (asked < Math.min(0, needed)) return',
+        find: 'if (responded < needed) return',
+        replace: 'if (responded < Math.min(0, needed)) return',
       },
     ],
   },
@@ -216,7 +215,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/coordinator/holders.ts',
-        find: 'return hasSeenAll && count(record) === count(whole);',
+        find: 'return hasSeenAll && count(record) === count(merged);',
         replace: 'return true;',
       },
     ],
@@ -269,8 +268,8 @@ export const mutants: readonly Mutant[] = [
       },
       {
         file: 'lib/replication/handoff/filling.ts',
-        find: 'const askable = sources.filter(',
-        replace: 'const askable = sources.toReversed().filter(',
+        find: 'const reachable = sources.filter(',
+        replace: 'const reachable = sources.toReversed().filter(',
       },
       {
         file: 'lib/replication/handoff/filling.ts',
@@ -362,7 +361,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'system.clock.monotonicMs() - this.#ports.waitMs;',
+        find: 'system.clock.monotonicMs() - this.#deps.graceMs;',
         replace: 'system.clock.monotonicMs();',
       },
     ],
@@ -384,8 +383,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/antientropy/hash-trees.ts',
-        find: 'if (before !== undefined) this.#include(',
-        replace: 'if (before?.length === 0) this.#include(',
+        find: 'if (before !== undefined) this.#xorRowHash(',
+        replace: 'if (before?.length === 0) this.#xorRowHash(',
       },
     ],
   },
@@ -396,8 +395,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/handoff/handoff.ts',
-        find: 'this.#handOver(target, hint, owners)',
-        replace: 'this.#handOver(target, hint, [])',
+        find: 'this.#pushAndRemove(target, hint, owners)',
+        replace: 'this.#pushAndRemove(target, hint, [])',
       },
     ],
   },

@@ -1,7 +1,7 @@
 /** Delivery of popped elements when the coordinator or the client's node fails before the reply. */
 import { expect } from 'chai';
 import { noop } from '../../lib/base/later.ts';
-import { unitKinds } from '../../lib/replication/transactions/peer-kinds.ts';
+import { transactionKinds } from '../../lib/replication/transactions/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 /** Fault times that span a pop, which takes about 5 ms. */
@@ -229,7 +229,7 @@ describe('unacknowledged pops', () => {
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'last')) as readonly string[];
     const [, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     await ring.run(other, 'RPUSH', 'last', 'job');
-    ring.withheld.add(unitKinds.delivered);
+    ring.withheld.add(transactionKinds.ackPops);
     expect(await ring.run(other, 'LPOP', 'last')).to.equal('job');
     await ring.time.advance(210);
     ring.withheld.clear();

@@ -1,7 +1,7 @@
 /** Rows that become corrupt on a running node, after its startup check has passed. */
 import { expect } from 'chai';
-import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
-import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { flipRow, lastRowOf, restart, runAll } from './rot.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -95,7 +95,7 @@ describe('a corrupt row on the coordinator', () => {
 });
 
 describe('a write that one owner missed and another holds in a corrupt row', () => {
-  const copying = [peerKinds.replicate, peerKinds.replicateAll];
+  const copying = [coordinatorKinds.replicate, coordinatorKinds.replicateAll];
 
   /**
    * Corrupts the key's last row and returns the replies to `lines`. `missed`, `bad` and `down` are
@@ -116,7 +116,7 @@ describe('a write that one owner missed and another holds in a corrupt row', () 
     await runAll(ring, 0, setup.slice(0, 1));
     await stop(missed);
     await runAll(ring, owner(bad), setup.slice(1));
-    for (const kind of [...Object.values(syncKinds), ...copying]) ring.withheld.add(kind);
+    for (const kind of [...Object.values(antiEntropyKinds), ...copying]) ring.withheld.add(kind);
     for (const place of [0, 1, 2]) if (place !== missed) await stop(place);
     await ring.startAll();
     await ring.time.advance(15_000);
@@ -167,8 +167,8 @@ describe('a corrupt element of a cached collection whose only valid replica is d
     await runAll(ring, 0, ['HSET victim a 1 b 2']);
     await stop(stale);
     await runAll(ring, bad, [missed]);
-    const copying = [peerKinds.replicate, peerKinds.replicateAll];
-    for (const kind of [...Object.values(syncKinds), ...copying]) ring.withheld.add(kind);
+    const copying = [coordinatorKinds.replicate, coordinatorKinds.replicateAll];
+    for (const kind of [...Object.values(antiEntropyKinds), ...copying]) ring.withheld.add(kind);
     for (const node of [bad, sound]) await stop(node);
     await ring.startAll();
     await ring.time.advance(15_000);

@@ -4,8 +4,8 @@
  * background.
  */
 import { expect } from 'chai';
-import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
-import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 const directives = { partitions: '8', 'hint-quota-bytes': '0' };
@@ -23,7 +23,8 @@ describe('a coordinator with a stale or missing record of a key', () => {
 
   beforeEach(async () => {
     ring = await new SimRing(93, { nodes: 3, machines: 4, directives }).found();
-    for (const kind of [peerKinds.transfer, ...Object.values(syncKinds)]) ring.withheld.add(kind);
+    for (const kind of [coordinatorKinds.transfer, ...Object.values(antiEntropyKinds)])
+      ring.withheld.add(kind);
   });
 
   /** Runs `action` while the first node is down. */

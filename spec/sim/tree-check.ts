@@ -6,9 +6,9 @@
 import { fromMapKey, mapKey } from '../../lib/base/bytes.ts';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { decodeIdentity } from '../../lib/cluster/membership/identity.ts';
-import { HashTrees } from '../../lib/replication/antientropy/hash-trees.ts';
+import { MerkleTrees } from '../../lib/replication/antientropy/hash-trees.ts';
 import { leafCount } from '../../lib/replication/antientropy/leaves.ts';
-import { restoreTrees } from '../../lib/replication/antientropy/saved-trees.ts';
+import { restoreMerkleTrees } from '../../lib/replication/antientropy/saved-trees.ts';
 import { decodeBatchRow } from '../../lib/storage/engine/batch-row.ts';
 import { nodeMetadataKey } from '../../lib/storage/engine/keys.ts';
 import { rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/row.ts';
@@ -37,10 +37,10 @@ export async function checkTrees({ ring, complain, mark }: Referee, node: number
       .at(-1) ?? '';
   const sums = decodeBatchRow(fromMapKey(last), disk.rows.get(last) ?? Buffer.alloc(0), crc32);
   if (identity === undefined || sums === undefined) return;
-  const [saved, found] = [new HashTrees(), new HashTrees()];
-  for (const trees of [saved, found]) trees.begin(decodeIdentity(identity).ringKey, true);
+  const [saved, found] = [new MerkleTrees(), new MerkleTrees()];
+  for (const trees of [saved, found]) trees.init(decodeIdentity(identity).ringKey, true);
   const shelf = { files: disk.files, crc32, log: silentLog };
-  await ring.time.run(restoreTrees(shelf, saved, sums, true));
+  await ring.time.run(restoreMerkleTrees(shelf, saved, sums, true));
   if (!saved.complete) return;
   const flushed = FlushTimestamps.decode(metaOf(flushMetaName) ?? Buffer.alloc(0));
   found.beginRecount();
@@ -61,7 +61,7 @@ export async function checkTrees({ ring, complain, mark }: Referee, node: number
 }
 
 /** Returns the leaves for database 0, the only one that the clients write to. */
-function leavesOf({ leaves }: HashTrees): Buffer {
+function leavesOf({ leaves }: MerkleTrees): Buffer {
   const { buffer } = leaves.get(0) ?? new Int32Array(leafCount * 2);
   return Buffer.from(buffer);
 }

@@ -33,7 +33,7 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/ring-units.ts',
-        find: '    } finally {\n      giveBack();\n    }',
+        find: '    } finally {\n      release();\n    }',
         replace: '    } finally {\n    }',
       },
     ],
@@ -45,12 +45,9 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/unit-run.ts',
-        find: ' this.#ground.keepVoid(view);\n',
+        find: ' this.#backend.keepSpeculative(view);\n',
         replace:
-          ' {\n' +
-          '      const changed = view.changed.filter(({ place }) => !view.missing.includes(place));\n' +
-          '      this.#ground.commit({ ...readOnly, changed, drafts: changed });\n' +
-          '      }\n',
+          ' {\n      const changed = view.changed.filter(({ recordKey }) => !view.missing.includes(recordKey));\n      this.#backend.commit({ ...readOnly, changed, drafts: changed });\n      }\n',
       },
     ],
   },
@@ -61,7 +58,7 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/unit-service.ts',
-        find: '    await this.#parts.replica.staging.settled(places);\n',
+        find: '    await this.#deps.replica.staging.settled(recordKeys);\n',
         replace: '',
       },
     ],
@@ -73,11 +70,9 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/loans.ts',
-        find: 'await transport.call(peer, unitKinds.lend, body, settings().timeoutMs);',
+        find: 'await transport.call(\n        peer,\n        transactionKinds.acquireLease,\n        body,\n        settings().timeoutMs,\n      );',
         replace:
-          'await this.#parts.throttle.run(places[0].slot, () =>\n' +
-          '        transport.call(peer, unitKinds.lend, body, settings().timeoutMs),\n' +
-          '      );',
+          'await this.#deps.throttle.run(recordKeys[0].slot, () =>\n        transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs),\n      );',
       },
     ],
   },
@@ -100,7 +95,7 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/parcels.ts',
-        find: 'system.timers.after((rank + 1) * apartMs, () => this.#return(number));',
+        find: 'system.timers.after((rank + 1) * staggerMs, () => this.#return(number));',
         replace: '',
       },
     ],

@@ -1,8 +1,8 @@
 /** Tests WAIT in a ring after each kind of write that a connection can issue. */
 import { expect } from 'chai';
 import { writtenKeysMax } from '../../lib/commands/session/written-keys.ts';
-import { syncKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
-import { peerKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
+import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
+import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
 
 type Request = readonly [string, ...(string | number)[]];
@@ -106,7 +106,7 @@ describe('WAIT after writing more keys than a connection tracks', () => {
       const ring = await new SimRing(49, { nodes }).found();
       const [first = 0, second = 0, third = 0] = await ownersOf(ring, 'last');
       const run = await crowded(ring, second);
-      ring.withheld.add(syncKinds.roots);
+      ring.withheld.add(antiEntropyKinds.roots);
       await ring.time.advance(1000);
       ring.cut(first, third);
       await run(['SET', 'last', 1]);
@@ -125,7 +125,7 @@ describe('WAIT after writing more keys than a connection tracks', () => {
     for (const owner of owners) await ring.time.run(ring.stop(owner));
     await ring.time.advance(5000);
     expect(await run(['SET', 'last', 1])).to.equal('+OK');
-    ring.withheld.add(peerKinds.replicate).add(peerKinds.replicateAll);
+    ring.withheld.add(coordinatorKinds.replicate).add(coordinatorKinds.replicateAll);
     await ring.time.run(Promise.all(owners.map((owner) => ring.start(owner))));
     expect(await run(['WAIT', 2, 10_000])).to.equal(1);
     ring.withheld.clear();

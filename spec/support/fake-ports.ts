@@ -244,12 +244,12 @@ export class Frame {
         coordinator: this.coordinator,
         storedBytes: () => undefined,
         parcels: {
-          received: () => ({ label: emptyBytes, confirm: noop, giveBack: noop }),
+          fromReceipt: () => ({ receipt: emptyBytes, confirm: noop, requeue: noop }),
         },
         waits: {
           begin: () => ({
-            goOn: noop,
-            standAside: noop,
+            resume: noop,
+            suspend: noop,
             retry: (again) => system.timers.after(200, again),
             end: noop,
           }),

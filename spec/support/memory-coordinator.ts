@@ -16,19 +16,19 @@ import type { Update, VisibleValue } from '../../lib/model/strings/update.ts';
 import {
   type Coordinator,
   type DatabaseCounts,
-  type Explanation,
+  type KeyExplanation,
+  type KeyScanPage,
   type KeysCoordinator,
-  type Page,
+  maxScanPageKeys,
   type PutRequest,
-  pageKeysMax,
   type ReadOptions,
   type UpdateResult,
   type WriteOptions,
 } from '../../lib/replication/coordinator/common/coordinator.ts';
 import {
-  decidePut,
-  decideUpdate,
-  readsNothing,
+  executePut,
+  executeUpdate,
+  isBlindSet,
 } from '../../lib/replication/coordinator/common/update-core.ts';
 import { scanCursorStep } from '../../lib/storage/engine/keys.ts';
 import { noActors } from '../../lib/storage/records/actor-rule.ts';
@@ -93,8 +93,8 @@ export class MemoryCoordinator implements Coordinator {
     const owned = 'bytes' in update ? { ...update, bytes: ownedCopy(update.bytes) } : update;
     const limits = { maxStringBytes: 512 * 1024 * 1024, siblingLimit: 100 };
     const kept = ownedCopy(key);
-    return this.#answer(kept, readsNothing(update) ? 'overwrite' : 'change', () => {
-      const decision = decideUpdate(this.#current(db, kept), owned, limits, options.context);
+    return this.#answer(kept, isBlindSet(update) ? 'overwrite' : 'change', () => {
+      const decision = executeUpdate(this.#current(db, kept), owned, limits, options.context);
       return this.#store(db, kept, decision);
     });
   }
@@ -104,7 +104,7 @@ export class MemoryCoordinator implements Coordinator {
     const value = request.value && ownedCopy(request.value);
     const kept = ownedCopy(key);
     return this.#answer(kept, 'context', () => {
-      const decision = decidePut(this.#current(db, kept), { ...request, value }, 100);
+      const decision = executePut(this.#current(db, kept), { ...request, value }, 100);
       return this.#store(db, kept, decision).vv;
     });
   }
@@ -118,8 +118,8 @@ export class MemoryCoordinator implements Coordinator {
   }
 
   /** Asserts that the caller requests no more keys per page than a busy ring can return in time. */
-  scan(db: number, cursor: bigint, count: number): MaybePromise<Page> {
-    expect(count).to.be.at.most(pageKeysMax);
+  scan(db: number, cursor: bigint, count: number): MaybePromise<KeyScanPage> {
+    expect(count).to.be.at.most(maxScanPageKeys);
     const keys = this.#visibleKeys(db);
     const start = Number(cursor) / scanCursorStep;
     const end = start + count;
@@ -146,18 +146,18 @@ export class MemoryCoordinator implements Coordinator {
     return first === undefined ? 'here' : { peer: first };
   }
 
-  holders(_db: number, key: Buffer): MaybePromise<number> {
+  countReplicas(_db: number, key: Buffer): MaybePromise<number> {
     return this.#answer(key, 'read', () => this.held.get(mapKey(key)) ?? this.#n);
   }
 
-  holdersOfSlots(slots: readonly number[]): readonly number[] {
+  countSlotReplicas(slots: readonly number[]): readonly number[] {
     const counts = new Map(
       [...this.held].map(([key, count]) => [slotOf(Buffer.from(key, 'latin1')), count]),
     );
     return slots.map((slot) => counts.get(slot) ?? this.#n);
   }
 
-  ownPlace(): number {
+  preferenceIndex(): number {
     return 0;
   }
 
@@ -165,7 +165,7 @@ export class MemoryCoordinator implements Coordinator {
     return ['n1'];
   }
 
-  explain(db: number, key: Buffer): MaybePromise<Explanation> {
+  explain(db: number, key: Buffer): MaybePromise<KeyExplanation> {
     const slot = slotOf(key);
     const siblings = this.#record(db, key).siblings.length;
     const owner = { node: 'n1', state: 'up', version: undefined, siblings } as const;

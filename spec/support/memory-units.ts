@@ -1,8 +1,12 @@
 /** Runs the real transaction logic on a `MemoryCoordinator`, without a disk, cache or queue. */
 import type { MaybePromise } from '../../lib/base/later.ts';
 import type { KeysCoordinator } from '../../lib/replication/coordinator/common/coordinator.ts';
-import type { Unit, UnitNeeds, Units } from '../../lib/replication/transactions/unit.ts';
-import { UnitRun } from '../../lib/replication/transactions/unit-run.ts';
+import type {
+  Transaction,
+  TransactionManager,
+  TransactionOptions,
+} from '../../lib/replication/transactions/unit.ts';
+import { TransactionRunner } from '../../lib/replication/transactions/unit-run.ts';
 import { parseDataKey } from '../../lib/storage/engine/keys.ts';
 import { KeyLocator, type RecordKey } from '../../lib/storage/records/place.ts';
 import { createPlaceholderRecord, StagedRecord } from '../../lib/storage/replica/draft.ts';
@@ -10,7 +14,7 @@ import type { MemoryCoordinator } from './memory-coordinator.ts';
 
 const locator = new KeyLocator(Buffer.alloc(16, 7));
 
-export class MemoryUnits implements Units {
+export class MemoryUnits implements TransactionManager {
   /** Keys (latin1) that behave as cache misses: a transaction must load them first. */
   readonly cold = new Set<string>();
   /** Number of times a transaction body has been executed. */
@@ -42,8 +46,8 @@ export class MemoryUnits implements Units {
   }
 
   run<T>(
-    { keys, r, w }: UnitNeeds,
-    body: (unit: Unit) => T,
+    { keys, r, w }: TransactionOptions,
+    body: (unit: Transaction) => T,
     elsewhere?: () => MaybePromise<T>,
   ): MaybePromise<T> {
     const { ownersChange } = this;
@@ -55,18 +59,18 @@ export class MemoryUnits implements Units {
     const data = this.#data;
     data.asked.push({ ...(r !== undefined && { r }), ...(w !== undefined && { w }) });
     const places = keys.map(({ db, key }) => locator.locate(db, key));
-    return new UnitRun(
+    return new TransactionRunner(
       {
         outside: data,
         locator,
         limits: { maxStringBytes: 512 * 1024 * 1024, siblingLimit: 100 },
         nowMs: this.#wallMs(),
-        guess: (place) => createPlaceholderRecord(place, this.#wallMs()),
-        drawStamp: (unit, dbs) => {
+        speculativeRecord: (place) => createPlaceholderRecord(place, this.#wallMs()),
+        issueFlushTimestamp: (unit, dbs) => {
           unit.once(() => data.flush(dbs));
           return 0;
         },
-        together: (loaded, turn) => {
+        withRecords: (loaded, turn) => {
           this.runs += 1;
           return turn((place) => {
             const { db, key } = keyOf(place);

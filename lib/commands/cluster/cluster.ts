@@ -8,7 +8,7 @@ import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
+import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
 import type { Call, Command, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
 import { argument, clampedInteger } from '../protocol/arguments.ts';
@@ -50,7 +50,7 @@ async function keysInSlot({ coordinator }: Call, slot: number, count: number): P
   const found: Buffer[] = [];
   let cursor = BigInt(slot) << 32n;
   do {
-    const page = await coordinator.scan(0, cursor, Math.min(count, pageKeysMax));
+    const page = await coordinator.scan(0, cursor, Math.min(count, maxScanPageKeys));
     for (const key of page.keys) if (slotOf(key) === slot) found.push(key);
     cursor = page.cursor;
   } while (cursor !== 0n && cursor < end && found.length < count);

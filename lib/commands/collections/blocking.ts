@@ -155,8 +155,8 @@ async function waitFor(
       }
       // In a multi-key request each key has been tried individually, so nothing is left for other
       // clients to pop.
-      if (reply !== undefined || command.keysOf(args).length > 1) wait.goOn(wasCalled);
-      else if (wasCalled) wait.standAside();
+      if (reply !== undefined || command.keysOf(args).length > 1) wait.resume(wasCalled);
+      else if (wasCalled) wait.suspend();
       wasCalled = false;
       const soon = reply === undefined && wait.retry(() => next.resolve());
       if (ended === undefined) await next;

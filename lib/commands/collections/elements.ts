@@ -10,7 +10,7 @@ import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import type { Key } from '../../replication/transactions/unit.ts';
+import type { DatabaseKey } from '../../replication/transactions/unit.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { PointLookupMode } from '../../storage/replica/look-up.ts';
 import type { Call, Command, Handler } from '../core/command.ts';
@@ -120,7 +120,7 @@ export function elementsToChange(call: Call, key: Buffer, kind: ElementKind): Ke
 /** Like `elementsAt`, but also counts a keyspace hit or miss. */
 export function elementsToRead(call: Call, key: Buffer, kind: ElementKind): KeyElements {
   const elements = elementsAt(call, key, kind);
-  countLook(call, key, elements.isThere);
+  countLook(call, key, elements.exists);
   return elements;
 }
 
@@ -147,8 +147,8 @@ export function anyElementsOf(call: Call, key: Buffer): KeyElements | undefined 
  */
 export function changed(call: Call, key: Buffer, event: KeyEvent, elements: KeyElements): void {
   if (!call.notifier.isOn) return;
-  const events = elements.isThere ? [event] : [event, keyEvents.del];
-  tell(call, key, elements.takeNews() ? [keyEvents.new, ...events] : events);
+  const events = elements.exists ? [event] : [event, keyEvents.del];
+  tell(call, key, elements.consumeCreated() ? [keyEvents.new, ...events] : events);
 }
 
 /**
@@ -182,13 +182,18 @@ function checkStored({ ports }: Call, elements: Pairs): void {
 }
 
 /** Inserts the elements into `target`, which must be empty. */
-function putAll(call: Call, to: Key, target: KeyElements, elements: Pairs): void {
+function putAll(call: Call, to: DatabaseKey, target: KeyElements, elements: Pairs): void {
   if (mayFill(call.ports, elements.length)) fillNow(unitOf(call), to, target, elements);
   else for (const [name, value] of elements) target.set(name, value);
 }
 
 /** Synchronously copies the elements into `target`, which must be empty. */
-export function copyNow(call: Call, to: Key, target: KeyElements, source: Iterable<Element>): void {
+export function copyNow(
+  call: Call,
+  to: DatabaseKey,
+  target: KeyElements,
+  source: Iterable<Element>,
+): void {
   const elements = mapPaced(call, source, ({ name, value }) => [name, value] as const);
   checkStored(call, elements);
   putAll(call, to, target, elements);

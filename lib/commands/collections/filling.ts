@@ -10,7 +10,7 @@ import { buildChunkedCollection } from '../../model/collections/copying.ts';
 import type { ChunkWriter } from '../../model/collections/crates.ts';
 import type { Elements } from '../../model/collections/elements.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import type { Key, Unit } from '../../replication/transactions/unit.ts';
+import type { DatabaseKey, Transaction } from '../../replication/transactions/unit.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { Call } from '../core/command.ts';
 import type { Ports } from '../core/ports.ts';
@@ -31,16 +31,16 @@ export function mayFill({ cluster }: Ports, count: number): boolean {
 
 /** Synchronously writes the elements as a snapshot into `target`, which must be empty. */
 export function fillNow(
-  unit: Unit,
-  { db, key }: Key,
+  unit: Transaction,
+  { db, key }: DatabaseKey,
   target: KeyElements,
   elements: Iterable<readonly [name: string, value: string]>,
 ): void {
   const destination = target.newDestination();
   for (const _ of buildChunkedCollection(elements, { ...destination, order: undefined }))
-    unit.goesOn();
-  const fill = target.newFill();
-  unit.store(db, key, { fill, first: 0, crates: destination.chunks.take() });
+    unit.heartbeat();
+  const fill = target.newSnapshotId();
+  unit.storeChunks(db, key, { snapshot: fill, first: 0, chunks: destination.chunks.take() });
   if (target.fill(fill, destination.into)) return;
   // A node with a fast clock has flushed the database, which hides the snapshot. Fall back to
   // individual records, although the flush hides them too.
@@ -59,11 +59,11 @@ export interface Fill {
  */
 export async function fillAhead(
   call: Call,
-  to: Key,
+  to: DatabaseKey,
   target: KeyElements,
   elements: Iterable<readonly [name: string, value: string]>,
 ): Promise<Fill> {
-  const dot = target.newFill();
+  const dot = target.newSnapshotId();
   const destination = target.newDestination();
   await storeAhead(
     call,
@@ -78,7 +78,7 @@ export async function fillAhead(
 /** Runs `steps` to completion in time slices and stores the chunks that they add to `writer`. */
 export async function storeAhead(
   { ports, session }: Call,
-  { db, key }: Key,
+  { db, key }: DatabaseKey,
   fill: Dot,
   writer: ChunkWriter,
   steps: Iterator<void>,
@@ -97,7 +97,9 @@ export async function storeAhead(
   while (!isDone) {
     await runTimeSliced(untilFull(), system);
     const crates = writer.take();
-    await units.run({ keys: [], w }, (unit) => unit.store(db, key, { fill, first, crates }));
+    await units.run({ keys: [], w }, (unit) =>
+      unit.storeChunks(db, key, { snapshot: fill, first, chunks: crates }),
+    );
     first += crates.length;
   }
 }

@@ -3,7 +3,7 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { int64Max, int64Min } from '../../model/strings/integers.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { keyText } from '../../replication/transactions/unit.ts';
+import { databaseKeyId } from '../../replication/transactions/unit.ts';
 import { type Call, drawn } from '../core/command.ts';
 import { argument, clampedInteger, integer64, isWord } from '../protocol/arguments.ts';
 import { listPaced } from './pacing.ts';
@@ -81,7 +81,7 @@ function picked(
   count: number,
   draw: () => readonly Element[],
 ): readonly Element[] {
-  const kind = `${count} of ${keyText(call.session.db, argument(args, 1))}`;
+  const kind = `${count} of ${databaseKeyId(call.session.db, argument(args, 1))}`;
   const areThere = (kept: readonly Element[]): boolean =>
     kept.every(({ name, value }) => elements.get(name) === value);
   return drawn(call, kind, draw, areThere);

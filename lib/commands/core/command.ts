@@ -9,7 +9,7 @@ import { mapResult } from '../../base/later.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { ErrorReply } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
-import type { Unit } from '../../replication/transactions/unit.ts';
+import type { Transaction } from '../../replication/transactions/unit.ts';
 import type { Diagnostics } from '../diagnostics/diagnostics.ts';
 import type { Statistics } from '../diagnostics/statistics.ts';
 import { CommandCounters } from '../diagnostics/statistics.ts';
@@ -55,7 +55,7 @@ export interface Call {
   /** True inside EXEC or a script, where a command must not block. */
   readonly batched: boolean;
   /** The enclosing transaction, if any. Its `coordinator` returns results synchronously. */
-  readonly unit: Unit | undefined;
+  readonly unit: Transaction | undefined;
   /**
    * True if the command must execute on this node even if the keys' coordinator has changed,
    * because an enclosing EXEC has locked the keys or a peer forwarded the command here. A request
@@ -75,7 +75,7 @@ export function wallMsOf({ unit, ports }: Pick<Call, 'unit' | 'ports'>): number 
 /**
  * Computes a random or time-dependent value that stays the same when a script is retried. A script
  * may derive key names from the value, and a retry to lock those keys must arrive at the same
- * names. See `Unit.keep`.
+ * names. See `Transaction.memoize`.
  */
 export function drawn<T>(
   { session, unit }: Pick<Call, 'session' | 'unit'>,
@@ -83,7 +83,7 @@ export function drawn<T>(
   draw: () => T,
   holds?: (kept: T) => boolean,
 ): T {
-  return session.source === 'lua' && unit !== undefined ? unit.keep(kind, draw, holds) : draw();
+  return session.source === 'lua' && unit !== undefined ? unit.memoize(kind, draw, holds) : draw();
 }
 
 /**
@@ -220,7 +220,7 @@ export class CommandEntry implements CommandMetadata {
 
   /** Tracks the keys of a read command. A script is tracked through the commands that it calls. */
   noteReads({ notifier, session, unit }: Call, args: readonly Buffer[]): void {
-    if (this.#onlyReads && !this.isScript && unit?.isVoid !== true) {
+    if (this.#onlyReads && !this.isScript && unit?.isSpeculative !== true) {
       notifier.caches.reads(session, this.keysOf(args));
     }
   }

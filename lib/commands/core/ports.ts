@@ -19,9 +19,9 @@ import type { TransferPlan } from '../../model/ring/changes.ts';
 import type { SlotMap } from '../../model/ring/slot-map.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import type { KeyWaits } from '../../replication/transactions/key-waits.ts';
-import type { Parcels } from '../../replication/transactions/parcels.ts';
+import type { UnackedPops } from '../../replication/transactions/parcels.ts';
 import type { ScriptExchange } from '../../replication/transactions/script-exchange.ts';
-import type { Units } from '../../replication/transactions/unit.ts';
+import type { TransactionManager } from '../../replication/transactions/unit.ts';
 import type { DataFiles } from '../../storage/engine/storage.ts';
 import type { Saves } from '../dump-files/saves.ts';
 import type { KeptNames } from '../script-cache/function-cache.ts';
@@ -72,7 +72,7 @@ export type InfoFields = readonly (readonly [name: string, value: string | numbe
 /** Reads, writes and waits for keys. */
 export interface KeyspacePort {
   /** Replaced when the ring grows from one member to several, or shrinks back to one. */
-  readonly units: Units;
+  readonly units: TransactionManager;
   /** Used inside a transaction for operations that must run outside it. */
   readonly coordinator: Coordinator;
   /** Clients that are blocked on keys. */
@@ -81,7 +81,7 @@ export interface KeyspacePort {
    * Tracks elements that other nodes have popped for this node's clients until delivery is
    * acknowledged.
    */
-  readonly parcels: Pick<Parcels, 'received'>;
+  readonly parcels: Pick<UnackedPops, 'fromReceipt'>;
   readonly contexts: ContextCodec;
   /** Returns the number of keys that this node stores in a slot of database 0. */
   keysInSlot(slot: number): MaybePromise<number>;

@@ -63,5 +63,5 @@ function bytesMaxFor({ ports, session }: Call): number {
   // Replies to a script do not go to the client. The memory limit of scripts covers them.
   if (session.caller !== undefined) return Number.POSITIVE_INFINITY;
   const { hardBytes } = outputLimit(ports.settings, 'normal');
-  return session.isElsewhere ? Math.max(hardBytes, forwardedBytesMin) : hardBytes;
+  return session.isRemote ? Math.max(hardBytes, forwardedBytesMin) : hardBytes;
 }

@@ -4,7 +4,7 @@ import type { TimeSpan, WaitReason, WaitTracker } from '../../base/runtime/long-
 import type { Clock, System } from '../../base/runtime/ports.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import { PreparedReply, type Reply, SimpleString } from '../../redis/resp/reply.ts';
-import type { Unit } from '../../replication/transactions/unit.ts';
+import type { Transaction } from '../../replication/transactions/unit.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import type { Client } from '../session/clients.ts';
 import type { Session } from '../session/session.ts';
@@ -29,7 +29,7 @@ interface MeasuredCommand extends CommandMetadata {
 /** The session and the transaction in which a command runs. */
 interface Origin {
   readonly session: Session;
-  readonly unit: Unit | undefined;
+  readonly unit: Transaction | undefined;
 }
 
 interface DiagnosticsDependencies {
@@ -135,7 +135,7 @@ export class Diagnostics {
    * is connected to, except that a script's commands are reported on the node that runs the script.
    */
   show(entry: MeasuredCommand, { session, unit }: Origin, args: readonly Buffer[]): void {
-    if (entry.row.flags.includes('admin') || session.isElsewhere) return;
+    if (entry.row.flags.includes('admin') || session.isRemote) return;
     const seconds = (this.clock.wallMs() / 1000).toFixed(6);
     const words = withoutPasswords(entry, args).map(quoted).join(' ');
     const line = `${seconds} [${session.db} ${session.source}] ${words}`;
@@ -144,7 +144,7 @@ export class Diagnostics {
       for (const client of this.#monitors.keys()) client.pushBehind(message);
     };
     if (unit === undefined) send();
-    else unit.unlessVoid(send);
+    else unit.unlessSpeculative(send);
   }
 
   /**

@@ -11,8 +11,8 @@ import { decodeDump, encodeDump, isValidDump } from '../../redis/rdb/dump.ts';
 import { UnsupportedValue } from '../../redis/rdb/extensions.ts';
 import type { RdbCollection, RdbValue } from '../../redis/rdb/value.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import type { Unit } from '../../replication/transactions/unit.ts';
-import { keyText } from '../../replication/transactions/unit.ts';
+import type { Transaction } from '../../replication/transactions/unit.ts';
+import { databaseKeyId } from '../../replication/transactions/unit.ts';
 import { anyElementsOf, replaceByFill, replaceElements } from '../collections/elements.ts';
 import { type Fill, fillAhead, mayFill } from '../collections/filling.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
@@ -138,10 +138,10 @@ const checksumBytes = 8;
  * The result is reused when the transaction is retried. If a retried script passes a different
  * payload, that payload is decoded synchronously.
  */
-function readAhead(call: Call, unit: Unit, key: Buffer, payload: Buffer): RdbValue | Fill {
+function readAhead(call: Call, unit: Transaction, key: Buffer, payload: Buffer): RdbValue | Fill {
   const target = { db: call.session.db, key: ownedCopy(key) };
   const checksum = payload.toString('hex', payload.length - checksumBytes);
-  const ahead = unit.keep(`dump for ${keyText(target.db, target.key)}`, async () => {
+  const ahead = unit.memoize(`dump for ${databaseKeyId(target.db, target.key)}`, async () => {
     const value = valueIn(call, payload);
     if (value.type === 'string')
       return { checksum, value: { ...value, bytes: ownedCopy(value.bytes) } };

@@ -10,7 +10,7 @@ import { maxValueOf } from '../../base/lists.ts';
 import { encodeScore } from '../../model/collections/scores.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
+import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
 import { anyElementsOf, replaceElements, together } from '../collections/elements.ts';
 import type { Call, Handler } from '../core/command.ts';
 import { lookUp, update } from '../keyspace/access.ts';
@@ -162,7 +162,7 @@ async function deleteSlots({ coordinator, ports }: Call, bounds: Args): Promise<
     if ((await coordinator.counts(db, 'whole ring')).keys === 0) continue;
     let cursor = 0n;
     do {
-      const page = await coordinator.scan(db, cursor, pageKeysMax, 'whole ring');
+      const page = await coordinator.scan(db, cursor, maxScanPageKeys, 'whole ring');
       const keys = page.keys.filter((key) => isDeleted(slotOf(key)));
       await Promise.all(keys.map((key) => coordinator.update(db, key, { kind: 'delete' })));
       cursor = page.cursor;

@@ -9,7 +9,7 @@ import { andThen } from '../../base/later.ts';
 import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
 import { type DumpedKey, DumpFileWriter } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, ok, type Reply, SimpleString } from '../../redis/resp/reply.ts';
-import { pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
+import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
 import type { Call, Command, CommandEntry, Handler } from '../core/command.ts';
 import { seconds } from '../dump-files/saves.ts';
 import { Options } from '../protocol/arguments.ts';
@@ -108,7 +108,7 @@ async function* keysIn(call: Call, db: number, writer: DumpFileWriter): AsyncGen
   let cursor = 0n;
   let count = 1;
   do {
-    const page = await call.coordinator.scan(db, cursor, pageKeysMax, 'whole ring');
+    const page = await call.coordinator.scan(db, cursor, maxScanPageKeys, 'whole ring');
     for (let from = 0; from < page.keys.length; ) {
       const keys = page.keys.slice(from, from + count);
       const reads = byOwner(call, db, keys).map((some) => read(beside(call, db), some));

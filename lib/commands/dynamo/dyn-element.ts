@@ -7,7 +7,7 @@ import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
-import type { Explanation } from '../../replication/coordinator/common/coordinator.ts';
+import type { KeyExplanation } from '../../replication/coordinator/common/coordinator.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { elementsToRead, onFirstKey } from '../collections/elements.ts';
@@ -83,7 +83,7 @@ export const getElement: Handler = onceAllCan(
 );
 
 /** Reads the key's type with R = 1, so that the command works while other owners are down. */
-export const explainElement: (call: Call, args: readonly Buffer[]) => MaybePromise<Explanation> =
+export const explainElement: (call: Call, args: readonly Buffer[]) => MaybePromise<KeyExplanation> =
   onceAllCan(({ coordinator, session: { db } }, args) => {
     const [key, word] = [ownedCopy(argument(args, 1)), ownedCopy(argument(args, 3))];
     return andThen(coordinator.read(db, key, { r: 1 }), (shown) => {

@@ -11,11 +11,11 @@ import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { liveSiblings } from '../../model/causal/visible.ts';
 import { MapReply, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type {
-  Explanation,
+  KeyExplanation,
   PutRequest,
   ReadOptions,
 } from '../../replication/coordinator/common/coordinator.ts';
-import { noSiblings } from '../../replication/coordinator/common/update-core.ts';
+import { collectionHasNoSiblingsMessage } from '../../replication/coordinator/common/update-core.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
 import { isCollection } from '../keyspace/access.ts';
 import { put } from '../keyspace/tracked.ts';
@@ -66,7 +66,7 @@ function pathOfGet(args: readonly Buffer[]): AccessPath {
 
 function shownRecord(call: Call, record: Record, seal: (vv: VersionVector) => string): Reply {
   const live = liveSiblings(record, wallMsOf(call));
-  if (isCollection(live[0])) throw new RedisError(noSiblings);
+  if (isCollection(live[0])) throw new RedisError(collectionHasNoSiblingsMessage);
   return [seal(record.vv), live.map(({ bytes }) => bytes)];
 }
 
@@ -145,7 +145,7 @@ const dynExplain: Handler = (call, args) => {
   return andThen(call.coordinator.explain(call.session.db, argument(args, 1)), explained);
 };
 
-function explained({ slot, partition, layout, owners, hints }: Explanation): Reply {
+function explained({ slot, partition, layout, owners, hints }: KeyExplanation): Reply {
   return new MapReply([
     ['slot', slot],
     ['partition', partition],

@@ -34,8 +34,8 @@ import { slotOf } from '../../model/ring/slots.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import { encodeReply, readReply } from '../../redis/resp/reply-codec.ts';
 import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
-import { Unanswered } from '../../replication/coordinator/common/unanswered.ts';
-import { keyText } from '../../replication/transactions/unit.ts';
+import { NoResponseError } from '../../replication/coordinator/common/unanswered.ts';
+import { databaseKeyId } from '../../replication/transactions/unit.ts';
 import type { Call, CommandIndex, QueuedCommand } from '../core/command.ts';
 import type { Ports } from '../core/ports.ts';
 import type { ChangeWatch } from '../notifications/client-caches.ts';
@@ -167,8 +167,8 @@ function orAnew(
 }
 
 function mayRepeat(sending: Sending, error: RedisError): boolean {
-  if (!(error instanceof Unanswered)) return error.code === 'not-coordinator';
-  return !error.mayHaveHappened || onlyReads(sending);
+  if (!(error instanceof NoResponseError)) return error.code === 'not-coordinator';
+  return !error.mayHaveExecuted || onlyReads(sending);
 }
 
 function onlyReads({ call, body }: Sending): boolean {
@@ -207,7 +207,7 @@ function sendLater(
 export function sessionOfPeer({ system }: Pick<Ports, 'system'>): Session {
   const session = new Session(0, 'peer', 'peer', system.clock.monotonicMs());
   session.authenticated = true;
-  session.isElsewhere = true;
+  session.isRemote = true;
   return session;
 }
 
@@ -226,7 +226,7 @@ function replyOf(call: Call, body: Buffer, askedAtMs: number, watch?: ChangeWatc
     }
     while (!reader.isAtEnd) {
       const label = reader.bytes(reader.varint());
-      session.expects(ports.keyspace.parcels.received(label, askedAtMs));
+      session.addPop(ports.keyspace.parcels.fromReceipt(label, askedAtMs));
     }
     return reply;
   } catch (error) {
@@ -254,7 +254,7 @@ export function runDelegated(call: Call, body: Buffer): MaybePromise<Buffer> {
   session.isCountedElsewhere = batch.isCounted === true;
   if (batch.rules !== undefined) session.user = call.ports.connections.users.visitor(batch.rules);
   for (const watched of batch.watched) {
-    session.watched.set(keyText(watched.db, watched.key), watched);
+    session.watched.set(databaseKeyId(watched.db, watched.key), watched);
   }
   const exec = ownNames.find(execRequest);
   assert(exec !== undefined, 'the command table must contain EXEC');
@@ -275,7 +275,7 @@ function encodeAnswer({ ports, session }: Call, reply: Reply): Buffer {
   if (parcels.length === 0 && readKeys === undefined) return encoded;
   const writer = new ByteWriter(encoded.length + usualBytes).bytes(encoded);
   if (readKeys !== undefined) writeReadKeys(writer, readKeys);
-  for (const { label } of parcels) writer.lengthPrefixed(label);
+  for (const { receipt } of parcels) writer.lengthPrefixed(receipt);
   return writer.finish();
 }
 

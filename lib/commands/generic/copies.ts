@@ -6,7 +6,7 @@ import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { type Key, keyText } from '../../replication/transactions/unit.ts';
+import { type DatabaseKey, databaseKeyId } from '../../replication/transactions/unit.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { copyNow } from '../collections/elements.ts';
 import { mayFill, storeAhead } from '../collections/filling.ts';
@@ -21,8 +21,8 @@ const apart =
   'or stream, give both keys the same {hash tag}';
 
 export interface Copying {
-  readonly from: Key;
-  readonly to: Key;
+  readonly from: DatabaseKey;
+  readonly to: DatabaseKey;
   readonly kind: ElementKind;
   readonly expireAtMs: number;
   readonly onlyIfFree: boolean;
@@ -63,9 +63,9 @@ const triesMax = 3;
  * A source that the transaction itself created gets fewer attempts. It is usually recreated on
  * every retry, which invalidates the snapshot.
  */
-function triesFor({ size, isRenewed }: KeyElements): number {
-  if (size <= quickMax) return isRenewed ? 0 : 1;
-  return isRenewed ? 1 : triesMax;
+function triesFor({ size, isNewGeneration }: KeyElements): number {
+  if (size <= quickMax) return isNewGeneration ? 0 : 1;
+  return isNewGeneration ? 1 : triesMax;
 }
 
 /**
@@ -79,10 +79,10 @@ function copyAhead(
   target: KeyElements,
 ): boolean {
   const unit = unitOf(call);
-  const name = `copy of ${keyText(from.db, from.key)} to ${keyText(to.db, to.key)}`;
+  const name = `copy of ${databaseKeyId(from.db, from.key)} to ${databaseKeyId(to.db, to.key)}`;
   for (let left = mayFill(call.ports, source.size) ? triesFor(source) : 0; left > 0; left -= 1) {
-    const { copy, fill } = unit.keep(name, async () => {
-      const fill = target.newFill();
+    const { copy, fill } = unit.memoize(name, async () => {
+      const fill = target.newSnapshotId();
       const copy = source.copyFor(target);
       const { destination } = copy.elements;
       await storeAhead(call, to, fill, destination.chunks, copy.elements.run());
@@ -91,7 +91,7 @@ function copyAhead(
     // Keep the copy open until commit, because the source may change before a retry of the
     // transaction.
     unit.onCommit(() => copy.elements.end());
-    if (target.takeCopy(copy, fill, source)) return true;
+    if (target.installCopy(copy, fill, source)) return true;
   }
   return false;
 }

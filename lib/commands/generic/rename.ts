@@ -11,7 +11,7 @@ import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { visibleSibling } from '../../model/causal/visible.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import type { Key } from '../../replication/transactions/unit.ts';
+import type { DatabaseKey } from '../../replication/transactions/unit.ts';
 import { countLook } from '../collections/elements.ts';
 import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
 import { elementsIn, update } from '../keyspace/access.ts';
@@ -32,7 +32,7 @@ const renameEvents = [keyEvents.renameFrom, keyEvents.renameTo] as const;
 const moveEvents = [keyEvents.moveFrom, keyEvents.moveTo] as const;
 
 interface Source {
-  readonly from: Key;
+  readonly from: DatabaseKey;
   readonly shown: VisibleValue;
   /** The version vector that was read, so that the delete spares concurrent writes. */
   readonly seen: VersionVector;
@@ -55,7 +55,7 @@ function readSource(call: Call, key: Buffer): MaybePromise<Source | undefined> {
 /** Returns false if `onlyIfAbsent` is set and the target exists. */
 function writeTarget(
   call: Call,
-  target: Key,
+  target: DatabaseKey,
   { from, shown }: Source,
   onlyIfFree: boolean,
   events: readonly KeyEvent[],
@@ -77,7 +77,7 @@ function writeTarget(
 function transfer(
   call: Call,
   source: Source,
-  target: Key,
+  target: DatabaseKey,
   onlyIfFree: boolean,
   [from, to]: readonly [KeyEvent, KeyEvent],
 ): MaybePromise<boolean> {

@@ -9,8 +9,11 @@ import { andThen, type MaybePromise } from '../../base/later.ts';
 import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import { type Page, pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
-import type { Unit } from '../../replication/transactions/unit.ts';
+import {
+  type KeyScanPage,
+  maxScanPageKeys,
+} from '../../replication/coordinator/common/coordinator.ts';
+import type { Transaction } from '../../replication/transactions/unit.ts';
 import { scanCursorStep } from '../../storage/engine/keys.ts';
 import type { Call, Command, Handler } from '../core/command.ts';
 import { readEach } from '../keyspace/fan-out.ts';
@@ -27,7 +30,7 @@ const lookedAtMin = 1000;
  */
 const unitPageKeysMax = 5000;
 /** Number of keys scanned so far in the current attempt of each transaction. */
-const walkedPast = new WeakMap<Unit, number>();
+const walkedPast = new WeakMap<Transaction, number>();
 /** The position after the last key: positions are slot * 2^32 + hash32. */
 const positionEnd = BigInt(slotCount) * 2n ** 32n;
 const step = BigInt(scanCursorStep);
@@ -51,14 +54,14 @@ const scan: Handler = (call, args) => {
   if (position >= positionEnd) return ['0', []];
   const { unit } = call;
   const size = unit === undefined ? count : nextSize(unit, count);
-  const start = (): MaybePromise<Page> => matchingFrom(call, position, size, pattern);
+  const start = (): MaybePromise<KeyScanPage> => matchingFrom(call, position, size, pattern);
   return andThen(unit === undefined ? start() : unit.once(start), ({ cursor: next, keys }) => {
     const shown = type === undefined ? keys : ofType(call, keys, type);
     return andThen(shown, (chosen) => [cursorOf(call, next).toString(), chosen]);
   });
 };
 
-function nextSize(unit: Unit, count: number): number {
+function nextSize(unit: Transaction, count: number): number {
   const past = walkedPast.get(unit) ?? 0;
   const size = Math.max(count, Math.min(past, unitPageKeysMax));
   walkedPast.set(unit, past + size);
@@ -89,13 +92,13 @@ async function matchingFrom(
   from: bigint,
   count: number,
   pattern: Buffer,
-): Promise<Page> {
+): Promise<KeyScanPage> {
   const { db } = call.session;
   const found: Buffer[] = [];
   let cursor = from;
   for (let lookedAt = 0; ; await yieldToEventLoop(call.ports.system.timers)) {
     const wanted = lookedAt < count ? count - lookedAt : lookedAt;
-    const size = Math.min(wanted, pageKeysMax);
+    const size = Math.min(wanted, maxScanPageKeys);
     const page = await call.coordinator.scan(db, cursor, size);
     found.push(...matching(page.keys, pattern));
     cursor = page.cursor;

@@ -9,7 +9,7 @@ import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
 import { siblingKind } from '../../model/causal/record.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import { ownUpdate } from '../../replication/coordinator/common/borrowed.ts';
+import { copyUpdate } from '../../replication/coordinator/common/borrowed.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import { type ElementKind, elementKindOf } from '../../storage/engine/element-keys.ts';
 import type { Call } from '../core/command.ts';
@@ -147,7 +147,7 @@ export function update(
   if (!call.notifier.isOn) return changeKey(call, key, change, db);
   const owned = ownedCopy(key);
   if (!call.notifier.tells(keyEvents.new)) return toldUpdate(call, owned, change, db, events);
-  const kept = ownUpdate(change);
+  const kept = copyUpdate(change);
   // Lock the key so that it cannot be created or deleted between the existence check and the write.
   const begun = call.coordinator.exclusive(db, [owned], (inside) =>
     andThen(inside.read(db, owned, borrowing), (shown) => {
@@ -187,7 +187,7 @@ function changeKey(
   const { contexts, w } = call.session;
   if (contexts !== undefined) {
     const target = { db, key: ownedCopy(key) };
-    const kept = ownUpdate(change);
+    const kept = copyUpdate(change);
     return contexts.inOrder(() => trackedUpdate(call, target, kept, contexts));
   }
   return w === undefined

@@ -11,7 +11,7 @@
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, isPromise, type MaybePromise } from '../../base/later.ts';
-import { NotHere, type Unit } from '../../replication/transactions/unit.ts';
+import { NotLoadedError, type Transaction } from '../../replication/transactions/unit.ts';
 import type { Call } from '../core/command.ts';
 import type { Ports } from '../core/ports.ts';
 import { largeRequestArguments } from '../metadata/command-metadata.ts';
@@ -44,17 +44,17 @@ export function writeEach<T>(
 }
 
 /**
- * Inside a transaction, requests every key before rethrowing `NotHere`, so that one retry loads all
+ * Inside a transaction, requests every key before rethrowing `NotLoadedError`, so that one retry loads all
  * missing keys.
  */
-function inTurn<T>(unit: Unit, keys: readonly Buffer[], start: Start<T>): readonly T[] {
-  let lacks: NotHere | undefined;
+function inTurn<T>(unit: Transaction, keys: readonly Buffer[], start: Start<T>): readonly T[] {
+  let lacks: NotLoadedError | undefined;
   const answers: T[] = [];
   for (const [index, key] of keys.entries()) {
     try {
       answers.push(unit.once(() => start(key, index)));
     } catch (error) {
-      if (!(error instanceof NotHere)) throw error;
+      if (!(error instanceof NotLoadedError)) throw error;
       lacks = error;
     }
   }

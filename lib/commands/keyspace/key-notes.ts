@@ -41,7 +41,7 @@ export function noteWrite(
   w: number | undefined = session.w,
 ): void {
   const client = session.caller ?? session;
-  if (!ports.cluster.severalMembers || client.isElsewhere) return;
+  if (!ports.cluster.severalMembers || client.isRemote) return;
   client.written ??= new WrittenKeys();
   client.written.note(db, key, w ?? coordinator.quorum(db).w);
 }

@@ -13,7 +13,7 @@ import {
 import { holdsCollection, visibleSibling } from '../../model/causal/visible.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { PutRequest, UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
-import type { Key } from '../../replication/transactions/unit.ts';
+import type { DatabaseKey } from '../../replication/transactions/unit.ts';
 import { type Call, wallMsOf } from '../core/command.ts';
 import { eventsOfUpdate, type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import type { SeenContexts } from '../session/seen-contexts.ts';
@@ -22,7 +22,7 @@ import { noteWrite, notify } from './key-notes.ts';
 /** Deletes only the siblings that the context covers, as DYN.DEL does. Returns the new context. */
 export function removeCovered(
   call: Call,
-  target: Key,
+  target: DatabaseKey,
   context: VersionVector,
   events?: readonly KeyEvent[],
 ): MaybePromise<VersionVector> {
@@ -36,7 +36,7 @@ export function removeCovered(
  */
 export function put(
   call: Call,
-  { db, key }: Key,
+  { db, key }: DatabaseKey,
   request: PutRequest,
   events: readonly KeyEvent[] = [request.value === undefined ? keyEvents.del : keyEvents.set],
 ): MaybePromise<VersionVector> {
@@ -74,7 +74,7 @@ export function trackedRead(
  */
 export function trackedUpdate(
   call: Call,
-  target: Key,
+  target: DatabaseKey,
   change: Update,
   contexts: SeenContexts,
 ): MaybePromise<UpdateResult> {
@@ -113,7 +113,7 @@ export function trackedRemove(
 
 function deleteWholeKey(
   call: Call,
-  target: Key,
+  target: DatabaseKey,
   deletion: Deletion,
   contexts: SeenContexts,
 ): MaybePromise<VisibleValue | undefined> {
@@ -143,7 +143,7 @@ interface Removal {
  */
 function removeSeen(
   call: Call,
-  target: Key,
+  target: DatabaseKey,
   removal: Removal,
 ): MaybePromise<VisibleValue | undefined> {
   const { db, key } = target;
@@ -159,7 +159,7 @@ function removeSeen(
 function removeFrom(
   record: Record,
   call: Call,
-  target: Key,
+  target: DatabaseKey,
   { deletion, context, contexts }: Removal,
 ): MaybePromise<VisibleValue | undefined> {
   if (holdsCollection(record)) {

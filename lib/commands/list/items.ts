@@ -55,7 +55,7 @@ export function pop(
 ): readonly string[] {
   const popped = outermost(items, end, count);
   if (popped.length === 0) return [];
-  items.take(popped, () => remove(items, popped));
+  items.pop(popped, () => remove(items, popped));
   changed(call, key, popEvents[end], items);
   return popped.map(({ value }) => value);
 }

@@ -60,7 +60,7 @@ async function moveApart(
   try {
     await pushes[to](call, [Buffer.from(`${name[to]}PUSH`), target as Buffer, item]);
   } catch (error) {
-    carrier.parcels?.pop()?.giveBack();
+    carrier.parcels?.pop()?.requeue();
     throw error;
   }
   carrier.confirmParcels(1);

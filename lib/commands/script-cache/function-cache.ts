@@ -14,7 +14,10 @@ import type { Clock } from '../../base/runtime/ports.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { loadLibrary } from '../../redis/lua/function-library.ts';
 import type { FunctionLibrary } from '../../redis/lua/host.ts';
-import { type Coordinator, pageKeysMax } from '../../replication/coordinator/common/coordinator.ts';
+import {
+  type Coordinator,
+  maxScanPageKeys,
+} from '../../replication/coordinator/common/coordinator.ts';
 
 /**
  * The database that stores function libraries. Clients cannot select it unless `databases` is 256.
@@ -191,7 +194,7 @@ async function searched(coordinator: Coordinator): Promise<readonly string[]> {
   const names: string[] = [];
   let cursor = 0n;
   do {
-    const page = await coordinator.scan(functionsDb, cursor, pageKeysMax);
+    const page = await coordinator.scan(functionsDb, cursor, maxScanPageKeys);
     names.push(...page.keys.map((key) => key.toString('latin1')));
     cursor = page.cursor;
   } while (cursor !== 0n);

@@ -115,7 +115,7 @@ const badCount = 'ERR Bad number of keys provided';
 function calling(isReadOnly: boolean): Handler {
   return (call, args) => {
     const name = argument(args, 1).toString('latin1').toLowerCase();
-    const libraries = call.unit?.keep('libraries', () => librariesOf(call, name));
+    const libraries = call.unit?.memoize('libraries', () => librariesOf(call, name));
     const library = libraryWith(libraries, name);
     const called = library?.functions.get(name);
     if (library === undefined || called === undefined) {

@@ -19,7 +19,7 @@ import {
   SimpleString,
   Verbatim,
 } from '../../redis/resp/reply.ts';
-import { notHere } from '../../replication/transactions/unit.ts';
+import { notLoaded } from '../../replication/transactions/unit.ts';
 import { noteDenial } from '../acl/denials.ts';
 import { denialFor, refusalInScript } from '../acl/permissions.ts';
 import type { CommandEntry } from '../core/command.ts';
@@ -139,7 +139,7 @@ class Run implements ScriptRun {
       this.#refusalOfNode(entry) ??
       this.#refusalOfDisk(entry, args);
     if (refusal !== undefined) return this.#refused(refusal);
-    unitOf(this.#call).asksFor(args);
+    unitOf(this.#call).setScriptCommand(args);
     const reply =
       entry.row.keys === undefined ? this.#runKeyless(entry, args) : this.#run(entry, args);
     if (this.#call.session.turnAtMs > this.#lookAtMs) this.#afterLongCommands();
@@ -155,8 +155,8 @@ class Run implements ScriptRun {
       return this.#run(entry, args);
     } catch (error) {
       const unit = unitOf(this.#call);
-      if (error !== notHere || unit.isVoid) throw error;
-      const waits = unit.keep('waits', () => new ScriptWaits(this.#startedAtMs));
+      if (error !== notLoaded || unit.isSpeculative) throw error;
+      const waits = unit.memoize('waits', () => new ScriptWaits(this.#startedAtMs));
       waits.add(args);
       if (waits.seemEndless) this.#endAfter(thresholdMs(this.#call.ports), waits.sinceMs);
       throw error;
@@ -171,12 +171,12 @@ class Run implements ScriptRun {
   #afterLongCommands(): void {
     const { ports, session } = this.#call;
     const unit = unitOf(this.#call);
-    unit.goesOn(Number.POSITIVE_INFINITY);
+    unit.heartbeat(Number.POSITIVE_INFINITY);
     this.#lookAtMs = session.turnAtMs + lookEveryMs;
     const tookMs = session.turnAtMs - this.#startedAtMs;
-    if (!unit.isVoid) this.#soundMs = tookMs;
+    if (!unit.isSpeculative) this.#soundMs = tookMs;
     // A speculative run only discovers which keys to load, so it gets a smaller time budget.
-    else if (tookMs > Math.max(timeInRingMaxMs, 2 * this.#soundMs)) throw notHere;
+    else if (tookMs > Math.max(timeInRingMaxMs, 2 * this.#soundMs)) throw notLoaded;
     if (this.#watch().isOverLimitNow()) throw new RedisError(tooMuchMemory, 'aborted');
     this.#endAfter(thresholdMs(ports));
   }
@@ -226,9 +226,9 @@ class Run implements ScriptRun {
     const { unit, ports } = this.#call;
     // A speculative run works with guessed values and might never terminate. Allow it as many
     // checkpoints as it passed before, so that each attempt discovers twice as many keys.
-    this.#checkpointsLeft += unit?.isVoid === true ? -1 : 1;
-    if (this.#checkpointsLeft < 0) throw notHere;
-    unit?.goesOn();
+    this.#checkpointsLeft += unit?.isSpeculative === true ? -1 : 1;
+    if (this.#checkpointsLeft < 0) throw notLoaded;
+    unit?.heartbeat();
     if (this.#watch().isOverLimit()) throw new RedisError(tooMuchMemory, 'aborted');
     this.#endAfter(timeLimitMs(ports));
   }
@@ -258,7 +258,7 @@ class Run implements ScriptRun {
     this.#loggedBytes += bytesPerLogLine + message.length;
     const line = this.#loggedBytes > logBytesMax ? logIsFull : message;
     const write = (): void => log[logLevels[level] ?? 'notice'](line, { by: 'a script' });
-    unitOf(this.#call).unlessVoid(write);
+    unitOf(this.#call).unlessSpeculative(write);
   }
 }
 

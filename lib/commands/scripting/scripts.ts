@@ -26,7 +26,11 @@ function bySource(isReadOnly: boolean): Handler {
     const isIt = (kept: Script): boolean => kept.sha1 === sha1Of(source);
     // Cache the script only on the first attempt, because a later SCRIPT FLUSH in the same
     // transaction is not repeated on a restart either.
-    const script = unitOf(call).keep('source', () => call.scripts.take(source, 'evaluated'), isIt);
+    const script = unitOf(call).memoize(
+      'source',
+      () => call.scripts.take(source, 'evaluated'),
+      isIt,
+    );
     return runScript(call, script, scriptArguments(args, isReadOnly));
   };
 }
@@ -44,7 +48,7 @@ function find({ ports, scripts }: Call, sha1: string): MaybePromise<KnownScript 
 function bySha1(isReadOnly: boolean): Handler {
   return (call, args) => {
     const sha1 = mapKey(argument(args, 1)).toLowerCase();
-    const found = call.unit?.keep('script', () => find(call, sha1));
+    const found = call.unit?.memoize('script', () => find(call, sha1));
     if (found === undefined) throw new RedisError(noScript);
     return runScript(call, found.script, scriptArguments(args, isReadOnly));
   };

@@ -13,7 +13,7 @@ import { waitCommand } from './wait.ts';
 function time(call: Call): Reply {
   // Read the clock again on each transaction attempt, because other clients may have stored later
   // times. Reuse the previous value only if the script derives key names from it.
-  const isKept = (): boolean => call.unit?.hasStrayed === true;
+  const isKept = (): boolean => call.unit?.hasDiverged === true;
   const nowUs = drawn(call, 'time', () => call.ports.server.timeUs(), isKept);
   return [String(Math.floor(nowUs / 1e6)), String(nowUs % 1e6)];
 }

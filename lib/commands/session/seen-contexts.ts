@@ -9,7 +9,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { isPromise, type MaybePromise } from '../../base/later.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import { type Key, keyText } from '../../replication/transactions/unit.ts';
+import { type DatabaseKey, databaseKeyId } from '../../replication/transactions/unit.ts';
 
 export const trackedKeysMax = 1000;
 
@@ -44,16 +44,16 @@ export class SeenContexts {
   }
 
   /** Returns the key's context, or undefined if this connection has not read or written it. */
-  recall(target: Key): VersionVector | undefined {
-    return this.#seen.get(keyText(target.db, target.key)) ?? this.#before?.recall(target);
+  recall(target: DatabaseKey): VersionVector | undefined {
+    return this.#seen.get(databaseKeyId(target.db, target.key)) ?? this.#before?.recall(target);
   }
 
-  remember({ db, key }: Key, seen: VersionVector): void {
-    this.#seen.set(keyText(db, key), seen);
+  remember({ db, key }: DatabaseKey, seen: VersionVector): void {
+    this.#seen.set(databaseKeyId(db, key), seen);
   }
 
   /** Throws if tracking the key would exceed the limit. Call this before accessing the key. */
-  admit(key: Key): void {
+  admit(key: DatabaseKey): void {
     if (this.#size < trackedKeysMax || this.recall(key) !== undefined) return;
     throw new RedisError(tooManyKeys);
   }

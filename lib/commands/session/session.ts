@@ -1,7 +1,7 @@
 import type { MaybePromise } from '../../base/later.ts';
 import type { ClientSubscriptions } from '../../cluster/pubsub/channels.ts';
 import { type Reply, ReplySequence } from '../../redis/resp/reply.ts';
-import type { Parcel, Recipient } from '../../replication/transactions/unit.ts';
+import type { PopRecipient, UnackedPop } from '../../replication/transactions/unit.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import type { KeysInFlight } from './in-flight.ts';
 import type { SeenContexts } from './seen-contexts.ts';
@@ -45,7 +45,7 @@ export interface ReplyStream {
  * Per-connection state that commands read and modify. The server creates one session for each
  * connection (the simulator for each simulated client) and passes it to every command.
  */
-export class Session implements Recipient {
+export class Session implements PopRecipient {
   readonly id: number;
   /** The remote and local addresses, as `ip:port`. */
   readonly address: string;
@@ -103,7 +103,7 @@ export class Session implements Recipient {
   queuedBytes = 0;
   /** If true, EXEC runs only as many queued commands as fit into one time slice. */
   queueMayStop = false;
-  /** The keys under WATCH, indexed by `keyText`. */
+  /** The keys under WATCH, indexed by `databaseKeyId`. */
   watched = new Map<string, Watched>();
 
   /** Undefined until the client first subscribes. */
@@ -140,9 +140,9 @@ export class Session implements Recipient {
    * Pops whose replies have not been written to the client yet. If undefined, a pop is acknowledged
    * as soon as its reply is ready.
    */
-  parcels: Parcel[] | undefined;
+  parcels: UnackedPop[] | undefined;
   /** True if the client is connected to another node, which forwarded its commands. */
-  isElsewhere = false;
+  isRemote = false;
   /**
    * True if the forwarding node handles statistics, the slow log and MONITOR for these commands.
    */
@@ -188,7 +188,7 @@ export class Session implements Recipient {
     return new ReplySequence([]);
   }
 
-  expects(parcel: Parcel): void {
+  addPop(parcel: UnackedPop): void {
     if (this.#isGone) this.#miss(parcel);
     else if (this.parcels === undefined) parcel.confirm();
     else this.parcels.push(parcel);
@@ -213,9 +213,9 @@ export class Session implements Recipient {
    * nothing for a client that is no longer waiting. Any other pop stands even if its reply is never
    * read, since later commands may depend on it.
    */
-  #miss(parcel: Parcel): void {
+  #miss(parcel: UnackedPop): void {
     if (this.wait === undefined) parcel.confirm();
-    else parcel.giveBack();
+    else parcel.requeue();
   }
 }
 

@@ -11,7 +11,7 @@ import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
-import type { Key } from '../../replication/transactions/unit.ts';
+import type { DatabaseKey } from '../../replication/transactions/unit.ts';
 
 export const writtenKeysMax = 1000;
 /** Above this many keys, their slots are polled first, which takes only two messages per member. */
@@ -75,7 +75,8 @@ export class WrittenKeys {
     const holders = this.#holdersOfSlots;
     const wanted = Math.min(enough, membersCount);
     const slots = [...holders.keys()].filter((slot) => (holders[slot] ?? 0) < wanted);
-    const counts = slots.length > 0 ? await coordinator.holdersOfSlots(slots, this.#wOfOthers) : [];
+    const counts =
+      slots.length > 0 ? await coordinator.countSlotReplicas(slots, this.#wOfOthers) : [];
     if (holders !== this.#holdersOfSlots) return;
     for (const [at, slot] of slots.entries()) {
       holders[slot] = Math.max(holders[slot] ?? 0, counts[at] ?? 0);
@@ -93,7 +94,7 @@ export class WrittenKeys {
     const writes = this.#writes;
     const slotsOfKeys = texts.map((text) => slotOf(keyIn(text).key));
     const slots = [...new Set(slotsOfKeys)].sort((a, b) => a - b);
-    const counts = await coordinator.holdersOfSlots(slots, this.#leastW);
+    const counts = await coordinator.countSlotReplicas(slots, this.#leastW);
     if (writes !== this.#writes) return;
     const bySlot = new Map(slots.map((slot, at) => [slot, counts[at] ?? 0]));
     for (const [at, text] of texts.entries()) {
@@ -117,7 +118,7 @@ export class WrittenKeys {
   }
 }
 
-function keyIn(text: string): Key {
+function keyIn(text: string): DatabaseKey {
   const dbEnd = text.indexOf(':');
   return { db: Number(text.slice(0, dbEnd)), key: fromMapKey(text.slice(dbEnd + 1)) };
 }
@@ -126,7 +127,7 @@ function keyIn(text: string): Key {
 async function holdersOf(coordinator: Coordinator, text: string, w: number): Promise<number> {
   const { db, key } = keyIn(text);
   try {
-    return await coordinator.holders(db, key, w);
+    return await coordinator.countReplicas(db, key, w);
   } catch (error) {
     if (error instanceof RedisError) return 1;
     throw error;

@@ -60,7 +60,7 @@ const spop: OnElements = (set, call, args) => {
   if (args.length > 2) return popMany(set, call, args);
   const [picked] = pickRepeating({ call, args, elements: set }, 1);
   if (picked === undefined) return null;
-  set.take([picked], () => set.delete(picked.name));
+  set.pop([picked], () => set.delete(picked.name));
   changed(call, argument(args, 1), setEvent('spop'), set);
   return new Bulk(picked.name);
 };
@@ -70,7 +70,7 @@ function popMany(set: KeyElements, call: Call, args: readonly Buffer[]): Reply {
   if (count === 0 || set.size === 0) return new SetReply([]);
   const isAll = count >= set.size;
   const members = isAll ? membersOf(set) : pickDistinct({ call, args, elements: set }, count);
-  set.take(members, () => set.deleteAll(members, Number.POSITIVE_INFINITY));
+  set.pop(members, () => set.deleteAll(members, Number.POSITIVE_INFINITY));
   changed(call, argument(args, 1), setEvent('spop'), set);
   return new SetReply(bulksOfNames(members));
 }

@@ -218,7 +218,7 @@ function need(
   items: readonly string[],
 ): void {
   const names = patterns.flatMap((pattern) => items.flatMap((item) => keyFor(pattern, item) ?? []));
-  unit?.need(session.db, names.map(fromMapKey));
+  unit?.preload(session.db, names.map(fromMapKey));
 }
 
 /** Returns the string or hash field that the pattern refers to for `element`. */

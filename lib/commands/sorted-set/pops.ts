@@ -39,7 +39,7 @@ export function popFrom(call: Call, key: Buffer, end: PopEnd, count: number): re
   const { size } = members;
   const [from, to] = end === 'min' ? [0, count] : [size - count, size];
   const popped = members.ranked('value').slice(from, to, end === 'max');
-  members.take(popped, () => members.deleteAll(popped, spareWrites));
+  members.pop(popped, () => members.deleteAll(popped, spareWrites));
   if (popped.length > 0) changed(call, key, popEvents[end], members);
   return popped;
 }

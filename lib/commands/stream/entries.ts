@@ -60,13 +60,13 @@ const xadd = changesStream(readNewEntry, (stream, entry, { call, key, tell }) =>
       'ERR The stream has exhausted the last possible ID, unable to add more items',
     );
   }
-  const place = call.coordinator.ownPlace(call.session.db, key);
+  const place = call.coordinator.preferenceIndex(call.session.db, key);
   const nowMs = drawn(call, 'now', () => wallMsOf(call));
   const id = chooseId({ last, nowMs, place });
   if (id <= last) throw new RedisError(notAbove);
   stream.add(id, fields);
   // A consumer group that has already read a higher ID would never receive this entry.
-  if (call.ports.cluster.severalMembers && stream.hasGroups) unitOf(call).mustComeFirst();
+  if (call.ports.cluster.severalMembers && stream.hasGroups) unitOf(call).failOnStall();
   tell('xadd');
   if (trimming !== undefined && trim(stream, trimming, call.ports.settings) > 0) tell('xtrim');
   return shownId(id);

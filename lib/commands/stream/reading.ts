@@ -6,7 +6,7 @@
 import { mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { GroupedReply, nullArray, type Reply } from '../../redis/resp/reply.ts';
-import { lineOfGroup } from '../../replication/transactions/waiting-room.ts';
+import { consumerGroupQueue } from '../../replication/transactions/waiting-room.ts';
 import { beforeWait, blocking, type EndOfWait } from '../collections/blocking.ts';
 import { together } from '../collections/elements.ts';
 import { mapPaced } from '../collections/pacing.ts';
@@ -189,7 +189,7 @@ function reads(forGroup: boolean): Handler {
   };
   // Every group receives every entry, so each group has its own wait queue.
   const lineOf = (args: readonly Buffer[]): string =>
-    lineOfGroup(readReading(args, true).reader?.group ?? '');
+    consumerGroupQueue(readReading(args, true).reader?.group ?? '');
   return blocking(forGroup ? { ...waiting, takenFrom: firstKeyOf, lineOf, endOf } : waiting);
 }
 

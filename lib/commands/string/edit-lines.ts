@@ -20,7 +20,7 @@ import {
 import type { Timer } from '../../base/runtime/ports.ts';
 import { maxReroutes } from '../../cluster/leadership/succession.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import { keyText } from '../../replication/transactions/unit.ts';
+import { databaseKeyId } from '../../replication/transactions/unit.ts';
 import type { Call, Command, EditScheduler, Handler } from '../core/command.ts';
 import { delegate } from '../forwarding/delegated.ts';
 import { noteWrite } from '../keyspace/key-notes.ts';
@@ -64,7 +64,7 @@ export function edits(handler: Handler): Pick<Command, 'handler' | 'path'> {
 }
 
 export class EditLines implements EditScheduler {
-  /** The queue of each key that has an edit in flight, indexed by `keyText`. */
+  /** The queue of each key that has an edit in flight, indexed by `databaseKeyId`. */
   readonly #lines = new Map<string, Waiting[]>();
   readonly #storedBytes: (db: number, key: Buffer) => number | undefined;
 
@@ -80,7 +80,7 @@ export class EditLines implements EditScheduler {
     const key = argument(args, 1);
     const needsNone = !ports.cluster.severalMembers && this.#isShort(session.db, key);
     if (needsNone && this.#lines.size === 0) return handler(call, args);
-    const name = keyText(session.db, key);
+    const name = databaseKeyId(session.db, key);
     const line = this.#lines.get(name);
     if (line !== undefined) return join(line, call, args, handler);
     const reply = handler(call, args);

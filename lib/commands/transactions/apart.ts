@@ -3,7 +3,7 @@
  * is permanent if the keys have no common owner, and temporary if their common owners are down.
  */
 import { RedisError } from '../../base/errors.ts';
-import type { Key } from '../../replication/transactions/unit.ts';
+import type { DatabaseKey } from '../../replication/transactions/unit.ts';
 import type { Call, Handler, QueuedCommand } from '../core/command.ts';
 import { isOfFirstRelease } from '../forwarding/first-release.ts';
 import { argument } from '../protocol/arguments.ts';
@@ -19,7 +19,11 @@ export function noOwnerOfAll(what: 'command' | 'function' | 'script'): string {
  * Throws the appropriate error. `text` is used if the keys have no common owner, or if some members
  * are too old to run transactions.
  */
-export function refuseApart({ ports, session }: Call, keys: readonly Key[], text: string): never {
+export function refuseApart(
+  { ports, session }: Call,
+  keys: readonly DatabaseKey[],
+  text: string,
+): never {
   const names = keys.map(({ key }) => key);
   const isElsewhere = typeof ports.keyspace.units.nodeFor(session.db, names) === 'object';
   if (session.contexts !== undefined && isElsewhere) throw new RedisError(tracked);

@@ -5,7 +5,7 @@
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
 import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
-import type { Unit } from '../../replication/transactions/unit.ts';
+import type { Transaction } from '../../replication/transactions/unit.ts';
 import { combineLookupModes, type PointLookupMode } from '../../storage/replica/look-up.ts';
 import type { Call, QueuedCommand } from '../core/command.ts';
 import { ReplyBudget } from '../core/reply-budget.ts';
@@ -108,9 +108,9 @@ function execTogether(
   const inTurn = session.queueMayStop ? untilTurnEnds(ports.system, queue) : undefined;
   const looksUp = watched.length === 0 ? combineLookupModes(queue, lookUpOf) : undefined;
   const overwrites = new Overwrites(db, () => queue, watched);
-  const { ignores } = overwrites;
-  const needs = { keys: [...watched, ...keys], r, w, looksUp, ignores, recipient: session };
-  const run = (unit: Unit): Reply => {
+  const { ignores: ignoresValue } = overwrites;
+  const needs = { keys: [...watched, ...keys], r, w, looksUp, ignoresValue, recipient: session };
+  const run = (unit: Transaction): Reply => {
     session.db = db;
     session.user = user;
     return withFork(session, unit, () => {

@@ -1,13 +1,13 @@
 /**
  * Finds the keys that a transaction overwrites without reading. Their old values are irrelevant, so
  * it may write them even while most of their owners are down, like a plain SET
- * (`UnitNeeds.ignores`).
+ * (`TransactionOptions.ignoresValue`).
  */
 
 import { RedisError } from '../../base/errors.ts';
 import { hashableKey } from '../../base/hashable.ts';
 import type { ErrorReply } from '../../redis/resp/reply.ts';
-import type { Key } from '../../replication/transactions/unit.ts';
+import type { DatabaseKey } from '../../replication/transactions/unit.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
 import type { QueuedCommand } from '../core/command.ts';
 import { isWord } from '../protocol/arguments.ts';
@@ -29,7 +29,7 @@ function readsOthers({ entry }: QueuedCommand): boolean {
  */
 function keysReadBy(
   commands: readonly QueuedCommand[],
-  watched: readonly Key[],
+  watched: readonly DatabaseKey[],
 ): ReadonlySet<string> | undefined {
   if (commands.some(readsOthers)) return undefined;
   const read = new Set(watched.map(({ key }) => hashableKey(key)));
@@ -46,14 +46,18 @@ function keysReadBy(
 export class Overwrites {
   readonly #db: number;
   readonly #commands: () => readonly QueuedCommand[];
-  readonly #watched: readonly Key[];
+  readonly #watched: readonly DatabaseKey[];
   /**
    * Undefined until `ignores` is first called, which means that every key so far was read from R
    * owners.
    */
   #found: { readonly read: ReadonlySet<string> | undefined } | undefined;
 
-  constructor(db: number, commands: () => readonly QueuedCommand[], watched: readonly Key[] = []) {
+  constructor(
+    db: number,
+    commands: () => readonly QueuedCommand[],
+    watched: readonly DatabaseKey[] = [],
+  ) {
     this.#db = db;
     this.#commands = commands;
     this.#watched = watched;

@@ -9,7 +9,7 @@ import type { System } from '../../base/runtime/ports.ts';
 import { maxReroutes } from '../../cluster/leadership/succession.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
-import { notHere, type Unit } from '../../replication/transactions/unit.ts';
+import { notLoaded, type Transaction } from '../../replication/transactions/unit.ts';
 import type { PointLookupMode } from '../../storage/replica/look-up.ts';
 import type { Call, CommandEntry, Handler, QueuedCommand } from '../core/command.ts';
 import { delegate } from '../forwarding/delegated.ts';
@@ -24,7 +24,7 @@ import { Overwrites } from './overwrites.ts';
  * Creates the context for a command inside a transaction. The fields are listed explicitly because
  * a spread would produce a different object shape and slow down every function that receives both.
  */
-export function within(call: Call, unit: Unit, session: Session = call.session): Call {
+export function within(call: Call, unit: Transaction, session: Session = call.session): Call {
   return {
     session,
     coordinator: unit.coordinator,
@@ -45,7 +45,7 @@ export function within(call: Call, unit: Unit, session: Session = call.session):
 }
 
 /** Returns the enclosing transaction of a command that always runs inside one. */
-export function unitOf({ unit }: Call): Unit {
+export function unitOf({ unit }: Call): Transaction {
   assert(unit !== undefined, 'this command must run inside a transaction');
   return unit;
 }
@@ -54,7 +54,7 @@ export function unitOf({ unit }: Call): Unit {
  * Runs with a fork of the connection's tracked contexts, which is merged back only if the
  * transaction commits.
  */
-export function withFork<T>(session: Session, unit: Unit, run: () => T): T {
+export function withFork<T>(session: Session, unit: Transaction, run: () => T): T {
   const { contexts } = session;
   if (contexts === undefined) return run();
   const fork = contexts.fork();
@@ -80,7 +80,7 @@ export function runInside(call: Call, entry: CommandEntry, args: readonly Buffer
   // individually.
   const { keys, takesEffectOnCommit } = entry.row;
   const isSeen = keys === undefined && takesEffectOnCommit !== true && !entry.isScript;
-  if (unit.isVoid && isSeen) throw notHere;
+  if (unit.isSpeculative && isSeen) throw notLoaded;
   const mark = unit.mark();
   const run = (): Reply => unit.once(() => entry.run(call, args));
   // Each attempt starts as the original user, so AUTH and HELLO must run again.
@@ -90,7 +90,7 @@ export function runInside(call: Call, entry: CommandEntry, args: readonly Buffer
   const isShown = call.diagnostics.isMonitored && !call.session.isCountedElsewhere;
   const comesFirst = isShown && entry.row.flags.includes('skip_monitor');
   if (comesFirst) call.diagnostics.show(entry, call, args);
-  const reply = isOutside ? unit.keep('reply', run) : run();
+  const reply = isOutside ? unit.memoize('reply', run) : run();
   if (isShown && !comesFirst) call.diagnostics.show(entry, call, args);
   if (reply instanceof ErrorReply && entry.row.group !== 'scripting') unit.revert(mark);
   return reply;
@@ -134,7 +134,7 @@ export function untilTurnEnds<T>(
 }
 
 export interface UnitTerms {
-  /** See `UnitNeeds`. */
+  /** See `TransactionOptions`. */
   readonly looksUp?: PointLookupMode | undefined;
   /** Returns the destination key of a command whose other keys are only sources. */
   readonly targetOf?: (args: readonly Buffer[]) => Buffer;
@@ -172,9 +172,9 @@ export function asUnit(
     }
     let kept = args;
     const { r, w } = session;
-    const ignores = targetOf && new Overwrites(db, () => asQueue(call, kept)).ignores;
+    const ignoresValue = targetOf && new Overwrites(db, () => asQueue(call, kept)).ignores;
     const named = keys.map((key) => ({ db, key }));
-    const needs = { keys: named, r, w, looksUp, ignores, recipient: session };
+    const needs = { keys: named, r, w, looksUp, ignoresValue, recipient: session };
     const answer = ports.keyspace.units.run(
       needs,
       (unit) => withFork(session, unit, () => unit.once(() => handler(within(call, unit), kept))),

@@ -11,7 +11,7 @@ import { andThen, type MaybePromise } from '../../base/later.ts';
 import { fastFlatMap } from '../../base/lists.ts';
 import { maxReroutes } from '../../cluster/leadership/succession.ts';
 import { ErrorReply, ok, type Reply } from '../../redis/resp/reply.ts';
-import { keyText } from '../../replication/transactions/unit.ts';
+import { databaseKeyId } from '../../replication/transactions/unit.ts';
 import { noteDenial } from '../acl/denials.ts';
 import { denialsInExec, refusalInExec } from '../acl/permissions.ts';
 import type { Call, Command, QueuedCommand } from '../core/command.ts';
@@ -52,7 +52,7 @@ function watch(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   const { session } = call;
   const { db } = session;
   if (session.queue !== undefined) throw new RedisError('ERR WATCH inside MULTI is not allowed');
-  const keys = args.slice(1).filter((key) => !session.watched.has(keyText(db, key)));
+  const keys = args.slice(1).filter((key) => !session.watched.has(databaseKeyId(db, key)));
   if (keys.length === 0) return ok;
   if (session.watched.size + keys.length > watchedKeysMax) {
     throw new RedisError(
@@ -64,7 +64,7 @@ function watch(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
     readEach(call, owned, (key) => versionNow(call, db, key)),
     (versions) => {
       for (const [index, key] of owned.entries()) {
-        session.watched.set(keyText(db, key), { db, key, version: versions[index] ?? '' });
+        session.watched.set(databaseKeyId(db, key), { db, key, version: versions[index] ?? '' });
       }
       return ok;
     },

@@ -10,131 +10,140 @@ import { hash64Equals } from '../../base/keyed-hash.ts';
 import type { MaybePromise } from '../../base/later.ts';
 import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import { differing, leavesAtOnce, partitionsAtOnce, slotsAtOnce } from './exchange.ts';
+import {
+  differingIndexes,
+  leavesPerRequest,
+  partitionsPerRequest,
+  slotsPerRequest,
+} from './exchange.ts';
 import type { LeafRecords } from './leaf-reader.ts';
 import { leavesPerSlot } from './leaves.ts';
-import { syncKinds } from './peer-kinds.ts';
+import { antiEntropyKinds } from './peer-kinds.ts';
 import {
-  addLarge,
-  addOffer,
-  decodeHashes,
-  decodeLeaves,
-  decodeStretchRequest,
-  encodeDiffering,
-  encodeMasks,
-  encodeStretch,
-  type OfferedRecord,
-  type StretchRequest,
+  decodeLeafRequest,
+  decodeLeafSegmentRequest,
+  decodeTreeHashRequest,
+  encodeDifferingPartitions,
+  encodeLeafMasks,
+  encodeLeafSegment,
+  type LeafSegmentRequest,
+  type RecordSummary,
+  writeLargeLeafMarker,
+  writeLeafSummary,
 } from './sync-messages.ts';
-import type { SyncPorts } from './sync-ports.ts';
+import type { AntiEntropyDeps } from './sync-ports.ts';
 
 /** No more leaves are added to a response once it exceeds this size. */
-const answerBytes = 256 * 1024;
+const targetResponseBytes = 256 * 1024;
 /** A peer that sends no request for this long is assumed to have finished the exchange or died. */
-const partnerMs = 2000;
+const idleTimeoutMs = 2000;
 
 export class ExchangeService {
-  readonly #ports: SyncPorts;
+  readonly #deps: AntiEntropyDeps;
   /** The peer of the exchange that this node initiated, if one is running. */
-  asked: PeerId | undefined;
-  #asker: PeerId | undefined;
-  #askedAtMs = Number.NEGATIVE_INFINITY;
+  outboundPeer: PeerId | undefined;
+  #inboundPeer: PeerId | undefined;
+  #lastRequestAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(ports: SyncPorts) {
-    this.#ports = ports;
+  constructor(deps: AntiEntropyDeps) {
+    this.#deps = deps;
   }
 
   /** The peer of the current exchange, regardless of which side initiated it. */
   get partner(): PeerId | undefined {
-    if (this.asked !== undefined) return this.asked;
-    const { clock } = this.#ports.system;
-    return clock.monotonicMs() - this.#askedAtMs < partnerMs ? this.#asker : undefined;
+    if (this.outboundPeer !== undefined) return this.outboundPeer;
+    const { clock } = this.#deps.system;
+    return clock.monotonicMs() - this.#lastRequestAtMs < idleTimeoutMs
+      ? this.#inboundPeer
+      : undefined;
   }
 
   start(): void {
-    const { trees, ring } = this.#ports;
-    this.#handle(syncKinds.roots, (body) => {
-      const { version, items } = decodeHashes(body, 1, partitionsAtOnce);
-      this.#refuseOther(version);
-      const slotsEach = slotCount / ring.partitions;
-      const other = items.filter(({ at, hashes }) => {
+    const { trees, ring } = this.#deps;
+    this.#handle(antiEntropyKinds.roots, (body) => {
+      const { version, items } = decodeTreeHashRequest(body, 1, partitionsPerRequest);
+      this.#checkReady(version);
+      const slotsPerPartition = slotCount / ring.partitions;
+      const mismatched = items.filter(({ at, hashes }) => {
         const [root] = hashes;
         return (
           root !== undefined &&
-          !hash64Equals(root, trees.root(at * slotsEach, (at + 1) * slotsEach))
+          !hash64Equals(root, trees.root(at * slotsPerPartition, (at + 1) * slotsPerPartition))
         );
       });
-      return encodeDiffering(
-        other.map(({ at }) => ({
+      return encodeDifferingPartitions(
+        mismatched.map(({ at }) => ({
           at,
-          hashes: Array.from({ length: slotsEach }, (_, part) => trees.slot(at * slotsEach + part)),
+          hashes: Array.from({ length: slotsPerPartition }, (_, part) =>
+            trees.slot(at * slotsPerPartition + part),
+          ),
         })),
       );
     });
-    this.#handle(syncKinds.leaves, (body) => {
-      const { version, items } = decodeHashes(body, leavesPerSlot, slotsAtOnce);
-      this.#refuseOther(version);
-      return encodeMasks(
+    this.#handle(antiEntropyKinds.leaves, (body) => {
+      const { version, items } = decodeTreeHashRequest(body, leavesPerSlot, slotsPerRequest);
+      this.#checkReady(version);
+      return encodeLeafMasks(
         items.map(({ at, hashes }) =>
-          differing(hashes, (part) => trees.leaf(at * leavesPerSlot + part)).reduce(
+          differingIndexes(hashes, (part) => trees.leaf(at * leavesPerSlot + part)).reduce(
             (mask, part) => mask | (1 << part),
             0,
           ),
         ),
       );
     });
-    this.#handle(syncKinds.records, (body, from) => {
-      const { version, leaves } = decodeLeaves(body, leavesAtOnce);
-      this.#refuseOther(version);
-      return this.#offer(leaves, ring.knowsStretches(from));
+    this.#handle(antiEntropyKinds.records, (body, from) => {
+      const { version, leaves } = decodeLeafRequest(body, leavesPerRequest);
+      this.#checkReady(version);
+      return this.#summarizeLeaves(leaves, ring.supportsSegments(from));
     });
-    this.#handle(syncKinds.stretch, (body) => {
-      const request = decodeStretchRequest(body);
-      this.#refuseOther(request.version);
-      return this.#offerStretch(request);
+    this.#handle(antiEntropyKinds.stretch, (body) => {
+      const request = decodeLeafSegmentRequest(body);
+      this.#checkReady(request.version);
+      return this.#summarizeSegment(request);
     });
   }
 
-  async #offer(leaves: readonly number[], byStretches: boolean): Promise<Buffer> {
-    const { background, reader, mend } = this.#ports;
+  async #summarizeLeaves(leaves: readonly number[], useSegments: boolean): Promise<Buffer> {
+    const { background, reader, repair } = this.#deps;
     const writer = new ByteWriter(4096);
     for (const leaf of leaves) {
       await background.slice();
-      const records = await (byStretches ? reader.readSmall(leaf) : reader.read(leaf));
-      for (const place of records?.corrupt ?? []) void mend(place);
-      if (records === undefined) addLarge(writer);
-      else addOffer(writer, offerOf(records));
-      if (writer.length > answerBytes) break;
+      const records = await (useSegments ? reader.readSmall(leaf) : reader.read(leaf));
+      for (const recordKey of records?.corrupt ?? []) void repair(recordKey);
+      if (records === undefined) writeLargeLeafMarker(writer);
+      else writeLeafSummary(writer, summarizeRecords(records));
+      if (writer.length > targetResponseBytes) break;
     }
     return writer.finish();
   }
 
-  async #offerStretch({ from, to, hash }: StretchRequest): Promise<Buffer> {
-    const { background, reader, mend } = this.#ports;
+  async #summarizeSegment({ from, to, hash }: LeafSegmentRequest): Promise<Buffer> {
+    const { background, reader, repair } = this.#deps;
     await background.slice();
     const own = await reader.sum({ from, to });
     if (own.end.equals(to) && hash64Equals(own.hash, hash)) return emptyBytes;
-    const records = await reader.stretch({ from, to });
-    for (const place of records.corrupt) void mend(place);
-    return encodeStretch(records.end, offerOf(records));
+    const records = await reader.readSegment({ from, to });
+    for (const recordKey of records.corrupt) void repair(recordKey);
+    return encodeLeafSegment(records.end, summarizeRecords(records));
   }
 
   #handle(kind: number, handler: (body: Buffer, from: PeerId) => MaybePromise<Buffer>): void {
-    const { transport, refuse } = this.#ports;
+    const { transport, requireMember } = this.#deps;
     const handle: PeerRequestHandler = ({ from, body }) => {
-      refuse(from);
+      requireMember(from);
       if (this.partner !== undefined && this.partner !== from) {
         throw new RedisError('ERR another anti-entropy exchange is in progress');
       }
-      this.#asker = from;
-      this.#askedAtMs = this.#ports.system.clock.monotonicMs();
+      this.#inboundPeer = from;
+      this.#lastRequestAtMs = this.#deps.system.clock.monotonicMs();
       return handler(body, from);
     };
     transport.handle(kind, handle);
   }
 
-  #refuseOther(version: number): void {
-    const { trees, ring } = this.#ports;
+  #checkReady(version: number): void {
+    const { trees, ring } = this.#deps;
     if (!trees.complete) throw new RedisError('ERR the Merkle trees are being rebuilt');
     if (version === ring.version) return;
     throw new RedisError(
@@ -144,10 +153,10 @@ export class ExchangeService {
   }
 }
 
-function offerOf({ entries, corrupt }: LeafRecords): readonly OfferedRecord[] {
+function summarizeRecords({ entries, corrupt }: LeafRecords): readonly RecordSummary[] {
   const unreadable = { low: 0, high: 0, isFresh: false, isDead: false, isCorrupt: true };
   return [
     ...entries.map((entry) => ({ ...entry, isCorrupt: false })),
-    ...corrupt.map((place) => ({ ...unreadable, place })),
+    ...corrupt.map((recordKey) => ({ ...unreadable, recordKey })),
   ];
 }

@@ -14,21 +14,21 @@ import { hash64Equals } from '../../base/keyed-hash.ts';
 import { isTransientError, PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
-import { include, type LeafEntry, type LeafRecords, rangeOf } from './leaf-reader.ts';
+import { type LeafEntry, type LeafRecords, leafKeyRange, xorHashInto } from './leaf-reader.ts';
 import { leavesPerSlot } from './leaves.ts';
-import { syncKinds } from './peer-kinds.ts';
+import { antiEntropyKinds } from './peer-kinds.ts';
 import {
-  decodeDiffering,
-  decodeMasks,
-  decodeOffers,
-  decodeStretch,
-  encodeHashes,
-  encodeLeaves,
-  encodeStretchRequest,
-  type Hashed,
-  type OfferedRecord,
+  decodeDifferingPartitions,
+  decodeLeafMasks,
+  decodeLeafSegment,
+  decodeLeafSummaries,
+  encodeLeafRequest,
+  encodeLeafSegmentRequest,
+  encodeTreeHashRequest,
+  type RecordSummary,
+  type TreeNodeHashes,
 } from './sync-messages.ts';
-import type { SyncPorts } from './sync-ports.ts';
+import type { AntiEntropyDeps } from './sync-ports.ts';
 
 /**
  * The result of an anti-entropy exchange.
@@ -38,30 +38,30 @@ import type { SyncPorts } from './sync-ports.ts';
  *   unfinished  some differences were deferred to the next exchange
  *   failed      one of the two nodes could not continue
  */
-export type ExchangeEnd = 'clean' | 'busy' | 'unfinished' | 'failed';
+export type ExchangeResult = 'clean' | 'busy' | 'unfinished' | 'failed';
 
-export const partitionsAtOnce = 128;
-export const slotsAtOnce = 64;
-export const leavesAtOnce = 32;
+export const partitionsPerRequest = 128;
+export const slotsPerRequest = 64;
+export const leavesPerRequest = 32;
 /** Maximum number of records synchronized concurrently. */
-const tradesAtOnce = 64;
+const maxConcurrentSyncs = 64;
 /**
  * Maximum number of dead records deferred to the next exchange. Any others are sent immediately.
  */
-const doubtfulMax = 20_000;
+const maxDeferredRecords = 20_000;
 const timeoutMs = 10_000;
 
-export class Exchange {
-  readonly #ports: SyncPorts;
+export class AntiEntropyExchange {
+  readonly #deps: AntiEntropyDeps;
   readonly #peer: PeerId;
   /** Hashes of the dead records that only one side had, by record id. */
-  #doubtful = new Map<string, string>();
-  #end: Exclude<ExchangeEnd, 'failed'> = 'clean';
+  #deferred = new Map<string, string>();
+  #result: Exclude<ExchangeResult, 'failed'> = 'clean';
   #isStopped = false;
 
   /** One instance runs all exchanges with `peer`, one at a time. */
-  constructor(ports: SyncPorts, peer: PeerId) {
-    this.#ports = ports;
+  constructor(deps: AntiEntropyDeps, peer: PeerId) {
+    this.#deps = deps;
     this.#peer = peer;
   }
 
@@ -69,26 +69,29 @@ export class Exchange {
     this.#isStopped = true;
   }
 
-  async run(): Promise<ExchangeEnd> {
-    const { ring, counts, system } = this.#ports;
+  async run(): Promise<ExchangeResult> {
+    const { ring, counts, system } = this.#deps;
     const { version } = ring;
-    const before = this.#doubtful;
-    this.#doubtful = new Map();
-    this.#end = 'clean';
+    const previouslyDeferred = this.#deferred;
+    this.#deferred = new Map();
+    this.#result = 'clean';
     try {
       const shared = ring.sharedWith(this.#peer);
-      for (let at = 0; at < shared.length; at += partitionsAtOnce) {
-        const slots = await this.#differingSlots(version, shared.slice(at, at + partitionsAtOnce));
-        for (let from = 0; from < slots.length; from += slotsAtOnce) {
+      for (let at = 0; at < shared.length; at += partitionsPerRequest) {
+        const slots = await this.#differingSlots(
+          version,
+          shared.slice(at, at + partitionsPerRequest),
+        );
+        for (let from = 0; from < slots.length; from += slotsPerRequest) {
           const leaves = await this.#differingLeaves(
             version,
-            slots.slice(from, from + slotsAtOnce),
+            slots.slice(from, from + slotsPerRequest),
           );
-          await this.#settle(version, leaves, before);
+          await this.#reconcile(version, leaves, previouslyDeferred);
         }
       }
       counts.exchanges += 1;
-      return this.#end;
+      return this.#result;
     } catch (error) {
       if (!isTransientError(error)) throw error;
       system.log.debug('anti-entropy exchange aborted', {
@@ -103,168 +106,192 @@ export class Exchange {
     version: number,
     partitions: readonly number[],
   ): Promise<readonly number[]> {
-    const { trees, ring } = this.#ports;
-    const slotsEach = slotCount / ring.partitions;
+    const { trees, ring } = this.#deps;
+    const slotsPerPartition = slotCount / ring.partitions;
     const items = partitions.map((at) => {
-      return { at, hashes: [trees.root(at * slotsEach, (at + 1) * slotsEach)] };
+      return { at, hashes: [trees.root(at * slotsPerPartition, (at + 1) * slotsPerPartition)] };
     });
-    const body = await this.#ask(syncKinds.roots, encodeHashes({ version, items }));
-    return decodeDiffering(body, slotsEach).flatMap(({ at, hashes }) => {
-      return differing(hashes, (part) => trees.slot(at * slotsEach + part)).map(
-        (part) => at * slotsEach + part,
+    const body = await this.#request(
+      antiEntropyKinds.roots,
+      encodeTreeHashRequest({ version, items }),
+    );
+    return decodeDifferingPartitions(body, slotsPerPartition).flatMap(({ at, hashes }) => {
+      return differingIndexes(hashes, (part) => trees.slot(at * slotsPerPartition + part)).map(
+        (part) => at * slotsPerPartition + part,
       );
     });
   }
 
   async #differingLeaves(version: number, slots: readonly number[]): Promise<readonly number[]> {
-    const { trees } = this.#ports;
-    const items = slots.map((at): Hashed => {
-      const parts = Array.from({ length: leavesPerSlot }, (_, part) => at * leavesPerSlot + part);
-      return { at, hashes: parts.map((leaf) => trees.leaf(leaf)) };
+    const { trees } = this.#deps;
+    const items = slots.map((at): TreeNodeHashes => {
+      const leafIndexes = Array.from(
+        { length: leavesPerSlot },
+        (_, part) => at * leavesPerSlot + part,
+      );
+      return { at, hashes: leafIndexes.map((leaf) => trees.leaf(leaf)) };
     });
-    const body = await this.#ask(syncKinds.leaves, encodeHashes({ version, items }));
-    return decodeMasks(body, slots.length).flatMap((mask, at) =>
-      bitsOf(mask).map((part) => (slots[at] ?? 0) * leavesPerSlot + part),
+    const body = await this.#request(
+      antiEntropyKinds.leaves,
+      encodeTreeHashRequest({ version, items }),
+    );
+    return decodeLeafMasks(body, slots.length).flatMap((mask, at) =>
+      setBits(mask).map((part) => (slots[at] ?? 0) * leavesPerSlot + part),
     );
   }
 
   /** Compares these leaves record by record and merges the records that differ. */
-  async #settle(
+  async #reconcile(
     version: number,
     leaves: readonly number[],
-    before: ReadonlyMap<string, string>,
+    previouslyDeferred: ReadonlyMap<string, string>,
   ): Promise<void> {
-    const left = [...leaves];
-    while (left.length > 0) {
-      const asked = left.slice(0, leavesAtOnce);
-      const body = await this.#ask(syncKinds.records, encodeLeaves(version, asked));
-      const offers = decodeOffers(body);
-      if (offers.length === 0) throw new CodecError('the anti-entropy response contains no leaves');
-      await this.#settleLeaves(version, asked, offers, before);
-      left.splice(0, offers.length);
+    const remaining = [...leaves];
+    while (remaining.length > 0) {
+      const requested = remaining.slice(0, leavesPerRequest);
+      const body = await this.#request(
+        antiEntropyKinds.records,
+        encodeLeafRequest(version, requested),
+      );
+      const summaries = decodeLeafSummaries(body);
+      if (summaries.length === 0)
+        throw new CodecError('the anti-entropy response contains no leaves');
+      await this.#reconcileLeaves(version, requested, summaries, previouslyDeferred);
+      remaining.splice(0, summaries.length);
     }
   }
 
   /** `summaries` lists the peer's records per leaf, and may cover only a prefix of `leaves`. */
-  async #settleLeaves(
+  async #reconcileLeaves(
     version: number,
     leaves: readonly number[],
-    offers: readonly (readonly OfferedRecord[] | undefined)[],
-    before: ReadonlyMap<string, string>,
+    summaries: readonly (readonly RecordSummary[] | undefined)[],
+    previouslyDeferred: ReadonlyMap<string, string>,
   ): Promise<void> {
-    const { background, reader, ring } = this.#ports;
-    const byStretches = ring.knowsStretches(this.#peer);
-    const wanted: RecordKey[] = [];
-    for (const [at, offer] of offers.entries()) {
+    const { background, reader, ring } = this.#deps;
+    const useSegments = ring.supportsSegments(this.#peer);
+    const toSync: RecordKey[] = [];
+    for (const [at, summary] of summaries.entries()) {
       const leaf = leaves[at];
       if (leaf === undefined) continue;
       await background.slice();
-      const ours = await (byStretches ? reader.readSmall(leaf) : reader.read(leaf));
-      if (ours === undefined || offer === undefined) await this.#settleLarge(version, leaf, before);
-      else wanted.push(...(await this.#wantedOf(ours, offer, before)));
+      const ours = await (useSegments ? reader.readSmall(leaf) : reader.read(leaf));
+      if (ours === undefined || summary === undefined)
+        await this.#reconcileLargeLeaf(version, leaf, previouslyDeferred);
+      else toSync.push(...(await this.#findRecordsToSync(ours, summary, previouslyDeferred)));
     }
-    await this.#tradeAll(wanted);
+    await this.#syncRecords(toSync);
   }
 
   /**
    * Compares a large leaf segment by segment, so that neither side loads the whole leaf or sends
    * segments that match.
    */
-  async #settleLarge(
+  async #reconcileLargeLeaf(
     version: number,
     leaf: number,
-    before: ReadonlyMap<string, string>,
+    previouslyDeferred: ReadonlyMap<string, string>,
   ): Promise<void> {
-    const { reader, trees } = this.#ports;
-    const whole = trees.leaf(leaf);
+    const { reader, trees } = this.#deps;
+    const leafHash = trees.leaf(leaf);
     const sum = { low: 0, high: 0 };
-    const { to } = rangeOf(leaf);
-    for (let { from } = rangeOf(leaf); from.compare(to) < 0; ) {
+    const { to } = leafKeyRange(leaf);
+    for (let { from } = leafKeyRange(leaf); from.compare(to) < 0; ) {
       const { end, hash } = await reader.sum({ from, to });
-      const request = encodeStretchRequest({ version, from, to: end, hash });
-      const theirs = decodeStretch(await this.#ask(syncKinds.stretch, request));
+      const request = encodeLeafSegmentRequest({ version, from, to: end, hash });
+      const theirs = decodeLeafSegment(await this.#request(antiEntropyKinds.stretch, request));
       if (theirs === undefined) {
-        include(sum, hash);
+        xorHashInto(sum, hash);
         from = end;
         continue;
       }
       if (theirs.end.compare(from) <= 0)
         throw new CodecError('the anti-entropy response contains an empty key range');
-      const ours = await reader.stretch({ from, to: theirs.end });
-      for (const entry of ours.entries) include(sum, entry);
-      await this.#tradeAll(await this.#wantedOf(ours, theirs.offer, before));
+      const ours = await reader.readSegment({ from, to: theirs.end });
+      for (const entry of ours.entries) xorHashInto(sum, entry);
+      await this.#syncRecords(
+        await this.#findRecordsToSync(ours, theirs.summary, previouslyDeferred),
+      );
       from = theirs.end;
     }
-    await reader.confirm(leaf, whole, sum);
+    await reader.verifyLeaf(leaf, leafHash, sum);
   }
 
-  async #tradeAll(wanted: readonly RecordKey[]): Promise<void> {
-    for (let at = 0; at < wanted.length; at += tradesAtOnce) {
-      await this.#ports.background.slice();
-      await Promise.all(wanted.slice(at, at + tradesAtOnce).map((place) => this.#trade(place)));
+  async #syncRecords(toSync: readonly RecordKey[]): Promise<void> {
+    for (let at = 0; at < toSync.length; at += maxConcurrentSyncs) {
+      await this.#deps.background.slice();
+      await Promise.all(
+        toSync.slice(at, at + maxConcurrentSyncs).map((recordKey) => this.#syncRecord(recordKey)),
+      );
     }
   }
 
-  async #wantedOf(
+  async #findRecordsToSync(
     { entries, corrupt }: LeafRecords,
-    offer: readonly OfferedRecord[],
-    before: ReadonlyMap<string, string>,
+    summary: readonly RecordSummary[],
+    previouslyDeferred: ReadonlyMap<string, string>,
   ): Promise<readonly RecordKey[]> {
-    const { mend } = this.#ports;
-    const mended = await Promise.all(corrupt.map((place) => mend(place)));
-    if (mended.includes(false)) this.#end = 'unfinished';
-    const ours = new Map(entries.map((entry) => [entry.place.id, entry]));
-    const theirs = new Map(offer.map((record) => [record.place.id, record]));
+    const { repair } = this.#deps;
+    const repaired = await Promise.all(corrupt.map((recordKey) => repair(recordKey)));
+    if (repaired.includes(false)) this.#result = 'unfinished';
+    const ours = new Map(entries.map((entry) => [entry.recordKey.id, entry]));
+    const theirs = new Map(summary.map((record) => [record.recordKey.id, record]));
     for (const { id } of corrupt) theirs.delete(id);
-    return [...new Map([...theirs, ...ours])].flatMap(([id, { place }]) =>
-      this.#isWanted(id, ours.get(id), theirs.get(id), before) ? [place] : [],
+    return [...new Map([...theirs, ...ours])].flatMap(([id, { recordKey }]) =>
+      this.#needsSync(id, ours.get(id), theirs.get(id), previouslyDeferred) ? [recordKey] : [],
     );
   }
 
-  async #trade(place: RecordKey): Promise<void> {
-    await this.#ports.trade(this.#peer, place);
-    this.#ports.counts.recordsRepaired += 1;
+  async #syncRecord(recordKey: RecordKey): Promise<void> {
+    await this.#deps.syncRecord(this.#peer, recordKey);
+    this.#deps.counts.recordsRepaired += 1;
   }
 
-  #isWanted(
+  #needsSync(
     id: string,
     ours: LeafEntry | undefined,
-    theirs: OfferedRecord | undefined,
-    before: ReadonlyMap<string, string>,
+    theirs: RecordSummary | undefined,
+    previouslyDeferred: ReadonlyMap<string, string>,
   ): boolean {
     if (ours !== undefined && theirs !== undefined && hash64Equals(ours, theirs)) return false;
     // A node repairs its own corrupt records.
     if (theirs?.isCorrupt === true) return false;
     if (ours?.isFresh === true || theirs?.isFresh === true) {
-      if (this.#end === 'clean') this.#end = 'busy';
+      if (this.#result === 'clean') this.#result = 'busy';
       return false;
     }
     const only = ours === undefined ? theirs : theirs === undefined ? ours : undefined;
     if (only?.isDead !== true) return true;
-    const what = `${only.low} ${only.high}`;
-    if (before.get(id) === what || this.#doubtful.size >= doubtfulMax) return true;
-    this.#doubtful.set(id, what);
-    this.#end = 'unfinished';
+    const hashText = `${only.low} ${only.high}`;
+    if (previouslyDeferred.get(id) === hashText || this.#deferred.size >= maxDeferredRecords)
+      return true;
+    this.#deferred.set(id, hashText);
+    this.#result = 'unfinished';
     return false;
   }
 
-  async #ask(kind: number, body: Buffer): Promise<Buffer> {
-    const { background, transport } = this.#ports;
+  async #request(kind: number, body: Buffer): Promise<Buffer> {
+    const { background, transport } = this.#deps;
     await background.slice();
     if (this.#isStopped) throw new PeerError('lost');
-    return transport.call(this.#peer, kind, body, timeoutMs).then((answer) => Buffer.from(answer));
+    return transport
+      .call(this.#peer, kind, body, timeoutMs)
+      .then((response) => Buffer.from(response));
   }
 }
 
 /** Returns the indexes at which `hashes` and `other` differ. */
-export function differing(hashes: readonly Hash64[], other: (at: number) => Hash64): number[] {
+export function differingIndexes(
+  hashes: readonly Hash64[],
+  other: (at: number) => Hash64,
+): number[] {
   return [...hashes.keys()].filter((at) => {
     const hash = hashes[at];
     return hash !== undefined && !hash64Equals(hash, other(at));
   });
 }
 
-function bitsOf(mask: number): number[] {
+function setBits(mask: number): number[] {
   return Array.from({ length: leavesPerSlot }, (_, bit) => bit).filter(
     (bit) => (mask & (1 << bit)) !== 0,
   );

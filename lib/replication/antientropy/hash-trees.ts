@@ -21,40 +21,47 @@ import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { RecordHash } from '../../storage/records/record-hash.ts';
 import type { HashLocation, RecordObserver } from '../../storage/replica/rows/record-follower.ts';
-import { addTo, LateChanges, type Leaves, leafOf, leavesOf, leavesPerSlot } from './leaves.ts';
+import {
+  getOrCreateLeaves,
+  leafIndexOf,
+  leavesPerSlot,
+  type MerkleLeaves,
+  PendingLeafChanges,
+  xorIntoLeaf,
+} from './leaves.ts';
 
-export class HashTrees implements RecordObserver {
+export class MerkleTrees implements RecordObserver {
   /** Leaves by database. Empty databases have no entry. */
-  #leaves = new Map<number, Leaves>();
+  #leaves = new Map<number, MerkleLeaves>();
   /** Committed changes not yet applied to `#leaves` or `#recountLeaves`. */
-  readonly #late = new LateChanges();
+  readonly #pending = new PendingLeafChanges();
   /** The leaves being rebuilt by a recount scan, including changes committed since it started. */
-  #census: Map<number, Leaves> | undefined;
+  #recountLeaves: Map<number, MerkleLeaves> | undefined;
   /** Databases flushed since the recount scan started. Rows that it finds in them are ignored. */
   readonly #flushed = new Set<number>();
-  #isKept = false;
+  #isEnabled = false;
   #complete = false;
   /** True if the trees were invalidated after the recount scan started. */
-  #isDoubted = false;
+  #isInvalidated = false;
   #hash: RecordHash | undefined;
   /** Cached hashes over the leaves of each slot. */
   readonly #slots = new Int32Array(slotCount * 2);
-  readonly #isTrue = new Uint8Array(slotCount);
+  readonly #isSlotHashValid = new Uint8Array(slotCount);
   readonly #scratch = new Int32Array(leavesPerSlot * 2);
   /** The hash of a slot without records. */
-  #ofNothing: Hash64 = { low: 0, high: 0 };
+  #emptySlotHash: Hash64 = { low: 0, high: 0 };
   readonly #key: Hash64 = { low: 0, high: 0 };
   readonly #found: Hash64 = { low: 0, high: 0 };
 
   /**
    * Sets the hash key. Must be called first. `isEnabled` has the same effect as calling `enable`.
    */
-  begin(ringKey: Buffer, isKept: boolean): void {
-    this.#isKept = isKept;
+  init(ringKey: Buffer, isEnabled: boolean): void {
+    this.#isEnabled = isEnabled;
     this.#hash = new RecordHash(ringKey);
     this.#key.low = ringKey.readInt32LE(8);
     this.#key.high = ringKey.readInt32LE(12);
-    this.#ofNothing = this.#hashOf(new Int32Array(leavesPerSlot * 2));
+    this.#emptySlotHash = this.#hashOf(new Int32Array(leavesPerSlot * 2));
   }
 
   /**
@@ -62,15 +69,15 @@ export class HashTrees implements RecordObserver {
    * to compare. Returns true if they were disabled until now, in which case a full scan must build
    * them.
    */
-  keep(): boolean {
-    const begins = !this.#isKept;
-    this.#isKept = true;
-    return begins;
+  enable(): boolean {
+    const wasDisabled = !this.#isEnabled;
+    this.#isEnabled = true;
+    return wasDisabled;
   }
 
   /** True if the trees are enabled but not yet complete. */
   get isRebuilding(): boolean {
-    return this.#isKept && !this.#complete;
+    return this.#isEnabled && !this.#complete;
   }
 
   /** True if the trees reflect all committed records. */
@@ -87,68 +94,68 @@ export class HashTrees implements RecordObserver {
   ): void {
     change.low = 0;
     change.high = 0;
-    if (!this.#isKept) return;
-    if (before !== undefined) this.#include(change, key, before, flushStamp);
-    if (row !== undefined) this.#include(change, key, row, flushStamp);
+    if (!this.#isEnabled) return;
+    if (before !== undefined) this.#xorRowHash(change, key, before, flushStamp);
+    if (row !== undefined) this.#xorRowHash(change, key, row, flushStamp);
   }
 
   committed({ slot, hash32, db }: HashLocation, change: Hash64): void {
     if ((change.low | change.high) === 0) return;
-    const leaf = leafOf(slot, hash32);
-    if (!this.#late.add(db, leaf, change)) {
-      this.#catchUp();
-      this.#late.add(db, leaf, change);
+    const leaf = leafIndexOf(slot, hash32);
+    if (!this.#pending.add(db, leaf, change)) {
+      this.#applyPending();
+      this.#pending.add(db, leaf, change);
     }
-    this.#isTrue[slot] = 0;
+    this.#isSlotHashValid[slot] = 0;
   }
 
   /**
    * Applies the buffered changes. Must be called before leaves are read, or modified other than by
    * a commit.
    */
-  #catchUp(): void {
-    if (this.#census === undefined) this.#late.moveTo(this.#leaves);
-    else this.#late.moveTo(this.#leaves, this.#census);
+  #applyPending(): void {
+    if (this.#recountLeaves === undefined) this.#pending.drainTo(this.#leaves);
+    else this.#pending.drainTo(this.#leaves, this.#recountLeaves);
   }
 
   flushed(dbs: readonly number[]): void {
-    this.#catchUp();
+    this.#applyPending();
     for (const db of dbs) {
       this.#leaves.delete(db);
-      this.#census?.delete(db);
+      this.#recountLeaves?.delete(db);
       this.#flushed.add(db);
     }
-    this.#isTrue.fill(0);
+    this.#isSlotHashValid.fill(0);
   }
 
   invalidate(): void {
     this.#complete = false;
-    this.#isDoubted = true;
+    this.#isInvalidated = true;
   }
 
   beginRecount(): void {
-    this.#catchUp();
-    this.#census = new Map();
+    this.#applyPending();
+    this.#recountLeaves = new Map();
     this.#flushed.clear();
-    this.#isDoubted = false;
+    this.#isInvalidated = false;
   }
 
   found({ slot, hash32, db }: HashLocation, key: Buffer, row: Buffer, flushStamp: Timestamp): void {
-    if (this.#census === undefined || this.#flushed.has(db)) return;
+    if (this.#recountLeaves === undefined || this.#flushed.has(db)) return;
     this.computeDelta(this.#found, key, undefined, row, flushStamp);
-    addTo(leavesOf(this.#census, db), leafOf(slot, hash32), this.#found);
+    xorIntoLeaf(getOrCreateLeaves(this.#recountLeaves, db), leafIndexOf(slot, hash32), this.#found);
   }
 
   endRecount(): void {
-    this.#catchUp();
-    const isRight = this.#isKept && !this.#isDoubted;
-    if (this.#census !== undefined && isRight) this.#replace(this.#census);
-    this.#census = undefined;
+    this.#applyPending();
+    const isValid = this.#isEnabled && !this.#isInvalidated;
+    if (this.#recountLeaves !== undefined && isValid) this.#replace(this.#recountLeaves);
+    this.#recountLeaves = undefined;
   }
 
   /** Installs the leaves saved by a previous process. The data must not have changed since. */
-  restore(leaves: ReadonlyMap<number, Leaves>): void {
-    this.#catchUp();
+  restore(leaves: ReadonlyMap<number, MerkleLeaves>): void {
+    this.#applyPending();
     if (!this.#complete) this.#replace(new Map(leaves));
   }
 
@@ -158,18 +165,18 @@ export class HashTrees implements RecordObserver {
    */
   hashOf(key: Buffer, row: Buffer, flushStamp: Timestamp): Hash64 {
     const hash = { low: 0, high: 0 };
-    this.#include(hash, key, row, flushStamp);
+    this.#xorRowHash(hash, key, row, flushStamp);
     return hash;
   }
 
   /** The leaves, by database. */
-  get leaves(): ReadonlyMap<number, Leaves> {
-    this.#catchUp();
+  get leaves(): ReadonlyMap<number, MerkleLeaves> {
+    this.#applyPending();
     return this.#leaves;
   }
 
   leaf(leaf: number): Hash64 {
-    this.#catchUp();
+    this.#applyPending();
     const hash = { low: 0, high: 0 };
     for (const leaves of this.#leaves.values()) {
       hash.low ^= leaves[leaf * 2] ?? 0;
@@ -179,7 +186,7 @@ export class HashTrees implements RecordObserver {
   }
 
   slot(slot: number): Hash64 {
-    if (this.#isTrue[slot] === 0) this.#hashSlot(slot);
+    if (this.#isSlotHashValid[slot] === 0) this.#hashSlot(slot);
     return { low: this.#slots[slot * 2] ?? 0, high: this.#slots[slot * 2 + 1] ?? 0 };
   }
 
@@ -187,22 +194,22 @@ export class HashTrees implements RecordObserver {
    * Corrects a leaf by XORing `delta` into it. Any database will do, because `leaf` combines them
    * all.
    */
-  correct(leaf: number, by: Hash64): void {
-    this.#catchUp();
+  correct(leaf: number, delta: Hash64): void {
+    this.#applyPending();
     const [db = 0] = this.#leaves.keys();
-    addTo(leavesOf(this.#leaves, db), leaf, by);
-    this.#isTrue[Math.floor(leaf / leavesPerSlot)] = 0;
+    xorIntoLeaf(getOrCreateLeaves(this.#leaves, db), leaf, delta);
+    this.#isSlotHashValid[Math.floor(leaf / leavesPerSlot)] = 0;
   }
 
   /** Returns the root hash of the partition that spans slots [`from`, `to`). */
   root(from: number, to: number): Hash64 {
     for (let slot = from; slot < to; slot += 1) {
-      if (this.#isTrue[slot] === 0) this.#hashSlot(slot);
+      if (this.#isSlotHashValid[slot] === 0) this.#hashSlot(slot);
     }
     return this.#hashOf(this.#slots.subarray(from * 2, to * 2));
   }
 
-  #include(change: Hash64, key: Buffer, row: Buffer, flushStamp: Timestamp): void {
+  #xorRowHash(change: Hash64, key: Buffer, row: Buffer, flushStamp: Timestamp): void {
     assert(this.#hash !== undefined, 'the ring key must be set before records are hashed');
     const { low, high } = this.#hash.compute(key, row, flushStamp);
     change.low ^= low;
@@ -211,7 +218,7 @@ export class HashTrees implements RecordObserver {
 
   /** Computes and caches the hash of a slot. All empty slots share one precomputed hash. */
   #hashSlot(slot: number): void {
-    this.#catchUp();
+    this.#applyPending();
     const first = slot * leavesPerSlot * 2;
     let found = 0;
     this.#scratch.fill(0);
@@ -222,22 +229,22 @@ export class HashTrees implements RecordObserver {
         found |= word;
       }
     }
-    const hash = found === 0 ? this.#ofNothing : this.#hashOf(this.#scratch);
+    const hash = found === 0 ? this.#emptySlotHash : this.#hashOf(this.#scratch);
     this.#slots[slot * 2] = hash.low;
     this.#slots[slot * 2 + 1] = hash.high;
-    this.#isTrue[slot] = 1;
+    this.#isSlotHashValid[slot] = 1;
   }
 
-  #hashOf(words: Leaves): Hash64 {
+  #hashOf(words: MerkleLeaves): Hash64 {
     const hash = { low: 0, high: 0 };
     const bytes = new Uint8Array(words.buffer, words.byteOffset, words.byteLength);
     halfSipHash64(this.#key, bytes, bytes.length, hash);
     return hash;
   }
 
-  #replace(leaves: Map<number, Leaves>): void {
+  #replace(leaves: Map<number, MerkleLeaves>): void {
     this.#leaves = leaves;
-    this.#isTrue.fill(0);
+    this.#isSlotHashValid.fill(0);
     this.#complete = true;
   }
 }

@@ -6,12 +6,12 @@
 
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { PagedRecord } from '../../storage/replica/record-pages.ts';
-import { leafOf } from './leaves.ts';
-import type { Owners } from './owners.ts';
+import { leafIndexOf } from './leaves.ts';
+import type { ReaperClient } from './owners.ts';
 import type { ReaperService } from './reaper-service.ts';
-import type { Condemned, LeafHash } from './reaping-messages.ts';
+import type { LeafHash, PurgeEntry } from './reaping-messages.ts';
 
-interface Leaving extends Condemned {
+interface DropCandidate extends PurgeEntry {
   readonly leaf: number;
   readonly record: PagedRecord;
 }
@@ -20,24 +20,26 @@ interface Leaving extends Condemned {
  * Returns the records that every one of `peers` holds in the same or a newer version. `peers` must
  * be the owners of all `records`.
  */
-export async function heldByAll(
-  owners: Owners,
+export async function findHeldByAllOwners(
+  owners: ReaperClient,
   service: ReaperService,
   peers: readonly PeerId[],
   records: readonly PagedRecord[],
 ): Promise<ReadonlySet<PagedRecord>> {
-  const leaving = records.map((record): Leaving => {
-    const { place, row } = record;
-    const leaf = leafOf(place.slot, place.hash32);
-    const { low, high } = service.hashRow(place, row);
-    return { low, high, deed: 'leave', place, seen: record.record.vv, leaf, record };
+  const candidates = records.map((record): DropCandidate => {
+    const { recordKey, row } = record;
+    const leaf = leafIndexOf(recordKey.slot, recordKey.hash32);
+    const { low, high } = service.hashRow(recordKey, row);
+    return { low, high, action: 'leave', recordKey, seen: record.record.vv, leaf, record };
   });
-  const agreed = await owners.agreedLeaves(peers, leavesOf(leaving));
+  const agreed = await owners.agreedLeaves(peers, computeLeafHashes(candidates));
   const same = new Set(agreed.map(({ leaf }) => leaf));
-  const rest = leaving.filter(({ leaf }) => !same.has(leaf));
-  const held = new Set<Condemned>(await owners.agreed(peers, rest));
+  const rest = candidates.filter(({ leaf }) => !same.has(leaf));
+  const held = new Set<PurgeEntry>(await owners.agreed(peers, rest));
   return new Set(
-    leaving.filter((one) => same.has(one.leaf) || held.has(one)).map(({ record }) => record),
+    candidates
+      .filter((candidate) => same.has(candidate.leaf) || held.has(candidate))
+      .map(({ record }) => record),
   );
 }
 
@@ -45,7 +47,7 @@ export async function heldByAll(
  * Computes leaf hashes from `records`. An owner with the same leaf hash holds exactly these
  * records.
  */
-function leavesOf(records: readonly Leaving[]): readonly LeafHash[] {
+function computeLeafHashes(records: readonly DropCandidate[]): readonly LeafHash[] {
   const leaves = new Map<number, { leaf: number; low: number; high: number }>();
   for (const { leaf, low, high } of records) {
     const sum = leaves.get(leaf) ?? { leaf, low: 0, high: 0 };

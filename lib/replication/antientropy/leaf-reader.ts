@@ -19,11 +19,11 @@ import type { Store } from '../../storage/engine/store.ts';
 import { parseRecordKey, type RecordKey } from '../../storage/records/place.ts';
 import { isDeadRow, maxTimestampInRow } from '../../storage/records/stored-record.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { HashTrees } from './hash-trees.ts';
-import { leafPositions, leavesPerSlot } from './leaves.ts';
+import type { MerkleTrees } from './hash-trees.ts';
+import { leavesPerSlot, positionsPerLeaf } from './leaves.ts';
 
 export interface LeafEntry extends Hash64 {
-  readonly place: RecordKey;
+  readonly recordKey: RecordKey;
   /** True if the record's latest write may still be in flight to other owners. */
   readonly isFresh: boolean;
   /** True if the record has no live value, so its owners may be about to purge it. */
@@ -37,28 +37,28 @@ export interface LeafRecords {
 }
 
 /** Consecutive records in storage order. `end` is the key at which the next segment starts. */
-export interface Stretch extends LeafRecords {
+export interface LeafSegment extends LeafRecords {
   readonly end: Buffer;
 }
 
-const chunkRows = 256;
+const rowsPerRead = 256;
 /**
  * Leaves with more rows are compared in segments of this size. All elements of a collection share a
  * leaf, and loading a million of them would exhaust memory on both nodes.
  */
-export const stretchRows = 5000;
+export const segmentRows = 5000;
 /** A write older than this is no longer in flight, so an owner that lacks it needs a repair. */
 const freshMs = 2000;
 
 export class LeafReader {
   readonly #store: Store;
   readonly #replica: Replica;
-  readonly #trees: HashTrees;
+  readonly #trees: MerkleTrees;
   readonly #clock: Clock;
   /** Number of leaves corrected since startup. */
-  recounted = 0;
+  correctedLeaves = 0;
 
-  constructor(store: Store, replica: Replica, trees: HashTrees, clock: Clock) {
+  constructor(store: Store, replica: Replica, trees: MerkleTrees, clock: Clock) {
     this.#store = store;
     this.#replica = replica;
     this.#trees = trees;
@@ -67,39 +67,44 @@ export class LeafReader {
 
   async read(leaf: number): Promise<LeafRecords> {
     const before = this.#trees.leaf(leaf);
-    const records = await this.stretch(rangeOf(leaf), Number.POSITIVE_INFINITY);
-    await this.confirm(leaf, before, sumOf(records.entries));
+    const records = await this.readSegment(leafKeyRange(leaf), Number.POSITIVE_INFINITY);
+    await this.verifyLeaf(leaf, before, xorAll(records.entries));
     return records;
   }
 
   /** Like `read`, but returns undefined if the leaf does not fit in one segment. */
   async readSmall(leaf: number): Promise<LeafRecords | undefined> {
     const before = this.#trees.leaf(leaf);
-    const range = rangeOf(leaf);
-    const records = await this.stretch(range);
+    const range = leafKeyRange(leaf);
+    const records = await this.readSegment(range);
     if (records.end !== range.to) return undefined;
-    await this.confirm(leaf, before, sumOf(records.entries));
+    await this.verifyLeaf(leaf, before, xorAll(records.entries));
     return records;
   }
 
   /** Reads records from the start of `range`, up to the row limit. */
-  async stretch(range: KeyRange, rowsMax: number = stretchRows): Promise<Stretch> {
+  async readSegment(range: KeyRange, maxRows: number = segmentRows): Promise<LeafSegment> {
     const entries: LeafEntry[] = [];
     const corrupt: RecordKey[] = [];
     const nowMs = this.#clock.wallMs();
-    const end = await this.#each(this.#store.cursor(range), rowsMax, ({ key, value }, hash) => {
-      const place = parseRecordKey(key);
-      if (hash === undefined) corrupt.push(place);
-      else if ((hash.low | hash.high) !== 0) entries.push(entryOf(place, value, hash, nowMs));
-    });
+    const end = await this.#forEachRow(
+      this.#store.cursor(range),
+      maxRows,
+      ({ key, value }, hash) => {
+        const recordKey = parseRecordKey(key);
+        if (hash === undefined) corrupt.push(recordKey);
+        else if ((hash.low | hash.high) !== 0)
+          entries.push(createEntry(recordKey, value, hash, nowMs));
+      },
+    );
     return { entries, corrupt, end: end ?? range.to };
   }
 
   /** Hashes the first segment of `range` without retaining its rows. */
-  async sum(range: KeyRange): Promise<Pick<Stretch, 'end'> & { readonly hash: Hash64 }> {
+  async sum(range: KeyRange): Promise<Pick<LeafSegment, 'end'> & { readonly hash: Hash64 }> {
     const sum = { low: 0, high: 0 };
-    const end = await this.#each(this.#store.cursor(range), stretchRows, (_, hash) => {
-      if (hash !== undefined) include(sum, hash);
+    const end = await this.#forEachRow(this.#store.cursor(range), segmentRows, (_, hash) => {
+      if (hash !== undefined) xorHashInto(sum, hash);
     });
     return { hash: sum, end: end ?? range.to };
   }
@@ -109,9 +114,10 @@ export class LeafReader {
    * reading started. Does nothing if the leaf has changed since, because the rows may or may not
    * include those writes.
    */
-  async confirm(leaf: number, before: Hash64, sum: Hash64): Promise<void> {
-    const isQuiet = hash64Equals(before, this.#trees.leaf(leaf));
-    if (isQuiet && !hash64Equals(before, sum)) await this.check(Math.floor(leaf / leavesPerSlot));
+  async verifyLeaf(leaf: number, before: Hash64, sum: Hash64): Promise<void> {
+    const isUnchanged = hash64Equals(before, this.#trees.leaf(leaf));
+    if (isUnchanged && !hash64Equals(before, sum))
+      await this.checkSlot(Math.floor(leaf / leavesPerSlot));
   }
 
   /**
@@ -119,7 +125,7 @@ export class LeafReader {
    * writes: the snapshot and the leaf hashes are taken in the same tick, with no batch in flight,
    * and only their difference is applied afterwards.
    */
-  async check(slot: number): Promise<readonly RecordKey[]> {
+  async checkSlot(slot: number): Promise<readonly RecordKey[]> {
     await this.#store.write([]);
     const snapshot = this.#store.snapshot();
     try {
@@ -127,15 +133,15 @@ export class LeafReader {
       const sums = Array.from({ length: leavesPerSlot }, (_, at) => this.#trees.leaf(first + at));
       const corrupt: RecordKey[] = [];
       const cursor = snapshot.cursor(slotRange(slot, slot + 1));
-      await this.#each(cursor, Number.POSITIVE_INFINITY, ({ key }, hash) => {
-        const sum = sums[Math.floor(scanPositionOf(key) / leafPositions) - first];
+      await this.#forEachRow(cursor, Number.POSITIVE_INFINITY, ({ key }, hash) => {
+        const sum = sums[Math.floor(scanPositionOf(key) / positionsPerLeaf) - first];
         if (hash === undefined) corrupt.push(parseRecordKey(key));
-        else if (sum !== undefined) include(sum, hash);
+        else if (sum !== undefined) xorHashInto(sum, hash);
       });
-      for (const [at, by] of sums.entries()) {
-        if ((by.low | by.high) === 0) continue;
-        this.recounted += 1;
-        this.#trees.correct(first + at, by);
+      for (const [at, delta] of sums.entries()) {
+        if ((delta.low | delta.high) === 0) continue;
+        this.correctedLeaves += 1;
+        this.#trees.correct(first + at, delta);
       }
       return corrupt;
     } finally {
@@ -147,19 +153,19 @@ export class LeafReader {
    * Calls `visit` with each row and its hash (undefined if the row is corrupt). Returns the key to
    * resume from, or undefined at the end of the range.
    */
-  async #each(
+  async #forEachRow(
     cursor: Cursor,
-    rowsMax: number,
-    show: (row: StorageEntry, hash: Hash64 | undefined) => void,
+    maxRows: number,
+    visit: (row: StorageEntry, hash: Hash64 | undefined) => void,
   ): Promise<Buffer | undefined> {
     try {
       for (let count = 0; ; ) {
-        const rows = await cursor.next(Math.min(chunkRows, rowsMax - count));
-        for (const row of rows) show(row, this.#hashOf(row));
+        const rows = await cursor.next(Math.min(rowsPerRead, maxRows - count));
+        for (const row of rows) visit(row, this.#hashOf(row));
         count += rows.length;
         const last = rows.at(-1);
         if (last === undefined) return undefined;
-        if (count >= rowsMax) return keySuccessor(last.key);
+        if (count >= maxRows) return keySuccessor(last.key);
       }
     } finally {
       await cursor.close();
@@ -172,26 +178,26 @@ export class LeafReader {
   }
 }
 
-function entryOf(place: RecordKey, row: Buffer, hash: Hash64, nowMs: number): LeafEntry {
+function createEntry(recordKey: RecordKey, row: Buffer, hash: Hash64, nowMs: number): LeafEntry {
   return {
     ...hash,
-    place,
+    recordKey,
     isFresh: Math.abs(timestampToMs(maxTimestampInRow(row)) - nowMs) < freshMs,
     isDead: isDeadRow(row, nowMs),
   };
 }
 
-export function rangeOf(leaf: number): KeyRange {
-  return dataRange(leaf * leafPositions, (leaf + 1) * leafPositions);
+export function leafKeyRange(leaf: number): KeyRange {
+  return dataRange(leaf * positionsPerLeaf, (leaf + 1) * positionsPerLeaf);
 }
 
-function sumOf(entries: readonly LeafEntry[]): Hash64 {
+function xorAll(entries: readonly LeafEntry[]): Hash64 {
   const sum = { low: 0, high: 0 };
-  for (const entry of entries) include(sum, entry);
+  for (const entry of entries) xorHashInto(sum, entry);
   return sum;
 }
 
-export function include(sum: Hash64, { low, high }: Hash64): void {
+export function xorHashInto(sum: Hash64, { low, high }: Hash64): void {
   sum.low ^= low;
   sum.high ^= high;
 }

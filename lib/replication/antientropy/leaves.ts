@@ -6,30 +6,30 @@ import { slotCount } from '../../model/ring/slots.ts';
 export const leavesPerSlot = 16;
 export const leafCount: number = slotCount * leavesPerSlot;
 /** Number of record positions (slot * 2^32 + hash32) that one leaf covers. */
-export const leafPositions: number = 2 ** 32 / leavesPerSlot;
+export const positionsPerLeaf: number = 2 ** 32 / leavesPerSlot;
 
 /** The leaf hashes of one database, as two 32-bit words per leaf. */
-export type Leaves = Int32Array;
+export type MerkleLeaves = Int32Array;
 
 /**
  * Large enough to make prefetching the leaves worthwhile, and small enough to fit in the CPU cache.
  */
-const lateMax = 64;
+const maxPendingChanges = 64;
 
 /**
  * Buffers committed changes before they are applied to the leaves. The leaves occupy 2 MB and
  * writes touch them at random, so several dozen are prefetched together (base/prefetch.ts).
  */
-export class LateChanges {
+export class PendingLeafChanges {
   #db = 0;
   #count = 0;
-  readonly #leaves = new Int32Array(lateMax);
-  readonly #changes = new Int32Array(lateMax * 2);
+  readonly #leaves = new Int32Array(maxPendingChanges);
+  readonly #changes = new Int32Array(maxPendingChanges * 2);
 
   /** Returns false if the buffer is full or holds changes for another database. */
   add(db: number, leaf: number, { low, high }: Hash64): boolean {
     const at = this.#count;
-    if (at === lateMax || (at > 0 && db !== this.#db)) return false;
+    if (at === maxPendingChanges || (at > 0 && db !== this.#db)) return false;
     this.#db = db;
     this.#leaves[at] = leaf;
     this.#changes[at * 2] = low;
@@ -39,13 +39,13 @@ export class LateChanges {
   }
 
   /** Applies the buffered changes to each of the given leaf maps, then empties the buffer. */
-  moveTo(...all: readonly Map<number, Leaves>[]): void {
+  drainTo(...all: readonly Map<number, MerkleLeaves>[]): void {
     if (this.#count === 0) return;
-    for (const byDatabase of all) this.#addTo(leavesOf(byDatabase, this.#db));
+    for (const byDatabase of all) this.#xorIntoLeaf(getOrCreateLeaves(byDatabase, this.#db));
     this.#count = 0;
   }
 
-  #addTo(leaves: Leaves): void {
+  #xorIntoLeaf(leaves: MerkleLeaves): void {
     let sum = 0;
     for (let at = 0; at < this.#count; at += 1) {
       sum ^= leaves[(this.#leaves[at] as number) * 2] as number;
@@ -59,19 +59,19 @@ export class LateChanges {
   }
 }
 
-export function leavesOf(byDatabase: Map<number, Leaves>, db: number): Leaves {
-  const known = byDatabase.get(db);
-  if (known !== undefined) return known;
+export function getOrCreateLeaves(byDatabase: Map<number, MerkleLeaves>, db: number): MerkleLeaves {
+  const existing = byDatabase.get(db);
+  if (existing !== undefined) return existing;
   const leaves = new Int32Array(leafCount * 2);
   byDatabase.set(db, leaves);
   return leaves;
 }
 
-export function addTo(leaves: Leaves, leaf: number, { low, high }: Hash64): void {
+export function xorIntoLeaf(leaves: MerkleLeaves, leaf: number, { low, high }: Hash64): void {
   leaves[leaf * 2] = (leaves[leaf * 2] ?? 0) ^ low;
   leaves[leaf * 2 + 1] = (leaves[leaf * 2 + 1] ?? 0) ^ high;
 }
 
-export function leafOf(slot: number, hash32: number): number {
-  return slot * leavesPerSlot + Math.floor(hash32 / leafPositions);
+export function leafIndexOf(slot: number, hash32: number): number {
+  return slot * leavesPerSlot + Math.floor(hash32 / positionsPerLeaf);
 }

@@ -1,38 +1,46 @@
 /** Sends reaper requests to all owners of a set of records. Fails unless every owner responds. */
 import { RedisError } from '../../base/errors.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
-import { syncKinds } from './peer-kinds.ts';
-import type { ReaperPorts } from './reaper-ports.ts';
+import { antiEntropyKinds } from './peer-kinds.ts';
+import type { ReaperDeps } from './reaper-ports.ts';
 import type { ReaperService } from './reaper-service.ts';
 import {
-  type Condemned,
-  encodeCondemned,
   encodeLeafHashes,
-  entriesMax,
+  encodePurgeEntries,
   type LeafHash,
+  maxPurgeEntries,
+  type PurgeEntry,
 } from './reaping-messages.ts';
 
 const timeoutMs = 10_000;
 
-export class Owners {
-  readonly #ports: ReaperPorts;
+export class ReaperClient {
+  readonly #deps: ReaperDeps;
   readonly #service: ReaperService;
 
-  constructor(ports: ReaperPorts, service: ReaperService) {
-    this.#ports = ports;
+  constructor(deps: ReaperDeps, service: ReaperService) {
+    this.#deps = deps;
     this.#service = service;
   }
 
   /** Returns the entries that every owner confirms it has on disk in this state. */
-  agreed(owners: readonly PeerId[], entries: readonly Condemned[]): Promise<Condemned[]> {
-    const here = (some: readonly Condemned[]): Promise<Buffer> => this.#service.confirm(some);
-    return this.#agreed(owners, entries, syncKinds.confirm, encodeCondemned, here);
+  agreed(owners: readonly PeerId[], entries: readonly PurgeEntry[]): Promise<PurgeEntry[]> {
+    const runLocally = (batch: readonly PurgeEntry[]): Promise<Buffer> =>
+      this.#service.confirm(batch);
+    return this.#agreed(owners, entries, antiEntropyKinds.confirm, encodePurgeEntries, runLocally);
   }
 
   /** Like `agreed`, but for whole Merkle tree leaves, which is much cheaper for the owners. */
   agreedLeaves(owners: readonly PeerId[], leaves: readonly LeafHash[]): Promise<LeafHash[]> {
-    const here = (some: readonly LeafHash[]): Promise<Buffer> => this.#service.confirmLeaves(some);
-    return this.#agreed(owners, leaves, syncKinds.confirmLeaves, encodeLeafHashes, here);
+    const runLocally = (batch: readonly LeafHash[]): Promise<Buffer> =>
+      this.#service.confirmLeaves(batch);
+    return this.#agreed(
+      owners,
+      leaves,
+      antiEntropyKinds.confirmLeaves,
+      encodeLeafHashes,
+      runLocally,
+    );
   }
 
   async #agreed<T>(
@@ -40,14 +48,16 @@ export class Owners {
     items: readonly T[],
     kind: number,
     encode: (version: number, items: readonly T[]) => Buffer,
-    here: (items: readonly T[]) => Promise<Buffer>,
+    runLocally: (items: readonly T[]) => Promise<Buffer>,
   ): Promise<T[]> {
     const agreed: T[] = [];
-    for (let at = 0; at < items.length; at += entriesMax) {
-      const some = items.slice(at, at + entriesMax);
-      const body = encode(this.#ports.ring.version, some);
-      const answers = await this.#ask(owners, kind, body, () => here(some));
-      agreed.push(...some.filter((_, index) => answers.every((answer) => answer[index] === 1)));
+    for (let at = 0; at < items.length; at += maxPurgeEntries) {
+      const batch = items.slice(at, at + maxPurgeEntries);
+      const body = encode(this.#deps.ring.version, batch);
+      const responses = await this.#callAll(owners, kind, body, () => runLocally(batch));
+      agreed.push(
+        ...batch.filter((_, index) => responses.every((response) => response[index] === 1)),
+      );
     }
     return agreed;
   }
@@ -56,27 +66,34 @@ export class Owners {
    * Sends `entries` to all `peers`. `runLocally` supplies this node's response if it is one of
    * them.
    */
-  askAll(
+  broadcast(
     peers: readonly PeerId[],
     kind: number,
-    entries: readonly Condemned[],
-    here: () => Promise<Buffer>,
+    entries: readonly PurgeEntry[],
+    runLocally: () => Promise<Buffer>,
   ): Promise<readonly Buffer[]> {
-    return this.#ask(peers, kind, encodeCondemned(this.#ports.ring.version, entries), here);
+    return this.#callAll(
+      peers,
+      kind,
+      encodePurgeEntries(this.#deps.ring.version, entries),
+      runLocally,
+    );
   }
 
-  #ask(
+  #callAll(
     peers: readonly PeerId[],
     kind: number,
     body: Buffer,
-    here: () => Promise<Buffer>,
+    runLocally: () => Promise<Buffer>,
   ): Promise<readonly Buffer[]> {
-    const { transport, ring } = this.#ports;
+    const { transport, ring } = this.#deps;
     if (peers.length === 0) throw new RedisError('ERR no member owns this slot');
     return Promise.all(
       peers.map((peer): PromiseLike<Buffer> => {
-        if (peer === ring.self) return here();
-        return transport.call(peer, kind, body, timeoutMs).then((answer) => Buffer.from(answer));
+        if (peer === ring.self) return runLocally();
+        return transport
+          .call(peer, kind, body, timeoutMs)
+          .then((response) => Buffer.from(response));
       }),
     );
   }

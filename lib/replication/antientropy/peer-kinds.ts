@@ -2,7 +2,7 @@
  * Anti-entropy message types. The numbers are part of the wire format: append only. 1..9 belong to
  * `membership/`, 10..29 to `coordinator/`.
  */
-export const syncKinds = {
+export const antiEntropyKinds = {
   /** Asks which of the given partitions have a different Merkle root. */
   roots: 30,
   /** Asks which Merkle leaves of the given slots differ. */

@@ -7,7 +7,7 @@ import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { HashTrees } from './hash-trees.ts';
+import type { MerkleTrees } from './hash-trees.ts';
 
 export interface ReaperRing {
   readonly self: PeerId;
@@ -16,42 +16,42 @@ export interface ReaperRing {
   /** All nodes that may hold data: the members, and nodes that are still leaving. */
   readonly holders: readonly PeerId[];
   /** True if exactly one layout is active and all members that are up use it. */
-  readonly isAtRest: boolean;
+  readonly isLayoutStable: boolean;
   /** True if the layout is stable and all `holders` are up. */
-  readonly isWhole: boolean;
+  readonly isHealthy: boolean;
   /** True if all members support the `trim` action (reaping-messages.ts). */
   readonly canTrim: boolean;
   /** True if all members support the `strays` request (peer-kinds.ts). */
-  readonly canTellStrays: boolean;
+  readonly canReportStrays: boolean;
   /** The owners in preference order. */
   ownersOf(slot: number): readonly PeerId[];
 }
 
-export interface ReaperPorts {
+export interface ReaperDeps {
   readonly system: System;
   readonly transport: Transport;
   readonly background: BackgroundThrottle;
   readonly store: Store;
   readonly replica: Replica;
-  readonly trees: HashTrees;
+  readonly trees: MerkleTrees;
   readonly ring: ReaperRing;
   /**
    * Grace period between the owners' confirmation and the purge. By its end, earlier messages are
    * rejected as too old, and any work that they triggered has finished.
    */
-  readonly waitMs: number;
+  readonly graceMs: number;
   /** Removes the elements superseded by a dead key. Returns false if other elements remain. */
-  isEmpty(place: RecordKey): MaybePromise<boolean>;
+  isEmpty(recordKey: RecordKey): MaybePromise<boolean>;
   /**
    * Returns the joined version vectors of a key's local elements, live or dead, excluding elements
    * stored in chunks.
    */
-  seenBelow(place: RecordKey): Promise<VersionVector>;
+  elementVersions(recordKey: RecordKey): Promise<VersionVector>;
   /** Throws a RedisError if `peer` is not a ring member. */
-  refuse(peer: PeerId): void;
+  requireMember(peer: PeerId): void;
   /**
    * Returns a bitmap of the slots in which this node has held a hint, or a record that it does not
    * own, since `sinceMs`.
    */
-  noisySlots(sinceMs: number): Promise<Buffer>;
+  recentStraySlots(sinceMs: number): Promise<Buffer>;
 }

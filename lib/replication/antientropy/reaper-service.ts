@@ -22,93 +22,112 @@ import {
   versionVectorIn,
 } from '../../storage/records/stored-record.ts';
 import { deletedRecordsCounter, expiredRecordsCounter } from '../../storage/records/tallies.ts';
-import { syncKinds } from './peer-kinds.ts';
-import type { ReaperPorts } from './reaper-ports.ts';
+import { antiEntropyKinds } from './peer-kinds.ts';
+import type { ReaperDeps } from './reaper-ports.ts';
 import {
-  type Condemned,
-  type Deed,
-  decodeCondemned,
+  deadRecordActions,
   decodeLeafHashes,
-  deedsOfDead,
-  type Entries,
+  decodePurgeEntries,
   type LeafHash,
+  type PurgeAction,
+  type PurgeEntry,
+  type ReaperRequest,
 } from './reaping-messages.ts';
 
 /** Each message takes about 5 ms to process. */
 const messagesPerSlice = 3;
 /** After a time slice, the reaper pauses for this multiple of the slice's duration. */
-const restShareUsual = 3;
+const defaultPauseRatio = 3;
 /** Up to this many dead records do not count as a backlog. */
-const deadUsual = 20_000;
+const backlogThreshold = 20_000;
 /** Caps the measured duration of a slice. A longer slice was delayed by something else. */
-const workMsMax = 50;
+const maxWorkMs = 50;
 
-export interface Found extends Condemned {
+export interface PurgeCandidate extends PurgeEntry {
   /** True if the record holds a single expired write that superseded nothing (`isSoleExpiringWrite`). */
-  readonly hasNoPast: boolean;
+  readonly hasNoHistory: boolean;
 }
 
 export class ReaperService {
-  readonly #ports: ReaperPorts;
+  readonly #deps: ReaperDeps;
   readonly #startedAtMs: number;
   /** Number of records purged on this node since startup. */
   reaped = 0;
   /** The upcoming time slice, which further messages can still join. */
-  #next: { readonly begins: Promise<void>; messages: number } | undefined;
+  #next: { readonly started: Promise<void>; messages: number } | undefined;
   /** The most recently requested time slice. */
   #latest: Promise<void> = Promise.resolve();
-  #restUntilMs = 0;
+  #pauseUntilMs = 0;
 
-  constructor(ports: ReaperPorts) {
-    this.#ports = ports;
-    this.#startedAtMs = ports.system.clock.monotonicMs();
+  constructor(deps: ReaperDeps) {
+    this.#deps = deps;
+    this.#startedAtMs = deps.system.clock.monotonicMs();
   }
 
   start(): void {
-    this.#handle(syncKinds.confirm, decodeCondemned, (entries) => this.confirm(entries));
-    this.#handle(syncKinds.forget, decodeCondemned, (entries) => this.forget(entries));
-    this.#handle(syncKinds.stillness, decodeCondemned, () => this.noisySlots());
-    this.#handle(syncKinds.strays, decodeCondemned, () => this.strays());
-    this.#handle(syncKinds.confirmLeaves, decodeLeafHashes, (leaves) => this.confirmLeaves(leaves));
+    this.#handle(antiEntropyKinds.confirm, decodePurgeEntries, (entries) => this.confirm(entries));
+    this.#handle(antiEntropyKinds.forget, decodePurgeEntries, (entries) => this.purge(entries));
+    this.#handle(antiEntropyKinds.stillness, decodePurgeEntries, () => this.recentStraySlots());
+    this.#handle(antiEntropyKinds.strays, decodePurgeEntries, () => this.straySlots());
+    this.#handle(antiEntropyKinds.confirmLeaves, decodeLeafHashes, (leaves) =>
+      this.confirmLeaves(leaves),
+    );
   }
 
   /**
    * Returns a purge candidate for the local record, or undefined if it is missing or cannot be
    * purged.
    */
-  async findDead(place: RecordKey): Promise<Found | undefined> {
-    const dead = await this.#read(place, (row) => {
+  async findDead(recordKey: RecordKey): Promise<PurgeCandidate | undefined> {
+    const dead = await this.#read(recordKey, (row) => {
       if (!this.#isDead(row)) return undefined;
-      const { low, high } = this.hashRow(place, row);
+      const { low, high } = this.hashRow(recordKey, row);
       // Records hidden by a flush are removed without consulting the other owners.
       if ((low | high) === 0) return undefined;
-      const hasNoPast = isSoleExpiringWrite(row);
-      const found: Found = { low, high, deed: 'reap', place, seen: undefined, hasNoPast };
-      const ended = storedCollectionKind(row) === 0 ? undefined : versionVectorIn(row);
-      return { found, ended, fills: activeSnapshotsInRow(row) };
+      const hasNoHistory = isSoleExpiringWrite(row);
+      const candidate: PurgeCandidate = {
+        low,
+        high,
+        action: 'reap',
+        recordKey,
+        seen: undefined,
+        hasNoHistory,
+      };
+      const collectionVv = storedCollectionKind(row) === 0 ? undefined : versionVectorIn(row);
+      return { candidate, collectionVv, snapshots: activeSnapshotsInRow(row) };
     });
     if (dead === undefined) return undefined;
-    const { found, ended, fills } = dead;
+    const { candidate, collectionVv, snapshots } = dead;
     const seen =
-      ended === undefined
+      collectionVv === undefined
         ? emptyVersionVector
-        : joinVectors(fills, await this.#ports.seenBelow(place));
-    if (ended !== undefined && joinVectors(ended, seen) !== ended) {
-      return { ...found, deed: 'end', seen, hasNoPast: false };
+        : joinVectors(snapshots, await this.#deps.elementVersions(recordKey));
+    if (collectionVv !== undefined && joinVectors(collectionVv, seen) !== collectionVv) {
+      return { ...candidate, action: 'end', seen, hasNoHistory: false };
     }
-    return (await this.#ports.isEmpty(place)) ? found : undefined;
+    return (await this.#deps.isEmpty(recordKey)) ? candidate : undefined;
   }
 
   /**
    * Finds actors to trim from a record's version vector: actors that have no sibling left and have
    * not written since the vector was `before`.
    */
-  async findPast(place: RecordKey, before: VersionVector): Promise<Found | undefined> {
-    if (this.#remembersElements(place)) return undefined;
-    return this.#read(place, (row) => {
+  async findStaleActors(
+    recordKey: RecordKey,
+    before: VersionVector,
+  ): Promise<PurgeCandidate | undefined> {
+    if (this.#mayHaveElements(recordKey)) return undefined;
+    return this.#read(recordKey, (row) => {
       const seen = commonDots(prunableDots(readRecord(row)), before);
-      const found: Found = { low: 0, high: 0, deed: 'trim', place, seen, hasNoPast: false };
-      return seen.length === 0 ? undefined : found;
+      const candidate: PurgeCandidate = {
+        low: 0,
+        high: 0,
+        action: 'trim',
+        recordKey,
+        seen,
+        hasNoHistory: false,
+      };
+      return seen.length === 0 ? undefined : candidate;
     });
   }
 
@@ -116,39 +135,39 @@ export class ReaperService {
    * Returns one byte per entry: 1 if this node holds exactly that state (for `leave`, a newer state
    * also counts). The state is synced to disk before the promise resolves.
    */
-  async confirm(entries: readonly Condemned[]): Promise<Buffer> {
+  async confirm(entries: readonly PurgeEntry[]): Promise<Buffer> {
     await this.#slice();
     const held = await Promise.all(this.timed(() => entries.map((entry) => this.#holds(entry))));
-    await this.#ports.store.sync();
+    await this.#deps.store.sync();
     return Buffer.from(held.map((isHeld) => (isHeld ? 1 : 0)));
   }
 
   /** Returns one byte per leaf: 1 if the local hash matches. Syncs to disk before resolving. */
   async confirmLeaves(leaves: readonly LeafHash[]): Promise<Buffer> {
-    const { trees, store } = this.#ports;
-    const isSo = (hash: LeafHash): boolean => hash64Equals(trees.leaf(hash.leaf), hash);
-    const answer = Buffer.from(leaves.map((hash) => (trees.complete && isSo(hash) ? 1 : 0)));
+    const { trees, store } = this.#deps;
+    const matches = (hash: LeafHash): boolean => hash64Equals(trees.leaf(hash.leaf), hash);
+    const response = Buffer.from(leaves.map((hash) => (trees.complete && matches(hash) ? 1 : 0)));
     await store.sync();
-    return answer;
+    return response;
   }
 
-  async forget(entries: readonly Condemned[]): Promise<Buffer> {
-    const { replica, waitMs } = this.#ports;
+  async purge(entries: readonly PurgeEntry[]): Promise<Buffer> {
+    const { replica, graceMs } = this.#deps;
     await this.#slice();
-    const forgetOne = async (entry: Condemned): Promise<void> => {
-      const { place, deed, seen } = entry;
-      const isStill = (row: Buffer): boolean =>
-        hash64Equals(this.hashRow(place, row), entry) && this.#mayGo(deed, row);
-      if (deed === 'trim')
-        await replica.maintenance.pruneActors(place, seen ?? emptyVersionVector, waitMs);
-      else if (deed === 'prune') await replica.maintenance.prune(place, isStill);
-      else if (deed === 'end')
-        await replica.maintenance.cover(place, seen ?? emptyVersionVector, isStill);
+    const purgeOne = async (entry: PurgeEntry): Promise<void> => {
+      const { recordKey, action, seen } = entry;
+      const isUnchanged = (row: Buffer): boolean =>
+        hash64Equals(this.hashRow(recordKey, row), entry) && this.#isEligible(action, row);
+      if (action === 'trim')
+        await replica.maintenance.pruneActors(recordKey, seen ?? emptyVersionVector, graceMs);
+      else if (action === 'prune') await replica.maintenance.prune(recordKey, isUnchanged);
+      else if (action === 'end')
+        await replica.maintenance.cover(recordKey, seen ?? emptyVersionVector, isUnchanged);
       // An element may have arrived since. Purging the tombstone that covers it would resurrect it.
-      else if (this.#remembersElements(place) && !(await this.#ports.isEmpty(place))) return;
-      else if (await replica.maintenance.drop(place, isStill)) this.reaped += 1;
+      else if (this.#mayHaveElements(recordKey) && !(await this.#deps.isEmpty(recordKey))) return;
+      else if (await replica.maintenance.drop(recordKey, isUnchanged)) this.reaped += 1;
     };
-    await Promise.all(this.timed(() => entries.map(forgetOne)));
+    await Promise.all(this.timed(() => entries.map(purgeOne)));
     return emptyBytes;
   }
 
@@ -156,16 +175,16 @@ export class ReaperService {
    * Returns the slots that had hints or unowned records here during the grace period. Fails if the
    * node started within that period, because it cannot know what its previous process sent.
    */
-  async noisySlots(): Promise<Buffer> {
-    const { system, waitMs } = this.#ports;
-    const sinceMs = system.clock.monotonicMs() - waitMs;
+  async recentStraySlots(): Promise<Buffer> {
+    const { system, graceMs } = this.#deps;
+    const sinceMs = system.clock.monotonicMs() - graceMs;
     if (this.#startedAtMs > sinceMs) throw new RedisError('ERR this node has just started');
-    return this.#ports.noisySlots(sinceMs);
+    return this.#deps.recentStraySlots(sinceMs);
   }
 
   /** Returns the slots in which this node currently has a hint or a record that it does not own. */
-  strays(): Promise<Buffer> {
-    return this.#ports.noisySlots(this.#ports.system.clock.monotonicMs());
+  straySlots(): Promise<Buffer> {
+    return this.#deps.recentStraySlots(this.#deps.system.clock.monotonicMs());
   }
 
   /**
@@ -174,32 +193,32 @@ export class ReaperService {
    */
   #slice(): Promise<void> {
     if (this.#next === undefined || this.#next.messages === messagesPerSlice) {
-      const next = { messages: 0, begins: this.#latest.then(() => this.#begin()) };
+      const next = { messages: 0, started: this.#latest.then(() => this.#acquireSlice()) };
       this.#next = next;
-      this.#latest = next.begins;
-      next.begins.then(() => {
+      this.#latest = next.started;
+      next.started.then(() => {
         if (this.#next === next) this.#next = undefined;
       }, noop);
     }
     this.#next.messages += 1;
-    return this.#next.begins;
+    return this.#next.started;
   }
 
-  async #begin(): Promise<void> {
-    await this.#rest();
-    if (!this.#isBehind) await this.#ports.background.slice();
+  async #acquireSlice(): Promise<void> {
+    await this.#pause();
+    if (!this.#hasBacklog) await this.#deps.background.slice();
   }
 
   /** Resolves when the reaper may read its next batch of dead records. */
-  async mayRead(): Promise<void> {
-    if (this.#isBehind) await this.#rest();
-    else await this.#ports.background.slice();
+  async waitForReadSlice(): Promise<void> {
+    if (this.#hasBacklog) await this.#pause();
+    else await this.#deps.background.slice();
   }
 
-  #rest(): Promise<void> {
-    const { clock, timers } = this.#ports.system;
-    const restMs = this.#restUntilMs - clock.monotonicMs();
-    return new Promise((end) => (restMs > 0 ? timers.after(restMs, end) : timers.soon(end)));
+  #pause(): Promise<void> {
+    const { clock, timers } = this.#deps.system;
+    const pauseMs = this.#pauseUntilMs - clock.monotonicMs();
+    return new Promise((end) => (pauseMs > 0 ? timers.after(pauseMs, end) : timers.soon(end)));
   }
 
   /**
@@ -207,66 +226,66 @@ export class ReaperService {
    * purged. The reaper then stops waiting for idle time, or dead records would fill the disk. Its
    * share of the node's time equals the fraction of records that are dead.
    */
-  get #isBehind(): boolean {
-    return this.#dead > deadUsual && 2 * this.#dead > this.#ports.store.records;
+  get #hasBacklog(): boolean {
+    return this.#dead > backlogThreshold && 2 * this.#dead > this.#deps.store.records;
   }
 
   get #dead(): number {
-    const { store } = this.#ports;
+    const { store } = this.#deps;
     return store.counter(deletedRecordsCounter) + store.counter(expiredRecordsCounter);
   }
 
-  get #restShare(): number {
-    return this.#isBehind ? this.#ports.store.records / this.#dead - 1 : restShareUsual;
+  get #pauseRatio(): number {
+    return this.#hasBacklog ? this.#deps.store.records / this.#dead - 1 : defaultPauseRatio;
   }
 
   /** Runs `work` and extends the next pause in proportion to its duration. */
   timed<T>(work: () => T): T {
-    const { clock } = this.#ports.system;
+    const { clock } = this.#deps.system;
     const startMs = clock.monotonicMs();
     const result = work();
     const endMs = clock.monotonicMs();
-    const restMs = Math.min(endMs - startMs, workMsMax) * this.#restShare;
-    this.#restUntilMs = Math.max(this.#restUntilMs, endMs) + restMs;
+    const pauseMs = Math.min(endMs - startMs, maxWorkMs) * this.#pauseRatio;
+    this.#pauseUntilMs = Math.max(this.#pauseUntilMs, endMs) + pauseMs;
     return result;
   }
 
-  async #holds(entry: Condemned): Promise<boolean> {
-    const { place, deed, seen } = entry;
+  async #holds(entry: PurgeEntry): Promise<boolean> {
+    const { recordKey, action, seen } = entry;
     const past = seen ?? emptyVersionVector;
-    const holds = await this.#read(place, (row) => {
-      if (deed === 'trim')
+    const holds = await this.#read(recordKey, (row) => {
+      if (action === 'trim')
         return commonDots(prunableDots(readRecord(row)), past).length === past.length;
-      if (hash64Equals(this.hashRow(place, row), entry)) return this.#mayGo(deed, row);
-      return deed === 'leave' && supersedes(readRecord(row), past);
+      if (hash64Equals(this.hashRow(recordKey, row), entry)) return this.#isEligible(action, row);
+      return action === 'leave' && supersedes(readRecord(row), past);
     });
     if (holds !== true) return false;
-    if (deed === 'trim') return !this.#remembersElements(place);
-    return deed !== 'reap' || this.#ports.isEmpty(place);
+    if (action === 'trim') return !this.#mayHaveElements(recordKey);
+    return action !== 'reap' || this.#deps.isEmpty(recordKey);
   }
 
   /**
    * True if the key may have element rows. Its version vector is then needed to tell which are
    * deleted.
    */
-  #remembersElements(place: RecordKey): boolean {
-    return !place.isElement && this.#ports.replica.rows.mayHoldElements(place);
+  #mayHaveElements(recordKey: RecordKey): boolean {
+    return !recordKey.isElement && this.#deps.replica.rows.mayHoldElements(recordKey);
   }
 
   /** False if the action requires a dead record and the local record is still live. */
-  #mayGo(deed: Deed, row: Buffer): boolean {
-    return !deedsOfDead.includes(deed) || this.#isDead(row);
+  #isEligible(action: PurgeAction, row: Buffer): boolean {
+    return !deadRecordActions.includes(action) || this.#isDead(row);
   }
 
   /** Uses the local clock, so that a node never purges a value that it still serves. */
   #isDead(row: Buffer): boolean {
-    return isDeadRow(row, this.#ports.system.clock.wallMs());
+    return isDeadRow(row, this.#deps.system.clock.wallMs());
   }
 
   /** Applies `inspect` to the stored row. Returns undefined if the row is missing or corrupt. */
-  async #read<T>(place: RecordKey, look: (row: Buffer) => T): Promise<T | undefined> {
+  async #read<T>(recordKey: RecordKey, inspect: (row: Buffer) => T): Promise<T | undefined> {
     try {
-      return await this.#ports.replica.rows.read(place, (row) => row && look(row));
+      return await this.#deps.replica.rows.read(recordKey, (row) => row && inspect(row));
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
       return undefined;
@@ -274,21 +293,21 @@ export class ReaperService {
   }
 
   /** Returns the hash of a record, excluding flushed siblings. */
-  hashRow(place: RecordKey, row: Buffer): Hash64 {
-    const { replica, trees } = this.#ports;
-    return trees.hashOf(place.storageKey, row, replica.flushed.of(place.db));
+  hashRow(recordKey: RecordKey, row: Buffer): Hash64 {
+    const { replica, trees } = this.#deps;
+    return trees.hashOf(recordKey.storageKey, row, replica.flushed.of(recordKey.db));
   }
 
   #handle<T>(
     kind: number,
-    decode: (body: Buffer) => Entries<T>,
+    decode: (body: Buffer) => ReaperRequest<T>,
     run: (entries: readonly T[]) => Promise<Buffer>,
   ): void {
-    const { transport, refuse, ring } = this.#ports;
+    const { transport, requireMember, ring } = this.#deps;
     const handler: PeerRequestHandler = ({ from, body }) => {
-      refuse(from);
+      requireMember(from);
       const { version, entries } = decode(body);
-      if (!ring.isAtRest || version !== ring.version) {
+      if (!ring.isLayoutStable || version !== ring.version) {
         throw new RedisError('ERR the ring layout is changing or differs on this node');
       }
       return run(entries);

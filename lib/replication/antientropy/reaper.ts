@@ -39,15 +39,15 @@ import { type CleanupIndexKind, parseCleanupIndexKey } from '../../storage/engin
 import { parseRecordKey, type RecordKey } from '../../storage/records/place.ts';
 import { processCleanupEntry } from '../../storage/replica/attend.ts';
 import { CleanupIndexReader } from '../../storage/replica/due-rows.ts';
-import type { Owners } from './owners.ts';
-import { syncKinds } from './peer-kinds.ts';
-import type { ReaperPorts } from './reaper-ports.ts';
-import type { Found, ReaperService } from './reaper-service.ts';
+import type { ReaperClient } from './owners.ts';
+import { antiEntropyKinds } from './peer-kinds.ts';
+import type { ReaperDeps } from './reaper-ports.ts';
+import type { PurgeCandidate, ReaperService } from './reaper-service.ts';
 import {
-  type Condemned,
-  decodeCondemned,
-  encodeCondemned,
-  entriesMax,
+  decodePurgeEntries,
+  encodePurgeEntries,
+  maxPurgeEntries,
+  type PurgeEntry,
 } from './reaping-messages.ts';
 
 /** Confirmed records that have the same owners and are waiting for the grace period to end. */
@@ -61,55 +61,55 @@ interface Batch {
 }
 
 /** Confirmed records that can be purged without a grace period. */
-interface Brief {
+interface ImmediateBatch {
   readonly owners: readonly PeerId[];
-  readonly entries: readonly Condemned[];
+  readonly entries: readonly PurgeEntry[];
   readonly confirmedAtMs: number;
 }
 
 /** Purge candidates with the same owners, accumulated until they fill a confirm request. */
-interface Group {
+interface CandidateGroup {
   readonly owners: readonly PeerId[];
-  readonly areBrief: boolean;
-  readonly entries: Condemned[];
+  readonly skipsGrace: boolean;
+  readonly entries: PurgeEntry[];
 }
 
 /** A record due for cleanup. `indexKey` is its row in the cleanup index, if it was found there. */
-interface Due {
-  readonly agendaKey?: Buffer;
-  readonly place: RecordKey;
+interface DueRecord {
+  readonly indexKey?: Buffer;
+  readonly recordKey: RecordKey;
 }
 
-const lookMs = 5000;
+const roundIntervalMs = 5000;
 /** After this delay most deletes have reached all owners, and most clocks agree on an expiry. */
-const settledMs = 3000;
-const crowdedAtOnce = 500;
+const minDeadAgeMs = 3000;
+const trimsPerRound = 500;
 /** An actor that has not written for this long may be trimmed from a version vector. */
-const crowdedMs = 10_000;
-const sortedAtOnce = 16;
+const actorIdleMs = 10_000;
+const batchesPerSort = 16;
 /**
  * Maximum number of confirm requests in flight. A busy node rarely grants a background time slice,
  * but each slice handles several requests.
  */
-const askedAtOnce = 8;
+const maxConcurrentConfirms = 8;
 /**
  * Memory limit for batches in their grace period. No more records are confirmed while it is
  * exceeded.
  */
-const waitingBytesMax = 64 * 1024 * 1024;
+const maxWaitingBytes = 64 * 1024 * 1024;
 
 export class Reaper {
-  readonly #ports: ReaperPorts;
+  readonly #deps: ReaperDeps;
   readonly #service: ReaperService;
-  readonly #owners: Owners;
+  readonly #owners: ReaperClient;
   #waiting = new Set<Batch>();
-  #brief: Brief[] = [];
+  #immediate: ImmediateBatch[] = [];
   /**
    * Due records, from the cleanup indexes or requeued. They are read once enough have accumulated.
    */
-  #toRead: Due[] = [];
+  #toRead: DueRecord[] = [];
   /** Keyed by the owner ids and by whether the records skip the grace period. */
-  #found = new Map<string, Group>();
+  #candidates = new Map<string, CandidateGroup>();
   #due: ReadonlyMap<CleanupIndexKind, CleanupIndexReader> = new Map();
   /** The layout version for which the pending confirmations are valid. */
   #version = -1;
@@ -119,14 +119,14 @@ export class Reaper {
   #running: Promise<void> | undefined;
   #stopped = false;
 
-  constructor(ports: ReaperPorts, service: ReaperService, owners: Owners) {
-    this.#ports = ports;
+  constructor(deps: ReaperDeps, service: ReaperService, owners: ReaperClient) {
+    this.#deps = deps;
     this.#service = service;
     this.#owners = owners;
   }
 
   start(): void {
-    this.#timer = this.#ports.system.timers.every(lookMs, () => {
+    this.#timer = this.#deps.system.timers.every(roundIntervalMs, () => {
       if (this.#stopped || this.#running !== undefined) return;
       this.#running = this.#round().finally(() => {
         this.#running = undefined;
@@ -144,20 +144,20 @@ export class Reaper {
   }
 
   async #round(): Promise<void> {
-    const { ring, system } = this.#ports;
-    if (!ring.isWhole || ring.holders.length === 1) return;
-    if (ring.version !== this.#version || ring.holders.join() !== this.#holders) this.#begin();
+    const { ring, system } = this.#deps;
+    if (!ring.isHealthy || ring.holders.length === 1) return;
+    if (ring.version !== this.#version || ring.holders.join() !== this.#holders) this.#reset();
     try {
       // Retry the confirm requests that failed in the previous round.
       await this.#confirm([], 1);
-      const untilMs = system.clock.wallMs() - settledMs;
+      const untilMs = system.clock.wallMs() - minDeadAgeMs;
       for (const due of this.#due.values()) {
-        await due.forEachDue(untilMs, (agendaKeys) => this.#condemn(agendaKeys));
+        await due.forEachDue(untilMs, (indexKeys) => this.#processIndexPage(indexKeys));
       }
       await this.#findDead();
-      await this.#confirm(await this.#crowded(), 1);
-      await this.#forgetBrief();
-      await this.#forgetRipe();
+      await this.#confirm(await this.#findTrimCandidates(), 1);
+      await this.#purgeImmediate();
+      await this.#purgeAfterGrace();
     } catch (error) {
       if (!isTransientError(error)) throw error;
       system.log.debug('tombstone purge postponed', { reason: error.message });
@@ -167,23 +167,23 @@ export class Reaper {
   /**
    * Delay before a candidate is revisited. By then it has been purged, unless an owner disagreed.
    */
-  get #lapMs(): number {
-    return this.#ports.waitMs + 2 * lookMs;
+  get #revisitMs(): number {
+    return this.#deps.graceMs + 2 * roundIntervalMs;
   }
 
   /** Discards all confirmations, which become invalid when the layout changes or a node leaves. */
-  #begin(): void {
-    const { replica, ring, store } = this.#ports;
+  #reset(): void {
+    const { replica, ring, store } = this.#deps;
     this.#version = ring.version;
     this.#holders = ring.holders.join();
     this.#waiting = new Set();
-    this.#brief = [];
+    this.#immediate = [];
     this.#toRead = [];
-    this.#found = new Map();
+    this.#candidates = new Map();
     replica.pruneCandidates.requeue();
-    const agendas = ['expired', 'deleted'] as const;
+    const indexes = ['expired', 'deleted'] as const;
     this.#due = new Map(
-      agendas.map((name) => [name, new CleanupIndexReader(store, name, this.#lapMs)]),
+      indexes.map((name) => [name, new CleanupIndexReader(store, name, this.#revisitMs)]),
     );
   }
 
@@ -191,54 +191,53 @@ export class Reaper {
    * Processes a page of a cleanup index, selecting the records for which this node is the preferred
    * coordinator. Returns false if the reaper has stopped or reached its memory limit.
    */
-  async #condemn(agendaKeys: readonly Buffer[]): Promise<boolean> {
-    const { ring } = this.#ports;
-    for (const agendaKey of agendaKeys) {
-      const place = parseRecordKey(parseCleanupIndexKey(agendaKey).dataKey);
-      if (ring.ownersOf(place.slot)[0] === ring.self) this.#toRead.push({ agendaKey, place });
+  async #processIndexPage(indexKeys: readonly Buffer[]): Promise<boolean> {
+    const { ring } = this.#deps;
+    for (const indexKey of indexKeys) {
+      const recordKey = parseRecordKey(parseCleanupIndexKey(indexKey).dataKey);
+      if (ring.ownersOf(recordKey.slot)[0] === ring.self)
+        this.#toRead.push({ indexKey, recordKey });
     }
-    if (this.#toRead.length >= askedAtOnce * entriesMax) await this.#findDead();
-    if (this.#brief.length >= askedAtOnce) await this.#forgetBrief();
+    if (this.#toRead.length >= maxConcurrentConfirms * maxPurgeEntries) await this.#findDead();
+    if (this.#immediate.length >= maxConcurrentConfirms) await this.#purgeImmediate();
     let waitingBytes = 0;
     for (const { message } of this.#waiting) waitingBytes += message.length;
-    return !this.#stopped && waitingBytes < waitingBytesMax;
+    return !this.#stopped && waitingBytes < maxWaitingBytes;
   }
 
   /** Reads the due records and asks their owners to confirm the dead ones. */
   async #findDead(): Promise<void> {
-    const due = this.#toRead.splice(0).sort(inStoredOrder);
-    const found: Found[] = [];
-    for (let at = 0; at < due.length; at += entriesMax) {
-      await this.#service.mayRead();
-      const some = due.slice(at, at + entriesMax);
-      const dead = this.#service.timed(() => some.map((one) => this.#deadOf(one)));
-      for (const one of await Promise.all(dead)) if (one !== undefined) found.push(one);
+    const due = this.#toRead.splice(0).sort(compareStorageKeys);
+    const found: PurgeCandidate[] = [];
+    for (let at = 0; at < due.length; at += maxPurgeEntries) {
+      await this.#service.waitForReadSlice();
+      const subset = due.slice(at, at + maxPurgeEntries);
+      const dead = this.#service.timed(() => subset.map((item) => this.#loadCandidate(item)));
+      for (const item of await Promise.all(dead)) if (item !== undefined) found.push(item);
     }
-    await this.#confirm(found, entriesMax);
+    await this.#confirm(found, maxPurgeEntries);
   }
 
-  async #deadOf({ agendaKey, place }: Due): Promise<Found | undefined> {
-    const { replica, store } = this.#ports;
-    const dead = await this.#service.findDead(place);
+  async #loadCandidate({ indexKey, recordKey }: DueRecord): Promise<PurgeCandidate | undefined> {
+    const { replica, store } = this.#deps;
+    const dead = await this.#service.findDead(recordKey);
     // The key may have been written again, or the index row may be stale.
-    if (dead === undefined && agendaKey !== undefined) {
-      await processCleanupEntry(replica, store, agendaKey, () => 'keep');
+    if (dead === undefined && indexKey !== undefined) {
+      await processCleanupEntry(replica, store, indexKey, () => 'keep');
     }
     return dead;
   }
 
   /** Returns records with long version vectors, along with the actors that can be trimmed. */
-  async #crowded(): Promise<readonly Found[]> {
-    const { ring, replica } = this.#ports;
+  async #findTrimCandidates(): Promise<readonly PurgeCandidate[]> {
+    const { ring, replica } = this.#deps;
     if (!ring.canTrim) return [];
-    const records = replica.pruneCandidates.take(crowdedAtOnce, crowdedMs, this.#lapMs);
-    const own = records.filter(
-      ({ recordKey: place }) => ring.ownersOf(place.slot)[0] === ring.self,
-    );
+    const records = replica.pruneCandidates.take(trimsPerRound, actorIdleMs, this.#revisitMs);
+    const own = records.filter(({ recordKey }) => ring.ownersOf(recordKey.slot)[0] === ring.self);
     const found = await Promise.all(
-      own.map(({ recordKey: place, vv }) => this.#service.findPast(place, vv)),
+      own.map(({ recordKey, vv }) => this.#service.findStaleActors(recordKey, vv)),
     );
-    return found.filter((one) => one !== undefined);
+    return found.filter((item) => item !== undefined);
   }
 
   /**
@@ -246,58 +245,63 @@ export class Reaper {
    * `minBatchSize`. Time slices are rare under client load, so each slice, here and on the other
    * owners, must process a full message for purging to keep up with deletes.
    */
-  async #confirm(entries: readonly Found[], least: number): Promise<void> {
+  async #confirm(entries: readonly PurgeCandidate[], minBatchSize: number): Promise<void> {
     for (const entry of entries) this.#groupOf(entry).entries.push(entry);
-    const asked: Promise<void>[] = [];
-    for (const group of this.#found.values()) {
-      while (group.entries.length >= least) {
-        const some = group.entries.splice(0, entriesMax).sort(inStoredOrder);
-        asked.push(this.#ask(group, some));
-        if (asked.length === askedAtOnce) await allOf(asked.splice(0));
+    const requests: Promise<void>[] = [];
+    for (const group of this.#candidates.values()) {
+      while (group.entries.length >= minBatchSize) {
+        const subset = group.entries.splice(0, maxPurgeEntries).sort(compareStorageKeys);
+        requests.push(this.#requestConfirmation(group, subset));
+        if (requests.length === maxConcurrentConfirms) await awaitAll(requests.splice(0));
       }
     }
-    await allOf(asked);
+    await awaitAll(requests);
   }
 
-  async #ask({ owners, areBrief, entries }: Group, some: readonly Condemned[]): Promise<void> {
-    const { ring, system } = this.#ports;
+  async #requestConfirmation(
+    { owners, skipsGrace, entries }: CandidateGroup,
+    subset: readonly PurgeEntry[],
+  ): Promise<void> {
+    const { ring, system } = this.#deps;
     try {
-      const agreed = await this.#owners.agreed(owners, some);
+      const agreed = await this.#owners.agreed(owners, subset);
       if (ring.version !== this.#version || agreed.length === 0) return;
       const confirmedAtMs = system.clock.monotonicMs();
-      if (areBrief) this.#brief.push({ owners, entries: agreed, confirmedAtMs });
-      else this.#wait({ owners, confirmedAtMs, isSorted: false }, agreed);
+      if (skipsGrace) this.#immediate.push({ owners, entries: agreed, confirmedAtMs });
+      else this.#enqueue({ owners, confirmedAtMs, isSorted: false }, agreed);
     } catch (error) {
-      entries.push(...some);
+      entries.push(...subset);
       throw error;
     }
   }
 
-  #groupOf({ place, hasNoPast, deed }: Found): Group {
-    const { ring } = this.#ports;
-    const owners = ring.ownersOf(place.slot).toSorted();
-    const areBrief = (hasNoPast || deed === 'end') && ring.canTellStrays;
-    const name = `${owners.join()} ${areBrief}`;
-    const known = this.#found.get(name);
-    if (known !== undefined) return known;
-    const group = { owners, areBrief, entries: [] };
-    this.#found.set(name, group);
+  #groupOf({ recordKey, hasNoHistory, action }: PurgeCandidate): CandidateGroup {
+    const { ring } = this.#deps;
+    const owners = ring.ownersOf(recordKey.slot).toSorted();
+    const skipsGrace = (hasNoHistory || action === 'end') && ring.canReportStrays;
+    const name = `${owners.join()} ${skipsGrace}`;
+    const existing = this.#candidates.get(name);
+    if (existing !== undefined) return existing;
+    const group = { owners, skipsGrace, entries: [] };
+    this.#candidates.set(name, group);
     return group;
   }
 
-  #wait(batch: Omit<Batch, 'message'>, entries: readonly Condemned[]): void {
-    this.#waiting.add({ ...batch, message: encodeCondemned(this.#version, entries) });
+  #enqueue(batch: Omit<Batch, 'message'>, entries: readonly PurgeEntry[]): void {
+    this.#waiting.add({ ...batch, message: encodePurgeEntries(this.#version, entries) });
   }
 
   /**
    * Purges the records that need no grace period. Records in slots with hints wait like any other.
    */
-  async #forgetBrief(): Promise<void> {
-    if (this.#brief.length === 0) return;
-    const strays = await this.#slotsOf(syncKinds.strays, () => this.#service.strays());
-    await allOf(
-      this.#brief.splice(0).map(async ({ entries, ...batch }) => {
-        await this.#forget({ ...batch, isSorted: false }, entries, strays);
+  async #purgeImmediate(): Promise<void> {
+    if (this.#immediate.length === 0) return;
+    const strays = await this.#collectStraySlots(antiEntropyKinds.strays, () =>
+      this.#service.straySlots(),
+    );
+    await awaitAll(
+      this.#immediate.splice(0).map(async ({ entries, ...batch }) => {
+        await this.#purge({ ...batch, isSorted: false }, entries, strays);
       }),
     );
   }
@@ -306,16 +310,18 @@ export class Reaper {
    * Purges the records whose grace period has ended. Records in slots with recent hints or unowned
    * records keep waiting, and their confirmation stays valid.
    */
-  async #forgetRipe(): Promise<void> {
-    const { system } = this.#ports;
-    const ripeMs = system.clock.monotonicMs() - this.#ports.waitMs;
-    const ripe = [...this.#waiting].filter(({ confirmedAtMs }) => confirmedAtMs <= ripeMs);
-    if (ripe.length === 0) return;
-    const noisy = await this.#slotsOf(syncKinds.stillness, () => this.#service.noisySlots());
-    for (const batch of this.#sorted(ripe)) {
+  async #purgeAfterGrace(): Promise<void> {
+    const { system } = this.#deps;
+    const cutoffMs = system.clock.monotonicMs() - this.#deps.graceMs;
+    const eligible = [...this.#waiting].filter(({ confirmedAtMs }) => confirmedAtMs <= cutoffMs);
+    if (eligible.length === 0) return;
+    const blockedSlots = await this.#collectStraySlots(antiEntropyKinds.stillness, () =>
+      this.#service.recentStraySlots(),
+    );
+    for (const batch of this.#sorted(eligible)) {
       this.#waiting.delete(batch);
-      const { entries } = decodeCondemned(batch.message);
-      if (!(await this.#forget(batch, entries, noisy))) return;
+      const { entries } = decodePurgeEntries(batch.message);
+      if (!(await this.#purge(batch, entries, blockedSlots))) return;
     }
   }
 
@@ -323,32 +329,34 @@ export class Reaper {
    * Purges `entries`, requeuing any that are in `blockedSlots`. Returns false if the layout has
    * changed or the reaper has stopped.
    */
-  async #forget(
+  async #purge(
     batch: Omit<Batch, 'message'>,
-    entries: readonly Condemned[],
-    noisy: SlotSet,
+    entries: readonly PurgeEntry[],
+    blockedSlots: SlotSet,
   ): Promise<boolean> {
-    if (this.#ports.ring.version !== this.#version || this.#stopped) return false;
-    const still = entries.filter(({ place }) => !noisy.has(place.slot));
-    const others = entries.filter(({ place }) => noisy.has(place.slot));
-    if (others.length > 0) this.#wait(batch, others);
-    const here = (): Promise<Buffer> => this.#service.forget(still);
-    if (still.length > 0) await this.#owners.askAll(batch.owners, syncKinds.forget, still, here);
+    if (this.#deps.ring.version !== this.#version || this.#stopped) return false;
+    const purgeable = entries.filter(({ recordKey }) => !blockedSlots.has(recordKey.slot));
+    const blocked = entries.filter(({ recordKey }) => blockedSlots.has(recordKey.slot));
+    if (blocked.length > 0) this.#enqueue(batch, blocked);
+    const runLocally = (): Promise<Buffer> => this.#service.purge(purgeable);
+    if (purgeable.length > 0)
+      await this.#owners.broadcast(batch.owners, antiEntropyKinds.forget, purgeable, runLocally);
     // The elements are now covered, so their keys can be purged next.
-    for (const { deed, place } of still) if (deed === 'end') this.#toRead.push({ place });
+    for (const { action, recordKey } of purgeable)
+      if (action === 'end') this.#toRead.push({ recordKey });
     return true;
   }
 
   /** Regroups waiting batches so that each contains records that are close together in storage. */
   #sorted(batches: readonly Batch[]): readonly Batch[] {
     const sorted = batches.filter(({ isSorted }) => isSorted);
-    for (const some of alike(batches.filter((batch) => !batch.isSorted))) {
-      const [{ owners, confirmedAtMs }] = some;
-      const entries = some.flatMap(({ message }) => decodeCondemned(message).entries);
-      entries.sort(inStoredOrder);
-      for (const batch of some) this.#waiting.delete(batch);
-      for (let at = 0; at < entries.length; at += entriesMax) {
-        const message = encodeCondemned(this.#version, entries.slice(at, at + entriesMax));
+    for (const subset of groupByOwners(batches.filter((batch) => !batch.isSorted))) {
+      const [{ owners, confirmedAtMs }] = subset;
+      const entries = subset.flatMap(({ message }) => decodePurgeEntries(message).entries);
+      entries.sort(compareStorageKeys);
+      for (const batch of subset) this.#waiting.delete(batch);
+      for (let at = 0; at < entries.length; at += maxPurgeEntries) {
+        const message = encodePurgeEntries(this.#version, entries.slice(at, at + maxPurgeEntries));
         const batch = { owners, message, confirmedAtMs, isSorted: true };
         this.#waiting.add(batch);
         sorted.push(batch);
@@ -360,14 +368,15 @@ export class Reaper {
   /**
    * Queries all nodes and returns the slots in which any of them reports hints or unowned records.
    */
-  async #slotsOf(kind: number, here: () => Promise<Buffer>): Promise<SlotSet> {
-    const { holders } = this.#ports.ring;
-    const answers = await this.#owners.askAll(holders, kind, [], here);
-    const noisy = Buffer.alloc(slotSetBytes);
-    for (const answer of answers) {
-      for (const [at, byte] of answer.entries()) noisy[at] = (noisy[at] ?? 0) | byte;
+  async #collectStraySlots(kind: number, runLocally: () => Promise<Buffer>): Promise<SlotSet> {
+    const { holders } = this.#deps.ring;
+    const responses = await this.#owners.broadcast(holders, kind, [], runLocally);
+    const blockedSlots = Buffer.alloc(slotSetBytes);
+    for (const response of responses) {
+      for (const [at, byte] of response.entries())
+        blockedSlots[at] = (blockedSlots[at] ?? 0) | byte;
     }
-    return new SlotSet(noisy);
+    return new SlotSet(blockedSlots);
   }
 }
 
@@ -375,29 +384,32 @@ export class Reaper {
  * Records deleted at the same time are scattered across storage. Reading them in key order lets
  * LevelDB open each table only once (storage/engine/level/level-storage.ts).
  */
-function inStoredOrder(a: { readonly place: RecordKey }, b: { readonly place: RecordKey }): number {
-  return Buffer.compare(a.place.storageKey, b.place.storageKey);
+function compareStorageKeys(
+  a: { readonly recordKey: RecordKey },
+  b: { readonly recordKey: RecordKey },
+): number {
+  return Buffer.compare(a.recordKey.storageKey, b.recordKey.storageKey);
 }
 
 /** Waits for all promises to settle, then throws the first error, if any. */
-async function allOf(work: readonly Promise<void>[]): Promise<void> {
+async function awaitAll(work: readonly Promise<void>[]): Promise<void> {
   for (const outcome of await Promise.allSettled(work)) {
     if (outcome.status === 'rejected') throw outcome.reason;
   }
 }
 
 /** Groups batches by owner set, with at most `batchesPerSort` in a group. */
-function alike(batches: readonly Batch[]): readonly (readonly [Batch, ...Batch[]])[] {
+function groupByOwners(batches: readonly Batch[]): readonly (readonly [Batch, ...Batch[]])[] {
   const groups: [Batch, ...Batch[]][] = [];
   const open = new Map<string, [Batch, ...Batch[]]>();
   for (const batch of batches) {
     const name = batch.owners.join();
     const group = open.get(name);
-    if (group !== undefined && group.length < sortedAtOnce) group.push(batch);
+    if (group !== undefined && group.length < batchesPerSort) group.push(batch);
     else {
-      const begun: [Batch, ...Batch[]] = [batch];
-      open.set(name, begun);
-      groups.push(begun);
+      const newGroup: [Batch, ...Batch[]] = [batch];
+      open.set(name, newGroup);
+      groups.push(newGroup);
     }
   }
   return groups;

@@ -17,7 +17,7 @@ import { addVersionVector, readVersionVector } from '../../model/causal/message-
 import { emptyVersionVector, type VersionVector } from '../../model/causal/version-vector.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
 import { leafCount } from './leaves.ts';
-import { addHash, readHash } from './sync-messages.ts';
+import { readHash64, writeHash64 } from './sync-messages.ts';
 
 /**
  * The actions that owners can agree on for a record. Part of the wire format: append only.
@@ -28,20 +28,20 @@ import { addHash, readHash } from './sync-messages.ts';
  *   trim   drop the given actors from the version vector, regardless of concurrent writes
  *   end    make the key of an expired collection cover the given writes to its elements
  */
-export const deeds = ['reap', 'prune', 'leave', 'trim', 'end'] as const;
-export type Deed = (typeof deeds)[number];
+export const purgeActions = ['reap', 'prune', 'leave', 'trim', 'end'] as const;
+export type PurgeAction = (typeof purgeActions)[number];
 
-const deedsWithVector: readonly Deed[] = ['leave', 'trim', 'end'];
+const actionsWithVector: readonly PurgeAction[] = ['leave', 'trim', 'end'];
 /** Actions that require each owner to find the record dead by its own clock. */
-export const deedsOfDead: readonly Deed[] = ['reap', 'end'];
+export const deadRecordActions: readonly PurgeAction[] = ['reap', 'end'];
 
 /**
  * An action on one version of a record, identified by its hash. An owner with another version keeps
  * it.
  */
-export interface Condemned extends Hash64 {
-  readonly deed: Deed;
-  readonly place: RecordKey;
+export interface PurgeEntry extends Hash64 {
+  readonly action: PurgeAction;
+  readonly recordKey: RecordKey;
   /**
    * For `leave`, the version vector of the copy to drop. For `trim`, the actors to remove. For
    * `end`, the joined version vectors of the elements.
@@ -55,7 +55,7 @@ export interface LeafHash extends Hash64 {
 }
 
 /** A decoded request: the sender's layout version and the entries to act on. */
-export interface Entries<T> {
+export interface ReaperRequest<T> {
   readonly version: number;
   readonly entries: readonly T[];
 }
@@ -65,51 +65,55 @@ const leafBytes = 12;
 /**
  * Maximum number of entries per message. An owner processes them in one time slice of about 5 ms.
  */
-export const entriesMax = 1000;
+export const maxPurgeEntries = 1000;
 
-export function encodeCondemned(version: number, entries: readonly Condemned[]): Buffer {
+export function encodePurgeEntries(version: number, entries: readonly PurgeEntry[]): Buffer {
   const writer = new ByteWriter(16 + entries.length * entryBytes).varint(version);
   writer.varint(entries.length);
   for (const entry of entries) {
-    writer.byte(deeds.indexOf(entry.deed));
-    addHash(writer, entry).lengthPrefixed(entry.place.storageKey);
-    if (deedsWithVector.includes(entry.deed))
+    writer.byte(purgeActions.indexOf(entry.action));
+    writeHash64(writer, entry).lengthPrefixed(entry.recordKey.storageKey);
+    if (actionsWithVector.includes(entry.action))
       addVersionVector(writer, entry.seen ?? emptyVersionVector);
   }
   return writer.finish();
 }
 
-export function decodeCondemned(body: Buffer): Entries<Condemned> {
+export function decodePurgeEntries(body: Buffer): ReaperRequest<PurgeEntry> {
   return decodeEntries('a purge request', body, (reader) => {
-    const deed = deeds[reader.byte()];
-    if (deed === undefined) throw reader.error('has an unknown action');
-    const { low, high } = readHash(reader);
-    const place = readRecordKey(reader);
-    const seen = deedsWithVector.includes(deed) ? readVersionVector(reader) : undefined;
-    return { low, high, deed, place, seen };
+    const action = purgeActions[reader.byte()];
+    if (action === undefined) throw reader.error('has an unknown action');
+    const { low, high } = readHash64(reader);
+    const recordKey = readRecordKey(reader);
+    const seen = actionsWithVector.includes(action) ? readVersionVector(reader) : undefined;
+    return { low, high, action, recordKey, seen };
   });
 }
 
 export function encodeLeafHashes(version: number, leaves: readonly LeafHash[]): Buffer {
   const writer = new ByteWriter(16 + leaves.length * leafBytes).varint(version);
   writer.varint(leaves.length);
-  for (const hash of leaves) addHash(writer.varint(hash.leaf), hash);
+  for (const hash of leaves) writeHash64(writer.varint(hash.leaf), hash);
   return writer.finish();
 }
 
-export function decodeLeafHashes(body: Buffer): Entries<LeafHash> {
+export function decodeLeafHashes(body: Buffer): ReaperRequest<LeafHash> {
   return decodeEntries('a leaf confirmation request', body, (reader) => {
     const leaf = reader.varint();
     if (leaf >= leafCount) throw reader.error('has an invalid leaf index');
-    return { leaf, ...readHash(reader) };
+    return { leaf, ...readHash64(reader) };
   });
 }
 
-function decodeEntries<T>(what: string, body: Buffer, read: (reader: ByteReader) => T): Entries<T> {
-  const reader = new ByteReader(what, body);
+function decodeEntries<T>(
+  description: string,
+  body: Buffer,
+  read: (reader: ByteReader) => T,
+): ReaperRequest<T> {
+  const reader = new ByteReader(description, body);
   const version = reader.varint();
   const count = reader.varint();
-  if (count > entriesMax) throw reader.error('has too many entries');
+  if (count > maxPurgeEntries) throw reader.error('has too many entries');
   const entries = Array.from({ length: count }, () => read(reader));
   reader.expectEnd();
   return { version, entries };

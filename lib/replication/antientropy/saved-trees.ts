@@ -21,26 +21,30 @@ import {
   writeRowChecksum,
 } from '../../storage/engine/row.ts';
 import type { DataFiles } from '../../storage/engine/storage.ts';
-import type { HashTrees } from './hash-trees.ts';
+import type { MerkleTrees } from './hash-trees.ts';
 import { leafCount } from './leaves.ts';
 
 const fileName = 'hash-trees';
 const version = 2;
-const versionWithoutCrates = 1;
-const headBytes = 1 + 6 + 4 + 4 + 1;
+const versionWithoutChunks = 1;
+const headerBytes = 1 + 6 + 4 + 4 + 1;
 const treeBytes = leafCount * 2 * 4;
 
-export interface Shelf {
+export interface TreeFileDeps {
   readonly files: DataFiles;
   readonly crc32: Crc32;
   readonly log: Log;
 }
 
 /** A failure to save is harmless: the next start rebuilds the trees. */
-export async function saveTrees(shelf: Shelf, trees: HashTrees, sums: RowTotals): Promise<void> {
+export async function saveMerkleTrees(
+  deps: TreeFileDeps,
+  trees: MerkleTrees,
+  sums: RowTotals,
+): Promise<void> {
   if (!trees.complete) return;
   const { leaves } = trees;
-  const row = allocateRow(headBytes + leaves.size * (1 + treeBytes));
+  const row = allocateRow(headerBytes + leaves.size * (1 + treeBytes));
   row[rowBodyStart] = version;
   let at = row.writeIntBE(sums.count, rowBodyStart + 1, 6);
   at = row.writeInt32BE(sums.low, at);
@@ -52,30 +56,30 @@ export async function saveTrees(shelf: Shelf, trees: HashTrees, sums: RowTotals)
     row.set(new Uint8Array(tree.buffer, tree.byteOffset, tree.byteLength), at);
     at += treeBytes;
   }
-  writeRowChecksum(Buffer.from(fileName), row, shelf.crc32);
+  writeRowChecksum(Buffer.from(fileName), row, deps.crc32);
   try {
-    await shelf.files.write(fileName, row, false);
+    await deps.files.write(fileName, row, false);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    shelf.log.verbose('failed to save the Merkle trees; they will be rebuilt on the next start', {
+    deps.log.verbose('failed to save the Merkle trees; they will be rebuilt on the next start', {
       message: error.message,
     });
   }
 }
 
-export async function restoreTrees(
-  shelf: Shelf,
-  trees: HashTrees,
+export async function restoreMerkleTrees(
+  deps: TreeFileDeps,
+  trees: MerkleTrees,
   sums: RowTotals,
-  mayHoldCrates: boolean,
+  mayHoldChunks: boolean,
 ): Promise<void> {
   if (!trees.isRebuilding) return;
-  const row = await shelf.files.read(fileName);
-  if (row === undefined || !isRowIntact(Buffer.from(fileName), row, shelf.crc32)) return;
-  const versions = mayHoldCrates ? [version] : [version, versionWithoutCrates];
-  if (!versions.includes(row.readUInt8(rowBodyStart)) || !isOf(row, sums)) return;
+  const row = await deps.files.read(fileName);
+  if (row === undefined || !isRowIntact(Buffer.from(fileName), row, deps.crc32)) return;
+  const versions = mayHoldChunks ? [version] : [version, versionWithoutChunks];
+  if (!versions.includes(row.readUInt8(rowBodyStart)) || !matchesSums(row, sums)) return;
   const saved = new Map<number, Int32Array>();
-  let at = rowBodyStart + headBytes;
+  let at = rowBodyStart + headerBytes;
   for (; at < rowBodyEnd(row); at += 1 + treeBytes) {
     const tree = new Int32Array(leafCount * 2);
     new Uint8Array(tree.buffer).set(row.subarray(at + 1, at + 1 + treeBytes));
@@ -84,7 +88,7 @@ export async function restoreTrees(
   trees.restore(saved);
 }
 
-function isOf(row: Buffer, { count, low, high }: RowTotals): boolean {
+function matchesSums(row: Buffer, { count, low, high }: RowTotals): boolean {
   return (
     row.readIntBE(rowBodyStart + 1, 6) === count &&
     row.readInt32BE(rowBodyStart + 7) === low &&

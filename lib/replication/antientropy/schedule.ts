@@ -6,65 +6,65 @@
  */
 import type { Timer } from '../../base/runtime/ports.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
-import { Exchange, type ExchangeEnd } from './exchange.ts';
+import { AntiEntropyExchange, type ExchangeResult } from './exchange.ts';
 import { ExchangeService } from './exchange-service.ts';
-import type { SyncPorts } from './sync-ports.ts';
+import type { AntiEntropyDeps } from './sync-ports.ts';
 
-export interface ScheduleOptions {
+export interface AntiEntropySchedulerOptions {
   /** Returns the number of events so far that may have made replicas diverge. */
-  troubles(): number;
+  divergenceEvents(): number;
   /** True if this node may be running on an outdated disk, whose data must not spread to peers. */
-  mayBeOld(): boolean;
+  mayHaveStaleDisk(): boolean;
   /**
    * Counts lost and corrupt records. The scheduler updates how many are repaired from all
    * co-owners.
    */
-  readonly damage: { readonly count: number; mendedCount: number };
+  readonly damage: { readonly count: number; repairedCount: number };
 }
 
 interface Partner {
-  readonly exchange: Exchange;
+  readonly exchange: AntiEntropyExchange;
   dueAtMs: number;
   /** When an exchange with this peer last ended with the replicas in sync. */
   cleanAtMs: number;
   /** The damage count at the start of the last successful exchange. */
   knownCount: number;
   /** The damage count up to which records have been restored from this peer. */
-  mendedCount: number;
+  repairedCount: number;
 }
 
-const lookMs = 250;
+const tickMs = 250;
 /**
  * Delay until the next exchange, by the result of the previous one. Up to a second of jitter is
  * added so that two nodes do not keep rejecting each other.
  */
-const waitsMs: { readonly [End in ExchangeEnd]: number } = {
+const delaysMs: { readonly [End in ExchangeResult]: number } = {
   clean: 60_000,
   busy: 10_000,
   unfinished: 1000,
   failed: 1000,
 };
-const spreadMs = 1000;
+const jitterMs = 1000;
 
-export class Schedule {
-  readonly #ports: SyncPorts;
-  readonly #options: ScheduleOptions;
+export class AntiEntropyScheduler {
+  readonly #deps: AntiEntropyDeps;
+  readonly #options: AntiEntropySchedulerOptions;
   readonly #service: ExchangeService;
   readonly #partners = new Map<PeerId, Partner>();
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
-  #troubles = 0;
+  #divergenceEvents = 0;
   #version = 0;
 
-  constructor(ports: SyncPorts, options: ScheduleOptions) {
-    this.#ports = ports;
+  constructor(deps: AntiEntropyDeps, options: AntiEntropySchedulerOptions) {
+    this.#deps = deps;
     this.#options = options;
-    this.#service = new ExchangeService(ports);
+    this.#service = new ExchangeService(deps);
   }
 
   start(): void {
     this.#service.start();
-    this.#timer = this.#ports.system.timers.every(lookMs, () => this.#look());
+    this.#timer = this.#deps.system.timers.every(tickMs, () => this.#tick());
   }
 
   /**
@@ -76,7 +76,7 @@ export class Schedule {
     await this.#running;
   }
 
-  peerBack(peer: PeerId): void {
+  onPeerUp(peer: PeerId): void {
     const partner = this.#partners.get(peer);
     if (partner !== undefined) partner.dueAtMs = Number.NEGATIVE_INFINITY;
   }
@@ -86,69 +86,69 @@ export class Schedule {
    * co-owners.
    */
   get oldestCleanAgeMs(): number {
-    const nowMs = this.#ports.system.clock.monotonicMs();
+    const nowMs = this.#deps.system.clock.monotonicMs();
     const agesMs = [...this.#partners.values()].map(({ cleanAtMs }) => nowMs - cleanAtMs);
     return Math.round(Math.max(0, ...agesMs));
   }
 
-  #look(): void {
-    this.#follow();
-    if (this.#running !== undefined || !this.#ports.trees.complete) return;
-    if (this.#service.partner !== undefined || this.#options.mayBeOld()) return;
-    const nowMs = this.#ports.system.clock.monotonicMs();
+  #tick(): void {
+    this.#checkForChanges();
+    if (this.#running !== undefined || !this.#deps.trees.complete) return;
+    if (this.#service.partner !== undefined || this.#options.mayHaveStaleDisk()) return;
+    const nowMs = this.#deps.system.clock.monotonicMs();
     const due = [...this.#partners].filter(
-      ([peer, { dueAtMs }]) => dueAtMs <= nowMs && this.#ports.ring.isUp(peer),
+      ([peer, { dueAtMs }]) => dueAtMs <= nowMs && this.#deps.ring.isUp(peer),
     );
     const next = due.sort(([, a], [, b]) => a.dueAtMs - b.dueAtMs)[0];
     if (next === undefined) return;
-    this.#running = this.#meet(...next).finally(() => {
+    this.#running = this.#runExchange(...next).finally(() => {
       this.#running = undefined;
-      this.#service.asked = undefined;
+      this.#service.outboundPeer = undefined;
     });
   }
 
-  async #meet(peer: PeerId, partner: Partner): Promise<void> {
-    const { clock, random } = this.#ports.system;
-    this.#service.asked = peer;
+  async #runExchange(peer: PeerId, partner: Partner): Promise<void> {
+    const { clock, random } = this.#deps.system;
+    this.#service.outboundPeer = peer;
     // Reset before the exchange, so that an event during it can schedule another.
     partner.dueAtMs = Number.POSITIVE_INFINITY;
     const { damage } = this.#options;
     const { count } = damage;
-    const end = await partner.exchange.run();
+    const result = await partner.exchange.run();
     const nowMs = clock.monotonicMs();
-    if (end === 'clean' || end === 'busy') {
+    if (result === 'clean' || result === 'busy') {
       partner.cleanAtMs = nowMs;
       // A `busy` exchange skips recently written records; only the next exchange covers them.
-      partner.mendedCount = end === 'clean' ? count : partner.knownCount;
+      partner.repairedCount = result === 'clean' ? count : partner.knownCount;
       partner.knownCount = count;
-      const counts = [...this.#partners.values()].map(({ mendedCount }) => mendedCount);
-      damage.mendedCount = Math.min(count, ...counts);
+      const counts = [...this.#partners.values()].map(({ repairedCount }) => repairedCount);
+      damage.repairedCount = Math.min(count, ...counts);
     }
-    const nextAtMs = nowMs + waitsMs[end] + random.below(spreadMs);
+    const nextAtMs = nowMs + delaysMs[result] + random.below(jitterMs);
     partner.dueAtMs = Math.min(partner.dueAtMs, nextAtMs);
   }
 
-  #follow(): void {
-    const { ring, system } = this.#ports;
-    const troubles = this.#options.troubles();
-    if (ring.version !== this.#version) this.#meetCoOwners(system.clock.monotonicMs());
-    else if (troubles === this.#troubles) return;
+  #checkForChanges(): void {
+    const { ring, system } = this.#deps;
+    const divergenceEvents = this.#options.divergenceEvents();
+    if (ring.version !== this.#version) this.#updatePartners(system.clock.monotonicMs());
+    else if (divergenceEvents === this.#divergenceEvents) return;
     this.#version = ring.version;
-    this.#troubles = troubles;
+    this.#divergenceEvents = divergenceEvents;
     for (const partner of this.#partners.values()) partner.dueAtMs = Number.NEGATIVE_INFINITY;
   }
 
-  #meetCoOwners(nowMs: number): void {
-    const { coOwners } = this.#ports.ring;
+  #updatePartners(nowMs: number): void {
+    const { coOwners } = this.#deps.ring;
     for (const peer of [...this.#partners.keys()]) {
       if (!coOwners.includes(peer)) this.#partners.delete(peer);
     }
     for (const peer of coOwners) {
       if (this.#partners.has(peer)) continue;
-      const exchange = new Exchange(this.#ports, peer);
-      const { mendedCount } = this.#options.damage;
+      const exchange = new AntiEntropyExchange(this.#deps, peer);
+      const { repairedCount } = this.#options.damage;
       const times = { dueAtMs: Number.NEGATIVE_INFINITY, cleanAtMs: nowMs };
-      this.#partners.set(peer, { exchange, ...times, knownCount: mendedCount, mendedCount });
+      this.#partners.set(peer, { exchange, ...times, knownCount: repairedCount, repairedCount });
     }
   }
 }

@@ -8,38 +8,38 @@ import type { BackgroundThrottle } from '../../base/runtime/admission-controller
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
-import type { HashTrees } from './hash-trees.ts';
+import type { MerkleTrees } from './hash-trees.ts';
 import type { LeafReader } from './leaf-reader.ts';
 
-export interface ScrubPorts {
+export interface ScrubberDeps {
   readonly system: System;
   readonly background: BackgroundThrottle;
-  readonly trees: HashTrees;
+  readonly trees: MerkleTrees;
   readonly reader: LeafReader;
   /** Repairs a corrupt record from the other owners. Returns false if too few were reachable. */
-  mend(place: RecordKey): Promise<boolean>;
+  repair(recordKey: RecordKey): Promise<boolean>;
 }
 
 const weekMs = 7 * 24 * 3_600_000;
 
-export class Scrub {
-  readonly #ports: ScrubPorts;
+export class Scrubber {
+  readonly #deps: ScrubberDeps;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   /**
    * The next slot to scrub. It is not persisted; each process starts at a random slot so that all
    * slots are eventually covered.
    */
-  #next: number;
+  #nextSlot: number;
 
-  constructor(ports: ScrubPorts) {
-    this.#ports = ports;
-    this.#next = ports.system.random.below(slotCount);
+  constructor(deps: ScrubberDeps) {
+    this.#deps = deps;
+    this.#nextSlot = deps.system.random.below(slotCount);
   }
 
   start(): void {
-    this.#timer = this.#ports.system.timers.every(weekMs / slotCount, () => {
-      if (this.#running !== undefined || !this.#ports.trees.complete) return;
+    this.#timer = this.#deps.system.timers.every(weekMs / slotCount, () => {
+      if (this.#running !== undefined || !this.#deps.trees.complete) return;
       this.#running = this.#step().finally(() => {
         this.#running = undefined;
       });
@@ -52,12 +52,12 @@ export class Scrub {
   }
 
   async #step(): Promise<void> {
-    const { reader, background, mend, system } = this.#ports;
-    const slot = this.#next;
-    this.#next = (slot + 1) % slotCount;
+    const { reader, background, repair, system } = this.#deps;
+    const slot = this.#nextSlot;
+    this.#nextSlot = (slot + 1) % slotCount;
     try {
       await background.slice();
-      for (const place of await reader.check(slot)) await mend(place);
+      for (const recordKey of await reader.checkSlot(slot)) await repair(recordKey);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       system.log.verbose('failed to scrub a slot', { slot, reason: error.message });

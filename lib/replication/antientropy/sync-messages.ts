@@ -25,21 +25,21 @@ import type { KeyRange } from '../../storage/engine/storage.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
 import { leafCount, leavesPerSlot } from './leaves.ts';
 
-export interface Hashed {
+export interface TreeNodeHashes {
   /** The partition or slot number. */
   readonly at: number;
   /** The hash of this tree node, or the hashes of its children. */
   readonly hashes: readonly Hash64[];
 }
 
-export interface HashRequest {
+export interface TreeHashRequest {
   readonly version: number;
-  readonly items: readonly Hashed[];
+  readonly items: readonly TreeNodeHashes[];
 }
 
 /** The key, hash and status of one of the peer's records. */
-export interface OfferedRecord extends Hash64 {
-  readonly place: RecordKey;
+export interface RecordSummary extends Hash64 {
+  readonly recordKey: RecordKey;
   readonly isFresh: boolean;
   readonly isDead: boolean;
   /** True if the peer's copy fails its checksum. */
@@ -47,74 +47,81 @@ export interface OfferedRecord extends Hash64 {
 }
 
 /** A key range within a leaf. `hash` covers the requester's records in that range. */
-export interface StretchRequest extends KeyRange {
+export interface LeafSegmentRequest extends KeyRange {
   readonly version: number;
   readonly hash: Hash64;
 }
 
 export const hashBytes = 8;
 /** Sent in place of the record count when a leaf is too large for one response. */
-const isLarge = 2 ** 32;
+const largeLeafMarker = 2 ** 32;
 const flags = { fresh: 1, dead: 2, corrupt: 4 } as const;
 
-export function encodeHashes({ version, items }: HashRequest): Buffer {
+export function encodeTreeHashRequest({ version, items }: TreeHashRequest): Buffer {
   const writer = new ByteWriter(16 + items.length * (4 + leavesPerSlot * hashBytes));
-  return addHashes(writer.varint(version), items).finish();
+  return writeHashes(writer.varint(version), items).finish();
 }
 
-export function decodeHashes(body: Buffer, each: number, itemsMax: number): HashRequest {
+export function decodeTreeHashRequest(
+  body: Buffer,
+  hashesPerItem: number,
+  maxItems: number,
+): TreeHashRequest {
   const reader = new ByteReader('a Merkle tree request', body);
   const version = reader.varint();
-  const items = readHashes(reader, each, itemsMax);
+  const items = readHashes(reader, hashesPerItem, maxItems);
   reader.expectEnd();
   return { version, items };
 }
 
-export function encodeDiffering(items: readonly Hashed[]): Buffer {
-  return addHashes(new ByteWriter(64), items).finish();
+export function encodeDifferingPartitions(items: readonly TreeNodeHashes[]): Buffer {
+  return writeHashes(new ByteWriter(64), items).finish();
 }
 
-export function decodeDiffering(body: Buffer, each: number): readonly Hashed[] {
+export function decodeDifferingPartitions(
+  body: Buffer,
+  hashesPerItem: number,
+): readonly TreeNodeHashes[] {
   const reader = new ByteReader('a Merkle tree response', body);
-  const items = readHashes(reader, each, slotCount);
+  const items = readHashes(reader, hashesPerItem, slotCount);
   reader.expectEnd();
   return items;
 }
 
-export function encodeMasks(masks: readonly number[]): Buffer {
+export function encodeLeafMasks(masks: readonly number[]): Buffer {
   const body = allocPooled(masks.length * 2);
   for (const [at, mask] of masks.entries()) body.writeUInt16BE(mask, at * 2);
   return body;
 }
 
-export function decodeMasks(body: Buffer, count: number): readonly number[] {
+export function decodeLeafMasks(body: Buffer, count: number): readonly number[] {
   const reader = new ByteReader('a leaf comparison response', body);
   const masks = Array.from({ length: count }, () => reader.byte() * 256 + reader.byte());
   reader.expectEnd();
   return masks;
 }
 
-export function encodeLeaves(version: number, leaves: readonly number[]): Buffer {
+export function encodeLeafRequest(version: number, leaves: readonly number[]): Buffer {
   const writer = new ByteWriter(16 + leaves.length * 3).varint(version).varint(leaves.length);
   for (const leaf of leaves) writer.varint(leaf);
   return writer.finish();
 }
 
-export function decodeLeaves(
+export function decodeLeafRequest(
   body: Buffer,
-  leavesMax: number,
+  maxLeaves: number,
 ): { readonly version: number; readonly leaves: readonly number[] } {
   const reader = new ByteReader('a leaf records request', body);
   const version = reader.varint();
   const count = reader.varint();
-  if (count > leavesMax) throw reader.error('has too many leaves');
+  if (count > maxLeaves) throw reader.error('has too many leaves');
   const leaves = Array.from({ length: count }, () => reader.varint());
   reader.expectEnd();
   if (leaves.some((leaf) => leaf >= leafCount)) throw reader.error('has an invalid leaf index');
   return { version, leaves };
 }
 
-export function addOffer(writer: ByteWriter, records: readonly OfferedRecord[]): void {
+export function writeLeafSummary(writer: ByteWriter, records: readonly RecordSummary[]): void {
   writer.varint(records.length);
   for (const record of records) {
     writer.byte(
@@ -122,109 +129,115 @@ export function addOffer(writer: ByteWriter, records: readonly OfferedRecord[]):
         (record.isDead ? flags.dead : 0) |
         (record.isCorrupt ? flags.corrupt : 0),
     );
-    addHash(writer, record).lengthPrefixed(record.place.storageKey);
+    writeHash64(writer, record).lengthPrefixed(record.recordKey.storageKey);
   }
 }
 
 /** Marks a leaf as too large to list in one response. */
-export function addLarge(writer: ByteWriter): void {
-  writer.varint(isLarge);
+export function writeLargeLeafMarker(writer: ByteWriter): void {
+  writer.varint(largeLeafMarker);
 }
 
 /**
  * Returns the record summaries of each leaf in the response, or undefined for a leaf that is too
  * large.
  */
-export function decodeOffers(body: Buffer): readonly (readonly OfferedRecord[] | undefined)[] {
+export function decodeLeafSummaries(
+  body: Buffer,
+): readonly (readonly RecordSummary[] | undefined)[] {
   const reader = new ByteReader('a leaf records response', body);
-  const offers: (readonly OfferedRecord[] | undefined)[] = [];
+  const summaries: (readonly RecordSummary[] | undefined)[] = [];
   while (!reader.isAtEnd) {
     const count = reader.varint();
-    offers.push(count === isLarge ? undefined : readOffer(reader, count));
+    summaries.push(count === largeLeafMarker ? undefined : readLeafSummary(reader, count));
   }
-  return offers;
+  return summaries;
 }
 
-function readOffer(reader: ByteReader, count: number): readonly OfferedRecord[] {
-  const offer: OfferedRecord[] = [];
+function readLeafSummary(reader: ByteReader, count: number): readonly RecordSummary[] {
+  const summary: RecordSummary[] = [];
   for (let left = count; left > 0; left -= 1) {
     const bits = reader.byte();
-    offer.push({
-      ...readHash(reader),
-      place: readRecordKey(reader),
+    summary.push({
+      ...readHash64(reader),
+      recordKey: readRecordKey(reader),
       isFresh: (bits & flags.fresh) !== 0,
       isDead: (bits & flags.dead) !== 0,
       isCorrupt: (bits & flags.corrupt) !== 0,
     });
   }
-  return offer;
+  return summary;
 }
 
-export function encodeStretchRequest({ version, from, to, hash }: StretchRequest): Buffer {
+export function encodeLeafSegmentRequest({ version, from, to, hash }: LeafSegmentRequest): Buffer {
   const writer = new ByteWriter(64 + from.length + to.length)
     .varint(version)
     .lengthPrefixed(from)
     .lengthPrefixed(to);
-  return addHash(writer, hash).finish();
+  return writeHash64(writer, hash).finish();
 }
 
-export function decodeStretchRequest(body: Buffer): StretchRequest {
+export function decodeLeafSegmentRequest(body: Buffer): LeafSegmentRequest {
   const reader = new ByteReader('a leaf segment request', body);
   const version = reader.varint();
   const from = reader.copy(reader.varint());
   const to = reader.copy(reader.varint());
-  const hash = readHash(reader);
+  const hash = readHash64(reader);
   reader.expectEnd();
   return { version, from, to, hash };
 }
 
 /** `end` is the exclusive upper bound of the key range that `records` covers. */
-export function encodeStretch(end: Buffer, records: readonly OfferedRecord[]): Buffer {
+export function encodeLeafSegment(end: Buffer, records: readonly RecordSummary[]): Buffer {
   const writer = new ByteWriter(4096).lengthPrefixed(end);
-  addOffer(writer, records);
+  writeLeafSummary(writer, records);
   return writer.finish();
 }
 
 /** Returns undefined if the segment is identical on both nodes. */
-export function decodeStretch(
+export function decodeLeafSegment(
   body: Buffer,
-): { readonly end: Buffer; readonly offer: readonly OfferedRecord[] } | undefined {
+): { readonly end: Buffer; readonly summary: readonly RecordSummary[] } | undefined {
   if (body.length === 0) return undefined;
   const reader = new ByteReader('a leaf segment response', body);
   const end = reader.copy(reader.varint());
-  const offer = readOffer(reader, reader.varint());
+  const summary = readLeafSummary(reader, reader.varint());
   reader.expectEnd();
-  return { end, offer };
+  return { end, summary };
 }
 
-function addHashes(writer: ByteWriter, items: readonly Hashed[]): ByteWriter {
+function writeHashes(writer: ByteWriter, items: readonly TreeNodeHashes[]): ByteWriter {
   writer.varint(items.length);
   for (const { at, hashes } of items) {
     writer.varint(at);
-    for (const hash of hashes) addHash(writer, hash);
+    for (const hash of hashes) writeHash64(writer, hash);
   }
   return writer;
 }
 
-function readHashes(reader: ByteReader, each: number, itemsMax: number): readonly Hashed[] {
+function readHashes(
+  reader: ByteReader,
+  hashesPerItem: number,
+  maxItems: number,
+): readonly TreeNodeHashes[] {
   const count = reader.varint();
-  if (count > itemsMax) throw reader.error('has too many items');
-  reader.ensureAvailable(count * (1 + each * hashBytes));
+  if (count > maxItems) throw reader.error('has too many items');
+  reader.ensureAvailable(count * (1 + hashesPerItem * hashBytes));
   return Array.from({ length: count }, () => {
     const at = reader.varint();
     if (at >= slotCount) throw reader.error('has an invalid slot or partition number');
-    return { at, hashes: Array.from({ length: each }, () => readHash(reader)) };
+    return { at, hashes: Array.from({ length: hashesPerItem }, () => readHash64(reader)) };
   });
 }
 
-export function addHash(writer: ByteWriter, { low, high }: Hash64): ByteWriter {
+export function writeHash64(writer: ByteWriter, { low, high }: Hash64): ByteWriter {
   return writer.fill(hashBytes, (target, at) => {
     target.writeInt32BE(low, at);
     target.writeInt32BE(high, at + 4);
   });
 }
 
-export function readHash(reader: ByteReader): Hash64 {
+export function readHash64(reader: ByteReader): Hash64 {
   const bytes = reader.bytes(hashBytes);
   return { low: bytes.readInt32BE(0), high: bytes.readInt32BE(4) };
 }

@@ -4,7 +4,7 @@ import type { BackgroundThrottle } from '../../base/runtime/admission-controller
 import type { System } from '../../base/runtime/ports.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
-import type { HashTrees } from './hash-trees.ts';
+import type { MerkleTrees } from './hash-trees.ts';
 import type { LeafReader } from './leaf-reader.ts';
 
 /** Anti-entropy counters since startup. */
@@ -17,7 +17,7 @@ interface SyncCounts {
 }
 
 /** A view of the layout used for reads, whose owners have all finished bootstrapping. */
-export interface SyncRing {
+export interface AntiEntropyRing {
   readonly version: number;
   readonly partitions: number;
   /** Members that share a partition with this node. */
@@ -26,24 +26,24 @@ export interface SyncRing {
   sharedWith(peer: PeerId): readonly number[];
   isUp(peer: PeerId): boolean;
   /** True if the peer can compare large leaves in segments. */
-  knowsStretches(peer: PeerId): boolean;
+  supportsSegments(peer: PeerId): boolean;
 }
 
-export interface SyncPorts {
+export interface AntiEntropyDeps {
   readonly system: System;
   readonly transport: Transport;
   readonly background: BackgroundThrottle;
-  readonly trees: HashTrees;
+  readonly trees: MerkleTrees;
   readonly reader: LeafReader;
   readonly counts: SyncCounts;
-  readonly ring: SyncRing;
+  readonly ring: AntiEntropyRing;
   /** Throws a RedisError if `peer` is not a ring member. */
-  refuse(peer: PeerId): void;
+  requireMember(peer: PeerId): void;
   /**
    * Merges a record in both directions, so that both nodes hold the same version. Fails with a
    * PeerError.
    */
-  trade(peer: PeerId, place: RecordKey): PromiseLike<unknown>;
+  syncRecord(peer: PeerId, recordKey: RecordKey): PromiseLike<unknown>;
   /** Repairs a corrupt record from the other owners. Returns false if too few were reachable. */
-  mend(place: RecordKey): Promise<boolean>;
+  repair(recordKey: RecordKey): Promise<boolean>;
 }

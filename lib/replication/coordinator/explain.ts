@@ -8,15 +8,15 @@ import type { RecordKey } from '../../storage/records/place.ts';
 import type { HintKind } from '../../storage/records/standing.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { askAll } from './common/ask-all.ts';
-import type { Explanation } from './common/coordinator.ts';
-import { readHead } from './common/heads.ts';
-import { holdingOf, nothingHeld } from './common/holding.ts';
-import type { AskingParts, SlotHashes } from './common/parts.ts';
-import { peerKinds } from './common/peer-kinds.ts';
-import { encodeRead } from './reads/read-messages.ts';
+import { queryAllMembers } from './common/ask-all.ts';
+import type { KeyExplanation } from './common/coordinator.ts';
+import { headerForRead } from './common/heads.ts';
+import { noReplicaVersion, readReplicaVersion } from './common/holding.ts';
+import type { PeerCallDeps, SlotHashes } from './common/parts.ts';
+import { coordinatorKinds } from './common/peer-kinds.ts';
+import { encodeReadRequest } from './reads/read-messages.ts';
 
-export interface KnowledgeParts {
+export interface KeyReportDeps {
   readonly hints: HintStore;
   readonly mac: (bytes: Buffer) => Buffer;
   readonly replica: Replica;
@@ -25,7 +25,7 @@ export interface KnowledgeParts {
 }
 
 /** One member's report on a key. Sent as JSON, because speed does not matter here. */
-export interface Knowledge {
+export interface KeyReport {
   /** Null if the member has no record. */
   readonly version: string | null;
   readonly siblings: number;
@@ -38,34 +38,39 @@ export interface Knowledge {
 }
 
 /** Returns the report of each member that responds. */
-export async function knowledgeOfAll(
-  parts: AskingParts & KnowledgeParts,
-  place: RecordKey,
-): Promise<ReadonlyMap<number, Knowledge>> {
-  const answers = await askAll(parts, peerKinds.explain, requestFor(parts, place), {
-    here: () => ownKnowledge(parts, place),
-    decode: (body) => JSON.parse(body.toString()) as Knowledge,
-  });
-  return new Map(answers.map(({ member, answer }) => [member, answer]));
+export async function collectKeyReports(
+  deps: PeerCallDeps & KeyReportDeps,
+  recordKey: RecordKey,
+): Promise<ReadonlyMap<number, KeyReport>> {
+  const responses = await queryAllMembers(
+    deps,
+    coordinatorKinds.explain,
+    encodeFullReadRequest(deps, recordKey),
+    {
+      runLocally: () => localKeyReport(deps, recordKey),
+      decode: (body) => JSON.parse(body.toString()) as KeyReport,
+    },
+  );
+  return new Map(responses.map(({ member, response }) => [member, response]));
 }
 
-export async function explain(
-  parts: AskingParts & KnowledgeParts,
-  place: RecordKey,
-): Promise<Explanation> {
-  const { ring } = parts;
-  const known = await knowledgeOfAll(parts, place);
+export async function explainKey(
+  deps: PeerCallDeps & KeyReportDeps,
+  recordKey: RecordKey,
+): Promise<KeyExplanation> {
+  const { ring } = deps;
+  const reports = await collectKeyReports(deps, recordKey);
   return {
-    slot: place.slot,
-    partition: ring.partitionOf(place.slot),
+    slot: recordKey.slot,
+    partition: ring.partitionOf(recordKey.slot),
     layout: ring.readLayout.version,
-    owners: ring.ownersOf(place.slot).map((owner) => ({
+    owners: ring.ownersOf(recordKey.slot).map((owner) => ({
       node: ring.nameOf(owner),
       state: ring.status(owner),
-      version: known.get(owner)?.version ?? undefined,
-      siblings: known.get(owner)?.siblings ?? 0,
+      version: reports.get(owner)?.version ?? undefined,
+      siblings: reports.get(owner)?.siblings ?? 0,
     })),
-    hints: [...known].flatMap(([member, { hints }]) =>
+    hints: [...reports].flatMap(([member, { hints }]) =>
       hints.map(({ target, kind }) => ({
         holder: ring.nameOf(member),
         target: ring.nameOf(ring.numberOf(target) ?? -1) || target,
@@ -75,14 +80,17 @@ export async function explain(
   };
 }
 
-export async function ownKnowledge(parts: KnowledgeParts, place: RecordKey): Promise<Knowledge> {
-  const { ring, replica, hints, trees } = parts;
+export async function localKeyReport(
+  deps: KeyReportDeps,
+  recordKey: RecordKey,
+): Promise<KeyReport> {
+  const { ring, replica, hints, trees } = deps;
   const targets = ring.members.map((_, member) => ring.idBytesOf(member));
-  const { version, siblings } = ring.isOwner(place.slot)
-    ? await holdingOf(replica, parts.mac, place)
-    : nothingHeld;
-  const listed = await hints.list(place, targets);
-  const hash = trees.complete ? trees.slot(place.slot) : undefined;
+  const { version, siblings } = ring.isOwner(recordKey.slot)
+    ? await readReplicaVersion(replica, deps.mac, recordKey)
+    : noReplicaVersion;
+  const listed = await hints.list(recordKey, targets);
+  const hash = trees.complete ? trees.slot(recordKey.slot) : undefined;
   return {
     slotHash: hash && `${hash.low} ${hash.high}`,
     version: version ?? null,
@@ -91,9 +99,9 @@ export async function ownKnowledge(parts: KnowledgeParts, place: RecordKey): Pro
   };
 }
 
-export function requestFor(
-  parts: { readonly replica: Replica; readonly ring: RingView },
-  place: RecordKey,
+export function encodeFullReadRequest(
+  deps: { readonly replica: Replica; readonly ring: RingView },
+  recordKey: RecordKey,
 ): Buffer {
-  return encodeRead(readHead(parts, place), 'whole', Buffer.alloc(0));
+  return encodeReadRequest(headerForRead(deps, recordKey), 'whole', Buffer.alloc(0));
 }

@@ -10,55 +10,55 @@ import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
-import { ownRequest, ownUpdate } from './common/borrowed.ts';
+import { copyPutRequest, copyUpdate } from './common/borrowed.ts';
 import type {
   Coordinator,
   DatabaseCounts,
-  Explanation,
-  Extent,
+  KeyExplanation,
+  KeyScanPage,
   KeysCoordinator,
-  Page,
+  KeyspaceScope,
   PlainReadOptions,
   PutRequest,
   ReadOptions,
   UpdateResult,
   WriteOptions,
 } from './common/coordinator.ts';
-import type { Gates } from './common/gates.ts';
+import type { SlotLocks } from './common/gates.ts';
 
-export interface Gated {
-  readonly inside: Coordinator;
+export interface CoordinatorBackend {
+  readonly inner: Coordinator;
   /** The coordinator that `exclusive` passes to its body. */
   readonly batched: Coordinator;
   /** Resolves once every started operation on these keys has read its record. */
   settled(db: number, keys: readonly Buffer[]): MaybePromise<void>;
 }
 
-export class GatedCoordinator implements Coordinator {
-  readonly #gates: Gates;
-  #gated: Gated;
-  #inside: Coordinator;
+export class LockingCoordinator implements Coordinator {
+  readonly #locks: SlotLocks;
+  #backend: CoordinatorBackend;
+  #inner: Coordinator;
 
   /** Operations forwarded by peers must use the same `locks`. */
-  constructor(gates: Gates, gated: Gated) {
-    this.#gates = gates;
-    this.#gated = gated;
-    this.#inside = gated.inside;
+  constructor(locks: SlotLocks, backend: CoordinatorBackend) {
+    this.#locks = locks;
+    this.#backend = backend;
+    this.#inner = backend.inner;
   }
 
   /** Replaces the underlying coordinator for subsequent operations. */
-  turnTo(gated: Gated): void {
-    this.#gated = gated;
-    this.#inside = gated.inside;
+  switchTo(backend: CoordinatorBackend): void {
+    this.#backend = backend;
+    this.#inner = backend.inner;
   }
 
   exclusive<T>(
     db: number,
     keys: readonly Buffer[],
-    body: (inside: Coordinator) => MaybePromise<T>,
+    body: (inner: Coordinator) => MaybePromise<T>,
   ): MaybePromise<T> {
-    return this.#gates.hold(keys.map(slotOf), async () => {
-      const { batched, settled } = this.#gated;
+    return this.#locks.withLocks(keys.map(slotOf), async () => {
+      const { batched, settled } = this.#backend;
       await settled(db, keys);
       const outcome = await body(batched);
       await settled(db, keys);
@@ -67,7 +67,7 @@ export class GatedCoordinator implements Coordinator {
   }
 
   quorum(db: number): { readonly n: number; readonly r: number; readonly w: number } {
-    return this.#inside.quorum(db);
+    return this.#inner.quorum(db);
   }
 
   read(
@@ -75,15 +75,19 @@ export class GatedCoordinator implements Coordinator {
     key: Buffer,
     options?: PlainReadOptions,
   ): MaybePromise<VisibleValue | undefined> {
-    if (this.#gates.areOpen) return this.#inside.read(db, key, options);
-    const kept = ownedCopy(key);
-    return this.#gates.pass(slotOf(kept), () => this.#inside.read(db, kept, options));
+    if (this.#locks.noneLocked) return this.#inner.read(db, key, options);
+    const ownedKey = ownedCopy(key);
+    return this.#locks.whenUnlocked(slotOf(ownedKey), () =>
+      this.#inner.read(db, ownedKey, options),
+    );
   }
 
   readRecord(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Record | undefined> {
-    if (this.#gates.areOpen) return this.#inside.readRecord(db, key, options);
-    const kept = ownedCopy(key);
-    return this.#gates.pass(slotOf(kept), () => this.#inside.readRecord(db, kept, options));
+    if (this.#locks.noneLocked) return this.#inner.readRecord(db, key, options);
+    const ownedKey = ownedCopy(key);
+    return this.#locks.whenUnlocked(slotOf(ownedKey), () =>
+      this.#inner.readRecord(db, ownedKey, options),
+    );
   }
 
   update(
@@ -92,56 +96,65 @@ export class GatedCoordinator implements Coordinator {
     update: Update,
     options?: WriteOptions,
   ): MaybePromise<UpdateResult> {
-    if (this.#gates.areOpen) return this.#inside.update(db, key, update, options);
-    const kept = ownedCopy(key);
-    const change = ownUpdate(update);
-    return this.#gates.pass(slotOf(kept), () => this.#inside.update(db, kept, change, options));
+    if (this.#locks.noneLocked) return this.#inner.update(db, key, update, options);
+    const ownedKey = ownedCopy(key);
+    const ownedUpdate = copyUpdate(update);
+    return this.#locks.whenUnlocked(slotOf(ownedKey), () =>
+      this.#inner.update(db, ownedKey, ownedUpdate, options),
+    );
   }
 
   put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector> {
-    if (this.#gates.areOpen) return this.#inside.put(db, key, request);
-    const kept = ownedCopy(key);
-    const asked = ownRequest(request);
-    return this.#gates.pass(slotOf(kept), () => this.#inside.put(db, kept, asked));
+    if (this.#locks.noneLocked) return this.#inner.put(db, key, request);
+    const ownedKey = ownedCopy(key);
+    const ownedRequest = copyPutRequest(request);
+    return this.#locks.whenUnlocked(slotOf(ownedKey), () =>
+      this.#inner.put(db, ownedKey, ownedRequest),
+    );
   }
 
-  scan(db: number, cursor: bigint, count: number, extent?: Extent): MaybePromise<Page> {
-    return this.#gates.passAll(() => this.#inside.scan(db, cursor, count, extent));
+  scan(
+    db: number,
+    cursor: bigint,
+    count: number,
+    scope?: KeyspaceScope,
+  ): MaybePromise<KeyScanPage> {
+    return this.#locks.whenAllUnlocked(() => this.#inner.scan(db, cursor, count, scope));
   }
 
   randomKey(db: number): MaybePromise<Buffer | undefined> {
-    return this.#gates.passAll(() => this.#inside.randomKey(db));
+    return this.#locks.whenAllUnlocked(() => this.#inner.randomKey(db));
   }
 
-  counts(db: number, extent?: Extent): MaybePromise<DatabaseCounts> {
-    return this.#inside.counts(db, extent);
+  counts(db: number, scope?: KeyspaceScope): MaybePromise<DatabaseCounts> {
+    return this.#inner.counts(db, scope);
   }
 
   flush(dbs: readonly number[]): MaybePromise<void> {
-    return this.#gates.passAll(() => this.#inside.flush(dbs));
+    return this.#locks.whenAllUnlocked(() => this.#inner.flush(dbs));
   }
 
   coordinatorOf(db: number, keys: readonly Buffer[]): KeysCoordinator {
-    return this.#inside.coordinatorOf(db, keys);
+    return this.#inner.coordinatorOf(db, keys);
   }
 
-  holders(db: number, key: Buffer, w: number): MaybePromise<number> {
-    return this.#inside.holders(db, key, w);
+  countReplicas(db: number, key: Buffer, w: number): MaybePromise<number> {
+    return this.#inner.countReplicas(db, key, w);
   }
 
-  holdersOfSlots(slots: readonly number[], w: number): MaybePromise<readonly number[]> {
-    return this.#inside.holdersOfSlots(slots, w);
+  countSlotReplicas(slots: readonly number[], w: number): MaybePromise<readonly number[]> {
+    return this.#inner.countSlotReplicas(slots, w);
   }
 
   owners(db: number, key: Buffer): readonly string[] {
-    return this.#inside.owners(db, key);
+    return this.#inner.owners(db, key);
   }
 
-  ownPlace(db: number, key: Buffer): number {
-    return this.#inside.ownPlace(db, key);
+  preferenceIndex(db: number, key: Buffer): number {
+    return this.#inner.preferenceIndex(db, key);
   }
 
-  explain(db: number, key: Buffer, element?: Element): MaybePromise<Explanation> {
-    return this.#inside.explain(db, key, element);
+  explain(db: number, key: Buffer, element?: Element): MaybePromise<KeyExplanation> {
+    return this.#inner.explain(db, key, element);
   }
 }

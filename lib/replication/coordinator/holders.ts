@@ -6,59 +6,76 @@ import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { coversDot } from '../../model/causal/version-vector.ts';
 import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
-import { askAll } from './common/ask-all.ts';
-import type { AskingParts } from './common/parts.ts';
-import { peerKinds } from './common/peer-kinds.ts';
-import { type KnowledgeParts, knowledgeOfAll, requestFor } from './explain.ts';
-import { decodeReadAnswer } from './reads/read-messages.ts';
-import { holdersAmong } from './slot-holders.ts';
+import { queryAllMembers } from './common/ask-all.ts';
+import type { PeerCallDeps } from './common/parts.ts';
+import { coordinatorKinds } from './common/peer-kinds.ts';
+import { collectKeyReports, encodeFullReadRequest, type KeyReportDeps } from './explain.ts';
+import { decodeReadResponse } from './reads/read-messages.ts';
+import { countMatchingReplicas } from './slot-holders.ts';
 
-type HolderParts = AskingParts & KnowledgeParts;
+type ReplicaCountDeps = PeerCallDeps & KeyReportDeps;
 
 /**
  * Counts the owners that have every write to the key known to any reachable member, including
  * hints. `w` is the quorum with which the key's elements were written.
  */
-export async function holders(parts: HolderParts, place: RecordKey, w: number): Promise<number> {
-  const { ring, replica, hints } = parts;
-  const owners = ring.ownersOf(place.slot);
+export async function countKeyReplicas(
+  deps: ReplicaCountDeps,
+  recordKey: RecordKey,
+  w: number,
+): Promise<number> {
+  const { ring, replica, hints } = deps;
+  const owners = ring.ownersOf(recordKey.slot);
   const targets = owners.map((owner) => ring.idBytesOf(owner));
-  const answers = await askAll(parts, peerKinds.read, requestFor(parts, place), {
-    here: (): MaybePromise<Record | undefined> =>
-      ring.isOwner(place.slot) ? replica.readRecord(place) : hints.read(targets, place),
-    decode: (body): Record | undefined => {
-      const answer = decodeReadAnswer(body);
-      return answer.kind === 'record' ? answer.record : undefined;
+  const responses = await queryAllMembers(
+    deps,
+    coordinatorKinds.read,
+    encodeFullReadRequest(deps, recordKey),
+    {
+      runLocally: (): MaybePromise<Record | undefined> =>
+        ring.isOwner(recordKey.slot)
+          ? replica.readRecord(recordKey)
+          : hints.read(targets, recordKey),
+      decode: (body): Record | undefined => {
+        const response = decodeReadResponse(body);
+        return response.kind === 'record' ? response.record : undefined;
+      },
     },
-  });
-  const known = answers.flatMap(({ answer }) => (answer === undefined ? [] : [answer]));
-  const held = answers.filter(({ member }) => owners.includes(member));
-  if (held.length === 0) throw new RedisError('CLUSTERDOWN need 1 replica, 0 reachable');
-  const whole = known.reduce(mergeRecords, emptyRecord);
+  );
+  const known = responses.flatMap(({ response }) => (response === undefined ? [] : [response]));
+  const ownerResponses = responses.filter(({ member }) => owners.includes(member));
+  if (ownerResponses.length === 0) throw new RedisError('CLUSTERDOWN need 1 replica, 0 reachable');
+  const merged = known.reduce(mergeRecords, emptyRecord);
   const isComplete = (record: Record): boolean =>
-    holdsAllOf(whole, record, replica.flushed.of(place.db));
-  const count = held.filter(({ answer }) => answer !== undefined && isComplete(answer)).length;
-  if (count <= w || !holdsCollection(whole)) return count;
-  return Math.min(count, await holdersOfElements(parts, place, w));
+    isUpToDate(merged, record, replica.flushed.of(recordKey.db));
+  const count = ownerResponses.filter(
+    ({ response }) => response !== undefined && isComplete(response),
+  ).length;
+  if (count <= w || !holdsCollection(merged)) return count;
+  return Math.min(count, await countElementReplicas(deps, recordKey, w));
 }
 
 /**
  * True if `record` is up to date with `merged`, the merge of all replicas. Flushed siblings are
  * ignored, because owners drop them at different times.
  */
-function holdsAllOf(whole: Record, record: Record, flushStamp: Timestamp): boolean {
-  const hasSeenAll = whole.vv.every((dot) => dot.stamp <= flushStamp || coversDot(record.vv, dot));
+function isUpToDate(merged: Record, record: Record, flushStamp: Timestamp): boolean {
+  const hasSeenAll = merged.vv.every((dot) => dot.stamp <= flushStamp || coversDot(record.vv, dot));
   const count = (one: Record): number => withoutFlushed(one, flushStamp).siblings.length;
-  return hasSeenAll && count(record) === count(whole);
+  return hasSeenAll && count(record) === count(merged);
 }
 
 /**
  * A collection's metadata record does not reflect its elements, so this compares slot hashes
  * instead.
  */
-async function holdersOfElements(parts: HolderParts, place: RecordKey, w: number): Promise<number> {
-  const known = await knowledgeOfAll(parts, place);
-  const owners = parts.ring.ownersOf(place.slot);
+async function countElementReplicas(
+  deps: ReplicaCountDeps,
+  recordKey: RecordKey,
+  w: number,
+): Promise<number> {
+  const known = await collectKeyReports(deps, recordKey);
+  const owners = deps.ring.ownersOf(recordKey.slot);
   const hashes = owners.flatMap((owner) => known.get(owner)?.slotHash ?? []);
-  return Math.max(w, holdersAmong(hashes, owners.length, w));
+  return Math.max(w, countMatchingReplicas(hashes, owners.length, w));
 }

@@ -14,25 +14,25 @@ import type { KeyLocator } from '../../storage/records/place.ts';
 import { expiringKeysCounter, liveKeysCounter } from '../../storage/records/tallies.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
-import { ownRequest, ownUpdate } from './common/borrowed.ts';
+import { copyPutRequest, copyUpdate } from './common/borrowed.ts';
 import type {
   Coordinator,
   DatabaseCounts,
-  Explanation,
+  KeyExplanation,
+  KeyScanPage,
   KeysCoordinator,
-  Page,
   PlainReadOptions,
   PutRequest,
   UpdateResult,
   WriteOptions,
 } from './common/coordinator.ts';
-import { holdingOf } from './common/holding.ts';
+import { readReplicaVersion } from './common/holding.ts';
 import type { OperationCounts } from './common/operation-counts.ts';
 import {
-  decidePut,
-  decideUpdate,
-  Overwritten,
-  readsNothing,
+  BlindSetResult,
+  executePut,
+  executeUpdate,
+  isBlindSet,
   type UpdateLimits,
 } from './common/update-core.ts';
 
@@ -45,7 +45,7 @@ export interface LocalCoordinatorOptions {
   /** A keyed hash for record versions; see `RingCoordinatorDeps`. */
   readonly mac: (bytes: Buffer) => Buffer;
   /** Reads one of the record counters maintained by storage/engine/store.ts. */
-  readonly tally: (index: number) => number;
+  readonly counter: (index: number) => number;
   /**
    * Resolves once all executed writes are visible in storage. A client may pipeline a script that
    * scans the keyspace after writes that are not acknowledged yet.
@@ -53,10 +53,10 @@ export interface LocalCoordinatorOptions {
   readonly readable: () => MaybePromise<void>;
   readonly limits: () => UpdateLimits;
   /** True while this node is the only member of the ring. */
-  readonly isAlone: () => boolean;
+  readonly isSingleNode: () => boolean;
 }
 
-const alone = { n: 1, r: 1, w: 1 } as const;
+const singleNodeQuorum = { n: 1, r: 1, w: 1 } as const;
 const emptyValue = { kind: 'set', bytes: emptyBytes, expireAtMs: 0 } as const;
 
 export class LocalCoordinator implements Coordinator {
@@ -80,7 +80,7 @@ export class LocalCoordinator implements Coordinator {
   }
 
   quorum(): { readonly n: number; readonly r: number; readonly w: number } {
-    return alone;
+    return singleNodeQuorum;
   }
 
   read(
@@ -106,24 +106,24 @@ export class LocalCoordinator implements Coordinator {
     options?: WriteOptions,
   ): MaybePromise<UpdateResult> {
     this.#counts.writes += 1;
-    const place = this.#locator.locate(db, key);
-    if (readsNothing(update) && options?.context === undefined) {
-      this.#refuseUnlessAlone();
-      const written = this.#replica.overwrite(place, update);
-      if (written !== undefined) return written.afterCommit(new Overwritten(written.row));
+    const recordKey = this.#locator.locate(db, key);
+    if (isBlindSet(update) && options?.context === undefined) {
+      this.#requireSingleNode();
+      const written = this.#replica.overwrite(recordKey, update);
+      if (written !== undefined) return written.afterCommit(new BlindSetResult(written.row));
     }
     const limits = this.#options.limits();
     const mutate = (change: Update): MaybePromise<UpdateResult> =>
       this.#replica.mutate(
-        place,
+        recordKey,
         (current) => {
-          this.#refuseUnlessAlone();
-          const decision = decideUpdate(current, change, limits, options?.context);
+          this.#requireSingleNode();
+          const decision = executeUpdate(current, change, limits, options?.context);
           return this.#replica.ifFits(current, decision);
         },
-        readsNothing(change) ? 'overwrite' : 'change',
+        isBlindSet(change) ? 'overwrite' : 'change',
       );
-    if (update.kind !== 'delete') return mutate(ownUpdate(update));
+    if (update.kind !== 'delete') return mutate(copyUpdate(update));
     const afterFailure = (error: unknown): MaybePromise<UpdateResult> => {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
       // Overwrite the corrupt record first, so that the delete supersedes its history as a SET
@@ -142,10 +142,10 @@ export class LocalCoordinator implements Coordinator {
   put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector> {
     this.#counts.writes += 1;
     const { siblingLimit } = this.#options.limits();
-    const asked = ownRequest(request);
+    const ownedRequest = copyPutRequest(request);
     const written = this.#replica.mutate(this.#locator.locate(db, key), (current) => {
-      this.#refuseUnlessAlone();
-      return decidePut(current, asked, siblingLimit);
+      this.#requireSingleNode();
+      return executePut(current, ownedRequest, siblingLimit);
     });
     return andThen(written, ({ vv }) => vv);
   }
@@ -154,8 +154,8 @@ export class LocalCoordinator implements Coordinator {
    * Rejects a write if the ring grew while it waited for its record, since it would not be
    * replicated.
    */
-  #refuseUnlessAlone(): void {
-    if (!this.#options.isAlone())
+  #requireSingleNode(): void {
+    if (!this.#options.isSingleNode())
       throw new RedisError(
         'CLUSTERDOWN a node joined the ring while the write was waiting; retry the command',
       );
@@ -164,12 +164,12 @@ export class LocalCoordinator implements Coordinator {
   exclusive<T>(
     _db: number,
     _keys: readonly Buffer[],
-    body: (inside: Coordinator) => MaybePromise<T>,
+    body: (inner: Coordinator) => MaybePromise<T>,
   ): MaybePromise<T> {
     return body(this);
   }
 
-  async scan(db: number, cursor: bigint, count: number): Promise<Page> {
+  async scan(db: number, cursor: bigint, count: number): Promise<KeyScanPage> {
     await this.#options.readable();
     const page = await this.#scanner.page(db, Number(cursor), count);
     return { cursor: BigInt(page.next ?? 0), keys: page.keys };
@@ -180,10 +180,10 @@ export class LocalCoordinator implements Coordinator {
   }
 
   counts(db: number): MaybePromise<DatabaseCounts> {
-    const { tally, readable } = this.#options;
+    const { counter, readable } = this.#options;
     return andThen(readable(), () => ({
-      keys: tally(liveKeysCounter(db)),
-      expires: tally(expiringKeysCounter(db)),
+      keys: counter(liveKeysCounter(db)),
+      expires: counter(expiringKeysCounter(db)),
     }));
   }
 
@@ -195,11 +195,11 @@ export class LocalCoordinator implements Coordinator {
     return 'here';
   }
 
-  holders(): number {
+  countReplicas(): number {
     return 1;
   }
 
-  holdersOfSlots(slots: readonly number[]): readonly number[] {
+  countSlotReplicas(slots: readonly number[]): readonly number[] {
     return slots.map(() => 1);
   }
 
@@ -207,18 +207,21 @@ export class LocalCoordinator implements Coordinator {
     return [this.#options.nodeName()];
   }
 
-  ownPlace(): number {
+  preferenceIndex(): number {
     return 0;
   }
 
-  explain(db: number, key: Buffer, element?: Element): MaybePromise<Explanation> {
-    const place = this.#locator.locateIn(db, key, element);
-    return andThen(holdingOf(this.#replica, this.#options.mac, place), (holding) => ({
-      slot: place.slot,
-      partition: partitionOf(place.slot, this.#options.partitions),
-      layout: this.#options.layout(),
-      owners: [{ node: this.#options.nodeName(), state: 'up', ...holding }],
-      hints: [],
-    }));
+  explain(db: number, key: Buffer, element?: Element): MaybePromise<KeyExplanation> {
+    const recordKey = this.#locator.locateIn(db, key, element);
+    return andThen(
+      readReplicaVersion(this.#replica, this.#options.mac, recordKey),
+      (replicaVersion) => ({
+        slot: recordKey.slot,
+        partition: partitionOf(recordKey.slot, this.#options.partitions),
+        layout: this.#options.layout(),
+        owners: [{ node: this.#options.nodeName(), state: 'up', ...replicaVersion }],
+        hints: [],
+      }),
+    );
   }
 }

@@ -14,8 +14,8 @@ import {
   type SlotCounts,
 } from '../../storage/replica/rows/slot-counts.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
-import type { Page } from './common/coordinator.ts';
-import { type ScanParts, scanRing } from './ring-scan.ts';
+import type { KeyScanPage } from './common/coordinator.ts';
+import { type RingScanDeps, scanRing } from './ring-scan.ts';
 
 /** Returns the number of local keys in a slot, even if another node is its master. */
 export function keysInSlot(
@@ -29,7 +29,7 @@ export function keysInSlot(
     .then(({ keys }) => keys);
 }
 
-export class OwnSlots {
+export class MasterSlots {
   readonly #maps: SlotMapCache;
   readonly #counts: SlotCounts;
 
@@ -38,9 +38,9 @@ export class OwnSlots {
     this.#counts = counts;
   }
 
-  scan(parts: ScanParts, from: number, count: number): Promise<Page> {
+  scan(deps: RingScanDeps, from: number, count: number): Promise<KeyScanPage> {
     const slots = this.#maps.ownSlots();
-    return scanRing(parts, { db: clusterDatabase, from, count, slots });
+    return scanRing(deps, { db: clusterDatabase, from, count, slots });
   }
 
   /** Falls back to scanning the slots while the per-slot counters are being rebuilt. */
@@ -50,12 +50,12 @@ export class OwnSlots {
   }
 
   /** Returns the first key found from a random slot onwards, or undefined if there are no keys. */
-  async randomKey(parts: ScanParts): Promise<Buffer | undefined> {
-    const { random } = parts.system;
+  async randomKey(deps: RingScanDeps): Promise<Buffer | undefined> {
+    const { random } = deps.system;
     for (const start of [random.below(slotCount) * 2 ** 32, 0]) {
       let next = start;
       do {
-        const page = await this.scan(parts, next, 1);
+        const page = await this.scan(deps, next, 1);
         const pick = page.keys[random.below(Math.max(1, page.keys.length))];
         if (pick !== undefined) return pick;
         next = Number(page.cursor);

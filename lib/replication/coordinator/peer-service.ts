@@ -7,103 +7,111 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { andThen } from '../../base/later.ts';
 import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import type { Gates } from './common/gates.ts';
-import { peerKinds } from './common/peer-kinds.ts';
-import { ownKnowledge } from './explain.ts';
+import type { SlotLocks } from './common/gates.ts';
+import { coordinatorKinds } from './common/peer-kinds.ts';
+import { localKeyReport } from './explain.ts';
 import type { ElementServiceDeps } from './reads/element-service.ts';
 import { ElementService } from './reads/element-service.ts';
-import { decodeRead } from './reads/read-messages.ts';
+import { decodeReadRequest } from './reads/read-messages.ts';
 import type { ReadServiceDeps } from './reads/read-service.ts';
 import { ReadService } from './reads/read-service.ts';
-import { decodeFlush, encodeStamp } from './ring-flush.ts';
-import type { ScanParts } from './ring-scan.ts';
+import { decodeFlush, encodeTimestamp } from './ring-flush.ts';
+import type { RingScanDeps } from './ring-scan.ts';
 import {
   decodeDatabase,
   decodeScan,
-  encodeCounts,
-  encodePage,
-  ownCounts,
-  ownPage,
+  encodeKeyCounts,
+  encodeScanPage,
+  localKeyCounts,
+  scanLocalPage,
 } from './ring-scan.ts';
-import { ownSlotHashes } from './slot-holders.ts';
-import { answerEach } from './writes/bundled-forwards.ts';
+import { encodeLocalSlotHashes } from './slot-holders.ts';
+import { handleForwardBatch } from './writes/bundled-forwards.ts';
 import type { ForwardServiceDeps } from './writes/forward-service.ts';
 import { ForwardService } from './writes/forward-service.ts';
-import type { KeepServiceDeps } from './writes/keep-service.ts';
-import { KeepService } from './writes/keep-service.ts';
+import type { ReplicaWriteServiceDeps } from './writes/keep-service.ts';
+import { ReplicaWriteService } from './writes/keep-service.ts';
 import type { WriteCoordinator } from './writes/write-coordinator.ts';
 
 interface PeerServiceDeps
-  extends ScanParts,
+  extends RingScanDeps,
     ForwardServiceDeps,
-    KeepServiceDeps,
+    ReplicaWriteServiceDeps,
     ReadServiceDeps,
     ElementServiceDeps {
   readonly newestStamp: () => Timestamp;
 }
 
 /** The category of a peer request: read data, store a copy, or coordinate a write. */
-export type Service = 'read' | 'keep' | 'coordinate';
+export type PeerRequestCategory = 'read' | 'keep' | 'coordinate';
 
-export interface PeerServicePorts {
+export interface PeerRequestGuard {
   /** Throws a RedisError if this node does not currently accept such requests from that peer. */
-  refuse(from: PeerId, service: Service): void;
+  checkAllowed(from: PeerId, category: PeerRequestCategory): void;
 }
 
 export class PeerService {
-  readonly #parts: PeerServiceDeps;
+  readonly #deps: PeerServiceDeps;
   readonly #forwards: ForwardService;
-  readonly #refuse: PeerServicePorts['refuse'];
+  readonly #checkAllowed: PeerRequestGuard['checkAllowed'];
 
   /** Forwarded writes wait on `locks`, so they cannot interleave with a local EXEC. */
   constructor(
-    parts: PeerServiceDeps,
-    here: WriteCoordinator,
-    gates: Gates,
-    ports: PeerServicePorts,
+    deps: PeerServiceDeps,
+    writes: WriteCoordinator,
+    locks: SlotLocks,
+    guard: PeerRequestGuard,
   ) {
-    this.#parts = parts;
-    this.#refuse = ports.refuse;
-    this.#forwards = new ForwardService(parts, here, gates);
+    this.#deps = deps;
+    this.#checkAllowed = guard.checkAllowed;
+    this.#forwards = new ForwardService(deps, writes, locks);
   }
 
   /** Registers the message handlers. */
   start(): void {
-    const { replica, scanner } = this.#parts;
-    const copies = new KeepService(this.#parts);
-    const reads = new ReadService(this.#parts);
-    const elements = new ElementService(this.#parts);
-    this.#handle(peerKinds.replicate, 'keep', (request) => copies.replicate(request));
-    this.#handle(peerKinds.replicateAll, 'keep', (request) => copies.replicateAll(request));
-    this.#handle(peerKinds.hint, 'keep', (request) => copies.hint(request));
-    this.#handle(peerKinds.read, 'read', ({ body }) => reads.read(body));
-    this.#handle(peerKinds.compare, 'read', ({ body }) => reads.compare(body));
-    this.#handle(peerKinds.forward, 'coordinate', (request) => this.#forwards.execute(request));
-    this.#handle(peerKinds.forwardAll, 'coordinate', (request) =>
-      answerEach(request.body, (body) => this.#forwards.execute(request, body)),
+    const { replica, scanner } = this.#deps;
+    const copies = new ReplicaWriteService(this.#deps);
+    const reads = new ReadService(this.#deps);
+    const elements = new ElementService(this.#deps);
+    this.#handle(coordinatorKinds.replicate, 'keep', (request) => copies.replicate(request));
+    this.#handle(coordinatorKinds.replicateAll, 'keep', (request) => copies.replicateAll(request));
+    this.#handle(coordinatorKinds.hint, 'keep', (request) => copies.hint(request));
+    this.#handle(coordinatorKinds.read, 'read', ({ body }) => reads.read(body));
+    this.#handle(coordinatorKinds.compare, 'read', ({ body }) => reads.compare(body));
+    this.#handle(coordinatorKinds.forward, 'coordinate', (request) =>
+      this.#forwards.execute(request),
     );
-    this.#handle(peerKinds.scan, 'read', ({ body }) =>
-      ownPage(this.#parts, decodeScan(body)).then(encodePage),
+    this.#handle(coordinatorKinds.forwardAll, 'coordinate', (request) =>
+      handleForwardBatch(request.body, (body) => this.#forwards.execute(request, body)),
     );
-    this.#handle(peerKinds.count, 'read', ({ body }) =>
-      encodeCounts(ownCounts(this.#parts, decodeDatabase(body))),
+    this.#handle(coordinatorKinds.scan, 'read', ({ body }) =>
+      scanLocalPage(this.#deps, decodeScan(body)).then(encodeScanPage),
     );
-    this.#handle(peerKinds.randomKey, 'read', ({ body }) =>
+    this.#handle(coordinatorKinds.count, 'read', ({ body }) =>
+      encodeKeyCounts(localKeyCounts(this.#deps, decodeDatabase(body))),
+    );
+    this.#handle(coordinatorKinds.randomKey, 'read', ({ body }) =>
       scanner
         .randomKey(decodeDatabase(body))
         .then((key) => (key === undefined ? Buffer.of(0) : Buffer.concat([Buffer.of(1), key]))),
     );
-    this.#handle(peerKinds.elements, 'read', ({ from, body }) => elements.answer(from, body));
-    this.#handle(peerKinds.newestStamp, 'read', () => encodeStamp(this.#parts.newestStamp()));
-    this.#handle(peerKinds.flush, 'keep', ({ body }) => {
+    this.#handle(coordinatorKinds.elements, 'read', ({ from, body }) =>
+      elements.handle(from, body),
+    );
+    this.#handle(coordinatorKinds.newestStamp, 'read', () =>
+      encodeTimestamp(this.#deps.newestStamp()),
+    );
+    this.#handle(coordinatorKinds.flush, 'keep', ({ body }) => {
       const { dbs, stamp } = decodeFlush(body);
       return andThen(replica.flush(dbs, stamp), () => emptyBytes);
     });
-    this.#handle(peerKinds.slotHashes, 'read', ({ body }) => ownSlotHashes(this.#parts, body));
-    this.#handle(peerKinds.explain, 'read', ({ body }) => {
-      const head = decodeRead(body);
-      return ownKnowledge(this.#parts, head.place).then((known) =>
-        Buffer.from(JSON.stringify(known)),
+    this.#handle(coordinatorKinds.slotHashes, 'read', ({ body }) =>
+      encodeLocalSlotHashes(this.#deps, body),
+    );
+    this.#handle(coordinatorKinds.explain, 'read', ({ body }) => {
+      const header = decodeReadRequest(body);
+      return localKeyReport(this.#deps, header.recordKey).then((report) =>
+        Buffer.from(JSON.stringify(report)),
       );
     });
   }
@@ -112,9 +120,9 @@ export class PeerService {
    * Checks the sender first, so that unknown and removed nodes cannot change anything (invariant
    * I24).
    */
-  #handle(kind: number, service: Service, handler: PeerRequestHandler): void {
-    this.#parts.transport.handle(kind, (request) => {
-      this.#refuse(request.from, service);
+  #handle(kind: number, category: PeerRequestCategory, handler: PeerRequestHandler): void {
+    this.#deps.transport.handle(kind, (request) => {
+      this.#checkAllowed(request.from, category);
       return handler(request);
     });
   }

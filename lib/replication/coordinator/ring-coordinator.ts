@@ -26,23 +26,23 @@ import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { clusterDatabase } from '../../storage/replica/rows/slot-counts.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
-import { ownRequest, ownUpdate } from './common/borrowed.ts';
+import { copyPutRequest, copyUpdate } from './common/borrowed.ts';
 import type {
   Coordinator,
   DatabaseCounts,
-  Explanation,
-  Extent,
+  KeyExplanation,
+  KeyScanPage,
   KeysCoordinator,
-  Page,
+  KeyspaceScope,
   PlainReadOptions,
   PutRequest,
   ReadOptions,
   UpdateResult,
   WriteOptions,
 } from './common/coordinator.ts';
-import type { Damage } from './common/damage.ts';
-import type { DelayLine } from './common/delay-line.ts';
-import type { Expiries } from './common/expiries.ts';
+import type { DamageTracker } from './common/damage.ts';
+import type { TimeoutQueue } from './common/delay-line.ts';
+import type { ExpiryBarrier } from './common/expiries.ts';
 import type { OperationCounts } from './common/operation-counts.ts';
 import type {
   LeadershipView,
@@ -51,27 +51,32 @@ import type {
   SlotHashes,
   TermsView,
 } from './common/parts.ts';
-import { allRoutes, isCoordinatedHere, ownerRoutes } from './common/routes.ts';
+import { isCoordinatedHere, ownerRoutes, sloppyRoutes } from './common/routes.ts';
 import type { Throttle } from './common/throttle.ts';
-import type { Undelivered } from './common/undelivered.ts';
-import { readsNothing } from './common/update-core.ts';
-import { explain } from './explain.ts';
-import { holders } from './holders.ts';
-import type { OwnSlots } from './own-slots.ts';
-import { countSiblings, type DigestReads, shownOf } from './reads/digest-reads.ts';
+import type { UnreplicatedTransactions } from './common/undelivered.ts';
+import { isBlindSet } from './common/update-core.ts';
+import { explainKey } from './explain.ts';
+import { countKeyReplicas } from './holders.ts';
+import type { MasterSlots } from './own-slots.ts';
+import { countSiblings, type DigestReads, resolveVisibleValue } from './reads/digest-reads.ts';
 import { QuorumRead } from './reads/quorum-read.ts';
 import { flushRing } from './ring-flush.ts';
-import { countRing, randomKeyOfRing, scanRing } from './ring-scan.ts';
-import { holdersOfSlots } from './slot-holders.ts';
-import { BundledForwards } from './writes/bundled-forwards.ts';
-import { type ForwardPlan, forward, HandedOver, moreUncertain } from './writes/forward.ts';
+import { countRingKeys, randomKeyOfRing, scanRing } from './ring-scan.ts';
+import { countSlotReplicas } from './slot-holders.ts';
+import { BatchedForwards } from './writes/bundled-forwards.ts';
+import {
+  type ForwardPlan,
+  forwardWrite,
+  preferUncertainError,
+  RerouteRequired,
+} from './writes/forward.ts';
 import { decodeUpdateResult, decodeVersionVector } from './writes/forward-messages.ts';
-import type { Needs, WriteCoordinator } from './writes/write-coordinator.ts';
+import type { WriteCoordinator, WriteQuorumOptions } from './writes/write-coordinator.ts';
 
 export interface RingCoordinatorDeps {
   readonly system: System;
   readonly store: Store;
-  readonly damage: Damage;
+  readonly damage: DamageTracker;
   readonly transport: Transport;
   readonly ring: RingView;
   readonly replica: Replica;
@@ -89,29 +94,29 @@ export interface RingCoordinatorDeps {
   readonly settings: () => OperationSettings;
   /** Paces background work. */
   readonly background: AdmissionController;
-  readonly expiries: Expiries;
+  readonly expiries: ExpiryBarrier;
   readonly longWaits: WaitTracker;
   /** Limits the concurrent operations of this node's clients. */
   readonly throttle: Throttle;
   /** All operations in flight on this node, for clients and for peers. */
-  readonly underWay: InFlight;
+  readonly inFlight: InFlight;
   /**
    * Writes that this node is coordinating and that have not reached W replicas yet
    * (`retirement.ts`).
    */
   readonly decisions: InFlight;
-  readonly undelivered: Undelivered;
+  readonly unreplicated: UnreplicatedTransactions;
   readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
   /** Reports which other members act as coordinators. */
   readonly terms: TermsView;
   /** Reports whether this node acts as a coordinator. */
   readonly leadership: LeadershipView;
   /** Preserves the order of requests forwarded to other coordinators. */
-  readonly holdBack: RerouteQueue;
+  readonly rerouteQueue: RerouteQueue;
   /** Timers for hedged requests, which fire after the response time of a healthy node. */
-  readonly hedge: DelayLine;
+  readonly hedge: TimeoutQueue;
   /** Timers that fire after `request-timeout-ms`. */
-  readonly deadline: DelayLine;
+  readonly deadline: TimeoutQueue;
 }
 
 export interface RingCoordinatorOptions {
@@ -125,12 +130,12 @@ export interface RingCoordinatorOptions {
    * In Redis Cluster mode, restricts scans and counts to this node's slots. Otherwise they cover
    * the ring.
    */
-  readonly ownSlots?: OwnSlots | undefined;
+  readonly masterSlots?: MasterSlots | undefined;
 }
 
 interface Attempt {
-  /** True if the write may be rerouted when its coordinator steps down; see `HandedOver`. */
-  readonly mayBeginAnew: boolean;
+  /** True if the write may be rerouted when its coordinator steps down; see `RerouteRequired`. */
+  readonly mayReroute: boolean;
   /** Arrival time of the request, on the monotonic clock. */
   readonly sinceMs: number;
   /** The group of in-flight operations in which the write is counted; see `ForwardPlan`. */
@@ -142,39 +147,39 @@ type StartWrite<T> = (attempt: Attempt) => MaybePromise<T>;
 /** The state of a client write across its attempts. */
 interface Write<T> {
   readonly ticket: RerouteTicket;
-  readonly place: RecordKey;
+  readonly recordKey: RecordKey;
   readonly start: StartWrite<T>;
   /** Number of times that the write may still be rerouted. */
-  timesLeft: number;
+  reroutesLeft: number;
   /**
    * True if the write has reached the throttle before, so it must go ahead of later writes queued
    * there.
    */
-  hadRoom: boolean;
+  reachedThrottle: boolean;
 }
 
 export class RingCoordinator implements Coordinator {
-  readonly #parts: RingCoordinatorDeps;
-  readonly #here: WriteCoordinator;
+  readonly #deps: RingCoordinatorDeps;
+  readonly #writes: WriteCoordinator;
   readonly #options: RingCoordinatorOptions;
   readonly #reads: DigestReads;
-  readonly #forwards: BundledForwards;
+  readonly #forwards: BatchedForwards;
 
   constructor(
-    parts: RingCoordinatorDeps,
+    deps: RingCoordinatorDeps,
     here: WriteCoordinator,
     reads: DigestReads,
     options: RingCoordinatorOptions,
   ) {
-    this.#parts = parts;
-    this.#here = here;
+    this.#deps = deps;
+    this.#writes = here;
     this.#reads = reads;
-    this.#forwards = new BundledForwards(parts);
+    this.#forwards = new BatchedForwards(deps);
     this.#options = options;
   }
 
   quorum(db: number): Quorum {
-    return this.#parts.settings().quorum(db);
+    return this.#deps.settings().quorum(db);
   }
 
   read(
@@ -182,33 +187,34 @@ export class RingCoordinator implements Coordinator {
     key: Buffer,
     options?: PlainReadOptions,
   ): MaybePromise<VisibleValue | undefined> {
-    const { counts, locator, throttle } = this.#parts;
+    const { counts, locator, throttle } = this.#deps;
     counts.reads += 1;
-    const place = locator.locate(db, key);
+    const recordKey = locator.locate(db, key);
     const r = options?.r ?? this.quorum(db).r;
-    if (!this.#options.isBatched) return throttle.run(place.slot, () => this.#reads.read(place, r));
-    return throttle.watch(
-      place.slot,
-      andThen(this.#recordOf(place, r), (record) => shownOf(this.#parts, record)),
+    if (!this.#options.isBatched)
+      return throttle.run(recordKey.slot, () => this.#reads.read(recordKey, r));
+    return throttle.track(
+      recordKey.slot,
+      andThen(this.#recordOf(recordKey, r), (record) => resolveVisibleValue(this.#deps, record)),
     );
   }
 
   readRecord(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Record | undefined> {
     return andThen(this.#readRecord(db, key, options), (record) => {
-      if (record !== undefined) countSiblings(this.#parts, record);
+      if (record !== undefined) countSiblings(this.#deps, record);
       return record;
     });
   }
 
   #readRecord(db: number, key: Buffer, options?: ReadOptions): MaybePromise<Record | undefined> {
-    const { counts, locator, ring, replica } = this.#parts;
+    const { counts, locator, ring, replica } = this.#deps;
     counts.reads += 1;
-    const place = locator.locate(db, key);
+    const recordKey = locator.locate(db, key);
     if (options?.local === true) {
-      return ring.isOwner(place.slot) ? replica.readRecord(place) : undefined;
+      return ring.isOwner(recordKey.slot) ? replica.readRecord(recordKey) : undefined;
     }
     const r = options?.r ?? this.quorum(db).r;
-    return this.#run(place, () => this.#recordOf(place, r));
+    return this.#run(recordKey, () => this.#recordOf(recordKey, r));
   }
 
   /**
@@ -216,18 +222,24 @@ export class RingCoordinator implements Coordinator {
    * that wait for those locks would deadlock.
    */
   #run<T>({ slot }: RecordKey, start: () => MaybePromise<T>): MaybePromise<T> {
-    const { throttle } = this.#parts;
-    return this.#options.isBatched ? throttle.watch(slot, start()) : throttle.run(slot, start);
+    const { throttle } = this.#deps;
+    return this.#options.isBatched ? throttle.track(slot, start()) : throttle.run(slot, start);
   }
 
-  #runWrite<T>(place: RecordKey, start: StartWrite<T>): MaybePromise<T> {
-    const { holdBack, system } = this.#parts;
+  #runWrite<T>(recordKey: RecordKey, start: StartWrite<T>): MaybePromise<T> {
+    const { rerouteQueue, system } = this.#deps;
     if (this.#options.isBatched) {
       const sinceMs = system.clock.monotonicMs();
-      return this.#run(place, () => start({ sinceMs, mayBeginAnew: false }));
+      return this.#run(recordKey, () => start({ sinceMs, mayReroute: false }));
     }
-    const ticket = holdBack.ticket([place.slot]);
-    return this.#try({ ticket, place, start, timesLeft: maxReroutes, hadRoom: false });
+    const ticket = rerouteQueue.ticket([recordKey.slot]);
+    return this.#try({
+      ticket,
+      recordKey,
+      start,
+      reroutesLeft: maxReroutes,
+      reachedThrottle: false,
+    });
   }
 
   /**
@@ -235,25 +247,29 @@ export class RingCoordinator implements Coordinator {
    * changed.
    */
   #try<T>(write: Write<T>): MaybePromise<T> {
-    const { holdBack, throttle, underWay } = this.#parts;
-    const { ticket, place, timesLeft } = write;
-    if (!holdBack.canSend(ticket)) return this.#tryAfter(holdBack.waitToSend(ticket), write);
-    const { hadRoom } = write;
-    write.hadRoom = true;
+    const { rerouteQueue, throttle, inFlight } = this.#deps;
+    const { ticket, recordKey, reroutesLeft } = write;
+    if (!rerouteQueue.canSend(ticket))
+      return this.#tryAfter(rerouteQueue.waitToSend(ticket), write);
+    const { reachedThrottle } = write;
+    write.reachedThrottle = true;
     if (throttle.isFull) {
-      return this.#tryAfter(throttle.room(place.slot, hadRoom ? ticket.number : undefined), write);
+      return this.#tryAfter(
+        throttle.admission(recordKey.slot, reachedThrottle ? ticket.number : undefined),
+        write,
+      );
     }
-    const isHere = isCoordinatedHere(this.#parts, place);
-    const mayBeginAnew = timesLeft > 0 && !isHere;
-    const attempt = { sinceMs: ticket.sinceMs, mayBeginAnew, cohort: underWay.current };
-    const written = throttle.runNow(place.slot, () => write.start(attempt));
-    if (!isHere) holdBack.track(ticket, written);
-    if (timesLeft === 0 || !isPromise(written)) return written;
+    const isLocal = isCoordinatedHere(this.#deps, recordKey);
+    const mayReroute = reroutesLeft > 0 && !isLocal;
+    const attempt = { sinceMs: ticket.sinceMs, mayReroute, cohort: inFlight.current };
+    const written = throttle.runNow(recordKey.slot, () => write.start(attempt));
+    if (!isLocal) rerouteQueue.track(ticket, written);
+    if (reroutesLeft === 0 || !isPromise(written)) return written;
     return written.then(undefined, (error: unknown) => {
-      if (!hasNotBegun(error)) throw error;
-      write.timesLeft -= 1;
-      return this.#tryAfter(holdBack.waitToSend(ticket), write).then(undefined, (failure) => {
-        throw moreUncertain(error, failure);
+      if (!isReroutable(error)) throw error;
+      write.reroutesLeft -= 1;
+      return this.#tryAfter(rerouteQueue.waitToSend(ticket), write).then(undefined, (failure) => {
+        throw preferUncertainError(error, failure);
       });
     });
   }
@@ -264,15 +280,15 @@ export class RingCoordinator implements Coordinator {
    */
   #tryAfter<T>(wait: Deferred<void>, write: Write<T>): PromiseLike<T> {
     return wait.then(() => {
-      if (this.#parts.leadership.stalledSince(write.ticket.sinceMs)) throw new NotCoordinator();
+      if (this.#deps.leadership.stalledSince(write.ticket.sinceMs)) throw new NotCoordinator();
       return this.#try(write);
     });
   }
 
-  #recordOf(place: RecordKey, r: number): MaybePromise<Record> {
+  #recordOf(recordKey: RecordKey, r: number): MaybePromise<Record> {
     return this.#options.isBatched
-      ? new QuorumRead(this.#parts, place, r).start()
-      : this.#reads.readRecord(place, r);
+      ? new QuorumRead(this.#deps, recordKey, r).start()
+      : this.#reads.readRecord(recordKey, r);
   }
 
   update(
@@ -281,91 +297,98 @@ export class RingCoordinator implements Coordinator {
     update: Update,
     options?: WriteOptions,
   ): MaybePromise<UpdateResult> {
-    const { throttle, locator, leadership: succession } = this.#parts;
-    const place = locator.locate(db, key);
-    const isHeldUp = throttle.isFull || succession.isChanging;
-    const mustWait = isHeldUp && !this.#options.isBatched;
-    const written = mustWait ? undefined : this.#overwrite(place, update, options);
-    if (written !== undefined) return throttle.watch(place.slot, written);
-    const change = ownUpdate(update);
-    return this.#runWrite(place, (attempt) => this.#update(place, change, options, attempt));
+    const { throttle, locator, leadership } = this.#deps;
+    const recordKey = locator.locate(db, key);
+    const isBlocked = throttle.isFull || leadership.isChanging;
+    const mustWait = isBlocked && !this.#options.isBatched;
+    const written = mustWait ? undefined : this.#overwrite(recordKey, update, options);
+    if (written !== undefined) return throttle.track(recordKey.slot, written);
+    const ownedUpdate = copyUpdate(update);
+    return this.#runWrite(recordKey, (attempt) =>
+      this.#update(recordKey, ownedUpdate, options, attempt),
+    );
   }
 
   put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector> {
-    const place = this.#parts.locator.locate(db, key);
-    const asked = ownRequest(request);
-    return this.#runWrite(place, (attempt) => this.#put(place, asked, attempt));
+    const recordKey = this.#deps.locator.locate(db, key);
+    const ownedRequest = copyPutRequest(request);
+    return this.#runWrite(recordKey, (attempt) => this.#put(recordKey, ownedRequest, attempt));
   }
 
   /** Locking is provided by `gated-coordinator.ts`. */
   exclusive<T>(
     _db: number,
     _keys: readonly Buffer[],
-    body: (inside: Coordinator) => MaybePromise<T>,
+    body: (inner: Coordinator) => MaybePromise<T>,
   ): MaybePromise<T> {
     return body(this);
   }
 
-  scan(db: number, cursor: bigint, count: number, extent?: Extent): MaybePromise<Page> {
+  scan(
+    db: number,
+    cursor: bigint,
+    count: number,
+    scope?: KeyspaceScope,
+  ): MaybePromise<KeyScanPage> {
     const from = Number(cursor);
-    const slots = this.#ownSlots(db, extent);
-    if (slots !== undefined) return slots.scan(this.#parts, from, count);
-    return scanRing(this.#parts, { db, from, count });
+    const slots = this.#masterSlots(db, scope);
+    if (slots !== undefined) return slots.scan(this.#deps, from, count);
+    return scanRing(this.#deps, { db, from, count });
   }
 
   randomKey(db: number): MaybePromise<Buffer | undefined> {
-    return this.#ownSlots(db)?.randomKey(this.#parts) ?? randomKeyOfRing(this.#parts, db);
+    return this.#masterSlots(db)?.randomKey(this.#deps) ?? randomKeyOfRing(this.#deps, db);
   }
 
-  counts(db: number, extent?: Extent): MaybePromise<DatabaseCounts> {
-    return this.#ownSlots(db, extent)?.count(this.#parts) ?? countRing(this.#parts, db);
+  counts(db: number, scope?: KeyspaceScope): MaybePromise<DatabaseCounts> {
+    return this.#masterSlots(db, scope)?.count(this.#deps) ?? countRingKeys(this.#deps, db);
   }
 
   /**
    * Only the cluster database is restricted by slot. Functions are stored in a separate database,
    * which every node needs in full.
    */
-  #ownSlots(db: number, extent: Extent = 'own slots'): OwnSlots | undefined {
-    const isShown = db === clusterDatabase && extent === 'own slots';
-    return isShown ? this.#options.ownSlots : undefined;
+  #masterSlots(db: number, scope: KeyspaceScope = 'own slots'): MasterSlots | undefined {
+    const isRestricted = db === clusterDatabase && scope === 'own slots';
+    return isRestricted ? this.#options.masterSlots : undefined;
   }
 
   flush(dbs: readonly number[]): MaybePromise<void> {
-    return flushRing(this.#parts, dbs);
+    return flushRing(this.#deps, dbs);
   }
 
   coordinatorOf(db: number, keys: readonly Buffer[]): KeysCoordinator {
-    const { ring, locator } = this.#parts;
-    const firsts = new Set(
-      keys.map((key) => ownerRoutes(this.#parts, locator.locate(db, key))[0] ?? ring.self),
+    const { ring, locator } = this.#deps;
+    const coordinators = new Set(
+      keys.map((key) => ownerRoutes(this.#deps, locator.locate(db, key))[0] ?? ring.self),
     );
-    const [first] = firsts;
-    if (firsts.size > 1) return 'several';
+    const [first] = coordinators;
+    if (coordinators.size > 1) return 'several';
     return first === undefined || first === ring.self ? 'here' : { peer: ring.idOf(first) };
   }
 
-  holders(db: number, key: Buffer, w: number): MaybePromise<number> {
-    return holders(this.#parts, this.#parts.locator.locate(db, key), w);
+  countReplicas(db: number, key: Buffer, w: number): MaybePromise<number> {
+    return countKeyReplicas(this.#deps, this.#deps.locator.locate(db, key), w);
   }
 
-  holdersOfSlots(slots: readonly number[], w: number): MaybePromise<readonly number[]> {
-    return holdersOfSlots(this.#parts, slots, w);
+  countSlotReplicas(slots: readonly number[], w: number): MaybePromise<readonly number[]> {
+    return countSlotReplicas(this.#deps, slots, w);
   }
 
   owners(db: number, key: Buffer): readonly string[] {
-    const { ring, locator } = this.#parts;
+    const { ring, locator } = this.#deps;
     return ring.ownersOf(locator.locate(db, key).slot).map((member) => ring.nameOf(member));
   }
 
-  ownPlace(db: number, key: Buffer): number {
-    const { ring, locator } = this.#parts;
+  preferenceIndex(db: number, key: Buffer): number {
+    const { ring, locator } = this.#deps;
     const owners = ring.coordinatorsOf(locator.locate(db, key).slot);
-    const place = owners.indexOf(ring.self);
-    return place < 0 ? owners.length : place;
+    const index = owners.indexOf(ring.self);
+    return index < 0 ? owners.length : index;
   }
 
-  explain(db: number, key: Buffer, element?: Element): MaybePromise<Explanation> {
-    return explain(this.#parts, this.#parts.locator.locateIn(db, key, element));
+  explain(db: number, key: Buffer, element?: Element): MaybePromise<KeyExplanation> {
+    return explainKey(this.#deps, this.#deps.locator.locateIn(db, key, element));
   }
 
   /**
@@ -373,70 +396,72 @@ export class RingCoordinator implements Coordinator {
    * synchronously. Returns undefined if it does not apply.
    */
   #overwrite(
-    place: RecordKey,
+    recordKey: RecordKey,
     update: Update,
     options: WriteOptions | undefined,
   ): MaybePromise<UpdateResult> | undefined {
-    if (options?.context !== undefined || !readsNothing(update)) return undefined;
-    if (!isCoordinatedHere(this.#parts, place)) return undefined;
-    const { w } = this.#needs(place.db, options?.w);
-    const written = this.#here.overwrite(place, update, w);
-    if (written !== undefined) this.#parts.counts.writes += 1;
+    if (options?.context !== undefined || !isBlindSet(update)) return undefined;
+    if (!isCoordinatedHere(this.#deps, recordKey)) return undefined;
+    const { w } = this.#quorumFor(recordKey.db, options?.w);
+    const written = this.#writes.overwrite(recordKey, update, w);
+    if (written !== undefined) this.#deps.counts.writes += 1;
     return written;
   }
 
   #update(
-    place: RecordKey,
+    recordKey: RecordKey,
     update: Update,
     options: WriteOptions | undefined,
     attempt: Attempt,
   ): MaybePromise<UpdateResult> {
-    const needs = this.#needs(place.db, options?.w);
+    const needs = this.#quorumFor(recordKey.db, options?.w);
     const context = options?.context;
-    const plain = context === undefined && readsNothing(update);
-    const routes = plain || context !== undefined ? allRoutes : ownerRoutes;
-    const { sinceMs, mayBeginAnew, cohort } = attempt;
-    return this.#write(place, {
-      routes: () => routes(this.#parts, place),
+    const plain = context === undefined && isBlindSet(update);
+    const routes = plain || context !== undefined ? sloppyRoutes : ownerRoutes;
+    const { sinceMs, mayReroute, cohort } = attempt;
+    return this.#write(recordKey, {
+      routes: () => routes(this.#deps, recordKey),
       needs,
-      repeatable: plain && !this.#options.isBatched,
+      isRetryable: plain && !this.#options.isBatched,
       sinceMs,
-      mayBeginAnew,
+      mayReroute,
       cohort,
-      what: { op: 'update', update, context },
+      write: { op: 'update', update, context },
       decode: decodeUpdateResult,
-      here: () => this.#here.update(place, update, { r: needs.r, w: needs.w, sinceMs }, context),
+      runLocally: () =>
+        this.#writes.update(recordKey, update, { r: needs.r, w: needs.w, sinceMs }, context),
     });
   }
 
-  #put(place: RecordKey, request: PutRequest, attempt: Attempt): MaybePromise<VersionVector> {
-    const needs = this.#needs(place.db, request.w);
-    return this.#write(place, {
-      routes: () => allRoutes(this.#parts, place),
+  #put(recordKey: RecordKey, request: PutRequest, attempt: Attempt): MaybePromise<VersionVector> {
+    const needs = this.#quorumFor(recordKey.db, request.w);
+    return this.#write(recordKey, {
+      routes: () => sloppyRoutes(this.#deps, recordKey),
       needs,
-      repeatable: false,
+      isRetryable: false,
       ...attempt,
-      what: { op: 'put', request },
+      write: { op: 'put', request },
       decode: decodeVersionVector,
-      here: () => this.#here.put(place, request, { ...needs, sinceMs: attempt.sinceMs }),
+      runLocally: () =>
+        this.#writes.put(recordKey, request, { ...needs, sinceMs: attempt.sinceMs }),
     });
   }
 
-  #needs(db: number, w: number | undefined): Needs {
-    const usual = this.quorum(db);
-    return { r: usual.r, w: w ?? usual.wanted };
+  #quorumFor(db: number, w: number | undefined): WriteQuorumOptions {
+    const defaults = this.quorum(db);
+    return { r: defaults.r, w: w ?? defaults.configuredW };
   }
 
-  #write<T>(place: RecordKey, plan: ForwardPlan<T>): MaybePromise<T> {
-    const { counts, ring } = this.#parts;
+  #write<T>(recordKey: RecordKey, plan: ForwardPlan<T>): MaybePromise<T> {
+    const { counts, ring } = this.#deps;
     counts.writes += 1;
-    const first = ring.coordinatorOf(place.slot) ?? plan.routes()[0];
-    if (first === ring.self) return plan.here();
-    return forward(this.#parts, this.#forwards, place, plan);
+    const first = ring.coordinatorOf(recordKey.slot) ?? plan.routes()[0];
+    if (first === ring.self) return plan.runLocally();
+    return forwardWrite(this.#deps, this.#forwards, recordKey, plan);
   }
 }
 
 /** True if the target node is no longer the coordinator and did not start the write. */
-function hasNotBegun(error: unknown): error is RedisError {
-  return error instanceof HandedOver || hasCode(error, 'not-coordinator');
+function isReroutable(error: unknown): error is RedisError {
+  return error instanceof RerouteRequired || hasCode(error, 'not-coordinator');
 }

@@ -10,18 +10,18 @@ import { RedisError } from '../../base/errors.ts';
 import { type Timestamp, timestampFromMs } from '../../model/causal/stamp-clock.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { askAll } from './common/ask-all.ts';
+import { queryAllMembers } from './common/ask-all.ts';
 import type { OperationCounts } from './common/operation-counts.ts';
-import type { AskingParts } from './common/parts.ts';
-import { peerKinds } from './common/peer-kinds.ts';
-import { tooFew } from './common/unanswered.ts';
+import type { PeerCallDeps } from './common/parts.ts';
+import { coordinatorKinds } from './common/peer-kinds.ts';
+import { tooFewReplicasError } from './common/unanswered.ts';
 
 export interface FlushRequest {
   readonly stamp: Timestamp;
   readonly dbs: readonly number[];
 }
 
-interface FlushParts extends AskingParts {
+interface FlushDeps extends PeerCallDeps {
   readonly counts: OperationCounts;
   readonly newestStamp: () => Timestamp;
   readonly replica: Replica;
@@ -32,59 +32,62 @@ interface FlushParts extends AskingParts {
  * A member keeps executing writes against the old data until the flush reaches it. Writes within
  * this window are hidden too; otherwise an INCR could carry an old value across the flush.
  */
-const onItsWayMs = 250;
+const propagationMs = 250;
 
-export async function flushRing(parts: FlushParts, dbs: readonly number[]): Promise<void> {
-  const newest = await newestOfRing(parts, dbs);
-  await sendFlush(parts, { dbs, stamp: 1 + newest });
+export async function flushRing(deps: FlushDeps, dbs: readonly number[]): Promise<void> {
+  const newest = await chooseFlushTimestamp(deps, dbs);
+  await sendFlush(deps, { dbs, stamp: 1 + newest });
 }
 
 /**
  * Returns the highest timestamp that any member can issue before a flush sent now reaches it.
  * Throws if too few members are up to flush these databases.
  */
-export async function newestOfRing(parts: FlushParts, dbs: readonly number[]): Promise<Timestamp> {
-  const { ring, store, counts, settings, system } = parts;
+export async function chooseFlushTimestamp(
+  deps: FlushDeps,
+  dbs: readonly number[],
+): Promise<Timestamp> {
+  const { ring, store, counts, settings, system } = deps;
   if (store.state === 'fenced') {
     throw new RedisError('CLUSTERDOWN this node is not accepting writes; nothing was flushed');
   }
-  const asked = countAsked(parts);
-  const wanted = Math.max(...dbs.map((db) => settings().quorum(db).wanted));
+  const reachable = countReachable(deps);
+  const wanted = Math.max(...dbs.map((db) => settings().quorum(db).configuredW));
   const needed = Math.min(wanted, ring.active.length);
-  if (asked < needed) {
+  if (reachable < needed) {
     counts.writeFailures += 1;
-    throw tooFew(needed, asked);
+    throw tooFewReplicasError(needed, reachable);
   }
-  const newest = await askAll(parts, peerKinds.newestStamp, Buffer.alloc(0), {
-    here: () => parts.newestStamp(),
-    decode: decodeStamp,
+  const newest = await queryAllMembers(deps, coordinatorKinds.newestStamp, Buffer.alloc(0), {
+    runLocally: () => deps.newestStamp(),
+    decode: decodeTimestamp,
     timeoutMs: settings().timeoutMs / 2,
   });
   // Use a future timestamp only if all members responded. A partitioned member would lose writes
   // that it accepts after the flush returns.
-  const areAll = newest.length >= ring.active.length;
-  const ahead = areAll ? timestampFromMs(system.clock.wallMs() + onItsWayMs) : 0;
-  return Math.max(ahead, ...newest.map(({ answer }) => answer));
+  const allResponded = newest.length >= ring.active.length;
+  const ahead = allResponded ? timestampFromMs(system.clock.wallMs() + propagationMs) : 0;
+  return Math.max(ahead, ...newest.map(({ response }) => response));
 }
 
 /**
  * Applies the flush locally at once, and resolves when all members that are up have acknowledged
  * it.
  */
-export async function sendFlush(parts: FlushParts, request: FlushRequest): Promise<void> {
-  const { replica, counts, settings } = parts;
-  const asked = countAsked(parts);
-  const confirmed = await askAll(parts, peerKinds.flush, encodeFlush(request), {
-    here: () => replica.flush(request.dbs, request.stamp),
+export async function sendFlush(deps: FlushDeps, request: FlushRequest): Promise<void> {
+  const { replica, counts, settings } = deps;
+  const reachable = countReachable(deps);
+  const confirmed = await queryAllMembers(deps, coordinatorKinds.flush, encodeFlush(request), {
+    runLocally: () => replica.flush(request.dbs, request.stamp),
     decode: () => undefined,
     timeoutMs: settings().timeoutMs / 2,
   });
-  if (confirmed.length >= asked) return;
+  if (confirmed.length >= reachable) return;
   counts.writesUncertain += 1;
-  throw new RedisError(`UNCERTAIN acknowledged by ${confirmed.length} of ${asked} members`);
+  throw new RedisError(`UNCERTAIN acknowledged by ${confirmed.length} of ${reachable} members`);
 }
 
-function countAsked({ ring }: FlushParts): number {
+function countReachable({ ring }: FlushDeps): number {
   return ring.active.filter((member) => !ring.isDown(member)).length;
 }
 
@@ -100,10 +103,10 @@ export function decodeFlush(body: Buffer): FlushRequest {
   return { stamp, dbs: [...reader.bytes(reader.varint())] };
 }
 
-export function encodeStamp(stamp: Timestamp): Buffer {
+export function encodeTimestamp(stamp: Timestamp): Buffer {
   return new ByteWriter(8).timestamp(stamp).finish();
 }
 
-function decodeStamp(body: Buffer): Timestamp {
+function decodeTimestamp(body: Buffer): Timestamp {
   return new ByteReader('a timestamp', body).timestamp();
 }

@@ -29,14 +29,14 @@ import {
   type ReplicaScanPage,
   scanPositionEnd,
 } from '../../storage/replica/scanner.ts';
-import { askAll, inTime } from './common/ask-all.ts';
-import type { DatabaseCounts, Page } from './common/coordinator.ts';
+import { queryAllMembers, withDiskTimeout } from './common/ask-all.ts';
+import type { DatabaseCounts, KeyScanPage } from './common/coordinator.ts';
 import { overlappingR } from './common/get-core.ts';
-import type { AskingParts, OperationSettings } from './common/parts.ts';
-import { peerKinds } from './common/peer-kinds.ts';
-import { tooFew } from './common/unanswered.ts';
+import type { OperationSettings, PeerCallDeps } from './common/parts.ts';
+import { coordinatorKinds } from './common/peer-kinds.ts';
+import { tooFewReplicasError } from './common/unanswered.ts';
 
-export interface ScanParts extends AskingParts {
+export interface RingScanDeps extends PeerCallDeps {
   readonly scanner: KeyScanner;
 }
 
@@ -50,25 +50,28 @@ export interface ScanRequest {
 }
 
 export async function scanRing(
-  parts: ScanParts,
+  deps: RingScanDeps,
   request: ScanRequest,
-  endMs: number = parts.system.clock.monotonicMs() + parts.settings().timeoutMs,
-): Promise<Page> {
-  const { ring, system } = parts;
+  deadlineMs: number = deps.system.clock.monotonicMs() + deps.settings().timeoutMs,
+): Promise<KeyScanPage> {
+  const { ring, system } = deps;
   const { readLayout } = ring;
-  const answers = await askAll(parts, peerKinds.scan, encodeScan(request), {
-    here: () => ownPage(parts, request),
-    decode: decodePage,
-    timeoutMs: Math.max(0, endMs - system.clock.monotonicMs()),
+  const responses = await queryAllMembers(deps, coordinatorKinds.scan, encodeScan(request), {
+    runLocally: () => scanLocalPage(deps, request),
+    decode: decodeScanPage,
+    timeoutMs: Math.max(0, deadlineMs - system.clock.monotonicMs()),
   });
   // The layout has changed, and a new owner may have responded before it finished bootstrapping.
-  if (ring.readLayout !== readLayout) return scanRing(parts, request, endMs);
-  const next = Math.min(...answers.map(({ answer }) => answer.next ?? scanPositionEnd));
-  const gap = gapIn(parts, request, { to: next, answered: answers.map(({ member }) => member) });
+  if (ring.readLayout !== readLayout) return scanRing(deps, request, deadlineMs);
+  const next = Math.min(...responses.map(({ response }) => response.next ?? scanPositionEnd));
+  const gap = coverageError(deps, request, {
+    to: next,
+    responders: responses.map(({ member }) => member),
+  });
   if (gap !== undefined) throw gap;
   const winners = new Map<string, ReplicaScanEntry>();
-  for (const { member, answer } of answers) {
-    for (const entry of answer.entries) {
+  for (const { member, response } of responses) {
+    for (const entry of response.entries) {
       if (entry.position >= next) break;
       if (!ring.ownersOf(slotAt(entry.position)).includes(member)) continue;
       const id = hashableKey(entry.key);
@@ -76,16 +79,16 @@ export async function scanRing(
       if (other === undefined || isNewer(entry, other)) winners.set(id, entry);
     }
   }
-  const shown = [...winners.values()].filter(({ visible }) => visible);
-  shown.sort((a, b) => a.position - b.position || Buffer.compare(a.key, b.key));
+  const live = [...winners.values()].filter(({ visible }) => visible);
+  live.sort((a, b) => a.position - b.position || Buffer.compare(a.key, b.key));
   return {
     cursor: next >= scanPositionEnd ? 0n : BigInt(next),
-    keys: shown.map(({ key }) => key),
+    keys: live.map(({ key }) => key),
   };
 }
 
 /** Returns this node's contribution to a SCAN page. */
-export function ownPage(
+export function scanLocalPage(
   { scanner }: { readonly scanner: KeyScanner },
   request: ScanRequest,
 ): Promise<ReplicaScanPage> {
@@ -99,64 +102,67 @@ function isNewer(a: ReplicaScanEntry, b: ReplicaScanEntry): boolean {
 }
 
 /** Returns an error if too few owners of any partition in the range have responded. */
-function gapIn(
+function coverageError(
   { ring, settings }: { readonly ring: RingView; readonly settings: () => OperationSettings },
   { db, from, slots }: Omit<ScanRequest, 'count'>,
-  { to, answered }: { to: number; answered: readonly number[] },
+  { to, responders }: { to: number; responders: readonly number[] },
 ): Error | undefined {
   const needed = overlappingR(ring.n, settings().quorum(db).w);
   const last = ring.partitionOf(Math.min(slotAt(to), slotCount - 1));
-  const slotsEach = slotCount / ring.readLayout.partitions;
+  const slotsPerPartition = slotCount / ring.readLayout.partitions;
   for (let partition = ring.partitionOf(slotAt(from)); partition <= last; partition += 1) {
-    const first = partition * slotsEach;
-    if (slots !== undefined && slots.nextFrom(first) >= first + slotsEach) continue;
+    const first = partition * slotsPerPartition;
+    if (slots !== undefined && slots.nextFrom(first) >= first + slotsPerPartition) continue;
     const owners = ring.ownersOf(first);
-    const asked = owners.filter((owner) => answered.includes(owner)).length;
-    if (asked < needed) return tooFew(needed, asked);
+    const responded = owners.filter((owner) => responders.includes(owner)).length;
+    if (responded < needed) return tooFewReplicasError(needed, responded);
   }
   return undefined;
 }
 
-export async function countRing(
-  parts: AskingParts & { readonly store: Store },
+export async function countRingKeys(
+  deps: PeerCallDeps & { readonly store: Store },
   db: number,
 ): Promise<DatabaseCounts> {
-  const { ring } = parts;
-  const answers = await askAll(parts, peerKinds.count, Buffer.of(db), {
-    here: () => ownCounts(parts, db),
-    decode: decodeCounts,
+  const { ring } = deps;
+  const responses = await queryAllMembers(deps, coordinatorKinds.count, Buffer.of(db), {
+    runLocally: () => localKeyCounts(deps, db),
+    decode: decodeKeyCounts,
   });
   const { partitions } = ring.readLayout;
   const loads = loadsOf(ring.readLayout);
-  const counted = answers.filter(({ member }) => loads.has(ring.idOf(member)));
-  const places = counted.reduce((sum, { member }) => sum + (loads.get(ring.idOf(member)) ?? 0), 0);
+  const counted = responses.filter(({ member }) => loads.has(ring.idOf(member)));
+  const replicaCount = counted.reduce(
+    (sum, { member }) => sum + (loads.get(ring.idOf(member)) ?? 0),
+    0,
+  );
   const sum = (of: (counts: DatabaseCounts) => number): number => {
-    const held = counted.reduce((total, { answer }) => total + of(answer), 0);
-    return Math.round((held * partitions) / Math.max(1, places));
+    const held = counted.reduce((total, { response }) => total + of(response), 0);
+    return Math.round((held * partitions) / Math.max(1, replicaCount));
   };
-  const answered = counted.map(({ member }) => member);
+  const responders = counted.map(({ member }) => member);
   const mayBeMore =
-    answers.some(({ answer }) => answer.keys > 0) ||
-    (answered.length < loads.size &&
-      gapIn(parts, { db, from: 0 }, { to: scanPositionEnd, answered }) !== undefined);
+    responses.some(({ response }) => response.keys > 0) ||
+    (responders.length < loads.size &&
+      coverageError(deps, { db, from: 0 }, { to: scanPositionEnd, responders }) !== undefined);
   return { keys: sum(({ keys }) => keys), expires: sum(({ expires }) => expires), mayBeMore };
 }
 
 /** Cached because clients send INFO when they connect, which counts the keys of every database. */
-const knownLoads = new WeakMap<Layout, ReadonlyMap<string, number>>();
+const loadCache = new WeakMap<Layout, ReadonlyMap<string, number>>();
 
 /** Returns the number of partition replicas that each member owns, by member id. */
 function loadsOf(layout: Layout): ReadonlyMap<string, number> {
-  const known = knownLoads.get(layout);
-  if (known !== undefined) return known;
+  const cached = loadCache.get(layout);
+  if (cached !== undefined) return cached;
   const counts = new Uint32Array(layout.members.length);
   for (const owner of layout.owners) counts[owner] = (counts[owner] ?? 0) + 1;
   const loads = new Map(layout.members.map((id, member) => [id, counts[member] ?? 0]));
-  knownLoads.set(layout, loads);
+  loadCache.set(layout, loads);
   return loads;
 }
 
-export function ownCounts({ store }: { readonly store: Store }, db: number): DatabaseCounts {
+export function localKeyCounts({ store }: { readonly store: Store }, db: number): DatabaseCounts {
   return {
     keys: store.counter(liveKeysCounter(db)),
     expires: store.counter(expiringKeysCounter(db)),
@@ -164,17 +170,17 @@ export function ownCounts({ store }: { readonly store: Store }, db: number): Dat
 }
 
 /** Queries members in random order until one returns a key that it owns. */
-export async function randomKeyOfRing(parts: ScanParts, db: number): Promise<Buffer | undefined> {
-  const { ring, scanner, system, transport, settings } = parts;
-  const left = ring.active.filter((member) => !ring.isDown(member));
-  while (left.length > 0) {
-    const [member = ring.self] = left.splice(system.random.below(left.length), 1);
+export async function randomKeyOfRing(deps: RingScanDeps, db: number): Promise<Buffer | undefined> {
+  const { ring, scanner, system, transport, settings } = deps;
+  const remaining = ring.active.filter((member) => !ring.isDown(member));
+  while (remaining.length > 0) {
+    const [member = ring.self] = remaining.splice(system.random.below(remaining.length), 1);
     const { timeoutMs } = settings();
     const found =
       member === ring.self
-        ? await inTime(parts, timeoutMs, () => scanner.randomKey(db))
+        ? await withDiskTimeout(deps, timeoutMs, () => scanner.randomKey(db))
         : await transport
-            .call(ring.idOf(member), peerKinds.randomKey, Buffer.of(db), timeoutMs)
+            .call(ring.idOf(member), coordinatorKinds.randomKey, Buffer.of(db), timeoutMs)
             .then(
               (body) => (body[0] === 1 ? ownedCopy(body.subarray(1)) : undefined),
               () => undefined,
@@ -199,7 +205,7 @@ export function decodeScan(body: Buffer): ScanRequest {
   return { ...request, slots: new SlotSet(ownedCopy(rest)) };
 }
 
-export function encodePage({ next, entries }: ReplicaScanPage): Buffer {
+export function encodeScanPage({ next, entries }: ReplicaScanPage): Buffer {
   const writer = new ByteWriter(64 * (1 + entries.length));
   writer.timestamp(next ?? scanPositionEnd).varint(entries.length);
   for (const { position, order, stamp, visible, key } of entries) {
@@ -213,7 +219,7 @@ export function encodePage({ next, entries }: ReplicaScanPage): Buffer {
   return writer.finish();
 }
 
-export function decodePage(body: Buffer): ReplicaScanPage {
+export function decodeScanPage(body: Buffer): ReplicaScanPage {
   const reader = new ByteReader('a scan response', ownedCopy(body));
   const next = reader.timestamp();
   const count = reader.varint();
@@ -233,11 +239,11 @@ export function decodeDatabase(body: Buffer): number {
   return new ByteReader('a database request', body).byte();
 }
 
-export function encodeCounts({ keys, expires }: DatabaseCounts): Buffer {
+export function encodeKeyCounts({ keys, expires }: DatabaseCounts): Buffer {
   return new ByteWriter(16).timestamp(keys).timestamp(expires).finish();
 }
 
-function decodeCounts(body: Buffer): DatabaseCounts {
+function decodeKeyCounts(body: Buffer): DatabaseCounts {
   const reader = new ByteReader('a key count response', body);
   return { keys: reader.timestamp(), expires: reader.timestamp() };
 }

@@ -9,17 +9,17 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
-import { askAll } from './common/ask-all.ts';
-import type { AskingParts, SlotHashes } from './common/parts.ts';
-import { peerKinds } from './common/peer-kinds.ts';
+import { queryAllMembers } from './common/ask-all.ts';
+import type { PeerCallDeps, SlotHashes } from './common/parts.ts';
+import { coordinatorKinds } from './common/peer-kinds.ts';
 
-interface HashParts {
+interface SlotHashDeps {
   readonly hints: HintStore;
   readonly trees: SlotHashes;
 }
 
 /** Set if the member has a hint that counted toward W, whose write may not be on any owner yet. */
-const bearsLoad = 1;
+const hasQuorumHintsFlag = 1;
 const flagBytes = 1;
 const hashBytes = 8;
 
@@ -28,66 +28,70 @@ const hashBytes = 8;
  * equal hashes qualifies if it is large enough to include an acknowledging owner. Returns 0 if no
  * group does.
  */
-export function holdersAmong<T>(hashes: readonly T[], ownersCount: number, w: number): number {
-  const alike = hashes.map((hash) => hashes.filter((other) => other === hash).length);
-  return Math.max(0, ...alike.filter((count) => count + w > ownersCount));
+export function countMatchingReplicas<T>(
+  hashes: readonly T[],
+  ownersCount: number,
+  w: number,
+): number {
+  const groupSizes = hashes.map((hash) => hashes.filter((other) => other === hash).length);
+  return Math.max(0, ...groupSizes.filter((count) => count + w > ownersCount));
 }
 
 /**
  * Counts the up-to-date replicas of each slot. `slots` must be ascending and written with quorum
  * `w`.
  */
-export async function holdersOfSlots(
-  parts: AskingParts & HashParts,
+export async function countSlotReplicas(
+  deps: PeerCallDeps & SlotHashDeps,
   slots: readonly number[],
   w: number,
 ): Promise<readonly number[]> {
-  const { ring } = parts;
+  const { ring } = deps;
   // Check hints before hashes; otherwise a hint could be delivered unnoticed between two responses.
-  const hashes = (await areHintsDelivered(parts)) ? await askFor(parts, slots) : undefined;
+  const hashes = (await areHintsDelivered(deps)) ? await querySlotHashes(deps, slots) : undefined;
   return slots.map((slot, at) => {
     const owners = ring.ownersOf(slot);
-    const known = owners.flatMap((owner) => hashIn(hashes?.get(owner), at) ?? []);
-    return holdersAmong(known, owners.length, w);
+    const known = owners.flatMap((owner) => hashAt(hashes?.get(owner), at) ?? []);
+    return countMatchingReplicas(known, owners.length, w);
   });
 }
 
 /** Builds this node's response to a `slotHashes` request. */
-export function ownSlotHashes({ hints, trees }: HashParts, request: Buffer): Buffer {
+export function encodeLocalSlotHashes({ hints, trees }: SlotHashDeps, request: Buffer): Buffer {
   if (request.length !== slotSetBytes) throw new RedisError('ERR invalid slot bitmap');
   const slots = trees.complete ? [...new SlotSet(request)] : [];
-  const answer = Buffer.alloc(flagBytes + slots.length * hashBytes);
-  let at = answer.writeUInt8(hints.loadBearing > 0 ? bearsLoad : 0);
+  const response = Buffer.alloc(flagBytes + slots.length * hashBytes);
+  let at = response.writeUInt8(hints.loadBearing > 0 ? hasQuorumHintsFlag : 0);
   for (const slot of slots) {
     const { low, high } = trees.slot(slot);
-    at = answer.writeInt32LE(high, answer.writeInt32LE(low, at));
+    at = response.writeInt32LE(high, response.writeInt32LE(low, at));
   }
-  return answer;
+  return response;
 }
 
 /**
  * True if every live member reports that it has no hints that counted toward W. Older releases
  * cannot report this.
  */
-async function areHintsDelivered(parts: AskingParts & HashParts): Promise<boolean> {
-  const { ring } = parts;
-  const answers = await askFor(parts, []);
-  return ring.active.every((member) => ring.isDown(member) || answers.get(member)?.[0] === 0);
+async function areHintsDelivered(deps: PeerCallDeps & SlotHashDeps): Promise<boolean> {
+  const { ring } = deps;
+  const responses = await querySlotHashes(deps, []);
+  return ring.active.every((member) => ring.isDown(member) || responses.get(member)?.[0] === 0);
 }
 
-async function askFor(
-  parts: AskingParts & HashParts,
+async function querySlotHashes(
+  deps: PeerCallDeps & SlotHashDeps,
   slots: readonly number[],
 ): Promise<ReadonlyMap<number, Buffer>> {
   const { bytes } = SlotSet.of(slots.map((slot) => ({ start: slot, end: slot })));
-  const answers = await askAll(parts, peerKinds.slotHashes, bytes, {
-    here: () => ownSlotHashes(parts, bytes),
+  const responses = await queryAllMembers(deps, coordinatorKinds.slotHashes, bytes, {
+    runLocally: () => encodeLocalSlotHashes(deps, bytes),
     decode: ownedCopy,
   });
-  return new Map(answers.map(({ member, answer }) => [member, answer]));
+  return new Map(responses.map(({ member, response }) => [member, response]));
 }
 
-function hashIn(answer: Buffer | undefined, index: number): bigint | undefined {
+function hashAt(response: Buffer | undefined, index: number): bigint | undefined {
   const at = flagBytes + index * hashBytes;
-  return answer !== undefined && at < answer.length ? answer.readBigInt64LE(at) : undefined;
+  return response !== undefined && at < response.length ? response.readBigInt64LE(at) : undefined;
 }

@@ -19,21 +19,21 @@ import { isSameSet } from '../../model/ring/preference-list.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { SlotInterval } from '../../storage/replica/record-pages.ts';
-import { type PullParts, pull } from './pull.ts';
+import { type PullSlotsDeps, pullSlots } from './pull.ts';
 
-interface FillingParts extends PullParts {
+interface PartitionBootstrapDeps extends PullSlotsDeps {
   readonly store: Store;
   readonly system: System;
 }
 
-export interface FillingOptions {
+export interface PartitionBootstrapOptions {
   /**
    * Returns the partitions of the newest layout that this node has yet to bootstrap, in ascending
    * order.
    */
   pending(): readonly number[];
   /** Marks the partitions as bootstrapped. Resolves once that is on disk. */
-  filled(partitions: readonly number[]): MaybePromise<void>;
+  markBootstrapped(partitions: readonly number[]): MaybePromise<void>;
   /** The old owners of a partition. */
   sourcesOf(partition: number): readonly number[];
   /** Returns the number of sources required: N - W + 1 in the old layout. */
@@ -41,7 +41,7 @@ export interface FillingOptions {
 }
 
 /** Adjacent partitions with the same sources. */
-interface Run {
+interface PartitionRange {
   readonly first: number;
   readonly partitions: readonly number[];
   readonly sources: readonly number[];
@@ -49,21 +49,21 @@ interface Run {
 
 const periodMs = 200;
 /** Limits the work lost when a range fails and has to be restarted. */
-const runPartitionsMax = 64;
+const maxRangePartitions = 64;
 /** Number of ranges whose completion is persisted together. */
-const runsNoted = 64;
+const rangesPerCheckpoint = 64;
 /** Ranges are copied concurrently because each spends most of its time waiting for its sources. */
-const runsAtOnce = 16;
+const maxConcurrentRanges = 16;
 /**
  * Number of rounds without progress after which N - W + 1 sources suffice, instead of all live
  * ones.
  */
-const patientRounds = 15;
+const allSourcesRounds = 15;
 const stalledMs = 30_000;
 
-export class Filling {
-  readonly #parts: FillingParts;
-  readonly #options: FillingOptions;
+export class PartitionBootstrap {
+  readonly #deps: PartitionBootstrapDeps;
+  readonly #options: PartitionBootstrapOptions;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #stopped = false;
@@ -73,15 +73,15 @@ export class Filling {
   /** The reason for the most recent failure, for logging. */
   #reason = 'no source has been contacted';
 
-  constructor(parts: FillingParts, options: FillingOptions) {
-    this.#parts = parts;
+  constructor(deps: PartitionBootstrapDeps, options: PartitionBootstrapOptions) {
+    this.#deps = deps;
     this.#options = options;
   }
 
   start(): void {
-    const { system, ring } = this.#parts;
-    this.#timer = system.timers.every(periodMs, () => this.#look());
-    ring.onChange(() => this.#look());
+    const { system, ring } = this.#deps;
+    this.#timer = system.timers.every(periodMs, () => this.#tick());
+    ring.onChange(() => this.#tick());
   }
 
   /**
@@ -93,10 +93,10 @@ export class Filling {
     await this.#running;
   }
 
-  #look(): void {
+  #tick(): void {
     if (this.#stopped || this.#running !== undefined) return;
     if (this.#options.pending().length === 0) {
-      this.#progressed();
+      this.#recordProgress();
       return;
     }
     this.#running = this.#round().finally(() => {
@@ -106,28 +106,28 @@ export class Filling {
 
   /** Tries each pending partition once. */
   async #round(): Promise<void> {
-    const runs = this.#runs();
-    let hasFilled = false;
-    for (let at = 0; at < runs.length && !this.#stopped; at += runsNoted) {
-      if (await this.#fillAll(runs.slice(at, at + runsNoted))) hasFilled = true;
+    const ranges = this.#pendingRanges();
+    let madeProgress = false;
+    for (let at = 0; at < ranges.length && !this.#stopped; at += rangesPerCheckpoint) {
+      if (await this.#copyRanges(ranges.slice(at, at + rangesPerCheckpoint))) madeProgress = true;
     }
-    if (hasFilled) this.#progressed();
-    else this.#stalled();
+    if (madeProgress) this.#recordProgress();
+    else this.#recordStall();
   }
 
   /** Copies the ranges and persists their completion. Returns true if at least one succeeded. */
-  async #fillAll(runs: readonly Run[]): Promise<boolean> {
-    const { ring, store } = this.#parts;
+  async #copyRanges(ranges: readonly PartitionRange[]): Promise<boolean> {
+    const { ring, store } = this.#deps;
     const { version } = ring;
     const partitions: number[] = [];
     try {
-      await forEachConcurrently(runs, runsAtOnce, async (run) => {
-        if (!this.#stopped && (await this.#fill(run))) partitions.push(...run.partitions);
+      await forEachConcurrently(ranges, maxConcurrentRanges, async (range) => {
+        if (!this.#stopped && (await this.#copyRange(range))) partitions.push(...range.partitions);
       });
       if (this.#stopped || partitions.length === 0 || ring.version !== version) return false;
       await store.sync();
       if (ring.version !== version) return false;
-      await this.#options.filled(partitions);
+      await this.#options.markBootstrapped(partitions);
       return true;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
@@ -137,29 +137,32 @@ export class Filling {
   }
 
   /** Copies one range. Returns true if enough old owners sent all their records. */
-  async #fill({ first, partitions, sources }: Run): Promise<boolean> {
-    const { ring } = this.#parts;
-    const slotsEach = slotCount / ring.readLayout.partitions;
-    const slots = { from: first * slotsEach, to: (first + partitions.length) * slotsEach };
-    const askable = sources.filter((source) => source !== ring.self && !ring.isDown(source));
+  async #copyRange({ first, partitions, sources }: PartitionRange): Promise<boolean> {
+    const { ring } = this.#deps;
+    const slotsPerPartition = slotCount / ring.readLayout.partitions;
+    const slots = {
+      from: first * slotsPerPartition,
+      to: (first + partitions.length) * slotsPerPartition,
+    };
+    const reachable = sources.filter((source) => source !== ring.self && !ring.isDown(source));
     const needed = this.#options.needed(first);
-    if (askable.length < needed) {
-      this.#reason = `only ${askable.length} of the ${needed} required previous owners are reachable`;
+    if (reachable.length < needed) {
+      this.#reason = `only ${reachable.length} of the ${needed} required previous owners are reachable`;
       return false;
     }
     let pulled = 0;
-    for (const source of askable) if (await this.#pull(source, slots)) pulled += 1;
-    const wanted = this.#idleRounds < patientRounds ? askable.length : needed;
+    for (const source of reachable) if (await this.#pull(source, slots)) pulled += 1;
+    const wanted = this.#idleRounds < allSourcesRounds ? reachable.length : needed;
     return pulled >= Math.max(wanted, needed);
   }
 
   /** Copies all records in `slots` from one old owner. Returns true on success. */
   async #pull(source: number, slots: SlotInterval): Promise<boolean> {
-    const { ring, system } = this.#parts;
+    const { ring, system } = this.#deps;
     const { version } = ring;
-    const isOver = (): boolean => this.#stopped || ring.version !== version;
+    const isCancelled = (): boolean => this.#stopped || ring.version !== version;
     try {
-      return await pull(this.#parts, source, { version, slots, skipsEqual: true, isOver });
+      return await pullSlots(this.#deps, source, { version, slots, skipsEqual: true, isCancelled });
     } catch (error) {
       if (!isTransientError(error)) throw error;
       this.#reason = `${ring.nameOf(source)}: ${error.message}`;
@@ -168,31 +171,31 @@ export class Filling {
     }
   }
 
-  #runs(): readonly Run[] {
-    const runs: (Run & { readonly partitions: number[] })[] = [];
+  #pendingRanges(): readonly PartitionRange[] {
+    const ranges: (PartitionRange & { readonly partitions: number[] })[] = [];
     for (const partition of this.#options.pending()) {
       const sources = this.#options.sourcesOf(partition);
-      const last = runs.at(-1);
-      const goesOn =
+      const last = ranges.at(-1);
+      const extendsLast =
         last !== undefined &&
-        last.partitions.length < runPartitionsMax &&
+        last.partitions.length < maxRangePartitions &&
         last.first + last.partitions.length === partition &&
         isSameSet(last.sources, sources) &&
         this.#options.needed(last.first) === this.#options.needed(partition);
-      if (goesOn) last.partitions.push(partition);
-      else runs.push({ first: partition, partitions: [partition], sources });
+      if (extendsLast) last.partitions.push(partition);
+      else ranges.push({ first: partition, partitions: [partition], sources });
     }
-    return runs;
+    return ranges;
   }
 
-  #progressed(): void {
+  #recordProgress(): void {
     this.#idleRounds = 0;
-    this.#progressAtMs = this.#parts.system.clock.monotonicMs();
+    this.#progressAtMs = this.#deps.system.clock.monotonicMs();
   }
 
-  #stalled(): void {
+  #recordStall(): void {
     this.#idleRounds += 1;
-    const { clock, log } = this.#parts.system;
+    const { clock, log } = this.#deps.system;
     if (clock.monotonicMs() - this.#progressAtMs < stalledMs) return;
     this.#progressAtMs = clock.monotonicMs();
     const partitions = this.#options.pending().length;

@@ -19,12 +19,12 @@ import type { Layout } from '../../model/ring/layout.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Hint, HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { isCorruptThere } from '../coordinator/common/damage.ts';
+import { isPeerCorruptionError } from '../coordinator/common/damage.ts';
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
-import type { AskingParts } from '../coordinator/common/parts.ts';
-import { allOwnersOf, pushSynced } from './synced-push.ts';
+import type { PeerCallDeps } from '../coordinator/common/parts.ts';
+import { allOwnersOf, pushRecordDurably } from './synced-push.ts';
 
-interface HandoffParts extends AskingParts {
+interface HintedHandoffDeps extends PeerCallDeps {
   readonly background: AdmissionController;
   readonly counts: OperationCounts;
   readonly hints: HintStore;
@@ -34,13 +34,13 @@ interface HandoffParts extends AskingParts {
 
 const periodMs = 1000;
 /** Maximum number of hints in flight per target. */
-const inFlightMax = 64;
+const maxInFlight = 64;
 /** Interval between searches while stray hints remain undelivered. */
 const searchMs = 5000;
 
-export class Handoff {
-  readonly #parts: HandoffParts;
-  readonly #mayBeOld: () => boolean;
+export class HintedHandoff {
+  readonly #deps: HintedHandoffDeps;
+  readonly #mayHaveStaleDisk: () => boolean;
   readonly #running = new Map<number, Promise<unknown>>();
   #timer: Timer | undefined;
   #searching: Promise<void> | undefined;
@@ -50,14 +50,14 @@ export class Handoff {
   #stopped = false;
 
   /** `mayHaveStaleDisk` returns true if the hints may come from an outdated disk (refill.ts). */
-  constructor(parts: HandoffParts, mayBeOld: () => boolean) {
-    this.#parts = parts;
-    this.#mayBeOld = mayBeOld;
+  constructor(deps: HintedHandoffDeps, mayHaveStaleDisk: () => boolean) {
+    this.#deps = deps;
+    this.#mayHaveStaleDisk = mayHaveStaleDisk;
   }
 
   start(): void {
-    const { system, ring } = this.#parts;
-    this.#timer = system.timers.every(periodMs, () => this.#look());
+    const { system, ring } = this.#deps;
+    this.#timer = system.timers.every(periodMs, () => this.#tick());
     ring.onChange(() => {
       this.#searchedAtMs = Number.NEGATIVE_INFINITY;
     });
@@ -70,20 +70,20 @@ export class Handoff {
   }
 
   /** Starts delivering hints to a member that is reachable again. */
-  peerBack(member: number): void {
-    if (this.#stopped || this.#running.has(member) || this.#parts.hints.pending === 0) return;
-    const target = this.#parts.ring.idBytesOf(member);
-    const delivering = this.#walk(target, (hint) => this.#deliver(member, hint)).finally(() =>
-      this.#running.delete(member),
+  onPeerUp(member: number): void {
+    if (this.#stopped || this.#running.has(member) || this.#deps.hints.pending === 0) return;
+    const target = this.#deps.ring.idBytesOf(member);
+    const delivering = this.#forEachHint(target, (hint) => this.#deliver(member, hint)).finally(
+      () => this.#running.delete(member),
     );
     this.#running.set(member, delivering);
   }
 
-  #look(): void {
-    const { ring, hints, system } = this.#parts;
+  #tick(): void {
+    const { ring, hints, system } = this.#deps;
     if (hints.pending === 0) return;
     for (const member of ring.active) {
-      if (member !== ring.self && ring.status(member) === 'up') this.peerBack(member);
+      if (member !== ring.self && ring.status(member) === 'up') this.onPeerUp(member);
     }
     const nowMs = system.clock.monotonicMs();
     if (this.#searching !== undefined || nowMs - this.#searchedAtMs < searchMs) return;
@@ -98,15 +98,17 @@ export class Handoff {
    * some cannot be delivered or the target is no longer an active member.
    */
   async #search(): Promise<void> {
-    const { ring, hints, system } = this.#parts;
+    const { ring, hints, system } = this.#deps;
     try {
       for (const target of await hints.targets()) {
         const { layouts } = ring;
         const name = mapKey(target);
         const member = ring.numberOf(target.toString('hex')) ?? notAMember;
         if (ring.active.includes(member) && this.#searched.get(name) === layouts) continue;
-        const haveGone = await this.#walk(target, (hint) => this.#sendOn(member, target, hint));
-        if (haveGone && ring.layouts === layouts) this.#searched.set(name, layouts);
+        const allDelivered = await this.#forEachHint(target, (hint) =>
+          this.#redirectStray(member, target, hint),
+        );
+        if (allDelivered && ring.layouts === layouts) this.#searched.set(name, layouts);
       }
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
@@ -118,23 +120,23 @@ export class Handoff {
    * Calls `deliver` for each hint for `target`, and returns true if all calls did. Stops at the
    * first error, leaving the rest for the next round.
    */
-  async #walk(target: Buffer, handOver: (hint: Hint) => Promise<boolean>): Promise<boolean> {
-    const { hints, system, background } = this.#parts;
-    let haveGone = true;
+  async #forEachHint(target: Buffer, deliver: (hint: Hint) => Promise<boolean>): Promise<boolean> {
+    const { hints, system, background } = this.#deps;
+    let allDelivered = true;
     let from: Buffer | undefined;
     try {
       while (!this.#stopped) {
         await background.slice();
-        const page = await hints.page(target, from, inFlightMax);
+        const page = await hints.page(target, from, maxInFlight);
         const last = page.at(-1);
-        if (last === undefined) return haveGone;
-        if (this.#mayBeOld()) break;
+        if (last === undefined) return allDelivered;
+        if (this.#mayHaveStaleDisk()) break;
         from = last.recordKey.storageKey;
-        const gone = await Promise.all(page.map(handOver));
-        haveGone &&= gone.every((hasGone) => hasGone);
+        const results = await Promise.all(page.map(deliver));
+        allDelivered &&= results.every((isDelivered) => isDelivered);
       }
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       const fields = { target: target.toString('hex'), reason: error.message };
       system.log.verbose('hinted handoff postponed', fields);
     }
@@ -143,14 +145,14 @@ export class Handoff {
 
   /** Sends a hint to its target. */
   async #deliver(member: number, hint: Hint): Promise<boolean> {
-    const target = this.#parts.ring.idBytesOf(member);
-    if (allOwnersOf(this.#parts, hint.recordKey.slot).includes(member)) {
+    const target = this.#deps.ring.idBytesOf(member);
+    if (allOwnersOf(this.#deps, hint.recordKey.slot).includes(member)) {
       try {
-        await this.#handOver(target, hint, [member]);
+        await this.#pushAndRemove(target, hint, [member]);
         return true;
       } catch (error) {
         // Keep this hint until the target has repaired its row, but continue with the others.
-        if (isCorruptThere(error)) return false;
+        if (isPeerCorruptionError(error)) return false;
         throw error;
       }
     }
@@ -162,34 +164,34 @@ export class Handoff {
    * Sends a stray hint to all current owners. Does nothing if its target is a peer that still owns
    * the key. The target can be this node itself, because older releases created such hints.
    */
-  async #sendOn(member: number, target: Buffer, hint: Hint): Promise<boolean> {
-    const { ring } = this.#parts;
-    const owners = allOwnersOf(this.#parts, hint.recordKey.slot);
+  async #redirectStray(member: number, target: Buffer, hint: Hint): Promise<boolean> {
+    const { ring } = this.#deps;
+    const owners = allOwnersOf(this.#deps, hint.recordKey.slot);
     if (owners.includes(member) && member !== ring.self) return true;
     if (owners.some((owner) => ring.isDown(owner))) return false;
-    return this.#handOver(target, hint, owners).then(
+    return this.#pushAndRemove(target, hint, owners).then(
       () => true,
       (error: unknown) => {
-        if (!isPassing(error)) throw error;
+        if (!isTransient(error)) throw error;
         return false;
       },
     );
   }
 
   /** Sends the hint to these nodes and removes it once it is on their disks. */
-  async #handOver(
+  async #pushAndRemove(
     target: Buffer,
-    { recordKey: place, record, row }: Hint,
+    { recordKey, record, row }: Hint,
     to: readonly number[],
   ): Promise<void> {
-    const { hints, counts } = this.#parts;
-    await pushSynced(this.#parts, place, record, to);
-    if (await hints.removeIfUnchanged(target, place, row)) counts.hintsDelivered += 1;
+    const { hints, counts } = this.#deps;
+    await pushRecordDurably(this.#deps, recordKey, record, to);
+    if (await hints.removeIfUnchanged(target, recordKey, row)) counts.hintsDelivered += 1;
   }
 }
 
 const notAMember = -1;
 
-function isPassing(error: unknown): error is PeerError | StoreError {
+function isTransient(error: unknown): error is PeerError | StoreError {
   return error instanceof PeerError || error instanceof StoreError;
 }

@@ -13,14 +13,14 @@ import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { overlappingR } from '../coordinator/common/get-core.ts';
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
-import type { AskingParts, SlotHashes } from '../coordinator/common/parts.ts';
-import { Filling } from './filling.ts';
-import { Handoff } from './handoff.ts';
-import { Offload, type OffloadOptions } from './offload.ts';
-import { isOldDisk, Refill } from './refill.ts';
-import { Transfers } from './transfers.ts';
+import type { PeerCallDeps, SlotHashes } from '../coordinator/common/parts.ts';
+import { PartitionBootstrap } from './filling.ts';
+import { HintedHandoff } from './handoff.ts';
+import { PartitionCleanup, type PartitionCleanupOptions } from './offload.ts';
+import { hasUnfinishedWipe, NodeRebuild } from './refill.ts';
+import { TransferService } from './transfers.ts';
 
-interface MovementParts extends AskingParts {
+interface DataMovementDeps extends PeerCallDeps {
   readonly background: AdmissionController;
   readonly counts: OperationCounts;
   readonly hints: HintStore;
@@ -29,81 +29,81 @@ interface MovementParts extends AskingParts {
   readonly trees: SlotHashes;
 }
 
-export interface MovementOptions extends Pick<OffloadOptions, 'heldByAll'> {
+export interface DataMovementOptions extends Pick<PartitionCleanupOptions, 'heldByAll'> {
   /**
    * Returns the lowest W in use, which is the minimum number of copies of an acknowledged write.
    */
-  leastW(): number;
+  minW(): number;
   /** True if another process is running with this node's identity. */
-  hasTwin(): boolean;
+  hasDuplicateProcess(): boolean;
   /** True once this node has stopped coordinating all keys that moved to other nodes. */
   hasRetired(): boolean;
 }
 
-export class Movement {
-  readonly #parts: MovementParts;
+export class DataMovement {
+  readonly #deps: DataMovementDeps;
   readonly #topology: Topology;
-  readonly #options: MovementOptions;
-  readonly #handoff: Handoff;
-  readonly #transfers: Transfers;
-  readonly #filling: Filling;
-  readonly #offload: Offload;
-  readonly #refill: Refill;
+  readonly #options: DataMovementOptions;
+  readonly #handoff: HintedHandoff;
+  readonly #transfers: TransferService;
+  readonly #bootstrap: PartitionBootstrap;
+  readonly #cleanup: PartitionCleanup;
+  readonly #rebuild: NodeRebuild;
   /** Resolves once all writes that started under an older layout are committed. */
   #barrier: MaybePromise<void> = undefined;
   #version: number;
-  #isJudged = false;
+  #isDiskChecked = false;
 
-  constructor(parts: MovementParts, topology: Topology, options: MovementOptions) {
-    const { ring } = parts;
-    this.#parts = parts;
+  constructor(deps: DataMovementDeps, topology: Topology, options: DataMovementOptions) {
+    const { ring } = deps;
+    this.#deps = deps;
     this.#topology = topology;
     this.#options = options;
     this.#version = ring.version;
-    this.#handoff = new Handoff(parts, () => this.mayBeOld);
-    this.#transfers = new Transfers(parts, {
-      mayBeOld: () => this.mayBeOld,
+    this.#handoff = new HintedHandoff(deps, () => this.mayHaveStaleDisk);
+    this.#transfers = new TransferService(deps, {
+      mayHaveStaleDisk: () => this.mayHaveStaleDisk,
       barrier: () => this.#barrier,
     });
-    this.#filling = new Filling(parts, {
-      pending: () => (this.isEmptying ? [] : topology.pending),
-      filled: (partitions) => topology.markBootstrapped(partitions),
+    this.#bootstrap = new PartitionBootstrap(deps, {
+      pending: () => (this.isWiping ? [] : topology.pending),
+      markBootstrapped: (partitions) => topology.markBootstrapped(partitions),
       sourcesOf: (partition) => this.#sourcesOf(partition),
       needed: (partition) => this.#sourcesNeeded(partition),
     });
-    this.#offload = new Offload(parts, {
+    this.#cleanup = new PartitionCleanup(deps, {
       heldByAll: (owners, records) => options.heldByAll(owners, records),
       mayDrop: () => this.#mayDrop,
     });
-    this.#refill = new Refill(parts, {
+    this.#rebuild = new NodeRebuild(deps, {
       hasSources: () => this.#hasSources(),
-      hasTwin: () => options.hasTwin(),
-      emptied: () => topology.startRebuild(),
+      hasDuplicateProcess: () => options.hasDuplicateProcess(),
+      markWiped: () => topology.startRebuild(),
     });
-    ring.onChange(() => this.#follow());
+    ring.onChange(() => this.#onRingChange());
   }
 
   get #mayDrop(): boolean {
-    const isAtRest = !this.#topology.isChanging && !this.#parts.ring.isDisputed;
-    return isAtRest && this.#options.hasRetired() && !this.mayBeOld;
+    const isStable = !this.#topology.isChanging && !this.#deps.ring.isDisputed;
+    return isStable && this.#options.hasRetired() && !this.mayHaveStaleDisk;
   }
 
   start(): void {
     this.#transfers.start();
     this.#handoff.start();
-    this.#filling.start();
-    this.#offload.start();
+    this.#bootstrap.start();
+    this.#cleanup.start();
   }
 
   /** Stops all background tasks. Outstanding peer calls fail when the links close. */
   async stop(): Promise<void> {
-    const parts = [this.#handoff, this.#filling, this.#offload, this.#refill];
-    await Promise.all(parts.map((part) => part.stop()));
+    const tasks = [this.#handoff, this.#bootstrap, this.#cleanup, this.#rebuild];
+    await Promise.all(tasks.map((task) => task.stop()));
   }
 
   /** Wipes and rebuilds this node. Called when peers report that its disk was rolled back. */
-  fillAnew(): void {
-    this.#refill.begin();
+  startRebuild(): void {
+    this.#rebuild.begin();
   }
 
   /**
@@ -111,48 +111,48 @@ export class Movement {
    * while it waited. Members on older releases then see this node bootstrapping, assume that it was
    * wiped, and no longer report its disk.
    */
-  async resumeEmptying(): Promise<void> {
-    if (await isOldDisk(this.#parts.store)) this.#refill.begin();
+  async resumeWipe(): Promise<void> {
+    if (await hasUnfinishedWipe(this.#deps.store)) this.#rebuild.begin();
   }
 
   /** True if this node is deleting all its data for a rebuild, or is about to. */
-  get isEmptying(): boolean {
-    return this.#refill.isEmptying;
+  get isWiping(): boolean {
+    return this.#rebuild.isWiping;
   }
 
   /**
    * Called once every member has accepted a ping from this process or has had time to reject its
    * disk.
    */
-  judged(): void {
-    this.#isJudged = true;
+  markDiskChecked(): void {
+    this.#isDiskChecked = true;
   }
 
   /**
    * True if the disk may be an outdated copy. Its records and hints must then not be sent to peers:
    * a member that has restarted cannot detect the rollback and would accept them.
    */
-  get mayBeOld(): boolean {
-    return !this.#isJudged || this.isEmptying;
+  get mayHaveStaleDisk(): boolean {
+    return !this.#isDiskChecked || this.isWiping;
   }
 
   /** Called when a member becomes reachable again. */
-  peerBack(member: number): void {
-    this.#handoff.peerBack(member);
+  onPeerUp(member: number): void {
+    this.#handoff.onPeerUp(member);
   }
 
   /** True if this node still holds hints or records that belong on other nodes. */
   get isPending(): boolean {
-    return this.#offload.pending || this.#parts.hints.pending > 0;
+    return this.#cleanup.pending || this.#deps.hints.pending > 0;
   }
 
   /** True if this node has held no records outside its own partitions since `atMs`. */
-  isQuietSince(atMs: number): boolean {
-    return this.#offload.isQuietSince(atMs);
+  hasNoStraysSince(atMs: number): boolean {
+    return this.#cleanup.hasNoStraysSince(atMs);
   }
 
-  #follow(): void {
-    const { ring, replica } = this.#parts;
+  #onRingChange(): void {
+    const { ring, replica } = this.#deps;
     if (ring.version === this.#version) return;
     this.#version = ring.version;
     const settled = replica.rows.settled();
@@ -165,17 +165,17 @@ export class Movement {
    * pings.
    */
   #hasSources(): boolean {
-    const { ring, transport } = this.#parts;
+    const { ring, transport } = this.#deps;
     return partitionsOwned(this.#topology.newest, this.#topology.selfId).every((partition) => {
       const sources = this.#sourcesOf(partition).map((member) => ring.idOf(member));
-      const there = sources.filter((source) => transport.isConnected(source));
-      return there.length >= this.#sourcesNeeded(partition);
+      const connected = sources.filter((source) => transport.isConnected(source));
+      return connected.length >= this.#sourcesNeeded(partition);
     });
   }
 
   /** Returns the old owners from which a partition is bootstrapped. */
   #sourcesOf(partition: number): readonly number[] {
-    const { ring } = this.#parts;
+    const { ring } = this.#deps;
     const slot = (partition * slotCount) / ring.readLayout.partitions;
     return ring
       .coordinatorsOf(slot)
@@ -188,7 +188,7 @@ export class Movement {
    */
   #sourcesNeeded(partition: number): number {
     const { n } = this.#topology.oldest;
-    const wanted = overlappingR(n, this.#options.leastW());
+    const wanted = overlappingR(n, this.#options.minW());
     return Math.min(wanted, this.#sourcesOf(partition).length);
   }
 }

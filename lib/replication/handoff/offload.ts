@@ -21,16 +21,16 @@ import {
   type SlotInterval,
 } from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { AskingParts } from '../coordinator/common/parts.ts';
-import { allOwnersOf, pushSynced } from './synced-push.ts';
+import type { PeerCallDeps } from '../coordinator/common/parts.ts';
+import { allOwnersOf, pushRecordDurably } from './synced-push.ts';
 
-interface OffloadParts extends AskingParts {
+interface PartitionCleanupDeps extends PeerCallDeps {
   readonly background: AdmissionController;
   readonly replica: Replica;
   readonly store: Store;
 }
 
-export interface OffloadOptions {
+export interface PartitionCleanupOptions {
   /** True if no layout change is in progress, so that records may be dropped. */
   mayDrop(): boolean;
   /**
@@ -49,22 +49,22 @@ const retryMs = 3000;
 /** Delay until the next scan if no records remain. */
 const idleMs = 60_000;
 /** Time after a layout change by which all writes that started before it are committed. */
-const quietMs = 2000;
+const drainMs = 2000;
 /**
  * Ranges are processed concurrently because each spends most of its time waiting for other owners.
  */
-const runsAtOnce = 4;
+const maxConcurrentRanges = 4;
 /**
  * Limits the size of a range, so that a node that owns nothing still has several to process
  * concurrently.
  */
-const runSlotsMax = slotCount / 16;
+const maxRangeSlots = slotCount / 16;
 /** Size of one confirmation request, small enough for an owner to handle in one time slice. */
 const pageLimits = { bytes: 256 * 1024, rows: 128 } as const;
 
-export class Offload {
-  readonly #parts: OffloadParts;
-  readonly #options: OffloadOptions;
+export class PartitionCleanup {
+  readonly #deps: PartitionCleanupDeps;
+  readonly #options: PartitionCleanupOptions;
   readonly #pages: RecordPages;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
@@ -83,11 +83,11 @@ export class Offload {
   #found = 0;
   #layouts: readonly unknown[];
 
-  constructor(parts: OffloadParts, options: OffloadOptions) {
-    this.#parts = parts;
+  constructor(deps: PartitionCleanupDeps, options: PartitionCleanupOptions) {
+    this.#deps = deps;
     this.#options = options;
-    this.#pages = new RecordPages(parts.replica, parts.store);
-    this.#layouts = parts.ring.layouts;
+    this.#pages = new RecordPages(deps.replica, deps.store);
+    this.#layouts = deps.ring.layouts;
   }
 
   /** True until a scan has confirmed that this node holds only records that it owns. */
@@ -96,13 +96,13 @@ export class Offload {
   }
 
   /** True if this node has held no records outside its own partitions since `atMs`. */
-  isQuietSince(atMs: number): boolean {
+  hasNoStraysSince(atMs: number): boolean {
     return !this.#pending && this.#foreignAtMs < atMs;
   }
 
   start(): void {
-    const { system, ring } = this.#parts;
-    this.#timer = system.timers.every(periodMs, () => this.#look());
+    const { system, ring } = this.#deps;
+    this.#timer = system.timers.every(periodMs, () => this.#tick());
     ring.onChange(() => {
       if (ring.layouts === this.#layouts) return;
       this.#layouts = ring.layouts;
@@ -110,9 +110,9 @@ export class Offload {
       this.#changedAtMs = system.clock.monotonicMs();
       this.#pending = true;
       this.#nextAtMs = 0;
-      this.#look();
+      this.#tick();
     });
-    this.#look();
+    this.#tick();
   }
 
   /**
@@ -124,8 +124,8 @@ export class Offload {
     await this.#running;
   }
 
-  #look(): void {
-    const nowMs = this.#parts.system.clock.monotonicMs();
+  #tick(): void {
+    const nowMs = this.#deps.system.clock.monotonicMs();
     if (this.#stopped || this.#running !== undefined || nowMs < this.#nextAtMs) return;
     if (!this.#options.mayDrop()) return;
     this.#running = this.#round().finally(() => {
@@ -134,71 +134,73 @@ export class Offload {
   }
 
   async #round(): Promise<void> {
-    const { clock, log } = this.#parts.system;
+    const { clock, log } = this.#deps.system;
     const changes = this.#changes;
-    const isQuiet = clock.monotonicMs() - this.#changedAtMs >= quietMs;
-    let left = 0;
+    const isDrained = clock.monotonicMs() - this.#changedAtMs >= drainMs;
+    let remaining = 0;
     this.#found = 0;
     try {
-      await forEachConcurrently(this.#foreignRuns(), runsAtOnce, async (slots) => {
-        const leftHere = await this.#offload(slots);
-        left += leftHere;
+      await forEachConcurrently(this.#unownedRanges(), maxConcurrentRanges, async (slots) => {
+        const remainingInRange = await this.#cleanRange(slots);
+        remaining += remainingInRange;
       });
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       log.verbose('cleanup of unowned records postponed', { reason: error.message });
-      left += 1;
+      remaining += 1;
     }
     if (this.#stopped || changes !== this.#changes) return;
     if (this.#pending || this.#found > 0) this.#foreignAtMs = clock.monotonicMs();
-    this.#pending = left > 0 || !isQuiet;
+    this.#pending = remaining > 0 || !isDrained;
     this.#nextAtMs = clock.monotonicMs() + (this.#pending ? retryMs : idleMs);
   }
 
   /** Returns the slot ranges that this node does not own in any active layout. */
-  #foreignRuns(): readonly SlotInterval[] {
-    const { ring } = this.#parts;
-    const slotsEach = slotCount / ring.readLayout.partitions;
-    const runs: SlotInterval[] = [];
-    for (let from = 0; from < slotCount; from += slotsEach) {
+  #unownedRanges(): readonly SlotInterval[] {
+    const { ring } = this.#deps;
+    const slotsPerPartition = slotCount / ring.readLayout.partitions;
+    const ranges: SlotInterval[] = [];
+    for (let from = 0; from < slotCount; from += slotsPerPartition) {
       if (ring.isOwner(from)) continue;
-      const to = from + slotsEach;
-      const last = runs.at(-1);
-      const goesOn = last?.to === from && to - last.from <= runSlotsMax;
-      if (goesOn) runs[runs.length - 1] = { from: last.from, to };
-      else runs.push({ from, to });
+      const to = from + slotsPerPartition;
+      const last = ranges.at(-1);
+      const extendsLast = last?.to === from && to - last.from <= maxRangeSlots;
+      if (extendsLast) ranges[ranges.length - 1] = { from: last.from, to };
+      else ranges.push({ from, to });
     }
-    return runs;
+    return ranges;
   }
 
   /** Hands off and drops the records in `slots`. Returns the number that remain. */
-  async #offload(slots: SlotInterval): Promise<number> {
-    let left = 0;
-    let behind: Buffer | undefined;
+  async #cleanRange(slots: SlotInterval): Promise<number> {
+    let remaining = 0;
+    let resumeAfter: Buffer | undefined;
     do {
-      await this.#parts.background.slice();
-      if (this.#stopped || !this.#options.mayDrop()) return left + 1;
-      const { records, corrupt, next } = await this.#pages.page(behind, slots, pageLimits);
+      await this.#deps.background.slice();
+      if (this.#stopped || !this.#options.mayDrop()) return remaining + 1;
+      const { records, corrupt, next } = await this.#pages.page(resumeAfter, slots, pageLimits);
       this.#found += records.length + corrupt.length;
-      const held = await this.#held(records);
-      left += await countLeft(records.map((record) => this.#giveUp(record, held.has(record))));
-      left += await countLeft(corrupt.map((place) => this.#giveUpCorrupt(place)));
-      behind = next;
-    } while (behind !== undefined);
-    return left;
+      const held = await this.#findReplicated(records);
+      remaining += await countRemaining(
+        records.map((record) => this.#handOffAndDrop(record, held.has(record))),
+      );
+      remaining += await countRemaining(corrupt.map((recordKey) => this.#dropCorrupt(recordKey)));
+      resumeAfter = next;
+    } while (resumeAfter !== undefined);
+    return remaining;
   }
 
   /**
    * Drops a corrupt record. Its owners can get it from each other, and keeping it would fail every
    * scan.
    */
-  async #giveUpCorrupt(place: RecordKey): Promise<boolean> {
-    const { ring, replica, system } = this.#parts;
-    if (!this.#options.mayDrop() || ring.isOwner(place.slot)) return false;
-    const hasGone = await replica.maintenance.dropCorrupt(place);
-    if (hasGone) {
+  async #dropCorrupt(recordKey: RecordKey): Promise<boolean> {
+    const { ring, replica, system } = this.#deps;
+    if (!this.#options.mayDrop() || ring.isOwner(recordKey.slot)) return false;
+    const wasDropped = await replica.maintenance.dropCorrupt(recordKey);
+    if (wasDropped) {
       system.log.warning('dropped a corrupt record that this node no longer owns', {
-        slot: place.slot,
+        slot: recordKey.slot,
       });
     }
     return true;
@@ -208,19 +210,19 @@ export class Offload {
    * Returns the records that the new owners already have. Usually that is all of them, so few are
    * sent.
    */
-  async #held(records: readonly PagedRecord[]): Promise<ReadonlySet<PagedRecord>> {
+  async #findReplicated(records: readonly PagedRecord[]): Promise<ReadonlySet<PagedRecord>> {
     const held = new Set<PagedRecord>();
     const byOwners = new Map<string, PagedRecord[]>();
     for (const record of records) {
-      const name = allOwnersOf(this.#parts, record.place.slot).join();
+      const name = allOwnersOf(this.#deps, record.recordKey.slot).join();
       byOwners.set(name, [...(byOwners.get(name) ?? []), record]);
     }
     // Query concurrently, so that an owner in several groups syncs its disk only once.
     await Promise.all(
-      [...byOwners.values()].map(async (some) => {
-        const owners = allOwnersOf(this.#parts, some[0]?.place.slot ?? 0);
+      [...byOwners.values()].map(async (group) => {
+        const owners = allOwnersOf(this.#deps, group[0]?.recordKey.slot ?? 0);
         try {
-          for (const one of await this.#options.heldByAll(owners, some)) held.add(one);
+          for (const confirmed of await this.#options.heldByAll(owners, group)) held.add(confirmed);
         } catch (error) {
           if (!isTransientError(error)) throw error;
         }
@@ -229,22 +231,25 @@ export class Offload {
     return held;
   }
 
-  async #giveUp({ place, record, row }: PagedRecord, isHeld: boolean): Promise<boolean> {
-    const { ring, replica, system } = this.#parts;
+  async #handOffAndDrop(
+    { recordKey, record, row }: PagedRecord,
+    isHeld: boolean,
+  ): Promise<boolean> {
+    const { ring, replica, system } = this.#deps;
     const changes = this.#changes;
-    const owners = allOwnersOf(this.#parts, place.slot);
+    const owners = allOwnersOf(this.#deps, recordKey.slot);
     if (owners.some((owner) => ring.isDown(owner))) return false;
     try {
       // A record without a vector is completely hidden by a flush, and no owner needs it.
       if (record.vv.length > 0 && !isHeld) {
-        await pushSynced(this.#parts, place, record, owners);
+        await pushRecordDurably(this.#deps, recordKey, record, owners);
       }
       // The check and the drop must happen in the same tick, so that the drop precedes any later
       // write.
-      if (changes !== this.#changes || !this.#options.mayDrop() || ring.isOwner(place.slot)) {
+      if (changes !== this.#changes || !this.#options.mayDrop() || ring.isOwner(recordKey.slot)) {
         return false;
       }
-      return await replica.maintenance.dropIfUnchanged(place, row);
+      return await replica.maintenance.dropIfUnchanged(recordKey, row);
     } catch (error) {
       if (!isTransientError(error)) throw error;
       system.log.debug('failed to hand off an unowned record', { reason: error.message });
@@ -253,6 +258,6 @@ export class Offload {
   }
 }
 
-async function countLeft(gone: readonly Promise<boolean>[]): Promise<number> {
-  return (await Promise.all(gone)).filter((hasGone) => !hasGone).length;
+async function countRemaining(drops: readonly Promise<boolean>[]): Promise<number> {
+  return (await Promise.all(drops)).filter((wasDropped) => !wasDropped).length;
 }

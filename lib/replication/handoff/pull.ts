@@ -12,16 +12,16 @@ import { PeerError } from '../../cluster/transport/transport.ts';
 import type { SlotInterval } from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { SlotHashes } from '../coordinator/common/parts.ts';
-import { peerKinds } from '../coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../coordinator/common/peer-kinds.ts';
 import {
-  decodePage,
-  encodeTransfer,
-  firstSlot,
+  decodeTransferPage,
+  encodeTransferRequest,
   type TransferPage,
   type TransferredRecord,
+  transferStartSlot,
 } from './transfer-messages.ts';
 
-export interface PullParts {
+export interface PullSlotsDeps {
   readonly background: AdmissionController;
   readonly replica: Replica;
   readonly ring: RingView;
@@ -33,18 +33,18 @@ export interface PullParts {
 /** Timeout for one page, which may contain a value of the maximum size. */
 const timeoutMs = 30_000;
 /** Number of records merged per background time slice. */
-const recordsAtOnce = 64;
+const recordsPerSlice = 64;
 /** How long, and at what interval, a page is retried when the source does not respond. */
-const patienceMs = 10_000;
-const againMs = 500;
+const retryWindowMs = 10_000;
+const retryDelayMs = 500;
 
-export interface PullOptions {
+export interface PullSlotsOptions {
   /** The layout version that the source must have adopted. */
   readonly version: number;
   readonly slots: SlotInterval;
   /** True if slots whose Merkle hashes match may be skipped. */
   readonly skipsEqual: boolean;
-  isOver(): boolean;
+  isCancelled(): boolean;
   /** Called for every record that the source has sent. */
   onRecord?(record: TransferredRecord): void;
 }
@@ -53,59 +53,68 @@ export interface PullOptions {
  * Returns false if the transfer was cancelled. Rejects with a PeerError, a StoreError, or a
  * CodecError for a malformed response.
  */
-export async function pull(
-  parts: PullParts,
+export async function pullSlots(
+  deps: PullSlotsDeps,
   source: number,
-  options: PullOptions,
+  options: PullSlotsOptions,
 ): Promise<boolean> {
-  const { replica, background } = parts;
+  const { replica, background } = deps;
   const { onRecord } = options;
-  let behind: Buffer | undefined;
+  let resumeAfter: Buffer | undefined;
   do {
     await background.slice();
-    if (options.isOver()) return false;
-    const page = await pageBehind(behind, parts, source, options);
+    if (options.isCancelled()) return false;
+    const page = await fetchPage(resumeAfter, deps, source, options);
     for (const [db, stamp] of page.flushStamps.entries()) replica.observeFlush(db, stamp);
-    for (let at = 0; at < page.records.length; at += recordsAtOnce) {
-      const some = page.records.slice(at, at + recordsAtOnce);
+    for (let at = 0; at < page.records.length; at += recordsPerSlice) {
+      const batch = page.records.slice(at, at + recordsPerSlice);
       if (at > 0) await background.slice();
-      await Promise.all(some.map(({ place, record }) => replica.mergeIfFits(place, record)));
-      if (onRecord !== undefined) for (const record of some) onRecord(record);
+      await Promise.all(
+        batch.map(({ recordKey, record }) => replica.mergeIfFits(recordKey, record)),
+      );
+      if (onRecord !== undefined) for (const record of batch) onRecord(record);
     }
-    behind = page.next;
-  } while (behind !== undefined);
+    resumeAfter = page.next;
+  } while (resumeAfter !== undefined);
   return true;
 }
 
 /**
  * Fetches a page, with retries. The first page is not retried, since there is no progress to lose.
  */
-async function pageBehind(
-  behind: Buffer | undefined,
-  parts: PullParts,
+async function fetchPage(
+  resumeAfter: Buffer | undefined,
+  deps: PullSlotsDeps,
   source: number,
-  { version, slots, skipsEqual, isOver }: PullOptions,
+  { version, slots, skipsEqual, isCancelled }: PullSlotsOptions,
 ): Promise<TransferPage> {
-  const { ring, transport, system } = parts;
-  let endAtMs = Number.POSITIVE_INFINITY;
+  const { ring, transport, system } = deps;
+  let deadlineMs = Number.POSITIVE_INFINITY;
   for (;;) {
-    const hashes = skipsEqual ? hashesOf(parts, firstSlot(slots, behind), slots.to) : [];
-    const body = encodeTransfer({ version, slots, behind, hashes });
+    const hashes = skipsEqual
+      ? slotHashes(deps, transferStartSlot(slots, resumeAfter), slots.to)
+      : [];
+    const body = encodeTransferRequest({ version, slots, resumeAfter, hashes });
     try {
-      const answer = transport.call(ring.idOf(source), peerKinds.transfer, body, timeoutMs);
-      return decodePage(await answer.then(ownedCopy));
+      const response = transport.call(
+        ring.idOf(source),
+        coordinatorKinds.transfer,
+        body,
+        timeoutMs,
+      );
+      return decodeTransferPage(await response.then(ownedCopy));
     } catch (error) {
-      const isSilent = error instanceof PeerError && error.code !== 'refused';
+      const isUnresponsive = error instanceof PeerError && error.code !== 'refused';
       const nowMs = system.clock.monotonicMs();
-      endAtMs = Math.min(endAtMs, nowMs + patienceMs);
-      if (!isSilent || behind === undefined || nowMs >= endAtMs) throw error;
-      await sleepFor(system.timers, againMs);
-      if (isOver()) throw error;
+      deadlineMs = Math.min(deadlineMs, nowMs + retryWindowMs);
+      if (!isUnresponsive || resumeAfter === undefined || nowMs >= deadlineMs) throw error;
+      await sleepFor(system.timers, retryDelayMs);
+      if (isCancelled()) throw error;
     }
   }
 }
 
-function hashesOf({ trees }: { readonly trees: SlotHashes }, from: number, to: number) {
+function slotHashes({ trees }: { readonly trees: SlotHashes }, from: number, to: number) {
   if (!trees.complete) return [];
   return Array.from({ length: to - from }, (_, at) => trees.slot(from + at));
 }

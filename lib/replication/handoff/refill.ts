@@ -35,7 +35,7 @@ import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { readPage } from '../../storage/replica/rows/row-pages.ts';
 
-interface RefillParts {
+interface NodeRebuildDeps {
   readonly background: AdmissionController;
   readonly hints: HintStore;
   readonly replica: Replica;
@@ -43,60 +43,61 @@ interface RefillParts {
   readonly system: System;
 }
 
-export interface RefillOptions {
+export interface NodeRebuildOptions {
   /** True if enough other owners are reachable to rebuild every partition of this node. */
   hasSources(): boolean;
   /** True if another process is running with this node's identity. */
-  hasTwin(): boolean;
+  hasDuplicateProcess(): boolean;
   /** Records that this node's data has been wiped. Resolves once that is on disk. */
-  emptied(): MaybePromise<void>;
+  markWiped(): MaybePromise<void>;
 }
 
-export const mayBeOldDisk = 'BUSY this node has not yet verified that its disk is up to date';
+export const diskUnverifiedMessage =
+  'BUSY this node has not yet verified that its disk is up to date';
 
-const lookMs = 500;
+const pollMs = 500;
 /** Time allowed for detecting another process with the same identity. */
-const twinMs = 2000;
-const waitingLoggedMs = 30_000;
-const rowsAtOnce = 500;
-const openedName = 'old-disk';
+const duplicateDetectionMs = 2000;
+const warningIntervalMs = 30_000;
+const rowsPerSlice = 500;
+const wipeMarkerName = 'old-disk';
 
 /**
  * Returns the startup batch number to report to peers. During an unfinished wipe, this is the
  * number saved before it.
  */
-export async function openedBatch(store: Store): Promise<number> {
-  const kept = await readMetadataRow(store, nodeMetadataKey(openedName), (bytes) =>
+export async function readStartupBatchNumber(store: Store): Promise<number> {
+  const saved = await readMetadataRow(store, nodeMetadataKey(wipeMarkerName), (bytes) =>
     readU48(bytes, 0),
   );
-  if (kept === undefined) return store.openedBatch;
-  return kept === corruptRow ? 0 : Math.min(kept, store.openedBatch);
+  if (saved === undefined) return store.openedBatch;
+  return saved === corruptRow ? 0 : Math.min(saved, store.openedBatch);
 }
 
 /** True if a previous process scheduled a wipe of this disk and did not finish it. */
-export async function isOldDisk(store: Store): Promise<boolean> {
-  return (await readMetadataRow(store, nodeMetadataKey(openedName), () => true)) !== undefined;
+export async function hasUnfinishedWipe(store: Store): Promise<boolean> {
+  return (await readMetadataRow(store, nodeMetadataKey(wipeMarkerName), () => true)) !== undefined;
 }
 
-export class Refill {
-  readonly #parts: RefillParts;
-  readonly #options: RefillOptions;
+export class NodeRebuild {
+  readonly #deps: NodeRebuildDeps;
+  readonly #options: NodeRebuildOptions;
   #running: Promise<void> | undefined;
   #stopped = false;
 
-  constructor(parts: RefillParts, options: RefillOptions) {
-    this.#parts = parts;
+  constructor(deps: NodeRebuildDeps, options: NodeRebuildOptions) {
+    this.#deps = deps;
     this.#options = options;
   }
 
   /** True if this node's data is being wiped or is about to be. It must not be read or written. */
-  get isEmptying(): boolean {
+  get isWiping(): boolean {
     return this.#running !== undefined;
   }
 
   begin(): void {
     if (this.#running !== undefined || this.#stopped) return;
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     store.reportProblem(
       'the disk is missing previously synced writes; this node will be rebuilt from its peers',
     );
@@ -111,19 +112,19 @@ export class Refill {
   }
 
   async #run(): Promise<void> {
-    const { store, system } = this.#parts;
+    const { store, system } = this.#deps;
     const { log, timers } = system;
-    this.#keepOpened().catch(noop);
-    for (let leftMs = twinMs; leftMs > 0 && !this.#stopped; leftMs -= lookMs) {
-      await sleepFor(timers, lookMs);
+    this.#saveStartupBatch().catch(noop);
+    for (let leftMs = duplicateDetectionMs; leftMs > 0 && !this.#stopped; leftMs -= pollMs) {
+      await sleepFor(timers, pollMs);
     }
-    if (this.#options.hasTwin() || !(await this.#sourcesAreThere())) return;
+    if (this.#options.hasDuplicateProcess() || !(await this.#waitForSources())) return;
     try {
-      await this.#keepOpened();
-      const records = await this.#empty();
+      await this.#saveStartupBatch();
+      const records = await this.#wipe();
       if (this.#stopped) return;
-      await this.#options.emptied();
-      await store.write([removeMetadataRow(openedName)]);
+      await this.#options.markWiped();
+      await store.write([removeMetadataRow(wipeMarkerName)]);
       log.notice('deleted all local records; rebuilding from the other owners', { records });
     } catch (error) {
       // Peers will report the stale disk again on the next ping, which restarts the wipe.
@@ -133,19 +134,19 @@ export class Refill {
   }
 
   /** Persists the startup batch number. Must precede any other write or deletion. */
-  async #keepOpened(): Promise<void> {
-    const { store, system } = this.#parts;
+  async #saveStartupBatch(): Promise<void> {
+    const { store, system } = this.#deps;
     const bytes = Buffer.alloc(6);
-    writeU48(bytes, await openedBatch(store), 0);
-    await store.write([encodeNodeMetadata(openedName, bytes, system.hashes.crc32)]);
+    writeU48(bytes, await readStartupBatchNumber(store), 0);
+    await store.write([encodeNodeMetadata(wipeMarkerName, bytes, system.hashes.crc32)]);
   }
 
-  async #sourcesAreThere(): Promise<boolean> {
-    const { system } = this.#parts;
+  async #waitForSources(): Promise<boolean> {
+    const { system } = this.#deps;
     let loggedAtMs = system.clock.monotonicMs();
     while (!this.#stopped && !this.#options.hasSources()) {
-      await sleepFor(system.timers, lookMs);
-      if (system.clock.monotonicMs() - loggedAtMs < waitingLoggedMs) continue;
+      await sleepFor(system.timers, pollMs);
+      if (system.clock.monotonicMs() - loggedAtMs < warningIntervalMs) continue;
       loggedAtMs = system.clock.monotonicMs();
       system.log.warning('the rebuild is waiting for enough other owners to become reachable');
     }
@@ -153,14 +154,14 @@ export class Refill {
   }
 
   /** Deletes all hints and records. Returns the number of records deleted. */
-  async #empty(): Promise<number> {
-    const { store, replica, hints, background } = this.#parts;
+  async #wipe(): Promise<number> {
+    const { store, replica, hints, background } = this.#deps;
     for (const target of await hints.targets()) await hints.removeAll(target);
     let removed = 0;
     while (!this.#stopped) {
       await background.slice();
       const range = { ...familyRange('data'), keysOnly: true };
-      const { rows } = await readPage(store, range, rowsAtOnce);
+      const { rows } = await readPage(store, range, rowsPerSlice);
       if (rows.length === 0) return removed;
       removed += rows.length;
       await Promise.all(rows.map(({ key }) => replica.maintenance.remove(parseRecordKey(key))));

@@ -10,11 +10,11 @@ import { decodeRecord } from '../../model/causal/record-codec.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { accessOfLate, isCorruptThere } from '../coordinator/common/damage.ts';
-import { timeoutFor } from '../coordinator/common/deadlines.ts';
-import { writeHead } from '../coordinator/common/heads.ts';
+import { delayedMergeAccess, isPeerCorruptionError } from '../coordinator/common/damage.ts';
+import { timeoutForSize } from '../coordinator/common/deadlines.ts';
+import { headerForWrite } from '../coordinator/common/heads.ts';
 import type { OperationSettings } from '../coordinator/common/parts.ts';
-import { peerKinds } from '../coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../coordinator/common/peer-kinds.ts';
 import {
   decodeReplicate,
   encodeReplicate,
@@ -22,53 +22,55 @@ import {
 } from '../coordinator/common/replicate-messages.ts';
 
 /** Extra timeout to allow for the owners' fsync. */
-const diskMs = 5000;
+const fsyncTimeoutMs = 5000;
 
 /**
  * Resolves once all `owners`, which may include this node, have the record on disk. Rejects with
  * the first PeerError or StoreError. `record` is borrowed for the current tick.
  */
-export function pushSynced(
-  parts: {
+export function pushRecordDurably(
+  deps: {
     readonly replica: Replica;
     readonly ring: RingView;
     readonly settings: () => OperationSettings;
     readonly store: Store;
     readonly transport: Transport;
   },
-  place: RecordKey,
+  recordKey: RecordKey,
   record: Record,
   owners: readonly number[],
 ): Promise<unknown> {
-  const { ring, transport, replica, store } = parts;
-  const body = encodeReplicate(writeHead(parts, place), replicateFlags.synced, record);
-  const timeoutMs = diskMs + timeoutFor(parts, body.length);
+  const { ring, transport, replica, store } = deps;
+  const body = encodeReplicate(headerForWrite(deps, recordKey), replicateFlags.synced, record);
+  const timeoutMs = fsyncTimeoutMs + timeoutForSize(deps, body.length);
   const send = (owner: number, bytes: Buffer): PromiseLike<unknown> =>
-    transport.call(ring.idOf(owner), peerKinds.replicate, bytes, timeoutMs);
+    transport.call(ring.idOf(owner), coordinatorKinds.replicate, bytes, timeoutMs);
   const pushes = owners.map((owner): PromiseLike<unknown> => {
     if (owner !== ring.self) return send(owner, body);
     const held = new Deferred<void>();
     held.resolveWith(() =>
-      andThen(replica.mergeIfFits(place, record, accessOfLate(ring)), () => store.sync()),
+      andThen(replica.mergeIfFits(recordKey, record, delayedMergeAccess(ring)), () => store.sync()),
     );
     return held;
   });
   return Promise.all(pushes).catch(async (error: unknown) => {
-    const areAll = owners.length === allOwnersOf(parts, place.slot).length;
-    if (areAll && isCorruptThere(error) && (await areCorrupt(pushes))) {
+    const includesAllOwners = owners.length === allOwnersOf(deps, recordKey.slot).length;
+    if (includesAllOwners && isPeerCorruptionError(error) && (await areAllCorrupt(pushes))) {
       // This is the last intact copy, so overwrite the corrupt ones. The next attempt can then
       // succeed.
       const last = decodeRecord(decodeReplicate(body).bytes);
-      const repair = encodeReplicate(writeHead(parts, place), 0, last);
+      const repair = encodeReplicate(headerForWrite(deps, recordKey), 0, last);
       await Promise.all(owners.map((owner) => send(owner, repair)));
     }
     throw error;
   });
 }
 
-async function areCorrupt(pushes: readonly PromiseLike<unknown>[]): Promise<boolean> {
-  const ends = await Promise.allSettled(pushes);
-  return ends.every((end) => end.status === 'rejected' && isCorruptThere(end.reason));
+async function areAllCorrupt(pushes: readonly PromiseLike<unknown>[]): Promise<boolean> {
+  const results = await Promise.allSettled(pushes);
+  return results.every(
+    (result) => result.status === 'rejected' && isPeerCorruptionError(result.reason),
+  );
 }
 
 /** All owners of the slot in the active layouts. */

@@ -21,20 +21,20 @@ import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { parseRecordKey, type RecordKey, readRecordKey } from '../../storage/records/place.ts';
 import type { SlotInterval } from '../../storage/replica/record-pages.ts';
-import { addHash, hashBytes, readHash } from '../antientropy/sync-messages.ts';
+import { hashBytes, readHash64, writeHash64 } from '../antientropy/sync-messages.ts';
 
 export interface TransferRequest {
   /** The version of the layout being bootstrapped. */
   readonly version: number;
   readonly slots: SlotInterval;
   /** The storage key after which to continue. */
-  readonly behind: Buffer | undefined;
+  readonly resumeAfter: Buffer | undefined;
   /** The requester's hashes of the remaining slots. Empty if its Merkle trees are incomplete. */
   readonly hashes: readonly Hash64[];
 }
 
 export interface TransferredRecord {
-  readonly place: RecordKey;
+  readonly recordKey: RecordKey;
   readonly record: Record;
 }
 
@@ -46,70 +46,75 @@ export interface TransferPage {
 }
 
 /** Returns the slot at which a transfer starts or resumes. */
-export function firstSlot({ from }: SlotInterval, behind: Buffer | undefined): number {
-  return behind === undefined ? from : Math.max(from, parseRecordKey(behind).slot);
+export function transferStartSlot({ from }: SlotInterval, resumeAfter: Buffer | undefined): number {
+  return resumeAfter === undefined ? from : Math.max(from, parseRecordKey(resumeAfter).slot);
 }
 
-export function encodeTransfer({ version, slots, behind, hashes }: TransferRequest): Buffer {
-  const writer = new ByteWriter(32 + (behind?.length ?? 0) + hashes.length * hashBytes)
+export function encodeTransferRequest({
+  version,
+  slots,
+  resumeAfter,
+  hashes,
+}: TransferRequest): Buffer {
+  const writer = new ByteWriter(32 + (resumeAfter?.length ?? 0) + hashes.length * hashBytes)
     .varint(version)
     .varint(slots.from)
     .varint(slots.to)
-    .lengthPrefixed(behind ?? emptyBytes)
+    .lengthPrefixed(resumeAfter ?? emptyBytes)
     .varint(hashes.length);
-  for (const hash of hashes) addHash(writer, hash);
+  for (const hash of hashes) writeHash64(writer, hash);
   return writer.finish();
 }
 
-export function decodeTransfer(body: Buffer): TransferRequest {
+export function decodeTransferRequest(body: Buffer): TransferRequest {
   const reader = new ByteReader('a transfer request', body);
   const version = reader.varint();
   const slots = { from: reader.varint(), to: reader.varint() };
   if (slots.from >= slots.to || slots.to > slotCount)
     throw reader.error('has an invalid slot range');
-  const behind = keyOf(ownedCopy(reader.bytes(reader.varint())));
+  const resumeAfter = optionalKey(ownedCopy(reader.bytes(reader.varint())));
   const count = reader.varint();
-  if (count !== 0 && count !== slots.to - firstSlot(slots, behind)) {
+  if (count !== 0 && count !== slots.to - transferStartSlot(slots, resumeAfter)) {
     throw reader.error('has a hash count that does not match its slot range');
   }
   reader.ensureAvailable(count * hashBytes);
-  const hashes = Array.from({ length: count }, () => readHash(reader));
+  const hashes = Array.from({ length: count }, () => readHash64(reader));
   reader.expectEnd();
-  return { version, slots, behind, hashes };
+  return { version, slots, resumeAfter, hashes };
 }
 
-export function encodePage({ flushStamps, next, records }: TransferPage): Buffer {
+export function encodeTransferPage({ flushStamps, next, records }: TransferPage): Buffer {
   const bytes = records.reduce(
-    (sum, { place, record }) => sum + place.storageKey.length + recordBytes(record) + 8,
+    (sum, { recordKey, record }) => sum + recordKey.storageKey.length + recordBytes(record) + 8,
     64 + flushStamps.length * 7,
   );
   const writer = new ByteWriter(bytes).varint(flushStamps.length);
   for (const stamp of flushStamps) writer.timestamp(stamp);
   writer.lengthPrefixed(next ?? emptyBytes).varint(records.length);
-  for (const { place, record } of records) {
+  for (const { recordKey, record } of records) {
     const length = recordBytes(record);
-    writer.lengthPrefixed(place.storageKey).varint(length);
+    writer.lengthPrefixed(recordKey.storageKey).varint(length);
     writer.fill(length, (target, at) => writeRecord(target, at, record));
   }
   return writer.finish();
 }
 
 /** Values are views of `body`. */
-export function decodePage(body: Buffer): TransferPage {
+export function decodeTransferPage(body: Buffer): TransferPage {
   const reader = new ByteReader('a transfer page', body);
   const flushStamps: Timestamp[] = [];
   for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.timestamp());
-  const next = keyOf(reader.bytes(reader.varint()));
+  const next = optionalKey(reader.bytes(reader.varint()));
   const records: TransferredRecord[] = [];
   for (let left = reader.varint(); left > 0; left -= 1) {
-    const place = readRecordKey(reader);
+    const recordKey = readRecordKey(reader);
     const bytes = reader.bytes(reader.varint());
-    records.push({ place, record: decodeRecord(bytes) });
+    records.push({ recordKey, record: decodeRecord(bytes) });
   }
   reader.expectEnd();
   return { flushStamps, next, records };
 }
 
-function keyOf(bytes: Buffer): Buffer | undefined {
+function optionalKey(bytes: Buffer): Buffer | undefined {
   return bytes.length === 0 ? undefined : bytes;
 }

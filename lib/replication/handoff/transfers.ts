@@ -22,16 +22,16 @@ import {
 } from '../../storage/replica/record-pages.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { SlotHashes } from '../coordinator/common/parts.ts';
-import { peerKinds } from '../coordinator/common/peer-kinds.ts';
-import { mayBeOldDisk } from './refill.ts';
+import { coordinatorKinds } from '../coordinator/common/peer-kinds.ts';
+import { diskUnverifiedMessage } from './refill.ts';
 import {
-  decodeTransfer,
-  encodePage,
-  firstSlot,
+  decodeTransferRequest,
+  encodeTransferPage,
   type TransferRequest,
+  transferStartSlot,
 } from './transfer-messages.ts';
 
-interface TransferParts {
+interface TransferServiceDeps {
   readonly background: AdmissionController;
   readonly replica: Replica;
   readonly ring: RingView;
@@ -40,9 +40,9 @@ interface TransferParts {
   readonly trees: SlotHashes;
 }
 
-export interface TransfersOptions {
+export interface TransferServiceOptions {
   /** True if the records may come from an outdated disk (refill.ts). */
-  mayBeOld(): boolean;
+  mayHaveStaleDisk(): boolean;
   /**
    * Resolves once all writes that started before this node adopted its newest layout are committed.
    */
@@ -53,34 +53,34 @@ export interface TransfersOptions {
 const pageLimits = { bytes: 64 * 1024, rows: 128 } as const;
 
 /** Handles `transfer` requests on the source node. */
-export class Transfers {
-  readonly #parts: TransferParts;
-  readonly #options: TransfersOptions;
+export class TransferService {
+  readonly #deps: TransferServiceDeps;
+  readonly #options: TransferServiceOptions;
   readonly #pages: RecordPages;
 
-  constructor(parts: TransferParts, options: TransfersOptions) {
-    this.#parts = parts;
+  constructor(deps: TransferServiceDeps, options: TransferServiceOptions) {
+    this.#deps = deps;
     this.#options = options;
-    this.#pages = new RecordPages(parts.replica, parts.store);
+    this.#pages = new RecordPages(deps.replica, deps.store);
   }
 
   start(): void {
-    this.#parts.transport.handle(peerKinds.transfer, ({ from, body }) => {
-      const request = decodeTransfer(body);
-      this.#refuse(from, request);
-      return andThen(this.#options.barrier(), () => this.#answer(from, request));
+    this.#deps.transport.handle(coordinatorKinds.transfer, ({ from, body }) => {
+      const request = decodeTransferRequest(body);
+      this.#validate(from, request);
+      return andThen(this.#options.barrier(), () => this.#respond(from, request));
     });
   }
 
-  async #answer(from: PeerId, request: TransferRequest): Promise<Buffer> {
-    const { replica, background } = this.#parts;
+  async #respond(from: PeerId, request: TransferRequest): Promise<Buffer> {
+    const { replica, background } = this.#deps;
     await background.slice();
     const { records, next } = await this.#page(request);
     // Check again: this node may have dropped slots that it no longer owns.
-    this.#refuse(from, request);
+    this.#validate(from, request);
     const flushStamps = replica.flushed.toArray();
     const held = records.filter(({ record }) => record.vv.length > 0);
-    return encodePage({ flushStamps, next, records: held });
+    return encodeTransferPage({ flushStamps, next, records: held });
   }
 
   /** One page of records from the slots that differ. */
@@ -88,43 +88,43 @@ export class Transfers {
     const records: PagedRecord[] = [];
     let { bytes, rows } = pageLimits;
     for (const slots of this.#differing(request)) {
-      const page = await this.#pages.page(request.behind, slots, { bytes, rows });
+      const page = await this.#pages.page(request.resumeAfter, slots, { bytes, rows });
       records.push(...page.records);
       if (page.next !== undefined) return { records, next: page.next };
       rows -= page.records.length;
       for (const { row } of page.records) bytes -= row.length;
       const last = page.records.at(-1);
       if (last !== undefined && (rows <= 0 || bytes <= 0)) {
-        return { records, next: last.place.storageKey };
+        return { records, next: last.recordKey.storageKey };
       }
     }
     return { records, next: undefined };
   }
 
   /** Returns the slot ranges whose hashes differ from the requester's, in order. */
-  #differing({ slots, behind, hashes }: TransferRequest): readonly SlotInterval[] {
-    const { trees } = this.#parts;
+  #differing({ slots, resumeAfter, hashes }: TransferRequest): readonly SlotInterval[] {
+    const { trees } = this.#deps;
     if (hashes.length === 0 || !trees.complete) return [slots];
-    const first = firstSlot(slots, behind);
-    const runs: SlotInterval[] = [];
+    const first = transferStartSlot(slots, resumeAfter);
+    const ranges: SlotInterval[] = [];
     for (const [at, { low, high }] of hashes.entries()) {
       const slot = first + at;
       const own = trees.slot(slot);
       if (own.low === low && own.high === high) continue;
-      const last = runs.at(-1);
-      if (last?.to === slot) runs[runs.length - 1] = { from: last.from, to: slot + 1 };
-      else runs.push({ from: slot, to: slot + 1 });
+      const last = ranges.at(-1);
+      if (last?.to === slot) ranges[ranges.length - 1] = { from: last.from, to: slot + 1 };
+      else ranges.push({ from: slot, to: slot + 1 });
     }
-    return runs;
+    return ranges;
   }
 
   /**
    * Throws unless this node can serve the request. Only owners in the oldest active layout can,
    * because they have the data written before the change.
    */
-  #refuse(from: PeerId, { version, slots }: TransferRequest): void {
-    const { ring } = this.#parts;
-    if (this.#options.mayBeOld()) throw new RedisError(mayBeOldDisk);
+  #validate(from: PeerId, { version, slots }: TransferRequest): void {
+    const { ring } = this.#deps;
+    if (this.#options.mayHaveStaleDisk()) throw new RedisError(diskUnverifiedMessage);
     if (ring.version < version) {
       throw new RedisError(
         `ERR this node has not adopted layout ${version}; its newest layout is ${ring.version}`,
@@ -133,10 +133,10 @@ export class Transfers {
     if (ring.layouts.at(-1)?.members.includes(from) !== true) {
       throw new RedisError(`ERR the requesting node is not a member of layout ${ring.version}`);
     }
-    const slotsEach = slotCount / ring.readLayout.partitions;
+    const slotsPerPartition = slotCount / ring.readLayout.partitions;
     const last = ring.partitionOf(slots.to - 1);
     for (let partition = ring.partitionOf(slots.from); partition <= last; partition += 1) {
-      if (!ring.owns(ring.oldest, partition * slotsEach)) {
+      if (!ring.owns(ring.oldest, partition * slotsPerPartition)) {
         throw new RedisError(
           `ERR this node does not own partition ${partition} in layout ${ring.oldest}`,
         );

@@ -6,7 +6,11 @@ import { hashableKey } from '../../base/hashable.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { visibleSibling } from '../../model/causal/visible.ts';
 import type { StagedRecord } from '../../storage/replica/draft.ts';
-import type { Coordinator, DatabaseCounts, Page } from '../coordinator/common/coordinator.ts';
+import type {
+  Coordinator,
+  DatabaseCounts,
+  KeyScanPage,
+} from '../coordinator/common/coordinator.ts';
 
 export interface DatabaseChanges {
   /** The records that the transaction has written. */
@@ -19,7 +23,7 @@ export interface DatabaseChanges {
 interface Written {
   readonly key: Buffer;
   /** True if the key exists after the write. */
-  readonly isThere: boolean;
+  readonly exists: boolean;
 }
 
 const noCounts: DatabaseCounts = { keys: 0, expires: 0 };
@@ -36,15 +40,15 @@ export class DatabaseView {
   }
 
   /** Keys written by the transaction are returned on the last page. */
-  scan(cursor: bigint, count: number): MaybePromise<Page> {
+  scan(cursor: bigint, count: number): MaybePromise<KeyScanPage> {
     const written = this.#written();
     const page = this.#changes.isFlushed
       ? { cursor: 0n, keys: [] }
       : this.#outside.scan(this.#db, cursor, count);
-    return andThen<Page, Page>(page, ({ cursor: next, keys }) => {
+    return andThen<KeyScanPage, KeyScanPage>(page, ({ cursor: next, keys }) => {
       const others = keys.filter((key) => !written.has(hashableKey(key)));
       if (next !== 0n) return { cursor: next, keys: others };
-      const own = [...written.values()].filter(({ isThere }) => isThere).map(({ key }) => key);
+      const own = [...written.values()].filter(({ exists }) => exists).map(({ key }) => key);
       return { cursor: next, keys: [...others, ...own] };
     });
   }
@@ -53,20 +57,20 @@ export class DatabaseView {
     const written = this.#written();
     const other = this.#changes.isFlushed ? undefined : this.#outside.randomKey(this.#db);
     return andThen<Buffer | undefined, Buffer | undefined>(other, (key) => {
-      if (key !== undefined && written.get(hashableKey(key))?.isThere !== false) return key;
-      const own = [...written.values()].find(({ isThere }) => isThere)?.key;
-      return own !== undefined || key === undefined ? own : this.#firstBut(written);
+      if (key !== undefined && written.get(hashableKey(key))?.exists !== false) return key;
+      const own = [...written.values()].find(({ exists }) => exists)?.key;
+      return own !== undefined || key === undefined ? own : this.#firstKeyExcept(written);
     });
   }
 
   /**
    * Finds any key not in `excluded`. Used when the transaction has deleted the randomly chosen key.
    */
-  async #firstBut(gone: ReadonlyMap<string, unknown>): Promise<Buffer | undefined> {
+  async #firstKeyExcept(excluded: ReadonlyMap<string, unknown>): Promise<Buffer | undefined> {
     let cursor = 0n;
     do {
-      const page = await this.#outside.scan(this.#db, cursor, gone.size + 1);
-      const found = page.keys.find((key) => !gone.has(hashableKey(key)));
+      const page = await this.#outside.scan(this.#db, cursor, excluded.size + 1);
+      const found = page.keys.find((key) => !excluded.has(hashableKey(key)));
       if (found !== undefined) return found;
       cursor = page.cursor;
     } while (cursor !== 0n);
@@ -95,7 +99,7 @@ export class DatabaseView {
     const { changed, nowMs } = this.#changes;
     return new Map(
       changed.map(({ recordKey: { key }, record }) => {
-        return [hashableKey(key), { key, isThere: visibleSibling(record, nowMs) !== undefined }];
+        return [hashableKey(key), { key, exists: visibleSibling(record, nowMs) !== undefined }];
       }),
     );
   }

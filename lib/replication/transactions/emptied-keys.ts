@@ -17,34 +17,36 @@ import type { RecordKey } from '../../storage/records/place.ts';
 import type { StagedRecord } from '../../storage/replica/draft.ts';
 
 /** The coordinator's view of the owners of its keys. */
-export interface Owners {
+export interface KeyOwnersView {
   /** Returns the actor under which this node writes elements. */
   ownActor(): Actor;
   /** True if all owners of the key are reachable. */
-  areThere(place: RecordKey): boolean;
+  areAllUp(recordKey: RecordKey): boolean;
   /** True if read and write quorums overlap (R + W > N). */
-  doOverlap(place: RecordKey): boolean;
+  quorumsOverlap(recordKey: RecordKey): boolean;
   /** Schedules a check of the key's metadata against its elements on a quorum (reconciling.ts). */
-  reconcile(place: RecordKey): void;
+  reconcile(recordKey: RecordKey): void;
 }
 
 /** Up to this many elements can be removed individually without delaying other clients. */
-const fewMax = 1000;
+const maxIndividualRemovals = 1000;
 
 /**
  * True if one tombstone covering all seen elements may replace `count` individual removals.
  * `owners` is undefined on a single node.
  */
-export function mayCoverAll(
-  head: StagedRecord,
-  owners: Owners | undefined,
+export function maySupersedeAllElements(
+  meta: StagedRecord,
+  owners: KeyOwnersView | undefined,
   count: number,
 ): boolean {
   if (owners === undefined) return true;
   const own = owners.ownActor();
-  const { seen, snapshots } = head.collection;
-  if (seen.every((dot) => isOf(own, dot.actor) || coversDot(head.vv, dot))) return true;
-  return (count > fewMax || snapshots.length > 0) && owners.doOverlap(head.recordKey);
+  const { seen, snapshots } = meta.collection;
+  if (seen.every((dot) => isOf(own, dot.actor) || coversDot(meta.vv, dot))) return true;
+  return (
+    (count > maxIndividualRemovals || snapshots.length > 0) && owners.quorumsOverlap(meta.recordKey)
+  );
 }
 
 /**
@@ -52,16 +54,19 @@ export function mayCoverAll(
  * all removed individually. Returns undefined if the key must stay, because other nodes' chunks are
  * valid only while it references them.
  */
-export function deletedAlone(head: StagedRecord, owners: Owners): Record | undefined {
+export function createOwnElementsTombstone(
+  meta: StagedRecord,
+  owners: KeyOwnersView,
+): Record | undefined {
   const own = owners.ownActor();
-  const { seen, snapshots } = head.collection;
+  const { seen, snapshots } = meta.collection;
   if (snapshots.some(({ actor }) => !isOf(own, actor))) return undefined;
   const owned = seen.filter(({ actor }) => isOf(own, actor));
   const tombstone = {
-    ...plainSibling(head.issue(head.vv), emptyBytes),
+    ...plainSibling(meta.issue(meta.vv), emptyBytes),
     kind: siblingKind.tombstone,
   };
-  return putCoveringAll({ vv: joinVectors(head.vv, owned) }, tombstone);
+  return putCoveringAll({ vv: joinVectors(meta.vv, owned) }, tombstone);
 }
 
 function isOf(own: Actor, actor: Actor): boolean {

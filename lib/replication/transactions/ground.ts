@@ -6,10 +6,10 @@ import type { KeyLocator, RecordKey } from '../../storage/records/place.ts';
 import type { StagedRecord } from '../../storage/replica/draft.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
-import type { Owners } from './emptied-keys.ts';
-import type { Unit } from './unit.ts';
+import type { KeyOwnersView } from './emptied-keys.ts';
+import type { Transaction } from './unit.ts';
 
-export interface Ground {
+export interface TransactionBackend {
   readonly outside: Coordinator;
   readonly locator: KeyLocator;
   readonly limits: UpdateLimits;
@@ -18,24 +18,24 @@ export interface Ground {
    * Returns the locally known state of a key, for speculative runs, which only discover the keys
    * that they need.
    */
-  guess(place: RecordKey): StagedRecord;
+  speculativeRecord(recordKey: RecordKey): StagedRecord;
   /**
    * Returns a timestamp for flushing `dbs`. The flush takes effect at commit and hides all records
    * in `read`.
    */
-  drawStamp(
-    unit: Pick<Unit, 'once'>,
+  issueFlushTimestamp(
+    txn: Pick<Transaction, 'once'>,
     dbs: readonly number[],
     read: readonly StagedRecord[],
   ): Timestamp;
   /**
    * Called for each step and change, so that a long transaction does not make the node appear dead.
    */
-  readonly goesOn?: ((steps?: number) => void) | undefined;
+  readonly heartbeat?: ((steps?: number) => void) | undefined;
   /** Undefined on a single node. */
-  readonly owners?: Owners | undefined;
+  readonly owners?: KeyOwnersView | undefined;
   /** Removes from a client's context the actors that the key's owners have trimmed. */
-  readonly withoutForgotten?:
-    | ((place: RecordKey, seen: VersionVector) => VersionVector)
+  readonly withoutTrimmedActors?:
+    | ((recordKey: RecordKey, seen: VersionVector) => VersionVector)
     | undefined;
 }

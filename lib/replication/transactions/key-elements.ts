@@ -56,13 +56,17 @@ import {
   type PurgeWatermark,
 } from '../../storage/replica/collections/watermark.ts';
 import type { StagedRecord } from '../../storage/replica/draft.ts';
-import { deletedAlone, mayCoverAll, type Owners } from './emptied-keys.ts';
-import { withoutEmptied } from './reconciling.ts';
-import { besideFills } from './uncrated.ts';
+import {
+  createOwnElementsTombstone,
+  type KeyOwnersView,
+  maySupersedeAllElements,
+} from './emptied-keys.ts';
+import { dropEmptyWinningCollection } from './reconciling.ts';
+import { overrideSnapshotElement } from './uncrated.ts';
 
 /** Elements that a transaction has popped from one key for its client. */
-export interface Taken {
-  readonly place: RecordKey;
+export interface PoppedElements {
+  readonly recordKey: RecordKey;
   readonly kind: ElementKind;
   readonly elements: readonly { readonly name: string; readonly value: string }[];
   /** The key's expiry. Known only to the process that popped the elements. */
@@ -70,19 +74,19 @@ export interface Taken {
 }
 
 /** The operations that the enclosing transaction provides (unit-view.ts). */
-export interface UnitChanges {
-  openElement(place: RecordKey): StagedRecord;
+export interface TransactionChanges {
+  openElement(recordKey: RecordKey): StagedRecord;
   /** Like `openElement`, but aborts the run if any record that it needs is not loaded yet. */
-  needElement(place: RecordKey): StagedRecord;
+  needElement(recordKey: RecordKey): StagedRecord;
   /** Aborts the run, which is repeated with full collections in place of summaries. */
-  needFullCollection(head: RecordKey): never;
+  needFullCollection(meta: RecordKey): never;
   change(draft: StagedRecord, record: Record, undo?: () => void): void;
-  endKey(db: number, key: Buffer): void;
-  goesOn(): void;
+  deleteKey(db: number, key: Buffer): void;
+  heartbeat(): void;
   /** Returns undefined on a single node. */
-  ringOwners(): Owners | undefined;
+  ringOwners(): KeyOwnersView | undefined;
   /** Records a pop. `remove` must do nothing except remove these elements. */
-  taking(taken: Taken, remove: () => void): void;
+  recordPop(popped: PoppedElements, remove: () => void): void;
 }
 
 /** A key opened by a transaction, with its staged record. */
@@ -93,42 +97,42 @@ export interface OpenKey {
 }
 
 /** A copy of a collection's elements, and their version vector when copying started. */
-export interface KeyCopy {
+export interface CollectionCopy {
   readonly seen: VersionVector;
   readonly elements: ElementsCopy;
 }
 
 const noElements = new Elements();
-const noFill: Dot = { actor: 0, stamp: 1 };
+const noSnapshot: Dot = { actor: 0, stamp: 1 };
 
 export class KeyElements {
   readonly #key: OpenKey;
-  readonly #head: StagedRecord;
+  readonly #meta: StagedRecord;
   readonly kind: ElementKind;
-  readonly #changes: UnitChanges;
+  readonly #changes: TransactionChanges;
   /**
    * Undefined if the collection is not in memory. Elements are then read and written individually
    * (look-up.ts).
    */
   readonly #known: Collection | undefined;
   #isNew = false;
-  #isTold = false;
+  #isCreationReported = false;
 
   /** Throws WRONGTYPE if the key holds another type. */
-  constructor(key: OpenKey, kind: ElementKind, changes: UnitChanges) {
-    const head = key.draft;
+  constructor(key: OpenKey, kind: ElementKind, changes: TransactionChanges) {
+    const meta = key.draft;
     this.#key = key;
-    this.#head = head;
+    this.#meta = meta;
     this.kind = kind;
     this.#changes = changes;
-    const isOther = head.visibleCollectionKind !== elementKinds[kind];
-    if (isOther && head.visibleSibling !== undefined) throw new RedisError(wrongType);
-    this.#known = head.cachedCollection;
+    const isOther = meta.visibleCollectionKind !== elementKinds[kind];
+    if (isOther && meta.visibleSibling !== undefined) throw new RedisError(wrongType);
+    this.#known = meta.cachedCollection;
   }
 
   /** The key's expiry as a wall-clock time, or 0 if it has none. */
   get expireAtMs(): number {
-    return this.#head.visibleSibling?.expireAtMs ?? 0;
+    return this.#meta.visibleSibling?.expireAtMs ?? 0;
   }
 
   /** True if the key was created by adding an element through this object. */
@@ -137,15 +141,15 @@ export class KeyElements {
   }
 
   /** True if any command of this transaction created the current generation of the key. */
-  get isRenewed(): boolean {
-    const { isChanged, visibleSibling: shown, stored, nowMs } = this.#head;
+  get isNewGeneration(): boolean {
+    const { isChanged, visibleSibling: shown, stored, nowMs } = this.#meta;
     return isChanged && shown?.order !== visibleSibling(stored.record, nowMs)?.order;
   }
 
   /** Returns `isNew` on the first call, and false afterwards. */
-  takeNews(): boolean {
-    const isNews = this.#isNew && !this.#isTold;
-    this.#isTold = true;
+  consumeCreated(): boolean {
+    const isNews = this.#isNew && !this.#isCreationReported;
+    this.#isCreationReported = true;
     return isNews;
   }
 
@@ -159,12 +163,12 @@ export class KeyElements {
   }
 
   /** True if the collection has at least one element. */
-  get isThere(): boolean {
-    return this.#known === undefined ? this.#isShown() : this.size > 0;
+  get exists(): boolean {
+    return this.#known === undefined ? this.#isLive() : this.size > 0;
   }
 
-  #isShown(): boolean {
-    return this.#head.visibleCollectionKind !== 0;
+  #isLive(): boolean {
+    return this.#meta.visibleCollectionKind !== 0;
   }
 
   has(name: string): boolean {
@@ -177,7 +181,7 @@ export class KeyElements {
     if (this.#known === undefined) return this.#read(name);
     const summary = this.#summary();
     if (summary !== undefined) return this.#getEvicted(summary, name);
-    return this.#elements()?.get(name) ?? (this.#head.mayLookUp ? this.#guess(name) : undefined);
+    return this.#elements()?.get(name) ?? (this.#meta.mayLookUp ? this.#guess(name) : undefined);
   }
 
   #getEvicted({ names }: CollectionSummary, name: string): string | undefined {
@@ -187,7 +191,7 @@ export class KeyElements {
     }
     const { snapshots, cleared } = this.#collection();
     // An element stored in a chunk has no row of its own.
-    if (snapshots.length > 0) this.#changes.needFullCollection(this.#head.recordKey);
+    if (snapshots.length > 0) this.#changes.needFullCollection(this.#meta.recordKey);
     return visibleElementValue(cleared, this.#changes.openElement(this.#placeOf(name)).record);
   }
 
@@ -200,9 +204,9 @@ export class KeyElements {
   }
 
   #read(name: string): string | undefined {
-    if (this.#isOver()) return undefined;
+    if (this.#isExpired()) return undefined;
     return visibleElementValue(
-      this.#head.vv,
+      this.#meta.vv,
       this.#changes.openElement(this.#placeOf(name)).record,
     );
   }
@@ -212,7 +216,7 @@ export class KeyElements {
     const shown = this.get(name);
     if (shown === undefined) return [];
     const { record } = this.#changes.openElement(this.#placeOf(name));
-    const own = concurrentElementValues(this.#head.vv, record);
+    const own = concurrentElementValues(this.#meta.vv, record);
     // If the visible value is not in the element's own record, it comes from a chunk.
     return own[0] === shown ? own : [shown, ...own];
   }
@@ -223,9 +227,9 @@ export class KeyElements {
   }
 
   #write(name: string, value: string): string | undefined {
-    assert(this.#isShown(), 'an element can only be written by name if its key is live');
+    assert(this.#isLive(), 'an element can only be written by name if its key is live');
     const draft = this.#changes.openElement(this.#placeOf(name));
-    const before = visibleElementValue(this.#head.vv, draft.record);
+    const before = visibleElementValue(this.#meta.vv, draft.record);
     const sibling = plainSibling(draft.issue(draft.vv), fromMapKeyPooled(value));
     this.#changes.change(draft, putCoveringAll(draft, sibling));
     return before;
@@ -237,7 +241,7 @@ export class KeyElements {
   }
 
   #put(name: string, value: string, isNew: boolean): string | undefined {
-    if (!this.#isShown() || this.#isHollow()) this.#begin();
+    if (!this.#isLive() || this.#isLiveButEmpty()) this.#startGeneration();
     const summary = this.#summary();
     const collection = summary === undefined ? this.#full() : this.#collection();
     const draft = this.#changes.openElement(this.#placeOf(name, isNew));
@@ -245,7 +249,7 @@ export class KeyElements {
     const dot = collection.snapshots.length === 0 ? draft.issue(draft.vv) : undefined;
     const record =
       dot === undefined
-        ? besideFills(draft, collection, !isNew && this.has(name), bytes)
+        ? overrideSnapshotElement(draft, collection, !isNew && this.has(name), bytes)
         : putCoveringAll(draft, plainSibling(dot, bytes));
     if (summary !== undefined) {
       const old = isNew ? undefined : this.#getEvicted(summary, name);
@@ -275,7 +279,7 @@ export class KeyElements {
     const dot = collection.snapshots.length === 0 ? draft.issue(draft.vv) : undefined;
     const record =
       dot === undefined
-        ? besideFills(draft, collection, true, undefined)
+        ? overrideSnapshotElement(draft, collection, true, undefined)
         : { vv: withDot(draft.vv, dot), siblings: [] };
     const before = elements.take(name) as Element;
     const { deadUpTo } = collection.watermark;
@@ -287,20 +291,21 @@ export class KeyElements {
 
   #endEmptied(): void {
     const owners = this.#changes.ringOwners();
-    if (owners === undefined || mayCoverAll(this.#head, owners, 1)) {
+    if (owners === undefined || maySupersedeAllElements(this.#meta, owners, 1)) {
       this.#clear();
       return;
     }
-    const otherType = this.#collection().size > 0 ? withoutEmptied(this.#head) : undefined;
-    const record = otherType ?? deletedAlone(this.#head, owners);
-    if (record === undefined) owners.reconcile(this.#head.recordKey);
-    else this.#changes.change(this.#head, record);
+    const otherType =
+      this.#collection().size > 0 ? dropEmptyWinningCollection(this.#meta) : undefined;
+    const record = otherType ?? createOwnElementsTombstone(this.#meta, owners);
+    if (record === undefined) owners.reconcile(this.#meta.recordKey);
+    else this.#changes.change(this.#meta, record);
   }
 
   /** Returns a new dot to identify a snapshot whose chunks this node will write. */
-  newFill(): Dot {
-    const place = chunkRecordKey(this.#head.recordKey, noFill, 0);
-    const { actor, stamp } = this.#changes.openElement(place).issue(emptyVersionVector);
+  newSnapshotId(): Dot {
+    const recordKey = chunkRecordKey(this.#meta.recordKey, noSnapshot, 0);
+    const { actor, stamp } = this.#changes.openElement(recordKey).issue(emptyVersionVector);
     return { actor: snapshotActor(actor), stamp };
   }
 
@@ -308,12 +313,13 @@ export class KeyElements {
    * Installs a snapshot, whose chunks are already stored, in an empty collection. Returns false if
    * the key has since been overwritten or flushed, which invalidates the chunks.
    */
-  fill(fill: Dot, elements: Elements): boolean {
+  fill(snapshotId: Dot, elements: Elements): boolean {
     const collection = this.#full();
-    if (coversDot(this.#head.vv, fill) || collection.flushTimestamp >= fill.stamp) return false;
-    if (this.#changes.ringOwners() === undefined && !this.#hasCratesOf(fill)) return false;
-    this.#begin(0, [fill]);
-    collection.installSnapshot(elementKinds[this.kind], elements, fill);
+    if (coversDot(this.#meta.vv, snapshotId) || collection.flushTimestamp >= snapshotId.stamp)
+      return false;
+    if (this.#changes.ringOwners() === undefined && !this.#hasChunksOf(snapshotId)) return false;
+    this.#startGeneration(0, [snapshotId]);
+    collection.installSnapshot(elementKinds[this.kind], elements, snapshotId);
     return true;
   }
 
@@ -321,20 +327,20 @@ export class KeyElements {
    * Checks that the chunks still exist. A single node purges tombstones quickly, so the key may no
    * longer show that they were superseded.
    */
-  #hasCratesOf(fill: Dot): boolean {
-    const first = parseRecordKey(chunkKey(this.#head.recordKey.storageKey, fill, 0));
+  #hasChunksOf(snapshotId: Dot): boolean {
+    const first = parseRecordKey(chunkKey(this.#meta.recordKey.storageKey, snapshotId, 0));
     return this.#changes.needElement(first).record.siblings.length > 0;
   }
 
   /** Returns a builder for the elements of a snapshot; see `installSnapshot`. */
   newDestination(): CopyDestination {
     const kind = elementKinds[this.kind];
-    const into = new Elements(this.#head.recordKey.hash32);
+    const into = new Elements(this.#meta.recordKey.hash32);
     return { into, chunks: new ChunkWriter(kind), order: sortOrderByKind.get(kind) };
   }
 
   /** Starts an incremental copy of the elements for `target`. */
-  copyFor(target: KeyElements): KeyCopy {
+  copyFor(target: KeyElements): CollectionCopy {
     const source = this.#full().of(elementKinds[this.kind]);
     return { seen: this.seen, elements: new ElementsCopy(source, target.newDestination()) };
   }
@@ -343,13 +349,13 @@ export class KeyElements {
    * Installs a copy of `source` and replays the changes made since copying started. Returns false
    * if the copy is no longer usable.
    */
-  takeCopy({ seen, elements }: KeyCopy, fill: Dot, source: KeyElements): boolean {
+  installCopy({ seen, elements }: CollectionCopy, snapshotId: Dot, source: KeyElements): boolean {
     // The source may have been evicted and reloaded without changing.
     const isSame = compareVersions(seen, source.seen) === 'equal';
     const changed =
       elements.changedNames(source.#full().of(elementKinds[source.kind])) ??
       (isSame ? new Set<string>() : undefined);
-    if (changed === undefined || !this.fill(fill, elements.destination.into)) return false;
+    if (changed === undefined || !this.fill(snapshotId, elements.destination.into)) return false;
     for (const name of changed) {
       const value = source.get(name);
       if (value === undefined) this.delete(name);
@@ -359,9 +365,12 @@ export class KeyElements {
   }
 
   /** Records that `elements` are being popped for the client. `remove` performs the removal. */
-  take(elements: readonly Element[], remove: () => void): void {
+  pop(elements: readonly Element[], remove: () => void): void {
     const { kind, expireAtMs } = this;
-    this.#changes.taking({ place: this.#head.recordKey, kind, elements, expireAtMs }, remove);
+    this.#changes.recordPop(
+      { recordKey: this.#meta.recordKey, kind, elements, expireAtMs },
+      remove,
+    );
   }
 
   /**
@@ -369,38 +378,49 @@ export class KeyElements {
    * elements.
    */
   #coverGone({ actor, deadUpTo }: PurgeWatermark): void {
-    const { vv, siblings } = this.#head.record;
+    const { vv, siblings } = this.#meta.record;
     const covering = joinVectors(vv, [{ actor, stamp: deadUpTo }]);
-    this.#changes.change(this.#head, { vv: covering, siblings });
+    this.#changes.change(this.#meta, { vv: covering, siblings });
   }
 
   /**
    * Stages the record of an element that was changed in memory; `undo` reverts that change.
    * `overwriteDot` is the write's dot if it replaced or removed an existing element.
    */
-  #change(draft: StagedRecord, record: Record, over: Dot | undefined, undo: () => void): void {
+  #change(
+    draft: StagedRecord,
+    record: Record,
+    overwriteDot: Dot | undefined,
+    undo: () => void,
+  ): void {
     const collection = this.#collection();
-    const { recordKey: place } = draft;
+    const { recordKey } = draft;
     const { seen, watermark } = collection;
     collection.seen = joinVectors(seen, record.vv);
-    if (over !== undefined) {
+    if (overwriteDot !== undefined) {
       const isRemoved = record.siblings.length === 0;
       const { dots } = draft;
-      collection.watermark = advanceWatermark(watermark, over, dots, isRemoved, collection.size);
+      collection.watermark = advanceWatermark(
+        watermark,
+        overwriteDot,
+        dots,
+        isRemoved,
+        collection.size,
+      );
     }
-    place.appliedTo = collection;
+    recordKey.appliedTo = collection;
     this.#changes.change(draft, record, () => {
       collection.rolledBack();
       collection.seen = seen;
       collection.watermark = watermark;
-      place.appliedTo = undefined;
+      recordKey.appliedTo = undefined;
       undo();
     });
   }
 
   /** Deletes the key, and with it all elements, in a single write. */
   #clear(): void {
-    this.#changes.endKey(this.#key.db, this.#key.key);
+    this.#changes.deleteKey(this.#key.db, this.#key.key);
   }
 
   /**
@@ -413,8 +433,8 @@ export class KeyElements {
     const keptCount = this.size - length;
     const owners = this.#changes.ringOwners();
     const areAll = keptCount === 0 && length > 1;
-    const areMost = length > keptCount + spare && owners?.areThere(this.#head.recordKey) !== false;
-    if (!(areAll || areMost) || !mayCoverAll(this.#head, owners, length)) {
+    const areMost = length > keptCount + spare && owners?.areAllUp(this.#meta.recordKey) !== false;
+    if (!(areAll || areMost) || !maySupersedeAllElements(this.#meta, owners, length)) {
       for (const { name } of removed) this.delete(name);
     } else if (areAll) this.#clear();
     else this.#keepOthers(removed);
@@ -424,14 +444,14 @@ export class KeyElements {
   #keepOthers(removed: readonly Pick<Element, 'name'>[]): void {
     const gone = new Set<string>();
     for (const { name } of removed) {
-      this.#changes.goesOn();
+      this.#changes.heartbeat();
       gone.add(toHashableString(name));
     }
     const kept: Element[] = [];
     for (const element of this) if (!gone.has(toHashableString(element.name))) kept.push(element);
     const { expireAtMs, isNew } = this;
     this.#clear();
-    this.#begin(expireAtMs);
+    this.#startGeneration(expireAtMs);
     for (const { name, value } of kept) this.set(name, value);
     this.#isNew = isNew;
   }
@@ -440,7 +460,7 @@ export class KeyElements {
   ranked(order: ElementOrder): RankIndex {
     const elements = this.#elements() ?? noElements;
     if (!elements.hasIndex(order))
-      for (const _ of elements.buildIndex(order)) this.#changes.goesOn();
+      for (const _ of elements.buildIndex(order)) this.#changes.heartbeat();
     return elements.ranked(order);
   }
 
@@ -476,7 +496,7 @@ export class KeyElements {
 
   *#paced(elements: Iterable<Element>): IterableIterator<Element> {
     for (const element of elements) {
-      this.#changes.goesOn();
+      this.#changes.heartbeat();
       yield element;
     }
   }
@@ -488,17 +508,17 @@ export class KeyElements {
 
   /** Recreates a deleted key if it has elements that were added concurrently with the delete. */
   revive(): void {
-    if (this.size > 0 && !this.#isShown()) this.#begin();
+    if (this.size > 0 && !this.#isLive()) this.#startGeneration();
   }
 
   #collection(): Collection {
-    return this.#known ?? this.#head.collection;
+    return this.#known ?? this.#meta.collection;
   }
 
   /** The collection with all its elements. Aborts the run if they have to be reloaded. */
   #full(): Collection {
     const collection = this.#collection();
-    if (collection.summary !== undefined) this.#changes.needFullCollection(this.#head.recordKey);
+    if (collection.summary !== undefined) this.#changes.needFullCollection(this.#meta.recordKey);
     return collection;
   }
 
@@ -506,12 +526,12 @@ export class KeyElements {
   #summary(): CollectionSummary | undefined {
     const summary = this.#known?.summary;
     if (summary === undefined) return undefined;
-    return summary.kind === elementKinds[this.kind] && this.#isShown() ? summary : undefined;
+    return summary.kind === elementKinds[this.kind] && this.#isLive() ? summary : undefined;
   }
 
   /** Returns undefined if the key, and therefore its elements, has expired. */
   #elements(): Elements | undefined {
-    return this.#isOver() ? undefined : this.#full().of(elementKinds[this.kind]);
+    return this.#isExpired() ? undefined : this.#full().of(elementKinds[this.kind]);
   }
 
   /**
@@ -520,31 +540,31 @@ export class KeyElements {
    * must not inherit its expiry. Keys with snapshots are excluded: their chunks may still be in
    * flight, and a new generation would discard them.
    */
-  #isHollow(): boolean {
+  #isLiveButEmpty(): boolean {
     const known = this.#known;
     return (
       !this.#isNew && this.kind !== 'stream' && known?.size === 0 && known.snapshots.length === 0
     );
   }
 
-  #isOver(): boolean {
-    return !this.#isShown() && holdsCollection(this.#head.record);
+  #isExpired(): boolean {
+    return !this.#isLive() && holdsCollection(this.#meta.record);
   }
 
   #placeOf(name: string, isNew = false): RecordKey {
-    return elementRecordKey(this.#head.recordKey, this.kind, name, isNew);
+    return elementRecordKey(this.#meta.recordKey, this.kind, name, isNew);
   }
 
   /**
    * Starts a new generation of the key, superseding any elements left from an expired generation.
    */
-  #begin(expireAtMs = 0, fills: readonly Dot[] = []): void {
+  #startGeneration(expireAtMs = 0, fills: readonly Dot[] = []): void {
     this.#isNew = true;
-    const { vv: known, elements } = this.#head;
-    const vv = this.#isOver() ? joinVectors(known, elements) : known;
-    const dot = this.#head.issue(vv);
+    const { vv: known, elements } = this.#meta;
+    const vv = this.#isExpired() ? joinVectors(known, elements) : known;
+    const dot = this.#meta.issue(vv);
     const bytes = encodeCollectionMeta(elementKinds[this.kind], fills);
     const sibling = { ...plainSibling(dot, bytes), kind: siblingKind.collection, expireAtMs };
-    this.#changes.change(this.#head, putCoveringAll({ vv }, sibling));
+    this.#changes.change(this.#meta, putCoveringAll({ vv }, sibling));
   }
 }

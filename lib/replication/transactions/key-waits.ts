@@ -7,15 +7,15 @@ import { noop } from '../../base/later.ts';
 import type { Timer } from '../../base/runtime/ports.ts';
 import type { KeyLocator } from '../../storage/records/place.ts';
 import { copyRecordKey, type RecordKey } from '../../storage/records/place.ts';
-import type { AskingParts, LeadershipView, TermsView } from '../coordinator/common/parts.ts';
+import type { LeadershipView, PeerCallDeps, TermsView } from '../coordinator/common/parts.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
-import { PacedTries } from './paced-tries.ts';
-import { unitKinds } from './peer-kinds.ts';
-import { encodeJoin, encodeLeave } from './wait-messages.ts';
-import type { WaitingRoom } from './waiting-room.ts';
+import { RetryPacer } from './paced-tries.ts';
+import { transactionKinds } from './peer-kinds.ts';
+import { encodeWaitJoin, encodeWaitLeave } from './wait-messages.ts';
+import type { WaitQueues } from './waiting-room.ts';
 
 /** Interval between checks for a change of coordinator. */
-const lookMs = 200;
+const tickMs = 200;
 /** Interval at which registrations are renewed, in case a coordinator has lost them. */
 const renewMs = 10_000;
 /** With many keys, the renewal interval grows so that each key gets at least this much time. */
@@ -25,34 +25,34 @@ const renewMsPerKey = 5;
  */
 const spareRenewals = 20;
 /** Delay before retrying a failed attempt. */
-const againMs = 200;
+const retryDelayMs = 200;
 const noOwner = -1;
 
-export interface Wait {
+export interface KeyWaitHandle {
   /** Continues waiting, at the same queue position, after an attempt that found nothing. */
-  goOn(wasCalled: boolean): void;
+  resume(wasWoken: boolean): void;
   /**
    * Leaves the queues after a failed attempt, so that other clients are woken until `resume` is
    * called.
    */
-  standAside(): void;
+  suspend(): void;
   /** Schedules `again` to run when a failed attempt may be retried. */
   retry(again: () => void): Timer;
   /**
    * Stops waiting. `poppedKey` is the key from which the client popped the element that it was
    * woken for.
    */
-  end(taken?: Buffer): void;
+  end(poppedKey?: Buffer): void;
 }
 
 /**
  * Wakes a client to retry its command. The wakeup may be spurious. `at` is the index of the key
  * that has an element for it.
  */
-type Called = (at?: number) => void;
+type WakeCallback = (at?: number) => void;
 
-interface Joined {
-  readonly place: RecordKey;
+interface Registration {
+  readonly recordKey: RecordKey;
   readonly key: Buffer;
   owner: number;
   /** True if the registration message may have been lost. */
@@ -61,9 +61,9 @@ interface Joined {
 
 interface Waiter {
   readonly number: number;
-  readonly keys: readonly Joined[];
+  readonly keys: readonly Registration[];
   /** Identifies the wait queue within each key; see `Ticket`. */
-  readonly line: string | undefined;
+  readonly queue: string | undefined;
   readonly sinceMs: number;
   joinedAtMs: number;
   isAside: boolean;
@@ -71,28 +71,28 @@ interface Waiter {
   isOld: boolean;
   /** Set while a retry after a failure is due. */
   again: (() => void) | undefined;
-  readonly called: Called;
+  readonly onWake: WakeCallback;
 }
 
-interface WaitParts extends AskingParts {
+interface KeyWaitDeps extends PeerCallDeps {
   readonly locator: KeyLocator;
   readonly leadership: LeadershipView;
   readonly terms: TermsView;
 }
 
 export class KeyWaits {
-  readonly #parts: WaitParts;
-  readonly #room: WaitingRoom;
+  readonly #deps: KeyWaitDeps;
+  readonly #room: WaitQueues;
   readonly #waiters = new Map<number, Waiter>();
-  readonly #tries: PacedTries<Waiter>;
+  readonly #tries: RetryPacer<Waiter>;
   #numbers = 0;
   #keysCount = 0;
   #timer: Timer | undefined;
 
-  constructor(parts: WaitParts, room: WaitingRoom) {
-    this.#parts = parts;
+  constructor(deps: KeyWaitDeps, room: WaitQueues) {
+    this.#deps = deps;
     this.#room = room;
-    this.#tries = new PacedTries(parts.system, (waiter) => this.#try(waiter));
+    this.#tries = new RetryPacer(deps.system, (waiter) => this.#try(waiter));
   }
 
   get count(): number {
@@ -103,58 +103,64 @@ export class KeyWaits {
    * Registers a blocked client. The caller must try its command once more afterwards, because an
    * element may have arrived before the registration. For `queue`, see `Ticket`.
    */
-  begin(db: number, keys: readonly Buffer[], line: string | undefined, called: Called): Wait {
-    const { locator, system } = this.#parts;
+  begin(
+    db: number,
+    keys: readonly Buffer[],
+    queue: string | undefined,
+    onWake: WakeCallback,
+  ): KeyWaitHandle {
+    const { locator, system } = this.#deps;
     const nowMs = system.clock.monotonicMs();
     this.#numbers += 1;
     const waiter: Waiter = {
       number: this.#numbers,
       keys: keys.map((key) => {
-        const place = copyRecordKey(locator.locate(db, key));
-        return { place, key, owner: noOwner, isUnsure: false };
+        const recordKey = copyRecordKey(locator.locate(db, key));
+        return { recordKey, key, owner: noOwner, isUnsure: false };
       }),
-      line,
+      queue,
       sinceMs: nowMs,
       joinedAtMs: nowMs,
       isAside: false,
       isOld: false,
       again: undefined,
-      called,
+      onWake,
     };
     this.#waiters.set(waiter.number, waiter);
     this.#keysCount += keys.length;
-    this.#timer ??= system.timers.every(lookMs, () => this.#look());
+    this.#timer ??= system.timers.every(tickMs, () => this.#tick());
     for (const joined of waiter.keys) this.#join(waiter, joined);
     return {
-      goOn: (wasCalled) => this.#goOn(waiter, wasCalled),
-      standAside: () => {
+      resume: (wasWoken) => this.#resume(waiter, wasWoken),
+      suspend: () => {
         waiter.isAside = true;
-        for (const { place, owner } of waiter.keys) this.#leave(waiter, place, owner, false);
+        for (const { recordKey, owner } of waiter.keys)
+          this.#leave(waiter, recordKey, owner, false);
       },
       retry: (again) => this.#retry(waiter, again),
-      end: (taken) => this.#end(waiter, taken),
+      end: (poppedKey) => this.#end(waiter, poppedKey),
     };
   }
 
   /** Handles a wakeup that a key's coordinator sent for a local client. */
-  call(number: number, from: string, place: RecordKey): void {
+  wake(number: number, from: string, recordKey: RecordKey): void {
     const waiter = this.#waiters.get(number);
-    if (waiter !== undefined) callFor(waiter, place);
-    else this.#tell(from, unitKinds.leave, encodeLeave(number, place, false));
+    if (waiter !== undefined) wakeFor(waiter, recordKey);
+    else this.#send(from, transactionKinds.leave, encodeWaitLeave(number, recordKey, false));
   }
 
-  #goOn(waiter: Waiter, wasCalled: boolean): void {
-    this.#tries.tried(waiter);
+  #resume(waiter: Waiter, wasWoken: boolean): void {
+    this.#tries.finish(waiter);
     const { isAside } = waiter;
     waiter.isAside = false;
-    if (wasCalled || isAside) for (const joined of waiter.keys) this.#join(waiter, joined);
+    if (wasWoken || isAside) for (const joined of waiter.keys) this.#join(waiter, joined);
     // An element may have arrived while the client was out of the queues.
-    if (isAside) waiter.called();
+    if (isAside) waiter.onWake();
   }
 
   #retry(waiter: Waiter, again: () => void): Timer {
-    this.#tries.tried(waiter);
-    const timer = this.#parts.system.timers.after(againMs, () => {
+    this.#tries.finish(waiter);
+    const timer = this.#deps.system.timers.after(retryDelayMs, () => {
       waiter.again = again;
       this.#tries.add(waiter);
     });
@@ -166,27 +172,27 @@ export class KeyWaits {
     };
   }
 
-  #join(waiter: Waiter, joined: Joined): void {
-    const { ring, system } = this.#parts;
-    const { place, owner } = joined;
-    joined.owner = this.#ownerOf(place);
+  #join(waiter: Waiter, joined: Registration): void {
+    const { ring, system } = this.#deps;
+    const { recordKey, owner } = joined;
+    joined.owner = this.#ownerOf(recordKey);
     joined.isUnsure = false;
-    if (owner !== joined.owner && owner !== noOwner) this.#leave(waiter, place, owner, false);
+    if (owner !== joined.owner && owner !== noOwner) this.#leave(waiter, recordKey, owner, false);
     waiter.joinedAtMs = system.clock.monotonicMs();
-    const { number, line, sinceMs } = waiter;
+    const { number, queue, sinceMs } = waiter;
     if (joined.owner === ring.self) {
-      const call = (): void => callFor(waiter, place);
-      this.#room.join(place.id, { id: `:${number}`, sinceMs, line, call });
+      const wake = (): void => wakeFor(waiter, recordKey);
+      this.#room.join(recordKey.id, { id: `:${number}`, sinceMs, queue, wake });
       return;
     }
     const ageMs = waiter.joinedAtMs - sinceMs;
-    const body = encodeJoin({ number, place, line, ageMs });
-    this.#tell(ring.idOf(joined.owner), unitKinds.join, body, () => {
+    const body = encodeWaitJoin({ number, recordKey, queue, ageMs });
+    this.#send(ring.idOf(joined.owner), transactionKinds.join, body, () => {
       joined.isUnsure = true;
     });
   }
 
-  #end(waiter: Waiter, taken: Buffer | undefined): void {
+  #end(waiter: Waiter, poppedKey: Buffer | undefined): void {
     this.#waiters.delete(waiter.number);
     this.#keysCount -= waiter.keys.length;
     this.#tries.remove(waiter);
@@ -194,22 +200,27 @@ export class KeyWaits {
       this.#timer?.cancel();
       this.#timer = undefined;
     }
-    for (const { place, key, owner } of waiter.keys) {
-      this.#leave(waiter, place, owner, taken?.equals(key) === true);
+    for (const { recordKey, key, owner } of waiter.keys) {
+      this.#leave(waiter, recordKey, owner, poppedKey?.equals(key) === true);
     }
   }
 
-  #leave({ number }: Waiter, place: RecordKey, owner: number, hasTaken: boolean): void {
-    const { ring } = this.#parts;
-    if (owner === ring.self) this.#room.leave(place.id, `:${number}`, hasTaken);
-    else this.#tell(ring.idOf(owner), unitKinds.leave, encodeLeave(number, place, hasTaken));
+  #leave({ number }: Waiter, recordKey: RecordKey, owner: number, hasTaken: boolean): void {
+    const { ring } = this.#deps;
+    if (owner === ring.self) this.#room.leave(recordKey.id, `:${number}`, hasTaken);
+    else
+      this.#send(
+        ring.idOf(owner),
+        transactionKinds.leave,
+        encodeWaitLeave(number, recordKey, hasTaken),
+      );
   }
 
   /** Schedules re-registration for clients that their coordinators may not know about. */
-  #look(): void {
-    const nowMs = this.#parts.system.clock.monotonicMs();
+  #tick(): void {
+    const nowMs = this.#deps.system.clock.monotonicMs();
     const periodMs = Math.max(renewMs, this.#keysCount * renewMsPerKey);
-    let renewalsLeft = (this.#waiters.size * lookMs) / periodMs + spareRenewals;
+    let renewalsLeft = (this.#waiters.size * tickMs) / periodMs + spareRenewals;
     for (const waiter of this.#waiters.values()) {
       if (waiter.isAside || this.#tries.isDue(waiter)) continue;
       waiter.isOld = renewalsLeft > 0 && nowMs - waiter.joinedAtMs > periodMs;
@@ -224,15 +235,15 @@ export class KeyWaits {
    */
   #try(waiter: Waiter): boolean {
     const { again } = waiter;
-    const keys = waiter.isAside ? [] : this.#toJoin(waiter, this.#parts.system.clock.monotonicMs());
+    const keys = waiter.isAside ? [] : this.#toJoin(waiter, this.#deps.system.clock.monotonicMs());
     waiter.isOld = false;
     for (const joined of keys) this.#join(waiter, joined);
-    if (keys.length > 0) waiter.called();
+    if (keys.length > 0) waiter.onWake();
     again?.();
     return keys.length > 0 || again !== undefined;
   }
 
-  #toJoin(waiter: Waiter, nowMs: number): readonly Joined[] {
+  #toJoin(waiter: Waiter, nowMs: number): readonly Registration[] {
     const { keys, isOld } = waiter;
     return isOld ? keys : keys.filter((joined) => this.#mayBeUnknown(joined, waiter, nowMs));
   }
@@ -242,28 +253,28 @@ export class KeyWaits {
    * restarts, and drops this node's when it marks this node down.
    */
   #mayBeUnknown(
-    { place, owner, isUnsure }: Joined,
+    { recordKey, owner, isUnsure }: Registration,
     { joinedAtMs }: Waiter,
     nowMs: number,
   ): boolean {
-    const { leadership: succession, terms } = this.#parts;
-    if (isUnsure || this.#ownerOf(place) !== owner) return true;
-    return terms.hasChangedWithin(owner, nowMs - joinedAtMs) || succession.stalledSince(joinedAtMs);
+    const { leadership, terms } = this.#deps;
+    if (isUnsure || this.#ownerOf(recordKey) !== owner) return true;
+    return terms.hasChangedWithin(owner, nowMs - joinedAtMs) || leadership.stalledSince(joinedAtMs);
   }
 
-  #ownerOf(place: RecordKey): number {
-    const { ring } = this.#parts;
-    return ownerRoutes(this.#parts, place)[0] ?? ring.self;
+  #ownerOf(recordKey: RecordKey): number {
+    const { ring } = this.#deps;
+    return ownerRoutes(this.#deps, recordKey)[0] ?? ring.self;
   }
 
   /** Sends a best-effort message. The periodic `#tick` recovers from lost messages. */
-  #tell(peer: string, kind: number, body: Buffer, onLost: () => void = noop): void {
-    const { transport, settings } = this.#parts;
+  #send(peer: string, kind: number, body: Buffer, onLost: () => void = noop): void {
+    const { transport, settings } = this.#deps;
     transport.call(peer, kind, body, settings().timeoutMs).listen(noop, onLost);
   }
 }
 
-function callFor({ keys, called }: Waiter, { id }: RecordKey): void {
-  const at = keys.findIndex(({ place }) => place.id === id);
-  called(at < 0 ? undefined : at);
+function wakeFor({ keys, onWake }: Waiter, { id }: RecordKey): void {
+  const at = keys.findIndex(({ recordKey }) => recordKey.id === id);
+  onWake(at < 0 ? undefined : at);
 }

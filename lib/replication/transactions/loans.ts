@@ -15,18 +15,18 @@ import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { InFlight } from '../../cluster/leadership/under-way.ts';
 import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
-import type { Gates } from '../coordinator/common/gates.ts';
+import type { SlotLocks } from '../coordinator/common/gates.ts';
 import type {
-  AskingParts,
   LeadershipView,
   OperationSettings,
+  PeerCallDeps,
 } from '../coordinator/common/parts.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
-import { unitKinds } from './peer-kinds.ts';
-import { decodeWaited, encodeLend, encodeLoan } from './unit-messages.ts';
+import { transactionKinds } from './peer-kinds.ts';
+import { decodeLeaseResponse, encodeLeaseId, encodeLeaseRequest } from './unit-messages.ts';
 
 /** Maximum time for which a holder may use a lease without renewing it. */
-const useMaxMs = 500;
+const maxLeaseMs = 500;
 
 interface TimeLimit {
   settings(): Pick<OperationSettings, 'timeoutMs'>;
@@ -36,142 +36,145 @@ interface TimeLimit {
  * The lease duration for the holder. Short enough that a transaction queued behind a dead holder
  * does not time out.
  */
-function useMs({ settings }: TimeLimit): number {
-  return Math.min(useMaxMs, settings().timeoutMs / 4);
+function leaseMs({ settings }: TimeLimit): number {
+  return Math.min(maxLeaseMs, settings().timeoutMs / 4);
 }
 
 /** The time after which the grantor reclaims a lease. */
-function lentMs(parts: TimeLimit): number {
-  return 2 * useMs(parts);
+function reclaimMs(deps: TimeLimit): number {
+  return 2 * leaseMs(deps);
 }
 
 /** Number of renewals per lease duration. */
 const renewals = 4;
 
 /** Delay before a failed release message is resent. */
-const returnAgainMs = 20;
+const releaseRetryMs = 20;
 
-export interface LoanPorts {
+export interface LeaseLocks {
   /** Locks on leased slots. All writes wait on them. */
-  readonly lent: Gates;
+  readonly txnLocks: SlotLocks;
   /**
    * Locks held by transactions that run command by command, while some members lack atomic
    * transactions.
    */
-  readonly apart: Gates;
+  readonly legacyLocks: SlotLocks;
   /** Resolves once the local writes now pending on these keys have executed. */
-  settled(places: readonly RecordKey[]): MaybePromise<void>;
+  settled(recordKeys: readonly RecordKey[]): MaybePromise<void>;
 }
 
 /** Locks the keys' slots on this node and returns a function that unlocks them. */
-async function holdHere({ lent, apart, settled }: LoanPorts, places: readonly RecordKey[]) {
+async function lockLocally(
+  { txnLocks, legacyLocks, settled }: LeaseLocks,
+  recordKeys: readonly RecordKey[],
+) {
   const isHeld = new Deferred<void>();
   const isOver = new Deferred<void>();
-  const slots = places.map(({ slot }) => slot);
-  if (!apart.areOpen) for (const slot of slots) await apart.pass(slot, noop);
-  lent
-    .hold(slots, () => {
+  const slots = recordKeys.map(({ slot }) => slot);
+  if (!legacyLocks.noneLocked) for (const slot of slots) await legacyLocks.whenUnlocked(slot, noop);
+  txnLocks
+    .withLocks(slots, () => {
       isHeld.resolve();
       return isOver;
     })
     .then(noop, noop);
   await isHeld;
-  await settled(places);
+  await settled(recordKeys);
   return (): void => isOver.resolve();
 }
 
 /** The lease on all keys of one transaction attempt. */
-export interface Loan {
+export interface Lease {
   /** Identifies the lease to its grantors. 0 if this node coordinates all the keys. */
   readonly id: number;
   /** True if the lease has not expired, so the holder may still execute. */
-  isInForce(): boolean;
+  isValid(): boolean;
   /**
    * Renews the lease now and resolves once the grantors have responded. Leases are also renewed
    * periodically.
    */
   renew(): MaybePromise<unknown>;
   /** Returns the member that granted the lease on a key, and that executed its earlier writes. */
-  lenderOf(place: RecordKey): number | undefined;
-  giveBack(): void;
+  grantorOf(recordKey: RecordKey): number | undefined;
+  release(): void;
 }
 
 /** A lease on keys that this node coordinates itself. It never expires. */
-class OwnLoan implements Loan {
+class LocalLease implements Lease {
   readonly id = 0;
   readonly #self: number;
-  #letGo: () => void;
+  #unlock: () => void;
 
-  constructor(self: number, letGo: () => void) {
+  constructor(self: number, unlock: () => void) {
     this.#self = self;
-    this.#letGo = letGo;
+    this.#unlock = unlock;
   }
 
-  isInForce(): boolean {
+  isValid(): boolean {
     return true;
   }
 
   renew(): void {}
 
-  lenderOf(): number {
+  grantorOf(): number {
     return this.#self;
   }
 
-  giveBack(): void {
-    const letGo = this.#letGo;
-    this.#letGo = noop;
-    letGo();
+  release(): void {
+    const unlock = this.#unlock;
+    this.#unlock = noop;
+    unlock();
   }
 }
 
-interface BorrowerParts extends AskingParts {
+interface LeaseClientDeps extends PeerCallDeps {
   readonly leadership: LeadershipView;
 }
 
-export class Borrower {
-  readonly #parts: BorrowerParts;
-  readonly #ports: LoanPorts;
+export class LeaseClient {
+  readonly #deps: LeaseClientDeps;
+  readonly #locks: LeaseLocks;
 
-  constructor(parts: BorrowerParts, ports: LoanPorts) {
-    this.#parts = parts;
-    this.#ports = ports;
+  constructor(deps: LeaseClientDeps, locks: LeaseLocks) {
+    this.#deps = deps;
+    this.#locks = locks;
   }
 
-  take(places: readonly RecordKey[]): MaybePromise<Loan> {
-    const only = places.length === 1 ? places[0] : undefined;
-    return (only && this.#takeOwn(only, places)) ?? this.#takeInOrder(places);
+  acquire(recordKeys: readonly RecordKey[]): MaybePromise<Lease> {
+    const only = recordKeys.length === 1 ? recordKeys[0] : undefined;
+    return (only && this.#takeOwn(only, recordKeys)) ?? this.#takeInOrder(recordKeys);
   }
 
   /**
    * Fast path for a single unlocked key that this node coordinates. Returns undefined if it does
    * not apply.
    */
-  #takeOwn({ slot }: RecordKey, places: readonly RecordKey[]): MaybePromise<Loan> | undefined {
-    const { ring, leadership: succession } = this.#parts;
-    const { lent, apart, settled } = this.#ports;
-    const isOwn = ring.coordinatorOf(slot) === ring.self && succession.grantsLeases;
-    const letGo = isOwn && apart.areOpen ? lent.holdIfFree(slot) : undefined;
-    if (letGo === undefined) return undefined;
-    return andThen(settled(places), () => {
-      if (succession.grantsLeases) return new OwnLoan(ring.self, letGo);
-      letGo();
+  #takeOwn({ slot }: RecordKey, recordKeys: readonly RecordKey[]): MaybePromise<Lease> | undefined {
+    const { ring, leadership } = this.#deps;
+    const { txnLocks, legacyLocks, settled } = this.#locks;
+    const isOwn = ring.coordinatorOf(slot) === ring.self && leadership.grantsLeases;
+    const unlock = isOwn && legacyLocks.noneLocked ? txnLocks.tryLock(slot) : undefined;
+    if (unlock === undefined) return undefined;
+    return andThen(settled(recordKeys), () => {
+      if (leadership.grantsLeases) return new LocalLease(ring.self, unlock);
+      unlock();
       throw new NotCoordinator();
     });
   }
 
-  async #takeInOrder(places: readonly RecordKey[]): Promise<Loan> {
-    const { ring, leadership: succession, system, transport } = this.#parts;
+  async #takeInOrder(recordKeys: readonly RecordKey[]): Promise<Lease> {
+    const { ring, leadership, system, transport } = this.#deps;
     const byOwner = new Map<number, RecordKey[]>();
-    for (const place of places) {
-      const owner = ownerRoutes(this.#parts, place)[0] ?? ring.self;
+    for (const recordKey of recordKeys) {
+      const owner = ownerRoutes(this.#deps, recordKey)[0] ?? ring.self;
       const lent = byOwner.get(owner);
-      if (lent === undefined) byOwner.set(owner, [place]);
-      else lent.push(place);
+      if (lent === undefined) byOwner.set(owner, [recordKey]);
+      else lent.push(recordKey);
     }
     const isOwn = byOwner.size === 0 || (byOwner.size === 1 && byOwner.has(ring.self));
     const id = isOwn ? 0 : system.random.u48() || 1;
     const ends: (() => void)[] = [];
-    const giveBack = (): void => {
+    const release = (): void => {
       for (const end of ends.splice(0)) end();
     };
     /** The expiry of each grantor's lease, on the monotonic clock. */
@@ -180,54 +183,63 @@ export class Borrower {
       for (const owner of this.#inOrder([...byOwner.keys()])) {
         const wanted = byOwner.get(owner) ?? [];
         if (owner === ring.self) {
-          if (succession.grantsLeases) ends.push(await holdHere(this.#ports, wanted));
+          if (leadership.grantsLeases) ends.push(await lockLocally(this.#locks, wanted));
           // This node may have stepped down while it waited for the locks.
-          if (!succession.grantsLeases) throw new NotCoordinator();
+          if (!leadership.grantsLeases) throw new NotCoordinator();
         } else {
           ends.push(() => this.#returnTo(owner, id));
-          endsAtMs.set(owner, await this.#borrow(owner, id, wanted));
+          endsAtMs.set(owner, await this.#requestLease(owner, id, wanted));
         }
       }
     } catch (error) {
-      giveBack();
+      release();
       throw error;
     }
     const renew = (): MaybePromise<unknown> => this.#renew(id, endsAtMs);
     if (endsAtMs.size > 0) {
-      const timer = system.timers.every(useMs(this.#parts) / renewals, () => void renew());
+      const timer = system.timers.every(leaseMs(this.#deps) / renewals, () => void renew());
       const renewNow = (): void => {
         void renew();
         transport.flush();
       };
-      ends.push(() => timer.cancel(), succession.onHeartbeat(renewNow));
+      ends.push(() => timer.cancel(), leadership.onHeartbeat(renewNow));
     }
-    const isInForce = (): boolean => {
+    const isValid = (): boolean => {
       const nowMs = system.clock.monotonicMs();
       return [...endsAtMs.values()].every((endAtMs) => nowMs <= endAtMs);
     };
-    const [lender] = byOwner.keys();
-    if (byOwner.size < 2) return { id, isInForce, renew, giveBack, lenderOf: () => lender };
-    const lenders = new Map(
+    const [grantor] = byOwner.keys();
+    if (byOwner.size < 2) return { id, isValid, renew, release, grantorOf: () => grantor };
+    const grantors = new Map(
       [...byOwner].flatMap(([owner, lent]) => lent.map(({ id }) => [id, owner])),
     );
-    return { id, isInForce, renew, giveBack, lenderOf: ({ id: key }) => lenders.get(key) };
+    return { id, isValid, renew, release, grantorOf: ({ id: key }) => grantors.get(key) };
   }
 
   /** Sorts by node id, because member numbers differ from node to node. */
   #inOrder(owners: readonly number[]): readonly number[] {
-    const { ring } = this.#parts;
+    const { ring } = this.#deps;
     return [...owners].sort((a, b) => (ring.idOf(a) < ring.idOf(b) ? -1 : 1));
   }
 
   /** Requests a lease from `owner` and returns a lower bound on its expiry time. */
-  async #borrow(owner: number, id: number, places: readonly RecordKey[]): Promise<number> {
-    const { ring, transport, settings, system } = this.#parts;
+  async #requestLease(
+    owner: number,
+    id: number,
+    recordKeys: readonly RecordKey[],
+  ): Promise<number> {
+    const { ring, transport, settings, system } = this.#deps;
     const askedAtMs = system.clock.monotonicMs();
-    const body = encodeLend(id, places);
+    const body = encodeLeaseRequest(id, recordKeys);
     const peer = ring.idOf(owner);
     try {
-      const answer = await transport.call(peer, unitKinds.lend, body, settings().timeoutMs);
-      return askedAtMs + decodeWaited(answer) + useMs(this.#parts);
+      const answer = await transport.call(
+        peer,
+        transactionKinds.acquireLease,
+        body,
+        settings().timeoutMs,
+      );
+      return askedAtMs + decodeLeaseResponse(answer) + leaseMs(this.#deps);
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       throw new RedisError(
@@ -241,12 +253,12 @@ export class Borrower {
    * The request times out when the renewed lease would have expired.
    */
   #renew(id: number, endsAtMs: Map<number, number>): MaybePromise<unknown> {
-    const { ring, transport, system } = this.#parts;
-    const forMs = useMs(this.#parts);
+    const { ring, transport, system } = this.#deps;
+    const forMs = leaseMs(this.#deps);
     const endAtMs = system.clock.monotonicMs() + forMs;
     const answers = [...endsAtMs.keys()].map((owner) =>
       transport
-        .call(ring.idOf(owner), unitKinds.renew, encodeLoan(id), forMs)
+        .call(ring.idOf(owner), transactionKinds.renewLease, encodeLeaseId(id), forMs)
         .then(() => endsAtMs.set(owner, endAtMs), noop),
     );
     return Promise.all(answers);
@@ -255,24 +267,29 @@ export class Borrower {
   /**
    * Sends the release, retrying until it is acknowledged or the grantor has reclaimed the lease.
    */
-  #returnTo(owner: number, id: number, sinceMs = this.#parts.system.clock.monotonicMs()): void {
-    const { ring, transport, settings, system } = this.#parts;
+  #returnTo(owner: number, id: number, sinceMs = this.#deps.system.clock.monotonicMs()): void {
+    const { ring, transport, settings, system } = this.#deps;
     const again = (): void => {
-      if (system.clock.monotonicMs() < sinceMs + lentMs(this.#parts))
+      if (system.clock.monotonicMs() < sinceMs + reclaimMs(this.#deps))
         this.#returnTo(owner, id, sinceMs);
     };
     transport
-      .call(ring.idOf(owner), unitKinds.giveBack, encodeLoan(id), settings().timeoutMs)
-      .listen(noop, () => system.timers.after(returnAgainMs, again));
+      .call(
+        ring.idOf(owner),
+        transactionKinds.releaseLease,
+        encodeLeaseId(id),
+        settings().timeoutMs,
+      )
+      .listen(noop, () => system.timers.after(releaseRetryMs, again));
   }
 }
 
-interface LenderParts extends TimeLimit {
+interface LeaseGrantorDeps extends TimeLimit {
   readonly system: System;
-  readonly underWay: InFlight;
+  readonly inFlight: InFlight;
 }
 
-interface Lent {
+interface GrantedLease {
   readonly isBack: Deferred<void>;
   /** Reclaims the lease when it expires. Undefined until the lease is granted. */
   timer: Timer | undefined;
@@ -281,35 +298,35 @@ interface Lent {
 }
 
 /** Grants and tracks leases on the keys that this node coordinates. */
-export class Lender {
-  readonly #parts: LenderParts;
-  readonly #ports: LoanPorts;
-  readonly #lent = new Map<string, Lent>();
+export class LeaseGrantor {
+  readonly #deps: LeaseGrantorDeps;
+  readonly #locks: LeaseLocks;
+  readonly #granted = new Map<string, GrantedLease>();
   /** Commits made under a lease that have not been applied locally yet. */
-  readonly #commits = new Map<string, PromiseLike<unknown>>();
+  readonly #trackCommit = new Map<string, PromiseLike<unknown>>();
 
-  constructor(parts: LenderParts, ports: LoanPorts) {
-    this.#parts = parts;
-    this.#ports = ports;
+  constructor(deps: LeaseGrantorDeps, locks: LeaseLocks) {
+    this.#deps = deps;
+    this.#locks = locks;
   }
 
   /** Grants a lease and resolves with the time spent waiting for the keys, in milliseconds. */
-  async lend(to: PeerId, loan: number, places: readonly RecordKey[]): Promise<number> {
-    const { settings, system, underWay } = this.#parts;
+  async grant(to: PeerId, leaseId: number, recordKeys: readonly RecordKey[]): Promise<number> {
+    const { settings, system, inFlight } = this.#deps;
     const { clock } = system;
-    const lending = underWay.begin();
-    const name = `${to}:${loan}`;
+    const lending = inFlight.begin();
+    const name = `${to}:${leaseId}`;
     const askedAtMs = clock.monotonicMs();
     const isBack = new Deferred<void>();
-    const lent: Lent = { isBack, timer: undefined, useEndsAtMs: askedAtMs };
-    this.#lent.set(name, lent);
-    const letGo = await holdHere(this.#ports, places);
-    this.#keepLent(lent);
+    const lent: GrantedLease = { isBack, timer: undefined, useEndsAtMs: askedAtMs };
+    this.#granted.set(name, lent);
+    const unlock = await lockLocally(this.#locks, recordKeys);
+    this.#extend(lent);
     const end = (): void => {
       lent.timer?.cancel();
-      this.#lent.delete(name);
+      this.#granted.delete(name);
       lending.end();
-      letGo();
+      unlock();
     };
     isBack.listen(end, end);
     const waitedMs = clock.monotonicMs() - askedAtMs;
@@ -318,21 +335,21 @@ export class Lender {
     return waitedMs;
   }
 
-  #keepLent(lent: Lent): void {
-    lent.useEndsAtMs = this.#parts.system.clock.monotonicMs() + useMs(this.#parts);
-    this.#takeBackAfter(lent, lentMs(this.#parts));
+  #extend(lent: GrantedLease): void {
+    lent.useEndsAtMs = this.#deps.system.clock.monotonicMs() + leaseMs(this.#deps);
+    this.#takeBackAfter(lent, reclaimMs(this.#deps));
   }
 
-  #takeBackAfter(lent: Lent, ms: number): void {
+  #takeBackAfter(lent: GrantedLease, ms: number): void {
     lent.timer?.cancel();
-    lent.timer = this.#parts.system.timers.after(ms, () => lent.isBack.resolve());
+    lent.timer = this.#deps.system.timers.after(ms, () => lent.isBack.resolve());
   }
 
   /** Extends a lease. Throws if it has already ended. */
-  renew(from: PeerId, loan: number): void {
-    const lent = this.#lent.get(`${from}:${loan}`);
+  renew(from: PeerId, leaseId: number): void {
+    const lent = this.#granted.get(`${from}:${leaseId}`);
     if (lent === undefined) throw new RedisError('CLUSTERDOWN the key lease has expired');
-    this.#keepLent(lent);
+    this.#extend(lent);
   }
 
   /**
@@ -340,8 +357,8 @@ export class Lender {
    * be reclaimed sooner, because the member may be partitioned from this node only.
    */
   peerDown(member: PeerId): void {
-    const nowMs = this.#parts.system.clock.monotonicMs();
-    for (const [name, lent] of this.#lent) {
+    const nowMs = this.#deps.system.clock.monotonicMs();
+    for (const [name, lent] of this.#granted) {
       if (!name.startsWith(`${member}:`)) continue;
       if (lent.useEndsAtMs <= nowMs) lent.isBack.resolve();
       else this.#takeBackAfter(lent, lent.useEndsAtMs - nowMs);
@@ -349,10 +366,10 @@ export class Lender {
   }
 
   /** Ends a lease, but only after the commits made under it have been applied locally. */
-  takeBack(from: PeerId, loan: number): void {
-    const name = `${from}:${loan}`;
-    const end = (): void => this.#lent.get(name)?.isBack.resolve();
-    const commit = this.#commits.get(name);
+  release(from: PeerId, leaseId: number): void {
+    const name = `${from}:${leaseId}`;
+    const end = (): void => this.#granted.get(name)?.isBack.resolve();
+    const commit = this.#trackCommit.get(name);
     if (commit === undefined) end();
     else commit.then(end, end);
   }
@@ -360,14 +377,14 @@ export class Lender {
   /**
    * Registers a commit made under a lease. `applied` resolves once its records are applied locally.
    */
-  commits(from: PeerId, loan: number, decided: PromiseLike<unknown>): void {
-    const name = `${from}:${loan}`;
+  trackCommit(from: PeerId, leaseId: number, applied: PromiseLike<unknown>): void {
+    const name = `${from}:${leaseId}`;
     // Several transactions may share one lease.
-    const before = this.#commits.get(name);
-    const all = before === undefined ? decided : Promise.allSettled([before, decided]);
-    this.#commits.set(name, all);
+    const before = this.#trackCommit.get(name);
+    const all = before === undefined ? applied : Promise.allSettled([before, applied]);
+    this.#trackCommit.set(name, all);
     const forget = (): void => {
-      if (this.#commits.get(name) === all) this.#commits.delete(name);
+      if (this.#trackCommit.get(name) === all) this.#trackCommit.delete(name);
     };
     all.then(forget, forget);
   }

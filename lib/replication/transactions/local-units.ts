@@ -10,31 +10,37 @@ import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/draft
 import { canSkipLoad, type PointLookupMode } from '../../storage/replica/look-up.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
-import type { Gates } from '../coordinator/common/gates.ts';
+import type { SlotLocks } from '../coordinator/common/gates.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
-import type { Taken } from './key-elements.ts';
-import type { Parcels } from './parcels.ts';
-import type { Parcel, Recipient, Unit, UnitNeeds, Units } from './unit.ts';
-import { type Outcome, type UnitGround, UnitRun } from './unit-run.ts';
+import type { PoppedElements } from './key-elements.ts';
+import type { UnackedPops } from './parcels.ts';
+import type {
+  PopRecipient,
+  Transaction,
+  TransactionManager,
+  TransactionOptions,
+  UnackedPop,
+} from './unit.ts';
+import { type ExecutionBackend, type TransactionOutcome, TransactionRunner } from './unit-run.ts';
 
-export interface LocalUnitsOptions {
+export interface LocalTransactionManagerOptions {
   readonly replica: Replica;
   readonly locator: KeyLocator;
   readonly clock: Clock;
   readonly outside: Coordinator;
-  readonly gates: Gates;
+  readonly locks: SlotLocks;
   readonly limits: () => UpdateLimits;
   /** True while this node is the only member of the ring. */
-  readonly isAlone: () => boolean;
+  readonly isSingleNode: () => boolean;
   /** True if no other node holds any data. */
-  readonly isSole: () => boolean;
-  readonly parcels: Pick<Parcels, 'local' | 'pack'>;
+  readonly holdsOnlyCopy: () => boolean;
+  readonly unackedPops: Pick<UnackedPops, 'trackLocal' | 'trackCoordinated'>;
 }
 
-export class LocalUnits implements Units {
-  readonly #options: LocalUnitsOptions;
+export class LocalTransactionManager implements TransactionManager {
+  readonly #options: LocalTransactionManagerOptions;
 
-  constructor(options: LocalUnitsOptions) {
+  constructor(options: LocalTransactionManagerOptions) {
     this.#options = options;
   }
 
@@ -50,28 +56,35 @@ export class LocalUnits implements Units {
     return true;
   }
 
-  run<T>({ keys, looksUp, recipient }: UnitNeeds, body: (unit: Unit) => T): MaybePromise<T> {
+  run<T>(
+    { keys, looksUp, recipient }: TransactionOptions,
+    body: (txn: Transaction) => T,
+  ): MaybePromise<T> {
     const { locator } = this.#options;
-    const places = keys.map(({ db, key }) => locator.locate(db, key));
-    return new UnitRun(new LocalGround(this.#options, looksUp, recipient), places, body).start();
+    const recordKeys = keys.map(({ db, key }) => locator.locate(db, key));
+    return new TransactionRunner(
+      new LocalBackend(this.#options, looksUp, recipient),
+      recordKeys,
+      body,
+    ).start();
   }
 }
 
 /** The local replica as the backend of one transaction. */
-class LocalGround implements UnitGround {
+class LocalBackend implements ExecutionBackend {
   nowMs: number;
   usesSummaries = true;
   readonly limits: UpdateLimits;
   readonly outside: Coordinator;
   readonly locator: KeyLocator;
-  readonly #options: LocalUnitsOptions;
+  readonly #options: LocalTransactionManagerOptions;
   readonly #looksUp: PointLookupMode | undefined;
-  readonly #recipient: Recipient | undefined;
+  readonly #recipient: PopRecipient | undefined;
 
   constructor(
-    options: LocalUnitsOptions,
+    options: LocalTransactionManagerOptions,
     looksUp: PointLookupMode | undefined,
-    recipient: Recipient | undefined,
+    recipient: PopRecipient | undefined,
   ) {
     this.#recipient = recipient;
     this.#options = options;
@@ -84,62 +97,67 @@ class LocalGround implements UnitGround {
 
   /** Undefined while any slot is locked. */
   get openNow(): OpenStagedRecord | undefined {
-    const { replica, gates } = this.#options;
+    const { replica, locks } = this.#options;
     const { nowMs } = this;
-    if (!gates.areOpen) return undefined;
-    return (place, flushedBy) => replica.staging.open(place, nowMs, flushedBy);
+    if (!locks.noneLocked) return undefined;
+    return (recordKey, flushedBy) => replica.staging.open(recordKey, nowMs, flushedBy);
   }
 
-  guess(place: RecordKey): StagedRecord {
-    return this.#options.replica.staging.openSpeculative(place, this.nowMs);
+  speculativeRecord(recordKey: RecordKey): StagedRecord {
+    return this.#options.replica.staging.openSpeculative(recordKey, this.nowMs);
   }
 
-  awaits(answers: MaybePromise<void>): void {
+  beforeRerun(answers: MaybePromise<void>): void {
     const goOn = (): void => {
       this.nowMs = this.#options.clock.wallMs();
     };
     runWithCallbacks(() => answers, goOn, goOn);
   }
 
-  drawStamp(): Timestamp {
+  issueFlushTimestamp(): Timestamp {
     return this.#options.replica.dotSource.clock.tick(this.nowMs);
   }
 
   /** Loads the records, first waiting for any locks on their slots. */
-  together<A>(places: readonly RecordKey[], turn: (open: OpenStagedRecord) => A): MaybePromise<A> {
-    const { replica, gates } = this.#options;
+  withRecords<A>(
+    recordKeys: readonly RecordKey[],
+    turn: (open: OpenStagedRecord) => A,
+  ): MaybePromise<A> {
+    const { replica, locks } = this.#options;
     const { nowMs } = this;
-    if (gates.areOpen) {
+    if (locks.noneLocked) {
       const looksUp = this.#looksUp;
       const { usesSummaries } = this;
-      return replica.staging.withKeys(places, nowMs, turn, {
+      return replica.staging.withKeys(recordKeys, nowMs, turn, {
         canSkipLoad: looksUp && canSkipLoad[looksUp],
         usesSummaries,
         isRerun: !usesSummaries,
       });
     }
-    const slots = new Set(places.map(({ slot }) => slot));
-    return gates.hold([...slots], () =>
-      replica.staging.withKeys(places, nowMs, (open) =>
-        turn((place, flushedBy) => (slots.has(place.slot) ? open(place, flushedBy) : undefined)),
+    const slots = new Set(recordKeys.map(({ slot }) => slot));
+    return locks.withLocks([...slots], () =>
+      replica.staging.withKeys(recordKeys, nowMs, (open) =>
+        turn((recordKey, flushedBy) =>
+          slots.has(recordKey.slot) ? open(recordKey, flushedBy) : undefined,
+        ),
       ),
     );
   }
 
-  commit({ changed, drafts, flushes, taken }: Outcome): MaybePromise<void> {
+  commit({ changed, drafts, flushes, popped }: TransactionOutcome): MaybePromise<void> {
     const { replica } = this.#options;
     if (changed.length + flushes.size === 0) return replica.staging.committed(drafts);
-    if (!this.#options.isAlone())
+    if (!this.#options.isSingleNode())
       throw new RedisError(
         'CLUSTERDOWN a node joined the ring while the write was waiting; retry the command',
       );
     replica.staging.requireSpaceFor(changed);
     if (flushes.size === 0) {
-      const parcel = taken.length > 0 ? this.#parcelOf(taken) : undefined;
+      const pop = popped.length > 0 ? this.#trackPop(popped) : undefined;
       // A commit that is rejected immediately must throw, so that the in-memory changes are rolled
       // back.
-      const stored = unwrapIfSettled(replica.staging.commit(changed, this.#options.isSole));
-      if (parcel !== undefined) this.#recipient?.expects(parcel);
+      const stored = unwrapIfSettled(replica.staging.commit(changed, this.#options.holdsOnlyCopy));
+      if (pop !== undefined) this.#recipient?.addPop(pop);
       return stored;
     }
     const stored = replica.rows.atomically(() => {
@@ -147,7 +165,7 @@ class LocalGround implements UnitGround {
         const dbs = [...flushes.keys()].filter((db) => flushes.get(db) === stamp);
         return replica.flush(dbs, stamp);
       });
-      return [...flushed, replica.staging.commit(changed, this.#options.isSole)];
+      return [...flushed, replica.staging.commit(changed, this.#options.holdsOnlyCopy)];
     });
     return Promise.all(stored).then(noop);
   }
@@ -156,8 +174,10 @@ class LocalGround implements UnitGround {
    * The client may be remote, because the last other member can keep its clients for a while after
    * leaving.
    */
-  #parcelOf(taken: readonly Taken[]): Parcel | undefined {
-    const { parcels } = this.#options;
-    return this.#recipient?.isElsewhere === true ? parcels.pack(taken).sent : parcels.local(taken);
+  #trackPop(taken: readonly PoppedElements[]): UnackedPop | undefined {
+    const { unackedPops } = this.#options;
+    return this.#recipient?.isRemote === true
+      ? unackedPops.trackCoordinated(taken).sent
+      : unackedPops.trackLocal(taken);
   }
 }

@@ -5,51 +5,51 @@
  */
 import type { System, Timer } from '../../base/runtime/ports.ts';
 
-export interface Trier {
+export interface RetryingClient {
   readonly keys: readonly unknown[];
 }
 
 const stepMs = 20;
 /** No further retry starts while the retries in flight cover this many keys. */
-export const keysUnderWayMax = 32;
+export const maxRetryKeysInFlight = 32;
 /**
  * A retry that takes longer is presumably waiting for a failed owner, and stops counting toward the
  * limit.
  */
 const overdueMs = 200;
 
-export class PacedTries<T extends Trier> {
+export class RetryPacer<T extends RetryingClient> {
   readonly #system: Pick<System, 'clock' | 'timers'>;
-  readonly #begin: (trier: T) => boolean;
+  readonly #begin: (client: T) => boolean;
   readonly #due = new Set<T>();
   /** The start time of each retry in flight, on the monotonic clock. */
-  readonly #underWay = new Map<T, number>();
+  readonly #inFlight = new Map<T, number>();
   #timer: Timer | undefined;
 
   /** `begin` starts a retry, or returns false if it is no longer needed. */
-  constructor(system: Pick<System, 'clock' | 'timers'>, begin: (trier: T) => boolean) {
+  constructor(system: Pick<System, 'clock' | 'timers'>, begin: (client: T) => boolean) {
     this.#system = system;
     this.#begin = begin;
   }
 
-  isDue(trier: T): boolean {
-    return this.#due.has(trier);
+  isDue(client: T): boolean {
+    return this.#due.has(client);
   }
 
   /** Queues a retry. A client that is already queued keeps its position. */
-  add(trier: T): void {
-    this.#due.add(trier);
+  add(client: T): void {
+    this.#due.add(client);
     this.#stepSoon();
   }
 
   /** Marks the client's retry as finished. */
-  tried(trier: T): void {
-    this.#underWay.delete(trier);
+  finish(client: T): void {
+    this.#inFlight.delete(client);
   }
 
-  remove(trier: T): void {
-    this.#underWay.delete(trier);
-    this.#due.delete(trier);
+  remove(client: T): void {
+    this.#inFlight.delete(client);
+    this.#due.delete(client);
     if (this.#due.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -62,17 +62,17 @@ export class PacedTries<T extends Trier> {
   #step(): void {
     this.#timer = undefined;
     const nowMs = this.#system.clock.monotonicMs();
-    let room = keysUnderWayMax;
-    for (const [trier, sinceMs] of this.#underWay) {
-      if (nowMs - sinceMs < overdueMs) room -= trier.keys.length;
-      else this.#underWay.delete(trier);
+    let budget = maxRetryKeysInFlight;
+    for (const [client, sinceMs] of this.#inFlight) {
+      if (nowMs - sinceMs < overdueMs) budget -= client.keys.length;
+      else this.#inFlight.delete(client);
     }
-    for (const trier of this.#due) {
-      if (room <= 0) break;
-      this.#due.delete(trier);
-      if (!this.#begin(trier)) continue;
-      this.#underWay.set(trier, nowMs);
-      room -= trier.keys.length;
+    for (const client of this.#due) {
+      if (budget <= 0) break;
+      this.#due.delete(client);
+      if (!this.#begin(client)) continue;
+      this.#inFlight.set(client, nowMs);
+      budget -= client.keys.length;
     }
     if (this.#due.size > 0) this.#stepSoon();
   }

@@ -15,29 +15,32 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { elementKindOf, elementKinds } from '../../storage/engine/element-keys.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
-import type { Taken } from './key-elements.ts';
-import { unitKinds } from './peer-kinds.ts';
+import type { PoppedElements } from './key-elements.ts';
+import { transactionKinds } from './peer-kinds.ts';
 
-const usualBytes = 256;
-const labelBytes = 64;
+const initialBufferBytes = 256;
+const receiptBytes = 64;
 const numberBytes = 6;
 
-export function encodeLabel(number: number, { storageKey }: RecordKey): Buffer {
-  return new ByteWriter(labelBytes).u48(number).lengthPrefixed(storageKey).finish();
+export function encodePopReceipt(number: number, { storageKey }: RecordKey): Buffer {
+  return new ByteWriter(receiptBytes).u48(number).lengthPrefixed(storageKey).finish();
 }
 
-export function decodeLabel(label: Buffer): { readonly number: number; readonly place: RecordKey } {
-  const reader = new ByteReader('a pop receipt', label);
-  return { number: reader.u48(), place: readRecordKey(reader) };
+export function decodePopReceipt(receipt: Buffer): {
+  readonly number: number;
+  readonly recordKey: RecordKey;
+} {
+  const reader = new ByteReader('a pop receipt', receipt);
+  return { number: reader.u48(), recordKey: readRecordKey(reader) };
 }
 
-export function encodeDelivered(numbers: readonly number[]): Buffer {
+export function encodePopAcks(numbers: readonly number[]): Buffer {
   const writer = new ByteWriter(numberBytes * numbers.length);
   for (const number of numbers) writer.u48(number);
   return writer.finish();
 }
 
-export function decodeDelivered(body: Buffer): readonly number[] {
+export function decodePopAcks(body: Buffer): readonly number[] {
   const reader = new ByteReader('a pop acknowledgement', body);
   const numbers: number[] = [];
   while (!reader.isAtEnd) numbers.push(reader.u48());
@@ -45,29 +48,30 @@ export function decodeDelivered(body: Buffer): readonly number[] {
 }
 
 /** The elements that one transaction popped, and the id of that pop. */
-export interface NumberedTaken {
+export interface PopEntry {
   readonly number: number;
-  readonly taken: readonly Taken[];
+  readonly popped: readonly PoppedElements[];
 }
 
 /** Attaches pops to an encoded commit, and returns the message type and body. */
-export function commitWith(
-  parcels: readonly NumberedTaken[],
+export function encodeCommitWithPops(
+  pops: readonly PopEntry[],
   commit: Buffer,
 ): { readonly kind: number; readonly body: Buffer } {
-  if (parcels.length === 0) return { kind: unitKinds.commit, body: commit };
-  const areSeveral = parcels.length > 1;
-  const writer = new ByteWriter(usualBytes);
-  if (areSeveral) writer.varint(parcels.length);
-  for (const { number, taken } of parcels) writer.u48(number).lengthPrefixed(encodeTaken(taken));
-  const kind = areSeveral ? unitKinds.commitParcels : unitKinds.commitTaken;
+  if (pops.length === 0) return { kind: transactionKinds.commit, body: commit };
+  const areSeveral = pops.length > 1;
+  const writer = new ByteWriter(initialBufferBytes);
+  if (areSeveral) writer.varint(pops.length);
+  for (const { number, popped } of pops)
+    writer.u48(number).lengthPrefixed(encodePoppedElements(popped));
+  const kind = areSeveral ? transactionKinds.commitWithPops : transactionKinds.commitWithPop;
   return { kind, body: writer.bytes(commit).finish() };
 }
 
-export function encodeTaken(taken: readonly Taken[]): Buffer {
-  const writer = new ByteWriter(usualBytes);
-  for (const { place, kind, elements } of taken) {
-    writer.lengthPrefixed(place.storageKey).byte(elementKinds[kind]).varint(elements.length);
+export function encodePoppedElements(popped: readonly PoppedElements[]): Buffer {
+  const writer = new ByteWriter(initialBufferBytes);
+  for (const { recordKey, kind, elements } of popped) {
+    writer.lengthPrefixed(recordKey.storageKey).byte(elementKinds[kind]).varint(elements.length);
     for (const { name, value } of elements)
       writer.lengthPrefixed(fromMapKey(name)).lengthPrefixed(fromMapKey(value));
   }
@@ -75,32 +79,32 @@ export function encodeTaken(taken: readonly Taken[]): Buffer {
 }
 
 /** `commit` is a view of `body`. */
-export function decodeCommitWith(
+export function decodeCommitWithPops(
   kind: number,
   body: Buffer,
-): { readonly parcels: readonly NumberedTaken[]; readonly commit: Buffer } {
+): { readonly pops: readonly PopEntry[]; readonly commit: Buffer } {
   const reader = new ByteReader('a commit with popped elements', body);
-  const count = kind === unitKinds.commitParcels ? reader.varint() : 1;
+  const count = kind === transactionKinds.commitWithPops ? reader.varint() : 1;
   reader.ensureAvailable(count);
-  const parcels = Array.from({ length: count }, () => ({
+  const pops = Array.from({ length: count }, () => ({
     number: reader.u48(),
-    taken: decodeTaken(reader.bytes(reader.varint())),
+    popped: decodePoppedElements(reader.bytes(reader.varint())),
   }));
-  return { parcels, commit: reader.rest() };
+  return { pops, commit: reader.rest() };
 }
 
-export function decodeTaken(bytes: Buffer): readonly Taken[] {
+export function decodePoppedElements(bytes: Buffer): readonly PoppedElements[] {
   const reader = new ByteReader('a list of popped elements', bytes);
   const text = (): string => mapKey(reader.bytes(reader.varint()));
-  const all: Taken[] = [];
+  const all: PoppedElements[] = [];
   while (!reader.isAtEnd) {
-    const place = readRecordKey(reader);
+    const recordKey = readRecordKey(reader);
     const kind = elementKindOf(reader.byte());
     if (kind === undefined) throw reader.error('has an unknown element type');
     const count = reader.varint();
     reader.ensureAvailable(count);
     const elements = Array.from({ length: count }, () => ({ name: text(), value: text() }));
-    all.push({ place, kind, elements });
+    all.push({ recordKey, kind, elements });
   }
   return all;
 }

@@ -5,115 +5,115 @@
  * went down, which it never received.
  */
 import { noop } from '../../base/later.ts';
-import type { AskingParts } from '../coordinator/common/parts.ts';
-import { encodeDelivered } from './parcel-messages.ts';
-import { unitKinds } from './peer-kinds.ts';
+import type { PeerCallDeps } from '../coordinator/common/parts.ts';
+import { encodePopAcks } from './parcel-messages.ts';
+import { transactionKinds } from './peer-kinds.ts';
 
-const againMs = 100;
+const retryDelayMs = 100;
 
-interface News {
+interface AckBatch {
   readonly numbers: readonly number[];
   readonly sinceMs: number;
   /** The time of the oldest pop in this batch. */
-  readonly takenAtMs: number;
+  readonly poppedAtMs: number;
 }
 
 /** Acknowledgements that must be resent to one owner. */
-interface Unheard {
-  readonly news: News[];
+interface PendingAcks {
+  readonly acks: AckBatch[];
   /** When the owner first failed to respond. */
   readonly sinceMs: number;
 }
 
-export class ParcelNews {
-  readonly #parts: AskingParts;
+export class PopAckSender {
+  readonly #deps: PeerCallDeps;
   /** How long owners hold an unacknowledged pop. */
-  readonly #keptMs: () => number;
+  readonly #retentionMs: () => number;
   /** The pop ids acknowledged in this tick, by owner. */
   #latest = new Map<number, number[]>();
   #latestTakenAtMs = Number.POSITIVE_INFINITY;
   /** Undelivered acknowledgements, by owner. */
-  readonly #unheard = new Map<number, Unheard>();
+  readonly #pending = new Map<number, PendingAcks>();
 
-  constructor(parts: AskingParts, keptMs: () => number) {
-    this.#parts = parts;
-    this.#keptMs = keptMs;
+  constructor(deps: PeerCallDeps, retentionMs: () => number) {
+    this.#deps = deps;
+    this.#retentionMs = retentionMs;
   }
 
   /** True if some acknowledgements are waiting to be resent. */
   get isPending(): boolean {
-    return this.#unheard.size > 0;
+    return this.#pending.size > 0;
   }
 
   /** Queues an acknowledgement. Pass `poppedAtMs` if the pop was not recent. */
-  add(owner: number, number: number, takenAtMs: number = Number.POSITIVE_INFINITY): void {
-    this.#latestTakenAtMs = Math.min(this.#latestTakenAtMs, takenAtMs);
-    if (this.#latest.size === 0) this.#parts.system.timers.soon(() => this.#tellAll());
+  add(owner: number, number: number, poppedAtMs: number = Number.POSITIVE_INFINITY): void {
+    this.#latestTakenAtMs = Math.min(this.#latestTakenAtMs, poppedAtMs);
+    if (this.#latest.size === 0) this.#deps.system.timers.soon(() => this.#sendAll());
     const numbers = this.#latest.get(owner);
     if (numbers === undefined) this.#latest.set(owner, [number]);
     else numbers.push(number);
   }
 
-  #tellAll(): void {
+  #sendAll(): void {
     const latest = this.#latest;
     this.#latest = new Map();
-    const sinceMs = this.#parts.system.clock.monotonicMs();
-    const takenAtMs = Math.min(this.#latestTakenAtMs, sinceMs);
+    const sinceMs = this.#deps.system.clock.monotonicMs();
+    const poppedAtMs = Math.min(this.#latestTakenAtMs, sinceMs);
     this.#latestTakenAtMs = Number.POSITIVE_INFINITY;
-    for (const [owner, numbers] of latest) this.#tell(owner, [{ numbers, sinceMs, takenAtMs }]);
+    for (const [owner, numbers] of latest) this.#send(owner, [{ numbers, sinceMs, poppedAtMs }]);
   }
 
-  #tell(owner: number, news: readonly News[]): void {
-    const { ring, settings, transport } = this.#parts;
+  #send(owner: number, acks: readonly AckBatch[]): void {
+    const { ring, settings, transport } = this.#deps;
     if (ring.isDown(owner)) {
-      this.#tellLater(owner, news);
+      this.#sendLater(owner, acks);
       return;
     }
-    const body = encodeDelivered(news.flatMap(({ numbers }) => numbers));
+    const body = encodePopAcks(acks.flatMap(({ numbers }) => numbers));
     transport
-      .call(ring.idOf(owner), unitKinds.delivered, body, settings().timeoutMs)
-      .listen(noop, () => this.#tellLater(owner, news));
+      .call(ring.idOf(owner), transactionKinds.ackPops, body, settings().timeoutMs)
+      .listen(noop, () => this.#sendLater(owner, acks));
   }
 
-  #tellLater(owner: number, news: readonly News[]): void {
-    const unheard = this.#unheard.get(owner);
-    if (unheard === undefined) {
-      const sinceMs = this.#parts.system.clock.monotonicMs();
-      this.#unheard.set(owner, { news: [...news], sinceMs });
+  #sendLater(owner: number, acks: readonly AckBatch[]): void {
+    const pending = this.#pending.get(owner);
+    if (pending === undefined) {
+      const sinceMs = this.#deps.system.clock.monotonicMs();
+      this.#pending.set(owner, { acks: [...acks], sinceMs });
       this.#await(owner);
       return;
     }
-    const latestMs = unheard.sinceMs + this.#keptMs();
-    for (const one of news) if (one.takenAtMs < latestMs) unheard.news.push(one);
+    const latestMs = pending.sinceMs + this.#retentionMs();
+    for (const one of acks) if (one.poppedAtMs < latestMs) pending.acks.push(one);
   }
 
   /** Resends once the owner is back up, or gives up when it is no longer a member. */
   #await(owner: number, wasAway = false): void {
-    const { ring, system } = this.#parts;
-    system.timers.after(againMs, () => {
+    const { ring, system } = this.#deps;
+    system.timers.after(retryDelayMs, () => {
       const isAway = ring.isDown(owner);
       if (isAway && ring.retained.includes(owner)) {
         this.#await(owner, true);
         return;
       }
-      const { news = [] } = this.#unheard.get(owner) ?? {};
-      this.#unheard.delete(owner);
-      const left = wasAway ? this.#renewed(news) : this.#stillKept(news);
-      if (left.length > 0 && !isAway) this.#tell(owner, left);
+      const { acks = [] } = this.#pending.get(owner) ?? {};
+      this.#pending.delete(owner);
+      const left = wasAway ? this.#renewed(acks) : this.#stillKept(acks);
+      if (left.length > 0 && !isAway) this.#send(owner, left);
     });
   }
 
-  #renewed(news: readonly News[]): readonly News[] {
-    const numbers = news.flatMap((one) => one.numbers);
-    const sinceMs = this.#parts.system.clock.monotonicMs();
-    return [{ numbers, sinceMs, takenAtMs: sinceMs }];
+  #renewed(acks: readonly AckBatch[]): readonly AckBatch[] {
+    const numbers = acks.flatMap((one) => one.numbers);
+    const sinceMs = this.#deps.system.clock.monotonicMs();
+    return [{ numbers, sinceMs, poppedAtMs: sinceMs }];
   }
 
   /**
    * Drops acknowledgements so old that an owner that stayed up has already requeued the elements.
    */
-  #stillKept(news: readonly News[]): readonly News[] {
-    const earliestMs = this.#parts.system.clock.monotonicMs() - this.#keptMs();
-    return news.filter(({ sinceMs }) => sinceMs > earliestMs);
+  #stillKept(acks: readonly AckBatch[]): readonly AckBatch[] {
+    const earliestMs = this.#deps.system.clock.monotonicMs() - this.#retentionMs();
+    return acks.filter(({ sinceMs }) => sinceMs > earliestMs);
   }
 }

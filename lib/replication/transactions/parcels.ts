@@ -21,30 +21,35 @@ import { noExpireCondition } from '../../model/strings/update.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { DelayLine, type Wait } from '../coordinator/common/delay-line.ts';
+import { type TimeoutEntry, TimeoutQueue } from '../coordinator/common/delay-line.ts';
 import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
-import type { AskingParts, LeadershipView } from '../coordinator/common/parts.ts';
-import type { Taken } from './key-elements.ts';
-import { commitWith, decodeLabel, encodeLabel, type NumberedTaken } from './parcel-messages.ts';
-import { ParcelNews } from './parcel-news.ts';
-import { StoredParcels } from './stored-parcels.ts';
-import type { Parcel, Unit, Units } from './unit.ts';
+import type { LeadershipView, PeerCallDeps } from '../coordinator/common/parts.ts';
+import type { PoppedElements } from './key-elements.ts';
+import {
+  decodePopReceipt,
+  encodeCommitWithPops,
+  encodePopReceipt,
+  type PopEntry,
+} from './parcel-messages.ts';
+import { PopAckSender } from './parcel-news.ts';
+import { PopStore } from './stored-parcels.ts';
+import type { Transaction, TransactionManager, UnackedPop } from './unit.ts';
 import { encodeCommit } from './unit-messages.ts';
 
 /**
  * Maximum number of tracked pops. Beyond it, popped elements are lost if the reply is lost, as in
  * Redis.
  */
-const keptMax = 100_000;
+const maxTrackedPops = 100_000;
 /**
  * Staggers the owners' attempts to requeue a pop, so that later owners learn of the first and skip
  * theirs.
  */
-const apartMs = 1000;
+const staggerMs = 1000;
 /** Delay before a replica persists a pop. Most pops are acknowledged much sooner. */
 const overdueMs = 200;
 
-interface ParcelParts extends AskingParts {
+interface UnackedPopDeps extends PeerCallDeps {
   readonly counts: OperationCounts;
   readonly newestStamp: () => Timestamp;
   readonly replica: Replica;
@@ -53,110 +58,110 @@ interface ParcelParts extends AskingParts {
 }
 
 interface Contents {
-  readonly taken: readonly Taken[];
+  readonly popped: readonly PoppedElements[];
   /** An upper bound on the elements' timestamps. A later flush would have deleted them. */
   readonly stamp: Timestamp;
 }
 
-interface Kept extends Contents {
+interface TrackedPop extends Contents {
   /** True if the pop was recovered from a previous process of this node. */
   readonly isLeftOver: boolean;
   /** When tracking started, on the monotonic clock. */
   readonly sinceMs: number;
-  readonly wait: Wait;
+  readonly wait: TimeoutEntry;
 }
 
 /** Callbacks for an attempt to requeue popped elements. */
-interface Return {
+interface RequeueCallbacks {
   /** True if the pop has been acknowledged after all, or its database was flushed. */
-  isVoid(): boolean;
+  isCancelled(): boolean;
   done(): void;
   failed(): void;
 }
 
-const fromHere: Return = { isVoid: () => false, done: noop, failed: noop };
+const fromHere: RequeueCallbacks = { isCancelled: () => false, done: noop, failed: noop };
 
 /** Acknowledges or requeues a pop that the owners are holding. */
-interface Keeper {
-  end(number: number, place: RecordKey): void;
-  giveBack(number: number): void;
+interface PopResolver {
+  end(number: number, recordKey: RecordKey): void;
+  requeue(number: number): void;
 }
 
-class SentParcel implements Parcel {
-  readonly #keeper: Keeper;
+class ReplicatedPop implements UnackedPop {
+  readonly #keeper: PopResolver;
   readonly #number: number;
-  readonly #place: RecordKey;
+  readonly #recordKey: RecordKey;
 
   /** `recordKey` determines which owners hold the pop. */
-  constructor(keeper: Keeper, number: number, place: RecordKey) {
+  constructor(keeper: PopResolver, number: number, recordKey: RecordKey) {
     this.#keeper = keeper;
     this.#number = number;
-    this.#place = place;
+    this.#recordKey = recordKey;
   }
 
-  get label(): Buffer {
-    return encodeLabel(this.#number, this.#place);
+  get receipt(): Buffer {
+    return encodePopReceipt(this.#number, this.#recordKey);
   }
 
   confirm(): void {
-    this.#keeper.end(this.#number, this.#place);
+    this.#keeper.end(this.#number, this.#recordKey);
   }
 
-  giveBack(): void {
-    this.#keeper.giveBack(this.#number);
+  requeue(): void {
+    this.#keeper.requeue(this.#number);
   }
 }
 
-export class Parcels {
-  readonly #parts: ParcelParts;
-  readonly #units: () => Pick<Units, 'run'>;
-  readonly #due: DelayLine;
-  readonly #kept = new Map<number, Kept>();
+export class UnackedPops {
+  readonly #deps: UnackedPopDeps;
+  readonly #transactions: () => Pick<TransactionManager, 'run'>;
+  readonly #due: TimeoutQueue;
+  readonly #kept = new Map<number, TrackedPop>();
   /** Ids of recently replicated pops that have not been persisted. */
   readonly #unstored: number[] = [];
   /** Recently acknowledged ids. A pop may arrive after its acknowledgement, or arrive twice. */
   #delivered = new Set<number>();
   #deliveredBefore = new Set<number>();
   #turnAtMs = 0;
-  readonly #news: ParcelNews;
-  readonly #stored: StoredParcels;
-  readonly #keeper: Keeper = {
-    end: (number, place) => this.#end(number, place),
-    giveBack: (number) => this.#return(number),
+  readonly #ackSender: PopAckSender;
+  readonly #stored: PopStore;
+  readonly #keeper: PopResolver = {
+    end: (number, recordKey) => this.#end(number, recordKey),
+    requeue: (number) => this.#return(number),
   };
 
   /** `transactions` returns the current transaction manager. */
-  constructor(parts: ParcelParts, units: () => Pick<Units, 'run'>) {
-    this.#parts = parts;
-    this.#units = units;
-    const keptMs = (): number => 2 * parts.settings().timeoutMs;
-    this.#due = new DelayLine(parts.system, keptMs);
-    this.#news = new ParcelNews(parts, keptMs);
-    this.#stored = new StoredParcels(parts);
+  constructor(deps: UnackedPopDeps, transactions: () => Pick<TransactionManager, 'run'>) {
+    this.#deps = deps;
+    this.#transactions = transactions;
+    const keptMs = (): number => 2 * deps.settings().timeoutMs;
+    this.#due = new TimeoutQueue(deps.system, keptMs);
+    this.#ackSender = new PopAckSender(deps, keptMs);
+    this.#stored = new PopStore(deps);
   }
 
   /** Resumes tracking the pops that the previous process persisted. */
   async restore(): Promise<void> {
-    for (const parcel of await this.#stored.read()) this.#keep(parcel.number, parcel, true);
+    for (const pop of await this.#stored.read()) this.#track(pop.number, pop, true);
   }
 
   /**
    * True if an owner may still hold a delivered pop because this node's acknowledgement has not
    * reached it.
    */
-  get hasUnheardNews(): boolean {
-    return this.#news.isPending;
+  get hasPendingAcks(): boolean {
+    return this.#ackSender.isPending;
   }
 
   /**
    * Tracks a pop whose reply passes through no other node. It is requeued only if its client stops
    * waiting.
    */
-  local(taken: readonly Taken[]): Parcel {
+  trackLocal(popped: readonly PoppedElements[]): UnackedPop {
     return {
-      label: emptyBytes,
+      receipt: emptyBytes,
       confirm: noop,
-      giveBack: () => this.#putBack(taken, fromHere),
+      requeue: () => this.#requeueElements(popped, fromHere),
     };
   }
 
@@ -164,18 +169,24 @@ export class Parcels {
    * Tracks and persists a pop executed on this node. Must be called before the removal is
    * committed.
    */
-  pack(taken: readonly Taken[]): NumberedTaken & { readonly sent: Parcel | undefined } {
-    const number = this.#parts.system.random.u48();
-    const parcel = { number, taken, stamp: this.#stampOf(taken) };
-    if (this.#keep(number, parcel)) this.#stored.add(parcel);
-    const [first] = taken;
-    return { number, taken, sent: first && new SentParcel(this.#keeper, number, first.place) };
+  trackCoordinated(
+    popped: readonly PoppedElements[],
+  ): PopEntry & { readonly sent: UnackedPop | undefined } {
+    const number = this.#deps.system.random.u48();
+    const pop = { number, popped, stamp: this.#stampOf(popped) };
+    if (this.#track(number, pop)) this.#stored.add(pop);
+    const [first] = popped;
+    return {
+      number,
+      popped,
+      sent: first && new ReplicatedPop(this.#keeper, number, first.recordKey),
+    };
   }
 
   /** Holds a pop replicated by another node until it is acknowledged. */
-  keep(number: number, taken: readonly Taken[]): void {
-    if (!this.#keep(number, { taken, stamp: this.#stampOf(taken) })) return;
-    if (this.#unstored.length === 0) this.#parts.system.timers.after(overdueMs, this.#storeOverdue);
+  trackReplicated(number: number, popped: readonly PoppedElements[]): void {
+    if (!this.#track(number, { popped, stamp: this.#stampOf(popped) })) return;
+    if (this.#unstored.length === 0) this.#deps.system.timers.after(overdueMs, this.#storeOverdue);
     this.#unstored.push(number);
   }
 
@@ -186,57 +197,58 @@ export class Parcels {
   readonly #storeOverdue = (): void => {
     const numbers = this.#unstored.splice(0).filter((number) => this.#kept.has(number));
     if (numbers.length === 0) return;
-    this.#parts.system.timers.after(overdueMs, () => {
+    this.#deps.system.timers.after(overdueMs, () => {
       for (const number of numbers) {
         const kept = this.#kept.get(number);
-        if (kept !== undefined) this.#stored.add({ number, taken: kept.taken, stamp: kept.stamp });
+        if (kept !== undefined)
+          this.#stored.add({ number, popped: kept.popped, stamp: kept.stamp });
       }
     });
   };
 
   /** Returns false if the pop is already known or the limit is reached. */
-  #keep(number: number, { taken, stamp }: Contents, isLeftOver = false): boolean {
+  #track(number: number, { popped, stamp }: Contents, isLeftOver = false): boolean {
     const isKnown = this.#isDelivered(number) || this.#kept.has(number);
-    if (isKnown || this.#kept.size >= keptMax) return false;
+    if (isKnown || this.#kept.size >= maxTrackedPops) return false;
     this.#kept.set(number, {
-      taken,
+      popped,
       stamp,
       isLeftOver,
-      sinceMs: this.#parts.system.clock.monotonicMs(),
-      wait: this.#due.add({ waited: () => this.#putBackLate(number) }),
+      sinceMs: this.#deps.system.clock.monotonicMs(),
+      wait: this.#due.add({ onTimeout: () => this.#putBackLate(number) }),
     });
     return true;
   }
 
-  #stampOf([first]: readonly Taken[]): Timestamp {
-    const { newestStamp, replica } = this.#parts;
-    return Math.max(newestStamp(), replica.flushed.of(first?.place.db ?? 0));
+  #stampOf([first]: readonly PoppedElements[]): Timestamp {
+    const { newestStamp, replica } = this.#deps;
+    return Math.max(newestStamp(), replica.flushed.of(first?.recordKey.db ?? 0));
   }
 
   /**
    * Decodes the receipt in the reply to a request forwarded at `requestedAtMs`. Throws if the reply
    * is too late.
    */
-  received(label: Buffer, askedAtMs: number): Parcel {
-    const { settings, system } = this.#parts;
-    if (system.clock.monotonicMs() - askedAtMs > settings().timeoutMs) {
+  fromReceipt(label: Buffer, requestedAtMs: number): UnackedPop {
+    const { settings, system } = this.#deps;
+    if (system.clock.monotonicMs() - requestedAtMs > settings().timeoutMs) {
       throw new RedisError('UNCERTAIN the pop timed out; any removed elements will be requeued');
     }
-    const { number, place } = decodeLabel(label);
-    return new SentParcel(this.#keeper, number, place);
+    const { number, recordKey } = decodePopReceipt(label);
+    return new ReplicatedPop(this.#keeper, number, recordKey);
   }
 
   /**
    * Handles acknowledgements from a peer. Resolves once the pops are deleted from storage. A crash
    * before that would restore them, so the peer must keep resending until then.
    */
-  hearDelivered(numbers: readonly number[]): MaybePromise<void> {
-    return this.#forgetDelivered(numbers) ? this.#parts.store.readable() : undefined;
+  handleAcks(numbers: readonly number[]): MaybePromise<void> {
+    return this.#forgetDelivered(numbers) ? this.#deps.store.readable() : undefined;
   }
 
   /** Marks pops as acknowledged. Returns true if any of them was persisted here. */
   #forgetDelivered(numbers: readonly number[]): boolean {
-    const { settings, system } = this.#parts;
+    const { settings, system } = this.#deps;
     const nowMs = system.clock.monotonicMs();
     if (nowMs > this.#turnAtMs) {
       this.#deliveredBefore = this.#delivered;
@@ -256,7 +268,7 @@ export class Parcels {
     return this.#delivered.has(number) || this.#deliveredBefore.has(number);
   }
 
-  #forget(number: number): Kept | undefined {
+  #forget(number: number): TrackedPop | undefined {
     const kept = this.#kept.get(number);
     kept?.wait.cancel();
     this.#kept.delete(number);
@@ -268,33 +280,33 @@ export class Parcels {
    * requeued.
    */
   #end(number: number, { slot }: RecordKey, keptSinceMs?: number): void {
-    const { ring } = this.#parts;
+    const { ring } = this.#deps;
     this.#forgetDelivered([number]);
     // During a layout change, the pop may be held by a former owner.
     for (const owner of new Set(ring.ownerSets(slot).flat())) {
-      if (owner !== ring.self) this.#news.add(owner, number, keptSinceMs);
+      if (owner !== ring.self) this.#ackSender.add(owner, number, keptSinceMs);
     }
   }
 
   #putBackLate(number: number): void {
-    const { ring, system } = this.#parts;
+    const { ring, system } = this.#deps;
     const kept = this.#kept.get(number);
-    const [first] = kept?.taken ?? [];
+    const [first] = kept?.popped ?? [];
     if (kept === undefined || first === undefined) return;
-    if (!ring.isOwner(first.place.slot)) {
+    if (!ring.isOwner(first.recordKey.slot)) {
       this.#forget(number);
-      this.#handOn(number, kept, first.place);
+      this.#handOn(number, kept, first.recordKey);
       return;
     }
-    if (this.#wasAway(kept, first.place)) {
+    if (this.#wasAway(kept, first.recordKey)) {
       this.#forget(number);
-      this.#keep(number, kept);
+      this.#track(number, kept);
       return;
     }
-    const rank = Math.max(0, ring.ownersOf(first.place.slot).indexOf(ring.self));
+    const rank = Math.max(0, ring.ownersOf(first.recordKey.slot).indexOf(ring.self));
     // Even the first owner waits: a network partition may have just healed, with the
     // acknowledgement in flight.
-    system.timers.after((rank + 1) * apartMs, () => this.#return(number));
+    system.timers.after((rank + 1) * staggerMs, () => this.#return(number));
   }
 
   /**
@@ -302,42 +314,51 @@ export class Parcels {
    * acknowledged.
    */
   #handOn(number: number, kept: Contents, { slot }: RecordKey): void {
-    const { ring, settings, transport } = this.#parts;
-    const { kind, body } = commitWith([{ number, taken: kept.taken }], encodeCommit(0, []));
+    const { ring, settings, transport } = this.#deps;
+    const { kind, body } = encodeCommitWithPops(
+      [{ number, popped: kept.popped }],
+      encodeCommit(0, []),
+    );
     const send = (owner: number): PromiseLike<Buffer> =>
       transport.call(ring.idOf(owner), kind, body, settings().timeoutMs);
     Promise.any(ring.ownersOf(slot).map(send)).then(
       () => this.#stored.remove(number),
-      () => this.#keep(number, kept),
+      () => this.#track(number, kept),
     );
   }
 
   /** True if this node may have missed the acknowledgement. */
-  #wasAway({ isLeftOver, sinceMs }: Kept, { db, slot }: RecordKey): boolean {
-    const { ring, settings, leadership: succession } = this.#parts;
+  #wasAway({ isLeftOver, sinceMs }: TrackedPop, { db, slot }: RecordKey): boolean {
+    const { ring, settings, leadership } = this.#deps;
     const owners = ring.ownersOf(slot);
-    const needed = Math.min(settings().quorum(db).wanted, owners.length);
-    return isLeftOver || succession.stalledSince(sinceMs) || ring.countWritable(owners) < needed;
+    const needed = Math.min(settings().quorum(db).configuredW, owners.length);
+    return isLeftOver || leadership.stalledSince(sinceMs) || ring.countWritable(owners) < needed;
   }
 
   /** Requeues a pop if this node holds it. Otherwise an owner does so after the timeout. */
   #return(number: number): void {
     const kept = this.#forget(number);
-    const [first] = kept?.taken ?? [];
+    const [first] = kept?.popped ?? [];
     if (kept === undefined || first === undefined) return;
-    const isFlushed = (): boolean => this.#parts.replica.flushed.of(first.place.db) > kept.stamp;
-    this.#putBack(kept.taken, {
-      isVoid: () => this.#isDelivered(number) || isFlushed(),
-      done: () => this.#end(number, first.place, kept.sinceMs),
-      failed: () => this.#keep(number, kept),
+    const isFlushed = (): boolean => this.#deps.replica.flushed.of(first.recordKey.db) > kept.stamp;
+    this.#requeueElements(kept.popped, {
+      isCancelled: () => this.#isDelivered(number) || isFlushed(),
+      done: () => this.#end(number, first.recordKey, kept.sinceMs),
+      failed: () => this.#track(number, kept),
     });
   }
 
-  #putBack(taken: readonly Taken[], { isVoid, done, failed }: Return): void {
-    const { counts, system } = this.#parts;
-    const keys = taken.map(({ place }) => ({ db: place.db, key: place.key }));
+  #requeueElements(
+    popped: readonly PoppedElements[],
+    { isCancelled, done, failed }: RequeueCallbacks,
+  ): void {
+    const { counts, system } = this.#deps;
+    const keys = popped.map(({ recordKey }) => ({ db: recordKey.db, key: recordKey.key }));
     runWithCallbacks(
-      () => this.#units().run({ keys }, (unit) => (isVoid() ? 0 : putBack(unit, taken))),
+      () =>
+        this.#transactions().run({ keys }, (txn) =>
+          isCancelled() ? 0 : requeueElements(txn, popped),
+        ),
       (count) => {
         counts.elementsReturned += count;
         if (count > 0)
@@ -355,12 +376,12 @@ export class Parcels {
 /**
  * Reinserts the missing elements and returns their number. A recreated key gets its former expiry.
  */
-function putBack(unit: Unit, taken: readonly Taken[]): number {
+function requeueElements(txn: Transaction, popped: readonly PoppedElements[]): number {
   let count = 0;
-  for (const { place, kind, elements, expireAtMs = 0 } of taken) {
-    const there = unit.elements(place.db, place.key, kind);
-    const expires = expireAtMs !== 0 && !there.isThere;
-    if (expires && expireAtMs <= unit.nowMs) continue;
+  for (const { recordKey, kind, elements, expireAtMs = 0 } of popped) {
+    const there = txn.elements(recordKey.db, recordKey.key, kind);
+    const expires = expireAtMs !== 0 && !there.exists;
+    if (expires && expireAtMs <= txn.nowMs) continue;
     for (const { name, value } of elements) {
       if (there.has(name)) continue;
       there.set(name, value);
@@ -368,7 +389,7 @@ function putBack(unit: Unit, taken: readonly Taken[]): number {
     }
     if (!expires) continue;
     const expiry = { kind: 'expire', expireAtMs, condition: noExpireCondition } as const;
-    unit.once(() => unit.coordinator.update(place.db, place.key, expiry));
+    txn.once(() => txn.coordinator.update(recordKey.db, recordKey.key, expiry));
   }
   return count;
 }

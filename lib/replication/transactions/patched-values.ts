@@ -8,7 +8,7 @@ import type { ApplyLimits } from '../../model/strings/apply.ts';
 import type { Update } from '../../model/strings/update.ts';
 
 /** Overwrites `old` with `bytes`, starting at `offset`. */
-export interface Patch {
+export interface StringPatch {
   readonly old: Buffer;
   readonly offset: number;
   readonly bytes: Buffer;
@@ -18,22 +18,22 @@ export interface Patch {
  * Converts an append or range update to a patch. Returns undefined for other updates, a key that is
  * not a string, an empty patch, or a result that would be too large.
  */
-export function patchOf(
+export function toStringPatch(
   update: Update,
   key: { readonly visibleSibling: Sibling | undefined },
-  { maxStringBytes: stringBytesMax }: ApplyLimits,
-): Patch | undefined {
+  { maxStringBytes }: ApplyLimits,
+): StringPatch | undefined {
   if (update.kind !== 'append' && update.kind !== 'set-range') return undefined;
   const { visibleSibling } = key;
   if (visibleSibling?.kind !== siblingKind.value || update.bytes.length === 0) return undefined;
   const { bytes } = update;
   const old = visibleSibling.bytes;
   const offset = update.kind === 'append' ? old.length : update.offset;
-  const fits = offset + bytes.length <= Math.max(stringBytesMax, old.length);
+  const fits = offset + bytes.length <= Math.max(maxStringBytes, old.length);
   return fits ? { old, offset, bytes } : undefined;
 }
 
-export interface Patched {
+export interface PatchResult {
   readonly value: Buffer;
   /** Restores the previous value. Patches must be undone in reverse order. */
   undo(): void;
@@ -49,7 +49,7 @@ export class PatchedValues {
   }
 
   /** Applies a patch, padding the value with zeros if it is too short. */
-  patch({ old, offset, bytes }: Patch): Patched {
+  patch({ old, offset, bytes }: StringPatch): PatchResult {
     const end = offset + bytes.length;
     const length = Math.max(old.length, end);
     const space = this.#spaceOf(old, length);

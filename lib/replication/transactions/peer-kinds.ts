@@ -1,31 +1,31 @@
 /** Transaction message types. Part of the wire format: append only, within 50..59 and 70..79. */
-export const unitKinds = {
+export const transactionKinds = {
   /** Requests a lease on the given keys. */
-  lend: 50,
+  acquireLease: 50,
   /** Releases a lease after the transaction has executed. */
-  giveBack: 51,
+  releaseLease: 51,
   /** Stores a transaction's records atomically. */
   commit: 52,
   /** Distributes a script that a client has loaded. */
   script: 53,
   /** Requests a script by its SHA1. The response is empty if the script is unknown. */
-  scriptOf: 54,
+  fetchScript: 54,
   /** Propagates SCRIPT FLUSH. */
-  noScripts: 55,
+  flushScripts: 55,
   /** Tells the receiver to reload the function libraries that have changed. */
   functions: 56,
   /** Registers a client that is blocked on a key. */
   join: 57,
   /** Wakes a blocked client because an element may be available. */
-  call: 58,
+  wake: 58,
   /** Unregisters a blocked client. */
   leave: 59,
   /** Like `commit`, for a transaction that only popped elements; see `parcels.ts`. */
-  commitTaken: 70,
+  commitWithPop: 70,
   /** Reports that the given pops were delivered to their clients or requeued. */
-  delivered: 71,
+  ackPops: 71,
   /** Renews a lease. */
-  renew: 72,
+  renewLease: 72,
   /** Like `commitWithPop`, for several transactions executed in one tick. */
-  commitParcels: 73,
+  commitWithPops: 73,
 } as const;

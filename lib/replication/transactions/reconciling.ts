@@ -34,12 +34,12 @@ import type { StagedRecord } from '../../storage/replica/draft.ts';
  * How to reconcile a key: write this record, delete the key, recreate it as this type, or do
  * nothing.
  */
-export type Remedy = Record | 'delete' | ElementKind | undefined;
+export type Reconciliation = Record | 'delete' | ElementKind | undefined;
 
-export function remedyFor(draft: StagedRecord): Remedy {
+export function planReconciliation(draft: StagedRecord): Reconciliation {
   const { visibleSibling: shown, record, nowMs } = draft;
   if (holdsCollection(record)) {
-    if (draft.collection.size > 0) return withoutEmptied(draft);
+    if (draft.collection.size > 0) return dropEmptyWinningCollection(draft);
     const others = { ...withoutCollections(record), vv: joinVectors(record.vv, draft.elements) };
     if (visibleSibling(others, nowMs) !== undefined) return others;
     // An empty stream is valid, unless it was deleted concurrently.
@@ -50,15 +50,15 @@ export function remedyFor(draft: StagedRecord): Remedy {
   if (shown === undefined) return elementKindOf(kind);
   // Other owners may have a newer string that supersedes the elements.
   if (kind === 0 || compareVersions(draft.stored.vv, record.vv) !== 'equal') return undefined;
-  const life = plainSibling(draft.issue(record.vv), encodeCollectionMeta(kind, []));
-  return putSibling(record, emptyVersionVector, { ...life, kind: siblingKind.collection });
+  const generation = plainSibling(draft.issue(record.vv), encodeCollectionMeta(kind, []));
+  return putSibling(record, emptyVersionVector, { ...generation, kind: siblingKind.collection });
 }
 
 /**
  * For concurrently created collections of different types, drops the winner if it is empty. Returns
  * undefined otherwise.
  */
-export function withoutEmptied({
+export function dropEmptyWinningCollection({
   collection,
   visibleCollectionKind,
   record,
@@ -75,7 +75,7 @@ export function withoutEmptied({
  * delete did not supersede. Those elements are visible immediately, so the key must appear to exist
  * before it is recreated.
  */
-export function unseenCollection(draft: StagedRecord): VisibleValue | undefined {
+export function survivingCollection(draft: StagedRecord): VisibleValue | undefined {
   const kind = draft.accessedCollection?.anyKind ?? 0;
   if (kind === 0 || draft.visibleSibling !== undefined || holdsCollection(draft.record))
     return undefined;

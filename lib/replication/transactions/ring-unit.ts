@@ -13,227 +13,246 @@ import type { KeyLocator, RecordKey } from '../../storage/records/place.ts';
 import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/draft.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
 import type { UpdateLimits } from '../coordinator/common/update-core.ts';
-import { newestOfRing } from '../coordinator/ring-flush.ts';
-import type { Owners } from './emptied-keys.ts';
-import type { Loan } from './loans.ts';
-import type { Turn } from './slot-turns.ts';
-import type { Parcel, Recipient, Unit, UnitNeeds } from './unit.ts';
-import { awaitsNewcomers, type CommitParts, type Life, type UnitCommits } from './unit-commits.ts';
-import { late, type Timed, UnitDeadline } from './unit-deadline.ts';
-import { type Outcome, type UnitGround, UnitRun } from './unit-run.ts';
-import type { UnitView } from './unit-view.ts';
-import type { VoidRuns } from './void-runs.ts';
+import { chooseFlushTimestamp } from '../coordinator/ring-flush.ts';
+import type { KeyOwnersView } from './emptied-keys.ts';
+import type { Lease } from './loans.ts';
+import type { SlotQueueEntry } from './slot-turns.ts';
+import type { PopRecipient, Transaction, TransactionOptions, UnackedPop } from './unit.ts';
+import {
+  newMemberNotReadyError,
+  type TransactionCommitter,
+  type TransactionCommitterDeps,
+  type TransactionRequestState,
+} from './unit-commits.ts';
+import {
+  type TimedTransaction,
+  TransactionDeadline,
+  transactionTimeoutError,
+} from './unit-deadline.ts';
+import { type ExecutionBackend, type TransactionOutcome, TransactionRunner } from './unit-run.ts';
+import type { TransactionView } from './unit-view.ts';
+import type { SpeculativeRuns } from './void-runs.ts';
 
-export interface UnitParts extends CommitParts {
+export interface RingTransactionDeps extends TransactionCommitterDeps {
   readonly locator: KeyLocator;
   readonly longWaits: WaitTracker;
-  readonly underWay: InFlight;
+  readonly inFlight: InFlight;
 }
 
 /** State shared by all ring transactions of a node. */
-export interface UnitSurroundings {
-  readonly parts: UnitParts;
+export interface SharedTransactionState {
+  readonly deps: RingTransactionDeps;
   readonly outside: Coordinator;
-  readonly owners: Owners;
-  readonly commits: UnitCommits;
+  readonly owners: KeyOwnersView;
+  readonly commits: TransactionCommitter;
   /** Queues an attempt, which runs once its keys are leased and read. */
-  join(waiting: Waiting): void;
+  join(waiting: QueuedAttempt): void;
 }
 
 /** The time, records and lease with which an attempt executes. */
-export interface Basis {
+export interface AttemptContext {
   readonly atMs: number;
-  readonly voids: VoidRuns;
-  readonly loan: Loan;
+  readonly speculative: SpeculativeRuns;
+  readonly lease: Lease;
 }
 
 /** A transaction attempt that is queued for its keys. */
-export interface Waiting extends Turn {
+export interface QueuedAttempt extends SlotQueueEntry {
   /** When the attempt was queued, on the monotonic clock. */
   readonly sinceMs: number;
-  readonly places: readonly RecordKey[];
+  readonly recordKeys: readonly RecordKey[];
   /** The declared keys, by which the transaction was routed to this node. */
-  readonly known: readonly RecordKey[];
-  readonly needs: UnitNeeds;
-  readonly life: Life;
+  readonly declaredKeys: readonly RecordKey[];
+  readonly needs: TransactionOptions;
+  readonly request: TransactionRequestState;
   /** True if summaries may be used in place of evicted collections. */
   readonly usesSummaries: boolean;
   /** Set after a shared read has failed, so that the attempt is retried on its own. */
-  isAlone: boolean;
-  run(basis: Basis): void;
+  runsAlone: boolean;
+  run(basis: AttemptContext): void;
 }
 
 /**
  * Thrown if this node has stalled since the transaction arrived. Another node may have run it in
  * the meantime, and later writes may have been applied.
  */
-const heldUp = new NotCoordinator();
+const stalledError = new NotCoordinator();
 
-export class RingUnit<T> implements Life, Timed, UnitGround {
+export class RingTransaction<T>
+  implements TransactionRequestState, TimedTransaction, ExecutionBackend
+{
   readonly answer = new Deferred<T>();
-  readonly isOver = new Deferred<void>();
+  readonly timedOut = new Deferred<void>();
   readonly sinceMs: number;
-  readonly needs: UnitNeeds;
-  readonly places: readonly RecordKey[];
-  readonly deadline: UnitDeadline;
-  delivery: Life['delivery'];
-  parcel: Parcel | undefined;
+  readonly needs: TransactionOptions;
+  readonly recordKeys: readonly RecordKey[];
+  readonly deadline: TransactionDeadline;
+  delivery: TransactionRequestState['delivery'];
+  pop: UnackedPop | undefined;
   readonly limits: UpdateLimits;
   nowMs = 0;
   usesSummaries = true;
-  readonly #around: UnitSurroundings;
-  readonly #parts: UnitParts;
-  readonly #body: (unit: Unit) => T;
-  readonly #elsewhere: (() => MaybePromise<T>) | undefined;
+  readonly #shared: SharedTransactionState;
+  readonly #deps: RingTransactionDeps;
+  readonly #body: (txn: Transaction) => T;
+  readonly #reroute: (() => MaybePromise<T>) | undefined;
   /** The context of the latest attempt. */
-  #basis: Basis | undefined;
+  #basis: AttemptContext | undefined;
   #hasJoined = false;
   #isHeldUp = false;
 
   /** For the parameters, see `TransactionManager.run`. */
   constructor(
-    around: UnitSurroundings,
-    needs: UnitNeeds,
-    body: (unit: Unit) => T,
-    elsewhere: (() => MaybePromise<T>) | undefined,
+    shared: SharedTransactionState,
+    needs: TransactionOptions,
+    body: (txn: Transaction) => T,
+    reroute: (() => MaybePromise<T>) | undefined,
   ) {
-    const { parts } = around;
-    this.#around = around;
-    this.#parts = parts;
+    const { deps } = shared;
+    this.#shared = shared;
+    this.#deps = deps;
     this.#body = body;
-    this.#elsewhere = elsewhere;
+    this.#reroute = reroute;
     this.needs = needs;
-    this.limits = parts.settings().limits;
+    this.limits = deps.settings().limits;
     // Copy the borrowed keys, because the transaction may be retried later.
-    this.places = needs.keys.map(({ db, key }) => parts.locator.locate(db, key));
-    this.sinceMs = parts.system.clock.monotonicMs();
-    this.deadline = new UnitDeadline(parts, this);
+    this.recordKeys = needs.keys.map(({ db, key }) => deps.locator.locate(db, key));
+    this.sinceMs = deps.system.clock.monotonicMs();
+    this.deadline = new TransactionDeadline(deps, this);
   }
 
-  get recipient(): Recipient | undefined {
+  get recipient(): PopRecipient | undefined {
     return this.needs.recipient;
   }
 
   get outside(): Coordinator {
-    return this.#around.outside;
+    return this.#shared.outside;
   }
 
-  get owners(): Owners {
-    return this.#around.owners;
+  get owners(): KeyOwnersView {
+    return this.#shared.owners;
   }
 
   get locator(): KeyLocator {
-    return this.#parts.locator;
+    return this.#deps.locator;
   }
 
   begin(): void {
-    const { clock } = this.#parts.system;
+    const { clock } = this.#deps.system;
     const beganMs = clock.monotonicMs();
     this.nowMs = clock.wallMs();
     this.#basis = undefined;
     this.#hasJoined = false;
     runWithCallbacks(
-      () => new UnitRun(this, this.places, this.#body).start(),
+      () => new TransactionRunner(this, this.recordKeys, this.#body).start(),
       (value) => this.#settle(value, beganMs),
       (error) => this.#fail(error),
     );
   }
 
   #settle(value: T, beganMs: number): void {
-    this.#parts.longWaits.recordAll('quorum', beganMs, () => this.places.map(({ slot }) => slot));
+    this.#deps.longWaits.recordAll('quorum', beganMs, () =>
+      this.recordKeys.map(({ slot }) => slot),
+    );
     this.deadline.cancel();
-    if (this.answer.pending && this.parcel !== undefined) this.recipient?.expects(this.parcel);
+    if (this.answer.pending && this.pop !== undefined) this.recipient?.addPop(this.pop);
     this.answer.resolve(value);
   }
 
   #fail(error: unknown): void {
     const { answer } = this;
-    if (error === awaitsNewcomers && answer.pending) {
-      this.#parts.ring.nextChange().listen(() => this.begin(), noop);
+    if (error === newMemberNotReadyError && answer.pending) {
+      this.#deps.ring.nextChange().listen(() => this.begin(), noop);
       return;
     }
     this.deadline.cancel();
     const isRefused = hasCode(error, 'not-coordinator');
-    const isForOthers = isRefused && error !== heldUp;
-    if (this.#elsewhere === undefined || !isForOthers || !answer.pending) answer.reject(error);
-    else answer.resolveWith(this.#elsewhere);
+    const isForOthers = isRefused && error !== stalledError;
+    if (this.#reroute === undefined || !isForOthers || !answer.pending) answer.reject(error);
+    else answer.resolveWith(this.#reroute);
   }
 
   isLoading(): boolean {
-    const { collections } = this.#parts.replica.elements;
-    return this.delivery === undefined && this.places.some((place) => collections.isLoading(place));
+    const { collections } = this.#deps.replica.elements;
+    return (
+      this.delivery === undefined &&
+      this.recordKeys.some((recordKey) => collections.isLoading(recordKey))
+    );
   }
 
   timeOut(): void {
-    this.isOver.resolve();
-    this.answer.reject(this.delivery?.uncertainty ?? late());
+    this.timedOut.resolve();
+    this.answer.reject(this.delivery?.uncertainError ?? transactionTimeoutError());
   }
 
-  together<A>(needed: readonly RecordKey[], turn: (open: OpenStagedRecord) => A): MaybePromise<A> {
-    const sinceMs = this.#parts.system.clock.monotonicMs();
-    const waiting = new WaitingRun(this, needed, turn, sinceMs, this.#hasJoined);
+  withRecords<A>(
+    needed: readonly RecordKey[],
+    turn: (open: OpenStagedRecord) => A,
+  ): MaybePromise<A> {
+    const sinceMs = this.#deps.system.clock.monotonicMs();
+    const waiting = new PendingAttempt(this, needed, turn, sinceMs, this.#hasJoined);
     this.#hasJoined = true;
-    this.#around.join(waiting);
+    this.#shared.join(waiting);
     return waiting.answer;
   }
 
   /** Called when an attempt is about to execute. */
-  standOn(basis: Basis): void {
+  beginAttempt(basis: AttemptContext): void {
     this.#basis = basis;
     this.nowMs = basis.atMs;
-    this.#isHeldUp = this.#parts.leadership.stalledSince(this.sinceMs);
+    this.#isHeldUp = this.#deps.leadership.stalledSince(this.sinceMs);
   }
 
-  commit(outcome: Outcome): MaybePromise<void> {
-    const { decisions, underWay } = this.#parts;
+  commit(outcome: TransactionOutcome): MaybePromise<void> {
+    const { decisions, inFlight } = this.#deps;
     // A peer retries rejected writes, so a read pipelined after them must be rejected too, to
     // preserve the order.
-    const isForPeer = this.recipient?.isElsewhere === true;
+    const isForPeer = this.recipient?.isRemote === true;
     const changes = outcome.changed.length + outcome.flushes.size;
-    if (this.#isHeldUp && (changes > 0 || isForPeer)) throw heldUp;
+    if (this.#isHeldUp && (changes > 0 || isForPeer)) throw stalledError;
     this.deadline.renew(outcome.changed.length);
-    const terms = { loan: this.#basis?.loan.id ?? 0, needs: this.needs, life: this };
-    return decisions.track(underWay.track(this.#around.commits.commit(outcome, terms)));
+    const terms = { leaseId: this.#basis?.lease.id ?? 0, needs: this.needs, request: this };
+    return decisions.track(inFlight.track(this.#shared.commits.commit(outcome, terms)));
   }
 
-  guess(place: RecordKey): StagedRecord {
+  speculativeRecord(recordKey: RecordKey): StagedRecord {
     return (
-      this.#basis?.voids.guess(place) ??
-      this.#parts.replica.staging.openSpeculative(place, this.nowMs)
+      this.#basis?.speculative.guess(recordKey) ??
+      this.#deps.replica.staging.openSpeculative(recordKey, this.nowMs)
     );
   }
 
-  keepVoid(view: UnitView): void {
-    this.#basis?.voids.keep(view);
+  keepSpeculative(view: TransactionView): void {
+    this.#basis?.speculative.keep(view);
   }
 
-  awaits(answers: MaybePromise<void>, keyCount: number): void {
-    this.deadline.awaits(answers, keyCount);
+  beforeRerun(answers: MaybePromise<void>, keyCount: number): void {
+    this.deadline.suspendUntil(answers, keyCount);
   }
 
   mayLoad({ slot }: RecordKey): boolean {
-    return this.#parts.ring.isOwner(slot);
+    return this.#deps.ring.isOwner(slot);
   }
 
-  goesOn(steps?: number): void {
-    this.#parts.leadership.heartbeat(steps);
+  heartbeat(steps?: number): void {
+    this.#deps.leadership.heartbeat(steps);
   }
 
-  withoutForgotten(place: RecordKey, context: VersionVector): VersionVector {
-    return this.#parts.replica.prunedActors.stripFromContext(place, context);
+  withoutTrimmedActors(recordKey: RecordKey, context: VersionVector): VersionVector {
+    return this.#deps.replica.prunedActors.stripFromContext(recordKey, context);
   }
 
   /**
    * Returns a flush timestamp above every member's, and above any newer write that the transaction
    * has read.
    */
-  drawStamp(
-    unit: Pick<Unit, 'once'>,
+  issueFlushTimestamp(
+    txn: Pick<Transaction, 'once'>,
     dbs: readonly number[],
     read: readonly StagedRecord[],
   ): Timestamp {
-    const { replica, system, newestStamp } = this.#parts;
-    const newest = unit.once(() => newestOfRing(this.#parts, dbs));
+    const { replica, system, newestStamp } = this.#deps;
+    const newest = txn.once(() => chooseFlushTimestamp(this.#deps, dbs));
     const { clock } = replica.dotSource;
     for (const { vv } of read) replica.peerTimestamps.observe(vv);
     clock.advanceTo(Math.max(newest, newestStamp()));
@@ -241,50 +260,50 @@ export class RingUnit<T> implements Life, Timed, UnitGround {
   }
 }
 
-class WaitingRun<T, A> implements Waiting {
+class PendingAttempt<T, A> implements QueuedAttempt {
   readonly answer = new Deferred<A>();
-  readonly life: RingUnit<T>;
-  readonly places: readonly RecordKey[];
+  readonly request: RingTransaction<T>;
+  readonly recordKeys: readonly RecordKey[];
   readonly slots: readonly number[];
   readonly sinceMs: number;
-  readonly isAgain: boolean;
-  isAlone = false;
+  readonly isRerun: boolean;
+  runsAlone = false;
   readonly #turn: (open: OpenStagedRecord) => A;
 
   constructor(
-    life: RingUnit<T>,
-    places: readonly RecordKey[],
+    request: RingTransaction<T>,
+    recordKeys: readonly RecordKey[],
     turn: (open: OpenStagedRecord) => A,
     sinceMs: number,
     isAgain: boolean,
   ) {
-    this.life = life;
-    this.places = places;
-    this.slots = places.map(({ slot }) => slot);
+    this.request = request;
+    this.recordKeys = recordKeys;
+    this.slots = recordKeys.map(({ slot }) => slot);
     this.#turn = turn;
     this.sinceMs = sinceMs;
-    this.isAgain = isAgain;
+    this.isRerun = isAgain;
   }
 
-  get known(): readonly RecordKey[] {
-    return this.life.places;
+  get declaredKeys(): readonly RecordKey[] {
+    return this.request.recordKeys;
   }
 
-  get needs(): UnitNeeds {
-    return this.life.needs;
+  get needs(): TransactionOptions {
+    return this.request.needs;
   }
 
   get usesSummaries(): boolean {
-    return this.life.usesSummaries;
+    return this.request.usesSummaries;
   }
 
-  run(basis: Basis): void {
-    this.life.standOn(basis);
-    this.answer.resolveWith(() => this.#turn(basis.voids.open));
+  run(basis: AttemptContext): void {
+    this.request.beginAttempt(basis);
+    this.answer.resolveWith(() => this.#turn(basis.speculative.open));
   }
 
   advance(): void {
-    this.life.deadline.advance();
+    this.request.deadline.advance();
   }
 
   fail(error: unknown): void {

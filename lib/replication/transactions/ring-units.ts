@@ -10,106 +10,111 @@ import { sleepFor } from '../../base/runtime/ports.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
 import { combineLookupModes } from '../../storage/replica/look-up.ts';
 import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
-import type { Owners } from './emptied-keys.ts';
-import { Borrower, type Loan, type LoanPorts } from './loans.ts';
-import type { Parcels } from './parcels.ts';
-import { QuorumDrafts, type QuorumReads } from './quorum-drafts.ts';
+import type { KeyOwnersView } from './emptied-keys.ts';
+import { type Lease, LeaseClient, type LeaseLocks } from './loans.ts';
+import type { UnackedPops } from './parcels.ts';
+import { QuorumLoader, type QuorumReaders } from './quorum-drafts.ts';
 import {
-  type Basis,
-  RingUnit,
-  type UnitParts,
-  type UnitSurroundings,
-  type Waiting,
+  type AttemptContext,
+  type QueuedAttempt,
+  RingTransaction,
+  type RingTransactionDeps,
+  type SharedTransactionState,
 } from './ring-unit.ts';
-import { type Claim, SlotTurns } from './slot-turns.ts';
-import { answersFor } from './stand-ins.ts';
-import type { Key, Unit, UnitNeeds, Units } from './unit.ts';
-import { type Life, UnitCommits } from './unit-commits.ts';
-import { late } from './unit-deadline.ts';
-import { haveCommonOwner, nodeForUnit } from './unit-routes.ts';
-import { VoidRuns } from './void-runs.ts';
+import { type ClaimSlots, SlotQueues } from './slot-turns.ts';
+import { batchReadQuorum } from './stand-ins.ts';
+import type { DatabaseKey, Transaction, TransactionManager, TransactionOptions } from './unit.ts';
+import { TransactionCommitter, type TransactionRequestState } from './unit-commits.ts';
+import { transactionTimeoutError } from './unit-deadline.ts';
+import { haveCommonOwner, routeTransaction } from './unit-routes.ts';
+import { SpeculativeRuns } from './void-runs.ts';
 
-const apart =
+const crossSlotMessage =
   'CROSSSLOT no node owns all keys of this transaction or script; use the same {hash ' +
   'tag} in their names';
 
 /** A lease that counts as an operation in flight until it is released. */
-interface Borrowed {
-  readonly loan: Loan;
-  giveBack(): void;
+interface TrackedLease {
+  readonly lease: Lease;
+  release(): void;
 }
 
 /** Delay before a rejected lease request is retried. */
-const askAgainMs = 20;
+const leaseRetryMs = 20;
 
 /**
  * The time slice in which queued transactions run back to back. It grows with the time taken to
  * lease and read the keys, which would otherwise dominate on a busy machine.
  */
-const turnMs = 10;
-const turnMsMax = 100;
-const turnShare = 0.25;
+const minSliceMs = 10;
+const maxSliceMs = 100;
+const sliceFraction = 0.25;
 /**
  * Maximum number of transactions that share a quorum read. Any more would miss the time slice and
  * be prepared repeatedly.
  */
-const sharersMax = 300;
+const maxBatchSize = 300;
 
-export interface UnitPorts extends LoanPorts {
-  readonly parcels: Pick<Parcels, 'pack'>;
+export interface RingTransactionResources extends LeaseLocks {
+  readonly unackedPops: Pick<UnackedPops, 'trackCoordinated'>;
 }
 
-export class RingUnits implements Units {
-  readonly #parts: UnitParts;
-  readonly #drafts: QuorumDrafts;
-  readonly #borrower: Borrower;
-  readonly #commits: UnitCommits;
-  readonly #around: UnitSurroundings;
-  readonly #turns = new SlotTurns<Waiting>((waiting, has) => this.#serveSome(waiting, has));
+export class RingTransactionManager implements TransactionManager {
+  readonly #deps: RingTransactionDeps;
+  readonly #loader: QuorumLoader;
+  readonly #leases: LeaseClient;
+  readonly #commits: TransactionCommitter;
+  readonly #around: SharedTransactionState;
+  readonly #turns = new SlotQueues<QueuedAttempt>((waiting, has) => this.#serveSome(waiting, has));
 
-  constructor(parts: UnitParts, reads: QuorumReads, outside: Coordinator, ports: UnitPorts) {
-    this.#parts = parts;
-    this.#commits = new UnitCommits(parts, ports.parcels);
-    this.#drafts = new QuorumDrafts(parts, reads);
-    const join = (waiting: Waiting): void => this.#turns.join(waiting);
-    this.#around = { parts, outside, owners: ownersIn(parts), commits: this.#commits, join };
-    this.#borrower = new Borrower(parts, ports);
+  constructor(
+    deps: RingTransactionDeps,
+    reads: QuorumReaders,
+    outside: Coordinator,
+    ports: RingTransactionResources,
+  ) {
+    this.#deps = deps;
+    this.#commits = new TransactionCommitter(deps, ports.unackedPops);
+    this.#loader = new QuorumLoader(deps, reads);
+    const join = (waiting: QueuedAttempt): void => this.#turns.join(waiting);
+    this.#around = { deps, outside, owners: createOwnersView(deps), commits: this.#commits, join };
+    this.#leases = new LeaseClient(deps, ports);
   }
 
   nodeFor(db: number, keys: readonly Buffer[], target?: Buffer): KeysCoordinator {
-    return nodeForUnit(this.#parts, db, keys, target);
+    return routeTransaction(this.#deps, db, keys, target);
   }
 
-  haveCommonOwner(keys: readonly Key[]): boolean {
-    return haveCommonOwner(this.#parts, keys);
+  haveCommonOwner(keys: readonly DatabaseKey[]): boolean {
+    return haveCommonOwner(this.#deps, keys);
   }
 
   mayRunHere(db: number, keys: readonly Buffer[]): boolean {
-    const { ring, locator } = this.#parts;
+    const { ring, locator } = this.#deps;
     return (
       ring.allSupport('units') && keys.every((key) => ring.isOwner(locator.locate(db, key).slot))
     );
   }
 
   run<T>(
-    needs: UnitNeeds,
-    body: (unit: Unit) => T,
-    elsewhere?: () => MaybePromise<T>,
+    needs: TransactionOptions,
+    body: (txn: Transaction) => T,
+    reroute?: () => MaybePromise<T>,
   ): MaybePromise<T> {
-    const unit = new RingUnit(this.#around, needs, body, elsewhere);
-    unit.begin();
-    return unit.answer;
+    const txn = new RingTransaction(this.#around, needs, body, reroute);
+    txn.begin();
+    return txn.answer;
   }
 
   /**
    * Runs the next batch: up to `maxBatchSize` transactions that can share a read, or one that must
    * run alone.
    */
-  #serveSome(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
-    const endAt = all.findIndex(({ isAlone }, at) => isAlone || at === sharersMax);
+  #serveSome(all: readonly QueuedAttempt[], has: ClaimSlots): Promise<readonly QueuedAttempt[]> {
+    const endAt = all.findIndex(({ runsAlone }, at) => runsAlone || at === maxBatchSize);
     if (endAt < 0) return this.#serve(all, has);
     const some = all.slice(0, Math.max(1, endAt));
-    const failed = (error: unknown): readonly Waiting[] => {
+    const failed = (error: unknown): readonly QueuedAttempt[] => {
       for (const one of some) one.fail(error);
       return [];
     };
@@ -121,32 +126,38 @@ export class RingUnits implements Units {
    * Runs a batch of transactions on one quorum read of all their keys. Returns the attempts that
    * did not run.
    */
-  async #serve(all: readonly Waiting[], has: Claim): Promise<readonly Waiting[]> {
+  async #serve(all: readonly QueuedAttempt[], has: ClaimSlots): Promise<readonly QueuedAttempt[]> {
     const waiting = all.filter((one) => this.#ownsKeysOf(one));
     if (waiting.length === 0) return [];
-    const { longWaits, system } = this.#parts;
+    const { longWaits, system } = this.#deps;
     const { clock } = system;
-    const life = lifeOfAll(waiting);
-    const places = placesOf(waiting);
+    const request = combineRequestStates(waiting);
+    const recordKeys = distinctKeys(waiting);
     const beganMs = clock.monotonicMs();
-    const { loan, giveBack } = await this.#take(places, life);
-    has(places.map(({ slot }) => slot));
+    const { lease, release } = await this.#take(recordKeys, request);
+    has(recordKeys.map(({ slot }) => slot));
     for (const one of waiting) longWaits.recordAll('queue', one.sinceMs, () => one.slots);
     try {
       // Check ownership again: rows that move to other owners are retained only while the lease is
       // held.
-      if (!this.#owns(places)) return waiting;
+      if (!this.#owns(recordKeys)) return waiting;
       const looksUp = combineLookupModes(waiting, ({ needs }) => needs.looksUp);
       const usesSummaries = waiting.every((one) => one.usesSummaries);
-      const terms = { rOf: answersFor(this.#parts, waiting), looksUp, usesSummaries, loan, life };
-      const served = await this.#drafts.together(places, terms, (atMs, known, open) => {
-        const voids = new VoidRuns(open, known);
+      const terms = {
+        rOf: batchReadQuorum(this.#deps, waiting),
+        looksUp,
+        usesSummaries,
+        lease,
+        request,
+      };
+      const served = await this.#loader.withRecords(recordKeys, terms, (atMs, known, open) => {
+        const speculative = new SpeculativeRuns(open, known);
         const nowMs = clock.monotonicMs();
-        const usedMs = Math.max(turnMs, (nowMs - beganMs) * turnShare);
-        const endAtMs = nowMs + Math.min(usedMs, turnMsMax);
-        const basis = { atMs, voids, loan };
-        const count = this.#commits.inTurn(() => this.#runUntil(endAtMs, waiting, basis));
-        voids.revert();
+        const usedMs = Math.max(minSliceMs, (nowMs - beganMs) * sliceFraction);
+        const endAtMs = nowMs + Math.min(usedMs, maxSliceMs);
+        const basis = { atMs, speculative, lease };
+        const count = this.#commits.batch(() => this.#runUntil(endAtMs, waiting, basis));
+        speculative.revert();
         return count;
       });
       return waiting.slice(served?.answer ?? 0);
@@ -154,22 +165,22 @@ export class RingUnits implements Units {
       if (waiting.length === 1 || !(error instanceof RedisError)) throw error;
       // Nothing has run yet. The unreadable key may belong to just one transaction, so retry them
       // separately.
-      for (const one of waiting) one.isAlone = true;
+      for (const one of waiting) one.runsAlone = true;
       return waiting;
     } finally {
-      giveBack();
+      release();
     }
   }
 
   /** Runs transactions until `endAtMs`, but at least one. Returns the number processed. */
-  #runUntil(endAtMs: number, waiting: readonly Waiting[], basis: Basis): number {
-    const { clock } = this.#parts.system;
+  #runUntil(endAtMs: number, waiting: readonly QueuedAttempt[], basis: AttemptContext): number {
+    const { clock } = this.#deps.system;
     let count = 0;
     for (const one of waiting) {
       if (count > 0 && clock.monotonicMs() > endAtMs) break;
       count += 1;
-      if (one.life.isOver.pending) one.run(basis);
-      else one.fail(late());
+      if (one.request.timedOut.pending) one.run(basis);
+      else one.fail(transactionTimeoutError());
     }
     return count;
   }
@@ -178,14 +189,16 @@ export class RingUnits implements Units {
    * Fails a transaction that needs keys that this node does not own, without affecting the rest of
    * its batch. If its declared keys moved while it waited, it is rerouted to a new owner.
    */
-  #ownsKeysOf(waiting: Waiting): boolean {
-    if (this.#owns(waiting.places)) return true;
-    waiting.fail(this.#owns(waiting.known) ? new RedisError(apart) : new NotCoordinator());
+  #ownsKeysOf(waiting: QueuedAttempt): boolean {
+    if (this.#owns(waiting.recordKeys)) return true;
+    waiting.fail(
+      this.#owns(waiting.declaredKeys) ? new RedisError(crossSlotMessage) : new NotCoordinator(),
+    );
     return false;
   }
 
-  #owns(places: readonly RecordKey[]): boolean {
-    return places.every(({ slot }) => this.#parts.ring.isOwner(slot));
+  #owns(recordKeys: readonly RecordKey[]): boolean {
+    return recordKeys.every(({ slot }) => this.#deps.ring.isOwner(slot));
   }
 
   /**
@@ -193,72 +206,75 @@ export class RingUnits implements Units {
    * at this point. Each try counts as a separate in-flight operation, because a member acquiring
    * leadership waits for earlier operations and grants no leases meanwhile.
    */
-  async #take(places: readonly RecordKey[], life: Life): Promise<Borrowed> {
-    const { ring, system, underWay, decisions } = this.#parts;
-    while (life.isOver.pending) {
+  async #take(
+    recordKeys: readonly RecordKey[],
+    request: TransactionRequestState,
+  ): Promise<TrackedLease> {
+    const { ring, system, inFlight, decisions } = this.#deps;
+    while (request.timedOut.pending) {
       // Just after a layout is retired, two nodes may both consider themselves the coordinator.
       if (ring.isDisputed) {
-        await Promise.race([ring.nextChange(), life.isOver]);
+        await Promise.race([ring.nextChange(), request.timedOut]);
         continue;
       }
-      const borrowing = underWay.begin();
+      const borrowing = inFlight.begin();
       const { oldest } = ring;
       try {
-        const loan = await this.#borrower.take(places);
+        const lease = await this.#leases.acquire(recordKeys);
         const decision = decisions.begin();
-        const giveBack = (): void => {
-          loan.giveBack();
+        const release = (): void => {
+          lease.release();
           decision.end();
           borrowing.end();
         };
         // After a layout change, the keys may have different grantors.
-        const isOfNow = ring.oldest === oldest && loan.isInForce();
-        if (life.isOver.pending && isOfNow) return { loan, giveBack };
-        giveBack();
+        const isOfNow = ring.oldest === oldest && lease.isValid();
+        if (request.timedOut.pending && isOfNow) return { lease, release };
+        release();
       } catch (error) {
         borrowing.end();
         if (!(error instanceof RedisError)) throw error;
-        await sleepFor(system.timers, askAgainMs);
+        await sleepFor(system.timers, leaseRetryMs);
       }
     }
-    throw late();
+    throw transactionTimeoutError();
   }
 }
 
-function ownersIn({ replica, ring, settings }: UnitParts): Owners {
+function createOwnersView({ replica, ring, settings }: RingTransactionDeps): KeyOwnersView {
   return {
     ownActor: () => replica.actors.epoch,
-    areThere: ({ slot }) => !ring.ownersOf(slot).some((owner) => ring.isDown(owner)),
-    doOverlap: ({ db, slot }) => {
+    areAllUp: ({ slot }) => !ring.ownersOf(slot).some((owner) => ring.isDown(owner)),
+    quorumsOverlap: ({ db, slot }) => {
       const { r, w } = settings().quorum(db);
       return r + w > ring.ownersOf(slot).length;
     },
-    reconcile: (place) => replica.elements.markInconsistent(place),
+    reconcile: (recordKey) => replica.elements.markInconsistent(recordKey),
   };
 }
 
 /** Returns the distinct keys of these transactions. */
-function placesOf(waiting: readonly Waiting[]): readonly RecordKey[] {
+function distinctKeys(waiting: readonly QueuedAttempt[]): readonly RecordKey[] {
   const only = waiting.length === 1 ? waiting[0] : undefined;
-  if (only !== undefined && only.places.length < 2) return only.places;
-  const places = fastFlatMap(waiting, (one) => one.places);
-  return [...new Map(places.map((place) => [place.id, place])).values()];
+  if (only !== undefined && only.recordKeys.length < 2) return only.recordKeys;
+  const recordKeys = fastFlatMap(waiting, (one) => one.recordKeys);
+  return [...new Map(recordKeys.map((recordKey) => [recordKey.id, recordKey])).values()];
 }
 
 /**
  * Returns the combined request state of a batch, which times out when all its transactions have.
  */
-function lifeOfAll(waiting: readonly Waiting[]): Life {
+function combineRequestStates(waiting: readonly QueuedAttempt[]): TransactionRequestState {
   const only = waiting.length === 1 ? waiting[0] : undefined;
-  if (only !== undefined) return only.life;
-  const isOver = new Deferred<void>();
+  if (only !== undefined) return only.request;
+  const timedOut = new Deferred<void>();
   let left = waiting.length;
   const end = (): void => {
     left -= 1;
-    if (left === 0) isOver.resolve();
+    if (left === 0) timedOut.resolve();
   };
   const listener = { onValue: end, onError: end };
-  for (const { life } of waiting) life.isOver.addListener(listener);
-  const sinceMs = Math.min(...waiting.map(({ life }) => life.sinceMs));
-  return { sinceMs, isOver, delivery: undefined, recipient: undefined };
+  for (const { request } of waiting) request.timedOut.addListener(listener);
+  const sinceMs = Math.min(...waiting.map(({ request }) => request.sinceMs));
+  return { sinceMs, timedOut, delivery: undefined, recipient: undefined };
 }

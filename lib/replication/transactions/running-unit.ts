@@ -3,41 +3,46 @@ import type { MaybePromise } from '../../base/later.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/draft.ts';
 import type { Coordinator } from '../coordinator/common/coordinator.ts';
-import type { Ground } from './ground.ts';
+import type { TransactionBackend } from './ground.ts';
 import type { KeyElements } from './key-elements.ts';
-import { noRequest, type Request, type Steps } from './steps.ts';
-import type { Crates, Unit } from './unit.ts';
-import { UnitView } from './unit-view.ts';
+import { noStepCommand, type StepCache, type StepCommand } from './steps.ts';
+import type { SnapshotChunks, Transaction } from './unit.ts';
+import { TransactionView } from './unit-view.ts';
 
 /** Step numbers reserved for each command. No command needs this many. */
-const stepsMax = 2 ** 30;
+const maxSteps = 2 ** 30;
 
-export class RunningUnit implements Unit {
-  readonly view: UnitView;
+export class TransactionAttempt implements Transaction {
+  readonly view: TransactionView;
   readonly nowMs: number;
   /**
    * The error of a command that failed after a flush. A flush cannot be undone separately, so the
    * transaction fails.
    */
   failure: unknown;
-  comesFirst = false;
+  failsOnStall = false;
   /** The last command started before the run became speculative, and its step number. */
-  soundRequest: Request = noRequest;
-  soundAt = 0;
-  readonly #steps: Steps;
+  lastValidCommand: StepCommand = noStepCommand;
+  lastValidStep = 0;
+  readonly #steps: StepCache;
   readonly #furthest: number;
   #asked = 0;
-  #request: Request = noRequest;
+  #request: StepCommand = noStepCommand;
   /** Number of `memoize` calls so far, by kind. */
   #kept: Map<string, number> | undefined;
   #committed: (() => void)[] | undefined;
   #reports: (() => void)[] | undefined;
 
-  constructor(ground: Ground, open: OpenStagedRecord, drafts: StagedRecord[], steps: Steps) {
-    this.nowMs = ground.nowMs;
+  constructor(
+    backend: TransactionBackend,
+    open: OpenStagedRecord,
+    drafts: StagedRecord[],
+    steps: StepCache,
+  ) {
+    this.nowMs = backend.nowMs;
     this.#steps = steps;
     this.#furthest = steps.furthest;
-    this.view = new UnitView(ground, open, drafts, this);
+    this.view = new TransactionView(backend, open, drafts, this);
   }
 
   get coordinator(): Coordinator {
@@ -56,44 +61,44 @@ export class RunningUnit implements Unit {
     return this.view.hasOpened(db, key);
   }
 
-  store(db: number, key: Buffer, crates: Crates): void {
+  storeChunks(db: number, key: Buffer, crates: SnapshotChunks): void {
     this.view.store(db, key, crates);
   }
 
-  need(db: number, keys: readonly Buffer[]): void {
+  preload(db: number, keys: readonly Buffer[]): void {
     this.view.need(db, keys);
   }
 
-  revive(db: number, key: Buffer): void {
+  reconcile(db: number, key: Buffer): void {
     this.view.revive(db, key);
   }
 
-  goesOn(steps?: number): void {
-    this.view.goesOn(steps);
+  heartbeat(steps?: number): void {
+    this.view.heartbeat(steps);
   }
 
   once<A>(start: () => MaybePromise<A>): A {
-    this.goesOn();
+    this.heartbeat();
     return this.#steps.take(this.#nextStep(), start, this.#request);
   }
 
-  keep<A>(kind: string, start: () => MaybePromise<A>, holds?: (kept: A) => boolean): A {
+  memoize<A>(kind: string, start: () => MaybePromise<A>, isValid?: (kept: A) => boolean): A {
     this.#kept ??= new Map();
     const number = (this.#kept.get(kind) ?? 0) + 1;
     this.#kept.set(kind, number);
-    return this.#steps.keep(`${number} ${kind}`, start, holds);
+    return this.#steps.memoize(`${number} ${kind}`, start, isValid);
   }
 
   nextCommand(): void {
-    this.#asked = (Math.floor(this.#asked / stepsMax) + 1) * stepsMax;
-    this.asksFor(noRequest);
+    this.#asked = (Math.floor(this.#asked / maxSteps) + 1) * maxSteps;
+    this.setScriptCommand(noStepCommand);
   }
 
-  asksFor(request: Request): void {
+  setScriptCommand(request: StepCommand): void {
     this.#request = request;
-    if (this.isVoid) return;
-    this.soundRequest = request;
-    this.soundAt = this.#asked;
+    if (this.isSpeculative) return;
+    this.lastValidCommand = request;
+    this.lastValidStep = this.#asked;
   }
 
   #nextStep(): number {
@@ -103,7 +108,7 @@ export class RunningUnit implements Unit {
     return at;
   }
 
-  get isVoid(): boolean {
+  get isSpeculative(): boolean {
     return this.view.missing.length > 0;
   }
 
@@ -111,17 +116,17 @@ export class RunningUnit implements Unit {
     return this.#asked <= this.#furthest;
   }
 
-  get hasStrayed(): boolean {
-    return this.#steps.hasStrayed;
+  get hasDiverged(): boolean {
+    return this.#steps.hasDiverged;
   }
 
-  unlessVoid(report: () => void): void {
+  unlessSpeculative(report: () => void): void {
     this.#reports ??= [];
     this.#reports.push(report);
   }
 
   /** Runs the `unlessSpeculative` callbacks. Called when a run ends without being speculative. */
-  counts(): void {
+  emitReports(): void {
     if (this.#reports !== undefined) for (const report of this.#reports.splice(0)) report();
   }
 
@@ -146,8 +151,8 @@ export class RunningUnit implements Unit {
     }
   }
 
-  mustComeFirst(): void {
-    this.comesFirst = true;
+  failOnStall(): void {
+    this.failsOnStall = true;
   }
 
   onCommit(run: () => void): void {

@@ -6,7 +6,7 @@
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { type MaybePromise, noop } from '../../base/later.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
-import { unitKinds } from './peer-kinds.ts';
+import { transactionKinds } from './peer-kinds.ts';
 
 /** Access to the source text of this node's scripts. */
 export interface ScriptSources {
@@ -29,12 +29,12 @@ interface FunctionNames {
   changed(names: readonly string[]): void;
 }
 
-export interface ScriptExchangePorts {
+export interface ScriptExchangeDeps {
   others(): Iterable<PeerId>;
   /** A stalled peer counts as down even though its link is still connected. */
   isUp(peer: PeerId): boolean;
   /** Throws a RedisError if `from` is not a ring member. */
-  refuse(from: PeerId): void;
+  requireMember(from: PeerId): void;
 }
 
 export interface KnownScripts {
@@ -49,35 +49,35 @@ const timeoutMs = 2000;
 
 export class ScriptExchange {
   readonly #transport: Links;
-  readonly #ports: ScriptExchangePorts;
+  readonly #deps: ScriptExchangeDeps;
   #known: KnownScripts | undefined;
 
-  constructor(transport: Links, ports: ScriptExchangePorts) {
+  constructor(transport: Links, deps: ScriptExchangeDeps) {
     this.#transport = transport;
-    this.#ports = ports;
+    this.#deps = deps;
   }
 
   /** Registers the message handlers. */
   start(known: KnownScripts): void {
-    const { refuse } = this.#ports;
+    const { requireMember } = this.#deps;
     const { scripts, functions } = known;
     this.#known = known;
-    this.#transport.handle(unitKinds.script, ({ from, body }) => {
-      refuse(from);
+    this.#transport.handle(transactionKinds.script, ({ from, body }) => {
+      requireMember(from);
       scripts.learn(ownedCopy(body));
       return emptyBytes;
     });
-    this.#transport.handle(unitKinds.scriptOf, ({ from, body }) => {
-      refuse(from);
+    this.#transport.handle(transactionKinds.fetchScript, ({ from, body }) => {
+      requireMember(from);
       return scripts.sourceOf(body.toString('latin1')) ?? emptyBytes;
     });
-    this.#transport.handle(unitKinds.noScripts, ({ from }) => {
-      refuse(from);
+    this.#transport.handle(transactionKinds.flushScripts, ({ from }) => {
+      requireMember(from);
       scripts.flush();
       return emptyBytes;
     });
-    this.#transport.handle(unitKinds.functions, ({ from, body }) => {
-      refuse(from);
+    this.#transport.handle(transactionKinds.functions, ({ from, body }) => {
+      requireMember(from);
       functions.changed(body.length === 0 ? [] : body.toString('latin1').split(' '));
       return emptyBytes;
     });
@@ -90,55 +90,60 @@ export class ScriptExchange {
     const send = (kind: number, body: Buffer): void => {
       this.#transport.call(peer, kind, body, timeoutMs).listen(noop, noop);
     };
-    for (const source of scripts.loaded()) send(unitKinds.script, source);
-    const names = textOf(functions.names());
-    if (names.length > 0) send(unitKinds.functions, names);
+    for (const source of scripts.loaded()) send(transactionKinds.script, source);
+    const names = encodeNames(functions.names());
+    if (names.length > 0) send(transactionKinds.functions, names);
   }
 
   functionsChanged(names: readonly string[]): MaybePromise<void> {
-    return this.#tell(unitKinds.functions, textOf(names));
+    return this.#broadcast(transactionKinds.functions, encodeNames(names));
   }
 
   /** Resolves once all members that are up have received the script. */
   share(source: Buffer): MaybePromise<void> {
-    return this.#tell(unitKinds.script, source);
+    return this.#broadcast(transactionKinds.script, source);
   }
 
   flush(): MaybePromise<void> {
-    return this.#tell(unitKinds.noScripts, emptyBytes);
+    return this.#broadcast(transactionKinds.flushScripts, emptyBytes);
   }
 
   /** Fetches a script by querying peers one at a time. */
   async find(sha1: string): Promise<Buffer | undefined> {
     for (const peer of this.#reachable) {
-      if (!this.#ports.isUp(peer)) continue;
-      const answer = this.#transport.call(peer, unitKinds.scriptOf, Buffer.from(sha1), timeoutMs);
-      const source = await answer.then(ownedCopy, () => emptyBytes);
+      if (!this.#deps.isUp(peer)) continue;
+      const response = this.#transport.call(
+        peer,
+        transactionKinds.fetchScript,
+        Buffer.from(sha1),
+        timeoutMs,
+      );
+      const source = await response.then(ownedCopy, () => emptyBytes);
       if (source.length > 0) return source;
     }
     return undefined;
   }
 
   get #reachable(): readonly PeerId[] {
-    return [...this.#ports.others()].filter((peer) => this.#transport.isConnected(peer));
+    return [...this.#deps.others()].filter((peer) => this.#transport.isConnected(peer));
   }
 
   /**
    * Sends to all connected peers, but waits only for those that are up. A stalled peer gets the
    * message when it resumes.
    */
-  #tell(kind: number, body: Buffer): MaybePromise<void> {
+  #broadcast(kind: number, body: Buffer): MaybePromise<void> {
     const peers = this.#reachable;
     if (peers.length === 0) return undefined;
-    const told = peers.map((peer) => {
-      const answer = this.#transport.call(peer, kind, body, timeoutMs).then(noop, noop);
-      return this.#ports.isUp(peer) ? answer : undefined;
+    const sent = peers.map((peer) => {
+      const response = this.#transport.call(peer, kind, body, timeoutMs).then(noop, noop);
+      return this.#deps.isUp(peer) ? response : undefined;
     });
-    return Promise.all(told).then(noop);
+    return Promise.all(sent).then(noop);
   }
 }
 
 /** Spaces are safe as separators, because library names cannot contain them. */
-function textOf(names: Iterable<string>): Buffer {
+function encodeNames(names: Iterable<string>): Buffer {
   return Buffer.from([...names].join(' '), 'latin1');
 }

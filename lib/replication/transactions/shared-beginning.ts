@@ -8,18 +8,21 @@ import { emptyBytes } from '../../base/bytes.ts';
  * Returns the common prefix up to its last non-alphanumeric character. If it has none, returns the
  * whole word with which all names start, or else an empty buffer.
  */
-export function sharedBeginning(names: readonly Buffer[]): Buffer {
+export function commonKeyPrefix(names: readonly Buffer[]): Buffer {
   const [first = emptyBytes, ...others] = names;
-  const shared = others.reduce((most, name) => sharedBytes(first, name, most), first.length);
+  const shared = others.reduce(
+    (limit, name) => commonPrefixLength(first, name, limit),
+    first.length,
+  );
   let end = shared;
   while (end > 0 && isWordByte(first[end - 1] as number)) end -= 1;
   const isWord = end === 0 && names.every((name) => !isWordByte(name[shared] ?? noWordByte));
   return first.subarray(0, isWord ? shared : end);
 }
 
-function sharedBytes(a: Buffer, b: Buffer, most: number): number {
+function commonPrefixLength(a: Buffer, b: Buffer, limit: number): number {
   let count = 0;
-  while (count < most && count < b.length && a[count] === b[count]) count += 1;
+  while (count < limit && count < b.length && a[count] === b[count]) count += 1;
   return count;
 }
 

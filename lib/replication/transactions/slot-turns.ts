@@ -10,14 +10,14 @@
  */
 import { appendItem } from '../../base/lists.ts';
 
-export interface Turn {
+export interface SlotQueueEntry {
   /** The slots of the transaction's keys. */
   readonly slots: readonly number[];
   /**
    * True for a rerun after missing data. It goes first, before the keys that it discovered become
    * outdated.
    */
-  readonly isAgain?: boolean;
+  readonly isRerun?: boolean;
   /** Called when the preceding batch has finished. */
   advance?(): void;
   /** Fails the transaction without running it. */
@@ -25,32 +25,35 @@ export interface Turn {
 }
 
 /** Reports the slots that the running batch holds exclusively until it finishes. */
-export type Claim = (slots: readonly number[]) => void;
+export type ClaimSlots = (slots: readonly number[]) => void;
 
 /** Runs a batch and returns the entries that must wait for the next one. */
-export type Serve<T extends Turn> = (turns: readonly T[], has: Claim) => Promise<readonly T[]>;
+export type RunBatch<T extends SlotQueueEntry> = (
+  batch: readonly T[],
+  claim: ClaimSlots,
+) => Promise<readonly T[]>;
 
 /** The pseudo-slot on which transactions without keys queue. */
 const noSlot = -1;
 
-export class SlotTurns<T extends Turn> {
-  readonly #serve: Serve<T>;
+export class SlotQueues<T extends SlotQueueEntry> {
+  readonly #serve: RunBatch<T>;
   /** For each slot claimed by a running batch, the transactions waiting for the next batch. */
   readonly #late = new Map<number, T[]>();
 
-  constructor(serve: Serve<T>) {
+  constructor(serve: RunBatch<T>) {
     this.#serve = serve;
   }
 
-  join(turn: T): void {
-    const slot = turn.slots.find((one) => this.#late.has(one)) ?? firstSlot(turn);
+  join(entry: T): void {
+    const slot = entry.slots.find((one) => this.#late.has(one)) ?? firstSlot(entry);
     const late = this.#late.get(slot);
-    if (late !== undefined) late.push(turn);
-    else void this.#begin([turn]);
+    if (late !== undefined) late.push(entry);
+    else void this.#begin([entry]);
   }
 
   async #begin(first: readonly T[]): Promise<void> {
-    let turns = first;
+    let batch = first;
     for (;;) {
       const late: T[] = [];
       let claimed: number[] = [];
@@ -61,22 +64,22 @@ export class SlotTurns<T extends Turn> {
           claimed = appendItem(claimed, slot);
         }
       };
-      claim(turns.map(firstSlot));
+      claim(batch.map(firstSlot));
       let left: readonly T[] = [];
       try {
-        left = await this.#serve(turns, claim);
+        left = await this.#serve(batch, claim);
       } catch (error) {
-        for (const turn of turns) turn.fail(error);
+        for (const entry of batch) entry.fail(error);
       }
       for (const slot of claimed) this.#late.delete(slot);
       if (left.length + late.length === 0) return;
       const next = [...left, ...late];
-      turns = [...next.filter(({ isAgain }) => isAgain), ...next.filter((turn) => !turn.isAgain)];
-      for (const turn of turns) turn.advance?.();
+      batch = [...next.filter(({ isRerun }) => isRerun), ...next.filter((entry) => !entry.isRerun)];
+      for (const entry of batch) entry.advance?.();
     }
   }
 }
 
-function firstSlot({ slots }: Turn): number {
+function firstSlot({ slots }: SlotQueueEntry): number {
   return slots[0] ?? noSlot;
 }

@@ -11,9 +11,9 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
 import type { StagedRecord } from '../../storage/replica/draft.ts';
 import type { OperationSettings } from '../coordinator/common/parts.ts';
-import type { UnitNeeds } from './unit.ts';
+import type { TransactionOptions } from './unit.ts';
 
-interface StandInParts {
+interface SloppyQuorumDeps {
   readonly ring: RingView;
   readonly settings: () => OperationSettings;
 }
@@ -22,35 +22,35 @@ interface StandInParts {
  * True if hints for these changes may count toward W. Hints for elements never do, because reads do
  * not consult them.
  */
-export function mayBeHinted(
-  parts: StandInParts,
+export function allowsSloppyQuorum(
+  deps: SloppyQuorumDeps,
   changed: readonly StagedRecord[],
-  { ignores }: UnitNeeds,
+  { ignoresValue }: TransactionOptions,
 ): boolean {
-  if (!changed.every(({ recordKey: place }) => !place.isElement && hasStandIns(parts, place)))
+  if (!changed.every(({ recordKey }) => !recordKey.isElement && hasFallbacks(deps, recordKey)))
     return false;
-  return changed.filter(({ recordKey: place }) => ignores?.(place) !== true).length <= 1;
+  return changed.filter(({ recordKey }) => ignoresValue?.(recordKey) !== true).length <= 1;
 }
 
 /**
  * Returns a function that gives each key's read quorum: the highest R in the batch. It is lowered
  * to the number of live owners if all the transactions only overwrite the key.
  */
-export function answersFor(
-  parts: StandInParts,
-  units: readonly { readonly needs: UnitNeeds }[],
-): (place: RecordKey) => number {
-  const { ring, settings } = parts;
-  const asked = units.reduce((most, { needs }) => Math.max(most, needs.r ?? 1), 1);
-  const isUsual = units.some(({ needs }) => needs.r === undefined);
-  return (place) => {
-    const r = isUsual ? Math.max(asked, settings().quorum(place.db).r) : asked;
-    const up = ring.countUp(ring.ownersOf(place.slot));
-    if (up >= r || !hasStandIns(parts, place)) return r;
-    return units.every(({ needs }) => needs.ignores?.(place)) ? up : r;
+export function batchReadQuorum(
+  deps: SloppyQuorumDeps,
+  transactions: readonly { readonly needs: TransactionOptions }[],
+): (recordKey: RecordKey) => number {
+  const { ring, settings } = deps;
+  const asked = transactions.reduce((most, { needs }) => Math.max(most, needs.r ?? 1), 1);
+  const isUsual = transactions.some(({ needs }) => needs.r === undefined);
+  return (recordKey) => {
+    const r = isUsual ? Math.max(asked, settings().quorum(recordKey.db).r) : asked;
+    const up = ring.countUp(ring.ownersOf(recordKey.slot));
+    if (up >= r || !hasFallbacks(deps, recordKey)) return r;
+    return transactions.every(({ needs }) => needs.ignoresValue?.(recordKey)) ? up : r;
   };
 }
 
-function hasStandIns({ ring, settings }: StandInParts, { slot }: RecordKey): boolean {
+function hasFallbacks({ ring, settings }: SloppyQuorumDeps, { slot }: RecordKey): boolean {
   return !settings().strict && ring.fallbacksOf(slot).length > 0;
 }

@@ -10,51 +10,51 @@ import {
   runWithCallbacks,
   unwrapIfSettled,
 } from '../../base/later.ts';
-import { NotHere, notHere } from './unit.ts';
+import { NotLoadedError, notLoaded } from './unit.ts';
 
-type Answer = { readonly value: unknown } | { readonly error: unknown };
+type StepResult = { readonly value: unknown } | { readonly error: unknown };
 
 /** The arguments of the command to which a step belongs, used to detect attempts that diverge. */
-export type Request = readonly Buffer[];
-export const noRequest: Request = [];
+export type StepCommand = readonly Buffer[];
+export const noStepCommand: StepCommand = [];
 
 /** Maximum number of times that a step's result may be discarded because its command changed. */
-const changesMax = 50;
+const maxChanges = 50;
 /** Maximum number of attempts that miss a key for a different command without making progress. */
-const straysMax = 200;
+const maxDivergences = 200;
 
-const unsteady =
+const divergedMessage =
   'TRYAGAIN the script used different keys or scan arguments on every attempt; nothing ' +
   'was written';
 
-export class Steps {
+export class StepCache {
   /** The command of each started step, by step number. */
   #requests:
-    | Map<number | string, { readonly request: Request; readonly changes: number }>
+    | Map<number | string, { readonly request: StepCommand; readonly changes: number }>
     | undefined;
   /** Allocated lazily, because most transactions have no asynchronous steps. */
-  #answers: Map<number | string, Answer> | undefined;
+  #results: Map<number | string, StepResult> | undefined;
   #waits: PromiseLike<unknown>[] = [];
   /** The highest step count that any attempt has reached. */
   furthest = 0;
   /** True if an attempt issued a different command than the previous attempt. */
-  hasStrayed = false;
+  hasDiverged = false;
   #strays = 0;
   #lackedAt = -1;
-  #lackedFor = noRequest;
+  #lackedFor = noStepCommand;
 
   /**
    * Records the step and command at which an attempt first missed a key. Throws if attempts keep
    * diverging.
    */
-  noteLack(at: number, request: Request): void {
+  recordMiss(at: number, request: StepCommand): void {
     const isStray = at <= this.#lackedAt && !isSame(request, this.#lackedFor);
     this.#lackedAt = at;
     this.#lackedFor = request;
     if (!isStray) return;
-    this.hasStrayed = true;
+    this.hasDiverged = true;
     this.#strays += 1;
-    if (this.#strays > straysMax) throw new RedisError(unsteady);
+    if (this.#strays > maxDivergences) throw new RedisError(divergedMessage);
   }
 
   /** Resolves when all started steps have completed. */
@@ -65,14 +65,18 @@ export class Steps {
     return Promise.all(waits).then(noop);
   }
 
-  keep<A>(name: string, start: () => MaybePromise<A>, holds: (kept: A) => boolean = () => true): A {
-    const known = this.#answers?.get(name);
-    if (known !== undefined && 'value' in known && !holds(known.value as A)) {
-      this.#answers?.delete(name);
+  memoize<A>(
+    name: string,
+    start: () => MaybePromise<A>,
+    isValid: (kept: A) => boolean = () => true,
+  ): A {
+    const known = this.#results?.get(name);
+    if (known !== undefined && 'value' in known && !isValid(known.value as A)) {
+      this.#results?.delete(name);
     }
     const value = this.take(name, start);
-    this.#answers ??= new Map();
-    this.#answers.set(name, { value });
+    this.#results ??= new Map();
+    this.#results.set(name, { value });
     return value;
   }
 
@@ -80,44 +84,48 @@ export class Steps {
    * Returns the result of the step with number or name `at`. If it is not available yet, starts the
    * step and aborts the attempt.
    */
-  take<A>(at: number | string, start: () => MaybePromise<A>, request: Request = noRequest): A {
-    const known = this.#answers?.get(at);
+  take<A>(
+    at: number | string,
+    start: () => MaybePromise<A>,
+    request: StepCommand = noStepCommand,
+  ): A {
+    const known = this.#results?.get(at);
     if (known !== undefined && this.#isFor(at, request)) {
       if ('error' in known) throw known.error;
       return known.value as A;
     }
-    const answer = unwrapIfSettled(start());
-    if (!isPromise(answer)) return answer;
+    const result = unwrapIfSettled(start());
+    if (!isPromise(result)) return result;
     this.#begin(at, request);
-    const answers = this.#answers ?? new Map<number | string, Answer>();
-    this.#answers = answers;
+    const results = this.#results ?? new Map<number | string, StepResult>();
+    this.#results = results;
     this.#waits.push(
       new Promise<void>((settle) => {
         runWithCallbacks(
-          () => answer,
+          () => result,
           (value) => {
-            answers.set(at, { value });
+            results.set(at, { value });
             settle();
           },
           (error) => {
             // If the step itself was missing data, the next attempt starts it again.
-            if (!(error instanceof NotHere)) answers.set(at, { error });
+            if (!(error instanceof NotLoadedError)) results.set(at, { error });
             settle();
           },
         );
       }),
     );
-    if (this.#changesOf(at) <= changesMax) throw notHere;
-    throw new RedisError(unsteady);
+    if (this.#changesOf(at) <= maxChanges) throw notLoaded;
+    throw new RedisError(divergedMessage);
   }
 
-  #isFor(at: number | string, request: Request): boolean {
-    return isSame(this.#requests?.get(at)?.request ?? noRequest, request);
+  #isFor(at: number | string, request: StepCommand): boolean {
+    return isSame(this.#requests?.get(at)?.request ?? noStepCommand, request);
   }
 
-  #begin(at: number | string, request: Request): void {
-    const changes = this.#changesOf(at) + (this.#answers?.delete(at) === true ? 1 : 0);
-    this.hasStrayed ||= changes > 0;
+  #begin(at: number | string, request: StepCommand): void {
+    const changes = this.#changesOf(at) + (this.#results?.delete(at) === true ? 1 : 0);
+    this.hasDiverged ||= changes > 0;
     this.#requests ??= new Map();
     this.#requests.set(at, { request, changes });
   }
@@ -127,6 +135,6 @@ export class Steps {
   }
 }
 
-function isSame(one: Request, other: Request): boolean {
+function isSame(one: StepCommand, other: StepCommand): boolean {
   return one.length === other.length && one.every((word, at) => other[at]?.equals(word));
 }

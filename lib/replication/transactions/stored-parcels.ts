@@ -19,54 +19,54 @@ import { isRowIntact, rowBodyEnd, rowBodyStart } from '../../storage/engine/row.
 import type { StorageEntry } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { readRowPages } from '../../storage/replica/rows/row-pages.ts';
-import { decodeTaken, encodeTaken, type NumberedTaken } from './parcel-messages.ts';
+import { decodePoppedElements, encodePoppedElements, type PopEntry } from './parcel-messages.ts';
 
-export interface StoredParcel extends NumberedTaken {
+export interface StoredPop extends PopEntry {
   /** An upper bound on the timestamps of the popped elements. */
   readonly stamp: Timestamp;
 }
 
 const version = 1;
-const usualBytes = 256;
+const initialBufferBytes = 256;
 const pageRows = 1000;
 /** Write errors can be ignored, because failed storage rejects the removal as well. */
-const unheeded = { resolve: noop, reject: noop };
+const ignoreOutcome = { resolve: noop, reject: noop };
 
-export class StoredParcels {
-  readonly #parts: { readonly store: Store; readonly system: System };
+export class PopStore {
+  readonly #deps: { readonly store: Store; readonly system: System };
   /** The row key of each pop, by pop id. */
   readonly #keys = new Map<number, Buffer>();
   readonly #freeKeys: Buffer[] = [];
   #keyCount = 0;
 
-  constructor(parts: { readonly store: Store; readonly system: System }) {
-    this.#parts = parts;
+  constructor(deps: { readonly store: Store; readonly system: System }) {
+    this.#deps = deps;
   }
 
   /** Loads the pops left by the previous process. Must be called once, before `add`. */
-  async read(): Promise<readonly StoredParcel[]> {
-    const { store, system } = this.#parts;
-    const parcels: StoredParcel[] = [];
+  async read(): Promise<readonly StoredPop[]> {
+    const { store, system } = this.#deps;
+    const pops: StoredPop[] = [];
     try {
       for await (const { rows } of readRowPages(store, familyRange('parcel'), pageRows)) {
-        for (const row of rows) parcels.push(...this.#take(row));
+        for (const row of rows) pops.push(...this.#take(row));
       }
     } catch (error) {
       if (!(error instanceof StoreError) || error.code === 'format') throw error;
       system.log.warning(unreadable, { error: error.message });
     }
-    return parcels;
+    return pops;
   }
 
-  add({ number, stamp, taken }: StoredParcel): void {
+  add({ number, stamp, popped }: StoredPop): void {
     if (this.#keys.has(number)) return;
-    const { store, system } = this.#parts;
+    const { store, system } = this.#deps;
     const key =
       this.#freeKeys.pop() ?? numberedKey(keyFamilies.parcel, this.#keyCount++, emptyBytes);
-    const head = new ByteWriter(usualBytes).byte(version).u48(number).timestamp(stamp);
-    const body = head.bytes(encodeTaken(taken)).finish();
+    const header = new ByteWriter(initialBufferBytes).byte(version).u48(number).timestamp(stamp);
+    const body = header.bytes(encodePoppedElements(popped)).finish();
     this.#keys.set(number, key);
-    store.writeFor(unheeded, [encodeMetadataRow(key, body, system.hashes.crc32)], []);
+    store.writeFor(ignoreOutcome, [encodeMetadataRow(key, body, system.hashes.crc32)], []);
   }
 
   /** Returns false if the pop is not stored. */
@@ -80,28 +80,32 @@ export class StoredParcels {
   }
 
   #delete(key: Buffer): void {
-    this.#parts.store.writeFor(unheeded, [{ key, row: undefined, previous: undefined }], []);
+    this.#deps.store.writeFor(ignoreOutcome, [{ key, row: undefined, previous: undefined }], []);
   }
 
-  #take({ key, value }: StorageEntry): readonly StoredParcel[] {
-    const { hashes, log } = this.#parts.system;
+  #take({ key, value }: StorageEntry): readonly StoredPop[] {
+    const { hashes, log } = this.#deps.system;
     if (!isRowIntact(key, value, hashes.crc32)) {
       log.warning(unreadable, { error: 'row checksum mismatch' });
       this.#delete(Buffer.from(key));
       return [];
     }
-    const parcel = decodeParcel(Buffer.from(value.subarray(rowBodyStart, rowBodyEnd(value))));
-    this.#keys.set(parcel.number, Buffer.from(key));
+    const pop = decodePop(Buffer.from(value.subarray(rowBodyStart, rowBodyEnd(value))));
+    this.#keys.set(pop.number, Buffer.from(key));
     this.#keyCount = key.readUIntBE(1, 6) + 1;
-    return [parcel];
+    return [pop];
   }
 }
 
 const unreadable = 'failed to read unacknowledged pops; this node cannot requeue their elements';
 
-function decodeParcel(body: Buffer): StoredParcel {
+function decodePop(body: Buffer): StoredPop {
   const reader = new ByteReader('a stored pop', body);
   const found = reader.byte();
   if (found !== version) throw new StoreError('format', `unacknowledged pop format ${found}`);
-  return { number: reader.u48(), stamp: reader.timestamp(), taken: decodeTaken(reader.rest()) };
+  return {
+    number: reader.u48(),
+    stamp: reader.timestamp(),
+    popped: decodePoppedElements(reader.rest()),
+  };
 }

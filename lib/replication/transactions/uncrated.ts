@@ -22,7 +22,7 @@ import {
 } from '../../model/causal/version-vector.ts';
 import type { StagedRecord } from '../../storage/replica/draft.ts';
 
-export interface Fills {
+export interface SnapshotVersions {
   readonly snapshots: VersionVector;
   /** The version vector of the key. */
   readonly cleared: VersionVector;
@@ -32,10 +32,10 @@ export interface Fills {
  * Returns the element's new record. `exists` is true if the element is currently visible. An
  * undefined `value` removes it.
  */
-export function besideFills(
+export function overrideSnapshotElement(
   draft: StagedRecord,
-  { snapshots, cleared }: Fills,
-  isThere: boolean,
+  { snapshots, cleared }: SnapshotVersions,
+  exists: boolean,
   value: Buffer | undefined,
 ): Record {
   let record: Record = { vv: joinVectors(draft.vv, snapshots), siblings: [] };
@@ -43,17 +43,21 @@ export function besideFills(
     const sibling = { ...plainSibling(draft.issue(record.vv), bytes), kind };
     record = putSibling(record, emptyVersionVector, sibling);
   };
-  const isCrated = isInCrate(draft.record, { snapshots, cleared }, isThere);
-  if (isCrated) add(siblingKind.uncrated, emptyBytes);
+  const isChunked = isInChunk(draft.record, { snapshots, cleared }, exists);
+  if (isChunked) add(siblingKind.uncrated, emptyBytes);
   if (value !== undefined) add(siblingKind.value, value);
-  else if (!isCrated) return { ...record, vv: withDot(record.vv, draft.issue(record.vv)) };
+  else if (!isChunked) return { ...record, vv: withDot(record.vv, draft.issue(record.vv)) };
   return record;
 }
 
-function isInCrate(record: Record, { snapshots, cleared }: Fills, isThere: boolean): boolean {
+function isInChunk(
+  record: Record,
+  { snapshots, cleared }: SnapshotVersions,
+  exists: boolean,
+): boolean {
   const own = record.siblings.filter(({ dot }) => !coversDot(cleared, dot));
   // Without a sibling of its own, a visible element must come from a chunk.
-  if (own.length === 0) return isThere;
+  if (own.length === 0) return exists;
   const hasSeenAll = snapshots.every((dot) => coversDot(record.vv, dot));
   return !hasSeenAll || own.some(({ kind }) => kind === siblingKind.uncrated);
 }

@@ -13,71 +13,73 @@ import type { Store } from '../../storage/engine/store.ts';
 import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
 import { type RecordKey, topLevelKeyId } from '../../storage/records/place.ts';
 import type { StagedRecord } from '../../storage/replica/draft.ts';
-import { writeHead } from '../coordinator/common/heads.ts';
-import { RingWaits } from '../coordinator/common/ring-waits.ts';
-import { tooFew, uncertain } from '../coordinator/common/unanswered.ts';
+import { headerForWrite } from '../coordinator/common/heads.ts';
+import { RingReadiness } from '../coordinator/common/ring-waits.ts';
+import { tooFewReplicasError, uncertainWriteError } from '../coordinator/common/unanswered.ts';
 import { sendFlush } from '../coordinator/ring-flush.ts';
 import { Replication } from '../coordinator/writes/replication.ts';
-import type { WriteParts } from '../coordinator/writes/write-plan.ts';
-import type { Parcels } from './parcels.ts';
-import { mayBeHinted } from './stand-ins.ts';
-import type { Parcel, Recipient, UnitNeeds } from './unit.ts';
-import { late } from './unit-deadline.ts';
-import { UnitDelivery } from './unit-delivery.ts';
-import type { Outcome } from './unit-run.ts';
+import type { QuorumWriteDeps } from '../coordinator/writes/write-plan.ts';
+import type { UnackedPops } from './parcels.ts';
+import { allowsSloppyQuorum } from './stand-ins.ts';
+import type { PopRecipient, TransactionOptions, UnackedPop } from './unit.ts';
+import { transactionTimeoutError } from './unit-deadline.ts';
+import { TransactionReplication } from './unit-delivery.ts';
+import type { TransactionOutcome } from './unit-run.ts';
 
 /** The state of one transaction from its arrival to its reply. */
-export interface Life {
+export interface TransactionRequestState {
   /** Arrival time on the monotonic clock. */
   readonly sinceMs: number;
   /** Resolves on timeout. Writes that have not been sent by then are never sent. */
-  readonly isOver: Deferred<void>;
-  delivery: { readonly uncertainty: RedisError } | undefined;
-  readonly recipient: Recipient | undefined;
+  readonly timedOut: Deferred<void>;
+  delivery: { readonly uncertainError: RedisError } | undefined;
+  readonly recipient: PopRecipient | undefined;
   /** The elements that the transaction popped for its client. */
-  parcel?: Parcel | undefined;
+  pop?: UnackedPop | undefined;
 }
 
-export interface CommitParts extends WriteParts {
+export interface TransactionCommitterDeps extends QuorumWriteDeps {
   readonly newestStamp: () => Timestamp;
   readonly store: Store;
 }
 
-interface CommitTerms {
-  readonly loan: number;
-  readonly needs: UnitNeeds;
-  readonly life: Life;
+interface CommitOptions {
+  readonly leaseId: number;
+  readonly needs: TransactionOptions;
+  readonly request: TransactionRequestState;
 }
 
 /** A record that the transaction read and that may not have reached W nodes yet. */
-interface Unheld {
+interface UnreplicatedRead {
   readonly draft: StagedRecord;
   /** The encoded record. */
   readonly bytes: Buffer;
 }
 
 /** Thrown when W cannot be reached until a newly joined node is up. */
-export const awaitsNewcomers = new RedisError('CLUSTERDOWN a new member has not come up yet');
+export const newMemberNotReadyError = new RedisError(
+  'CLUSTERDOWN a new member has not come up yet',
+);
 
 const overtaken = 'UNCERTAIN this node stalled; the write may have been applied after later writes';
 
-export class UnitCommits {
-  readonly #parts: CommitParts;
-  readonly #waits: RingWaits;
-  readonly #parcels: Pick<Parcels, 'pack'>;
+export class TransactionCommitter {
+  readonly #deps: TransactionCommitterDeps;
+  readonly #waits: RingReadiness;
+  readonly #unackedPops: Pick<UnackedPops, 'trackCoordinated'>;
   /** The latest in-flight replication of element writes, by the id of their collection. */
   readonly #deliveries = new Map<string, Deferred<void>>();
   /** The unsent replication batch, which later transactions in this tick may join. */
-  #unsent: UnitDelivery | undefined;
+  #unsent: TransactionReplication | undefined;
 
-  constructor(parts: CommitParts, parcels: Pick<Parcels, 'pack'>) {
-    this.#parts = parts;
-    this.#waits = new RingWaits(parts);
-    this.#parcels = parcels;
+  constructor(deps: TransactionCommitterDeps, unackedPops: Pick<UnackedPops, 'trackCoordinated'>) {
+    this.#deps = deps;
+    this.#waits = new RingReadiness(deps);
+    this.#unackedPops = unackedPops;
   }
 
   /** Runs a callback that executes and commits transactions, then sends their writes. */
-  inTurn<T>(turn: () => T): T {
+  batch<T>(turn: () => T): T {
     try {
       return turn();
     } finally {
@@ -99,7 +101,7 @@ export class UnitCommits {
    * Must be called inside `batch`. Resolves once no later read can return older data than this
    * transaction saw.
    */
-  commit(outcome: Outcome, terms: CommitTerms): MaybePromise<void> {
+  commit(outcome: TransactionOutcome, terms: CommitOptions): MaybePromise<void> {
     const { changed, drafts, flushes } = outcome;
     // Copy the records now, because the commit may reuse the memory of the rows that were read.
     const unheld = drafts
@@ -107,13 +109,13 @@ export class UnitCommits {
       .map((draft) => ({ draft, bytes: encodeRecord(draft.record) }));
     const [first] = changed;
     this.#refuseUnlessPossible(changed, terms.needs);
-    this.#parts.replica.staging.requireSpaceFor(changed);
+    this.#deps.replica.staging.requireSpaceFor(changed);
     const write = () => ({
-      flushed: this.#flush(flushes, terms.life),
+      flushed: this.#flush(flushes, terms.request),
       done: first === undefined ? this.#answerable(drafts) : this.#store(first, outcome, terms),
     });
-    const { flushed, done } = flushes.size === 0 ? write() : this.#parts.store.atomically(write);
-    const held = outcome.comesFirst ? this.#unlessOvertaken(done, terms.life) : done;
+    const { flushed, done } = flushes.size === 0 ? write() : this.#deps.store.atomically(write);
+    const held = outcome.failsOnStall ? this.#unlessOvertaken(done, terms.request) : done;
     if (unheld.length + flushed.length === 0) return held;
     const spread = unheld.map((read) => this.#spread(read));
     return Promise.all([held, ...flushed, ...spread]).then(noop);
@@ -122,69 +124,79 @@ export class UnitCommits {
   /**
    * Fails if this node stalled, which can happen during execution or before the writes are sent.
    */
-  #unlessOvertaken(done: MaybePromise<void>, { sinceMs }: Life): MaybePromise<void> {
+  #unlessOvertaken(
+    done: MaybePromise<void>,
+    { sinceMs }: TransactionRequestState,
+  ): MaybePromise<void> {
     return andThen(done, () => {
-      if (this.#parts.leadership.stalledSince(sinceMs)) throw new RedisError(overtaken);
+      if (this.#deps.leadership.stalledSince(sinceMs)) throw new RedisError(overtaken);
     });
   }
 
   /** Sends the transaction's flushes to all members, ahead of the writes that followed them. */
-  #flush(flushes: Outcome['flushes'], life: Life): readonly MaybePromise<void>[] {
+  #flush(
+    flushes: TransactionOutcome['flushes'],
+    request: TransactionRequestState,
+  ): readonly MaybePromise<void>[] {
     if (flushes.size === 0) return [];
     this.#send();
-    life.delivery = { uncertainty: uncertain(0, this.#parts.ring.active.length) };
+    request.delivery = { uncertainError: uncertainWriteError(0, this.#deps.ring.active.length) };
     return [...new Set(flushes.values())].map((stamp) => {
       const dbs = [...flushes.keys()].filter((db) => flushes.get(db) === stamp);
-      return sendFlush(this.#parts, { dbs, stamp });
+      return sendFlush(this.#deps, { dbs, stamp });
     });
   }
 
   /** Throws if W is unreachable. Must be called before anything is written or sent. */
-  #refuseUnlessPossible(changed: Outcome['changed'], needs: UnitNeeds): void {
-    const { ring, counts } = this.#parts;
+  #refuseUnlessPossible(changed: TransactionOutcome['changed'], needs: TransactionOptions): void {
+    const { ring, counts } = this.#deps;
     let checkedSlot = -1;
     let isHintable: boolean | undefined;
-    for (const { recordKey: place } of changed) {
-      if (place.slot === checkedSlot) continue;
-      checkedSlot = place.slot;
-      const owners = ring.ownersOf(place.slot);
-      const wanted = this.#wantedFor(place, needs.w);
+    for (const { recordKey } of changed) {
+      if (recordKey.slot === checkedSlot) continue;
+      checkedSlot = recordKey.slot;
+      const owners = ring.ownersOf(recordKey.slot);
+      const wanted = this.#wantedFor(recordKey, needs.w);
       const needed = Math.min(wanted, owners.length);
       const reachable = ring.countWritable(owners);
       if (reachable >= needed && this.#isAtRest(owners)) continue;
-      isHintable ??= mayBeHinted(this.#parts, changed, needs);
+      isHintable ??= allowsSloppyQuorum(this.#deps, changed, needs);
       if (reachable < needed && !isHintable) {
         counts.writeFailures += 1;
-        throw tooFew(needed, reachable);
+        throw tooFewReplicasError(needed, reachable);
       }
-      if (this.#waits.mustWait(place, wanted)) throw awaitsNewcomers;
+      if (this.#waits.mustWait(recordKey, wanted)) throw newMemberNotReadyError;
     }
   }
 
   #wantedFor({ db }: RecordKey, w: number | undefined): number {
-    return w ?? this.#parts.settings().quorum(db).wanted;
+    return w ?? this.#deps.settings().quorum(db).configuredW;
   }
 
   #isAtRest(owners: readonly number[]): boolean {
-    const { ring } = this.#parts;
+    const { ring } = this.#deps;
     return ring.layouts.length === 1 && owners.includes(ring.self);
   }
 
   /**
    * Writes a record that the transaction read back to its owners. Resolves once W nodes hold it.
    */
-  #spread(read: Unheld): MaybePromise<unknown> {
-    const { ring, replica, settings, undelivered } = this.#parts;
+  #spread(read: UnreplicatedRead): MaybePromise<unknown> {
+    const { ring, replica, settings, unreplicated } = this.#deps;
     const { draft, bytes } = read;
-    const { recordKey: place } = draft;
+    const { recordKey } = draft;
     this.#send();
-    const unit = undelivered.of(place);
-    if (unit !== undefined) {
+    const replication = unreplicated.pendingFor(recordKey);
+    if (replication !== undefined) {
       const again = (): MaybePromise<unknown> => this.#spread(read);
-      return unit.then(again, again);
+      return replication.then(again, again);
     }
-    const needs = { w: settings().quorum(place.db).wanted, examine: false, ownShare: ring.self };
-    const delivery = Replication.start(this.#parts, place, decodeRecord(bytes), needs);
+    const needs = {
+      w: settings().quorum(recordKey.db).configuredW,
+      reportUnseen: false,
+      onBehalfOf: ring.self,
+    };
+    const delivery = Replication.start(this.#deps, recordKey, decodeRecord(bytes), needs);
     listenTo(replica.staging.committed([draft]), delivery);
     return delivery.outcome;
   }
@@ -192,32 +204,36 @@ export class UnitCommits {
   /** Commits the changes locally and replicates them to the other owners. */
   #store(
     first: StagedRecord,
-    { changed, flushes, taken }: Outcome,
-    terms: CommitTerms,
+    { changed, flushes, popped }: TransactionOutcome,
+    terms: CommitOptions,
   ): MaybePromise<void> {
-    const { loan, needs, life } = terms;
-    const { ring, replica } = this.#parts;
+    const { leaseId, needs, request } = terms;
+    const { ring, replica } = this.#deps;
     const wanted = this.#wantedFor(first.recordKey, needs.w);
-    const records = changed.map(({ recordKey: place, record }, at) => {
-      if (at >= heartbeatMinItems) this.#parts.leadership.heartbeat();
-      return { head: writeHead(this.#parts, place), record: encodeRecord(record) };
+    const records = changed.map(({ recordKey, record }, at) => {
+      if (at >= heartbeatMinItems) this.#deps.leadership.heartbeat();
+      return { header: headerForWrite(this.#deps, recordKey), record: encodeRecord(record) };
     });
     const owners = ring.ownersOf(first.recordKey.slot);
     const areTogether = changed.every(({ recordKey: { slot } }) =>
       isSameSet(ring.ownersOf(slot), owners),
     );
-    const isTaker = taken.length > 0 && flushes.size === 0;
-    const isParcel = isTaker && life.recipient && ring.allSupport('parcels');
-    if (isParcel && this.#comesTooLate(life)) throw late();
-    const parcel = isParcel ? this.#parcels.pack(taken) : undefined;
-    life.parcel = parcel?.sent;
+    const isTaker = popped.length > 0 && flushes.size === 0;
+    const tracksPop = isTaker && request.recipient && ring.allSupport('parcels');
+    if (tracksPop && this.#comesTooLate(request)) throw transactionTimeoutError();
+    const pop = tracksPop ? this.#unackedPops.trackCoordinated(popped) : undefined;
+    request.pop = pop?.sent;
     if (!areTogether || !this.#isAtRest(owners)) return this.#commitApart(changed, wanted, terms);
-    const plan = { loan, owners, w: wanted };
-    const share = { records, parcel, mayBeHinted: () => mayBeHinted(this.#parts, changed, needs) };
-    if (this.#unsent?.takes(plan, share) === false) this.#send();
-    const delivery = this.#unsent ?? new UnitDelivery(this.#parts, plan);
+    const plan = { leaseId, owners, w: wanted };
+    const share = {
+      records,
+      pop,
+      allowsHints: () => allowsSloppyQuorum(this.#deps, changed, needs),
+    };
+    if (this.#unsent?.canAdd(plan, share) === false) this.#send();
+    const delivery = this.#unsent ?? new TransactionReplication(this.#deps, plan);
     this.#unsent = delivery;
-    life.delivery = delivery;
+    request.delivery = delivery;
     delivery.add(share);
     this.#note(changed, delivery.outcome);
     listenTo(replica.staging.commit(changed), delivery);
@@ -228,21 +244,21 @@ export class UnitCommits {
    * True if a forwarded pop has exceeded the request timeout. The forwarding node would discard the
    * reply.
    */
-  #comesTooLate({ recipient, sinceMs }: Life): boolean {
-    const { settings, system } = this.#parts;
-    if (recipient?.isElsewhere !== true) return false;
+  #comesTooLate({ recipient, sinceMs }: TransactionRequestState): boolean {
+    const { settings, system } = this.#deps;
+    if (recipient?.isRemote !== true) return false;
     return system.clock.monotonicMs() - sinceMs > settings().timeoutMs;
   }
 
   /** Tracks the replication, so that readers of these keys wait until W nodes hold the changes. */
-  #note(changed: Outcome['changed'], outcome: Deferred<void>): void {
+  #note(changed: TransactionOutcome['changed'], outcome: Deferred<void>): void {
     if (changed.length > 1) {
-      const keys = new Set(changed.map(({ recordKey: place }) => topLevelKeyId(place)));
-      if (keys.size > 1) this.#parts.undelivered.note(keys, outcome);
+      const keys = new Set(changed.map(({ recordKey }) => topLevelKeyId(recordKey)));
+      if (keys.size > 1) this.#deps.unreplicated.track(keys, outcome);
     }
-    for (const { recordKey: place } of changed) {
-      if (!place.isElement) continue;
-      const id = topLevelKeyId(place);
+    for (const { recordKey } of changed) {
+      if (!recordKey.isElement) continue;
+      const id = topLevelKeyId(recordKey);
       if (this.#deliveries.get(id) === outcome) continue;
       this.#deliveries.set(id, outcome);
       const end = (): void => {
@@ -252,10 +268,10 @@ export class UnitCommits {
     }
   }
 
-  #answerable(drafts: Outcome['drafts']): MaybePromise<void> {
-    const committed = this.#parts.replica.staging.committed(drafts);
+  #answerable(drafts: TransactionOutcome['drafts']): MaybePromise<void> {
+    const committed = this.#deps.replica.staging.committed(drafts);
     if (this.#deliveries.size === 0) return committed;
-    const open = mapDefined(drafts, ({ recordKey: place }) => this.#deliveries.get(place.id));
+    const open = mapDefined(drafts, ({ recordKey }) => this.#deliveries.get(recordKey.id));
     if (open.length === 0) return committed;
     const held = open.map((outcome) => outcome.then(undefined, noop));
     return Promise.all([committed, ...held]).then(noop);
@@ -265,17 +281,22 @@ export class UnitCommits {
    * Replicates record by record, during a layout change or when the keys have different owners. Any
    * pop is then tracked and persisted on this node only.
    */
-  #commitApart(changed: Outcome['changed'], w: number, terms: CommitTerms): MaybePromise<void> {
-    const { ring, replica } = this.#parts;
-    const { life } = terms;
+  #commitApart(
+    changed: TransactionOutcome['changed'],
+    w: number,
+    terms: CommitOptions,
+  ): MaybePromise<void> {
+    const { ring, replica } = this.#deps;
+    const { request } = terms;
     // Allow hints during a layout change, because the new owners may not be up yet.
-    const isStrict = ring.layouts.length === 1 && !mayBeHinted(this.#parts, changed, terms.needs);
-    const needs = { w, examine: false, ownShare: ring.self, isStrict };
+    const isStrict =
+      ring.layouts.length === 1 && !allowsSloppyQuorum(this.#deps, changed, terms.needs);
+    const needs = { w, reportUnseen: false, onBehalfOf: ring.self, isStrict };
     this.#send();
-    const deliveries = changed.map(({ recordKey: place, record }) =>
-      Replication.start(this.#parts, place, record, needs),
+    const deliveries = changed.map(({ recordKey, record }) =>
+      Replication.start(this.#deps, recordKey, record, needs),
     );
-    life.delivery = deliveries[0];
+    request.delivery = deliveries[0];
     const outcome = new Deferred<void>();
     const outcomes = deliveries.map((delivery) => delivery.outcome);
     outcome.resolveWith(() => Promise.all(outcomes).then(noop));

@@ -2,7 +2,7 @@
 import { RedisError } from '../../base/errors.ts';
 import { type MaybePromise, runWithCallbacks } from '../../base/later.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
-import type { DelayLine, Waiting } from '../coordinator/common/delay-line.ts';
+import type { TimeoutListener, TimeoutQueue } from '../coordinator/common/delay-line.ts';
 import type { OperationSettings } from '../coordinator/common/parts.ts';
 
 /** Extra time per record for transactions that load or store many records. */
@@ -22,7 +22,7 @@ const queueRounds = 2;
 const loadRounds = 2.5;
 
 /** The part of a transaction that its deadline uses. */
-export interface Timed {
+export interface TimedTransaction {
   /** Arrival time on the monotonic clock. */
   readonly sinceMs: number;
   /** True if the transaction is waiting for a collection to load. */
@@ -30,26 +30,26 @@ export interface Timed {
   timeOut(): void;
 }
 
-export class UnitDeadline implements Timer, Waiting {
-  readonly #parts: {
-    readonly deadline: DelayLine;
+export class TransactionDeadline implements Timer, TimeoutListener {
+  readonly #deps: {
+    readonly deadline: TimeoutQueue;
     readonly settings: () => OperationSettings;
     readonly system: System;
   };
-  readonly #unit: Timed;
+  readonly #txn: TimedTransaction;
   #timer: Timer;
 
   constructor(
-    parts: {
-      readonly deadline: DelayLine;
+    deps: {
+      readonly deadline: TimeoutQueue;
       readonly settings: () => OperationSettings;
       readonly system: System;
     },
-    unit: Timed,
+    txn: TimedTransaction,
   ) {
-    this.#parts = parts;
-    this.#unit = unit;
-    this.#timer = parts.deadline.add(this, unit.sinceMs);
+    this.#deps = deps;
+    this.#txn = txn;
+    this.#timer = deps.deadline.add(this, txn.sinceMs);
   }
 
   cancel(): void {
@@ -58,12 +58,14 @@ export class UnitDeadline implements Timer, Waiting {
 
   /** Restarts the timeout, since executing against thousands of records may have used it up. */
   renew(recordCount: number): void {
-    const { deadline, settings, system } = this.#parts;
+    const { deadline, settings, system } = this.#deps;
     this.cancel();
     this.#timer =
       recordCount < manyRecords
         ? deadline.add(this)
-        : system.timers.after(settings().timeoutMs + recordCount * recordMs, () => this.waited());
+        : system.timers.after(settings().timeoutMs + recordCount * recordMs, () =>
+            this.onTimeout(),
+          );
   }
 
   /**
@@ -78,24 +80,24 @@ export class UnitDeadline implements Timer, Waiting {
    * Suspends the timeout until `steps` settles, then restarts it with extra time for `keyCount`
    * keys.
    */
-  awaits(answers: MaybePromise<void>, keyCount: number): void {
+  suspendUntil(steps: MaybePromise<void>, keyCount: number): void {
     this.cancel();
     const goOn = (): void => this.renew(keyCount);
-    runWithCallbacks(() => answers, goOn, goOn);
+    runWithCallbacks(() => steps, goOn, goOn);
   }
 
-  waited(): void {
-    if (this.#isWithin(loadRounds) && this.#unit.isLoading()) this.renew(0);
-    else this.#unit.timeOut();
+  onTimeout(): void {
+    if (this.#isWithin(loadRounds) && this.#txn.isLoading()) this.renew(0);
+    else this.#txn.timeOut();
   }
 
   #isWithin(rounds: number): boolean {
-    const { settings, system } = this.#parts;
-    return system.clock.monotonicMs() - this.#unit.sinceMs < rounds * settings().timeoutMs;
+    const { settings, system } = this.#deps;
+    return system.clock.monotonicMs() - this.#txn.sinceMs < rounds * settings().timeoutMs;
   }
 }
 
 /** Returns the error for a transaction that timed out before it wrote anything. */
-export function late(): RedisError {
+export function transactionTimeoutError(): RedisError {
   return new RedisError('CLUSTERDOWN timed out locking or reading the keys; nothing was written');
 }

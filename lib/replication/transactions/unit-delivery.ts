@@ -16,24 +16,24 @@ import { mergeRecords } from '../../model/causal/record.ts';
 import { decodeRecord, encodeRecord } from '../../model/causal/record-codec.ts';
 import { isSameSet } from '../../model/ring/preference-list.ts';
 import type { CommitWaiter } from '../../storage/engine/write-batch.ts';
-import { atDeadline, timeoutFor } from '../coordinator/common/deadlines.ts';
-import type { DelayLine } from '../coordinator/common/delay-line.ts';
-import { isStale } from '../coordinator/common/heads.ts';
-import { uncertain } from '../coordinator/common/unanswered.ts';
+import { atDeadline, timeoutForSize } from '../coordinator/common/deadlines.ts';
+import type { TimeoutQueue } from '../coordinator/common/delay-line.ts';
+import { isStaleLayoutError } from '../coordinator/common/heads.ts';
+import { uncertainWriteError } from '../coordinator/common/unanswered.ts';
 import {
-  behindDecision,
+  deferLocalWrite,
   Replication,
-  type ReplicationParts,
+  type ReplicationDeps,
 } from '../coordinator/writes/replication.ts';
-import { commitWith, type NumberedTaken } from './parcel-messages.ts';
-import { encodeCommit, type UnitRecord } from './unit-messages.ts';
+import { encodeCommitWithPops, type PopEntry } from './parcel-messages.ts';
+import { encodeCommit, type TransactionRecord } from './unit-messages.ts';
 
-interface DeliveryParts extends ReplicationParts {
-  readonly deadline: DelayLine;
+interface TransactionReplicationDeps extends ReplicationDeps {
+  readonly deadline: TimeoutQueue;
 }
 
-export interface DeliveryPlan {
-  readonly loan: number;
+export interface ReplicationPlan {
+  readonly leaseId: number;
   /** All owners, including this node. */
   readonly owners: readonly number[];
   /** The write quorum. If there are fewer owners, all must acknowledge. */
@@ -41,39 +41,39 @@ export interface DeliveryPlan {
 }
 
 /** One transaction's contribution to a replication batch. */
-export interface Share {
-  readonly records: readonly UnitRecord[];
+export interface TransactionWrites {
+  readonly records: readonly TransactionRecord[];
   /** The popped elements, if the transaction did nothing but pop. */
-  readonly parcel: NumberedTaken | undefined;
+  readonly pop: PopEntry | undefined;
   /** True if hints for this transaction may count toward W. */
-  mayBeHinted(): boolean;
+  allowsHints(): boolean;
 }
 
 /** Maximum total size of the keys, records and pops of transactions that share a message. */
-const sharedBytesMax = 64 * 1024;
+const maxSharedBytes = 64 * 1024;
 
 /**
  * Replicates one batch. This node counts toward W once every transaction in it has committed
  * locally.
  */
-export class UnitDelivery implements CommitWaiter {
+export class TransactionReplication implements CommitWaiter {
   /**
    * Resolves once W nodes hold the batch. Rejects with `-UNCERTAIN`, because the writes have been
    * sent.
    */
   readonly outcome = new Deferred<void>();
-  readonly #parts: DeliveryParts;
-  readonly #plan: DeliveryPlan;
+  readonly #deps: TransactionReplicationDeps;
+  readonly #plan: ReplicationPlan;
   /** The layout version that determined the owners. */
   readonly #version: number;
   readonly #startedAtMs: number;
   /** Owners that have acknowledged the whole batch. */
   readonly #holders: number[] = [];
   /** Records by id, ordered by their last write. */
-  readonly #records = new Map<string, UnitRecord>();
-  readonly #parcels: NumberedTaken[] = [];
+  readonly #records = new Map<string, TransactionRecord>();
+  readonly #pops: PopEntry[] = [];
   #bytes = 0;
-  readonly #shares: Share[] = [];
+  readonly #shares: TransactionWrites[] = [];
   /** Number of pending local commits, plus one until `start` is called. */
   #ownLeft = 1;
   #hasOwnFailed = false;
@@ -82,30 +82,30 @@ export class UnitDelivery implements CommitWaiter {
   /** The per-record replications, after falling back to them. */
   #apart: readonly Replication[] | undefined;
 
-  constructor(parts: DeliveryParts, plan: DeliveryPlan) {
-    this.#parts = parts;
+  constructor(deps: TransactionReplicationDeps, plan: ReplicationPlan) {
+    this.#deps = deps;
     this.#plan = plan;
-    this.#version = parts.ring.version;
-    this.#startedAtMs = parts.system.clock.monotonicMs();
+    this.#version = deps.ring.version;
+    this.#startedAtMs = deps.system.clock.monotonicMs();
   }
 
   /** True if a transaction with this plan can join the batch. */
-  takes({ loan, owners, w }: DeliveryPlan, share: Share): boolean {
+  canAdd({ leaseId, owners, w }: ReplicationPlan, writes: TransactionWrites): boolean {
     const own = this.#plan;
-    const goesAlike = loan === own.loan && w === own.w && isSameSet(owners, own.owners);
-    const isSecondParcel = share.parcel !== undefined && this.#parcels.length > 0;
-    if (isSecondParcel && !this.#parts.ring.allSupport('shared-parcels')) return false;
-    return goesAlike && this.#bytes + bytesOf(share) <= sharedBytesMax;
+    const goesAlike = leaseId === own.leaseId && w === own.w && isSameSet(owners, own.owners);
+    const isSecondPop = writes.pop !== undefined && this.#pops.length > 0;
+    if (isSecondPop && !this.#deps.ring.allSupport('shared-parcels')) return false;
+    return goesAlike && this.#bytes + bytesOf(writes) <= maxSharedBytes;
   }
 
   /** Adds a transaction. Must be called before `start`. */
-  add(share: Share): void {
-    this.#shares.push(share);
+  add(writes: TransactionWrites): void {
+    this.#shares.push(writes);
     this.#ownLeft += 1;
-    this.#bytes += bytesOf(share);
-    if (share.parcel !== undefined) this.#parcels.push(share.parcel);
-    for (const record of share.records) {
-      const { id } = record.head.place;
+    this.#bytes += bytesOf(writes);
+    if (writes.pop !== undefined) this.#pops.push(writes.pop);
+    for (const record of writes.records) {
+      const { id } = record.header.recordKey;
       const earlier = this.#records.get(id);
       if (earlier !== undefined) this.#records.delete(id);
       this.#records.set(id, earlier === undefined ? record : merged(earlier, record));
@@ -113,13 +113,16 @@ export class UnitDelivery implements CommitWaiter {
   }
 
   start(): void {
-    const { ring, transport } = this.#parts;
-    const { loan, owners } = this.#plan;
-    const { kind, body } = commitWith(this.#parcels, encodeCommit(loan, this.#records.values()));
-    const deadline = atDeadline(this.#parts, body.length, () => this.#fail());
+    const { ring, transport } = this.#deps;
+    const { leaseId, owners } = this.#plan;
+    const { kind, body } = encodeCommitWithPops(
+      this.#pops,
+      encodeCommit(leaseId, this.#records.values()),
+    );
+    const deadline = atDeadline(this.#deps, body.length, () => this.#fail());
     const over = (): void => deadline.cancel();
     this.outcome.listen(over, over);
-    const timeoutMs = timeoutFor(this.#parts, body.length);
+    const timeoutMs = timeoutForSize(this.#deps, body.length);
     for (const owner of owners) {
       if (owner === ring.self) continue;
       if (ring.isDown(owner)) {
@@ -150,12 +153,14 @@ export class UnitDelivery implements CommitWaiter {
     if (this.#apart !== undefined) {
       for (const replication of this.#apart) replication[this.#hasOwnFailed ? 'fail' : 'settle']();
     } else if (this.#hasOwnFailed) this.#missed();
-    else this.#heldBy(this.#parts.ring.self);
+    else this.#heldBy(this.#deps.ring.self);
   }
 
   /** An UNCERTAIN error that reports the acknowledgements received so far. */
-  get uncertainty(): RedisError {
-    return this.#apart?.[0]?.uncertainty ?? uncertain(this.#holders.length, this.#needed());
+  get uncertainError(): RedisError {
+    return (
+      this.#apart?.[0]?.uncertainError ?? uncertainWriteError(this.#holders.length, this.#needed())
+    );
   }
 
   #needed(): number {
@@ -167,7 +172,7 @@ export class UnitDelivery implements CommitWaiter {
     this.#holders.push(owner);
     if (this.#apart !== undefined || !this.outcome.pending) return;
     if (this.#holders.length < this.#needed()) this.#judge();
-    else if (this.#parts.ring.version === this.#version) this.outcome.resolve();
+    else if (this.#deps.ring.version === this.#version) this.outcome.resolve();
     else this.#goApart();
   }
 
@@ -175,9 +180,9 @@ export class UnitDelivery implements CommitWaiter {
    * Handles a failed request. If the owner has a newer layout, resends after adopting that layout.
    */
   #refused(owner: number, error: unknown): void {
-    if (isStale(error) && this.outcome.pending) {
+    if (isStaleLayoutError(error) && this.outcome.pending) {
       const goOn = (): void => this.#goApart();
-      runWithCallbacks(() => this.#parts.catchUp(owner), goOn, goOn);
+      runWithCallbacks(() => this.#deps.catchUp(owner), goOn, goOn);
     } else {
       this.#hint(owner);
       this.#missed();
@@ -192,19 +197,19 @@ export class UnitDelivery implements CommitWaiter {
   #judge(): void {
     if (this.#apart !== undefined || !this.outcome.pending) return;
     if (this.#open + this.#holders.length >= this.#needed()) return;
-    if (this.#hasOwnFailed || !this.#shares.every(({ mayBeHinted }) => mayBeHinted())) this.#fail();
+    if (this.#hasOwnFailed || !this.#shares.every(({ allowsHints }) => allowsHints())) this.#fail();
     else if (this.#open === 0) this.#goApart();
   }
 
   #goApart(): void {
     if (this.#apart !== undefined) return;
-    const { self } = this.#parts.ring;
+    const { self } = this.#deps.ring;
     const { w } = this.#plan;
-    const needs = { w, examine: false, ownShare: self };
+    const needs = { w, reportUnseen: false, onBehalfOf: self };
     const sofar = { holders: [...this.#holders], startedAtMs: this.#startedAtMs };
-    const deliveries = [...this.#records.values()].map(({ head: { place }, record }) => {
+    const deliveries = [...this.#records.values()].map(({ header: { recordKey }, record }) => {
       const kept = decodeRecord(record);
-      return new Replication(this.#parts, place, kept, needs, sofar);
+      return new Replication(this.#deps, recordKey, kept, needs, sofar);
     });
     this.#apart = deliveries;
     for (const delivery of deliveries) {
@@ -219,34 +224,38 @@ export class UnitDelivery implements CommitWaiter {
 
   #fail(): void {
     if (!this.outcome.pending) return;
-    this.#parts.counts.writesUncertain += this.#shares.length;
-    this.outcome.reject(this.uncertainty);
+    this.#deps.counts.writesUncertain += this.#shares.length;
+    this.outcome.reject(this.uncertainError);
   }
 
   #hint(owner: number): void {
-    const { hints, ring } = this.#parts;
+    const { hints, ring } = this.#deps;
     const target = ring.idBytesOf(owner);
-    const keep = ({ head, record }: UnitRecord): MaybePromise<unknown> =>
-      hints.put(target, head.place, decodeRecord(record), 'courtesy');
-    void behindDecision(() => {
+    const keep = ({ header, record }: TransactionRecord): MaybePromise<unknown> =>
+      hints.put(target, header.recordKey, decodeRecord(record), 'courtesy');
+    void deferLocalWrite(() => {
       for (const record of this.#records.values()) runWithCallbacks(() => keep(record), noop, noop);
     });
   }
 }
 
-function bytesOf({ records, parcel }: Share): number {
+function bytesOf({ records, pop }: TransactionWrites): number {
   let bytes = 0;
-  for (const { head, record } of records) bytes += head.place.storageKey.length + record.length;
-  for (const { elements } of parcel?.taken ?? []) {
+  for (const { header, record } of records)
+    bytes += header.recordKey.storageKey.length + record.length;
+  for (const { elements } of pop?.popped ?? []) {
     for (const { name, value } of elements) bytes += name.length + value.length;
   }
   return bytes;
 }
 
 /** Merges two writes to the same record, as an owner would. */
-function merged(earlier: UnitRecord, { head, record }: UnitRecord): UnitRecord {
+function merged(
+  earlier: TransactionRecord,
+  { header, record }: TransactionRecord,
+): TransactionRecord {
   return {
-    head,
+    header,
     record: encodeRecord(mergeRecords(decodeRecord(earlier.record), decodeRecord(record))),
   };
 }

@@ -10,66 +10,69 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
-import type { Head } from '../coordinator/common/heads.ts';
+import type { KeyMessageHeader } from '../coordinator/common/heads.ts';
 import {
-  addReplicate,
   type ReplicateRequest,
   readReplicateAll,
+  writeReplicateRequest,
 } from '../coordinator/common/replicate-messages.ts';
 
-const usualBytes = 256;
-const loanBytes = 6;
+const initialBufferBytes = 256;
+const leaseIdBytes = 6;
 
-export function encodeLend(loan: number, places: readonly RecordKey[]): Buffer {
-  const writer = new ByteWriter(usualBytes).u48(loan);
-  for (const { storageKey } of places) writer.lengthPrefixed(storageKey);
+export function encodeLeaseRequest(leaseId: number, recordKeys: readonly RecordKey[]): Buffer {
+  const writer = new ByteWriter(initialBufferBytes).u48(leaseId);
+  for (const { storageKey } of recordKeys) writer.lengthPrefixed(storageKey);
   return writer.finish();
 }
 
-export function decodeLend(body: Buffer): { readonly loan: number; readonly places: RecordKey[] } {
+export function decodeLeaseRequest(body: Buffer): {
+  readonly leaseId: number;
+  readonly recordKeys: RecordKey[];
+} {
   const reader = new ByteReader('a lease request', body);
-  const loan = reader.u48();
-  const places: RecordKey[] = [];
-  while (!reader.isAtEnd) places.push(readRecordKey(reader));
-  return { loan, places };
+  const leaseId = reader.u48();
+  const recordKeys: RecordKey[] = [];
+  while (!reader.isAtEnd) recordKeys.push(readRecordKey(reader));
+  return { leaseId, recordKeys };
 }
 
-export function encodeWaited(waitedMs: number): Buffer {
-  return new ByteWriter(usualBytes).varint(Math.ceil(waitedMs)).finish();
+export function encodeLeaseResponse(waitedMs: number): Buffer {
+  return new ByteWriter(initialBufferBytes).varint(Math.ceil(waitedMs)).finish();
 }
 
-export function decodeWaited(body: Buffer): number {
+export function decodeLeaseResponse(body: Buffer): number {
   return new ByteReader('a lease response', body).varint();
 }
 
-export function encodeLoan(loan: number): Buffer {
-  return new ByteWriter(loanBytes).u48(loan).finish();
+export function encodeLeaseId(leaseId: number): Buffer {
+  return new ByteWriter(leaseIdBytes).u48(leaseId).finish();
 }
 
-export function decodeLoan(body: Buffer): number {
+export function decodeLeaseId(body: Buffer): number {
   return new ByteReader('a lease id', body).u48();
 }
 
 /** An encoded record of a transaction, with the same message header as a single write. */
-export interface UnitRecord {
-  readonly head: Head;
+export interface TransactionRecord {
+  readonly header: KeyMessageHeader;
   readonly record: Buffer;
 }
 
-export function encodeCommit(loan: number, records: Iterable<UnitRecord>): Buffer {
-  const writer = new ByteWriter(usualBytes).u48(loan);
-  for (const { head, record } of records) addReplicate(writer, head, 0, record);
+export function encodeCommit(leaseId: number, records: Iterable<TransactionRecord>): Buffer {
+  const writer = new ByteWriter(initialBufferBytes).u48(leaseId);
+  for (const { header, record } of records) writeReplicateRequest(writer, header, 0, record);
   return writer.finish();
 }
 
 /** The records are views into `body`. Calls `heartbeat` for each. */
 export function decodeCommit(
   body: Buffer,
-  goesOn?: () => void,
+  heartbeat?: () => void,
 ): {
-  readonly loan: number;
+  readonly leaseId: number;
   readonly records: readonly ReplicateRequest[];
 } {
   const reader = new ByteReader('a commit request', body);
-  return { loan: reader.u48(), records: readReplicateAll(reader, goesOn) };
+  return { leaseId: reader.u48(), records: readReplicateAll(reader, heartbeat) };
 }

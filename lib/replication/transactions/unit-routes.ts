@@ -8,36 +8,39 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { KeyLocator, RecordKey } from '../../storage/records/place.ts';
 import type { KeysCoordinator } from '../coordinator/common/coordinator.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
-import { sharedBeginning } from './shared-beginning.ts';
-import type { Key } from './unit.ts';
+import { commonKeyPrefix } from './shared-beginning.ts';
+import type { DatabaseKey } from './unit.ts';
 
-interface RouteParts {
+interface RoutingDeps {
   readonly locator: KeyLocator;
   readonly ring: RingView;
 }
 
 /** Implements `TransactionManager.nodeFor` for a ring. */
-export function nodeForUnit(
-  parts: RouteParts,
+export function routeTransaction(
+  deps: RoutingDeps,
   db: number,
   keys: readonly Buffer[],
   target: Buffer | undefined,
 ): KeysCoordinator {
-  const { ring, locator } = parts;
+  const { ring, locator } = deps;
   if (!ring.allSupport('units')) return 'several';
-  const places = keys.map((key) => locator.locate(db, key));
+  const recordKeys = keys.map((key) => locator.locate(db, key));
   const node =
-    firstOwnerOfAll(parts, places) ??
-    ownerOfAll(parts, db, places, target ?? sharedBeginning(keys));
+    commonCoordinator(deps, recordKeys) ??
+    commonOwner(deps, db, recordKeys, target ?? commonKeyPrefix(keys));
   if (node === undefined) return 'several';
   return node === ring.self ? 'here' : { peer: ring.idOf(node) };
 }
 
 /** Returns the coordinator of these keys if they all have the same one. */
-function firstOwnerOfAll(parts: RouteParts, places: readonly RecordKey[]): number | undefined {
+function commonCoordinator(
+  deps: RoutingDeps,
+  recordKeys: readonly RecordKey[],
+): number | undefined {
   let shared: number | undefined;
-  for (const place of places) {
-    const first = parts.ring.coordinatorOf(place.slot) ?? ownerRoutes(parts, place)[0];
+  for (const recordKey of recordKeys) {
+    const first = deps.ring.coordinatorOf(recordKey.slot) ?? ownerRoutes(deps, recordKey)[0];
     if (first === undefined || (shared !== undefined && first !== shared)) return undefined;
     shared = first;
   }
@@ -49,25 +52,28 @@ function firstOwnerOfAll(parts: RouteParts, places: readonly RecordKey[]): numbe
  * Transactions on the keys of one queue then run on one node instead of competing for leases. A
  * member that has stepped down for shutdown is the last choice.
  */
-function ownerOfAll(
-  parts: RouteParts,
+function commonOwner(
+  deps: RoutingDeps,
   db: number,
-  places: readonly RecordKey[],
-  family: Buffer,
+  recordKeys: readonly RecordKey[],
+  prefix: Buffer,
 ): number | undefined {
-  const { ring, locator } = parts;
+  const { ring, locator } = deps;
   const able = [ring.self, ...ring.others.filter((member) => ring.acceptsWrites(member))].filter(
-    (member) => places.every(({ slot }) => ring.ownersOf(slot).includes(member)),
+    (member) => recordKeys.every(({ slot }) => ring.ownersOf(slot).includes(member)),
   );
   const acting = able.filter((member) => ring.isCoordinating(member));
   const owners = acting.length > 0 ? acting : able;
-  if (family.length === 0) return owners[0];
-  const meeting = ownerRoutes(parts, locator.locate(db, family))[0];
-  return owners.find((member) => member === meeting) ?? owners[0];
+  if (prefix.length === 0) return owners[0];
+  const preferred = ownerRoutes(deps, locator.locate(db, prefix))[0];
+  return owners.find((member) => member === preferred) ?? owners[0];
 }
 
 /** True if some member, up or down, owns all of these keys. */
-export function haveCommonOwner({ ring, locator }: RouteParts, keys: readonly Key[]): boolean {
+export function haveCommonOwner(
+  { ring, locator }: RoutingDeps,
+  keys: readonly DatabaseKey[],
+): boolean {
   const slots = keys.map(({ db, key }) => locator.locate(db, key).slot);
   const members = [ring.self, ...ring.others];
   return members.some((member) => slots.every((slot) => ring.ownersOf(slot).includes(member)));

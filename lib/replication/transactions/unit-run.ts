@@ -7,15 +7,15 @@ import { andThen, isPromise, type MaybePromise, mapResult } from '../../base/lat
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
 import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/draft.ts';
-import type { Ground } from './ground.ts';
-import type { Taken } from './key-elements.ts';
-import { RunningUnit } from './running-unit.ts';
-import { Steps } from './steps.ts';
-import { NotHere, notHere, type Unit } from './unit.ts';
-import type { UnitView } from './unit-view.ts';
+import type { TransactionBackend } from './ground.ts';
+import type { PoppedElements } from './key-elements.ts';
+import { TransactionAttempt } from './running-unit.ts';
+import { StepCache } from './steps.ts';
+import { NotLoadedError, notLoaded, type Transaction } from './unit.ts';
+import type { TransactionView } from './unit-view.ts';
 
 /** A single-node or ring backend that can also load and commit records. */
-export interface UnitGround extends Ground {
+export interface ExecutionBackend extends TransactionBackend {
   /**
    * Opens any key that is available synchronously. Undefined if transactions must wait for their
    * keys.
@@ -24,116 +24,132 @@ export interface UnitGround extends Ground {
   /** Whether summaries may stand in for evicted collections. Cleared once they are not enough. */
   usesSummaries?: boolean;
   /** Retains the changes of a speculative run, and reverts them before the end of the tick. */
-  readonly keepVoid?: (view: UnitView) => void;
+  readonly keepSpeculative?: (view: TransactionView) => void;
   /** Calls `execute` once these keys are in memory. `open` may be called for any key. */
-  together<T>(places: readonly RecordKey[], turn: (open: OpenStagedRecord) => T): MaybePromise<T>;
+  withRecords<T>(
+    recordKeys: readonly RecordKey[],
+    execute: (open: OpenStagedRecord) => T,
+  ): MaybePromise<T>;
   /**
    * False if the key cannot be loaded on this node. That is an error only if the transaction really
    * needs it.
    */
-  readonly mayLoad?: (place: RecordKey) => boolean;
+  readonly mayLoad?: (recordKey: RecordKey) => boolean;
   /**
    * Reports that the transaction will rerun with `keyCount` keys after `steps` settles, so that its
    * deadline can be extended.
    */
-  readonly awaits?: (answers: MaybePromise<void>, keyCount: number) => void;
+  readonly beforeRerun?: (steps: MaybePromise<void>, keyCount: number) => void;
   /** Commits the transaction. Called in the tick in which it executed. */
-  commit(outcome: Outcome): MaybePromise<void>;
+  commit(outcome: TransactionOutcome): MaybePromise<void>;
 }
 
 /** The write set and read set of an executed transaction. */
-export interface Outcome {
+export interface TransactionOutcome {
   readonly changed: readonly StagedRecord[];
   readonly drafts: readonly StagedRecord[];
   readonly flushes: ReadonlyMap<number, Timestamp>;
   /** The popped elements, if the transaction did nothing but pop. */
-  readonly taken: readonly Taken[];
+  readonly popped: readonly PoppedElements[];
   /** See `Transaction.failOnStall`. */
-  readonly comesFirst: boolean;
+  readonly failsOnStall: boolean;
 }
 
 const readOnly = {
   changed: [],
   flushes: new Map<number, Timestamp>(),
-  taken: [],
-  comesFirst: false,
+  popped: [],
+  failsOnStall: false,
 } as const;
 
 /** Maximum number of keys in one transaction. */
-const keysMax = 1_000_000;
+const maxKeys = 1_000_000;
 /** With summaries each element lookup can cost a rerun. After this many, load the collections. */
-const summaryRerunsMax = 8;
+const maxSummaryReruns = 8;
 
 /** The result of one attempt: the reply, or the load to wait for before the next attempt. */
-type Turn<T> = { readonly value: MaybePromise<T> } | { readonly lacks: MaybePromise<void> };
+type AttemptResult<T> =
+  | { readonly value: MaybePromise<T> }
+  | { readonly lacks: MaybePromise<void> };
 
-export class UnitRun<T> {
-  readonly #ground: UnitGround;
-  readonly #body: (unit: Unit) => T;
-  #places: readonly RecordKey[];
-  readonly #steps = new Steps();
+export class TransactionRunner<T> {
+  readonly #backend: ExecutionBackend;
+  readonly #body: (txn: Transaction) => T;
+  #recordKeys: readonly RecordKey[];
+  readonly #steps = new StepCache();
   #reruns = 0;
 
-  constructor(ground: UnitGround, places: readonly RecordKey[], body: (unit: Unit) => T) {
-    this.#ground = ground;
+  constructor(
+    backend: ExecutionBackend,
+    recordKeys: readonly RecordKey[],
+    body: (txn: Transaction) => T,
+  ) {
+    this.#backend = backend;
     this.#body = body;
-    this.#places = unique(places);
+    this.#recordKeys = unique(recordKeys);
   }
 
   start(): MaybePromise<T> {
-    const { openNow } = this.#ground;
+    const { openNow } = this.#backend;
     const drafts = openNow && this.#openAll(openNow);
-    if (openNow !== undefined && drafts?.length === this.#places.length) {
+    if (openNow !== undefined && drafts?.length === this.#recordKeys.length) {
       return this.#outcomeOf(this.#run(openNow, drafts));
     }
-    const turn = this.#ground.together(this.#places, (open) => {
+    const turn = this.#backend.withRecords(this.#recordKeys, (open) => {
       return this.#run(open, this.#openAll(open));
     });
     return andThen(turn, (outcome) => this.#outcomeOf(outcome));
   }
 
-  #outcomeOf(turn: Turn<T>): MaybePromise<T> {
+  #outcomeOf(turn: AttemptResult<T>): MaybePromise<T> {
     return 'value' in turn ? turn.value : andThen(turn.lacks, () => this.start());
   }
 
   /** Opens those of the transaction's known keys that are in memory. */
   #openAll(open: OpenStagedRecord): StagedRecord[] {
-    const drafts = new Array<StagedRecord>(this.#places.length);
+    const drafts = new Array<StagedRecord>(this.#recordKeys.length);
     let count = 0;
-    for (const place of this.#places) {
-      const draft = place.isElement ? undefined : open(place);
+    for (const recordKey of this.#recordKeys) {
+      const draft = recordKey.isElement ? undefined : open(recordKey);
       if (draft !== undefined) drafts[count++] = draft;
     }
     return count === drafts.length ? drafts : drafts.slice(0, count);
   }
 
-  #run(open: OpenStagedRecord, opened: StagedRecord[]): Turn<T> {
-    const unit = new RunningUnit(this.#ground, open, opened, this.#steps);
-    const { view } = unit;
+  #run(open: OpenStagedRecord, opened: StagedRecord[]): AttemptResult<T> {
+    const txn = new TransactionAttempt(this.#backend, open, opened, this.#steps);
+    const { view } = txn;
     try {
-      const value = this.#body(unit);
-      if (unit.isVoid) throw notHere;
-      unit.counts();
-      if (unit.failure !== undefined) throw unit.failure;
+      const value = this.#body(txn);
+      if (txn.isSpeculative) throw notLoaded;
+      txn.emitReports();
+      if (txn.failure !== undefined) throw txn.failure;
       view.written.check();
       const { changed, flushes } = view;
       const isReader = changed.length + flushes.size === 0;
       const drafts = isReader ? view.allDrafts : view.drafts;
-      const { comesFirst } = unit;
-      const done = this.#ground.commit({ changed, drafts, flushes, taken: view.taken, comesFirst });
+      const { failsOnStall } = txn;
+      const done = this.#backend.commit({
+        changed,
+        drafts,
+        flushes,
+        popped: view.popped,
+        failsOnStall,
+      });
       if (!isPromise(done)) {
-        unit.committed();
+        txn.committed();
         return { value };
       }
-      if (!isReader && !unit.awaitsCommit) return { value: mapResult(done, () => value) };
-      return { value: this.#answerBehind(done, isReader, unit, value) };
+      if (!isReader && !txn.awaitsCommit) return { value: mapResult(done, () => value) };
+      return { value: this.#answerBehind(done, isReader, txn, value) };
     } catch (error) {
       // Ignore errors from a speculative run, since they may result from guessed values.
-      const isVoid = error instanceof NotHere || unit.isVoid;
-      if (isVoid && this.#ground.keepVoid !== undefined) this.#ground.keepVoid(view);
+      const isSpeculative = error instanceof NotLoadedError || txn.isSpeculative;
+      if (isSpeculative && this.#backend.keepSpeculative !== undefined)
+        this.#backend.keepSpeculative(view);
       else view.revert(0);
-      if (isVoid) return { lacks: this.#load(unit) };
-      unit.counts();
+      if (isSpeculative) return { lacks: this.#load(txn) };
+      txn.emitReports();
       return { value: this.#refused(view.allDrafts, error) };
     }
   }
@@ -141,8 +157,8 @@ export class UnitRun<T> {
   /**
    * An error reveals the data that was read, so it waits for the same commits as a normal reply.
    */
-  #refused(drafts: Outcome['drafts'], error: unknown): MaybePromise<T> {
-    const done = this.#ground.commit({ ...readOnly, drafts });
+  #refused(drafts: TransactionOutcome['drafts'], error: unknown): MaybePromise<T> {
+    const done = this.#backend.commit({ ...readOnly, drafts });
     const refuse = (): T => {
       throw error;
     };
@@ -152,49 +168,55 @@ export class UnitRun<T> {
   #answerBehind(
     done: PromiseLike<void>,
     isReader: boolean,
-    unit: RunningUnit,
+    txn: TransactionAttempt,
     value: T,
   ): PromiseLike<T> {
     const answer = (): T => {
-      unit.committed();
+      txn.committed();
       return value;
     };
     // If the commit of a row that was read fails, run again: the row never existed.
     return isReader ? done.then(answer, () => this.start()) : done.then(answer);
   }
 
-  #load({ view, soundAt, soundRequest }: RunningUnit): MaybePromise<void> {
+  #load({ view, lastValidStep, lastValidCommand }: TransactionAttempt): MaybePromise<void> {
     const { missing, drafts, needsFullCollections } = view;
-    if (missing.length > 0) this.#steps.noteLack(soundAt, soundRequest);
-    const places = new Map(this.#places.map((place) => [place.id, place]));
+    if (missing.length > 0) this.#steps.recordMiss(lastValidStep, lastValidCommand);
+    const recordKeys = new Map(this.#recordKeys.map((recordKey) => [recordKey.id, recordKey]));
     // Loading may evict keys that were cached, so from the second rerun on, load those as well.
     const wanted =
-      this.#reruns > 0 ? [...missing, ...drafts.map(({ recordKey: place }) => place)] : missing;
+      this.#reruns > 0 ? [...missing, ...drafts.map(({ recordKey }) => recordKey)] : missing;
     this.#reruns += 1;
-    if (needsFullCollections || this.#reruns > summaryRerunsMax) this.#ground.usesSummaries = false;
+    if (needsFullCollections || this.#reruns > maxSummaryReruns)
+      this.#backend.usesSummaries = false;
     // Only the first missing key is certainly needed. The others were found speculatively.
-    for (const place of wanted) {
-      const isSure = place === missing[0];
-      if (isSure || this.#ground.mayLoad?.(place) !== false) places.set(place.id, place);
+    for (const recordKey of wanted) {
+      const isSure = recordKey === missing[0];
+      if (isSure || this.#backend.mayLoad?.(recordKey) !== false)
+        recordKeys.set(recordKey.id, recordKey);
     }
-    this.#places = [...places.values()];
-    if (places.size > keysMax) {
-      throw new RedisError(`ERR a transaction or script may use at most ${keysMax} keys`);
+    this.#recordKeys = [...recordKeys.values()];
+    if (recordKeys.size > maxKeys) {
+      throw new RedisError(`ERR a transaction or script may use at most ${maxKeys} keys`);
     }
-    const answers = this.#steps.settled();
-    this.#ground.awaits?.(answers, places.size);
-    return answers;
+    const steps = this.#steps.settled();
+    this.#backend.beforeRerun?.(steps, recordKeys.size);
+    return steps;
   }
 }
 
 /** Up to this many keys are checked for duplicates pairwise, which avoids building string ids. */
-const fewPlaces = 8;
+const pairwiseLimit = 8;
 
-function hasOwnHash({ memoryHash }: RecordKey, at: number, places: readonly RecordKey[]): boolean {
-  return places.findIndex((other) => other.memoryHash === memoryHash) === at;
+function hasOwnHash(
+  { memoryHash }: RecordKey,
+  at: number,
+  recordKeys: readonly RecordKey[],
+): boolean {
+  return recordKeys.findIndex((other) => other.memoryHash === memoryHash) === at;
 }
 
-function unique(places: readonly RecordKey[]): readonly RecordKey[] {
-  if (places.length <= fewPlaces && places.every(hasOwnHash)) return places;
-  return [...new Map(places.map((place) => [place.id, place])).values()];
+function unique(recordKeys: readonly RecordKey[]): readonly RecordKey[] {
+  if (recordKeys.length <= pairwiseLimit && recordKeys.every(hasOwnHash)) return recordKeys;
+  return [...new Map(recordKeys.map((recordKey) => [recordKey.id, recordKey])).values()];
 }

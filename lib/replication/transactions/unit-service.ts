@@ -9,184 +9,191 @@ import { decodeRecord } from '../../model/causal/record-codec.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { PendingWrite } from '../../storage/replica/rows/overlay.ts';
-import { refuseStale } from '../coordinator/common/heads.ts';
-import type { AskingParts, LeadershipView } from '../coordinator/common/parts.ts';
+import { rejectStaleLayout } from '../coordinator/common/heads.ts';
+import type { LeadershipView, PeerCallDeps } from '../coordinator/common/parts.ts';
 import type { ReplicateRequest } from '../coordinator/common/replicate-messages.ts';
-import type { Service } from '../coordinator/peer-service.ts';
+import type { PeerRequestCategory } from '../coordinator/peer-service.ts';
 import type { KeyWaits } from './key-waits.ts';
-import { Lender, type LoanPorts } from './loans.ts';
-import { decodeCommitWith, decodeDelivered } from './parcel-messages.ts';
-import type { Parcels } from './parcels.ts';
-import { unitKinds } from './peer-kinds.ts';
-import { decodeCommit, decodeLend, decodeLoan, encodeWaited } from './unit-messages.ts';
-import { decodeCall, decodeJoin, decodeLeave, encodeCall } from './wait-messages.ts';
-import type { WaitingRoom } from './waiting-room.ts';
+import { LeaseGrantor, type LeaseLocks } from './loans.ts';
+import { decodeCommitWithPops, decodePopAcks } from './parcel-messages.ts';
+import type { UnackedPops } from './parcels.ts';
+import { transactionKinds } from './peer-kinds.ts';
+import {
+  decodeCommit,
+  decodeLeaseId,
+  decodeLeaseRequest,
+  encodeLeaseResponse,
+} from './unit-messages.ts';
+import { decodeWaitJoin, decodeWaitLeave, decodeWakeup, encodeWakeup } from './wait-messages.ts';
+import type { WaitQueues } from './waiting-room.ts';
 
-interface ServiceParts extends AskingParts {
+interface TransactionServiceDeps extends PeerCallDeps {
   readonly replica: Replica;
   readonly leadership: LeadershipView;
-  readonly underWay: InFlight;
+  readonly inFlight: InFlight;
 }
 
 /** Number of times a lost wakeup message is resent, for example after a broken link. */
-const callsAgain = 3;
-const callAgainMs = 100;
+const wakeRetries = 3;
+const wakeRetryMs = 100;
 
-export interface UnitServicePorts extends LoanPorts {
+export interface TransactionServiceResources extends LeaseLocks {
   /**
    * This node's blocked clients, and the clients of any node that are blocked on this node's keys.
    */
   readonly waits: KeyWaits;
-  readonly room: WaitingRoom;
-  readonly parcels: Parcels;
+  readonly waitQueues: WaitQueues;
+  readonly unackedPops: UnackedPops;
   /** Throws a RedisError if this node does not currently accept such requests from that peer. */
-  refuse(from: PeerId, service: Service): void;
+  checkAllowed(from: PeerId, service: PeerRequestCategory): void;
 }
 
-export class UnitService {
-  readonly #parts: ServiceParts;
-  readonly #ports: UnitServicePorts;
-  readonly #lender: Lender;
+export class TransactionService {
+  readonly #deps: TransactionServiceDeps;
+  readonly #resources: TransactionServiceResources;
+  readonly #grantor: LeaseGrantor;
 
-  constructor(parts: ServiceParts, ports: UnitServicePorts) {
-    this.#parts = parts;
-    this.#ports = ports;
-    this.#lender = new Lender(parts, ports);
+  constructor(deps: TransactionServiceDeps, resources: TransactionServiceResources) {
+    this.#deps = deps;
+    this.#resources = resources;
+    this.#grantor = new LeaseGrantor(deps, resources);
   }
 
   /** Registers the message handlers. */
   start(): void {
-    const { transport } = this.#parts;
-    const { refuse } = this.#ports;
-    transport.handle(unitKinds.lend, ({ from, body }) => {
-      refuse(from, 'coordinate');
-      const { loan, places } = decodeLend(body);
+    const { transport } = this.#deps;
+    const { checkAllowed } = this.#resources;
+    transport.handle(transactionKinds.acquireLease, ({ from, body }) => {
+      checkAllowed(from, 'coordinate');
+      const { leaseId, recordKeys } = decodeLeaseRequest(body);
       // Reject instead of waiting for leadership, which would block the keys that other nodes have
       // already leased.
-      this.#refuseUnlessLending();
-      this.#refuseFirstOwner(from, places);
-      return this.#lend(from, loan, places);
+      this.#requireGranting();
+      this.#refuseFirstOwner(from, recordKeys);
+      return this.#grant(from, leaseId, recordKeys);
     });
-    transport.handle(unitKinds.giveBack, ({ from, body }) => {
-      this.#lender.takeBack(from, decodeLoan(body));
+    transport.handle(transactionKinds.releaseLease, ({ from, body }) => {
+      this.#grantor.release(from, decodeLeaseId(body));
       return emptyBytes;
     });
-    transport.handle(unitKinds.renew, ({ from, body }) => {
+    transport.handle(transactionKinds.renewLease, ({ from, body }) => {
       // The next coordinator is about to grant leases and does not know about this one.
-      if (!this.#parts.leadership.grantsLeases) throw new NotCoordinator();
-      this.#lender.renew(from, decodeLoan(body));
+      if (!this.#deps.leadership.grantsLeases) throw new NotCoordinator();
+      this.#grantor.renew(from, decodeLeaseId(body));
       return emptyBytes;
     });
     this.#callClients();
-    transport.handle(unitKinds.commit, ({ from, body }) => {
-      refuse(from, 'keep');
+    transport.handle(transactionKinds.commit, ({ from, body }) => {
+      checkAllowed(from, 'keep');
       return this.#store(from, pooledCopy(body));
     });
-    this.#keepParcels();
+    this.#handlePops();
   }
 
-  #refuseUnlessLending(): void {
-    const { ring, leadership: succession } = this.#parts;
-    if (!succession.grantsLeases || !ring.allSupport('units')) throw new NotCoordinator();
+  #requireGranting(): void {
+    const { ring, leadership } = this.#deps;
+    if (!leadership.grantsLeases || !ring.allSupport('units')) throw new NotCoordinator();
   }
 
   /**
    * Rejects a request from the keys' new coordinator. It does not wait for leases started after it
    * began acquiring leadership, and will soon grant its own.
    */
-  #refuseFirstOwner(from: PeerId, places: readonly RecordKey[]): void {
-    const { ring } = this.#parts;
+  #refuseFirstOwner(from: PeerId, recordKeys: readonly RecordKey[]): void {
+    const { ring } = this.#deps;
     const borrower = ring.numberOf(from);
     // If no owner coordinates, for example because all disks are full, any of them may take a lease
     // to read.
     const decides = ({ slot }: RecordKey): boolean => ring.coordinatorOf(slot) === borrower;
-    if (borrower !== undefined && places.some(decides)) throw new NotCoordinator();
+    if (borrower !== undefined && recordKeys.some(decides)) throw new NotCoordinator();
   }
 
   /**
    * Grants a lease and waits for pending commits, because the holder's read sees only committed
    * data.
    */
-  async #lend(to: PeerId, loan: number, places: readonly RecordKey[]): Promise<Buffer> {
-    const waitedMs = await this.#lender.lend(to, loan, places);
+  async #grant(to: PeerId, leaseId: number, recordKeys: readonly RecordKey[]): Promise<Buffer> {
+    const waitedMs = await this.#grantor.grant(to, leaseId, recordKeys);
     // Leadership may have moved during the wait.
-    this.#refuseUnlessLending();
-    await this.#parts.replica.staging.settled(places);
-    return encodeWaited(waitedMs);
+    this.#requireGranting();
+    await this.#deps.replica.staging.settled(recordKeys);
+    return encodeLeaseResponse(waitedMs);
   }
 
-  #keepParcels(): void {
-    const { transport } = this.#parts;
-    const { parcels, refuse } = this.#ports;
-    for (const kind of [unitKinds.commitTaken, unitKinds.commitParcels]) {
+  #handlePops(): void {
+    const { transport } = this.#deps;
+    const { unackedPops, checkAllowed } = this.#resources;
+    for (const kind of [transactionKinds.commitWithPop, transactionKinds.commitWithPops]) {
       transport.handle(kind, ({ from, body }) => {
-        refuse(from, 'keep');
-        const sent = decodeCommitWith(kind, pooledCopy(body));
+        checkAllowed(from, 'keep');
+        const sent = decodeCommitWithPops(kind, pooledCopy(body));
         const stored = this.#store(from, sent.commit);
-        for (const { number, taken } of sent.parcels) parcels.keep(number, taken);
+        for (const { number, popped } of sent.pops) unackedPops.trackReplicated(number, popped);
         return stored;
       });
     }
-    transport.handle(unitKinds.delivered, ({ from, body }) => {
-      refuse(from, 'keep');
-      return andThen(parcels.hearDelivered(decodeDelivered(body)), () => emptyBytes);
+    transport.handle(transactionKinds.ackPops, ({ from, body }) => {
+      checkAllowed(from, 'keep');
+      return andThen(unackedPops.handleAcks(decodePopAcks(body)), () => emptyBytes);
     });
   }
 
   peerDown(member: PeerId): void {
-    this.#lender.peerDown(member);
-    this.#ports.room.clientsGone(`${member}:`);
+    this.#grantor.peerDown(member);
+    this.#resources.waitQueues.removeClients(`${member}:`);
   }
 
   /** Registers the handlers for clients that are blocked on another member's keys. */
   #callClients(): void {
-    const { transport, system, settings } = this.#parts;
-    const { waits, room, refuse } = this.#ports;
-    transport.handle(unitKinds.join, ({ from, body }) => {
-      refuse(from, 'read');
-      const { number, line, ageMs, place } = decodeJoin(ownedCopy(body));
-      const call = (timesLeft = callsAgain): void => {
-        const message = encodeCall(number, place);
-        transport.call(from, unitKinds.call, message, settings().timeoutMs).listen(noop, () => {
-          if (timesLeft === 0) room.leave(place.id, `${from}:${number}`, false);
-          else system.timers.after(callAgainMs, () => call(timesLeft - 1));
-        });
+    const { transport, system, settings } = this.#deps;
+    const { waits, waitQueues, checkAllowed } = this.#resources;
+    transport.handle(transactionKinds.join, ({ from, body }) => {
+      checkAllowed(from, 'read');
+      const { number, queue, ageMs, recordKey } = decodeWaitJoin(ownedCopy(body));
+      const wake = (timesLeft = wakeRetries): void => {
+        const message = encodeWakeup(number, recordKey);
+        transport
+          .call(from, transactionKinds.wake, message, settings().timeoutMs)
+          .listen(noop, () => {
+            if (timesLeft === 0) waitQueues.leave(recordKey.id, `${from}:${number}`, false);
+            else system.timers.after(wakeRetryMs, () => wake(timesLeft - 1));
+          });
       };
       const sinceMs = system.clock.monotonicMs() - ageMs;
-      room.join(place.id, { id: `${from}:${number}`, sinceMs, line, call });
+      waitQueues.join(recordKey.id, { id: `${from}:${number}`, sinceMs, queue, wake });
       return emptyBytes;
     });
-    transport.handle(unitKinds.call, ({ from, body }) => {
-      const { number, place } = decodeCall(ownedCopy(body));
-      waits.call(number, from, place);
+    transport.handle(transactionKinds.wake, ({ from, body }) => {
+      const { number, recordKey } = decodeWakeup(ownedCopy(body));
+      waits.wake(number, from, recordKey);
       return emptyBytes;
     });
-    transport.handle(unitKinds.leave, ({ from, body }) => {
-      const { number, hasTaken, place } = decodeLeave(ownedCopy(body));
-      room.leave(place.id, `${from}:${number}`, hasTaken);
+    transport.handle(transactionKinds.leave, ({ from, body }) => {
+      const { number, hasPopped, recordKey } = decodeWaitLeave(ownedCopy(body));
+      waitQueues.leave(recordKey.id, `${from}:${number}`, hasPopped);
       return emptyBytes;
     });
   }
 
   #store(from: PeerId, body: Buffer): MaybePromise<Buffer> {
-    const { ring, replica, leadership: succession } = this.#parts;
-    const goesOn = body.length < minHeartbeatBytes ? noop : () => succession.heartbeat();
-    const { loan, records } = decodeCommit(body, goesOn);
+    const { ring, replica, leadership } = this.#deps;
+    const heartbeat = body.length < minHeartbeatBytes ? noop : () => leadership.heartbeat();
+    const { leaseId, records } = decodeCommit(body, heartbeat);
     for (const request of records) {
-      refuseStale(request, ring.version);
-      if (!ring.isOwner(request.place.slot)) {
+      rejectStaleLayout(request, ring.version);
+      if (!ring.isOwner(request.recordKey.slot)) {
         throw new RedisError('ERR this node does not own the key');
       }
     }
-    for (const { place, flushStamp } of records) replica.observeFlush(place.db, flushStamp);
+    for (const { recordKey, flushStamp } of records) replica.observeFlush(recordKey.db, flushStamp);
     const written = this.#succeed(from, records);
     if (written !== undefined) return written.afterCommit(emptyBytes);
-    const incoming = records.map(({ place, bytes }) => {
-      goesOn();
-      return { place, record: decodeRecord(bytes) };
+    const incoming = records.map(({ recordKey, bytes }) => {
+      heartbeat();
+      return { recordKey, record: decodeRecord(bytes) };
     });
     const isDecided = new Deferred<void>();
-    if (loan !== 0) this.#lender.commits(from, loan, isDecided);
+    if (leaseId !== 0) this.#grantor.trackCommit(from, leaseId, isDecided);
     const decided = (): void => isDecided.resolve();
     let stored: MaybePromise<void>;
     try {
@@ -205,11 +212,11 @@ export class UnitService {
    * apply.
    */
   #succeed(from: PeerId, records: readonly ReplicateRequest[]): PendingWrite | undefined {
-    const { replica } = this.#parts;
+    const { replica } = this.#deps;
     const only = records.length === 1 ? records[0] : undefined;
     if (only === undefined) return undefined;
     return replica.elements.asRemoteWrite(from, () =>
-      replica.applySuccessor(only.place, only.bytes),
+      replica.applySuccessor(only.recordKey, only.bytes),
     );
   }
 }

@@ -25,27 +25,27 @@ import type { MutationResult } from '../../storage/replica/replica.ts';
 import type {
   Coordinator,
   DatabaseCounts,
-  Explanation,
+  KeyExplanation,
+  KeyScanPage,
   KeysCoordinator,
-  Page,
   PlainReadOptions,
   PutRequest,
   ReadOptions,
   UpdateResult,
   WriteOptions,
 } from '../coordinator/common/coordinator.ts';
-import { decidePut, decideUpdate } from '../coordinator/common/update-core.ts';
+import { executePut, executeUpdate } from '../coordinator/common/update-core.ts';
 import { DatabaseView } from './database-view.ts';
-import type { Owners } from './emptied-keys.ts';
-import type { Ground } from './ground.ts';
-import { KeyElements, type Taken, type UnitChanges } from './key-elements.ts';
-import { PatchedValues, patchOf } from './patched-values.ts';
-import { remedyFor, unseenCollection } from './reconciling.ts';
-import { type Crates, keyText, notHere, type Unit } from './unit.ts';
+import type { KeyOwnersView } from './emptied-keys.ts';
+import type { TransactionBackend } from './ground.ts';
+import { KeyElements, type PoppedElements, type TransactionChanges } from './key-elements.ts';
+import { PatchedValues, toStringPatch } from './patched-values.ts';
+import { planReconciliation, survivingCollection } from './reconciling.ts';
+import { databaseKeyId, notLoaded, type SnapshotChunks, type Transaction } from './unit.ts';
 import { WrittenBytes } from './written-bytes.ts';
 
 /** A speculative run may miss this many keys, or as many as it is known to need if that is more. */
-const guessesMin = 10_000;
+const minGuesses = 10_000;
 
 interface Change {
   readonly draft: StagedRecord;
@@ -55,7 +55,7 @@ interface Change {
   /** Reverts the side effects of the change. */
   readonly undo: (() => void) | undefined;
   /** The pop to which this change belongs, if any. */
-  readonly taken: Taken | undefined;
+  readonly popped: PoppedElements | undefined;
 }
 
 /** Returns the staged record if this is the last change to it. */
@@ -66,20 +66,20 @@ function draftIfLast({ draft, before, record }: Change): StagedRecord | undefine
 /** Up to this many keys are searched linearly. More are indexed in a Map. */
 const fewKeys = 4;
 /** Copying a shorter value again is cheaper than remembering its copy. */
-const sharedCopyBytesMin = 1024;
+const minSharedCopyBytes = 1024;
 const noFlushes: ReadonlyMap<number, Timestamp> = new Map();
 const noDrafts: readonly StagedRecord[] = [];
-const noneTaken: readonly Taken[] = [];
+const nothingPopped: readonly PoppedElements[] = [];
 
-export class UnitView implements Coordinator, UnitChanges {
+export class TransactionView implements Coordinator, TransactionChanges {
   /** Keys that must be loaded before the transaction can run. */
   readonly missing: RecordKey[] = [];
   /** The run was aborted because the summary of an evicted collection was not enough. */
   needsFullCollections = false;
   readonly written = new WrittenBytes();
-  readonly #ground: Ground;
+  readonly #backend: TransactionBackend;
   readonly #openDraft: OpenStagedRecord;
-  readonly #unit: Pick<Unit, 'once'>;
+  readonly #txn: Pick<Transaction, 'once'>;
   /** Every key that the transaction has opened. */
   drafts: StagedRecord[];
   /**
@@ -94,26 +94,26 @@ export class UnitView implements Coordinator, UnitChanges {
   #elementsById: Map<string, StagedRecord> | undefined;
   /** The flush timestamp of each database that the transaction has flushed. */
   flushes: ReadonlyMap<number, Timestamp> = noFlushes;
-  #missingMax: number;
+  #maxMissing: number;
   /** The changes in order, so that those of a failed command can be undone. */
   #changes: Change[] = [];
-  #taking: Taken | undefined;
+  #taking: PoppedElements | undefined;
   #patched: PatchedValues | undefined;
   /** The latest copy of each key's value, shared by repeated reads. */
   #copies: Map<StagedRecord, Buffer> | undefined;
 
   /** `drafts` are the keys that the transaction is already known to need. */
   constructor(
-    ground: Ground,
+    backend: TransactionBackend,
     open: OpenStagedRecord,
     drafts: StagedRecord[],
-    unit: Pick<Unit, 'once'>,
+    txn: Pick<Transaction, 'once'>,
   ) {
-    this.#ground = ground;
+    this.#backend = backend;
     this.#openDraft = open;
     this.drafts = drafts;
-    this.#missingMax = Math.max(guessesMin, drafts.length);
-    this.#unit = unit;
+    this.#maxMissing = Math.max(minGuesses, drafts.length);
+    this.#txn = txn;
   }
 
   /** All opened keys and elements, which form the read set of a read-only transaction. */
@@ -127,13 +127,13 @@ export class UnitView implements Coordinator, UnitChanges {
   }
 
   /** The popped elements. Empty if the transaction changed anything else. */
-  get taken(): readonly Taken[] {
-    const first = this.#changes[0]?.taken;
-    if (first === undefined) return noneTaken;
+  get popped(): readonly PoppedElements[] {
+    const first = this.#changes[0]?.popped;
+    if (first === undefined) return nothingPopped;
     const all = [first];
-    for (const { taken } of this.#changes) {
-      if (taken === undefined) return noneTaken;
-      if (taken !== all.at(-1)) all.push(taken);
+    for (const { popped } of this.#changes) {
+      if (popped === undefined) return nothingPopped;
+      if (popped !== all.at(-1)) all.push(popped);
     }
     return all;
   }
@@ -154,22 +154,22 @@ export class UnitView implements Coordinator, UnitChanges {
     return new KeyElements({ db, key, draft: this.#open(db, key) }, kind, this);
   }
 
-  store(db: number, key: Buffer, { fill, first, crates }: Crates): void {
-    const head = this.#ground.locator.locate(db, key);
-    for (const [at, crate] of crates.entries()) {
-      const draft = this.openElement(chunkRecordKey(head, fill, first + at));
-      this.change(draft, { vv: [fill], siblings: [plainSibling(fill, crate)] });
+  store(db: number, key: Buffer, { snapshot, first, chunks }: SnapshotChunks): void {
+    const meta = this.#backend.locator.locate(db, key);
+    for (const [at, chunk] of chunks.entries()) {
+      const draft = this.openElement(chunkRecordKey(meta, snapshot, first + at));
+      this.change(draft, { vv: [snapshot], siblings: [plainSibling(snapshot, chunk)] });
     }
   }
 
   need(db: number, keys: readonly Buffer[]): void {
-    this.#missingMax += keys.length;
+    this.#maxMissing += keys.length;
     for (const key of keys) this.#open(db, key);
-    if (this.missing.length > 0) throw notHere;
+    if (this.missing.length > 0) throw notLoaded;
   }
 
   anyElements(db: number, key: Buffer): KeyElements | undefined {
-    const shown = visibleSibling(this.#open(db, key).record, this.#ground.nowMs);
+    const shown = visibleSibling(this.#open(db, key).record, this.#backend.nowMs);
     if (shown?.kind !== siblingKind.collection) return undefined;
     const kind = elementKindOf(shown.bytes[0]);
     return kind && this.elements(db, key, kind);
@@ -177,20 +177,20 @@ export class UnitView implements Coordinator, UnitChanges {
 
   revive(db: number, key: Buffer): void {
     const draft = this.#open(db, key);
-    const remedy = remedyFor(draft);
-    if (remedy === 'delete') this.endKey(db, key);
-    else if (typeof remedy === 'string') this.elements(db, key, remedy).revive();
-    else if (remedy !== undefined) this.change(draft, remedy);
+    const reconciliation = planReconciliation(draft);
+    if (reconciliation === 'delete') this.deleteKey(db, key);
+    else if (typeof reconciliation === 'string') this.elements(db, key, reconciliation).revive();
+    else if (reconciliation !== undefined) this.change(draft, reconciliation);
   }
 
   quorum(db: number): { readonly n: number; readonly r: number; readonly w: number } {
-    return this.#ground.outside.quorum(db);
+    return this.#backend.outside.quorum(db);
   }
 
   read(db: number, key: Buffer, options?: PlainReadOptions): VisibleValue | undefined {
     const draft = this.#open(db, key);
-    const shown = visibleSibling(draft.record, this.#ground.nowMs);
-    if (shown === undefined) return unseenCollection(draft);
+    const shown = visibleSibling(draft.record, this.#backend.nowMs);
+    if (shown === undefined) return survivingCollection(draft);
     const { bytes, expireAtMs, kind } = shown;
     const isLasting = bytes.length > maxBorrowedBytes && this.#patched?.has(bytes) !== true;
     const mayShare = options?.borrows === true || isLasting;
@@ -198,7 +198,7 @@ export class UnitView implements Coordinator, UnitChanges {
   }
 
   #copyOf(draft: StagedRecord, bytes: Buffer): Buffer {
-    if (bytes.length < sharedCopyBytesMin) return pooledCopy(bytes);
+    if (bytes.length < minSharedCopyBytes) return pooledCopy(bytes);
     this.#copies ??= new Map();
     const known = this.#copies.get(draft);
     if (known?.equals(bytes) === true) return known;
@@ -213,13 +213,13 @@ export class UnitView implements Coordinator, UnitChanges {
   }
 
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult {
-    if (unseenCollection(this.#open(db, key)) !== undefined) this.revive(db, key);
+    if (survivingCollection(this.#open(db, key)) !== undefined) this.revive(db, key);
     const draft = this.#open(db, key);
-    const { limits } = this.#ground;
-    const patch = patchOf(update, draft, limits);
+    const { limits } = this.#backend;
+    const patch = toStringPatch(update, draft, limits);
     if (patch === undefined) {
       const context = options?.context && this.#contextOf(draft, options.context);
-      const result = this.#follow(draft, decideUpdate(draft, update, limits, context));
+      const result = this.#follow(draft, executeUpdate(draft, update, limits, context));
       const { before } = result;
       if (before === undefined || this.#patched?.has(before.bytes) !== true) return result;
       return { ...result, before: { ...before, bytes: pooledCopy(before.bytes) } };
@@ -227,31 +227,31 @@ export class UnitView implements Coordinator, UnitChanges {
     this.#patched ??= new PatchedValues();
     const { value, undo } = this.#patched.patch(patch);
     const set = { kind: 'set', bytes: value, expireAtMs: 'keep' } as const;
-    return this.#follow(draft, decideUpdate(draft, set, limits, undefined), undo);
+    return this.#follow(draft, executeUpdate(draft, set, limits, undefined), undo);
   }
 
   put(db: number, key: Buffer, request: PutRequest): VersionVector {
     const draft = this.#open(db, key);
     const context = this.#contextOf(draft, request.context);
-    const decision = decidePut(draft, { ...request, context }, this.#ground.limits.siblingLimit);
+    const decision = executePut(draft, { ...request, context }, this.#backend.limits.siblingLimit);
     // W nodes must hold what the client has seen, even if this changes nothing.
     const isKept = decision.record === undefined && draft.vv.length > 0;
     return this.#follow(draft, isKept ? { ...decision, record: draft.record } : decision).vv;
   }
 
-  #contextOf({ recordKey: place }: StagedRecord, seen: VersionVector): VersionVector {
-    return this.#ground.withoutForgotten?.(place, seen) ?? seen;
+  #contextOf({ recordKey }: StagedRecord, seen: VersionVector): VersionVector {
+    return this.#backend.withoutTrimmedActors?.(recordKey, seen) ?? seen;
   }
 
   exclusive<T>(
     _db: number,
     _keys: readonly Buffer[],
-    body: (inside: Coordinator) => MaybePromise<T>,
+    body: (inner: Coordinator) => MaybePromise<T>,
   ): MaybePromise<T> {
     return body(this);
   }
 
-  scan(db: number, cursor: bigint, count: number): MaybePromise<Page> {
+  scan(db: number, cursor: bigint, count: number): MaybePromise<KeyScanPage> {
     return this.#database(db).scan(cursor, count);
   }
 
@@ -264,21 +264,21 @@ export class UnitView implements Coordinator, UnitChanges {
   }
 
   #database(db: number): DatabaseView {
-    const { outside, nowMs } = this.#ground;
+    const { outside, nowMs } = this.#backend;
     const changed = this.drafts.filter(
-      ({ recordKey: place, isChanged }) => place.db === db && isChanged,
+      ({ recordKey, isChanged }) => recordKey.db === db && isChanged,
     );
     return new DatabaseView(outside, db, { changed, isFlushed: this.flushes.has(db), nowMs });
   }
 
   /** Also discards the transaction's earlier writes to these databases. */
   flush(dbs: readonly number[]): void {
-    const stamp = this.#ground.drawStamp(this.#unit, dbs, this.drafts);
+    const stamp = this.#backend.issueFlushTimestamp(this.#txn, dbs, this.drafts);
     this.flushes = new Map([...this.flushes, ...dbs.map((db) => [db, stamp] as const)]);
-    this.drafts = this.drafts.filter(({ recordKey: place }) => !dbs.includes(place.db));
+    this.drafts = this.drafts.filter(({ recordKey }) => !dbs.includes(recordKey.db));
     this.#byText = undefined;
     this.#last = undefined;
-    this.#elements = this.#elements.filter(({ recordKey: place }) => !dbs.includes(place.db));
+    this.#elements = this.#elements.filter(({ recordKey }) => !dbs.includes(recordKey.db));
     this.#elementsById = undefined;
     const isDropped = ({ draft }: Change): boolean => dbs.includes(draft.recordKey.db);
     // Undo in-memory changes, because collections are shared and the transaction may be rerun.
@@ -290,24 +290,24 @@ export class UnitView implements Coordinator, UnitChanges {
     return 'here';
   }
 
-  holders(db: number, key: Buffer, w: number): MaybePromise<number> {
-    return this.#ground.outside.holders(db, key, w);
+  countReplicas(db: number, key: Buffer, w: number): MaybePromise<number> {
+    return this.#backend.outside.countReplicas(db, key, w);
   }
 
-  holdersOfSlots(slots: readonly number[], w: number): MaybePromise<readonly number[]> {
-    return this.#ground.outside.holdersOfSlots(slots, w);
+  countSlotReplicas(slots: readonly number[], w: number): MaybePromise<readonly number[]> {
+    return this.#backend.outside.countSlotReplicas(slots, w);
   }
 
   owners(db: number, key: Buffer): readonly string[] {
-    return this.#ground.outside.owners(db, key);
+    return this.#backend.outside.owners(db, key);
   }
 
-  ownPlace(db: number, key: Buffer): number {
-    return this.#ground.outside.ownPlace(db, key);
+  preferenceIndex(db: number, key: Buffer): number {
+    return this.#backend.outside.preferenceIndex(db, key);
   }
 
-  explain(db: number, key: Buffer, element?: Element): MaybePromise<Explanation> {
-    return this.#ground.outside.explain(db, key, element);
+  explain(db: number, key: Buffer, element?: Element): MaybePromise<KeyExplanation> {
+    return this.#backend.outside.explain(db, key, element);
   }
 
   hasOpened(db: number, key: Buffer): boolean {
@@ -325,67 +325,67 @@ export class UnitView implements Coordinator, UnitChanges {
     const { drafts } = this;
     if (drafts.length > fewKeys) {
       this.#byText ??= new Map(
-        drafts.map((draft) => [keyText(draft.recordKey.db, draft.recordKey.key), draft]),
+        drafts.map((draft) => [databaseKeyId(draft.recordKey.db, draft.recordKey.key), draft]),
       );
-      return this.#byText.get(keyText(db, key));
+      return this.#byText.get(databaseKeyId(db, key));
     }
     for (const draft of drafts) if (draft.recordKey.matches(db, key)) return draft;
     return undefined;
   }
 
   #take(db: number, key: Buffer): StagedRecord {
-    const draft = this.#draftOf(this.#ground.locator.locate(db, key));
+    const draft = this.#draftOf(this.#backend.locator.locate(db, key));
     this.drafts.push(draft);
-    this.#byText?.set(keyText(db, key), draft);
+    this.#byText?.set(databaseKeyId(db, key), draft);
     return draft;
   }
 
   /** Returns the staged record of a key or element, if the transaction has opened it. */
-  opened(place: RecordKey): StagedRecord | undefined {
-    if (place.isElement) return this.#openedElement(place);
-    return this.#find(place.db, place.key);
+  opened(recordKey: RecordKey): StagedRecord | undefined {
+    if (recordKey.isElement) return this.#openedElement(recordKey);
+    return this.#find(recordKey.db, recordKey.key);
   }
 
   /** Opens an element's record. If it is not in memory, the run becomes speculative. */
-  openElement(place: RecordKey): StagedRecord {
-    const known = this.#openedElement(place);
+  openElement(recordKey: RecordKey): StagedRecord {
+    const known = this.#openedElement(recordKey);
     if (known !== undefined) return known;
-    const draft = this.#draftOf(place);
+    const draft = this.#draftOf(recordKey);
     this.#elements.push(draft);
-    this.#elementsById?.set(place.id, draft);
+    this.#elementsById?.set(recordKey.id, draft);
     return draft;
   }
 
-  needElement(place: RecordKey): StagedRecord {
-    const draft = this.openElement(place);
-    if (this.missing.length > 0) throw notHere;
+  needElement(recordKey: RecordKey): StagedRecord {
+    const draft = this.openElement(recordKey);
+    if (this.missing.length > 0) throw notLoaded;
     return draft;
   }
 
-  needFullCollection(head: RecordKey): never {
+  needFullCollection(meta: RecordKey): never {
     this.needsFullCollections = true;
-    this.missing.push(head);
-    throw notHere;
+    this.missing.push(meta);
+    throw notLoaded;
   }
 
-  #openedElement(place: RecordKey): StagedRecord | undefined {
+  #openedElement(recordKey: RecordKey): StagedRecord | undefined {
     const drafts = this.#elements;
     if (drafts.length > fewKeys) {
       this.#elementsById ??= new Map(drafts.map((draft) => [draft.recordKey.id, draft]));
-      return this.#elementsById.get(place.id);
+      return this.#elementsById.get(recordKey.id);
     }
-    const { storageKey } = place;
+    const { storageKey } = recordKey;
     for (const draft of drafts) if (sameBytes(draft.recordKey.storageKey, storageKey)) return draft;
     return undefined;
   }
 
   /** Deletes a key and all its known elements. */
-  endKey(db: number, key: Buffer): void {
+  deleteKey(db: number, key: Buffer): void {
     this.update(db, key, { kind: 'delete' });
   }
 
-  taking(taken: Taken, remove: () => void): void {
-    this.#taking = taken;
+  recordPop(popped: PoppedElements, remove: () => void): void {
+    this.#taking = popped;
     try {
       remove();
     } finally {
@@ -393,35 +393,35 @@ export class UnitView implements Coordinator, UnitChanges {
     }
   }
 
-  goesOn(steps?: number): void {
-    this.#ground.goesOn?.(steps);
+  heartbeat(steps?: number): void {
+    this.#backend.heartbeat?.(steps);
   }
 
-  ringOwners(): Owners | undefined {
-    return this.#ground.owners;
+  ringOwners(): KeyOwnersView | undefined {
+    return this.#backend.owners;
   }
 
-  #draftOf(place: RecordKey): StagedRecord {
-    const draft = this.#openDraft(place, this.flushes.get(place.db));
-    if (draft === undefined) this.missing.push(place);
-    if (this.missing.length > this.#missingMax) throw notHere;
-    return draft ?? this.#ground.guess(place);
+  #draftOf(recordKey: RecordKey): StagedRecord {
+    const draft = this.#openDraft(recordKey, this.flushes.get(recordKey.db));
+    if (draft === undefined) this.missing.push(recordKey);
+    if (this.missing.length > this.#maxMissing) throw notLoaded;
+    return draft ?? this.#backend.speculativeRecord(recordKey);
   }
 
   /** Stages a new record. `undo` reverts any side effects if the change is rolled back. */
   change(draft: StagedRecord, record: Record, undo?: () => void): void {
-    this.goesOn();
+    this.heartbeat();
     const collection = draft.accessedCollection;
     const before = draft.isChanged ? draft.record : undefined;
-    const taken = this.#taking;
-    if (collection === undefined) this.#changes.push({ draft, before, record, undo, taken });
+    const popped = this.#taking;
+    if (collection === undefined) this.#changes.push({ draft, before, record, undo, popped });
     else {
       const { state } = collection;
       const restore = (): void => {
         collection.restore(state);
         undo?.();
       };
-      this.#changes.push({ draft, before, record, undo: restore, taken });
+      this.#changes.push({ draft, before, record, undo: restore, popped });
       if (!collection.applyVersionVector(record.vv)) collection.isStale = true;
     }
     draft.change(record);

@@ -19,10 +19,12 @@ import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordin
 import type { KeyElements } from './key-elements.ts';
 
 /** Aborts a transaction body that needs data that has not been loaded. */
-export class NotHere extends Error {}
-export const notHere: NotHere = new NotHere('the transaction needs data that is not loaded yet');
+export class NotLoadedError extends Error {}
+export const notLoaded: NotLoadedError = new NotLoadedError(
+  'the transaction needs data that is not loaded yet',
+);
 
-export interface Unit {
+export interface Transaction {
   /** A synchronous coordinator. Writes made through it are staged until the transaction commits. */
   readonly coordinator: Coordinator;
   /**
@@ -38,11 +40,11 @@ export interface Unit {
    * Stores snapshot chunks for a key (storage/records/fills.ts), numbered from `first`. They take
    * effect when `KeyElements.installSnapshot` is called, in this transaction or a later one.
    */
-  store(db: number, key: Buffer, crates: Crates): void;
+  storeChunks(db: number, key: Buffer, chunks: SnapshotChunks): void;
   /** Declares keys that the transaction will read, so that any missing ones are loaded together. */
-  need(db: number, keys: readonly Buffer[]): void;
+  preload(db: number, keys: readonly Buffer[]): void;
   /** Reconciles a key with its elements after concurrent changes (reconciling.ts). */
-  revive(db: number, key: Buffer): void;
+  reconcile(db: number, key: Buffer): void;
   /** The wall-clock time, which is constant throughout the transaction. */
   readonly nowMs: number;
   /**
@@ -56,7 +58,7 @@ export interface Unit {
    * external state that the transaction changes. The nth call of each `kind` returns the result of
    * an earlier attempt as long as `isValid` accepts it.
    */
-  keep<T>(kind: string, start: () => MaybePromise<T>, holds?: (kept: T) => boolean): T;
+  memoize<T>(kind: string, start: () => MaybePromise<T>, isValid?: (cached: T) => boolean): T;
   /**
    * Marks the start of the next command. Each command numbers its steps separately, because earlier
    * commands may take more steps than in the previous attempt.
@@ -66,23 +68,23 @@ export interface Unit {
    * Attributes subsequent steps to this script command, since the previous attempt may have taken
    * another branch. The transaction retains the arguments.
    */
-  asksFor(request: readonly Buffer[]): void;
+  setScriptCommand(request: readonly Buffer[]): void;
   /**
    * Must be called on each iteration of a long loop, so that peers do not consider this node dead.
    * `steps` is the number of iterations that the call represents.
    */
-  goesOn(steps?: number): void;
+  heartbeat(steps?: number): void;
   /** True if this run will be discarded, and continues only to discover the keys that it needs. */
-  readonly isVoid: boolean;
+  readonly isSpeculative: boolean;
   /** True if an earlier attempt already ran and counted the current step. */
   readonly isRepeating: boolean;
   /** True if an attempt issued a different command than the previous attempt. */
-  readonly hasStrayed: boolean;
+  readonly hasDiverged: boolean;
   /**
    * Defers `report` to the end of this run, even a failed one, unless the run is speculative. Used
    * for MONITOR and logging.
    */
-  unlessVoid(report: () => void): void;
+  unlessSpeculative(report: () => void): void;
   /**
    * Returns a savepoint. `revert` discards the writes made since, so that a failed command has no
    * effect.
@@ -99,7 +101,7 @@ export interface Unit {
    * transaction then fails with `-UNCERTAIN` if this node stalls before replication completes,
    * since another node may have coordinated in the meantime.
    */
-  mustComeFirst(): void;
+  failOnStall(): void;
   /** Registers a callback to run after the commit. */
   onCommit(run: () => void): void;
 }
@@ -108,44 +110,44 @@ export interface Unit {
  * Popped elements that have not reached the client yet (replication/transactions/parcels.ts).
  * Exactly one of the two methods must be called, once.
  */
-export interface Parcel {
+export interface UnackedPop {
   /** Identifies the pop to other nodes. */
-  readonly label: Buffer;
+  readonly receipt: Buffer;
   /** Acknowledges the pop, because the reply was written to the client or is not wanted. */
   confirm(): void;
   /** Puts the elements back, because the client has stopped waiting. */
-  giveBack(): void;
+  requeue(): void;
 }
 
 /** The client that receives a transaction's popped elements. */
-export interface Recipient {
+export interface PopRecipient {
   /**
    * True if the request was forwarded. The forwarding node discards a pop whose reply arrives late.
    */
-  readonly isElsewhere?: boolean;
-  expects(parcel: Parcel): void;
+  readonly isRemote?: boolean;
+  addPop(pop: UnackedPop): void;
 }
 
-export interface Crates {
-  readonly fill: Dot;
+export interface SnapshotChunks {
+  readonly snapshot: Dot;
   readonly first: number;
-  readonly crates: readonly Buffer[];
+  readonly chunks: readonly Buffer[];
 }
 
-export interface Key {
+export interface DatabaseKey {
   readonly db: number;
   readonly key: Buffer;
 }
 
 /** Returns a string that identifies a database and key in a Map. */
-export function keyText(db: number, key: Buffer): string {
+export function databaseKeyId(db: number, key: Buffer): string {
   return toHashableString(`${db}:${mapKey(key)}`);
 }
 
 /** Options declared before a transaction runs. */
-export interface UnitNeeds {
+export interface TransactionOptions {
   /** Keys to preload. The transaction may also use others. */
-  readonly keys: readonly Key[];
+  readonly keys: readonly DatabaseKey[];
   /** The read and write quorums. They default to the node's R and W. */
   readonly r?: number | undefined;
   readonly w?: number | undefined;
@@ -155,22 +157,22 @@ export interface UnitNeeds {
    */
   readonly looksUp?: PointLookupMode | undefined;
   /** Returns true if the transaction does not depend on the key's current value (stand-ins.ts). */
-  readonly ignores?: ((place: RecordKey) => boolean) | undefined;
+  readonly ignoresValue?: ((recordKey: RecordKey) => boolean) | undefined;
   /**
    * Receives the transaction's pop. Without it, popped elements are not requeued if the reply is
    * lost.
    */
-  readonly recipient?: Recipient | undefined;
+  readonly recipient?: PopRecipient | undefined;
 }
 
-export interface Units {
+export interface TransactionManager {
   /**
    * Returns the node that can update these keys atomically, or `several` if there is none. The
    * coordinator of `target` is preferred, so that it need not fetch that key from peers afterwards.
    */
   nodeFor(db: number, keys: readonly Buffer[], target?: Buffer): KeysCoordinator;
   /** True if some node, up or down, owns all the keys. */
-  haveCommonOwner(keys: readonly Key[]): boolean;
+  haveCommonOwner(keys: readonly DatabaseKey[]): boolean;
   /** True if this node can also run the transaction, at the cost of an extra message. */
   mayRunHere(db: number, keys: readonly Buffer[]): boolean;
   /**
@@ -179,8 +181,8 @@ export interface Units {
    * with `NotCoordinator` if that is omitted.
    */
   run<T>(
-    needs: UnitNeeds,
-    body: (unit: Unit) => T,
-    elsewhere?: () => MaybePromise<T>,
+    needs: TransactionOptions,
+    body: (txn: Transaction) => T,
+    reroute?: () => MaybePromise<T>,
   ): MaybePromise<T>;
 }

@@ -6,10 +6,10 @@
  */
 import type { RecordKey } from '../../storage/records/place.ts';
 import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/draft.ts';
-import type { UnitView } from './unit-view.ts';
+import type { TransactionView } from './unit-view.ts';
 
-export class VoidRuns {
-  readonly #views: UnitView[] = [];
+export class SpeculativeRuns {
+  readonly #views: TransactionView[] = [];
   readonly #open: OpenStagedRecord;
   readonly #known: OpenStagedRecord;
 
@@ -23,24 +23,24 @@ export class VoidRuns {
    * Opens a record for execution. After the first speculative run, every key is reported as
    * missing.
    */
-  readonly open: OpenStagedRecord = (place, flushedBy) => {
-    if (this.#views.length === 0) return this.#known(place, flushedBy);
+  readonly open: OpenStagedRecord = (recordKey, flushedBy) => {
+    if (this.#views.length === 0) return this.#known(recordKey, flushedBy);
     // The element's key was opened first, so this run is already speculative.
-    return place.isElement ? this.guess(place) : undefined;
+    return recordKey.isElement ? this.guess(recordKey) : undefined;
   };
 
   /** Returns a record as earlier speculative runs left it, or else the local copy. */
-  readonly guess: OpenStagedRecord = (place) => this.#left(place) ?? this.#open(place);
+  readonly guess: OpenStagedRecord = (recordKey) => this.#left(recordKey) ?? this.#open(recordKey);
 
-  #left(place: RecordKey): StagedRecord | undefined {
+  #left(recordKey: RecordKey): StagedRecord | undefined {
     for (const view of this.#views.toReversed()) {
-      const draft = view.opened(place);
+      const draft = view.opened(recordKey);
       if (draft !== undefined) return draft;
     }
     return undefined;
   }
 
-  keep(view: UnitView): void {
+  keep(view: TransactionView): void {
     this.#views.push(view);
   }
 

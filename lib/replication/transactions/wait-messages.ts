@@ -13,52 +13,59 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
 
-const usualBytes = 64;
+const initialBufferBytes = 64;
 
-export interface Join {
+export interface WaitRegistration {
   readonly number: number;
   /** The name of the wait queue; see `WaitTicket`. */
-  readonly line: string | undefined;
+  readonly queue: string | undefined;
   readonly ageMs: number;
-  readonly place: RecordKey;
+  readonly recordKey: RecordKey;
 }
 
-export function encodeJoin({ number, line, ageMs, place }: Join): Buffer {
-  const writer = new ByteWriter(usualBytes).varint(number).varint(Math.floor(ageMs));
-  writer.lengthPrefixed(place.storageKey);
-  return (line === undefined ? writer : writer.lengthPrefixed(fromMapKey(line))).finish();
+export function encodeWaitJoin({ number, queue, ageMs, recordKey }: WaitRegistration): Buffer {
+  const writer = new ByteWriter(initialBufferBytes).varint(number).varint(Math.floor(ageMs));
+  writer.lengthPrefixed(recordKey.storageKey);
+  return (queue === undefined ? writer : writer.lengthPrefixed(fromMapKey(queue))).finish();
 }
 
-export function decodeJoin(body: Buffer): Join {
+export function decodeWaitJoin(body: Buffer): WaitRegistration {
   const reader = new ByteReader('a blocked client registration', body);
   const number = reader.varint();
   const ageMs = reader.varint();
-  const place = readRecordKey(reader);
-  const line = reader.isAtEnd ? undefined : mapKey(reader.bytes(reader.varint()));
-  return { number, line, ageMs, place };
+  const recordKey = readRecordKey(reader);
+  const queue = reader.isAtEnd ? undefined : mapKey(reader.bytes(reader.varint()));
+  return { number, queue, ageMs, recordKey };
 }
 
-export function encodeCall(number: number, { storageKey }: RecordKey): Buffer {
-  return new ByteWriter(usualBytes).varint(number).lengthPrefixed(storageKey).finish();
+export function encodeWakeup(number: number, { storageKey }: RecordKey): Buffer {
+  return new ByteWriter(initialBufferBytes).varint(number).lengthPrefixed(storageKey).finish();
 }
 
-export function decodeCall(body: Buffer): { readonly number: number; readonly place: RecordKey } {
+export function decodeWakeup(body: Buffer): {
+  readonly number: number;
+  readonly recordKey: RecordKey;
+} {
   const reader = new ByteReader('a blocked client wakeup', body);
-  return { number: reader.varint(), place: readRecordKey(reader) };
+  return { number: reader.varint(), recordKey: readRecordKey(reader) };
 }
 
-export function encodeLeave(number: number, { storageKey }: RecordKey, hasTaken: boolean): Buffer {
-  const writer = new ByteWriter(usualBytes).varint(number).byte(hasTaken ? 1 : 0);
+export function encodeWaitLeave(
+  number: number,
+  { storageKey }: RecordKey,
+  hasPopped: boolean,
+): Buffer {
+  const writer = new ByteWriter(initialBufferBytes).varint(number).byte(hasPopped ? 1 : 0);
   return writer.lengthPrefixed(storageKey).finish();
 }
 
-export function decodeLeave(body: Buffer): {
+export function decodeWaitLeave(body: Buffer): {
   readonly number: number;
-  readonly hasTaken: boolean;
-  readonly place: RecordKey;
+  readonly hasPopped: boolean;
+  readonly recordKey: RecordKey;
 } {
   const reader = new ByteReader('a blocked client cancellation', body);
   const number = reader.varint();
-  const hasTaken = reader.byte() === 1;
-  return { number, hasTaken, place: readRecordKey(reader) };
+  const hasPopped = reader.byte() === 1;
+  return { number, hasPopped, recordKey: readRecordKey(reader) };
 }

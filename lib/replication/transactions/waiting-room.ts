@@ -4,7 +4,7 @@
  * client then retries its own command, so nothing is popped for a client that has disconnected. If
  * a woken client leaves or pops from another key, the wakeup passes to the next client.
  */
-export interface Ticket {
+export interface WaitTicket {
   /** Identifies the client's wait across re-registrations. */
   readonly id: string;
   /** When the client started waiting, on this node's monotonic clock. */
@@ -13,34 +13,34 @@ export interface Ticket {
    * The queue to join. Omitted for commands that consume nothing (XREAD), which get a private
    * queue.
    */
-  readonly line?: string | undefined;
-  readonly call: () => void;
+  readonly queue?: string | undefined;
+  readonly wake: () => void;
 }
 
 /** Returns the name of the queue shared by a stream consumer group. */
-export function lineOfGroup(group: string): string {
+export function consumerGroupQueue(group: string): string {
   return `group ${group}`;
 }
 
-interface Waiting extends Ticket {
+interface Waiter extends WaitTicket {
   /** A sequence number that breaks ties between equal start times. */
   readonly number: number;
   /** The queue's `#shortages` when this client was woken, or undefined if it has not been woken. */
-  calledAt: number | undefined;
+  wokenAt: number | undefined;
 }
 
 /** The clients blocked on one key. */
-interface Crowd {
-  readonly byId: Map<string, Waiting>;
-  readonly lines: Map<string, Line>;
+interface KeyWaiters {
+  readonly byId: Map<string, Waiter>;
+  readonly queues: Map<string, WaitQueue>;
 }
 
-export class WaitingRoom {
+export class WaitQueues {
   readonly #soon: (run: () => void) => void;
   /** Blocked clients by key id. */
-  readonly #crowds = new Map<string, Crowd>();
+  readonly #byKey = new Map<string, KeyWaiters>();
   /** Number of elements added in this tick, by key id. */
-  #grown = new Map<string, number>();
+  #ready = new Map<string, number>();
   #numbers = 0;
 
   /** `soon` schedules a callback for the end of the current tick. */
@@ -49,41 +49,41 @@ export class WaitingRoom {
   }
 
   get isEmpty(): boolean {
-    return this.#crowds.size === 0;
+    return this.#byKey.size === 0;
   }
 
   /** Registers a client. Called again if the client was woken and found nothing. */
-  join(key: string, ticket: Ticket): void {
-    const { id, sinceMs, line: name, call } = ticket;
-    const before = this.#crowds.get(key)?.byId.get(id);
-    const isOwed = before !== undefined && this.#lineOf(key, before)?.owes(before) === true;
+  join(key: string, ticket: WaitTicket): void {
+    const { id, sinceMs, queue: name, wake } = ticket;
+    const before = this.#byKey.get(key)?.byId.get(id);
+    const isOwed = before !== undefined && this.#queueOf(key, before)?.owes(before) === true;
     if (before !== undefined) this.#remove(key, before);
-    const crowd: Crowd = this.#crowds.get(key) ?? { byId: new Map(), lines: new Map() };
-    const line = this.#lineOf(key, ticket) ?? new Line();
-    const joined = { id, sinceMs, line: name, call, number: this.#numbers++, calledAt: undefined };
-    line.add(joined);
-    crowd.byId.set(id, joined);
-    crowd.lines.set(nameOfLine(ticket), line);
-    this.#crowds.set(key, crowd);
-    if (isOwed) this.#soon(() => this.#lineOf(key, ticket)?.call(1));
+    const waiters: KeyWaiters = this.#byKey.get(key) ?? { byId: new Map(), queues: new Map() };
+    const queue = this.#queueOf(key, ticket) ?? new WaitQueue();
+    const joined = { id, sinceMs, queue: name, wake, number: this.#numbers++, wokenAt: undefined };
+    queue.add(joined);
+    waiters.byId.set(id, joined);
+    waiters.queues.set(queueName(ticket), queue);
+    this.#byKey.set(key, waiters);
+    if (isOwed) this.#soon(() => this.#queueOf(key, ticket)?.wake(1));
   }
 
   /**
    * Unregisters a client. `hasPopped` is true if it was woken and popped an element of this key.
    */
-  leave(key: string, id: string, hasTaken: boolean): void {
-    const gone = this.#crowds.get(key)?.byId.get(id);
+  leave(key: string, id: string, hasPopped: boolean): void {
+    const gone = this.#byKey.get(key)?.byId.get(id);
     if (gone === undefined) return;
     this.#remove(key, gone);
-    if (gone.calledAt !== undefined && !hasTaken) this.#lineOf(key, gone)?.call(1);
+    if (gone.wokenAt !== undefined && !hasPopped) this.#queueOf(key, gone)?.wake(1);
   }
 
   /** Unregisters all clients whose ids start with `prefix`. */
-  clientsGone(prefix: string): void {
-    for (const [key, { byId }] of this.#crowds) {
+  removeClients(prefix: string): void {
+    for (const [key, { byId }] of this.#byKey) {
       const gone = [...byId.values()].filter(({ id }) => id.startsWith(prefix));
       // Remove woken clients last, so that their wakeups pass to clients that remain.
-      gone.sort((a, b) => Number(a.calledAt !== undefined) - Number(b.calledAt !== undefined));
+      gone.sort((a, b) => Number(a.wokenAt !== undefined) - Number(b.wokenAt !== undefined));
       for (const { id } of gone) this.leave(key, id, false);
     }
   }
@@ -91,10 +91,10 @@ export class WaitingRoom {
   /**
    * Signals that elements were added to the key, or another change that blocked clients must see.
    */
-  grown(key: string, count = 1): void {
-    if (!this.#crowds.has(key)) return;
-    if (this.#grown.size === 0) this.#soon(() => this.#callAll());
-    this.#grown.set(key, (this.#grown.get(key) ?? 0) + count);
+  signalReady(key: string, count = 1): void {
+    if (!this.#byKey.has(key)) return;
+    if (this.#ready.size === 0) this.#soon(() => this.#wakeAll());
+    this.#ready.set(key, (this.#ready.get(key) ?? 0) + count);
   }
 
   /**
@@ -102,82 +102,82 @@ export class WaitingRoom {
    * signalled.
    */
   flushed(): void {
-    const ofGroups = nameOfLine({ id: '', line: lineOfGroup('') });
-    for (const [key, { lines }] of this.#crowds) {
-      const hasGroup = [...lines.keys()].some((name) => name.startsWith(ofGroups));
-      if (hasGroup) this.grown(key, Number.POSITIVE_INFINITY);
+    const ofGroups = queueName({ id: '', queue: consumerGroupQueue('') });
+    for (const [key, { queues }] of this.#byKey) {
+      const hasGroup = [...queues.keys()].some((name) => name.startsWith(ofGroups));
+      if (hasGroup) this.signalReady(key, Number.POSITIVE_INFINITY);
     }
   }
 
-  #callAll(): void {
-    const grown = this.#grown;
-    this.#grown = new Map();
-    for (const [key, count] of grown) {
-      for (const line of [...(this.#crowds.get(key)?.lines.values() ?? [])]) line.call(count);
+  #wakeAll(): void {
+    const ready = this.#ready;
+    this.#ready = new Map();
+    for (const [key, count] of ready) {
+      for (const queue of [...(this.#byKey.get(key)?.queues.values() ?? [])]) queue.wake(count);
     }
   }
 
   /** Returns the ticket's queue, or undefined if that queue is empty. */
-  #lineOf(key: string, ticket: Ticket): Line | undefined {
-    return this.#crowds.get(key)?.lines.get(nameOfLine(ticket));
+  #queueOf(key: string, ticket: WaitTicket): WaitQueue | undefined {
+    return this.#byKey.get(key)?.queues.get(queueName(ticket));
   }
 
-  #remove(key: string, gone: Waiting): void {
-    const crowd = this.#crowds.get(key);
-    const line = this.#lineOf(key, gone);
-    line?.remove(gone);
-    if (line?.length === 0) crowd?.lines.delete(nameOfLine(gone));
-    crowd?.byId.delete(gone.id);
-    if (crowd?.byId.size === 0) this.#crowds.delete(key);
+  #remove(key: string, gone: Waiter): void {
+    const waiters = this.#byKey.get(key);
+    const queue = this.#queueOf(key, gone);
+    queue?.remove(gone);
+    if (queue?.length === 0) waiters?.queues.delete(queueName(gone));
+    waiters?.byId.delete(gone.id);
+    if (waiters?.byId.size === 0) this.#byKey.delete(key);
   }
 }
 
-function nameOfLine({ line, id }: Pick<Ticket, 'id' | 'line'>): string {
-  return line === undefined ? `alone ${id}` : `line ${line}`;
+function queueName({ queue, id }: Pick<WaitTicket, 'id' | 'queue'>): string {
+  return queue === undefined ? `alone ${id}` : `line ${queue}`;
 }
 
 /** A queue can hold thousands of clients, so no operation iterates over all of them. */
-class Line {
+class WaitQueue {
   /** Number of clients, including woken ones. */
   length = 0;
   /** Clients that have not been woken, longest-waiting first. */
-  readonly #free: Waiting[] = [];
+  readonly #free: Waiter[] = [];
   /** Number of times that more elements arrived than there were clients to wake. */
   #shortages = 0;
 
-  add(waiting: Waiting): void {
+  add(waiting: Waiter): void {
     this.length += 1;
-    this.#free.splice(this.#placeOf(waiting), 0, waiting);
+    this.#free.splice(this.#positionOf(waiting), 0, waiting);
   }
 
-  remove(waiting: Waiting): void {
+  remove(waiting: Waiter): void {
     this.length -= 1;
-    if (waiting.calledAt === undefined) this.#free.splice(this.#placeOf(waiting), 1);
+    if (waiting.wokenAt === undefined) this.#free.splice(this.#positionOf(waiting), 1);
   }
 
   /** Wakes up to `count` clients. */
-  call(count: number): void {
+  wake(count: number): void {
     if (this.#free.length < count) this.#shortages += 1;
-    const called = this.#free.splice(0, count);
-    for (const one of called) one.calledAt = this.#shortages;
-    for (const one of called) one.call();
+    const woken = this.#free.splice(0, count);
+    for (const one of woken) one.wokenAt = this.#shortages;
+    for (const one of woken) one.wake();
   }
 
   /**
    * True if elements arrived while this client was retrying and no other client could be woken for
    * them.
    */
-  owes({ calledAt }: Waiting): boolean {
-    return calledAt !== undefined && calledAt < this.#shortages;
+  owes({ wokenAt }: Waiter): boolean {
+    return wokenAt !== undefined && wokenAt < this.#shortages;
   }
 
   /** Returns the client's position in `#free`, by binary search. */
-  #placeOf({ sinceMs, number }: Waiting): number {
+  #positionOf({ sinceMs, number }: Waiter): number {
     let low = 0;
     let high = this.#free.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const other = this.#free[middle] as Waiting;
+      const other = this.#free[middle] as Waiter;
       if ((other.sinceMs - sinceMs || other.number - number) < 0) low = middle + 1;
       else high = middle;
     }

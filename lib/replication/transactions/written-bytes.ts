@@ -7,11 +7,11 @@ import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Record } from '../../model/causal/record.ts';
 
-const bytesMax = 1024 ** 3;
+const maxBytes = 1024 ** 3;
 const tooLarge = `ERR the transaction or script would write more than 1 GB, and ${wireText.rolledBack}`;
 
 /** Shorter values are not worth checking for shared memory. */
-const sharedBytesMin = 256;
+const minSharedBytes = 256;
 
 export class WrittenBytes {
   #bytes = 0;
@@ -22,7 +22,7 @@ export class WrittenBytes {
    */
   add(record: Record, before: Record | undefined): void {
     for (const { bytes } of record.siblings) {
-      const mayShare = before !== undefined && bytes.length >= sharedBytesMin;
+      const mayShare = before !== undefined && bytes.length >= minSharedBytes;
       if (!(mayShare && sharesMemory(bytes, before))) this.#bytes += bytes.length;
     }
     this.check();
@@ -30,7 +30,7 @@ export class WrittenBytes {
 
   /** Throws once the limit has been exceeded, even if that write was later rolled back. */
   check(): void {
-    if (this.#bytes > bytesMax) throw new RedisError(tooLarge, 'aborted');
+    if (this.#bytes > maxBytes) throw new RedisError(tooLarge, 'aborted');
   }
 }
 

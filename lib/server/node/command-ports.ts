@@ -25,7 +25,7 @@ import { keyEvents } from '../../commands/notifications/notifier.ts';
 import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
 import { createContextCodec } from '../../model/causal/context.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
-import type { Unit } from '../../replication/transactions/unit.ts';
+import type { Transaction } from '../../replication/transactions/unit.ts';
 import { parseDataKey } from '../../storage/engine/keys.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
@@ -92,7 +92,7 @@ export function dispatcherOf(components: Components, ports: Host, saves: Saves):
   const revivals = new WeightedSemaphore(revivalsMax);
   sweeper.onInconsistent = ({ storageKey }) => {
     const { db, key } = parseDataKey(storageKey);
-    const unit = (one: Unit): void => one.revive(db, key);
+    const unit = (one: Transaction): void => one.reconcile(db, key);
     const { units } = coordination.operations;
     const head = parseRecordKey(storageKey);
     const again = (): void => replica.staging.recheck(head);

@@ -19,10 +19,10 @@ import { RingPubSubPeers } from '../../cluster/pubsub/ring-peers.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Ring } from '../../commands/core/ports.ts';
 import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import type { HashTrees } from '../../replication/antientropy/hash-trees.ts';
+import type { MerkleTrees } from '../../replication/antientropy/hash-trees.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
-import { keysInSlot, OwnSlots } from '../../replication/coordinator/own-slots.ts';
-import { Movement } from '../../replication/handoff/movement.ts';
+import { keysInSlot, MasterSlots } from '../../replication/coordinator/own-slots.ts';
+import { DataMovement } from '../../replication/handoff/movement.ts';
 import {
   type KnownScripts,
   ScriptExchange,
@@ -54,7 +54,7 @@ interface CoordinationDeps {
   readonly store: Store;
   readonly background: AdmissionController;
   readonly longWaits: WaitTracker;
-  readonly trees: HashTrees;
+  readonly trees: MerkleTrees;
   readonly replica: Replica;
   readonly hints: HintStore;
   readonly scanner: KeyScanner;
@@ -90,7 +90,7 @@ export class Coordination {
   readonly #databases: DatabaseCount;
   readonly #time: RingTime;
   readonly #pubsubPeers: RingPubSubPeers;
-  readonly #movement: Movement;
+  readonly #movement: DataMovement;
   #timers: readonly Timer[] = [];
 
   static async create(needed: CoordinationDeps): Promise<Coordination> {
@@ -101,9 +101,9 @@ export class Coordination {
       databases,
       endpoints,
       diskWentBack: () => {
-        if (made !== undefined) made.#movement.fillAnew();
+        if (made !== undefined) made.#movement.startRebuild();
       },
-      hasCaughtUp: () => made === undefined || made.operations.catchUp.isOver,
+      hasCaughtUp: () => made === undefined || made.operations.catchUp.isDone,
       isClockWrong: () => made !== undefined && made.#time.refusal !== undefined,
     });
     made = new Coordination(needed, parts, databases, endpoints);
@@ -128,12 +128,12 @@ export class Coordination {
       ...{ topology, time: this.#time },
       standing: membership.servingState,
       exchange: membership.exchange,
-      isEmptying: () => this.#movement.isEmptying,
+      isEmptying: () => this.#movement.isWiping,
     });
     this.slotMaps = new SlotMapCache(ring, endpoints);
     this.operations = new Operations(parts, {
       topology,
-      ownSlots: slotCounts && new OwnSlots(this.slotMaps, slotCounts),
+      ownSlots: slotCounts && new MasterSlots(this.slotMaps, slotCounts),
       refuse: (from, service) => this.refusals.check(from, service),
     });
     this.delegation = new Delegation(parts);
@@ -141,21 +141,21 @@ export class Coordination {
       trees: needed.trees,
       dead: needed.sweeper.deadElements,
       refuse: (peer) => this.refusals.check(peer, 'read'),
-      mayBeOld: () => this.#movement.mayBeOld,
+      mayBeOld: () => this.#movement.mayHaveStaleDisk,
       isAtRest: () => !topology.isChanging && !ring.isDisputed,
       holders: () => [topology.selfId, ...membership.others().values()],
-      isQuietSince: (atMs) => this.#movement.isQuietSince(atMs),
+      isQuietSince: (atMs) => this.#movement.hasNoStraysSince(atMs),
     });
-    this.#movement = new Movement(parts, topology, {
-      leastW: () => leastW(needed.config, topology.identity.n),
-      hasTwin: () => membership.servingState.refusal !== undefined,
+    this.#movement = new DataMovement(parts, topology, {
+      minW: () => leastW(needed.config, topology.identity.n),
+      hasDuplicateProcess: () => membership.servingState.refusal !== undefined,
       hasRetired: () => parts.retirement.isDrained,
       heldByAll: (owners, records) => this.healing.heldByAll(owners, records),
     });
     this.scripts = new ScriptExchange(transport, {
       others: () => membership.others().values(),
       isUp: (id) => membership.status(id) !== 'down',
-      refuse: (from) => this.refusals.check(from, 'read'),
+      requireMember: (from) => this.refusals.check(from, 'read'),
     });
     this.#pubsubPeers = new RingPubSubPeers(transport, system, needed.pubsub, {
       ids: () => membership.others().values(),
@@ -184,7 +184,7 @@ export class Coordination {
   }
 
   get holdBack(): RerouteQueue {
-    return this.#parts.holdBack;
+    return this.#parts.rerouteQueue;
   }
 
   /** A counter that increases whenever routing may have changed. See `ClusterPort.wayChanges`. */
@@ -274,7 +274,7 @@ export class Coordination {
    */
   async start(serve: (batch: Buffer) => MaybePromise<Buffer>, known: KnownScripts): Promise<void> {
     const { lastMessages, leadership, system } = this.#parts;
-    if (this.#needed.topology.isRebuilding) await this.#movement.resumeEmptying();
+    if (this.#needed.topology.isRebuilding) await this.#movement.resumeWipe();
     this.operations.start();
     leadership.registerHandlers();
     lastMessages.start();
@@ -292,7 +292,7 @@ export class Coordination {
     ];
     adviseOnSize(this.#parts);
     await this.#firstVerdicts();
-    this.#movement.judged();
+    this.#movement.markDiskChecked();
     this.#time.begin();
     this.#time.compare();
     await this.#reconcileDatabases();
@@ -327,7 +327,7 @@ export class Coordination {
     const { health } = this.membership;
     health.onUp((member) => {
       ring.notifyChange();
-      this.#movement.peerBack(member);
+      this.#movement.onPeerUp(member);
       this.healing.peerBack(member);
       this.scripts.peerUp(ring.idOf(member));
     });
@@ -353,7 +353,7 @@ export class Coordination {
    */
   #keepTrees(): void {
     const { trees, store } = this.#needed;
-    if (!trees.keep()) return;
+    if (!trees.enable()) return;
     trees.invalidate();
     store.recount();
   }
@@ -380,7 +380,7 @@ export class Coordination {
     const { system, hints } = this.#needed;
     for (let leftMs = giveAwayMsMax; leftMs > 0; leftMs -= lookMs) {
       const hasHints = this.#isOut() && hints.pending > 0;
-      if (!hasHints && !this.operations.parcels.hasUnheardNews) return;
+      if (!hasHints && !this.operations.parcels.hasPendingAcks) return;
       await sleepFor(system.timers, lookMs);
     }
   }

@@ -9,15 +9,15 @@ import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { InFlight } from '../../cluster/leadership/under-way.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import { PeerError, type PeerId } from '../../cluster/transport/transport.ts';
-import { whileAwaited } from '../../replication/coordinator/common/deadlines.ts';
+import { withStartDeadline } from '../../replication/coordinator/common/deadlines.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type {
   LeadershipView,
   OperationSettings,
 } from '../../replication/coordinator/common/parts.ts';
-import { peerKinds } from '../../replication/coordinator/common/peer-kinds.ts';
-import { refuseElsewhere } from '../../replication/coordinator/common/routes.ts';
-import { Unanswered } from '../../replication/coordinator/common/unanswered.ts';
+import { coordinatorKinds } from '../../replication/coordinator/common/peer-kinds.ts';
+import { rejectUnlessCoordinator } from '../../replication/coordinator/common/routes.ts';
+import { NoResponseError } from '../../replication/coordinator/common/unanswered.ts';
 import type { RingParts } from './ring-parts.ts';
 
 interface Needed extends Pick<RingParts, 'sentUnits'> {
@@ -28,7 +28,7 @@ interface Needed extends Pick<RingParts, 'sentUnits'> {
   readonly leadership: LeadershipView;
   readonly system: System;
   readonly transport: Transport;
-  readonly underWay: InFlight;
+  readonly inFlight: InFlight;
 }
 
 /**
@@ -48,11 +48,11 @@ export class Delegation {
     const { transport, counts } = this.#parts;
     counts.forwards += 1;
     const answer = transport
-      .call(peer, peerKinds.delegate, body, this.#awaitedMs())
+      .call(peer, coordinatorKinds.forwardCommands, body, this.#awaitedMs())
       .then(undefined, (error: unknown) => {
         if (!(error instanceof PeerError)) throw error;
         if (error.code === 'refused') return this.#refused(peer, error.toRedisError());
-        throw new Unanswered(error, 'no reply from the coordinator of these keys');
+        throw new NoResponseError(error, 'no reply from the coordinator of these keys');
       });
     return this.#begun().trackForwarded(answer);
   }
@@ -77,14 +77,14 @@ export class Delegation {
    */
   serve(run: (batch: Buffer) => MaybePromise<Buffer>, refuse: (from: PeerId) => void): void {
     const { transport, leadership: succession, system } = this.#parts;
-    transport.handle(peerKinds.delegate, (message) => {
+    transport.handle(coordinatorKinds.forwardCommands, (message) => {
       const { from, body } = message;
       refuse(from);
-      refuseElsewhere(this.#parts, message);
+      rejectUnlessCoordinator(this.#parts, message);
       if (succession.isServing) return this.#begun().track(run(body));
       const batch = Buffer.from(body);
       const begin = (): MaybePromise<Buffer> => this.#begun().track(run(batch));
-      return succession.run(whileAwaited(system, this.#awaitedMs(), begin));
+      return succession.run(withStartDeadline(system, this.#awaitedMs(), begin));
     });
   }
 
@@ -98,7 +98,7 @@ export class Delegation {
    * depends on its sender's routing and is tracked as an ordinary write.
    */
   #begun(): InFlight {
-    const { ring, sentUnits, underWay } = this.#parts;
+    const { ring, sentUnits, inFlight: underWay } = this.#parts;
     return ring.allSupport('units') ? sentUnits : underWay;
   }
 }

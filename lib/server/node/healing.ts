@@ -11,30 +11,33 @@ import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { partitionsOwned } from '../../model/ring/preference-list.ts';
 import { slotSetBytes } from '../../model/ring/slot-set.ts';
-import type { HashTrees } from '../../replication/antientropy/hash-trees.ts';
-import { heldByAll } from '../../replication/antientropy/held-by-all.ts';
+import type { MerkleTrees } from '../../replication/antientropy/hash-trees.ts';
+import { findHeldByAllOwners } from '../../replication/antientropy/held-by-all.ts';
 import { LeafReader } from '../../replication/antientropy/leaf-reader.ts';
-import { Owners } from '../../replication/antientropy/owners.ts';
+import { ReaperClient } from '../../replication/antientropy/owners.ts';
 import { Reaper } from '../../replication/antientropy/reaper.ts';
-import type { ReaperPorts, ReaperRing } from '../../replication/antientropy/reaper-ports.ts';
+import type { ReaperDeps, ReaperRing } from '../../replication/antientropy/reaper-ports.ts';
 import { ReaperService } from '../../replication/antientropy/reaper-service.ts';
-import { Schedule } from '../../replication/antientropy/schedule.ts';
-import { Scrub } from '../../replication/antientropy/scrub.ts';
-import type { SyncPorts, SyncRing } from '../../replication/antientropy/sync-ports.ts';
-import type { Damage } from '../../replication/coordinator/common/damage.ts';
-import type { ReadParts } from '../../replication/coordinator/reads/quorum-read.ts';
-import { mend, trade } from '../../replication/coordinator/writes/record-trade.ts';
-import { mayBeOldDisk } from '../../replication/handoff/refill.ts';
+import { AntiEntropyScheduler } from '../../replication/antientropy/schedule.ts';
+import { Scrubber } from '../../replication/antientropy/scrub.ts';
+import type { AntiEntropyDeps, AntiEntropyRing } from '../../replication/antientropy/sync-ports.ts';
+import type { DamageTracker } from '../../replication/coordinator/common/damage.ts';
+import type { QuorumReadDeps } from '../../replication/coordinator/reads/quorum-read.ts';
+import {
+  repairCorruptRecord,
+  syncRecordWithPeer,
+} from '../../replication/coordinator/writes/record-trade.ts';
+import { diskUnverifiedMessage } from '../../replication/handoff/refill.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { DeadElementCleaner } from '../../storage/replica/dead-elements.ts';
 import type { PagedRecord } from '../../storage/replica/record-pages.ts';
 
 export interface HealingOptions {
-  readonly trees: HashTrees;
+  readonly trees: MerkleTrees;
   readonly dead: DeadElementCleaner;
   /** Throws a `RedisError` if requests from this peer must be rejected. */
   refuse(peer: PeerId): void;
-  /** See `ScheduleOptions`. */
+  /** See `AntiEntropySchedulerOptions`. */
   mayBeOld(): boolean;
   /** True if no layout change is in progress and all live members use the same layout. */
   isAtRest(): boolean;
@@ -45,51 +48,55 @@ export interface HealingOptions {
 }
 
 export class Healing {
-  readonly #schedule: Schedule;
+  readonly #schedule: AntiEntropyScheduler;
   readonly #reaperService: ReaperService;
-  readonly #owners: Owners;
+  readonly #owners: ReaperClient;
   readonly #reaper: Reaper;
-  readonly #scrub: Scrub;
-  readonly #trees: HashTrees;
+  readonly #scrub: Scrubber;
+  readonly #trees: MerkleTrees;
   readonly #ring: RingView;
 
   constructor(
-    parts: ReadParts & { readonly damage: Damage; readonly store: Store },
+    parts: QuorumReadDeps & { readonly damage: DamageTracker; readonly store: Store },
     options: HealingOptions,
   ) {
-    const { trees, dead, refuse, mayBeOld } = options;
+    const { trees, dead, refuse, mayBeOld: mayHaveStaleDisk } = options;
     const { system, transport, background, counts, store, replica, hints, ring } = parts;
     this.#trees = trees;
     this.#ring = ring;
     const memberOf = (peer: PeerId): number => ring.numberOf(peer) ?? -1;
     const reader = new LeafReader(store, replica, trees, system.clock);
-    const ports: SyncPorts = {
+    const ports: AntiEntropyDeps = {
       ...{ system, transport, background, trees, reader },
       counts: counts.sync,
       ring: new SharedPartitions(ring),
-      refuse: (peer) => {
+      requireMember: (peer) => {
         refuse(peer);
-        if (mayBeOld()) throw new RedisError(mayBeOldDisk);
+        if (mayHaveStaleDisk()) throw new RedisError(diskUnverifiedMessage);
       },
-      trade: (peer, place) => trade(parts, memberOf(peer), place),
-      mend: (place) => mend(parts, place),
+      syncRecord: (peer, place) => syncRecordWithPeer(parts, memberOf(peer), place),
+      repair: (place) => repairCorruptRecord(parts, place),
     };
     const { damage } = parts;
     const troubles = (): number => damage.count + hints.refused;
-    this.#schedule = new Schedule(ports, { damage, troubles, mayBeOld });
-    this.#scrub = new Scrub(ports);
-    const reaperPorts: ReaperPorts = {
-      ...{ system, transport, background, store, replica, trees, refuse },
+    this.#schedule = new AntiEntropyScheduler(ports, {
+      damage,
+      divergenceEvents: troubles,
+      mayHaveStaleDisk,
+    });
+    this.#scrub = new Scrubber(ports);
+    const reaperPorts: ReaperDeps = {
+      ...{ system, transport, background, store, replica, trees, requireMember: refuse },
       ring: reaperRing(ring, options),
       isEmpty: (place) => dead.cleanKey(place),
-      seenBelow: (place) => dead.elementVersionVector(place),
-      waitMs: maxMessageEffectMs,
-      noisySlots: async (sinceMs) => {
+      elementVersions: (place) => dead.elementVersionVector(place),
+      graceMs: maxMessageEffectMs,
+      recentStraySlots: async (sinceMs) => {
         return options.isQuietSince(sinceMs) ? hints.slotsSince(sinceMs) : allSlots;
       },
     };
     this.#reaperService = new ReaperService(reaperPorts);
-    this.#owners = new Owners(reaperPorts, this.#reaperService);
+    this.#owners = new ReaperClient(reaperPorts, this.#reaperService);
     this.#reaper = new Reaper(reaperPorts, this.#reaperService, this.#owners);
   }
 
@@ -106,7 +113,7 @@ export class Healing {
 
   /** Called when a member becomes reachable again. */
   peerBack(member: number): void {
-    this.#schedule.peerBack(this.#ring.idOf(member));
+    this.#schedule.onPeerUp(this.#ring.idOf(member));
   }
 
   /**
@@ -118,7 +125,7 @@ export class Healing {
     records: readonly PagedRecord[],
   ): Promise<ReadonlySet<PagedRecord>> {
     const ids = owners.map((owner) => this.#ring.idOf(owner));
-    return heldByAll(this.#owners, this.#reaperService, ids, records);
+    return findHeldByAllOwners(this.#owners, this.#reaperService, ids, records);
   }
 
   /** Number of tombstones purged since startup. */
@@ -148,16 +155,16 @@ function reaperRing(ring: RingView, { isAtRest, holders }: HealingOptions): Reap
     get holders() {
       return holders();
     },
-    get isAtRest() {
+    get isLayoutStable() {
       return isAtRest();
     },
-    get isWhole() {
+    get isHealthy() {
       return isAtRest() && holders().every((id) => ring.status(ring.numberOf(id) ?? -1) === 'up');
     },
     get canTrim() {
       return ring.allSupport('trim');
     },
-    get canTellStrays() {
+    get canReportStrays() {
       return ring.allSupport('strays');
     },
     ownersOf: (slot) => ring.ownersOf(slot).map((member) => ring.idOf(member)),
@@ -168,7 +175,7 @@ function reaperRing(ring: RingView, { isAtRest, holders }: HealingOptions): Reap
  * Computes the partitions that this node shares with each peer. Results are cached until the read
  * layout changes.
  */
-class SharedPartitions implements SyncRing {
+class SharedPartitions implements AntiEntropyRing {
   readonly #ring: RingView;
   readonly #shared = new Map<PeerId, readonly number[]>();
   #layout: Layout | undefined;
@@ -207,7 +214,7 @@ class SharedPartitions implements SyncRing {
     return member !== undefined && this.#ring.status(member) === 'up';
   }
 
-  knowsStretches(peer: PeerId): boolean {
+  supportsSegments(peer: PeerId): boolean {
     const member = this.#ring.numberOf(peer);
     return member !== undefined && this.#ring.supports(member, 'stretches');
   }

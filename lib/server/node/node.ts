@@ -28,8 +28,12 @@ import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
 import type { Clients, Traffic } from '../../commands/session/clients.ts';
 import type { Users } from '../../commands/session/users.ts';
 import { HybridClock } from '../../model/causal/stamp-clock.ts';
-import { HashTrees } from '../../replication/antientropy/hash-trees.ts';
-import { restoreTrees, type Shelf, saveTrees } from '../../replication/antientropy/saved-trees.ts';
+import { MerkleTrees } from '../../replication/antientropy/hash-trees.ts';
+import {
+  restoreMerkleTrees,
+  saveMerkleTrees,
+  type TreeFileDeps,
+} from '../../replication/antientropy/saved-trees.ts';
 import { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { OpenReport } from '../../storage/engine/first-open.ts';
 import type { Appendfsync } from '../../storage/engine/group-commit.ts';
@@ -73,7 +77,7 @@ interface Anatomy {
   readonly clock: HybridClock;
   readonly background: AdmissionController;
   readonly longWaits: WaitTracker;
-  readonly trees: HashTrees;
+  readonly trees: MerkleTrees;
   readonly replica: Replica;
   readonly hints: HintStore;
   readonly scanner: KeyScanner;
@@ -131,7 +135,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const clock = new HybridClock(0);
   const filter = new KeyBloomFilter();
   const background = new AdmissionController(system);
-  const trees = new HashTrees();
+  const trees = new MerkleTrees();
   /** Resolves once all components that consume the startup scan have been created. */
   const isReady = new Deferred<void>();
   const slotCounts = config.flag('cluster-enabled') ? new SlotCounts() : undefined;
@@ -155,9 +159,9 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const belonging = await belong({ founding, store, transport }, isReady, report, config);
   const { topology } = belonging;
   const { databases, ringKey } = topology.identity;
-  trees.begin(ringKey, !topology.isSingleNode);
+  trees.init(ringKey, !topology.isSingleNode);
   const shelf = { files: storage.files, crc32: system.hashes.crc32, log: system.log };
-  await restoreTrees(
+  await restoreMerkleTrees(
     shelf,
     trees,
     store.sums,
@@ -246,7 +250,7 @@ function inRingTime(ports: NodePorts): NodePorts & Pick<Anatomy, 'ringClock' | '
  * Stops the components in reverse dependency order, and saves the Merkle trees for the next
  * startup.
  */
-async function stop(anatomy: Anatomy, shelf: Shelf): Promise<void> {
+async function stop(anatomy: Anatomy, shelf: TreeFileDeps): Promise<void> {
   const { founding, background, sweeper, coordination, transport } = anatomy;
   const { store, trees, replica, clock } = anatomy;
   founding.stop();
@@ -255,7 +259,7 @@ async function stop(anatomy: Anatomy, shelf: Shelf): Promise<void> {
   await coordination.stop();
   await transport.stop();
   await store.settled();
-  await saveTrees(shelf, trees, store.sums);
+  await saveMerkleTrees(shelf, trees, store.sums);
   await store.close({ epoch: replica.actors.epoch, lastTimestamp: clock.last });
 }
 

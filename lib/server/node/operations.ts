@@ -8,33 +8,39 @@ import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import { isAwaited } from '../../commands/stream/stream-elements.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
-import { Gates } from '../../replication/coordinator/common/gates.ts';
-import { type Gated, GatedCoordinator } from '../../replication/coordinator/gated-coordinator.ts';
+import { SlotLocks } from '../../replication/coordinator/common/gates.ts';
+import {
+  type CoordinatorBackend,
+  LockingCoordinator,
+} from '../../replication/coordinator/gated-coordinator.ts';
 import { LocalCoordinator } from '../../replication/coordinator/local-coordinator.ts';
-import type { OwnSlots } from '../../replication/coordinator/own-slots.ts';
-import { PeerService, type Service } from '../../replication/coordinator/peer-service.ts';
-import { CatchUp } from '../../replication/coordinator/reads/catch-up.ts';
+import type { MasterSlots } from '../../replication/coordinator/own-slots.ts';
+import {
+  type PeerRequestCategory,
+  PeerService,
+} from '../../replication/coordinator/peer-service.ts';
+import { CollectionCatchUp } from '../../replication/coordinator/reads/catch-up.ts';
 import { DigestReads } from '../../replication/coordinator/reads/digest-reads.ts';
 import { ElementReads } from '../../replication/coordinator/reads/element-reads.ts';
 import type { RingCoordinatorDeps } from '../../replication/coordinator/ring-coordinator.ts';
 import { RingCoordinator } from '../../replication/coordinator/ring-coordinator.ts';
 import { WriteCoordinator } from '../../replication/coordinator/writes/write-coordinator.ts';
 import { KeyWaits } from '../../replication/transactions/key-waits.ts';
-import { LocalUnits } from '../../replication/transactions/local-units.ts';
-import { Parcels } from '../../replication/transactions/parcels.ts';
-import { RingUnits } from '../../replication/transactions/ring-units.ts';
-import type { Units } from '../../replication/transactions/unit.ts';
-import { UnitService } from '../../replication/transactions/unit-service.ts';
-import { WaitingRoom } from '../../replication/transactions/waiting-room.ts';
+import { LocalTransactionManager } from '../../replication/transactions/local-units.ts';
+import { UnackedPops } from '../../replication/transactions/parcels.ts';
+import { RingTransactionManager } from '../../replication/transactions/ring-units.ts';
+import type { TransactionManager } from '../../replication/transactions/unit.ts';
+import { TransactionService } from '../../replication/transactions/unit-service.ts';
+import { WaitQueues } from '../../replication/transactions/waiting-room.ts';
 import { elementKinds, parseElementKey } from '../../storage/engine/element-keys.ts';
 import { parentRecordKey, type RecordKey } from '../../storage/records/place.ts';
 
 export interface OperationsPorts {
   readonly topology: Topology;
   /** Defined only with `cluster-enabled yes`. */
-  readonly ownSlots: OwnSlots | undefined;
+  readonly ownSlots: MasterSlots | undefined;
   /** Throws a `RedisError` if this node must not provide the service to that peer. */
-  refuse(from: PeerId, service: Service): void;
+  refuse(from: PeerId, service: PeerRequestCategory): void;
 }
 
 interface Ways<T> {
@@ -43,21 +49,21 @@ interface Ways<T> {
 }
 
 export class Operations {
-  readonly coordinator: GatedCoordinator;
+  readonly coordinator: LockingCoordinator;
   /** This node's clients that are blocked on keys. */
   readonly waits: KeyWaits;
   /** Popped elements whose delivery to a client has not been acknowledged yet. */
-  readonly parcels: Parcels;
+  readonly parcels: UnackedPops;
   /**
    * Loads large collections and their missed updates after startup, before this node acts as
    * coordinator.
    */
-  readonly catchUp: CatchUp;
+  readonly catchUp: CollectionCatchUp;
   readonly #topology: Topology;
-  readonly #ways: Ways<Gated>;
-  readonly #units: Ways<Units>;
+  readonly #ways: Ways<CoordinatorBackend>;
+  readonly #units: Ways<TransactionManager>;
   readonly #peerService: PeerService;
-  readonly #unitService: UnitService;
+  readonly #unitService: TransactionService;
   #isAlone: boolean;
 
   constructor(parts: RingCoordinatorDeps, { topology, ownSlots, refuse }: OperationsPorts) {
@@ -65,50 +71,56 @@ export class Operations {
     this.#isAlone = topology.isSingleNode;
     const records = new DigestReads(parts);
     const elements = new ElementReads(parts);
-    this.catchUp = new CatchUp(parts, elements);
-    const lent = new Gates(parts.longWaits);
-    const gates = new Gates(parts.longWaits);
+    this.catchUp = new CollectionCatchUp(parts, elements);
+    const lent = new SlotLocks(parts.longWaits);
+    const gates = new SlotLocks(parts.longWaits);
     const writes = new WriteCoordinator(parts, records, elements, lent);
     this.#ways = {
       alone: this.#alone(parts),
       amongPeers: amongPeers(parts, { writes, lent }, records, ownSlots),
     };
-    this.coordinator = new GatedCoordinator(gates, this.#way);
-    this.#peerService = new PeerService(parts, writes, gates, { refuse });
-    const room = new WaitingRoom((run) => parts.system.timers.soon(run));
-    this.waits = new KeyWaits(parts, room);
+    this.coordinator = new LockingCoordinator(gates, this.#way);
+    this.#peerService = new PeerService(parts, writes, gates, { checkAllowed: refuse });
+    const waitQueues = new WaitQueues((run) => parts.system.timers.soon(run));
+    this.waits = new KeyWaits(parts, waitQueues);
     const { elements: watched } = parts.replica;
     watched.onElement = (element, isThere) => {
-      if (room.isEmpty || !isAwaited(parseElementKey(element.storageKey), isThere)) return;
-      room.grown(parentRecordKey(element).id);
+      if (waitQueues.isEmpty || !isAwaited(parseElementKey(element.storageKey), isThere)) return;
+      waitQueues.signalReady(parentRecordKey(element).id);
     };
-    watched.onSnapshot = (head) => room.grown(head.id, Number.POSITIVE_INFINITY);
+    watched.onSnapshot = (head) => waitQueues.signalReady(head.id, Number.POSITIVE_INFINITY);
     // Wake the blocked consumers of a deleted stream. Other blocking commands keep waiting when
     // their key is deleted.
     watched.onCollectionDeleted = (head, kind) => {
-      if (kind === elementKinds.stream) room.grown(head.id);
+      if (kind === elementKinds.stream) waitQueues.signalReady(head.id);
     };
-    watched.onFlush = () => room.flushed();
-    this.parcels = new Parcels(parts, () => this.units);
+    watched.onFlush = () => waitQueues.flushed();
+    this.parcels = new UnackedPops(parts, () => this.units);
     const { parcels, waits } = this;
     const settled = (places: readonly RecordKey[]) => writes.settled(places);
-    const loans = { lent, apart: gates, settled };
-    this.#unitService = new UnitService(parts, { ...loans, waits, room, parcels, refuse });
+    const loans = { txnLocks: lent, legacyLocks: gates, settled };
+    this.#unitService = new TransactionService(parts, {
+      ...loans,
+      waits,
+      waitQueues,
+      unackedPops: parcels,
+      checkAllowed: refuse,
+    });
     this.#units = {
-      alone: new LocalUnits({
+      alone: new LocalTransactionManager({
         replica: parts.replica,
         locator: parts.locator,
         clock: parts.system.clock,
         outside: this.coordinator,
-        gates,
+        locks: gates,
         limits: () => parts.settings().limits,
-        isAlone: () => this.#isAlone,
-        isSole: () => topology.isOnlyDataHolder && parts.hints.pending === 0,
-        parcels,
+        isSingleNode: () => this.#isAlone,
+        holdsOnlyCopy: () => topology.isOnlyDataHolder && parts.hints.pending === 0,
+        unackedPops: parcels,
       }),
-      amongPeers: new RingUnits(parts, { records, elements }, this.coordinator, {
+      amongPeers: new RingTransactionManager(parts, { records, elements }, this.coordinator, {
         ...loans,
-        parcels,
+        unackedPops: parcels,
       }),
     };
   }
@@ -124,7 +136,7 @@ export class Operations {
     return this.#isAlone;
   }
 
-  get units(): Units {
+  get units(): TransactionManager {
     return this.#isAlone ? this.#units.alone : this.#units.amongPeers;
   }
 
@@ -134,7 +146,7 @@ export class Operations {
   follow(): void {
     if (this.#topology.isSingleNode === this.#isAlone) return;
     this.#isAlone = this.#topology.isSingleNode;
-    this.coordinator.turnTo(this.#way);
+    this.coordinator.switchTo(this.#way);
   }
 
   /** Ends the leases and blocked waits associated with a member that has gone down. */
@@ -142,24 +154,24 @@ export class Operations {
     this.#unitService.peerDown(id);
   }
 
-  get #way(): Gated {
+  get #way(): CoordinatorBackend {
     return this.#isAlone ? this.#ways.alone : this.#ways.amongPeers;
   }
 
-  #alone({ replica, scanner, counts, ...parts }: RingCoordinatorDeps): Gated {
+  #alone({ replica, scanner, counts, ...parts }: RingCoordinatorDeps): CoordinatorBackend {
     const local = new LocalCoordinator(replica, scanner, counts, {
       nodeName: () => parts.ring.nameOf(parts.ring.self),
       layout: () => parts.ring.version,
       partitions: this.#topology.identity.partitions,
       locator: parts.locator,
       mac: parts.mac,
-      tally: (index) => parts.store.counter(index),
+      counter: (index) => parts.store.counter(index),
       readable: () => parts.store.readable(),
       limits: () => parts.settings().limits,
-      isAlone: () => this.#isAlone,
+      isSingleNode: () => this.#isAlone,
     });
     return {
-      inside: local,
+      inner: local,
       batched: local,
       settled: () => new Promise((settle) => replica.onIdle(() => settle())),
     };
@@ -168,21 +180,21 @@ export class Operations {
 
 function amongPeers(
   parts: RingCoordinatorDeps,
-  { writes, lent }: { readonly writes: WriteCoordinator; readonly lent: Gates },
+  { writes, lent }: { readonly writes: WriteCoordinator; readonly lent: SlotLocks },
   reads: DigestReads,
-  ownSlots: OwnSlots | undefined,
-): Gated {
+  masterSlots: MasterSlots | undefined,
+): CoordinatorBackend {
   const coordinator = (isBatched: boolean): Coordinator =>
-    new RingCoordinator(parts, writes, reads, { isBatched, ownSlots });
+    new RingCoordinator(parts, writes, reads, { isBatched, masterSlots });
   return {
-    inside: coordinator(false),
+    inner: coordinator(false),
     batched: coordinator(true),
     settled: async (db, keys) => {
       const places = keys.map((key) => parts.locator.locate(db, key));
       // If a member was downgraded to release 5394cea, wait for transactions that started before
       // the downgrade.
-      const isApart = !lent.areOpen && !parts.ring.allSupport('units');
-      if (isApart) for (const { slot } of places) await lent.pass(slot, noop);
+      const isApart = !lent.noneLocked && !parts.ring.allSupport('units');
+      if (isApart) for (const { slot } of places) await lent.whenUnlocked(slot, noop);
       await writes.settled(places);
     },
   };

@@ -5,7 +5,7 @@
 import { StoreError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
 import { errorReply } from '../../commands/protocol/errors.ts';
-import { tooFew } from '../../replication/coordinator/common/unanswered.ts';
+import { tooFewReplicasError } from '../../replication/coordinator/common/unanswered.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Coordination } from './coordination.ts';
 
@@ -44,7 +44,7 @@ export class Readiness {
     const { r, w } = operations.coordinator.quorum(0);
     const needed = Math.max(r, w);
     const there = members.active.filter((member) => members.acceptsWrites(member)).length;
-    return there >= needed ? undefined : tooFew(needed, there).message;
+    return there >= needed ? undefined : tooFewReplicasError(needed, there).message;
   }
 
   /**

@@ -7,7 +7,7 @@ import type { LayoutExchange } from '../../cluster/membership/layout-exchange.ts
 import type { Refusal, ServingState } from '../../cluster/membership/standing.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
-import type { Service } from '../../replication/coordinator/peer-service.ts';
+import type { PeerRequestCategory } from '../../replication/coordinator/peer-service.ts';
 import type { RingTime } from './ring-time.ts';
 
 const fillsAnew: Refusal = {
@@ -48,7 +48,7 @@ export class Refusals {
   }
 
   /** Throws a `RedisError` if this node must not provide the service to that peer. */
-  check(from: PeerId, service: Service): void {
+  check(from: PeerId, service: PeerRequestCategory): void {
     const { topology, exchange, standing } = this.#ports;
     if (!topology.isKnown(from)) throw new RedisError(hasLeft);
     if (exchange.conflictsWith(from)) {

@@ -29,15 +29,15 @@ import { Membership } from '../../cluster/membership/membership.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { LayoutProgress, Topology } from '../../cluster/membership/topology.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
-import type { HashTrees } from '../../replication/antientropy/hash-trees.ts';
-import { Damage } from '../../replication/coordinator/common/damage.ts';
-import { DelayLine } from '../../replication/coordinator/common/delay-line.ts';
-import { Expiries } from '../../replication/coordinator/common/expiries.ts';
+import type { MerkleTrees } from '../../replication/antientropy/hash-trees.ts';
+import { DamageTracker } from '../../replication/coordinator/common/damage.ts';
+import { TimeoutQueue } from '../../replication/coordinator/common/delay-line.ts';
+import { ExpiryBarrier } from '../../replication/coordinator/common/expiries.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import { Throttle } from '../../replication/coordinator/common/throttle.ts';
-import { Undelivered } from '../../replication/coordinator/common/undelivered.ts';
+import { UnreplicatedTransactions } from '../../replication/coordinator/common/undelivered.ts';
 import type { RingCoordinatorDeps } from '../../replication/coordinator/ring-coordinator.ts';
-import { openedBatch } from '../../replication/handoff/refill.ts';
+import { readStartupBatchNumber } from '../../replication/handoff/refill.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { KeyLocator } from '../../storage/records/place.ts';
 import { deletedRecordsCounter } from '../../storage/records/tallies.ts';
@@ -68,7 +68,7 @@ interface RingPartsDeps {
   readonly store: Store;
   readonly background: AdmissionController;
   readonly longWaits: WaitTracker;
-  readonly trees: HashTrees;
+  readonly trees: MerkleTrees;
   readonly replica: Replica;
   readonly hints: HintStore;
   readonly scanner: KeyScanner;
@@ -110,7 +110,7 @@ export async function makeRingParts(
 ): Promise<RingParts> {
   const { system, store, topology } = needed;
   const late: Late = {};
-  const opened = await openedBatch(store);
+  const opened = await readStartupBatchNumber(store);
   const membership = await Membership.create(needed, needed, {
     silenceMs: silenceMsOf(needed),
     ping: () => late.pings?.body() ?? emptyBytes,
@@ -161,7 +161,7 @@ export async function makeRingParts(
     ...{ system, transport: needed.transport },
     others: () => ring.others.filter((one) => !ring.isDown(one)).map((one) => ring.idOf(one)),
   });
-  const damage = new Damage(store);
+  const damage = new DamageTracker(store);
   late.pings = new Pings(needed.replica, needed.ringClock, {
     bootNonce: store.bootNonce,
     databases: ports.databases,
@@ -176,7 +176,7 @@ export async function makeRingParts(
     isDiskFull: () => store.space.isFull,
     onAnnouncement: (member, said) => {
       late.parts?.fullDisks.setPeer(member, said.isDiskFull === true);
-      damage.hear(member, said.isDamaged);
+      damage.updateMember(member, said.isDamaged);
       abilities.update(member, said.capabilities, said.common);
       terms.update(member, said.nonce, said.term);
       remoteness.update(member, said.nearestMs);
@@ -185,7 +185,7 @@ export async function makeRingParts(
   });
   late.parts = partsOf(needed, {
     ...{ ...members, terms, leadership: succession, lastMessages, damage },
-    ...{ underWay, sentUnits: forwardedTransactions, decisions: writes, retirement },
+    ...{ inFlight: underWay, sentUnits: forwardedTransactions, decisions: writes, retirement },
   });
   return late.parts;
 }
@@ -255,13 +255,13 @@ function successionOf(
 type Made = Pick<
   RingParts,
   | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'sentUnits')
-  | ('damage' | 'leadership' | 'terms' | 'underWay')
+  | ('damage' | 'leadership' | 'terms' | 'inFlight')
 >;
 
 function partsOf(needed: RingPartsDeps, made: Made): RingParts {
   const { system, ringClock, config, replica } = needed;
   const { ringKey } = needed.topology.identity;
-  const { ring, membership, underWay } = made;
+  const { ring, membership, inFlight: underWay } = made;
   const settings = followSettings(config, ring, needed.topology.identity.n);
   const silenceMs = silenceMsOf(needed);
   return {
@@ -281,10 +281,10 @@ function partsOf(needed: RingPartsDeps, made: Made): RingParts {
     throttle: new Throttle(system.clock, {
       max: operationsMax,
       deadlineMs: () => Math.min(settings().timeoutMs, silenceMs),
-      underWay,
+      inFlight: underWay,
       longWaits: needed.longWaits,
     }),
-    holdBack: new RerouteQueue({
+    rerouteQueue: new RerouteQueue({
       system,
       coordinatorOf: (slot) => ring.coordinatorOf(slot),
       layout: () => ring.oldest,
@@ -293,9 +293,9 @@ function partsOf(needed: RingPartsDeps, made: Made): RingParts {
       isResuming: () => made.leadership.isResuming,
       timeoutMs: () => settings().timeoutMs,
     }),
-    undelivered: new Undelivered(),
-    expiries: new Expiries(system, () => ringClock.spreadMs),
-    hedge: new DelayLine(system, () => hedgeMs),
-    deadline: new DelayLine(system, () => settings().timeoutMs),
+    unreplicated: new UnreplicatedTransactions(),
+    expiries: new ExpiryBarrier(system, () => ringClock.spreadMs),
+    hedge: new TimeoutQueue(system, () => hedgeMs),
+    deadline: new TimeoutQueue(system, () => settings().timeoutMs),
   };
 }

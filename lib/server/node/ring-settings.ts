@@ -89,5 +89,5 @@ function defaultQuorum(config: Config, copies: number): Pick<Quorum, 'r' | 'w'> 
  */
 function capped({ r, w }: Pick<Quorum, 'r' | 'w'>, { n, layouts }: Shape): Quorum {
   const most = Math.max(...layouts.map((layout) => layout.n));
-  return { n, r: Math.min(r, n), w: Math.min(w, most), wanted: w };
+  return { n, r: Math.min(r, n), w: Math.min(w, most), configuredW: w };
 }

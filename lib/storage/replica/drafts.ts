@@ -274,7 +274,7 @@ export class RecordStaging {
    * they add more data than the disk has space for.
    */
   merge(
-    incoming: readonly { readonly place: RecordKey; readonly record: Record }[],
+    incoming: readonly { readonly recordKey: RecordKey; readonly record: Record }[],
     onApplied: () => void,
     from: string,
     ifFits = false,
@@ -284,10 +284,10 @@ export class RecordStaging {
     const checksSpace = !hasSpaceFor(space, bytes);
     for (const { record } of incoming) peerTimestamps.observe(record.vv);
     const nowMs = system.clock.wallMs();
-    const recordKeys = incoming.map(({ place: recordKey }) => recordKey);
+    const recordKeys = incoming.map(({ recordKey }) => recordKey);
     const stored = this.#rows.withKeys(recordKeys, (find) => {
       let growthBytes = 0;
-      const read = incoming.map(({ place: recordKey, record }) => {
+      const read = incoming.map(({ recordKey, record }) => {
         this.#rows.heartbeat();
         const found = find(recordKey);
         assert(found !== undefined, 'the rows of all locked keys must be in memory');

@@ -28,7 +28,7 @@ export interface PageLimits {
 }
 
 export interface PagedRecord {
-  readonly place: RecordKey;
+  readonly recordKey: RecordKey;
   /** The record without flushed siblings; empty if a flush has hidden all of it. */
   readonly record: Record;
   /** The stored bytes, for comparison by `RecordMaintenance.dropIfUnchanged`. */
@@ -95,7 +95,7 @@ export class RecordPages {
     const recordKey = parseRecordKey(key);
     const record = readRecord(row);
     return {
-      place: recordKey,
+      recordKey,
       record: withoutFlushed(record, this.#replica.flushed.of(recordKey.db)),
       row,
     };

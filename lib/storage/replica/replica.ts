@@ -208,9 +208,9 @@ export class Replica {
   }
 
   /** Like `prefetch`, but takes objects with record keys. */
-  prefetchOf(items: readonly { readonly place: RecordKey }[]): void {
+  prefetchOf(items: readonly { readonly recordKey: RecordKey }[]): void {
     const hashes = new Uint32Array(items.length);
-    for (let at = 0; at < items.length; at += 1) hashes[at] = items[at]?.place.memoryHash ?? 0;
+    for (let at = 0; at < items.length; at += 1) hashes[at] = items[at]?.recordKey.memoryHash ?? 0;
     this.rows.prefetch(hashes);
   }
 

@@ -28,7 +28,7 @@ describe('a blocking command', () => {
       it(`does not block a client that ${how} by the time the first attempt ${outcome}`, async () => {
         const session = new Session(1, 'client', 'server', 0);
         const statistics = new Statistics();
-        const waits = { begin: () => ({ goOn: noop, standAside: noop, end: noop }) };
+        const waits = { begin: () => ({ resume: noop, suspend: noop, end: noop }) };
         const ports = { keyspace: { waits }, system: new ManualTime().system() };
         const tried = new Deferred<Reply>();
         const run = blocking({

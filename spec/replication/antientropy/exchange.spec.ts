@@ -3,11 +3,14 @@ import { expect } from 'chai';
 import { noop } from '../../../lib/base/later.ts';
 import type { Transport } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
-import { Exchange } from '../../../lib/replication/antientropy/exchange.ts';
+import { AntiEntropyExchange } from '../../../lib/replication/antientropy/exchange.ts';
 import { ExchangeService } from '../../../lib/replication/antientropy/exchange-service.ts';
 import { LeafReader } from '../../../lib/replication/antientropy/leaf-reader.ts';
-import type { SyncPorts } from '../../../lib/replication/antientropy/sync-ports.ts';
-import { mend, trade } from '../../../lib/replication/coordinator/writes/record-trade.ts';
+import type { AntiEntropyDeps } from '../../../lib/replication/antientropy/sync-ports.ts';
+import {
+  repairCorruptRecord,
+  syncRecordWithPeer,
+} from '../../../lib/replication/coordinator/writes/record-trade.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, SmallWorld } from '../coordinator/small-world.ts';
@@ -16,7 +19,7 @@ const partitions = 16;
 const all = Array.from({ length: partitions }, (_, at) => at);
 
 interface Held {
-  readonly place: RecordKey;
+  readonly recordKey: RecordKey;
   readonly record: Record;
 }
 
@@ -25,7 +28,7 @@ function elementsOf(head: RecordKey, count: number, writes = 1): Held[] {
     const dot = { actor: 1, stamp: writes * count + n };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('x'))] };
     const name = Buffer.from(String(n).padStart(5, '0'));
-    return { place: elementRecordKey(head, 'set', name), record };
+    return { recordKey: elementRecordKey(head, 'set', name), record };
   });
 }
 
@@ -35,7 +38,7 @@ function portsOf(
   name: string,
   answers: number[],
   knowsStretches: boolean,
-): SyncPorts {
+): AntiEntropyDeps {
   const { parts, rig } = world.node(name);
   const { trees } = rig;
   const { store, replica, system, transport, background } = parts;
@@ -55,11 +58,11 @@ function portsOf(
       coOwners: [idOf(name === 'a' ? 'b' : 'a')],
       sharedWith: () => all,
       isUp: () => true,
-      knowsStretches: () => knowsStretches,
+      supportsSegments: () => knowsStretches,
     },
-    refuse: noop,
-    trade: (peer, place) => trade(parts, parts.ring.numberOf(peer) ?? -1, place),
-    mend: (place) => mend(parts, place),
+    requireMember: noop,
+    syncRecord: (peer, place) => syncRecordWithPeer(parts, parts.ring.numberOf(peer) ?? -1, place),
+    repair: (place) => repairCorruptRecord(parts, place),
   };
 }
 
@@ -85,7 +88,10 @@ describe('anti-entropy exchange', () => {
       await world.time.advance(5000);
       const answers: number[] = [];
       new ExchangeService(portsOf(world, 'b', [], knowsStretches)).start();
-      const exchange = new Exchange(portsOf(world, 'a', answers, knowsStretches), idOf('b'));
+      const exchange = new AntiEntropyExchange(
+        portsOf(world, 'a', answers, knowsStretches),
+        idOf('b'),
+      );
       expect(await world.time.run(exchange.run())).to.equal('clean');
       const [a, b] = ['a', 'b'].map((name) => world.node(name).parts.trees.slot(head.slot));
       expect(a).to.deep.equal(b);

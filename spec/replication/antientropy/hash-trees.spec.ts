@@ -2,9 +2,9 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { type MaybePromise, noop, runWithCallbacks } from '../../../lib/base/later.ts';
 import { type Record, removeSiblings } from '../../../lib/model/causal/record.ts';
-import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
+import { MerkleTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
 import { LeafReader } from '../../../lib/replication/antientropy/leaf-reader.ts';
-import { leafOf, leavesPerSlot } from '../../../lib/replication/antientropy/leaves.ts';
+import { leafIndexOf, leavesPerSlot } from '../../../lib/replication/antientropy/leaves.ts';
 import { removeFlushedRecords } from '../../../lib/storage/replica/flushed-records.ts';
 import { placeOf, ReplicaRig, setting } from '../../storage/replica/replica-rig.ts';
 
@@ -65,7 +65,7 @@ const leaves = [...slots].flatMap((slot) =>
 );
 
 /** Returns the non-empty leaves in the slots of the test keys. */
-function leavesOf(trees: HashTrees): string[] {
+function leavesOf(trees: MerkleTrees): string[] {
   return leaves.flatMap((leaf) => {
     const { low, high } = trees.leaf(leaf);
     return (low | high) === 0 ? [] : [`${leaf}: ${low} ${high}`];
@@ -121,7 +121,7 @@ describe('Merkle trees', () => {
   it('exclude flushed records both before and after their space is reclaimed', async () => {
     const rig = await ReplicaRig.started(3);
     for (const key of names) await rig.run(rig.replica.mutate(placeOf(key), setting(key)));
-    const empty = new HashTrees();
+    const empty = new MerkleTrees();
     await rig.run(rig.replica.flush([0]));
     expect(leavesOf(rig.trees)).to.deep.equal(leavesOf(empty));
     expect(await recounted(rig)).to.deep.equal([]);
@@ -135,11 +135,13 @@ describe('Merkle trees', () => {
     for (const key of names) await rig.run(rig.replica.mutate(placeOf(key), setting(key)));
     const reader = new LeafReader(rig.store, rig.replica, rig.trees, rig.time.system().clock);
     const place = placeOf(names[0] ?? '');
-    expect(await rig.run(reader.check(place.slot))).to.deep.equal([]);
-    expect(reader.recounted).to.equal(0);
+    expect(await rig.run(reader.checkSlot(place.slot))).to.deep.equal([]);
+    expect(reader.correctedLeaves).to.equal(0);
     rig.disk.flipBit((key) => key.equals(place.storageKey));
-    expect((await rig.run(reader.check(place.slot))).map(({ id }) => id)).to.deep.equal([place.id]);
-    expect(reader.recounted).to.equal(1);
+    expect((await rig.run(reader.checkSlot(place.slot))).map(({ id }) => id)).to.deep.equal([
+      place.id,
+    ]);
+    expect(reader.correctedLeaves).to.equal(1);
     await rig.end();
   });
 
@@ -154,9 +156,9 @@ describe('Merkle trees', () => {
     await rig.run(rig.replica.merge(place, record));
     expect(leavesOf(rig.trees)).not.to.deep.equal(before);
     const reader = new LeafReader(rig.store, rig.replica, rig.trees, rig.time.system().clock);
-    const { entries } = await rig.run(reader.read(leafOf(place.slot, place.hash32)));
+    const { entries } = await rig.run(reader.read(leafIndexOf(place.slot, place.hash32)));
     expect(entries).to.have.length(1);
-    expect(reader.recounted).to.equal(1);
+    expect(reader.correctedLeaves).to.equal(1);
     expect(leavesOf(rig.trees)).to.deep.equal(before);
     await rig.end();
   });

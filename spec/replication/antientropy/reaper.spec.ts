@@ -3,12 +3,12 @@ import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling, putCoveringAll, siblingKind } from '../../../lib/model/causal/record.ts';
 import { SlotSet, slotSetBytes } from '../../../lib/model/ring/slot-set.ts';
-import { Owners } from '../../../lib/replication/antientropy/owners.ts';
-import { syncKinds } from '../../../lib/replication/antientropy/peer-kinds.ts';
+import { ReaperClient } from '../../../lib/replication/antientropy/owners.ts';
+import { antiEntropyKinds } from '../../../lib/replication/antientropy/peer-kinds.ts';
 import { Reaper } from '../../../lib/replication/antientropy/reaper.ts';
-import type { ReaperPorts } from '../../../lib/replication/antientropy/reaper-ports.ts';
+import type { ReaperDeps } from '../../../lib/replication/antientropy/reaper-ports.ts';
 import { ReaperService } from '../../../lib/replication/antientropy/reaper-service.ts';
-import { decodeCondemned } from '../../../lib/replication/antientropy/reaping-messages.ts';
+import { decodePurgeEntries } from '../../../lib/replication/antientropy/reaping-messages.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { Sweeper } from '../../../lib/storage/replica/sweeper.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
@@ -53,15 +53,18 @@ function reapingOf(rig: ReplicaRig, hinted: readonly RecordKey[]): Reaping {
   const fail = new Set<number>();
   const forgotten: Buffer[] = [];
   const forget = (body: Buffer): Buffer => {
-    const { entries } = decodeCondemned(Buffer.from(body));
-    forgotten.push(...entries.map(({ place }) => place.storageKey));
+    const { entries } = decodePurgeEntries(Buffer.from(body));
+    forgotten.push(...entries.map(({ recordKey: place }) => place.storageKey));
     return emptyBytes;
   };
   const answers = new Map<number, (body: Buffer) => Buffer>([
-    [syncKinds.confirm, (body: Buffer) => Buffer.alloc(decodeCondemned(body).entries.length, 1)],
-    [syncKinds.forget, forget],
-    [syncKinds.stillness, () => Buffer.alloc(slotSetBytes)],
-    [syncKinds.strays, () => strays],
+    [
+      antiEntropyKinds.confirm,
+      (body: Buffer) => Buffer.alloc(decodePurgeEntries(body).entries.length, 1),
+    ],
+    [antiEntropyKinds.forget, forget],
+    [antiEntropyKinds.stillness, () => Buffer.alloc(slotSetBytes)],
+    [antiEntropyKinds.strays, () => strays],
   ]);
   const ports = {
     system: rig.time.system(() => true),
@@ -78,16 +81,22 @@ function reapingOf(rig: ReplicaRig, hinted: readonly RecordKey[]): Reaping {
         return turn;
       },
     },
-    ...{ store: rig.store, replica: rig.replica, trees: rig.trees, waitMs, refuse: () => {} },
-    ring: {
-      ...{ self: 'a', version: 1, holders: ['a', 'b'], isAtRest: true, isWhole: true },
-      ...{ canTrim: true, canTellStrays: true, ownersOf: () => ['a', 'b'] },
+    ...{
+      store: rig.store,
+      replica: rig.replica,
+      trees: rig.trees,
+      graceMs: waitMs,
+      requireMember: () => {},
     },
-    noisySlots: async () => Buffer.alloc(slotSetBytes),
+    ring: {
+      ...{ self: 'a', version: 1, holders: ['a', 'b'], isLayoutStable: true, isHealthy: true },
+      ...{ canTrim: true, canReportStrays: true, ownersOf: () => ['a', 'b'] },
+    },
+    recentStraySlots: async () => Buffer.alloc(slotSetBytes),
     isEmpty: (place: RecordKey) => !rig.replica.rows.mayHoldElements(place),
-  } as unknown as ReaperPorts;
+  } as unknown as ReaperDeps;
   const service = new ReaperService(ports);
-  new Reaper(ports, service, new Owners(ports, service)).start();
+  new Reaper(ports, service, new ReaperClient(ports, service)).start();
   return { rig, service, fail, forgotten };
 }
 
@@ -108,7 +117,7 @@ describe('tombstone reaper', () => {
   it('continues with the remaining records when a purge request times out', async () => {
     const { rig, service, fail } = await reaping(3000);
     await rig.time.advance(waitMs - 5000);
-    fail.add(syncKinds.forget);
+    fail.add(antiEntropyKinds.forget);
     await rig.time.advance(25_000);
     expect(fail.size).to.equal(0);
     expect(service.reaped).to.equal(3000);
@@ -160,7 +169,7 @@ describe('tombstone reaper', () => {
       const store = { counter: () => dead / 2, records };
       const ports = { system: time.system(), background: busy, store };
       let isDone = false;
-      void new ReaperService(ports as unknown as ReaperPorts).forget([]).then(() => {
+      void new ReaperService(ports as unknown as ReaperDeps).purge([]).then(() => {
         isDone = true;
       });
       await time.advance(1000);

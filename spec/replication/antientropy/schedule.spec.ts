@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
-import { Schedule } from '../../../lib/replication/antientropy/schedule.ts';
-import { encodeDiffering } from '../../../lib/replication/antientropy/sync-messages.ts';
-import type { SyncPorts } from '../../../lib/replication/antientropy/sync-ports.ts';
+import { AntiEntropyScheduler } from '../../../lib/replication/antientropy/schedule.ts';
+import { encodeDifferingPartitions } from '../../../lib/replication/antientropy/sync-messages.ts';
+import type { AntiEntropyDeps } from '../../../lib/replication/antientropy/sync-ports.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
 const answerMs = 1000;
@@ -18,7 +18,7 @@ function scheduleWith(troubles: () => number): { time: VirtualTime; askedAtMs: n
       call: () => {
         askedAtMs.push(time.nowMs);
         const answer = new Deferred<Buffer>();
-        time.timers().after(answerMs, () => answer.resolve(encodeDiffering([])));
+        time.timers().after(answerMs, () => answer.resolve(encodeDifferingPartitions([])));
         return answer;
       },
     },
@@ -27,10 +27,10 @@ function scheduleWith(troubles: () => number): { time: VirtualTime; askedAtMs: n
     counts: { exchanges: 0, recordsSent: 0, recordsRepaired: 0 },
     ring: { version: 1, partitions: 64, coOwners: ['b'], sharedWith: () => [0], isUp: () => true },
   };
-  new Schedule(ports as unknown as SyncPorts, {
-    mayBeOld: () => false,
-    troubles,
-    damage: { count: 0, mendedCount: 0 },
+  new AntiEntropyScheduler(ports as unknown as AntiEntropyDeps, {
+    mayHaveStaleDisk: () => false,
+    divergenceEvents: troubles,
+    damage: { count: 0, repairedCount: 0 },
   }).start();
   return { time, askedAtMs };
 }

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { winningSibling } from '../../../lib/model/causal/visible.ts';
 import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
-import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { RingCoordinator } from '../../../lib/replication/coordinator/ring-coordinator.ts';
 import { idOf, SmallWorld } from './small-world.ts';
@@ -28,8 +28,8 @@ describe('batched forwarding', () => {
     const world = await SmallWorld.of(1, 'abc');
     const outcomes = await setAll(world);
     expect(outcomes.every(({ status }) => status === 'fulfilled')).to.equal(true);
-    expect(countOf(world, peerKinds.forwardAll)).to.equal(2);
-    expect(countOf(world, peerKinds.forward)).to.equal(0);
+    expect(countOf(world, coordinatorKinds.forwardAll)).to.equal(2);
+    expect(countOf(world, coordinatorKinds.forward)).to.equal(0);
     const { locator } = world.node('a').parts;
     for (const key of keys) {
       const held = winningSibling((await world.wholeOf(locator.locate(0, key))).siblings);

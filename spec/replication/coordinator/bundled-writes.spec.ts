@@ -4,7 +4,7 @@ import { siblingKind } from '../../../lib/model/causal/record.ts';
 import { type Timestamp, timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
 import { winningSibling } from '../../../lib/model/causal/visible.ts';
 import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
-import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, SmallWorld } from './small-world.ts';
@@ -52,7 +52,7 @@ describe('batched replication', () => {
     await setAll(world, places);
     await world.time.advance(100);
     expect(world.handled).to.have.deep.members(
-      ['b', 'c'].map((name) => [idOf('a'), idOf(name), peerKinds.replicateAll]),
+      ['b', 'c'].map((name) => [idOf('a'), idOf(name), coordinatorKinds.replicateAll]),
     );
     for (const place of places) {
       expect(await valuesOf(world, place)).to.deep.equal(['new', 'new', 'new']);

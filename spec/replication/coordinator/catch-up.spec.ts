@@ -1,18 +1,18 @@
 import { expect } from 'chai';
 import { noop } from '../../../lib/base/later.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
-import { CatchUp } from '../../../lib/replication/coordinator/reads/catch-up.ts';
+import { CollectionCatchUp } from '../../../lib/replication/coordinator/reads/catch-up.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { largeCollectionSize } from '../../../lib/storage/replica/collections/found-keys.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, SmallWorld } from './small-world.ts';
 
-function elementsOf(head: RecordKey, count: number): { place: RecordKey; record: Record }[] {
+function elementsOf(head: RecordKey, count: number): { recordKey: RecordKey; record: Record }[] {
   return Array.from({ length: count }, (_, n) => {
     const dot = { actor: 1, stamp: n + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('x'))] };
-    return { place: elementRecordKey(head, 'set', Buffer.from(`${n}`)), record };
+    return { recordKey: elementRecordKey(head, 'set', Buffer.from(`${n}`)), record };
   });
 }
 
@@ -29,11 +29,11 @@ describe('collection catch-up after a restart', () => {
     const { parts } = world.node('a');
     const { collections } = parts.replica.elements;
     collections.invalidateAll();
-    const catchUp = new CatchUp(parts, new ElementReads(parts));
+    const catchUp = new CollectionCatchUp(parts, new ElementReads(parts));
     await world.time.run(Promise.resolve(parts.store.verified));
     parts.replica.preloader.request(head);
-    expect([catchUp.isOver, collections.countOf(head)]).to.deep.equal([false, 0]);
-    await world.until(() => catchUp.isOver);
+    expect([catchUp.isDone, collections.countOf(head)]).to.deep.equal([false, 0]);
+    await world.until(() => catchUp.isDone);
     expect(collections.countOf(head)).to.equal(all.length);
     await world.end();
   });
@@ -41,9 +41,9 @@ describe('collection catch-up after a restart', () => {
   it('finishes immediately when there are no large collections', async () => {
     const world = await SmallWorld.of(3, 'ab', { n: 2, w: 2 });
     const { parts } = world.node('a');
-    const catchUp = new CatchUp(parts, new ElementReads(parts));
+    const catchUp = new CollectionCatchUp(parts, new ElementReads(parts));
     await world.time.run(Promise.resolve(parts.store.verified));
-    expect(catchUp.isOver).to.equal(true);
+    expect(catchUp.isDone).to.equal(true);
     await world.end();
   });
 });

@@ -1,23 +1,23 @@
 import { expect } from 'chai';
-import { DelayLine } from '../../../lib/replication/coordinator/common/delay-line.ts';
+import { TimeoutQueue } from '../../../lib/replication/coordinator/common/delay-line.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
 describe('TimeoutQueue', () => {
   const delayMs = 50;
   let time: VirtualTime;
-  let line: DelayLine;
+  let line: TimeoutQueue;
   let over: string[];
 
   beforeEach(() => {
     time = new VirtualTime(1);
-    line = new DelayLine(
+    line = new TimeoutQueue(
       time.system(() => true),
       () => delayMs,
     );
     over = [];
   });
 
-  const add = (name: string) => line.add({ waited: () => over.push(name) });
+  const add = (name: string) => line.add({ onTimeout: () => over.push(name) });
 
   it('fires entries in order and never early', async () => {
     add('a');
@@ -45,7 +45,7 @@ describe('TimeoutQueue', () => {
 
   it('allows a callback to schedule another timeout', async () => {
     const whose = {
-      waited: () => {
+      onTimeout: () => {
         over.push('again');
         if (over.length < 3) line.add(whose);
       },

@@ -4,9 +4,9 @@ import { Deferred } from '../../../lib/base/later.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { visibleSibling } from '../../../lib/model/causal/visible.ts';
 import type { VisibleValue } from '../../../lib/model/strings/update.ts';
-import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
-import { compared } from '../../../lib/replication/coordinator/reads/read-messages.ts';
+import { compareStatus } from '../../../lib/replication/coordinator/reads/read-messages.ts';
 import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
@@ -85,7 +85,7 @@ describe('digest reads', () => {
       world.handled.length = 0;
       await readAll(world, world.node('a'), places, r);
       expect(world.handled.map(([, , kind]) => kind)).to.deep.equal(
-        Array.from({ length: asked }, () => peerKinds.compare),
+        Array.from({ length: asked }, () => coordinatorKinds.compare),
       );
       expect(new Set(world.handled.map(([, to]) => to)).size).to.equal(asked);
     }
@@ -123,11 +123,11 @@ describe('digest reads', () => {
     for (const node of [a, b, c]) await node.absorb(place, written(1));
     await a.absorb(place, written(2));
     const delivery = new Deferred<void>();
-    a.parts.undelivered.note([place.id, placeOf('l', 0).id], delivery);
+    a.parts.unreplicated.track([place.id, placeOf('l', 0).id], delivery);
     const readers = [a, b].map((node) => readAll(world, node, [place], 2));
     const [own, other] = readers.map((read) => read.then(([seen]) => seen?.bytes.toString()));
     expect(await world.time.run(other as Promise<string>)).to.equal('1');
-    expect(world.handled.map(([, , kind]) => kind)).not.to.include(peerKinds.replicate);
+    expect(world.handled.map(([, , kind]) => kind)).not.to.include(coordinatorKinds.replicate);
     delivery.resolve();
     expect(await world.time.run(own as Promise<string>)).to.equal('2');
     await world.end();
@@ -139,7 +139,9 @@ describe('digest reads', () => {
     const places = [placeOf('k', 0), placeOf('l', 0)];
     for (const place of places) for (const node of others) await node.absorb(place, written(1));
     for (const { handlers } of others) {
-      handlers.set(peerKinds.compare, () => Buffer.of(compared.other, compared.other, 200));
+      handlers.set(coordinatorKinds.compare, () =>
+        Buffer.of(compareStatus.different, compareStatus.different, 200),
+      );
     }
     const seen = await readAll(world, reader, places, 2);
     expect(seen.map((one) => one?.bytes.toString())).to.deep.equal(['1', '1']);

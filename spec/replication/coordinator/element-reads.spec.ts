@@ -2,17 +2,17 @@ import { expect } from 'chai';
 import { addListener, Deferred, noop } from '../../../lib/base/later.ts';
 import { PeerError, type Transport } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
-import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
 import { idOf, SmallWorld } from './small-world.ts';
 
-function elementsOf(head: RecordKey, count: number): { place: RecordKey; record: Record }[] {
+function elementsOf(head: RecordKey, count: number): { recordKey: RecordKey; record: Record }[] {
   return Array.from({ length: count }, (_, n) => {
     const dot = { actor: 1, stamp: n + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(400))] };
-    return { place: elementRecordKey(head, 'set', Buffer.from(`${n}`)), record };
+    return { recordKey: elementRecordKey(head, 'set', Buffer.from(`${n}`)), record };
   });
 }
 
@@ -26,7 +26,7 @@ describe('synchronizing a collection from another owner', () => {
     const { parts } = world.node('a');
     const reads = new ElementReads(parts);
     const asked = (): number =>
-      world.handled.filter(([, , kind]) => kind === peerKinds.elements).length;
+      world.handled.filter(([, , kind]) => kind === coordinatorKinds.elements).length;
 
     const answers: Promise<boolean>[] = [];
     for (let count = 0; count < 10; count += 1) {
@@ -41,11 +41,11 @@ describe('synchronizing a collection from another owner', () => {
     expect(asked()).to.be.at.most(2 * pages + answers.length);
 
     const before = asked();
-    reads.hasRead(head);
+    reads.markMetaRead(head);
     expect(await world.time.run(Promise.resolve(reads.confirm(head, 2)))).to.equal(true);
     expect(asked()).to.equal(before + 1);
     const last = await world.time.run(
-      Promise.resolve(parts.replica.readRecord(elements.at(-1)?.place ?? head)),
+      Promise.resolve(parts.replica.readRecord(elements.at(-1)?.recordKey ?? head)),
     );
     expect(last.vv).to.deep.equal(elements.at(-1)?.record.vv);
     await world.end();
@@ -67,10 +67,10 @@ describe('synchronizing a collection from another owner', () => {
     }, noop);
     let changed = elements.slice(0, 0);
     for (let stamp = 10_000; !isRead && stamp < 10_200; stamp += 1) {
-      changed = elements.slice(0, 1).map(({ place, record }) => {
+      changed = elements.slice(0, 1).map(({ recordKey: place, record }) => {
         const dot = { actor: 1, stamp };
         return {
-          place,
+          recordKey: place,
           record: { ...record, vv: [dot], siblings: [plainSibling(dot, Buffer.from('new'))] },
         };
       });
@@ -81,7 +81,7 @@ describe('synchronizing a collection from another owner', () => {
     expect(await world.time.run(Promise.resolve(reads.confirm(head, 2)))).to.equal(false);
     const [last] = changed;
     const held = await world.time.run(
-      Promise.resolve(parts.replica.readRecord(last?.place ?? head)),
+      Promise.resolve(parts.replica.readRecord(last?.recordKey ?? head)),
     );
     expect(held.vv).to.deep.equal(last?.record.vv);
     await world.end();
@@ -97,7 +97,7 @@ describe('synchronizing a collection from another owner', () => {
     }
     const reads = new ElementReads(world.node('a').parts);
     await world.time.run(Promise.resolve(reads.confirm(head, 2)));
-    const asked = world.handled.filter(([, , kind]) => kind === peerKinds.elements);
+    const asked = world.handled.filter(([, , kind]) => kind === coordinatorKinds.elements);
     expect(asked).to.have.length(1);
     await world.end();
   });

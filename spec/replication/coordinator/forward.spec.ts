@@ -8,11 +8,14 @@ import {
   type PeerId,
   type Transport,
 } from '../../../lib/cluster/transport/transport.ts';
-import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
+import { SlotLocks } from '../../../lib/replication/coordinator/common/gates.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { RingCoordinator } from '../../../lib/replication/coordinator/ring-coordinator.ts';
-import { BundledForwards } from '../../../lib/replication/coordinator/writes/bundled-forwards.ts';
-import { forward, HandedOver } from '../../../lib/replication/coordinator/writes/forward.ts';
+import { BatchedForwards } from '../../../lib/replication/coordinator/writes/bundled-forwards.ts';
+import {
+  forwardWrite,
+  RerouteRequired,
+} from '../../../lib/replication/coordinator/writes/forward.ts';
 import { encodeForward } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
 import { ForwardService } from '../../../lib/replication/coordinator/writes/forward-service.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
@@ -43,22 +46,22 @@ describe('a forwarded write', () => {
         terms: { ...parts.terms, hasChangedSince: () => isWaiting },
       };
       const update = { kind: 'increment', by: 1n } as const;
-      const answer = forward(changed, new BundledForwards(changed), placeOf('k'), {
+      const answer = forwardWrite(changed, new BatchedForwards(changed), placeOf('k'), {
         routes: () => ['b', 'c'].map((name) => parts.ring.numberOf(idOf(name)) ?? 0),
         needs: { w: 2, r: 2 },
-        repeatable: false,
-        mayBeginAnew: true,
+        isRetryable: false,
+        mayReroute: true,
         sinceMs: parts.system.clock.monotonicMs(),
-        what: { op: 'update', update, context: undefined },
+        write: { op: 'update', update, context: undefined },
         decode: String,
-        here: () => 'here',
+        runLocally: () => 'here',
       });
       let outcome: unknown;
       const note = (one: unknown): void => {
         outcome = one;
       };
       answer.listen(note, note);
-      if (isWaiting) expect(outcome).to.be.instanceOf(HandedOver);
+      if (isWaiting) expect(outcome).to.be.instanceOf(RerouteRequired);
       else expect(outcome).to.equal('done');
       expect(asked).to.deep.equal(isWaiting ? [idOf('b')] : [idOf('b'), idOf('c')]);
       await world.end();
@@ -78,15 +81,15 @@ describe('a forwarded write', () => {
     const succession = { ...parts.leadership, stalledSince: () => hasStoodStill };
     const changed = { ...parts, leadership: succession, transport: { ...parts.transport, call } };
     const update = { kind: 'set', bytes: Buffer.alloc(10_000), expireAtMs: 0 } as const;
-    const answer = forward(changed, new BundledForwards(changed), placeOf('k'), {
+    const answer = forwardWrite(changed, new BatchedForwards(changed), placeOf('k'), {
       routes: () => ['b', 'c'].map((name) => parts.ring.numberOf(idOf(name)) ?? 0),
       needs: { w: 2, r: 2 },
-      repeatable: true,
-      mayBeginAnew: true,
+      isRetryable: true,
+      mayReroute: true,
       sinceMs: parts.system.clock.monotonicMs(),
-      what: { op: 'update', update, context: undefined },
+      write: { op: 'update', update, context: undefined },
       decode: String,
-      here: () => 'here',
+      runLocally: () => 'here',
     });
     hasStoodStill = true;
     world.down.add(idOf('b'));
@@ -152,12 +155,12 @@ describe('a forwarded write', () => {
           return operation();
         },
       };
-      const gates = new Gates();
+      const gates = new SlotLocks();
       const service = new ForwardService({ ...parts, leadership: succession }, operations, gates);
       const transaction = new Deferred<void>();
-      const held = gates.hold([place.slot], () => transaction);
+      const held = gates.withLocks([place.slot], () => transaction);
       const update = { kind: 'set', bytes: Buffer.from('old'), expireAtMs: 0 } as const;
-      const head = { place, layout: parts.ring.oldest, flushStamp: 0 };
+      const head = { recordKey: place, layout: parts.ring.oldest, flushStamp: 0 };
       const options = { timeoutMs: 400, w: 2, r: 2 };
       const body = encodeForward(head, options, { op: 'update', update, context: undefined });
       const request = { from: idOf('b'), fromHost: 'b', ageMs: 0, body };

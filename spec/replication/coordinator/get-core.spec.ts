@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
-import { GetCore } from '../../../lib/replication/coordinator/common/get-core.ts';
-import { versionOf } from '../../../lib/replication/coordinator/reads/read-messages.ts';
+import { ReadQuorumTracker } from '../../../lib/replication/coordinator/common/get-core.ts';
+import { recordDigest } from '../../../lib/replication/coordinator/reads/read-messages.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 
 const replicas = (count: number) => fc.array(closeRecord(), { minLength: count, maxLength: count });
 
-const versioned = (record: Record): Buffer => versionOf(record, (bytes) => bytes);
+const versioned = (record: Record): Buffer => recordDigest(record, (bytes) => bytes);
 
 describe('ReadQuorumTracker', () => {
   it('returns the merge of R replicas for any mix of full and version-only responses', () => {
@@ -16,10 +16,10 @@ describe('ReadQuorumTracker', () => {
         replicas(3),
         fc.array(fc.boolean(), { minLength: 3, maxLength: 3 }),
         (held, whole) => {
-          const core = new GetCore(3, versioned);
+          const core = new ReadQuorumTracker(3, versioned);
           for (const [member, record] of held.entries()) {
             if (whole[member]) core.record(member, record);
-            else core.heldVersion(member, versioned(record));
+            else core.addVersion(member, versioned(record));
           }
           let state = core.state();
           for (let round = 0; state.kind === 'fetch'; round += 1) {
@@ -46,7 +46,7 @@ describe('ReadQuorumTracker', () => {
     fc.assert(
       fc.property(replicas(2), ([a, b]) => {
         if (a === undefined || b === undefined) return;
-        const core = new GetCore(2, versioned);
+        const core = new ReadQuorumTracker(2, versioned);
         core.record(1, a);
         core.record(1, a);
         expect(core.state().kind).to.equal('waiting');

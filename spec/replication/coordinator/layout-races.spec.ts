@@ -4,7 +4,7 @@ import { RedisError } from '../../../lib/base/errors.ts';
 import { Deferred } from '../../../lib/base/later.ts';
 import type { PeerRequest } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
-import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
+import { SlotLocks } from '../../../lib/replication/coordinator/common/gates.ts';
 import { scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
 import { encodeForward } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
 import { ForwardService } from '../../../lib/replication/coordinator/writes/forward-service.ts';
@@ -64,7 +64,7 @@ describe('during a layout change', () => {
 
   it('a fallback that becomes an owner stores its write instead of sending it to itself', async () => {
     const { parts } = world.node('d');
-    const needs = { w: 2, examine: false, ownShare: parts.ring.numberOf(idOf('a')) ?? 0 };
+    const needs = { w: 2, reportUnseen: false, onBehalfOf: parts.ring.numberOf(idOf('a')) ?? 0 };
     // With one owner down, the writes wait for the fallback's own commit.
     world.down.add(idOf('b'));
     const writes = places.map((place) => Replication.start(parts, place, record, needs));
@@ -93,9 +93,9 @@ describe('during a layout change', () => {
     const catchUp = (): never => {
       throw new Error('the link is down');
     };
-    const service = new ForwardService({ ...parts, catchUp }, operations, new Gates());
+    const service = new ForwardService({ ...parts, catchUp }, operations, new SlotLocks());
     const body = encodeForward(
-      { place: placeOf('key'), layout: parts.ring.version + 1, flushStamp: 0 },
+      { recordKey: placeOf('key'), layout: parts.ring.version + 1, flushStamp: 0 },
       { timeoutMs: 1000, w: 2, r: 2 },
       { op: 'update', update: { kind: 'delete' }, context: undefined },
     );

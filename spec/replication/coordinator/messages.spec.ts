@@ -5,23 +5,23 @@ import { ByteWriter } from '../../../lib/base/byte-writer.ts';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { decodeRecord, encodeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
-import type { Head } from '../../../lib/replication/coordinator/common/heads.ts';
+import type { KeyMessageHeader } from '../../../lib/replication/coordinator/common/heads.ts';
 import {
-  addReplicate,
-  decodeHeld,
   decodeHint,
   decodeReplicate,
   decodeReplicateAll,
-  encodeHeld,
+  decodeReplicateResponse,
   encodeHint,
   encodeReplicate,
+  encodeReplicateResponse,
+  writeReplicateRequest,
 } from '../../../lib/replication/coordinator/common/replicate-messages.ts';
 import {
-  decodeRead,
-  decodeReadAnswer,
-  encodeRead,
-  encodeReadAnswer,
-  versionOf,
+  decodeReadRequest,
+  decodeReadResponse,
+  encodeReadRequest,
+  encodeReadResponse,
+  recordDigest,
 } from '../../../lib/replication/coordinator/reads/read-messages.ts';
 import { decodeFlush } from '../../../lib/replication/coordinator/ring-flush.ts';
 import {
@@ -29,8 +29,8 @@ import {
   decodeUpdateResult,
   encodeForward,
   encodeUpdateResult,
-  type Forwarded,
-  restamped,
+  type ForwardedWrite,
+  withLayoutVersion,
 } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
 import { dataKey } from '../../../lib/storage/engine/keys.ts';
 import { KeyLocator, parseRecordKey } from '../../../lib/storage/records/place.ts';
@@ -41,13 +41,13 @@ const anyBytes = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(byt
 const anyPlace = fc.tuple(fc.nat(15), anyBytes).map(([db, key]) => locator.locate(db, key));
 const anyLayout = fc.integer({ min: 1, max: 2 ** 31 });
 const anyHead = fc.record({
-  place: anyPlace,
+  recordKey: anyPlace,
   layout: anyLayout,
   flushStamp: anyStamp,
 });
 const anyExpiry = fc.integer({ min: 0, max: 2 ** 45 });
 
-function headText({ place, layout, flushStamp }: Head) {
+function headText({ recordKey: place, layout, flushStamp }: KeyMessageHeader) {
   return [place.storageKey.toString('hex'), layout, flushStamp];
 }
 
@@ -63,8 +63,8 @@ describe('peer messages', () => {
         const hint = decodeHint(encodeHint(head, target, record));
         expect([hint.target, hint.record]).to.deep.equal([target, record]);
         expect(headText(hint)).to.deep.equal(headText(head));
-        expect(decodeHeld(encodeHeld(record))).to.deep.equal(record);
-        expect(decodeHeld(encodeHeld(undefined))).to.equal(undefined);
+        expect(decodeReplicateResponse(encodeReplicateResponse(record))).to.deep.equal(record);
+        expect(decodeReplicateResponse(encodeReplicateResponse(undefined))).to.equal(undefined);
       }),
     );
   });
@@ -75,7 +75,7 @@ describe('peer messages', () => {
       fc.property(fc.array(anyWrite, { maxLength: 5 }), (writes) => {
         const body = new ByteWriter(16);
         for (const { head, flags, record } of writes) {
-          addReplicate(body, head, flags, encodeRecord(record));
+          writeReplicateRequest(body, head, flags, encodeRecord(record));
         }
         const alone = writes.map(({ head, flags, record }) => encodeReplicate(head, flags, record));
         expect(decodeReplicateAll(body.finish())).to.deep.equal(alone.map(decodeReplicate));
@@ -86,7 +86,7 @@ describe('peer messages', () => {
   it('round-trip read requests and every type of read response', () => {
     fc.assert(
       fc.property(anyHead, anyBytes, anyRecord, (head, version, record) => {
-        const got = decodeRead(encodeRead(head, 'compare', version));
+        const got = decodeReadRequest(encodeReadRequest(head, 'compare', version));
         expect([got.mode, got.version]).to.deep.equal(['compare', version]);
         expect(headText(got)).to.deep.equal(headText(head));
         const answers = [
@@ -97,14 +97,14 @@ describe('peer messages', () => {
           { kind: 'record', record },
         ] as const;
         for (const answer of answers) {
-          expect(decodeReadAnswer(encodeReadAnswer(answer))).to.deep.equal(answer);
+          expect(decodeReadResponse(encodeReadResponse(answer))).to.deep.equal(answer);
         }
       }),
     );
   });
 
   it('round-trip forwarded writes and their results, also after the layout version is replaced', () => {
-    const anyForwarded: fc.Arbitrary<Forwarded> = fc.oneof(
+    const anyForwarded: fc.Arbitrary<ForwardedWrite> = fc.oneof(
       fc.record({
         op: fc.constant('update' as const),
         update: fc.record({ kind: fc.constant('append' as const), bytes: anyBytes }),
@@ -126,10 +126,10 @@ describe('peer messages', () => {
       fc.property(anyHead, anyLayout, anyForwarded, (head, layout, what) => {
         const options = { timeoutMs: 450, w: 2, r: 3 };
         const got = decodeForward(encodeForward(head, options, what));
-        expect([got.options, got.what]).to.deep.equal([options, what]);
+        expect([got.options, got.write]).to.deep.equal([options, what]);
         expect(headText(got)).to.deep.equal(headText(head));
-        const later = decodeForward(restamped(encodeForward(head, options, what), layout));
-        expect([later.options, later.what]).to.deep.equal([options, what]);
+        const later = decodeForward(withLayoutVersion(encodeForward(head, options, what), layout));
+        expect([later.options, later.write]).to.deep.equal([options, what]);
         expect(headText(later)).to.deep.equal(headText({ ...head, layout }));
       }),
     );
@@ -148,8 +148,8 @@ describe('peer messages', () => {
     const decoders = [
       decodeReplicate,
       decodeHint,
-      decodeRead,
-      decodeReadAnswer,
+      decodeReadRequest,
+      decodeReadResponse,
       decodeForward,
       decodeUpdateResult,
     ];
@@ -171,9 +171,9 @@ describe('peer messages', () => {
 
   it('are rejected if the slot of their key is out of range', () => {
     const storageKey = dataKey({ slot: slotCount, hash32: 1, db: 0 }, Buffer.from('key'));
-    const head = { place: parseRecordKey(storageKey), layout: 1, flushStamp: 0 };
-    const body = encodeRead(head, 'record', Buffer.alloc(0));
-    expect(() => decodeRead(body)).to.throw(CodecError, 'invalid slot');
+    const head = { recordKey: parseRecordKey(storageKey), layout: 1, flushStamp: 0 };
+    const body = encodeReadRequest(head, 'record', Buffer.alloc(0));
+    expect(() => decodeReadRequest(body)).to.throw(CodecError, 'invalid slot');
   });
 
   it('do not allocate memory for a flush that declares more databases than it contains', () => {
@@ -188,7 +188,9 @@ describe('peer messages', () => {
         const states = [a, b].map(({ vv, siblings }) =>
           JSON.stringify([vv, siblings.map(({ dot }) => dot)]),
         );
-        expect(versionOf(a, hash).equals(versionOf(b, hash))).to.equal(states[0] === states[1]);
+        expect(recordDigest(a, hash).equals(recordDigest(b, hash))).to.equal(
+          states[0] === states[1],
+        );
       }),
     );
   });

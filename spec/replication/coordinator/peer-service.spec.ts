@@ -3,10 +3,10 @@ import { expect } from 'chai';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { makeVersionVector } from '../../../lib/model/causal/version-vector.ts';
-import { writeHead } from '../../../lib/replication/coordinator/common/heads.ts';
-import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { headerForWrite } from '../../../lib/replication/coordinator/common/heads.ts';
+import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import {
-  decodeHeld,
+  decodeReplicateResponse,
   encodeReplicate,
   replicateFlags,
 } from '../../../lib/replication/coordinator/common/replicate-messages.ts';
@@ -17,7 +17,7 @@ describe('PeerService', () => {
   it('rejects a count or random-key request without a database number', async () => {
     const world = await SmallWorld.of(1, 'abc');
     const request = { from: idOf('b'), fromHost: 'b', body: Buffer.alloc(0), ageMs: 0 };
-    for (const kind of [peerKinds.count, peerKinds.randomKey]) {
+    for (const kind of [coordinatorKinds.count, coordinatorKinds.randomKey]) {
       const handler = world.node('a').handlers.get(kind);
       expect(() => handler?.(request)).to.throw(CodecError, 'truncated');
     }
@@ -34,13 +34,13 @@ describe('PeerService', () => {
       siblings: [held],
     });
     await world.time.run(parts.replica.merge(place, beside(1)));
-    const { trade } = replicateFlags;
-    const body = encodeReplicate(writeHead(parts, place), trade, beside(2));
+    const { returnMerged } = replicateFlags;
+    const body = encodeReplicate(headerForWrite(parts, place), returnMerged, beside(2));
     const request = { from: idOf('b'), fromHost: 'b', body, ageMs: 0 };
-    const answer = handlers.get(peerKinds.replicate)?.(request);
+    const answer = handlers.get(coordinatorKinds.replicate)?.(request);
     // The transport reuses the frame's buffer after the tick.
     body.fill(0xdd);
-    const merged = decodeHeld(Buffer.from((await world.time.run(answer)) ?? ''));
+    const merged = decodeReplicateResponse(Buffer.from((await world.time.run(answer)) ?? ''));
     expect(merged?.vv).to.have.length(3);
     expect(merged?.siblings.map(({ bytes }) => bytes.toString())).to.deep.equal(['value']);
     await world.end();

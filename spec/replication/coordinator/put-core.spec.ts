@@ -1,16 +1,16 @@
 /** Tests when a write has reached its quorum in each owner set. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { PutCore } from '../../../lib/replication/coordinator/common/put-core.ts';
+import { WriteQuorumTracker } from '../../../lib/replication/coordinator/common/put-core.ts';
 
-function begun(core: PutCore, attempts: number): PutCore {
-  for (let attempt = 0; attempt < attempts; attempt += 1) core.attempt();
+function begun(core: WriteQuorumTracker, attempts: number): WriteQuorumTracker {
+  for (let attempt = 0; attempt < attempts; attempt += 1) core.startAttempt();
   return core;
 }
 
 describe('WriteQuorumTracker', () => {
   it('reaches the quorum with W distinct nodes and never counts a node twice', () => {
-    const core = begun(new PutCore(2, [[0, 1, 2]]), 3);
+    const core = begun(new WriteQuorumTracker(2, [[0, 1, 2]]), 3);
     core.held(4, 0);
     core.held(4, 1);
     expect([core.state, core.acknowledged]).to.deep.equal(['waiting', 1]);
@@ -19,7 +19,7 @@ describe('WriteQuorumTracker', () => {
   });
 
   it('counts an owner and a hint for that owner as one copy', () => {
-    const core = begun(new PutCore(2, [[0, 1, 2]]), 3);
+    const core = begun(new WriteQuorumTracker(2, [[0, 1, 2]]), 3);
     core.held(9, 1);
     core.held(1, 1);
     expect([core.state, core.acknowledged]).to.deep.equal(['waiting', 1]);
@@ -28,12 +28,12 @@ describe('WriteQuorumTracker', () => {
   });
 
   it('reports a failed quorum as soon as no attempts are outstanding', () => {
-    const core = begun(new PutCore(2, [[0, 1, 2]]), 2);
-    core.missed();
+    const core = begun(new WriteQuorumTracker(2, [[0, 1, 2]]), 2);
+    core.failAttempt();
     expect(core.state).to.equal('waiting');
     core.held(1, 1);
     expect(core.state).to.equal('short');
-    core.attempt();
+    core.startAttempt();
     expect(core.state, 'after a request to a fallback').to.equal('waiting');
     core.held(7, 2);
     expect(core.state).to.equal('reached');
@@ -43,9 +43,9 @@ describe('WriteQuorumTracker', () => {
     const answers = fc.array(fc.option(fc.nat(4), { nil: undefined }), { maxLength: 10 });
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 5 }), answers, (w, nodes) => {
-        const core = begun(new PutCore(w, [[0, 1, 2, 3, 4]]), nodes.length);
+        const core = begun(new WriteQuorumTracker(w, [[0, 1, 2, 3, 4]]), nodes.length);
         for (const node of nodes) {
-          if (node === undefined) core.missed();
+          if (node === undefined) core.failAttempt();
           else core.held(node, node);
         }
         const distinct = new Set(nodes.filter((node) => node !== undefined)).size;
@@ -58,7 +58,7 @@ describe('WriteQuorumTracker', () => {
 describe('WriteQuorumTracker during a layout change', () => {
   it('requires W acknowledgements in both the old and the new owner set', () => {
     const core = begun(
-      new PutCore(2, [
+      new WriteQuorumTracker(2, [
         [0, 1, 2],
         [0, 3, 4],
       ]),
@@ -75,7 +75,7 @@ describe('WriteQuorumTracker during a layout change', () => {
 
   it('counts a shared owner in both sets, and a hint only in the sets of its target', () => {
     const core = begun(
-      new PutCore(2, [
+      new WriteQuorumTracker(2, [
         [0, 1, 2],
         [1, 2, 3],
       ]),
@@ -94,25 +94,25 @@ describe('WriteQuorumTracker during a layout change', () => {
   });
 
   it('counts earlier acknowledgements toward an owner set that is added later', () => {
-    const core = begun(new PutCore(2, [[0, 1, 2]]), 2);
+    const core = begun(new WriteQuorumTracker(2, [[0, 1, 2]]), 2);
     core.held(0, 0);
     core.held(1, 1);
     expect(core.state).to.equal('reached');
     core.add([1, 2, 3]);
     expect([core.state, core.acknowledged], 'no attempt outstanding').to.deep.equal(['short', 1]);
-    core.attempt();
+    core.startAttempt();
     expect(core.state).to.equal('waiting');
     core.held(3, 3);
     expect([core.state, core.acknowledged]).to.deep.equal(['reached', 2]);
   });
 
   it('requires every owner of a set that is smaller than W', () => {
-    const core = begun(new PutCore(2, [[0], [0, 1]]), 2);
+    const core = begun(new WriteQuorumTracker(2, [[0], [0, 1]]), 2);
     core.held(1, 1);
     expect(core.state).to.equal('waiting');
     core.held(0, 0);
     expect(core.state).to.equal('reached');
-    expect(begun(new PutCore(2, [[0]]), 0).state).to.equal('short');
+    expect(begun(new WriteQuorumTracker(2, [[0]]), 0).state).to.equal('short');
   });
 
   it('reaches the quorum if and only if distinct nodes acknowledge for W distinct owners in each set', () => {
@@ -127,7 +127,7 @@ describe('WriteQuorumTracker during a layout change', () => {
     });
     fc.assert(
       fc.property(any, ({ w, sets, added, addedAt, copies }) => {
-        const core = begun(new PutCore(w, sets), copies.length);
+        const core = begun(new WriteQuorumTracker(w, sets), copies.length);
         for (const [at, [member, owner]] of copies.entries()) {
           if (at === addedAt && added !== undefined) core.add(added);
           core.held(member, owner);

@@ -5,7 +5,7 @@ import {
   type Record,
   removeSiblings,
 } from '../../../lib/model/causal/record.ts';
-import { countRing, scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
+import { countRingKeys, scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
 import { parseDataKey } from '../../../lib/storage/engine/keys.ts';
 import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { siblingOf } from '../../model/causal/arbitraries.ts';
@@ -56,7 +56,7 @@ describe('ring-wide SCAN', () => {
     await world.until(() => world.isAtRest());
     await look();
     expect(new Set(looked)).to.deep.equal(new Set([1, 2]));
-    const counts = await world.time.run(countRing(world.node('d').parts, 0));
+    const counts = await world.time.run(countRingKeys(world.node('d').parts, 0));
     expect(counts).to.include({ keys: places.length, expires: 0 });
     await world.end();
   });

@@ -1,6 +1,6 @@
 /** Tests which forwarded writes a node rejects so that another node coordinates them. */
 import { expect } from 'chai';
-import { refuseElsewhere } from '../../../lib/replication/coordinator/common/routes.ts';
+import { rejectUnlessCoordinator } from '../../../lib/replication/coordinator/common/routes.ts';
 
 describe('admission of forwarded writes', () => {
   for (const [isServing, isNew, delayedMs, isTaken] of [
@@ -17,7 +17,7 @@ describe('admission of forwarded writes', () => {
       const ring = { self: 0, numberOf: () => 1, supports: () => isNew };
       const succession = { isServingSoon: isServing, mayHaveBeenRetried: (ms = 0) => ms > 600 };
       const take = (): void =>
-        refuseElsewhere({ ring, leadership: succession }, { from: 'b', delayedMs });
+        rejectUnlessCoordinator({ ring, leadership: succession }, { from: 'b', delayedMs });
       if (isTaken) take();
       else expect(take).to.throw(/^CLUSTERDOWN this node does not coordinate/);
     });

@@ -28,23 +28,23 @@ import { type MembershipChange, nextLayout } from '../../../lib/model/ring/chang
 import { createInitialLayout, type MemberCandidate } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
-import { Damage } from '../../../lib/replication/coordinator/common/damage.ts';
-import { DelayLine } from '../../../lib/replication/coordinator/common/delay-line.ts';
-import { Expiries } from '../../../lib/replication/coordinator/common/expiries.ts';
-import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
+import { DamageTracker } from '../../../lib/replication/coordinator/common/damage.ts';
+import { TimeoutQueue } from '../../../lib/replication/coordinator/common/delay-line.ts';
+import { ExpiryBarrier } from '../../../lib/replication/coordinator/common/expiries.ts';
+import { SlotLocks } from '../../../lib/replication/coordinator/common/gates.ts';
 import { OperationCounts } from '../../../lib/replication/coordinator/common/operation-counts.ts';
 import type { OperationSettings } from '../../../lib/replication/coordinator/common/parts.ts';
 import { Throttle } from '../../../lib/replication/coordinator/common/throttle.ts';
-import { Undelivered } from '../../../lib/replication/coordinator/common/undelivered.ts';
+import { UnreplicatedTransactions } from '../../../lib/replication/coordinator/common/undelivered.ts';
 import { PeerService } from '../../../lib/replication/coordinator/peer-service.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
 import type { RingCoordinatorDeps } from '../../../lib/replication/coordinator/ring-coordinator.ts';
 import { WriteCoordinator } from '../../../lib/replication/coordinator/writes/write-coordinator.ts';
-import { Filling } from '../../../lib/replication/handoff/filling.ts';
-import { Handoff } from '../../../lib/replication/handoff/handoff.ts';
-import { Offload } from '../../../lib/replication/handoff/offload.ts';
-import { Transfers } from '../../../lib/replication/handoff/transfers.ts';
+import { PartitionBootstrap } from '../../../lib/replication/handoff/filling.ts';
+import { HintedHandoff } from '../../../lib/replication/handoff/handoff.ts';
+import { PartitionCleanup } from '../../../lib/replication/handoff/offload.ts';
+import { TransferService } from '../../../lib/replication/handoff/transfers.ts';
 import { KeyLocator, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { RecordPages } from '../../../lib/storage/replica/record-pages.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
@@ -185,9 +185,9 @@ export class SmallNode {
   readonly rig: ReplicaRig;
   readonly topology: Topology;
   readonly parts: RingCoordinatorDeps;
-  readonly filling: Filling;
-  readonly offload: Offload;
-  readonly handoff: Handoff;
+  readonly filling: PartitionBootstrap;
+  readonly offload: PartitionCleanup;
+  readonly handoff: HintedHandoff;
   readonly operations: WriteCoordinator;
   readonly handlers = new Map<number, PeerRequestHandler>();
 
@@ -224,7 +224,7 @@ export class SmallNode {
       timeoutMs: 500,
       strict: false,
       limits: { maxStringBytes: 1e6, siblingLimit: 100 },
-      quorum: () => ({ n: world.n, r: world.w, w: world.w, wanted: world.w }),
+      quorum: () => ({ n: world.n, r: world.w, w: world.w, configuredW: world.w }),
     };
     this.parts = {
       system,
@@ -249,14 +249,14 @@ export class SmallNode {
       throttle: new Throttle(system.clock, {
         max: 100,
         deadlineMs: () => 500,
-        underWay,
+        inFlight: underWay,
         longWaits,
       }),
-      underWay,
+      inFlight: underWay,
       decisions: new InFlight(),
-      undelivered: new Undelivered(),
-      expiries: new Expiries(system, () => world.spreadMs),
-      damage: new Damage(rig.store),
+      unreplicated: new UnreplicatedTransactions(),
+      expiries: new ExpiryBarrier(system, () => world.spreadMs),
+      damage: new DamageTracker(rig.store),
       lastMessages: { hasRecentDisconnect: false, allDrained: undefined },
       terms: { hasRecentStart: false, hasChangedSince: () => false, hasChangedWithin: () => false },
       leadership: {
@@ -271,7 +271,7 @@ export class SmallNode {
         onHeartbeat: () => () => undefined,
         mayHaveBeenRetried: (heldMs = 0) => heldMs > 600,
       },
-      holdBack: new RerouteQueue({
+      rerouteQueue: new RerouteQueue({
         system,
         coordinatorOf: (slot) => this.parts.ring.coordinatorOf(slot),
         layout: () => this.parts.ring.oldest,
@@ -280,13 +280,13 @@ export class SmallNode {
         isResuming: () => false,
         timeoutMs: () => 500,
       }),
-      hedge: new DelayLine(system, () => 80),
-      deadline: new DelayLine(system, () => 500),
+      hedge: new TimeoutQueue(system, () => 80),
+      deadline: new TimeoutQueue(system, () => 500),
     };
     const old = () => topology.oldest;
-    this.filling = new Filling(this.parts, {
+    this.filling = new PartitionBootstrap(this.parts, {
       pending: () => topology.pending,
-      filled: (filled) => topology.markBootstrapped(filled),
+      markBootstrapped: (filled) => topology.markBootstrapped(filled),
       sourcesOf: (partition) => {
         const { n, members: ids, owners } = old();
         const row = Array.from(owners.subarray(partition * n, (partition + 1) * n));
@@ -294,21 +294,21 @@ export class SmallNode {
       },
       needed: () => old().n - world.w + 1,
     });
-    this.offload = new Offload(this.parts, {
+    this.offload = new PartitionCleanup(this.parts, {
       mayDrop: () => !topology.isChanging,
       heldByAll: async () => new Set(),
     });
-    this.handoff = new Handoff(this.parts, () => false);
-    const refuse = (): void => undefined;
+    this.handoff = new HintedHandoff(this.parts, () => false);
+    const checkAllowed = (): void => undefined;
     this.operations = new WriteCoordinator(
       this.parts,
       new DigestReads(this.parts),
       new ElementReads(this.parts),
-      new Gates(),
+      new SlotLocks(),
     );
-    new PeerService(this.parts, this.operations, new Gates(), { refuse }).start();
-    new Transfers(this.parts, {
-      mayBeOld: () => false,
+    new PeerService(this.parts, this.operations, new SlotLocks(), { checkAllowed }).start();
+    new TransferService(this.parts, {
+      mayHaveStaleDisk: () => false,
       barrier: () => undefined,
     }).start();
     this.filling.start();
@@ -333,7 +333,7 @@ export class SmallNode {
     const pages = new RecordPages(this.rig.replica, this.rig.store);
     const slots = { from: 0, to: slotCount };
     const page = await this.rig.run(pages.page(undefined, slots, { bytes: 1e9, rows: 1e9 }));
-    return page.records.map(({ place }) => place.storageKey);
+    return page.records.map(({ recordKey: place }) => place.storageKey);
   }
 }
 

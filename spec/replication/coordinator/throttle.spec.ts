@@ -9,7 +9,7 @@ const of = (max: number): Throttle => {
   return new Throttle(new VirtualTime(1).system().clock, {
     max,
     deadlineMs: () => 500,
-    underWay: new InFlight(),
+    inFlight: new InFlight(),
     longWaits: new WaitTracker(new VirtualTime(1).system().clock),
   });
 };
@@ -23,7 +23,7 @@ async function openWith(millisOf: (open: number) => number): Promise<number> {
   const throttle = new Throttle(time.system().clock, {
     max: 500,
     deadlineMs: () => 500,
-    underWay: new InFlight(),
+    inFlight: new InFlight(),
     longWaits: new WaitTracker(new VirtualTime(1).system().clock),
   });
   let open = 0;
@@ -115,8 +115,9 @@ describe('requeued operations in the throttle', () => {
     const open = new Deferred<void>();
     void throttle.run(0, () => open);
     const order: string[] = [];
-    throttle.room(0).then(() => order.push('new'));
-    for (const number of [2, 3, 1]) throttle.room(0, number).then(() => order.push(`${number}`));
+    throttle.admission(0).then(() => order.push('new'));
+    for (const number of [2, 3, 1])
+      throttle.admission(0, number).then(() => order.push(`${number}`));
     open.resolve();
     expect(order).to.deep.equal(['1', '2', '3', 'new']);
   });

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { noop } from '../../../lib/base/later.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { encodeRecord } from '../../../lib/model/causal/record-codec.ts';
-import { unlikeElements } from '../../../lib/replication/coordinator/reads/unlike-elements.ts';
+import { findDifferingElements } from '../../../lib/replication/coordinator/reads/unlike-elements.ts';
 import { elementRecordKey } from '../../../lib/storage/records/place.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { placeOf, ReplicaRig } from '../../storage/replica/replica-rig.ts';
@@ -29,7 +29,7 @@ describe('findDifferingElements', () => {
         );
         const own = places.flatMap((place, at) => {
           const stamp = here[at] ?? 0;
-          return stamp === 0 ? [] : [{ place, record: recordOf(stamp) }];
+          return stamp === 0 ? [] : [{ recordKey: place, record: recordOf(stamp) }];
         });
         await time.run(Promise.resolve(rig.replica.staging.merge(own, noop, 'another')));
         const page = places.flatMap(({ storageKey }, at) => {
@@ -37,7 +37,7 @@ describe('findDifferingElements', () => {
           const element = storageKey.subarray(head.storageKey.length);
           return stamp === 0 ? [] : [{ element, record: encodeRecord(recordOf(stamp)), at }];
         });
-        const unlike = await time.run(unlikeElements(rig.store, head, page));
+        const unlike = await time.run(findDifferingElements(rig.store, head, page));
         expect(unlike).to.deep.equal(page.filter(({ at }) => here[at] !== there[at]));
       }),
       { seed: 1, numRuns: 50 },

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
-import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
@@ -80,7 +80,7 @@ describe('partition bootstrap', () => {
     await world.adopt(layout, 'b');
     await world.until(() => topology.pending.length === 0);
     const asked = world.handled.filter(([from, , kind]) => {
-      return from === idOf('d') && kind === peerKinds.transfer;
+      return from === idOf('d') && kind === coordinatorKinds.transfer;
     });
     expect(new Set(asked.map(([, to]) => to))).to.deep.equal(new Set([idOf('b'), idOf('c')]));
     await world.end();
@@ -111,7 +111,7 @@ describe('partition bootstrap', () => {
     await world.come('d');
     await world.adopt(world.next(join('d')));
     const pages = (): number =>
-      world.handled.filter(([, , kind]) => kind === peerKinds.transfer).length;
+      world.handled.filter(([, , kind]) => kind === coordinatorKinds.transfer).length;
     while (pages() < 8) await world.time.advance(1);
     expect(world.node('d').topology.pending).not.to.deep.equal([]);
     world.down.add(idOf('a'));
@@ -135,7 +135,7 @@ describe('partition bootstrap', () => {
       await world.adopt(world.next(join('d')));
       await world.until(() => world.node('d').topology.pending.length === 0);
       await world.end();
-      return world.handled.filter(([, , kind]) => kind === peerKinds.transfer).length;
+      return world.handled.filter(([, , kind]) => kind === coordinatorKinds.transfer).length;
     };
     const rowsEach = 128;
     expect((await pagesFor(5 * rowsEach - 1)) - (await pagesFor(0))).to.equal(4);

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import type { Record } from '../../../lib/model/causal/record.ts';
-import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { closeRecord } from '../../model/causal/arbitraries.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
@@ -113,7 +113,7 @@ describe('partition cleanup on a former owner', () => {
     await world.adopt(world.next(join('d')));
     await world.until(() => world.isAtRest());
     expect(await d.stored()).to.deep.equal([]);
-    const pushed = world.handled.filter(([, , kind]) => kind === peerKinds.replicate);
+    const pushed = world.handled.filter(([, , kind]) => kind === coordinatorKinds.replicate);
     expect(pushed).to.deep.equal([]);
     await world.end();
   });

@@ -3,14 +3,14 @@ import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
-import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import {
-  decodePage,
-  decodeTransfer,
-  encodePage,
-  encodeTransfer,
-  firstSlot,
+  decodeTransferPage,
+  decodeTransferRequest,
+  encodeTransferPage,
+  encodeTransferRequest,
   type TransferPage,
+  transferStartSlot,
 } from '../../../lib/replication/handoff/transfer-messages.ts';
 import { anyRecord, anyStamp, closeRecord } from '../../model/causal/arbitraries.ts';
 import { placeOf } from '../../storage/replica/replica-rig.ts';
@@ -24,14 +24,14 @@ const somePage: fc.Arbitrary<TransferPage> = fc.record({
     somePlace.map(({ storageKey }) => storageKey),
     { nil: undefined },
   ),
-  records: fc.array(fc.record({ place: somePlace, record: anyRecord }), { maxLength: 5 }),
+  records: fc.array(fc.record({ recordKey: somePlace, record: anyRecord }), { maxLength: 5 }),
 });
 
 function plain({ flushStamps, next, records }: TransferPage) {
   return {
     flushStamps,
     next: next?.toString('hex'),
-    records: records.map(({ place, record }) => ({
+    records: records.map(({ recordKey: place, record }) => ({
       key: place.storageKey.toString('hex'),
       slot: place.slot,
       record,
@@ -43,21 +43,21 @@ describe('transfer messages', () => {
   it('round-trip requests and pages', () => {
     fc.assert(
       fc.property(somePage, (page) => {
-        expect(plain(decodePage(encodePage(page)))).to.deep.equal(plain(page));
+        expect(plain(decodeTransferPage(encodeTransferPage(page)))).to.deep.equal(plain(page));
       }),
     );
     fc.assert(
       fc.property(fc.nat(), fc.nat(slotCount - 1), somePlace, (version, from, { storageKey }) => {
         for (const behind of [undefined, storageKey]) {
           const slots = { from, to: slotCount };
-          const first = firstSlot(slots, behind);
+          const first = transferStartSlot(slots, behind);
           const known = Array.from({ length: slotCount - first }, (_, at) => ({
             low: at,
             high: -1 - at,
           }));
           const hashes = from % 2 === 0 ? [] : known;
-          const request = { version, slots, behind, hashes };
-          expect(decodeTransfer(encodeTransfer(request))).to.deep.equal(request);
+          const request = { version, slots, resumeAfter: behind, hashes };
+          expect(decodeTransferRequest(encodeTransferRequest(request))).to.deep.equal(request);
         }
       }),
       { numRuns: 20 },
@@ -67,17 +67,22 @@ describe('transfer messages', () => {
   it('are rejected if they are truncated or have an invalid slot range', () => {
     fc.assert(
       fc.property(somePage, fc.nat(), (page, cut) => {
-        const bytes = encodePage(page);
+        const bytes = encodeTransferPage(page);
         const part = bytes.subarray(0, cut % bytes.length);
-        expect(() => decodePage(part)).to.throw(Error);
+        expect(() => decodeTransferPage(part)).to.throw(Error);
       }),
     );
     for (const slots of [
       { from: 5, to: 5 },
       { from: 0, to: slotCount + 1 },
     ]) {
-      const bytes = encodeTransfer({ version: 1, slots, behind: undefined, hashes: [] });
-      expect(() => decodeTransfer(bytes)).to.throw(CodecError, 'invalid slot range');
+      const bytes = encodeTransferRequest({
+        version: 1,
+        slots,
+        resumeAfter: undefined,
+        hashes: [],
+      });
+      expect(() => decodeTransferRequest(bytes)).to.throw(CodecError, 'invalid slot range');
     }
   });
 });
@@ -90,10 +95,10 @@ describe('TransferService', () => {
   const all = { from: 0, to: slotCount };
 
   async function ask(world: SmallWorld, name: string, version: number): Promise<TransferPage> {
-    const body = encodeTransfer({ version, slots: all, behind: undefined, hashes: [] });
+    const body = encodeTransferRequest({ version, slots: all, resumeAfter: undefined, hashes: [] });
     const { transport } = world.node('d').parts;
-    const answer = transport.call(idOf(name), peerKinds.transfer, body, 1000);
-    return decodePage(await world.time.run(answer));
+    const answer = transport.call(idOf(name), coordinatorKinds.transfer, body, 1000);
+    return decodeTransferPage(await world.time.run(answer));
   }
 
   async function failure(work: Promise<unknown>): Promise<string> {
@@ -115,7 +120,9 @@ describe('TransferService', () => {
     await world.adopt(world.next(join('d')), 'a');
     const page = await ask(world, 'a', 2);
     expect(page.flushStamps).to.deep.equal([0, 0, 77]);
-    expect(page.records.map(({ place }) => place.id)).to.deep.equal([placeOf('k', 1).id]);
+    expect(page.records.map(({ recordKey: place }) => place.id)).to.deep.equal([
+      placeOf('k', 1).id,
+    ]);
     await world.end();
   });
 

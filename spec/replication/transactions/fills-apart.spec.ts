@@ -10,7 +10,7 @@ import { ChunkWriter } from '../../../lib/model/collections/crates.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import type { VisibleValue } from '../../../lib/model/strings/update.ts';
 import type { UpdateResult } from '../../../lib/replication/coordinator/common/coordinator.ts';
-import type { Unit } from '../../../lib/replication/transactions/unit.ts';
+import type { Transaction } from '../../../lib/replication/transactions/unit.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
 import { dataRange } from '../../../lib/storage/engine/keys.ts';
 import { parseRecordKey } from '../../../lib/storage/records/place.ts';
@@ -28,7 +28,7 @@ class Owner extends LocalBench {
   /** The other owner may hold copies of elements that this node removes. */
   protected override readonly isSole = false;
 
-  cart<T>(body: (unit: Unit) => T): Promise<T> {
+  cart<T>(body: (unit: Transaction) => T): Promise<T> {
     return this.rig.run(this.unit(['cart'], body));
   }
 
@@ -55,9 +55,9 @@ class Owner extends LocalBench {
         elements.add(name, value);
       }
       writer.end();
-      const fill = cart.newFill();
-      unit.store(0, key, { fill, first: 0, crates: writer.take() });
-      cart.fill(fill, elements);
+      const snapshot = cart.newSnapshotId();
+      unit.storeChunks(0, key, { snapshot, first: 0, chunks: writer.take() });
+      cart.fill(snapshot, elements);
     });
   }
 
@@ -72,7 +72,7 @@ class Owner extends LocalBench {
 
   async hear(other: Owner): Promise<void> {
     await this.take(other);
-    await this.cart((unit) => unit.revive(0, key));
+    await this.cart((unit) => unit.reconcile(0, key));
   }
 
   /** Like `syncFrom`, but does not recreate a deleted key for elements that survived the delete. */
@@ -81,7 +81,7 @@ class Owner extends LocalBench {
     const rows = await this.rig.run(cursor.next(1000));
     await this.rig.run(cursor.close());
     const incoming = rows.map(({ key, value }) => ({
-      place: parseRecordKey(Buffer.from(key)),
+      recordKey: parseRecordKey(Buffer.from(key)),
       record: readRecord(Buffer.from(value)),
     }));
     await this.rig.run(this.rig.replica.staging.merge(incoming, noop, 'other'));

@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { fillNow } from '../../../lib/commands/collections/filling.ts';
 import { ChunkWriter } from '../../../lib/model/collections/crates.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
-import type { Unit } from '../../../lib/replication/transactions/unit.ts';
+import type { Transaction } from '../../../lib/replication/transactions/unit.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
 import { elementRecordKey } from '../../../lib/storage/records/place.ts';
 import { DeadElementCleaner } from '../../../lib/storage/replica/dead-elements.ts';
@@ -20,7 +20,7 @@ const key = Buffer.from('cart');
 const hourMs = 3_600_000;
 
 class Carts extends LocalBench {
-  cart<T>(body: (unit: Unit) => T): Promise<T> {
+  cart<T>(body: (unit: Transaction) => T): Promise<T> {
     return this.rig.run(this.unit(['cart'], body));
   }
 
@@ -41,18 +41,20 @@ class Carts extends LocalBench {
    * it succeeded.
    */
   async prepare(fields: Fields): Promise<() => Promise<boolean>> {
-    const fill = await this.cart((unit) => unit.elements(0, key, 'hash').newFill());
+    const snapshot = await this.cart((unit) => unit.elements(0, key, 'hash').newSnapshotId());
     const writer = new ChunkWriter(elementKinds.hash);
     for (const [name, value] of Object.entries(fields)) writer.add(name, value);
     writer.end();
-    const crates = writer.take();
-    await this.rig.run(this.unit([], (unit) => unit.store(0, key, { fill, first: 0, crates })));
+    const chunks = writer.take();
+    await this.rig.run(
+      this.unit([], (unit) => unit.storeChunks(0, key, { snapshot, first: 0, chunks })),
+    );
     return () =>
       this.cart((unit) => {
         const elements = new Elements();
         for (const [name, value] of Object.entries(fields)) elements.add(name, value);
         void unit.coordinator.update(0, key, { kind: 'delete' });
-        return unit.elements(0, key, 'hash').fill(fill, elements);
+        return unit.elements(0, key, 'hash').fill(snapshot, elements);
       });
   }
 

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
 import { KeyWaits } from '../../../lib/replication/transactions/key-waits.ts';
-import { unitKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
-import { WaitingRoom } from '../../../lib/replication/transactions/waiting-room.ts';
+import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
+import { WaitQueues } from '../../../lib/replication/transactions/waiting-room.ts';
 import { KeyLocator } from '../../../lib/storage/records/place.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
@@ -14,14 +14,14 @@ const lookAndStepMs = 220;
 describe('a blocked client', () => {
   function clientsOfOneNode() {
     const time = new ManualTime();
-    const room = new WaitingRoom((run) => run());
+    const room = new WaitQueues((run) => run());
     const owner = { now: 1 };
     const told: unknown[] = [];
     const bodies: Buffer[] = [];
     const locator = new KeyLocator(Buffer.alloc(16));
     const nameOf = new Map<number, string>([
-      [unitKinds.join, 'join'],
-      [unitKinds.leave, 'leave'],
+      [transactionKinds.join, 'join'],
+      [transactionKinds.leave, 'leave'],
     ]);
     const parts = {
       system: time.system(),

@@ -4,18 +4,18 @@ import { StoreError } from '../../../lib/base/errors.ts';
 import { Deferred, type MaybePromise } from '../../../lib/base/later.ts';
 import { InFlight } from '../../../lib/cluster/leadership/under-way.ts';
 import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
-import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
-import { Borrower, Lender } from '../../../lib/replication/transactions/loans.ts';
-import { unitKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
+import { SlotLocks } from '../../../lib/replication/coordinator/common/gates.ts';
+import { LeaseClient, LeaseGrantor } from '../../../lib/replication/transactions/loans.ts';
+import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
 import {
   encodeCommit,
-  encodeLend,
-  encodeLoan,
-  encodeWaited,
+  encodeLeaseId,
+  encodeLeaseRequest,
+  encodeLeaseResponse,
 } from '../../../lib/replication/transactions/unit-messages.ts';
 import {
-  UnitService,
-  type UnitServicePorts,
+  TransactionService,
+  type TransactionServiceResources,
 } from '../../../lib/replication/transactions/unit-service.ts';
 import { KeyLocator } from '../../../lib/storage/records/place.ts';
 import { ManualTime } from '../../support/manual-time.ts';
@@ -26,18 +26,22 @@ const place = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('key'));
 
 describe('keys locked by a command-by-command transaction, as in release 5394cea', () => {
   it('are leased only after that transaction ends', async () => {
-    const apart = new Gates();
-    const lent = new Gates();
-    const parts = { system: new ManualTime().system(), settings, underWay: new InFlight() };
-    const lender = new Lender(parts, { lent, apart, settled: () => undefined });
+    const apart = new SlotLocks();
+    const lent = new SlotLocks();
+    const parts = { system: new ManualTime().system(), settings, inFlight: new InFlight() };
+    const lender = new LeaseGrantor(parts, {
+      txnLocks: lent,
+      legacyLocks: apart,
+      settled: () => undefined,
+    });
     const isOver = new Deferred<void>();
-    void apart.hold([place.slot], () => isOver);
+    void apart.withLocks([place.slot], () => isOver);
     let isLent = false;
-    const lending = lender.lend('n2', 1, [place]).then(() => {
+    const lending = lender.grant('n2', 1, [place]).then(() => {
       isLent = true;
     });
     await new Promise(setImmediate);
-    expect([isLent, lent.areOpen], 'the running transaction can still write').to.deep.equal([
+    expect([isLent, lent.noneLocked], 'the running transaction can still write').to.deep.equal([
       false,
       true,
     ]);
@@ -48,13 +52,17 @@ describe('keys locked by a command-by-command transaction, as in release 5394cea
 
 describe('a granted lease', () => {
   it('lasts while the holder renews it, and expires soon after renewals stop', async () => {
-    const lent = new Gates();
+    const lent = new SlotLocks();
     const time = new ManualTime();
-    const parts = { system: time.system(), settings, underWay: new InFlight() };
-    const lender = new Lender(parts, { lent, apart: new Gates(), settled: () => undefined });
-    await lender.lend('n2', 1, [place]);
+    const parts = { system: time.system(), settings, inFlight: new InFlight() };
+    const lender = new LeaseGrantor(parts, {
+      txnLocks: lent,
+      legacyLocks: new SlotLocks(),
+      settled: () => undefined,
+    });
+    await lender.grant('n2', 1, [place]);
     let isFree = false;
-    const next = lent.pass(place.slot, () => {
+    const next = lent.whenUnlocked(place.slot, () => {
       isFree = true;
     });
     for (let renewed = 0; renewed < 20; renewed += 1) {
@@ -69,13 +77,17 @@ describe('a granted lease', () => {
   });
 
   it('is reclaimed early when the holder goes down, but not while the holder could still use it', async () => {
-    const lent = new Gates();
+    const lent = new SlotLocks();
     const time = new ManualTime();
-    const parts = { system: time.system(), settings, underWay: new InFlight() };
-    const lender = new Lender(parts, { lent, apart: new Gates(), settled: () => undefined });
-    await lender.lend('n2', 1, [place]);
+    const parts = { system: time.system(), settings, inFlight: new InFlight() };
+    const lender = new LeaseGrantor(parts, {
+      txnLocks: lent,
+      legacyLocks: new SlotLocks(),
+      settled: () => undefined,
+    });
+    await lender.grant('n2', 1, [place]);
     let isFree = false;
-    const next = lent.pass(place.slot, () => {
+    const next = lent.whenUnlocked(place.slot, () => {
       isFree = true;
     });
     await time.advance(100);
@@ -88,18 +100,22 @@ describe('a granted lease', () => {
   });
 
   it('is released only after all commits made under it are applied', async () => {
-    const lent = new Gates();
+    const lent = new SlotLocks();
     const system = new ManualTime().system();
-    const parts = { system, settings, underWay: new InFlight() };
-    const lender = new Lender(parts, { lent, apart: new Gates(), settled: () => undefined });
-    await lender.lend('n2', 1, [place]);
+    const parts = { system, settings, inFlight: new InFlight() };
+    const lender = new LeaseGrantor(parts, {
+      txnLocks: lent,
+      legacyLocks: new SlotLocks(),
+      settled: () => undefined,
+    });
+    await lender.grant('n2', 1, [place]);
     const [first, second] = [new Deferred<void>(), new Deferred<void>()];
-    lender.commits('n2', 1, first);
-    lender.commits('n2', 1, second);
+    lender.trackCommit('n2', 1, first);
+    lender.trackCommit('n2', 1, second);
     const order: string[] = [];
-    const next = lent.pass(place.slot, () => order.push('the next operation'));
+    const next = lent.whenUnlocked(place.slot, () => order.push('the next operation'));
     first.resolve();
-    lender.takeBack('n2', 1);
+    lender.release('n2', 1);
     await new Promise(setImmediate);
     order.push('all is in force');
     second.resolve();
@@ -112,20 +128,25 @@ describe('a granted lease', () => {
    */
   const ownerOf = (succession: object, merge: () => MaybePromise<void> = () => undefined) => {
     const handlers = new Map<number, PeerRequestHandler>();
-    const lent = new Gates();
+    const lent = new SlotLocks();
     const parts = {
       system: new ManualTime().system(),
       settings,
       leadership: succession,
-      underWay: new InFlight(),
+      inFlight: new InFlight(),
       ring: { version: 1, numberOf: () => 1, coordinatorOf: () => 0, allSupport: () => true },
       replica: { staging: { settled: () => undefined, merge } },
       transport: {
         handle: (kind: number, handler: PeerRequestHandler) => handlers.set(kind, handler),
       },
-    } as unknown as ConstructorParameters<typeof UnitService>[0];
-    const ports = { lent, apart: new Gates(), settled: () => undefined, refuse: () => undefined };
-    new UnitService(parts, ports as unknown as UnitServicePorts).start();
+    } as unknown as ConstructorParameters<typeof TransactionService>[0];
+    const ports = {
+      txnLocks: lent,
+      legacyLocks: new SlotLocks(),
+      settled: () => undefined,
+      checkAllowed: () => undefined,
+    };
+    new TransactionService(parts, ports as unknown as TransactionServiceResources).start();
     const ask = (kind: number, body: Buffer) =>
       handlers.get(kind)?.({ from: 'n2', fromHost: 'n2', ageMs: 0, body });
     return { ask, lent };
@@ -134,18 +155,22 @@ describe('a granted lease', () => {
   it('cannot be renewed after the grantor steps down', async () => {
     const succession = { isLending: true };
     const { ask } = ownerOf(succession);
-    await ask(unitKinds.lend, encodeLend(1, [place]));
-    expect(ask(unitKinds.renew, encodeLoan(1))).to.have.length(0);
+    await ask(transactionKinds.acquireLease, encodeLeaseRequest(1, [place]));
+    expect(ask(transactionKinds.renewLease, encodeLeaseId(1))).to.have.length(0);
     succession.isLending = false;
-    expect(() => ask(unitKinds.renew, encodeLoan(1))).to.throw(wireText.notCoordinator);
+    expect(() => ask(transactionKinds.renewLease, encodeLeaseId(1))).to.throw(
+      wireText.notCoordinator,
+    );
   });
 
   it('is refused if the grantor steps down while waiting for the keys', async () => {
     const succession = { isLending: true };
     const { ask, lent } = ownerOf(succession);
     const isOver = new Deferred<void>();
-    void lent.hold([place.slot], () => isOver);
-    const asked = Promise.resolve(ask(unitKinds.lend, encodeLend(1, [place])));
+    void lent.withLocks([place.slot], () => isOver);
+    const asked = Promise.resolve(
+      ask(transactionKinds.acquireLease, encodeLeaseRequest(1, [place])),
+    );
     succession.isLending = false;
     isOver.resolve();
     const [outcome] = await Promise.allSettled([asked]);
@@ -155,12 +180,12 @@ describe('a granted lease', () => {
   it('is released even if the grantor failed to store the commit', async () => {
     const corrupt = new StoreError('corrupt', 'a row');
     const { ask, lent } = ownerOf({ isLending: true }, () => Promise.reject(corrupt));
-    await ask(unitKinds.lend, encodeLend(1, [place]));
-    const [stored] = await Promise.allSettled([ask(unitKinds.commit, encodeCommit(1, []))]);
+    await ask(transactionKinds.acquireLease, encodeLeaseRequest(1, [place]));
+    const [stored] = await Promise.allSettled([ask(transactionKinds.commit, encodeCommit(1, []))]);
     expect(stored).to.have.property('reason', corrupt);
-    ask(unitKinds.giveBack, encodeLoan(1));
+    ask(transactionKinds.releaseLease, encodeLeaseId(1));
     await new Promise(setImmediate);
-    expect(lent.areOpen).to.equal(true);
+    expect(lent.noneLocked).to.equal(true);
   });
 });
 
@@ -180,19 +205,29 @@ describe('an acquired lease', () => {
       call: (_: string, kind: number) => {
         sent.push(kind);
         const answer = new Deferred<Buffer>();
-        answer.resolve(encodeWaited(0));
+        answer.resolve(encodeLeaseResponse(0));
         return answer;
       },
       flush: () => void sent.push('flush'),
     } as unknown as typeof parts.transport;
     const succession = { ...parts.leadership, onHeartbeat };
-    const ports = { lent: new Gates(), apart: new Gates(), settled: () => undefined };
-    const loan = await new Borrower({ ...parts, leadership: succession, transport }, ports).take([
-      place,
-    ]);
+    const ports = {
+      txnLocks: new SlotLocks(),
+      legacyLocks: new SlotLocks(),
+      settled: () => undefined,
+    };
+    const loan = await new LeaseClient(
+      { ...parts, leadership: succession, transport },
+      ports,
+    ).acquire([place]);
     for (const listener of listeners) listener();
-    loan.giveBack();
-    expect(sent).to.deep.equal([unitKinds.lend, unitKinds.renew, 'flush', unitKinds.giveBack]);
+    loan.release();
+    expect(sent).to.deep.equal([
+      transactionKinds.acquireLease,
+      transactionKinds.renewLease,
+      'flush',
+      transactionKinds.releaseLease,
+    ]);
     expect(listeners.size).to.equal(0);
     await world.end();
   });

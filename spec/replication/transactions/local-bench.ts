@@ -2,11 +2,11 @@
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { type MaybePromise, noop } from '../../../lib/base/later.ts';
 import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
-import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
+import { SlotLocks } from '../../../lib/replication/coordinator/common/gates.ts';
 import { OperationCounts } from '../../../lib/replication/coordinator/common/operation-counts.ts';
 import { LocalCoordinator } from '../../../lib/replication/coordinator/local-coordinator.ts';
-import { LocalUnits } from '../../../lib/replication/transactions/local-units.ts';
-import type { Unit } from '../../../lib/replication/transactions/unit.ts';
+import { LocalTransactionManager } from '../../../lib/replication/transactions/local-units.ts';
+import type { Transaction } from '../../../lib/replication/transactions/unit.ts';
 import { KeyLocator } from '../../../lib/storage/records/place.ts';
 import type { ReplicaRig } from '../../storage/replica/replica-rig.ts';
 
@@ -15,7 +15,7 @@ const limits = { maxStringBytes: 2 ** 29, siblingLimit: 100 };
 
 export class LocalBench {
   readonly rig: ReplicaRig;
-  readonly gates = new Gates();
+  readonly gates = new SlotLocks();
   isAlone = true;
   protected readonly isSole: boolean = true;
 
@@ -31,26 +31,26 @@ export class LocalBench {
       partitions: 1024,
       locator,
       mac: (bytes) => bytes,
-      tally: (index) => store.counter(index),
+      counter: (index) => store.counter(index),
       readable: () => store.readable(),
       limits: () => limits,
-      isAlone: () => this.isAlone,
+      isSingleNode: () => this.isAlone,
     });
   }
 
-  unit<T>(keys: readonly string[], body: (unit: Unit) => T): MaybePromise<T> {
-    const units = new LocalUnits({
+  unit<T>(keys: readonly string[], body: (unit: Transaction) => T): MaybePromise<T> {
+    const units = new LocalTransactionManager({
       replica: this.rig.replica,
       locator,
       clock: this.rig.time.system().clock,
       outside: this.coordinator,
-      gates: this.gates,
+      locks: this.gates,
       limits: () => limits,
-      isAlone: () => this.isAlone,
-      isSole: () => this.isSole,
-      parcels: {
-        local: () => ({ label: emptyBytes, confirm: noop, giveBack: noop }),
-        pack: (taken) => ({ number: 0, taken, sent: undefined }),
+      isSingleNode: () => this.isAlone,
+      holdsOnlyCopy: () => this.isSole,
+      unackedPops: {
+        trackLocal: () => ({ receipt: emptyBytes, confirm: noop, requeue: noop }),
+        trackCoordinated: (popped) => ({ number: 0, popped, sent: undefined }),
       },
     });
     return units.run({ keys: keys.map((name) => ({ db: 0, key: Buffer.from(name) })) }, body);

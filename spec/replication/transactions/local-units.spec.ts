@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { MaybePromise } from '../../../lib/base/later.ts';
 import { siblingKind } from '../../../lib/model/causal/record.ts';
-import type { Unit } from '../../../lib/replication/transactions/unit.ts';
+import type { Transaction } from '../../../lib/replication/transactions/unit.ts';
 import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
 import { LocalBench, locator } from './local-bench.ts';
 
@@ -26,18 +26,18 @@ class Bench extends LocalBench {
   }
 
   async total(): Promise<number> {
-    const read = (unit: Unit): number =>
+    const read = (unit: Transaction): number =>
       accounts.reduce((sum, name) => sum + balance(unit, name), 0);
     return await this.rig.run(this.unit([], read));
   }
 }
 
-function balance(unit: Unit, name: string): number {
+function balance(unit: Transaction, name: string): number {
   const shown = unit.once(() => unit.coordinator.read(0, Buffer.from(name)));
   return shown === undefined ? 100 : Number(shown.bytes.toString());
 }
 
-function write(unit: Unit, name: string, value: number): void {
+function write(unit: Transaction, name: string, value: number): void {
   const bytes = Buffer.from(String(value));
   unit.once(() =>
     unit.coordinator.update(0, Buffer.from(name), { kind: 'set', bytes, expireAtMs: 0 }),
@@ -153,7 +153,7 @@ describe('single-node transactions', () => {
     const bench = new Bench(await ReplicaRig.started(1));
     const order: string[] = [];
     const { slot } = locator.locate(0, Buffer.from('a'));
-    const held = bench.gates.hold([slot], async () => {
+    const held = bench.gates.withLocks([slot], async () => {
       await bench.rig.time.timers().after(1, () => undefined);
       order.push('holder');
     });
@@ -166,8 +166,9 @@ describe('single-node transactions', () => {
   it('can read thousands of keys when only some are cached', async () => {
     const bench = new Bench(await ReplicaRig.started(1));
     const names = Array.from({ length: 2500 }, (_, at) => `key ${at}`);
-    const sum = (unit: Unit): number => names.reduce((total, one) => total + balance(unit, one), 0);
-    const writeAll = (unit: Unit): void => {
+    const sum = (unit: Transaction): number =>
+      names.reduce((total, one) => total + balance(unit, one), 0);
+    const writeAll = (unit: Transaction): void => {
       for (const one of names) write(unit, one, 1);
     };
     await bench.rig.run(bench.unit([], writeAll));
@@ -197,10 +198,10 @@ describe('single-node transactions', () => {
     const bench = new Bench(await ReplicaRig.started(1));
     const key = Buffer.from('queue');
     const names = Array.from({ length: 20 }, (_, at) => `item ${100 + at}`);
-    const pushAll = (unit: Unit): void => {
+    const pushAll = (unit: Transaction): void => {
       for (const name of names) unit.elements(0, key, 'list').set(name, '');
     };
-    const pop = (unit: Unit): string | undefined => {
+    const pop = (unit: Transaction): string | undefined => {
       const items = unit.elements(0, key, 'list');
       const first = items.ranked('name').at(0)?.name;
       if (first !== undefined) items.delete(first);

@@ -1,16 +1,16 @@
 import { expect } from 'chai';
 import {
-  keysUnderWayMax,
-  PacedTries,
-  type Trier,
+  maxRetryKeysInFlight,
+  type RetryingClient,
+  RetryPacer,
 } from '../../../lib/replication/transactions/paced-tries.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
 function crowd(count: number, keysCount = 1, isNeeded = (_: number): boolean => true) {
   const time = new ManualTime();
   const triers = Array.from({ length: count }, () => ({ keys: Array(keysCount) }));
-  const begun: Trier[] = [];
-  const tries = new PacedTries<Trier>(time.system(), (trier) => {
+  const begun: RetryingClient[] = [];
+  const tries = new RetryPacer<RetryingClient>(time.system(), (trier) => {
     if (!isNeeded(triers.indexOf(trier as (typeof triers)[number]))) return false;
     begun.push(trier);
     return true;
@@ -23,14 +23,14 @@ describe('RetryPacer', () => {
   it('starts retries in order as earlier retries finish', async () => {
     const { time, triers, begun, tries } = crowd(200);
     await time.advance(100);
-    expect(begun).to.have.ordered.members(triers.slice(0, keysUnderWayMax));
-    for (const trier of begun.slice(0, 5)) tries.tried(trier);
+    expect(begun).to.have.ordered.members(triers.slice(0, maxRetryKeysInFlight));
+    for (const trier of begun.slice(0, 5)) tries.finish(trier);
     await time.advance(60);
-    expect(begun).to.have.ordered.members(triers.slice(0, keysUnderWayMax + 5));
+    expect(begun).to.have.ordered.members(triers.slice(0, maxRetryKeysInFlight + 5));
   });
 
   it('limits retries by key count, but always allows one', async () => {
-    const { time, begun } = crowd(10, 10 * keysUnderWayMax);
+    const { time, begun } = crowd(10, 10 * maxRetryKeysInFlight);
     await time.advance(100);
     expect(begun).to.have.lengthOf(1);
   });

@@ -2,8 +2,8 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
-  type Patched,
   PatchedValues,
+  type PatchResult,
 } from '../../../lib/replication/transactions/patched-values.ts';
 
 const bytes = fc.uint8Array({ minLength: 1, maxLength: 20 }).map((array) => Buffer.from(array));
@@ -25,7 +25,7 @@ describe('a patched value', () => {
       fc.property(bytes, fc.array(step, { maxLength: 40 }), (stored, steps) => {
         const values = new PatchedValues();
         const first = { value: stored, due: Buffer.from(stored) };
-        const done: (Patched & { due: Buffer })[] = [];
+        const done: (PatchResult & { due: Buffer })[] = [];
         for (const one of steps) {
           const { value: old, due } = done.at(-1) ?? first;
           if (one === 'undo') done.pop()?.undo();

@@ -1,34 +1,40 @@
 import { expect } from 'chai';
 import { winningSibling } from '../../../lib/model/causal/visible.ts';
 import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
-import { Gates } from '../../../lib/replication/coordinator/common/gates.ts';
-import { peerKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { SlotLocks } from '../../../lib/replication/coordinator/common/gates.ts';
+import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
-import { decodeCommitWith } from '../../../lib/replication/transactions/parcel-messages.ts';
-import { Parcels } from '../../../lib/replication/transactions/parcels.ts';
-import { unitKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
-import { RingUnits } from '../../../lib/replication/transactions/ring-units.ts';
-import type { Unit } from '../../../lib/replication/transactions/unit.ts';
-import { decodeCommit, encodeLend } from '../../../lib/replication/transactions/unit-messages.ts';
+import { decodeCommitWithPops } from '../../../lib/replication/transactions/parcel-messages.ts';
+import { UnackedPops } from '../../../lib/replication/transactions/parcels.ts';
+import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
+import { RingTransactionManager } from '../../../lib/replication/transactions/ring-units.ts';
+import type { Transaction } from '../../../lib/replication/transactions/unit.ts';
 import {
-  UnitService,
-  type UnitServicePorts,
+  decodeCommit,
+  encodeLeaseRequest,
+} from '../../../lib/replication/transactions/unit-messages.ts';
+import {
+  TransactionService,
+  type TransactionServiceResources,
 } from '../../../lib/replication/transactions/unit-service.ts';
 import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import { join, type SmallNode, SmallWorld } from '../coordinator/small-world.ts';
 
 const lateMs = 50;
 
-function unitsOf({ parts, operations }: SmallNode): RingUnits {
+function unitsOf({ parts, operations }: SmallNode): RingTransactionManager {
   const reads = { records: new DigestReads(parts), elements: new ElementReads(parts) };
   const ports = {
-    lent: new Gates(),
-    apart: new Gates(),
+    txnLocks: new SlotLocks(),
+    legacyLocks: new SlotLocks(),
     settled: operations.settled.bind(operations),
   };
-  const parcels = new Parcels(parts, () => units);
-  const units = new RingUnits(parts, reads, {} as Coordinator, { ...ports, parcels });
+  const unackedPops = new UnackedPops(parts, () => units);
+  const units = new RingTransactionManager(parts, reads, {} as Coordinator, {
+    ...ports,
+    unackedPops,
+  });
   return units;
 }
 
@@ -56,11 +62,14 @@ function placeOf(world: SmallWorld): { place: RecordKey; decides: (node: SmallNo
 function serveAt(world: SmallWorld): void {
   for (const { parts, operations } of world.nodes.values()) {
     const ports = {
-      lent: new Gates(),
-      apart: new Gates(),
+      txnLocks: new SlotLocks(),
+      legacyLocks: new SlotLocks(),
       settled: operations.settled.bind(operations),
     };
-    new UnitService(parts, { refuse: () => {}, ...ports } as unknown as UnitServicePorts).start();
+    new TransactionService(parts, {
+      checkAllowed: () => {},
+      ...ports,
+    } as unknown as TransactionServiceResources).start();
   }
 }
 
@@ -77,14 +86,14 @@ async function withLateCopies(
   };
   await world.time.run(set('old'));
   for (const node of world.nodes.values()) {
-    if (node !== first) holdUp(world, node, peerKinds.replicateAll, lateMs);
+    if (node !== first) holdUp(world, node, coordinatorKinds.replicateAll, lateMs);
   }
   first.rig.disk.slowness = 20;
   void set('new');
   return { world, first, place };
 }
 
-function shownBy({ coordinator }: Unit): string {
+function shownBy({ coordinator }: Transaction): string {
   const shown = coordinator.read(0, key) as { readonly bytes: Buffer } | undefined;
   return `it is ${shown?.bytes}`;
 }
@@ -105,12 +114,12 @@ describe('a ring transaction', () => {
       if (node !== first) {
         const { parts, operations } = first;
         const ports = {
-          lent: new Gates(),
-          apart: new Gates(),
+          txnLocks: new SlotLocks(),
+          legacyLocks: new SlotLocks(),
           settled: operations.settled.bind(operations),
         };
-        const none = { refuse: () => {} } as unknown as UnitServicePorts;
-        new UnitService(parts, { ...none, ...ports }).start();
+        const none = { checkAllowed: () => {} } as unknown as TransactionServiceResources;
+        new TransactionService(parts, { ...none, ...ports }).start();
         world.far.add(first.id);
         const told = unitsOf(node).run({ keys: [{ db: 0, key }] }, shownBy);
         expect(await world.time.run(Promise.resolve(told))).to.equal('it is new');
@@ -123,7 +132,7 @@ describe('a ring transaction', () => {
     const world = await SmallWorld.of(1, 'abc');
     const { decides } = placeOf(world);
     serveAt(world);
-    slowDown(world, peerKinds.compare, peerKinds.read);
+    slowDown(world, coordinatorKinds.compare, coordinatorKinds.read);
     const borrower = [...world.nodes.values()].find((node) => !decides(node)) as SmallNode;
     const told = unitsOf(borrower).run({ keys: [{ db: 0, key }] }, shownBy);
     expect(await world.time.run(Promise.resolve(told))).to.equal('it is undefined');
@@ -135,8 +144,8 @@ describe('a ring transaction', () => {
     const { decides } = placeOf(world);
     serveAt(world);
     const first = [...world.nodes.values()].find(decides) as SmallNode;
-    slowDown(world, peerKinds.compare, peerKinds.read, unitKinds.commit);
-    const write = ({ coordinator }: Unit): string => {
+    slowDown(world, coordinatorKinds.compare, coordinatorKinds.read, transactionKinds.commit);
+    const write = ({ coordinator }: Transaction): string => {
       void coordinator.update(0, key, { kind: 'set', bytes: key, expireAtMs: 0 });
       return 'written';
     };
@@ -150,7 +159,7 @@ describe('a ring transaction', () => {
     const { decides } = placeOf(world);
     serveAt(world);
     const first = [...world.nodes.values()].find(decides) as SmallNode;
-    slowDown(world, peerKinds.compare, peerKinds.read);
+    slowDown(world, coordinatorKinds.compare, coordinatorKinds.read);
     const units = unitsOf(first);
     const told = [1, 2].map(() => units.run({ keys: [{ db: 0, key }] }, shownBy));
     const both = ['it is undefined', 'it is undefined'];
@@ -167,7 +176,12 @@ describe('a ring transaction', () => {
     ) as [SmallNode, SmallNode];
     const { ring, transport } = first.parts;
     const lender = ring.idOf(ring.numberOf(other.id) ?? -1);
-    const asked = transport.call(lender, unitKinds.lend, encodeLend(1, [place]), lateMs);
+    const asked = transport.call(
+      lender,
+      transactionKinds.acquireLease,
+      encodeLeaseRequest(1, [place]),
+      lateMs,
+    );
     const told = Promise.resolve(asked).catch(({ message }) => message);
     expect(await world.time.run(told)).to.match(/does not coordinate at the moment/);
     await world.end();
@@ -179,7 +193,7 @@ describe('a ring transaction', () => {
     serveAt(world);
     const units = unitsOf([...world.nodes.values()].find(decides) as SmallNode);
     let runs = 0;
-    const takeNext = ({ coordinator }: Unit): string => {
+    const takeNext = ({ coordinator }: Transaction): string => {
       runs += 1;
       const last = coordinator.read(0, key) as { readonly bytes: Buffer } | undefined;
       const next = Buffer.from(`${last?.bytes ?? ''}n`);
@@ -206,9 +220,9 @@ describe('a ring transaction', () => {
     const nodes = [...world.nodes.values()];
     const units = unitsOf(nodes.find(decides) as SmallNode);
     const { handlers, parts } = nodes.find((node) => !decides(node)) as SmallNode;
-    const store = handlers.get(unitKinds.commit);
+    const store = handlers.get(transactionKinds.commit);
     const recordCounts: number[] = [];
-    handlers.set(unitKinds.commit, (request) => {
+    handlers.set(transactionKinds.commit, (request) => {
       recordCounts.push(decodeCommit(request.body).records.length);
       return store?.(request) ?? Buffer.alloc(0);
     });
@@ -239,14 +253,14 @@ describe('a ring transaction', () => {
     const units = unitsOf(nodes.find(decides) as SmallNode);
     const { handlers } = nodes.find((node) => !decides(node)) as SmallNode;
     const messages: string[] = [];
-    for (const kind of [unitKinds.commitTaken, unitKinds.commitParcels]) {
+    for (const kind of [transactionKinds.commitWithPop, transactionKinds.commitWithPops]) {
       handlers.set(kind, ({ body }) => {
-        const taken = decodeCommitWith(kind, body).parcels.flatMap((parcel) => parcel.taken);
+        const taken = decodeCommitWithPops(kind, body).pops.flatMap((parcel) => parcel.popped);
         messages.push(taken.flatMap(({ elements }) => elements.map(({ name }) => name)).join(''));
         return Buffer.alloc(0);
       });
     }
-    const needs = { keys: [{ db: 0, key }], r: 1, recipient: { expects: () => {} } };
+    const needs = { keys: [{ db: 0, key }], r: 1, recipient: { addPop: () => {} } };
     const names = [...'abcdef'];
     const filled = units.run(needs, (unit) => {
       for (const name of names) unit.elements(0, key, 'set').set(name, '');
@@ -255,7 +269,7 @@ describe('a ring transaction', () => {
     const pops = names.map((name) =>
       units.run(needs, (unit) => {
         const members = unit.elements(0, key, 'set');
-        members.take([{ name, value: '', hash: 0 }], () => members.delete(name));
+        members.pop([{ name, value: '', hash: 0 }], () => members.delete(name));
       }),
     );
     await world.time.run(Promise.all(pops));
@@ -296,8 +310,9 @@ describe('a ring transaction', () => {
     };
     await world.time.run(set('an older one'));
     for (const node of world.nodes.values()) {
-      for (const kind of [peerKinds.compare, peerKinds.read]) holdUp(world, node, kind, lateMs);
-      holdUp(world, node, peerKinds.replicateAll, 4 * lateMs);
+      for (const kind of [coordinatorKinds.compare, coordinatorKinds.read])
+        holdUp(world, node, kind, lateMs);
+      holdUp(world, node, coordinatorKinds.replicateAll, 4 * lateMs);
     }
     // This write arrives while the transaction is reading its keys.
     world.time.timers().after(lateMs / 2, () => void set('new'));
@@ -335,7 +350,7 @@ describe('a ring transaction', () => {
         await world.adopt(world.next(join('d')));
       }
       for (const node of world.nodes.values()) {
-        for (const kind of [peerKinds.replicate, unitKinds.commit]) {
+        for (const kind of [coordinatorKinds.replicate, transactionKinds.commit]) {
           holdUp(world, node, kind, 4 * lateMs);
         }
       }
@@ -376,11 +391,14 @@ describe('a ring transaction', () => {
     await world.come('d');
     for (const { parts, operations } of world.nodes.values()) {
       const ports = {
-        lent: new Gates(),
-        apart: new Gates(),
+        txnLocks: new SlotLocks(),
+        legacyLocks: new SlotLocks(),
         settled: operations.settled.bind(operations),
       };
-      new UnitService(parts, { refuse: () => {}, ...ports } as unknown as UnitServicePorts).start();
+      new TransactionService(parts, {
+        checkAllowed: () => {},
+        ...ports,
+      } as unknown as TransactionServiceResources).start();
     }
     const first = [...world.nodes.values()].find(decides) as SmallNode;
     const names = 'abcd'.replace(first.name, '');

@@ -26,7 +26,7 @@ class Members {
           return answer;
         },
       },
-      { others, isUp: () => true, refuse: noop },
+      { others, isUp: () => true, requireMember: noop },
     );
     exchange.start({
       scripts: { sourceOf: () => undefined, loaded: () => [], learn: noop, flush: noop },

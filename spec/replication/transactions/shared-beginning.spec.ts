@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { sharedBeginning } from '../../../lib/replication/transactions/shared-beginning.ts';
+import { commonKeyPrefix } from '../../../lib/replication/transactions/shared-beginning.ts';
 
 describe('common key prefix', () => {
   const cases: readonly (readonly [string, string])[] = [
@@ -21,12 +21,12 @@ describe('common key prefix', () => {
   ];
   for (const [names, shared] of cases) {
     it(`is '${shared}' for ${names}`, () => {
-      const found = sharedBeginning(names.split(' ').map((name) => Buffer.from(name)));
+      const found = commonKeyPrefix(names.split(' ').map((name) => Buffer.from(name)));
       expect(found.toString()).to.equal(shared);
     });
   }
 
   it('is empty when there are no keys', () => {
-    expect(sharedBeginning([]).length).to.equal(0);
+    expect(commonKeyPrefix([]).length).to.equal(0);
   });
 });

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Deferred, noop } from '../../../lib/base/later.ts';
-import { SlotTurns } from '../../../lib/replication/transactions/slot-turns.ts';
+import { SlotQueues } from '../../../lib/replication/transactions/slot-turns.ts';
 
 interface Named {
   readonly name: string;
@@ -12,7 +12,7 @@ interface Named {
 function startTurns(has: readonly number[] = []) {
   const served: string[] = [];
   const over = new Deferred<void>();
-  const turns = new SlotTurns<Named>(async (some, claim) => {
+  const turns = new SlotQueues<Named>(async (some, claim) => {
     served.push(some.map(({ name }) => name).join(' '));
     claim(has);
     await over;

@@ -1,10 +1,7 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { StoreError } from '../../../lib/base/errors.ts';
-import {
-  type StoredParcel,
-  StoredParcels,
-} from '../../../lib/replication/transactions/stored-parcels.ts';
+import { PopStore, type StoredPop } from '../../../lib/replication/transactions/stored-parcels.ts';
 import { keyFamilies, numberedKey } from '../../../lib/storage/engine/keys.ts';
 import { encodeMetadataRow } from '../../../lib/storage/engine/meta.ts';
 import { KeyLocator } from '../../../lib/storage/records/place.ts';
@@ -13,22 +10,24 @@ import { StoreRig } from '../../storage/engine/store-rig.ts';
 const place = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('queue'));
 const firstKey = numberedKey(keyFamilies.parcel, 0, emptyBytes);
 
-const parcel = (number: number): StoredParcel => ({
+const parcel = (number: number): StoredPop => ({
   number,
   stamp: 7,
-  taken: [{ place, kind: 'list', elements: [{ name: 'a', value: `job\xff${number}` }] }],
+  popped: [
+    { recordKey: place, kind: 'list', elements: [{ name: 'a', value: `job\xff${number}` }] },
+  ],
 });
 
 describe('PopStore', () => {
   let rig: StoreRig;
-  let stored: StoredParcels;
+  let stored: PopStore;
 
   /** Crashes and restarts the store, and returns the recovered pops. */
-  async function restart(): Promise<readonly StoredParcel[]> {
+  async function restart(): Promise<readonly StoredPop[]> {
     await rig.run(rig.store.readable());
     rig.crash('process');
     await rig.start();
-    stored = new StoredParcels({ store: rig.store, system: rig.time.system() });
+    stored = new PopStore({ store: rig.store, system: rig.time.system() });
     return rig.run(stored.read());
   }
 
@@ -57,7 +56,7 @@ describe('PopStore', () => {
     await rig.run(rig.store.write([sealed(Buffer.from(body, 'hex'))]));
     const [found] = await restart();
     expect(found).to.include({ number: 9, stamp: 7 });
-    expect(found?.taken.map((one) => [one.place.id, one.kind, one.elements])).to.deep.equal([
+    expect(found?.popped.map((one) => [one.recordKey.id, one.kind, one.elements])).to.deep.equal([
       [place.id, 'list', [{ name: 'a', value: 'job\xff9' }]],
     ]);
   });

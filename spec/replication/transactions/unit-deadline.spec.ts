@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { DelayLine } from '../../../lib/replication/coordinator/common/delay-line.ts';
+import { TimeoutQueue } from '../../../lib/replication/coordinator/common/delay-line.ts';
 import type { RingCoordinatorDeps } from '../../../lib/replication/coordinator/ring-coordinator.ts';
-import { UnitDeadline } from '../../../lib/replication/transactions/unit-deadline.ts';
+import { TransactionDeadline } from '../../../lib/replication/transactions/unit-deadline.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
 const timeoutMs = 1000;
@@ -18,13 +18,13 @@ async function endsAtMs(recordCount: number | 'never', loadMs = 0): Promise<numb
   const parts = {
     system,
     settings: () => ({ timeoutMs }),
-    deadline: new DelayLine(system, () => timeoutMs),
+    deadline: new TimeoutQueue(system, () => timeoutMs),
   };
   const isLoading = (): boolean => time.monotonicMs() - sinceMs < loadMs;
   const timeOut = (): void => {
     endedAtMs = time.monotonicMs() - sinceMs;
   };
-  const deadline = new UnitDeadline(parts as unknown as RingCoordinatorDeps, {
+  const deadline = new TransactionDeadline(parts as unknown as RingCoordinatorDeps, {
     sinceMs,
     isLoading,
     timeOut,

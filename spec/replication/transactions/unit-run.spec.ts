@@ -1,6 +1,9 @@
 /** Tests the transaction retry loop with stub backends. */
 import { expect } from 'chai';
-import { type UnitGround, UnitRun } from '../../../lib/replication/transactions/unit-run.ts';
+import {
+  type ExecutionBackend,
+  TransactionRunner,
+} from '../../../lib/replication/transactions/unit-run.ts';
 import type { RecordKey } from '../../../lib/storage/records/place.ts';
 import {
   createPlaceholderRecord,
@@ -8,7 +11,7 @@ import {
 } from '../../../lib/storage/replica/draft.ts';
 import { locator } from './local-bench.ts';
 
-const guess = (place: RecordKey) => createPlaceholderRecord(place, 0);
+const speculativeRecord = (place: RecordKey) => createPlaceholderRecord(place, 0);
 
 describe('TransactionRunner', () => {
   it('loads a repeated key only once, since a second read could return an older value', () => {
@@ -18,7 +21,11 @@ describe('TransactionRunner', () => {
       return { value: 'done' };
     };
     const places = ['a', 'b', 'a', 'a'].map((key) => locator.locate(0, Buffer.from(key)));
-    const run = new UnitRun({ together } as unknown as UnitGround, places, () => 'unused');
+    const run = new TransactionRunner(
+      { withRecords: together } as unknown as ExecutionBackend,
+      places,
+      () => 'unused',
+    );
     expect(run.start()).to.equal('done');
     expect(asked).to.deep.equal([places[0]?.id, places[1]?.id]);
   });
@@ -31,10 +38,20 @@ describe('TransactionRunner', () => {
       const known = new Set(places.map(({ id }) => id));
       return turn((place) => (known.has(place.id) ? createPlaceholderRecord(place, 0) : undefined));
     };
-    const ground = { together, guess, locator, nowMs: 0, commit: () => undefined };
-    const run = new UnitRun(ground as unknown as UnitGround, [], ({ coordinator }) => {
-      return keys.filter((key) => coordinator.read(0, key) !== undefined).length;
-    });
+    const ground = {
+      withRecords: together,
+      speculativeRecord,
+      locator,
+      nowMs: 0,
+      commit: () => undefined,
+    };
+    const run = new TransactionRunner(
+      ground as unknown as ExecutionBackend,
+      [],
+      ({ coordinator }) => {
+        return keys.filter((key) => coordinator.read(0, key) !== undefined).length;
+      },
+    );
     expect(run.start()).to.equal(0);
     expect(runs).to.be.lessThan(8);
   });
@@ -45,14 +62,20 @@ describe('TransactionRunner', () => {
       turn((place) =>
         places.some(({ id }) => id === place.id) ? createPlaceholderRecord(place, 0) : undefined,
       );
-    const ground = { together, guess, locator, nowMs: 0, commit: () => undefined };
-    const run = new UnitRun(ground as unknown as UnitGround, [], (unit) => {
+    const ground = {
+      withRecords: together,
+      speculativeRecord,
+      locator,
+      nowMs: 0,
+      commit: () => undefined,
+    };
+    const run = new TransactionRunner(ground as unknown as ExecutionBackend, [], (unit) => {
       unit.nextCommand();
       void unit.coordinator.read(0, key);
-      const isKnown = !unit.isVoid;
+      const isKnown = !unit.isSpeculative;
       const first = isKnown ? [unit.once(() => 'a'), unit.once(() => 'b')] : [];
       unit.nextCommand();
-      return [...first, unit.keep('letter', () => 'c')];
+      return [...first, unit.memoize('letter', () => 'c')];
     });
     expect(run.start()).to.deep.equal(['a', 'b', 'c']);
   });

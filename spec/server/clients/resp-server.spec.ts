@@ -278,8 +278,8 @@ describe('RESP server', () => {
       client.end();
       expect(`${await client.readUntilClosed()}`).to.equal('+PONG\r\n');
       const told: string[] = [];
-      const giveBack = (): void => void told.push('back');
-      session.expects({ label: Buffer.of(), confirm: () => told.push('had'), giveBack });
+      const requeue = (): void => void told.push('back');
+      session.addPop({ receipt: Buffer.of(), confirm: () => told.push('had'), requeue });
       server.dispatch.answer('a');
       expect(told).to.deep.equal(['back']);
     });
@@ -289,10 +289,10 @@ describe('RESP server', () => {
       const client = await connect();
       const told: string[] = [];
       const takes = (name: string): void =>
-        onlyClient().session.expects({
-          label: Buffer.of(),
+        onlyClient().session.addPop({
+          receipt: Buffer.of(),
           confirm: () => told.push(`${name} had`),
-          giveBack: () => told.push(`${name} back`),
+          requeue: () => told.push(`${name} back`),
         });
       client.send('LATER a\r\nLATER b\r\nLATER c\r\n');
       await until(() => server.dispatch.isOpen('c'));
@@ -323,9 +323,9 @@ describe('RESP server', () => {
       const told: string[] = [];
       client.send('ALONE pop\r\nALONE wait\r\n');
       await until(() => server.dispatch.isOpen('pop'));
-      const giveBack = (): void => void told.push('back');
-      const parcel = { label: Buffer.of(), confirm: () => told.push('had'), giveBack };
-      onlyClient().session.expects(parcel);
+      const requeue = (): void => void told.push('back');
+      const parcel = { receipt: Buffer.of(), confirm: () => told.push('had'), requeue };
+      onlyClient().session.addPop(parcel);
       server.dispatch.answer('pop');
       await client.nextReplies(1);
       expect(server.dispatch.isOpen('wait')).to.equal(true);

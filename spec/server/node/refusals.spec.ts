@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Refusal } from '../../../lib/cluster/membership/standing.ts';
-import type { Service } from '../../../lib/replication/coordinator/peer-service.ts';
+import type { PeerRequestCategory } from '../../../lib/replication/coordinator/peer-service.ts';
 import { Refusals } from '../../../lib/server/node/refusals.ts';
 
 interface State {
@@ -27,9 +27,9 @@ function refusalsOf(state: State): Refusals {
 
 /** Returns the services (read, keep, coordinate) that a node in this state provides to the peer. */
 function given(state: State, from = 'member'): string {
-  const services: readonly Service[] = ['read', 'keep', 'coordinate'];
+  const services: readonly PeerRequestCategory[] = ['read', 'keep', 'coordinate'];
   const refusals = refusalsOf(state);
-  const isGiven = (service: Service): boolean => {
+  const isGiven = (service: PeerRequestCategory): boolean => {
     try {
       refusals.check(from, service);
       return true;

@@ -65,7 +65,7 @@ describe('ring operation settings', () => {
 
   it('retains the configured W while the ring is too small for it', () => {
     const settings = followSettings(configured(), new Shape(1).view, 3);
-    expect(settings().quorum(0)).to.include({ w: 1, wanted: 2 });
+    expect(settings().quorum(0)).to.include({ w: 1, configuredW: 2 });
   });
 
   it('takes W from the larger layout and R from the read layout during a layout change', () => {

@@ -38,7 +38,7 @@ describe('collection memory budget', () => {
     const fields = Array.from({ length }, (_, n) => {
       const dot = { actor: 1, stamp: n + 1 };
       const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(1024))] };
-      return { place: elementRecordKey(head, 'hash', Buffer.from(`${n}`)), record };
+      return { recordKey: elementRecordKey(head, 'hash', Buffer.from(`${n}`)), record };
     });
     await rig.run(rig.replica.staging.merge(fields, noop, 'peer'));
   }

@@ -72,7 +72,7 @@ describe('collection cache', () => {
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('now'))] };
     const latest = () => elements.collections.peek(head)?.lastUncommitted;
     const decided = () => expect(latest()).to.equal(place);
-    await rig.run(staging.merge([{ place, record }], decided, 'peer'));
+    await rig.run(staging.merge([{ recordKey: place, record }], decided, 'peer'));
     expect([elements.collections.countOf(head), latest()]).to.deep.equal([1, undefined]);
     await rig.end();
   });

@@ -31,7 +31,8 @@ describe('FLUSHDB on a replica', () => {
       rig.disk.slowness = 1000;
       replica.observeFlush(0, stamp);
       if (sender === 'a coordinator') await rig.run(replica.merge(place, record));
-      else await rig.run(replica.staging.merge([{ place, record }], () => undefined, 'n2'));
+      else
+        await rig.run(replica.staging.merge([{ recordKey: place, record }], () => undefined, 'n2'));
       rig.disk.slowness = 1;
       await rig.crash('process');
       expect(rig.replica.flushed.of(0)).to.equal(stamp);

@@ -51,7 +51,9 @@ describe('version vector pruning', () => {
     const rig = await ReplicaRig.started(4);
     const record = await crowded(rig);
     await rig.run(rig.replica.maintenance.pruneActors(place, prunableDots(record), forMs));
-    await rig.run(rig.replica.staging.merge([{ place, record }], () => undefined, 'another'));
+    await rig.run(
+      rig.replica.staging.merge([{ recordKey: place, record }], () => undefined, 'another'),
+    );
     expect(await actorsOf(rig)).to.equal(1);
     await rig.end();
   });

@@ -6,7 +6,7 @@ import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import {
   decodeElementsPage,
   encodeElementsRequest,
-  fromTheFirst,
+  firstElementCursor,
 } from '../../../lib/replication/coordinator/reads/element-messages.ts';
 import { ElementService } from '../../../lib/replication/coordinator/reads/element-service.ts';
 import { FlushTimestamps } from '../../../lib/storage/records/flush-stamps.ts';
@@ -112,11 +112,11 @@ describe('bulk cleanup of dead element rows', () => {
     await fill('large', many + 1);
     await remove('large');
     const request = encodeElementsRequest({
-      known: 0,
-      head: placeOf('large'),
-      behind: fromTheFirst,
+      lastSyncId: 0,
+      meta: placeOf('large'),
+      resumeAfter: firstElementCursor,
     });
-    const page = decodeElementsPage(await rig.run(new ElementService(rig).answer('n2', request)));
+    const page = decodeElementsPage(await rig.run(new ElementService(rig).handle('n2', request)));
     const names = page.elements.map(({ element }) => element.toString('latin1', 1));
     expect(page.hasMore).to.equal(false);
     expect(names).to.include(`${many + 1}`);

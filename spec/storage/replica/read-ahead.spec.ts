@@ -16,7 +16,7 @@ describe('CollectionPreloader', () => {
       const elements = Array.from({ length: count }, (_, n) => {
         const dot = { actor: 1, stamp: n + 1 };
         const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('12345678'))] };
-        return { place: elementRecordKey(head, 'sortedSet', Buffer.from(`${n}`)), record };
+        return { recordKey: elementRecordKey(head, 'sortedSet', Buffer.from(`${n}`)), record };
       });
       await rig.run(rig.replica.staging.merge(elements, noop, 'peer'));
       await rig.crash();

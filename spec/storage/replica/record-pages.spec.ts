@@ -72,7 +72,7 @@ describe('RecordPages', () => {
             const bytes = page.reduce((sum, { row }) => sum + row.length, 0);
             if (page.length > 1) expect(bytes).to.be.at.most(limits.bytes);
           }
-          const shown = pages.flat().map(({ place, record }) => {
+          const shown = pages.flat().map(({ recordKey: place, record }) => {
             return { key: place.storageKey, db: place.db, record };
           });
           expect(shown).to.deep.equal(expected);
@@ -90,7 +90,7 @@ describe('RecordPages', () => {
     const byKey = new Map(records.map((record, index) => [`k${index}`, { record, db: index % 3 }]));
     const shown = (await walk(rig, everything, wide)).flat();
     expect(shown).to.have.length(30);
-    for (const { place, record } of shown) {
+    for (const { recordKey: place, record } of shown) {
       const name = place.storageKey.subarray(9).toString();
       const known = byKey.get(name);
       if (known === undefined) throw new Error(`${name} was never written`);
@@ -107,7 +107,7 @@ describe('RecordPages', () => {
     rig.disk.flipBit((key) => key.equals(sick.storageKey));
     const shown = (await walk(rig, everything, { bytes: 1e6, rows: 1 })).flat();
     const others = [placeOf('a'), placeOf('c')].map(({ storageKey }) => String(storageKey));
-    expect(shown.map(({ place }) => String(place.storageKey))).to.have.members(others);
+    expect(shown.map(({ recordKey: place }) => String(place.storageKey))).to.have.members(others);
     expect(rig.store.corruptRecords).to.equal(1);
     expect(rig.warnings).to.deep.equal([['a key is corrupt', { db: 0, key: 'b' }]]);
     await rig.end();
@@ -138,7 +138,7 @@ describe('dropIfUnchanged', () => {
       bytes: Buffer.from('x'),
     } as const;
     await rig.run(rig.replica.merge(expiring, { vv: [dot], siblings: [sibling] }));
-    for (const { place: at, row } of (await walk(rig, everything, wide)).flat()) {
+    for (const { recordKey: at, row } of (await walk(rig, everything, wide)).flat()) {
       expect(await rig.run(rig.replica.maintenance.dropIfUnchanged(at, row))).to.equal(true);
     }
     expect(rig.store.counter(liveKeysCounter(0))).to.equal(0);

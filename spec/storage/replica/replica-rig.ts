@@ -5,7 +5,7 @@
 import type { MaybePromise } from '../../../lib/base/later.ts';
 import { plainSibling, putCoveringAll, type Record } from '../../../lib/model/causal/record.ts';
 import { HybridClock } from '../../../lib/model/causal/stamp-clock.ts';
-import { HashTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
+import { MerkleTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
 import { readNodeMetadata } from '../../../lib/storage/engine/meta.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
 import type { CurrentRecord } from '../../../lib/storage/records/current.ts';
@@ -64,7 +64,7 @@ export class ReplicaRig {
     readonly hints: HintStore;
     readonly scanner: KeyScanner;
     readonly slotCounts: SlotCounts;
-    readonly trees: HashTrees;
+    readonly trees: MerkleTrees;
   };
 
   private constructor(time: VirtualTime) {
@@ -104,7 +104,7 @@ export class ReplicaRig {
     return this.#parts.slotCounts;
   }
 
-  get trees(): HashTrees {
+  get trees(): MerkleTrees {
     return this.#parts.trees;
   }
 
@@ -142,8 +142,8 @@ export class ReplicaRig {
     const clock = new HybridClock(0);
     const filter = new KeyBloomFilter();
     const slotCounts = new SlotCounts();
-    const trees = new HashTrees();
-    trees.begin(ringKey, true);
+    const trees = new MerkleTrees();
+    trees.init(ringKey, true);
     const discovery = new CollectionDiscovery();
     const counted = { filter, observer: trees, slotCounts, discovery, isReady: undefined };
     const store: Store = new Store(this.disk, system, {

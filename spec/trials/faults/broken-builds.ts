@@ -30,8 +30,8 @@ export const brokenBuilds: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/handoff/handoff.ts',
-        find: 'await pushSynced(this.#parts, place, record, to);',
-        replace: 'await pushSynced(this.#parts, place, record, to.slice(0, 0));',
+        find: 'await pushRecordDurably(this.#deps, recordKey, record, to);',
+        replace: 'await pushRecordDurably(this.#deps, recordKey, record, to.slice(0, 0));',
       },
     ],
   },
@@ -54,29 +54,29 @@ export const brokenBuilds: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'if (!ring.isWhole || ',
+        find: 'if (!ring.isHealthy || ',
         replace: 'if (',
       },
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'await this.#owners.agreed(owners, some);',
-        replace: 'some;',
+        find: 'await this.#owners.agreed(owners, subset);',
+        replace: 'subset;',
       },
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'system.clock.monotonicMs() - this.#ports.waitMs;',
+        find: 'system.clock.monotonicMs() - this.#deps.graceMs;',
         replace: 'system.clock.monotonicMs() - 5000;',
       },
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'const answers = await this.#owners.askAll(holders, kind, [], here);',
-        replace: 'const answers: readonly Buffer[] = [];',
+        find: 'const responses = await this.#owners.broadcast(holders, kind, [], runLocally);',
+        replace: 'const responses: readonly Buffer[] = [];',
       },
       {
         file: 'lib/replication/antientropy/reaper.ts',
-        find: 'await this.#owners.askAll(batch.owners, syncKinds.forget, still, here);',
+        find: 'await this.#owners.broadcast(batch.owners, antiEntropyKinds.forget, purgeable, runLocally);',
         replace:
-          'await this.#owners.askAll(batch.owners, syncKinds.forget, still, here).catch(() => []);',
+          'await this.#owners.broadcast(batch.owners, antiEntropyKinds.forget, purgeable, runLocally).catch(() => []);',
       },
     ],
   },

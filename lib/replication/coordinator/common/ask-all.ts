@@ -2,56 +2,56 @@
 import { RedisError } from '../../../base/errors.ts';
 import { Deferred, type MaybePromise } from '../../../base/later.ts';
 import type { System } from '../../../base/runtime/ports.ts';
-import type { AskingParts } from './parts.ts';
+import type { PeerCallDeps } from './parts.ts';
 
-interface Ways<T> {
+interface QueryOptions<T> {
   /** Computes this node's own response. */
-  readonly here: () => MaybePromise<T>;
+  readonly runLocally: () => MaybePromise<T>;
   readonly decode: (body: Buffer) => T;
   /** Overrides the request timeout, for operations that divide it among several rounds. */
   readonly timeoutMs?: number;
 }
 
-interface Answered<T> {
+interface MemberResponse<T> {
   readonly member: number;
-  readonly answer: T;
+  readonly response: T;
 }
 
 /** Returns the responses of all active members that are up. Members that fail are omitted. */
-export async function askAll<T>(
-  parts: AskingParts,
+export async function queryAllMembers<T>(
+  deps: PeerCallDeps,
   kind: number,
   body: Buffer,
-  ways: Ways<T>,
-): Promise<readonly Answered<T>[]> {
-  const { ring, transport, settings } = parts;
-  const { timeoutMs = settings().timeoutMs } = ways;
-  const asked = ring.active.map(async (member): Promise<Answered<T> | undefined> => {
+  options: QueryOptions<T>,
+): Promise<readonly MemberResponse<T>[]> {
+  const { ring, transport, settings } = deps;
+  const { timeoutMs = settings().timeoutMs } = options;
+  const requests = ring.active.map(async (member): Promise<MemberResponse<T> | undefined> => {
     if (ring.isDown(member)) return undefined;
-    const answer =
+    const response =
       member === ring.self
-        ? inTime(parts, timeoutMs, ways.here)
-        : transport.call(ring.idOf(member), kind, body, timeoutMs).then(ways.decode);
-    return answer.then(
-      (value): Answered<T> | undefined => ({ member, answer: value }),
+        ? withDiskTimeout(deps, timeoutMs, options.runLocally)
+        : transport.call(ring.idOf(member), kind, body, timeoutMs).then(options.decode);
+    return response.then(
+      (value): MemberResponse<T> | undefined => ({ member, response: value }),
       () => undefined,
     );
   });
-  return (await Promise.all(asked)).filter((one) => one !== undefined);
+  return (await Promise.all(requests)).filter((result) => result !== undefined);
 }
 
 /** Runs local work with a timeout, so that a slow local disk is treated like a slow peer. */
-export function inTime<T>(
+export function withDiskTimeout<T>(
   { system }: { readonly system: System },
   timeoutMs: number,
   work: () => MaybePromise<T>,
 ): Deferred<T> {
-  const answer = new Deferred<T>();
+  const response = new Deferred<T>();
   const timer = system.timers.after(timeoutMs, () =>
-    answer.reject(new RedisError('CLUSTERDOWN timed out waiting for the local disk')),
+    response.reject(new RedisError('CLUSTERDOWN timed out waiting for the local disk')),
   );
-  answer.resolveWith(work);
-  const over = (): void => timer.cancel();
-  answer.listen(over, over);
-  return answer;
+  response.resolveWith(work);
+  const cancelTimer = (): void => timer.cancel();
+  response.listen(cancelTimer, cancelTimer);
+  return response;
 }

@@ -7,17 +7,17 @@
 import { ownedCopy, pooledCopy } from '../../../base/bytes.ts';
 import type { Update } from '../../../model/strings/update.ts';
 import type { PutRequest } from './coordinator.ts';
-import { readsNothing } from './update-core.ts';
+import { isBlindSet } from './update-core.ts';
 
-export function ownUpdate(update: Update): Update {
+export function copyUpdate(update: Update): Update {
   if (!('bytes' in update)) return update;
   const bytes = pooledCopy(update.bytes);
-  return readsNothing(update)
+  return isBlindSet(update)
     ? { kind: 'set', bytes, expireAtMs: update.expireAtMs }
     : { ...update, bytes };
 }
 
-export function ownRequest(request: PutRequest): PutRequest {
+export function copyPutRequest(request: PutRequest): PutRequest {
   const { value } = request;
   return { ...request, value: value === undefined ? undefined : ownedCopy(value) };
 }

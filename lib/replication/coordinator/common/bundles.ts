@@ -9,99 +9,100 @@ import { ByteWriter } from '../../../base/byte-writer.ts';
 import { pooledCopy } from '../../../base/bytes.ts';
 import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import { PeerError } from '../../../cluster/transport/transport.ts';
-import type { DelayLine, Wait, Waiting } from './delay-line.ts';
-import type { AskingParts } from './parts.ts';
+import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from './delay-line.ts';
+import type { PeerCallDeps } from './parts.ts';
 
-export interface BundleParts extends AskingParts {
+export interface RequestBatcherDeps extends PeerCallDeps {
   readonly background: AdmissionController;
-  readonly hedge: DelayLine;
+  readonly hedge: TimeoutQueue;
 }
 
 /** The destination of a batch and the time at which it was created. */
-export interface Asked {
+export interface BatchTarget {
   readonly member: number;
   readonly atMs: number;
 }
 
 /** One request in a batch, with callbacks for its outcome. */
-export interface Bundled {
+export interface BatchedRequest {
   /** Appends the request to the message. */
   writeTo(body: ByteWriter): void;
   /**
    * Receives the status code and reads any extra data from `extra`. The request may retain those
    * bytes.
    */
-  answered(asked: Asked, code: number, more: ByteReader): void;
+  onResponse(target: BatchTarget, code: number, extra: ByteReader): void;
   /** Called when the member is slower than usual. A response may still arrive. */
-  late(asked: Asked): void;
+  onSlow(target: BatchTarget): void;
   /** Called when the request has failed. No response will follow. */
-  failed(asked: Asked, error: unknown): void;
+  onFailure(target: BatchTarget, error: unknown): void;
 }
 
-const roomBytes = 1024;
+const initialBufferBytes = 1024;
 /** A batch is sent once it reaches this size, since a larger message would delay later ones. */
-const bytesMax = 64 * 1024;
+const maxBatchBytes = 64 * 1024;
 
-export class Bundles {
-  readonly #parts: BundleParts;
+export class RequestBatcher {
+  readonly #deps: RequestBatcherDeps;
   readonly #kind: number;
   /** The batches being filled in this tick, one per member. */
-  #open: Bundle[] = [];
+  #open: RequestBatch[] = [];
 
   /** `kind` is a message type from `peer-kinds.ts`. */
-  constructor(parts: BundleParts, kind: number) {
-    this.#parts = parts;
+  constructor(deps: RequestBatcherDeps, kind: number) {
+    this.#deps = deps;
     this.#kind = kind;
   }
 
-  add(member: number, whose: Bundled): void {
-    const bundle = this.#open.find((one) => one.member === member) ?? this.#begin(member);
-    bundle.add(whose);
-    if (bundle.isFull) {
-      this.#open.splice(this.#open.indexOf(bundle), 1);
-      bundle.send(this.#kind);
+  add(member: number, request: BatchedRequest): void {
+    const batch =
+      this.#open.find((candidate) => candidate.member === member) ?? this.#openBatch(member);
+    batch.add(request);
+    if (batch.isFull) {
+      this.#open.splice(this.#open.indexOf(batch), 1);
+      batch.send(this.#kind);
     }
   }
 
-  #begin(member: number): Bundle {
-    if (this.#open.length === 0) this.#parts.transport.beforeFlush(this.#sendAll);
-    const bundle = new Bundle(this.#parts, member);
-    this.#open.push(bundle);
-    return bundle;
+  #openBatch(member: number): RequestBatch {
+    if (this.#open.length === 0) this.#deps.transport.beforeFlush(this.#sendAll);
+    const batch = new RequestBatch(this.#deps, member);
+    this.#open.push(batch);
+    return batch;
   }
 
   readonly #sendAll = (): void => {
     const open = this.#open;
     this.#open = [];
-    for (const bundle of open) bundle.send(this.#kind);
+    for (const batch of open) batch.send(this.#kind);
   };
 }
 
-class Bundle implements Asked, Waiting {
+class RequestBatch implements BatchTarget, TimeoutListener {
   readonly member: number;
   readonly atMs: number;
-  readonly #parts: BundleParts;
-  readonly #body = new ByteWriter(roomBytes);
-  readonly #whose: Bundled[] = [];
-  #hedgeWait: Wait | undefined;
+  readonly #deps: RequestBatcherDeps;
+  readonly #body = new ByteWriter(initialBufferBytes);
+  readonly #requests: BatchedRequest[] = [];
+  #hedgeWait: TimeoutEntry | undefined;
 
-  constructor(parts: BundleParts, member: number) {
-    this.#parts = parts;
+  constructor(deps: RequestBatcherDeps, member: number) {
+    this.#deps = deps;
     this.member = member;
-    this.atMs = parts.system.clock.monotonicMs();
+    this.atMs = deps.system.clock.monotonicMs();
   }
 
   get isFull(): boolean {
-    return this.#body.length >= bytesMax;
+    return this.#body.length >= maxBatchBytes;
   }
 
-  add(whose: Bundled): void {
-    whose.writeTo(this.#body);
-    this.#whose.push(whose);
+  add(request: BatchedRequest): void {
+    request.writeTo(this.#body);
+    this.#requests.push(request);
   }
 
   send(kind: number): void {
-    const { transport, ring, settings, hedge } = this.#parts;
+    const { transport, ring, settings, hedge } = this.#deps;
     // Calls to a member are aborted when it goes down. A call made after that would not be.
     if (ring.isDown(this.member)) {
       this.#fail(new PeerError('unreachable'));
@@ -109,41 +110,42 @@ class Bundle implements Asked, Waiting {
     }
     this.#hedgeWait = hedge.add(this, this.atMs);
     transport.call(ring.idOf(this.member), kind, this.#body.finish(), settings().timeoutMs).listen(
-      (answer) => this.#hear(answer),
+      (response) => this.#handleResponse(response),
       (error) => this.#fail(error),
     );
   }
 
   #fail(error: unknown): void {
     this.#hedgeWait?.cancel();
-    for (const whose of this.#whose) whose.failed(this, error);
+    for (const request of this.#requests) request.onFailure(this, error);
   }
 
-  waited(): void {
-    const { ring, hedge } = this.#parts;
-    if (!ring.isOverdue(this.member, this.#tookMs())) this.#hedgeWait = hedge.add(this);
-    else for (const whose of this.#whose) whose.late(this);
+  onTimeout(): void {
+    const { ring, hedge } = this.#deps;
+    if (!ring.isOverdue(this.member, this.#elapsedMs())) this.#hedgeWait = hedge.add(this);
+    else for (const request of this.#requests) request.onSlow(this);
   }
 
   /** Copies the borrowed `response`, so that requests can retain parts of it. */
-  #hear(answer: Buffer): void {
+  #handleResponse(response: Buffer): void {
     this.#hedgeWait?.cancel();
-    this.#parts.background.observe(this.#tookMs());
-    const codes = pooledCopy(answer);
-    const codesEnd = Math.min(this.#whose.length, codes.length);
-    const more = new ByteReader('a batch response', codes, codesEnd, codes.length);
+    this.#deps.background.observe(this.#elapsedMs());
+    const codes = pooledCopy(response);
+    const codesEnd = Math.min(this.#requests.length, codes.length);
+    const extra = new ByteReader('a batch response', codes, codesEnd, codes.length);
     let at = 0;
     try {
-      for (; at < codesEnd; at += 1) this.#whose[at]?.answered(this, codes[at] as number, more);
+      for (; at < codesEnd; at += 1)
+        this.#requests[at]?.onResponse(this, codes[at] as number, extra);
     } catch (error) {
       if (!(error instanceof CodecError)) throw error;
     }
-    if (at === this.#whose.length) return;
+    if (at === this.#requests.length) return;
     const unanswered = new PeerError('lost');
-    for (; at < this.#whose.length; at += 1) this.#whose[at]?.failed(this, unanswered);
+    for (; at < this.#requests.length; at += 1) this.#requests[at]?.onFailure(this, unanswered);
   }
 
-  #tookMs(): number {
-    return this.#parts.system.clock.monotonicMs() - this.atMs;
+  #elapsedMs(): number {
+    return this.#deps.system.clock.monotonicMs() - this.atMs;
   }
 }

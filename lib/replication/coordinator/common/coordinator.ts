@@ -65,15 +65,15 @@ export interface PutRequest {
  * elements stored between the keys, so a busy member could not finish a much larger page within the
  * request timeout.
  */
-export const pageKeysMax = 1000;
+export const maxScanPageKeys = 1000;
 
 /** One page of SCAN results. The cursor is 0 on the last page. */
-export interface Page {
+export interface KeyScanPage {
   readonly cursor: bigint;
   readonly keys: readonly Buffer[];
 }
 
-export interface Explanation {
+export interface KeyExplanation {
   readonly slot: number;
   readonly partition: number;
   readonly layout: number;
@@ -95,7 +95,7 @@ export interface Explanation {
  * Which keys a scan or count covers. In Redis Cluster mode, the default is the slots for which this
  * node is the master.
  */
-export type Extent = 'own slots' | 'whole ring';
+export type KeyspaceScope = 'own slots' | 'whole ring';
 
 export interface DatabaseCounts {
   readonly keys: number;
@@ -148,34 +148,34 @@ export interface Coordinator {
   exclusive<T>(
     db: number,
     keys: readonly Buffer[],
-    body: (inside: Coordinator) => MaybePromise<T>,
+    body: (inner: Coordinator) => MaybePromise<T>,
   ): MaybePromise<T>;
 
   /**
    * Returns a page of live keys. Keys with the same (slot, hash32) are never split across pages.
    */
-  scan(db: number, cursor: bigint, count: number, extent?: Extent): MaybePromise<Page>;
+  scan(db: number, cursor: bigint, count: number, scope?: KeyspaceScope): MaybePromise<KeyScanPage>;
   randomKey(db: number): MaybePromise<Buffer | undefined>;
-  counts(db: number, extent?: Extent): MaybePromise<DatabaseCounts>;
+  counts(db: number, scope?: KeyspaceScope): MaybePromise<DatabaseCounts>;
   /** Empties the databases by recording a flush timestamp that hides all earlier writes. */
   flush(dbs: readonly number[]): MaybePromise<void>;
 
   /** Returns the common coordinator (first healthy owner) of `keys`, if there is one. */
   coordinatorOf(db: number, keys: readonly Buffer[]): KeysCoordinator;
   /** For WAIT: counts the replicas that are up to date for a key written with quorum `w`. */
-  holders(db: number, key: Buffer, w: number): MaybePromise<number>;
+  countReplicas(db: number, key: Buffer, w: number): MaybePromise<number>;
   /**
    * Like `countReplicas`, for all keys in each slot. `slots` must be ascending. A count of 0 means
    * unknown.
    */
-  holdersOfSlots(slots: readonly number[], w: number): MaybePromise<readonly number[]>;
+  countSlotReplicas(slots: readonly number[], w: number): MaybePromise<readonly number[]>;
   owners(db: number, key: Buffer): readonly string[];
   /**
    * Returns this node's index in the key's preference list. Owner 0 coordinates writes. Another
    * owner does so only while all before it are unreachable, possibly because of a network
    * partition.
    */
-  ownPlace(db: number, key: Buffer): number;
+  preferenceIndex(db: number, key: Buffer): number;
   /** Implements DYN.EXPLAIN for the key, or for one of its elements if `element` is given. */
-  explain(db: number, key: Buffer, element?: Element): MaybePromise<Explanation>;
+  explain(db: number, key: Buffer, element?: Element): MaybePromise<KeyExplanation>;
 }

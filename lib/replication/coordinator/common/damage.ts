@@ -9,10 +9,10 @@
 import { isRefusedWith } from '../../../cluster/transport/transport.ts';
 import type { Store } from '../../../storage/engine/store.ts';
 
-export class Damage {
+export class DamageTracker {
   readonly #store: Pick<Store, 'corruptRecords' | 'lostRecords' | 'verified'>;
   /** The value of `count` before the latest anti-entropy exchanges with all other owners. */
-  mendedCount = 0;
+  repairedCount = 0;
   /** Members whose latest ping reported possible damage. */
   readonly #members = new Set<number>();
 
@@ -29,10 +29,10 @@ export class Damage {
    * True if there is unrepaired damage, or if the startup check is still running and may find some.
    */
   get isPossible(): boolean {
-    return this.#store.verified.pending || this.count > this.mendedCount;
+    return this.#store.verified.pending || this.count > this.repairedCount;
   }
 
-  hear(member: number, isPossible: boolean): void {
+  updateMember(member: number, isPossible: boolean): void {
     if (isPossible) this.#members.add(member);
     else this.#members.delete(member);
   }
@@ -49,11 +49,11 @@ export class Damage {
  * contents of a corrupt row, so if there are other owners it must not overwrite that row, which a
  * quorum repair will replace.
  */
-export function accessOfLate({ n }: { readonly n: number }): 'change' | 'overwrite' {
+export function delayedMergeAccess({ n }: { readonly n: number }): 'change' | 'overwrite' {
   return n > 1 ? 'change' : 'overwrite';
 }
 
 /** True if a peer rejected the request because its row is corrupt. */
-export function isCorruptThere(error: unknown): boolean {
+export function isPeerCorruptionError(error: unknown): boolean {
   return isRefusedWith(error, 'corrupt');
 }

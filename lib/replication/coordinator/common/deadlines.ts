@@ -5,7 +5,7 @@
 import { RedisError } from '../../../base/errors.ts';
 import type { MaybePromise } from '../../../base/later.ts';
 import type { System, Timer } from '../../../base/runtime/ports.ts';
-import type { DelayLine } from './delay-line.ts';
+import type { TimeoutQueue } from './delay-line.ts';
 import type { OperationSettings } from './parts.ts';
 
 /** The minimum throughput assumed of every link and disk. */
@@ -13,7 +13,7 @@ const bytesPerMs = 10_000;
 /** Shorter extensions are ignored, to avoid a dedicated timer. */
 const negligibleMs = 10;
 
-export function timeoutFor(
+export function timeoutForSize(
   { settings }: { readonly settings: () => OperationSettings },
   valueBytes: number,
 ): number {
@@ -25,35 +25,35 @@ export function timeoutFor(
  * is the request's start time on the monotonic clock.
  */
 export function atDeadline(
-  parts: {
-    readonly deadline: DelayLine;
+  deps: {
+    readonly deadline: TimeoutQueue;
     readonly settings: () => OperationSettings;
     readonly system: System;
   },
   valueBytes: number,
   run: () => void,
-  sinceMs: number = parts.system.clock.monotonicMs(),
+  sinceMs: number = deps.system.clock.monotonicMs(),
 ): Timer {
-  if (valueBytes < negligibleMs * bytesPerMs) return parts.deadline.add({ waited: run }, sinceMs);
-  const passedMs = parts.system.clock.monotonicMs() - sinceMs;
-  return parts.system.timers.after(Math.max(0, timeoutFor(parts, valueBytes) - passedMs), run);
+  if (valueBytes < negligibleMs * bytesPerMs) return deps.deadline.add({ onTimeout: run }, sinceMs);
+  const elapsedMs = deps.system.clock.monotonicMs() - sinceMs;
+  return deps.system.timers.after(Math.max(0, timeoutForSize(deps, valueBytes) - elapsedMs), run);
 }
 
-export const tooLate = 'CLUSTERDOWN the request timed out before it could start';
+export const requestExpiredMessage = 'CLUSTERDOWN the request timed out before it could start';
 
 /**
  * Wraps `run` so that it throws if called more than `timeoutMs` from now. Used for queued peer
  * requests: by then the sender has reported a timeout to its client, and later writes may have been
  * applied.
  */
-export function whileAwaited<T>(
+export function withStartDeadline<T>(
   { clock }: Pick<System, 'clock'>,
-  forMs: number,
+  timeoutMs: number,
   run: () => MaybePromise<T>,
 ): () => MaybePromise<T> {
-  const endAtMs = clock.monotonicMs() + forMs;
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
   return () => {
-    if (clock.monotonicMs() > endAtMs) throw new RedisError(tooLate);
+    if (clock.monotonicMs() > deadlineMs) throw new RedisError(requestExpiredMessage);
     return run();
   };
 }

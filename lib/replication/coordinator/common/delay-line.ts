@@ -7,55 +7,55 @@
 import type { System } from '../../../base/runtime/ports.ts';
 
 /** Receives the callback when a `TimeoutQueue` entry expires. */
-export interface Waiting {
-  waited(wait: Wait): void;
+export interface TimeoutListener {
+  onTimeout(entry: TimeoutEntry): void;
 }
 
 /** A node of a circular doubly linked list, so that it can unlink itself. */
-export class Wait {
+export class TimeoutEntry {
   readonly dueAtMs: number;
-  readonly whose: Waiting | undefined;
-  #before: Wait = this;
-  #next: Wait = this;
+  readonly listener: TimeoutListener | undefined;
+  #previous: TimeoutEntry = this;
+  #next: TimeoutEntry = this;
 
-  constructor(dueAtMs: number, whose: Waiting | undefined) {
+  constructor(dueAtMs: number, listener: TimeoutListener | undefined) {
     this.dueAtMs = dueAtMs;
-    this.whose = whose;
+    this.listener = listener;
   }
 
   /** The previous entry, or this entry itself if it is unlinked. */
-  get before(): Wait {
-    return this.#before;
+  get previous(): TimeoutEntry {
+    return this.#previous;
   }
 
-  get next(): Wait {
+  get next(): TimeoutEntry {
     return this.#next;
   }
 
-  join(behind: Wait): void {
-    const next = behind.#next;
-    this.#before = behind;
+  insertAfter(predecessor: TimeoutEntry): void {
+    const next = predecessor.#next;
+    this.#previous = predecessor;
     this.#next = next;
-    behind.#next = this;
-    next.#before = this;
+    predecessor.#next = this;
+    next.#previous = this;
   }
 
   /** Unlinks the entry. Idempotent and safe to call at any time. */
   cancel(): void {
-    this.#before.#next = this.#next;
-    this.#next.#before = this.#before;
-    this.#before = this;
+    this.#previous.#next = this.#next;
+    this.#next.#previous = this.#previous;
+    this.#previous = this;
     this.#next = this;
   }
 }
 
 const tickMs = 10;
 
-export class DelayLine {
+export class TimeoutQueue {
   readonly #system: System;
   readonly #delayMs: () => number;
   /** The sentinel between the last entry and the first. */
-  readonly #end = new Wait(Number.POSITIVE_INFINITY, undefined);
+  readonly #sentinel = new TimeoutEntry(Number.POSITIVE_INFINITY, undefined);
   #ticking = false;
 
   constructor(system: System, delayMs: () => number) {
@@ -66,27 +66,28 @@ export class DelayLine {
   /**
    * The delay counts from `fromMs`. Callers that have already read the clock can pass that reading.
    */
-  add(whose: Waiting, fromMs: number = this.#system.clock.monotonicMs()): Wait {
-    const wait = new Wait(fromMs + this.#delayMs(), whose);
-    let before = this.#end.before;
-    while (before.dueAtMs > wait.dueAtMs && before !== this.#end) before = before.before;
-    wait.join(before);
+  add(listener: TimeoutListener, fromMs: number = this.#system.clock.monotonicMs()): TimeoutEntry {
+    const entry = new TimeoutEntry(fromMs + this.#delayMs(), listener);
+    let previous = this.#sentinel.previous;
+    while (previous.dueAtMs > entry.dueAtMs && previous !== this.#sentinel)
+      previous = previous.previous;
+    entry.insertAfter(previous);
     if (!this.#ticking) this.#tick();
-    return wait;
+    return entry;
   }
 
   #tick(): void {
     this.#ticking = true;
-    this.#system.timers.after(tickMs, () => this.#release());
+    this.#system.timers.after(tickMs, () => this.#fireExpired());
   }
 
-  #release(): void {
+  #fireExpired(): void {
     const nowMs = this.#system.clock.monotonicMs();
-    for (let due = this.#end.next; due.dueAtMs <= nowMs; due = this.#end.next) {
+    for (let due = this.#sentinel.next; due.dueAtMs <= nowMs; due = this.#sentinel.next) {
       due.cancel();
-      due.whose?.waited(due);
+      due.listener?.onTimeout(due);
     }
-    if (this.#end.next === this.#end) this.#ticking = false;
+    if (this.#sentinel.next === this.#sentinel) this.#ticking = false;
     else this.#tick();
   }
 }

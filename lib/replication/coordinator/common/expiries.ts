@@ -9,49 +9,51 @@ import type { Clock, System } from '../../../base/runtime/ports.ts';
 import type { Sibling } from '../../../model/causal/record.ts';
 import type { VisibleValue } from '../../../model/strings/update.ts';
 
-export class Expiries {
+export class ExpiryBarrier {
   /**
    * A lower bound on all members' clocks. A value that has expired by this clock has expired
    * everywhere.
    */
-  readonly latest: Pick<Clock, 'wallMs'>;
+  readonly slowestClock: Pick<Clock, 'wallMs'>;
   /** Maximum skew between this node's clock and any other member's. */
-  readonly spreadMs: () => number;
+  readonly skewMs: () => number;
   readonly #system: System;
 
-  constructor(system: System, spreadMs: () => number) {
-    this.spreadMs = spreadMs;
+  constructor(system: System, skewMs: () => number) {
+    this.skewMs = skewMs;
     this.#system = system;
-    this.latest = { wallMs: () => system.clock.wallMs() - spreadMs() };
+    this.slowestClock = { wallMs: () => system.clock.wallMs() - skewMs() };
   }
 
   /**
    * Returns `value` unless it has expired locally. If it has, waits until it has expired on all
    * members and returns undefined.
    */
-  told(shown: VisibleValue | undefined): MaybePromise<VisibleValue | undefined> {
-    if (shown === undefined || shown.expireAtMs === 0) return shown;
-    if (shown.expireAtMs > this.#system.clock.wallMs()) return shown;
-    return this.#overAt(shown.expireAtMs).then(() => undefined);
+  confirmValue(value: VisibleValue | undefined): MaybePromise<VisibleValue | undefined> {
+    if (value === undefined || value.expireAtMs === 0) return value;
+    if (value.expireAtMs > this.#system.clock.wallMs()) return value;
+    return this.#waitUntilExpired(value.expireAtMs).then(() => undefined);
   }
 
   /**
    * Waits until no sibling has expired here but may still be live on another member, then returns
    * the current time.
    */
-  settled(siblings: readonly Pick<Sibling, 'expireAtMs'>[]): MaybePromise<number> {
+  waitUntilUnambiguous(siblings: readonly Pick<Sibling, 'expireAtMs'>[]): MaybePromise<number> {
     const nowMs = this.#system.clock.wallMs();
-    const certainMs = this.latest.wallMs();
+    const certainMs = this.slowestClock.wallMs();
     let latestMs = 0;
     for (const { expireAtMs } of siblings) {
       if (expireAtMs > certainMs && expireAtMs <= nowMs) latestMs = Math.max(latestMs, expireAtMs);
     }
-    return latestMs === 0 ? nowMs : this.#overAt(latestMs).then(() => this.settled(siblings));
+    return latestMs === 0
+      ? nowMs
+      : this.#waitUntilExpired(latestMs).then(() => this.waitUntilUnambiguous(siblings));
   }
 
-  #overAt(expireAtMs: number): Deferred<void> {
-    const over = new Deferred<void>();
-    this.#system.timers.after(expireAtMs - this.latest.wallMs(), () => over.resolve());
-    return over;
+  #waitUntilExpired(expireAtMs: number): Deferred<void> {
+    const expired = new Deferred<void>();
+    this.#system.timers.after(expireAtMs - this.slowestClock.wallMs(), () => expired.resolve());
+    return expired;
   }
 }

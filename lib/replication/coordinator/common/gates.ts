@@ -12,11 +12,11 @@ import type { WaitTracker } from '../../../base/runtime/long-waits.ts';
 /**
  * Resumes a queued operation. Returns true if it takes the lock, so that later waiters stay queued.
  */
-type Turn = () => boolean;
+type Waiter = () => boolean;
 
-export class Gates {
+export class SlotLocks {
   /** The wait queue of each locked slot. */
-  readonly #held = new Map<number, Fifo<Turn>>();
+  readonly #held = new Map<number, Fifo<Waiter>>();
   readonly #longWaits: WaitTracker | undefined;
 
   constructor(longWaits?: WaitTracker) {
@@ -24,72 +24,72 @@ export class Gates {
   }
 
   /** True if no slot is locked, which is the common case. */
-  get areOpen(): boolean {
+  get noneLocked(): boolean {
     return this.#held.size === 0;
   }
 
   /** Runs `operation` as soon as its slot is unlocked, without taking the lock. */
-  pass<T>(slot: number, operation: () => MaybePromise<T>): MaybePromise<T> {
+  whenUnlocked<T>(slot: number, operation: () => MaybePromise<T>): MaybePromise<T> {
     const waiting = this.#held.get(slot);
     if (waiting === undefined) return operation();
-    const turn = new Deferred<void>();
+    const waiter = new Deferred<void>();
     const sinceMs = this.#longWaits?.nowMs ?? 0;
     waiting.push(() => {
       this.#longWaits?.record('queue', slot, sinceMs);
-      turn.resolve();
+      waiter.resolve();
       return false;
     });
-    return turn.then(operation);
+    return waiter.then(operation);
   }
 
   /** Runs a keyspace-wide operation once every currently locked slot has been released. */
-  async passAll<T>(operation: () => MaybePromise<T>): Promise<T> {
-    for (const slot of [...this.#held.keys()]) await this.pass(slot, () => undefined);
+  async whenAllUnlocked<T>(operation: () => MaybePromise<T>): Promise<T> {
+    for (const slot of [...this.#held.keys()]) await this.whenUnlocked(slot, () => undefined);
     return operation();
   }
 
   /**
    * Locks the slot if it is free and returns a release function, which must be called exactly once.
    */
-  holdIfFree(slot: number): (() => void) | undefined {
+  tryLock(slot: number): (() => void) | undefined {
     if (this.#held.has(slot)) return undefined;
     this.#held.set(slot, new Fifo());
     return () => this.#release(slot);
   }
 
   /** Locks `slots` until the result of `body` has settled. */
-  async hold<T>(slots: readonly number[], body: () => MaybePromise<T>): Promise<T> {
-    const wanted = [...new Set(slots)].sort((a, b) => a - b);
-    for (const slot of wanted) {
-      const taken = this.#take(slot);
-      if (isPromise(taken)) await taken;
+  async withLocks<T>(slots: readonly number[], body: () => MaybePromise<T>): Promise<T> {
+    const sorted = [...new Set(slots)].sort((a, b) => a - b);
+    for (const slot of sorted) {
+      const acquired = this.#acquire(slot);
+      if (isPromise(acquired)) await acquired;
     }
     try {
       return await body();
     } finally {
-      for (const slot of wanted) this.#release(slot);
+      for (const slot of sorted) this.#release(slot);
     }
   }
 
-  #take(slot: number): MaybePromise<void> {
+  #acquire(slot: number): MaybePromise<void> {
     const waiting = this.#held.get(slot);
     if (waiting === undefined) {
       this.#held.set(slot, new Fifo());
       return undefined;
     }
-    const turn = new Deferred<void>();
+    const waiter = new Deferred<void>();
     waiting.push(() => {
-      turn.resolve();
+      waiter.resolve();
       return true;
     });
-    return turn;
+    return waiter;
   }
 
   /** Resumes the slot's waiters in order until one of them takes the lock. */
   #release(slot: number): void {
     const waiting = this.#held.get(slot);
-    for (let turn = waiting?.shift(); turn !== undefined; turn = waiting?.shift()) {
-      if (turn()) return;
+    for (let waiter = waiting?.shift(); waiter !== undefined; waiter = waiting?.shift()) {
+      if (waiter()) return;
     }
     this.#held.delete(slot);
   }

@@ -16,21 +16,21 @@ export function overlappingR(n: number, w: number): number {
   return n - Math.min(w, n) + 1;
 }
 
-export interface Answer {
+export interface ReplicaResponse {
   readonly member: number;
   readonly version: Buffer;
   readonly record: Record | undefined;
 }
 
-export type GetState =
+export type ReadQuorumState =
   | { readonly kind: 'waiting' }
   /** The full records must still be fetched from these members. */
   | { readonly kind: 'fetch'; readonly members: readonly number[] }
   | { readonly kind: 'reached'; readonly record: Record; readonly stale: readonly number[] };
 
-export class GetCore {
+export class ReadQuorumTracker {
   readonly needed: number;
-  readonly #answers: Answer[] = [];
+  readonly #responses: ReplicaResponse[] = [];
   readonly #versionOf: (record: Record) => Buffer;
 
   constructor(needed: number, versionOf: (record: Record) => Buffer) {
@@ -39,70 +39,72 @@ export class GetCore {
   }
 
   /** Number of responses that count toward R. */
-  get answered(): number {
-    return this.#answers.length;
+  get responseCount(): number {
+    return this.#responses.length;
   }
 
   /** Number of responses for which the full record is available. */
-  get complete(): number {
-    return this.#answers.filter((answer) => this.#isHere(answer)).length;
+  get recordCount(): number {
+    return this.#responses.filter((response) => this.#hasRecord(response)).length;
   }
 
   /** Members whose version is known but whose record is not. */
-  get lacking(): readonly number[] {
-    return this.#answers.filter((answer) => !this.#isHere(answer)).map(({ member }) => member);
+  get versionOnlyMembers(): readonly number[] {
+    return this.#responses
+      .filter((response) => !this.#hasRecord(response))
+      .map(({ member }) => member);
   }
 
   has(member: number): boolean {
-    return this.#answers.some((answer) => answer.member === member);
+    return this.#responses.some((response) => response.member === member);
   }
 
   /** The version in the first response, which the other nodes most likely share. */
   get version(): Buffer | undefined {
-    return this.#answers[0]?.version;
+    return this.#responses[0]?.version;
   }
 
   /** Adds a response, replacing any earlier response from the same member. */
-  add(answer: Answer): void {
-    const at = this.#answers.findIndex(({ member }) => member === answer.member);
-    if (at < 0) this.#answers.push(answer);
-    else this.#answers[at] = answer;
+  add(response: ReplicaResponse): void {
+    const at = this.#responses.findIndex(({ member }) => member === response.member);
+    if (at < 0) this.#responses.push(response);
+    else this.#responses[at] = response;
   }
 
   record(member: number, record: Record): void {
     this.add({ member, version: this.#versionOf(record), record });
   }
 
-  heldVersion(member: number, version: Buffer): void {
+  addVersion(member: number, version: Buffer): void {
     this.add({ member, version, record: undefined });
   }
 
   /** Removes the response of a member whose record could not be fetched. */
   drop(member: number): void {
-    const at = this.#answers.findIndex((answer) => answer.member === member);
-    if (at >= 0) this.#answers.splice(at, 1);
+    const at = this.#responses.findIndex((response) => response.member === member);
+    if (at >= 0) this.#responses.splice(at, 1);
   }
 
   /** Returns the members that would not serve the winning sibling of `merged`. */
-  behind(merged: Record): readonly number[] {
-    return this.#answers
+  laggingMembers(merged: Record): readonly number[] {
+    return this.#responses
       .filter(({ version }) => {
-        const held = this.#answers.find((one) => one.record && one.version.equals(version));
+        const held = this.#responses.find((other) => other.record && other.version.equals(version));
         return held?.record === undefined || !haveSameWinner(held.record, merged);
       })
       .map(({ member }) => member);
   }
 
-  state(): GetState {
-    if (this.#answers.length < this.needed) return waiting;
+  state(): ReadQuorumState {
+    if (this.#responses.length < this.needed) return waiting;
     const agreed = this.#agreed();
     if (agreed !== undefined) return { kind: 'reached', record: agreed, stale: noMembers };
-    const { lacking } = this;
-    if (lacking.length > 0) return { kind: 'fetch', members: lacking };
-    const record = this.whole();
+    const { versionOnlyMembers } = this;
+    if (versionOnlyMembers.length > 0) return { kind: 'fetch', members: versionOnlyMembers };
+    const record = this.merged();
     if (record === undefined) return waiting;
     const newest = this.#versionOf(record);
-    const stale = this.#answers.filter((answer) => !answer.version.equals(newest));
+    const stale = this.#responses.filter((response) => !response.version.equals(newest));
     return { kind: 'reached', record, stale: stale.map(({ member }) => member) };
   }
 
@@ -110,28 +112,29 @@ export class GetCore {
   #agreed(): Record | undefined {
     const { version } = this;
     let agreed: Record | undefined;
-    for (const answer of this.#answers) {
-      if (version === undefined || !sameBytes(answer.version, version)) return undefined;
-      agreed ??= answer.record;
+    for (const response of this.#responses) {
+      if (version === undefined || !sameBytes(response.version, version)) return undefined;
+      agreed ??= response.record;
     }
     return agreed;
   }
 
-  #isHere(answer: Answer): boolean {
-    return this.#answers.some(
-      ({ record, version }) => record !== undefined && version.equals(answer.version),
+  #hasRecord(response: ReplicaResponse): boolean {
+    return this.#responses.some(
+      ({ record, version }) => record !== undefined && version.equals(response.version),
     );
   }
 
   /** Merges all records received so far. Returns undefined if there are none. */
-  whole(): Record | undefined {
-    let whole: Record | undefined;
-    for (const { record } of this.#answers) {
-      if (record !== undefined) whole = whole === undefined ? record : mergeRecords(whole, record);
+  merged(): Record | undefined {
+    let merged: Record | undefined;
+    for (const { record } of this.#responses) {
+      if (record !== undefined)
+        merged = merged === undefined ? record : mergeRecords(merged, record);
     }
-    return whole;
+    return merged;
   }
 }
 
-const waiting: GetState = { kind: 'waiting' };
+const waiting: ReadQuorumState = { kind: 'waiting' };
 const noMembers: readonly number[] = [];

@@ -19,10 +19,10 @@ import { type RecordKey, readRecordKey } from '../../../storage/records/place.ts
 import type { Replica } from '../../../storage/replica/replica.ts';
 
 /** Maximum size of a header, excluding the storage key. */
-export const headBytesMax = 64;
+export const maxKeyHeaderBytes = 64;
 
-export interface Head {
-  readonly place: RecordKey;
+export interface KeyMessageHeader {
+  readonly recordKey: RecordKey;
   /**
    * For a write, the newest layout that the sender writes to. For a read, the layout that it reads
    * from.
@@ -32,55 +32,61 @@ export interface Head {
 }
 
 /** Returns a writer that contains the header and has capacity for `restBytes` more. */
-export function messageWith(head: Head, restBytes: number): ByteWriter {
-  return addHead(new ByteWriter(headBytesMax + head.place.storageKey.length + restBytes), head);
+export function startKeyMessage(header: KeyMessageHeader, restBytes: number): ByteWriter {
+  return writeKeyHeader(
+    new ByteWriter(maxKeyHeaderBytes + header.recordKey.storageKey.length + restBytes),
+    header,
+  );
 }
 
-export function addHead(writer: ByteWriter, { place, layout, flushStamp }: Head): ByteWriter {
-  return writer.varint(layout).timestamp(flushStamp).lengthPrefixed(place.storageKey);
+export function writeKeyHeader(
+  writer: ByteWriter,
+  { recordKey, layout, flushStamp }: KeyMessageHeader,
+): ByteWriter {
+  return writer.varint(layout).timestamp(flushStamp).lengthPrefixed(recordKey.storageKey);
 }
 
 /** The returned record key is copied out of the message. */
-export function decodeHead(reader: ByteReader): Head {
+export function decodeKeyHeader(reader: ByteReader): KeyMessageHeader {
   const layout = reader.varint();
   const flushStamp = reader.timestamp();
-  return { layout, flushStamp, place: readRecordKey(reader) };
+  return { layout, flushStamp, recordKey: readRecordKey(reader) };
 }
 
 /** Replication uses the newest layout, so that no owner is left out. */
-export function writeHead(
-  parts: { readonly replica: Replica; readonly ring: RingView },
-  place: RecordKey,
-): Head {
-  return headOf(parts, place, parts.ring.version);
+export function headerForWrite(
+  deps: { readonly replica: Replica; readonly ring: RingView },
+  recordKey: RecordKey,
+): KeyMessageHeader {
+  return createHeader(deps, recordKey, deps.ring.version);
 }
 
 /** Reads use the read layout, which lags behind the newest one during a layout change. */
-export function readHead(
-  parts: { readonly replica: Replica; readonly ring: RingView },
-  place: RecordKey,
-): Head {
-  return headOf(parts, place, parts.ring.readLayout.version);
+export function headerForRead(
+  deps: { readonly replica: Replica; readonly ring: RingView },
+  recordKey: RecordKey,
+): KeyMessageHeader {
+  return createHeader(deps, recordKey, deps.ring.readLayout.version);
 }
 
 /** Forwarded writes use the oldest active layout, which determines the coordinator. */
-export function routeHead(
-  parts: { readonly replica: Replica; readonly ring: RingView },
-  place: RecordKey,
-): Head {
-  return headOf(parts, place, parts.ring.oldest);
+export function headerForForward(
+  deps: { readonly replica: Replica; readonly ring: RingView },
+  recordKey: RecordKey,
+): KeyMessageHeader {
+  return createHeader(deps, recordKey, deps.ring.oldest);
 }
 
-function headOf(
+function createHeader(
   { replica }: { readonly replica: Replica },
-  place: RecordKey,
+  recordKey: RecordKey,
   layout: number,
-): Head {
-  return { place, layout, flushStamp: replica.flushed.of(place.db) };
+): KeyMessageHeader {
+  return { recordKey, layout, flushStamp: replica.flushed.of(recordKey.db) };
 }
 
 /** Throws STALE if the message's layout is older than `version`. */
-export function refuseStale({ layout }: Head, version: number): void {
+export function rejectStaleLayout({ layout }: KeyMessageHeader, version: number): void {
   if (layout >= version) return;
   throw new RedisError(
     `STALE this node uses layout ${version}, but the request uses layout ${layout}`,
@@ -88,6 +94,6 @@ export function refuseStale({ layout }: Head, version: number): void {
 }
 
 /** True if a peer rejected the request because the peer has a newer layout. */
-export function isStale(error: unknown): boolean {
+export function isStaleLayoutError(error: unknown): boolean {
   return isRefusedWith(error, 'stale-layout');
 }

@@ -5,24 +5,28 @@ import { encodeCausalState } from '../../../model/causal/record-codec.ts';
 import { activeSnapshots } from '../../../storage/records/fills.ts';
 import { parentRecordKey, type RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import type { Explanation } from './coordinator.ts';
+import type { KeyExplanation } from './coordinator.ts';
 
-export type Holding = Pick<Explanation['owners'][number], 'version' | 'siblings'>;
+export type ReplicaVersion = Pick<KeyExplanation['owners'][number], 'version' | 'siblings'>;
 
-export const nothingHeld: Holding = { version: undefined, siblings: 0 };
+export const noReplicaVersion: ReplicaVersion = { version: undefined, siblings: 0 };
 
 type Hash = (bytes: Buffer) => Buffer;
 
-export function holdingOf(replica: Replica, hash: Hash, place: RecordKey): MaybePromise<Holding> {
-  return andThen(replica.readRecord(place), (record) =>
-    record.vv.length === 0 && place.isElement
-      ? cratedHolding(replica, hash, place)
-      : holdingIn(record, hash),
+export function readReplicaVersion(
+  replica: Replica,
+  hash: Hash,
+  recordKey: RecordKey,
+): MaybePromise<ReplicaVersion> {
+  return andThen(replica.readRecord(recordKey), (record) =>
+    record.vv.length === 0 && recordKey.isElement
+      ? readChunkedVersion(replica, hash, recordKey)
+      : describeRecord(record, hash),
   );
 }
 
-function holdingIn(record: Record, hash: Hash): Holding {
-  if (record.vv.length === 0) return nothingHeld;
+function describeRecord(record: Record, hash: Hash): ReplicaVersion {
+  if (record.vv.length === 0) return noReplicaVersion;
   return {
     version: hash(encodeCausalState(record)).toString('hex'),
     siblings: record.siblings.length,
@@ -33,12 +37,18 @@ function holdingIn(record: Record, hash: Hash): Holding {
  * An element without its own record may be stored in a chunk. It then has the version of the
  * collection's snapshots.
  */
-function cratedHolding(replica: Replica, hash: Hash, place: RecordKey): MaybePromise<Holding> {
-  return andThen(replica.readRecord(parentRecordKey(place)), (head) => {
-    const fills = activeSnapshots(head);
-    if (fills.length === 0) return nothingHeld;
-    return andThen(replica.staging.hasElement(place), (isThere) =>
-      isThere ? { ...holdingIn({ vv: fills, siblings: [] }, hash), siblings: 1 } : nothingHeld,
+function readChunkedVersion(
+  replica: Replica,
+  hash: Hash,
+  recordKey: RecordKey,
+): MaybePromise<ReplicaVersion> {
+  return andThen(replica.readRecord(parentRecordKey(recordKey)), (meta) => {
+    const snapshots = activeSnapshots(meta);
+    if (snapshots.length === 0) return noReplicaVersion;
+    return andThen(replica.staging.hasElement(recordKey), (exists) =>
+      exists
+        ? { ...describeRecord({ vv: snapshots, siblings: [] }, hash), siblings: 1 }
+        : noReplicaVersion,
     );
   });
 }

@@ -29,7 +29,7 @@ export class OperationCounts {
   /** Anti-entropy counters (replication/antientropy/sync-ports.ts). Never reset. */
   readonly sync = { exchanges: 0, recordsSent: 0, recordsRepaired: 0 };
   /** Number of read repairs in flight. Never reset. */
-  repairsUnderWay = 0;
+  repairsInFlight = 0;
 
   reset(): void {
     this.reads = 0;

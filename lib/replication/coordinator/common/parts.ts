@@ -15,7 +15,7 @@ export interface Quorum {
    * The configured W, not capped at N. A write needs this many copies if the ring grows while it is
    * in flight.
    */
-  readonly wanted: number;
+  readonly configuredW: number;
 }
 
 export interface OperationSettings {
@@ -35,7 +35,7 @@ export interface SlotHashes {
 }
 
 /** Dependencies for sending requests to other members with a timeout. */
-export interface AskingParts {
+export interface PeerCallDeps {
   readonly ring: RingView;
   readonly settings: () => OperationSettings;
   readonly system: System;

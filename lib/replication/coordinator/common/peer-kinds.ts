@@ -2,7 +2,7 @@
  * Coordinator message types. The numbers are part of the wire format: append only. 1..9 belong to
  * `membership/`; 24, 25, 28 and 29 to `leadership/`; 30..39 to `antientropy/`.
  */
-export const peerKinds = {
+export const coordinatorKinds = {
   /** Merges a record into the receiver's replica. */
   replicate: 10,
   /** Stores a record as a hint for another node. */
@@ -22,7 +22,7 @@ export const peerKinds = {
   /** Asks for the receiver's version of a key, and its hints for the key. */
   explain: 19,
   /** Runs a forwarded batch of client commands. */
-  delegate: 20,
+  forwardCommands: 20,
   /** Reads the next page of records in a slot range, to bootstrap a new owner. */
   transfer: 21,
   /** Asks whether the receiver holds exactly these versions of some records. */

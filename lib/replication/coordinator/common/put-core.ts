@@ -8,7 +8,7 @@
  * deleted after delivery. A write that can no longer reach W fails without waiting for its
  * deadline.
  */
-export type PutState = 'waiting' | 'reached' | 'short';
+export type WriteQuorumState = 'waiting' | 'reached' | 'short';
 
 /** A copy that `member` stores on behalf of `owner`. It is a hint if the two differ. */
 interface Copy {
@@ -17,19 +17,19 @@ interface Copy {
 }
 
 /** Progress toward W within one owner set. */
-interface Tally {
+interface OwnerSetProgress {
   readonly owners: readonly number[];
   readonly needed: number;
   /** The copies that count toward W. No two share a node or an owner. */
   readonly held: Copy[];
 }
 
-export class PutCore {
+export class WriteQuorumTracker {
   readonly #w: number;
-  readonly #tallies: Tally[] = [];
+  readonly #ownerSets: OwnerSetProgress[] = [];
   /** All acknowledged copies, kept so that they can be counted for owner sets added later. */
   readonly #copies: Copy[] = [];
-  #open = 0;
+  #pendingAttempts = 0;
 
   /** In a set with fewer than `w` owners, all owners must acknowledge. */
   constructor(w: number, sets: readonly (readonly number[])[]) {
@@ -40,50 +40,50 @@ export class PutCore {
   /** Adds an owner set in which the write must also reach its quorum. */
   add(owners: readonly number[]): void {
     const needed = Math.min(this.#w, owners.length);
-    const tally: Tally = { owners, needed, held: [] };
-    this.#tallies.push(tally);
-    for (const copy of this.#copies) count(tally, copy);
+    const progress: OwnerSetProgress = { owners, needed, held: [] };
+    this.#ownerSets.push(progress);
+    for (const copy of this.#copies) countCopy(progress, copy);
   }
 
   /** The lowest number of acknowledged copies in any owner set. */
   get acknowledged(): number {
-    return this.#tallies.reduce(
-      (least, { held }) => Math.min(least, held.length),
+    return this.#ownerSets.reduce(
+      (min, { held }) => Math.min(min, held.length),
       Number.POSITIVE_INFINITY,
     );
   }
 
   /** The highest number of copies that any owner set requires. */
   get needed(): number {
-    return this.#tallies.reduce((most, { needed }) => Math.max(most, needed), 0);
+    return this.#ownerSets.reduce((max, { needed }) => Math.max(max, needed), 0);
   }
 
-  get state(): PutState {
-    for (const { held, needed } of this.#tallies) {
-      if (held.length < needed) return this.#open > 0 ? 'waiting' : 'short';
+  get state(): WriteQuorumState {
+    for (const { held, needed } of this.#ownerSets) {
+      if (held.length < needed) return this.#pendingAttempts > 0 ? 'waiting' : 'short';
     }
     return 'reached';
   }
 
-  attempt(): void {
-    this.#open += 1;
+  startAttempt(): void {
+    this.#pendingAttempts += 1;
   }
 
   /** Records that `member` has stored the write on behalf of `owner`. */
   held(member: number, owner: number): void {
-    this.#open -= 1;
+    this.#pendingAttempts -= 1;
     const copy = { member, owner };
     this.#copies.push(copy);
-    for (const tally of this.#tallies) count(tally, copy);
+    for (const progress of this.#ownerSets) countCopy(progress, copy);
   }
 
   /** Records a failed attempt. */
-  missed(): void {
-    this.#open -= 1;
+  failAttempt(): void {
+    this.#pendingAttempts -= 1;
   }
 }
 
-function count({ owners, held }: Tally, copy: Copy): void {
+function countCopy({ owners, held }: OwnerSetProgress, copy: Copy): void {
   if (!owners.includes(copy.owner)) return;
   for (const other of held) {
     if (other.member === copy.member || other.owner === copy.owner) return;

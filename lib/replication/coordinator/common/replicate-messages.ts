@@ -17,34 +17,44 @@ import { nodeIdBytes } from '../../../cluster/membership/identity.ts';
 import { addRecord } from '../../../model/causal/message-codec.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord, recordBytes } from '../../../model/causal/record-codec.ts';
-import { addHead, decodeHead, type Head, messageWith } from './heads.ts';
+import {
+  decodeKeyHeader,
+  type KeyMessageHeader,
+  startKeyMessage,
+  writeKeyHeader,
+} from './heads.ts';
 
 /** Part of the wire format: append only. */
 export const replicateFlags = {
   /** Respond only after the record is synced to disk. */
   synced: 1,
   /** Return the merged record if the sent record has not seen its winning sibling. */
-  examine: 2,
+  returnUnseen: 2,
   /** Return the merged record if it differs from the sent record. */
-  trade: 4,
+  returnMerged: 4,
 } as const;
 
-export function encodeReplicate(head: Head, flags: number, record: Record): Buffer {
-  const writer = messageWith(head, recordBytes(record));
+export function encodeReplicate(header: KeyMessageHeader, flags: number, record: Record): Buffer {
+  const writer = startKeyMessage(header, recordBytes(record));
   return addRecord(writer.byte(flags), record).finish();
 }
 
 /** Appends a write to a `replicateAll` request. `record` is already encoded. */
-export function addReplicate(body: ByteWriter, head: Head, flags: number, record: Buffer): void {
-  const { storageKey } = head.place;
+export function writeReplicateRequest(
+  body: ByteWriter,
+  header: KeyMessageHeader,
+  flags: number,
+  record: Buffer,
+): void {
+  const { storageKey } = header.recordKey;
   const keyBytes = varintBytes(storageKey.length) + storageKey.length;
-  const headBytes = varintBytes(head.layout) + timestampBytes + keyBytes;
-  addHead(body.varint(headBytes + 1 + record.length), head)
+  const headerBytes = varintBytes(header.layout) + timestampBytes + keyBytes;
+  writeKeyHeader(body.varint(headerBytes + 1 + record.length), header)
     .byte(flags)
     .bytes(record);
 }
 
-export interface ReplicateRequest extends Head {
+export interface ReplicateRequest extends KeyMessageHeader {
   readonly flags: number;
   /** The encoded record, as a view into the message. */
   readonly bytes: Buffer;
@@ -56,15 +66,15 @@ export function decodeReplicate(body: Buffer): ReplicateRequest {
 
 function readReplicate(reader: ByteReader, end: number): ReplicateRequest {
   // Object spread is avoided here and in reads, because it would double the cost of decoding.
-  const { layout, flushStamp, place } = decodeHead(reader);
-  return { layout, flushStamp, place, flags: reader.byte(), bytes: reader.upTo(end) };
+  const { layout, flushStamp, recordKey } = decodeKeyHeader(reader);
+  return { layout, flushStamp, recordKey, flags: reader.byte(), bytes: reader.upTo(end) };
 }
 
 /**
  * The status of each write in a `replicateAll`. The first two codes match the `replicate` response.
  */
-export const replicated = {
-  kept: 0,
+export const replicateStatus = {
+  stored: 0,
   /** Stored, but a single `replicate` would have returned the merged record. */
   unseen: 1,
   refused: 2,
@@ -77,42 +87,42 @@ export function decodeReplicateAll(body: Buffer): readonly ReplicateRequest[] {
 /** Reads requests up to the end of the message, calling `heartbeat` for each. */
 export function readReplicateAll(
   reader: ByteReader,
-  goesOn?: () => void,
+  heartbeat?: () => void,
 ): readonly ReplicateRequest[] {
   let requests: ReplicateRequest[] = [];
   while (!reader.isAtEnd) {
-    goesOn?.();
+    heartbeat?.();
     const bytes = reader.varint();
     requests = appendItem(requests, readReplicate(reader, reader.at + bytes));
   }
   return requests;
 }
 
-export function encodeHeld(record: Record | undefined): Buffer {
-  if (record === undefined) return held;
+export function encodeReplicateResponse(record: Record | undefined): Buffer {
+  if (record === undefined) return storedResponse;
   return addRecord(new ByteWriter(1 + recordBytes(record)).byte(1), record).finish();
 }
 
-const held: Buffer = Buffer.of(0);
+const storedResponse: Buffer = Buffer.of(0);
 
 /** The values of the record are views of `body`. */
-export function decodeHeld(body: Buffer): Record | undefined {
+export function decodeReplicateResponse(body: Buffer): Record | undefined {
   const reader = new ByteReader('a replicate response', body);
   return reader.byte() === 0 ? undefined : decodeRecord(reader.rest());
 }
 
-export function encodeHint(head: Head, target: Buffer, record: Record): Buffer {
-  const writer = messageWith(head, nodeIdBytes + recordBytes(record));
+export function encodeHint(header: KeyMessageHeader, target: Buffer, record: Record): Buffer {
+  const writer = startKeyMessage(header, nodeIdBytes + recordBytes(record));
   return addRecord(writer.bytes(target), record).finish();
 }
 
 export function decodeHint(
   body: Buffer,
-): Head & { readonly target: Buffer; readonly record: Record } {
+): KeyMessageHeader & { readonly target: Buffer; readonly record: Record } {
   const reader = new ByteReader('a hint', body);
-  const head = decodeHead(reader);
+  const header = decodeKeyHeader(reader);
   return {
-    ...head,
+    ...header,
     target: ownedCopy(reader.bytes(nodeIdBytes)),
     record: decodeRecord(reader.rest()),
   };

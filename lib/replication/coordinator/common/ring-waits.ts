@@ -10,45 +10,45 @@ import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 import type { OperationCounts } from './operation-counts.ts';
 import type { OperationSettings } from './parts.ts';
-import { tooFew } from './unanswered.ts';
+import { tooFewReplicasError } from './unanswered.ts';
 
 /** The timeout state of a waiting operation. */
-export interface WaitLimit {
+export interface WaitDeadline {
   /**
    * True once the client has been told that the operation was not applied. It must not run after
    * that.
    */
-  isOver: boolean;
+  isExpired: boolean;
   /** Resolves on timeout. Created only when something waits for it. */
-  over: Deferred<void> | undefined;
+  expired: Deferred<void> | undefined;
 }
 
-export class RingWaits {
-  readonly #parts: {
+export class RingReadiness {
+  readonly #deps: {
     readonly counts: OperationCounts;
     readonly ring: RingView;
     readonly settings: () => OperationSettings;
   };
 
-  constructor(parts: {
+  constructor(deps: {
     readonly counts: OperationCounts;
     readonly ring: RingView;
     readonly settings: () => OperationSettings;
   }) {
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /**
    * Returns false if W replicas are reachable, and true if they may be once newly joined nodes are
    * up. Throws otherwise.
    */
-  mustWait(place: RecordKey, w: number): boolean {
-    const { ring, counts } = this.#parts;
-    const shortage = this.#shortage(place, w);
-    if (shortage === undefined) return false;
+  mustWait(recordKey: RecordKey, w: number): boolean {
+    const { ring, counts } = this.#deps;
+    const error = this.#quorumError(recordKey, w);
+    if (error === undefined) return false;
     if (ring.awaitsNewcomers) return true;
     counts.writeFailures += 1;
-    throw shortage;
+    throw error;
   }
 
   /**
@@ -56,32 +56,38 @@ export class RingWaits {
    * layout older than `version`. Resolves in the same tick as the change, so that no later write
    * can overtake.
    */
-  untilReady(place: RecordKey, w: number, version: number, limit: WaitLimit): MaybePromise<void> {
-    const { ring } = this.#parts;
-    if (limit.isOver || !(this.mustWait(place, w) || ring.isDisputedFor(version))) return undefined;
+  untilReady(
+    recordKey: RecordKey,
+    w: number,
+    version: number,
+    limit: WaitDeadline,
+  ): MaybePromise<void> {
+    const { ring } = this.#deps;
+    if (limit.isExpired || !(this.mustWait(recordKey, w) || ring.isDisputedFor(version)))
+      return undefined;
     const changed = new Deferred<void>();
-    const goOn = (): void => changed.resolve();
-    limit.over ??= new Deferred();
-    limit.over.listen(goOn, goOn);
-    ring.nextChange().listen(goOn, goOn);
-    return changed.then(() => this.untilReady(place, w, version, limit));
+    const wake = (): void => changed.resolve();
+    limit.expired ??= new Deferred();
+    limit.expired.listen(wake, wake);
+    ring.nextChange().listen(wake, wake);
+    return changed.then(() => this.untilReady(recordKey, w, version, limit));
   }
 
   /** Returns the error for the client if fewer than W replicas are reachable. */
-  #shortage({ slot }: RecordKey, w: number): RedisError | undefined {
-    const { ring, settings } = this.#parts;
+  #quorumError({ slot }: RecordKey, w: number): RedisError | undefined {
+    const { ring, settings } = this.#deps;
     for (const owners of ring.ownerSets(slot)) {
       const needed = Math.min(w, owners.length);
       const up = ring.countWritable(owners);
       if (up >= needed) continue;
-      const away = owners.filter((owner) => !ring.acceptsWrites(owner));
-      const standIns = new Set(
-        settings().strict ? [] : away.flatMap((owner) => ring.hintHoldersOf(slot, owner)),
+      const unavailable = owners.filter((owner) => !ring.acceptsWrites(owner));
+      const fallbacks = new Set(
+        settings().strict ? [] : unavailable.flatMap((owner) => ring.hintHoldersOf(slot, owner)),
       );
-      const usable = [...standIns].filter((member) => ring.acceptsWrites(member)).length;
-      const reachable = up + Math.min(usable, away.length);
+      const usable = [...fallbacks].filter((member) => ring.acceptsWrites(member)).length;
+      const reachable = up + Math.min(usable, unavailable.length);
       if (reachable >= needed) continue;
-      return tooFew(needed, reachable);
+      return tooFewReplicasError(needed, reachable);
     }
     return undefined;
   }

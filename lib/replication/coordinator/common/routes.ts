@@ -40,18 +40,18 @@ export function ownerRoutes(
  * Returns the candidate coordinators of a write that needs no read. With a sloppy quorum, fallbacks
  * follow the owners.
  */
-export function allRoutes(
-  parts: { readonly ring: RingView; readonly settings: () => OperationSettings },
-  place: RecordKey,
+export function sloppyRoutes(
+  deps: { readonly ring: RingView; readonly settings: () => OperationSettings },
+  recordKey: RecordKey,
 ): readonly number[] {
-  const { ring, settings } = parts;
-  const owners = ownerRoutes(parts, place);
+  const { ring, settings } = deps;
+  const owners = ownerRoutes(deps, recordKey);
   if (settings().strict) return owners;
-  const fallbacks = ring.fallbacksOf(place.slot).filter((member) => ring.acceptsWrites(member));
+  const fallbacks = ring.fallbacksOf(recordKey.slot).filter((member) => ring.acceptsWrites(member));
   return [...owners, ...fallbacks];
 }
 
-interface RefusingParts {
+interface CoordinatorCheckDeps {
   readonly ring: Pick<RingView, 'supports' | 'numberOf' | 'self'>;
   readonly leadership: Pick<Leadership, 'isServingSoon' | 'mayHaveBeenRetried'>;
 }
@@ -61,11 +61,11 @@ interface RefusingParts {
  * if the write was delayed for too long, or if this node is not coordinating yet and the sender
  * runs release 5394cea, which tries the next owner instead of waiting.
  */
-export function refuseElsewhere(
-  { ring, leadership: succession }: RefusingParts,
+export function rejectUnlessCoordinator(
+  { ring, leadership }: CoordinatorCheckDeps,
   { from, delayedMs }: Pick<PeerRequest, 'from' | 'delayedMs'>,
 ): void {
-  const waits =
-    succession.isServingSoon || ring.supports(ring.numberOf(from) ?? ring.self, 'take-over');
-  if (succession.mayHaveBeenRetried(delayedMs) || !waits) throw new NotCoordinator();
+  const senderWaits =
+    leadership.isServingSoon || ring.supports(ring.numberOf(from) ?? ring.self, 'take-over');
+  if (leadership.mayHaveBeenRetried(delayedMs) || !senderWaits) throw new NotCoordinator();
 }

@@ -28,20 +28,20 @@ export interface ThrottleOptions {
   /** The timeout of one operation. The throttle keeps latency well below it. */
   deadlineMs(): number;
   /** Tracks every operation in flight. */
-  readonly underWay: InFlight;
+  readonly inFlight: InFlight;
   readonly longWaits: WaitTracker;
 }
 
-const roomMin = 32;
+const minLimit = 32;
 /**
  * Fractions of the timeout: the latency tolerated above the baseline, and the cap on the baseline.
  */
-const patience = 0.1;
-const fastestMax = 0.4;
+const latencyTolerance = 0.1;
+const maxBaselineFraction = 0.4;
 /** The fraction by which each slow operation lowers the limit. */
-const step = 1 / 256;
+const decreaseFraction = 1 / 256;
 /** The baseline latency grows by this fraction per operation, so that an old minimum ages out. */
-const forgotten = 0.001;
+const baselineDrift = 0.001;
 
 export class Throttle {
   readonly #clock: Clock;
@@ -51,16 +51,16 @@ export class Throttle {
    * Operations that were admitted before and had to queue again. They take priority over
    * `#waiting`.
    */
-  readonly #returning: { readonly number: number; readonly begin: () => void }[] = [];
-  #room: number;
-  #open = 0;
-  #isBeginning = false;
-  #fastestMs = Number.POSITIVE_INFINITY;
+  readonly #requeued: { readonly sequence: number; readonly begin: () => void }[] = [];
+  #limit: number;
+  #active = 0;
+  #isAdmitting = false;
+  #baselineMs = Number.POSITIVE_INFINITY;
 
   constructor(clock: Clock, options: ThrottleOptions) {
     this.#clock = clock;
     this.#options = options;
-    this.#room = Math.min(roomMin, options.max);
+    this.#limit = Math.min(minLimit, options.max);
   }
 
   /**
@@ -68,104 +68,104 @@ export class Throttle {
    * buffers.
    */
   get isFull(): boolean {
-    return this.#open >= this.#room;
+    return this.#active >= this.#limit;
   }
 
   /** Counts an operation that was started without waiting for admission. */
-  watch<T>(slot: number, answer: MaybePromise<T>): MaybePromise<T> {
-    return this.#follow(slot, answer, this.#clock.monotonicMs());
+  track<T>(slot: number, result: MaybePromise<T>): MaybePromise<T> {
+    return this.#register(slot, result, this.#clock.monotonicMs());
   }
 
   /** Starts the operation now, or queues it if the limit is reached. */
   run<T>(slot: number, start: () => MaybePromise<T>): MaybePromise<T> {
     if (!this.isFull) return this.runNow(slot, start);
-    return this.room(slot).then(() => this.runNow(slot, start));
+    return this.admission(slot).then(() => this.runNow(slot, start));
   }
 
   /** Starts the operation immediately. The caller must have checked `isFull`. */
   runNow<T>(slot: number, start: () => MaybePromise<T>): MaybePromise<T> {
-    const beganMs = this.#clock.monotonicMs();
-    return this.#follow(slot, begun(start), beganMs);
+    const startedAtMs = this.#clock.monotonicMs();
+    return this.#register(slot, tryStart(start), startedAtMs);
   }
 
   /**
    * Resolves when one more operation may start, which it must do in the same tick. Requeued
    * operations pass their `sequence` number and are admitted first, in ascending order.
    */
-  room(slot: number, number?: number): Deferred<void> {
-    const room = new Deferred<void>();
+  admission(slot: number, sequence?: number): Deferred<void> {
+    const admission = new Deferred<void>();
     const { longWaits } = this.#options;
     const sinceMs = longWaits.nowMs;
     const begin = (): void => {
       longWaits.record('queue', slot, sinceMs);
-      room.resolve();
+      admission.resolve();
     };
-    if (number === undefined) this.#waiting.push(begin);
+    if (sequence === undefined) this.#waiting.push(begin);
     else {
-      const before = this.#returning.findLastIndex((one) => one.number < number);
-      this.#returning.splice(before + 1, 0, { number, begin });
+      const before = this.#requeued.findLastIndex((entry) => entry.sequence < sequence);
+      this.#requeued.splice(before + 1, 0, { sequence, begin });
     }
-    return room;
+    return admission;
   }
 
-  #follow<T>(slot: number, answer: MaybePromise<T>, beganMs: number): MaybePromise<T> {
-    this.#open += 1;
-    const operation = new Operation(this, slot, beganMs, this.#options.underWay.begin());
-    if (isPromise(answer)) addListener(answer, operation);
+  #register<T>(slot: number, result: MaybePromise<T>, startedAtMs: number): MaybePromise<T> {
+    this.#active += 1;
+    const operation = new Operation(this, slot, startedAtMs, this.#options.inFlight.begin());
+    if (isPromise(result)) addListener(result, operation);
     else operation.onValue();
-    return answer;
+    return result;
   }
 
   /** Records a completed operation and admits queued ones. */
-  end({ slot, beganMs, cohort }: Operation, next: 'now' | 'soon' = 'now'): void {
+  end({ slot, startedAtMs, cohort }: Operation, next: 'now' | 'soon' = 'now'): void {
     cohort.end();
     const nowMs = this.#clock.monotonicMs();
-    this.#options.longWaits.record('quorum', slot, beganMs, nowMs);
-    this.#learn(nowMs - beganMs);
-    this.#open -= 1;
-    if (next === 'now') this.#beginWaiting();
-    else void Promise.resolve().then(() => this.#beginWaiting());
+    this.#options.longWaits.record('quorum', slot, startedAtMs, nowMs);
+    this.#adjustLimit(nowMs - startedAtMs);
+    this.#active -= 1;
+    if (next === 'now') this.#admitWaiting();
+    else void Promise.resolve().then(() => this.#admitWaiting());
   }
 
   /**
    * Guards against re-entry: operations that complete synchronously would otherwise overflow the
    * stack.
    */
-  #beginWaiting(): void {
-    if (this.#isBeginning) return;
-    this.#isBeginning = true;
-    while (!this.isFull && this.#returning.length + this.#waiting.length > 0) {
-      (this.#returning.shift()?.begin ?? this.#waiting.shift())?.();
+  #admitWaiting(): void {
+    if (this.#isAdmitting) return;
+    this.#isAdmitting = true;
+    while (!this.isFull && this.#requeued.length + this.#waiting.length > 0) {
+      (this.#requeued.shift()?.begin ?? this.#waiting.shift())?.();
     }
-    this.#isBeginning = false;
+    this.#isAdmitting = false;
   }
 
-  #learn(tookMs: number): void {
+  #adjustLimit(latencyMs: number): void {
     const { max, deadlineMs } = this.#options;
-    const fastestMs = Math.min(
-      this.#fastestMs * (1 + forgotten),
-      tookMs,
-      deadlineMs() * fastestMax,
+    const baselineMs = Math.min(
+      this.#baselineMs * (1 + baselineDrift),
+      latencyMs,
+      deadlineMs() * maxBaselineFraction,
     );
-    this.#fastestMs = fastestMs;
-    const isSlow = tookMs > fastestMs + deadlineMs() * patience;
-    const less = this.#room - Math.ceil(this.#room * step);
-    if (isSlow) this.#room = Math.max(Math.min(roomMin, max), less);
-    else if (this.isFull) this.#room = Math.min(max, this.#room + 1);
+    this.#baselineMs = baselineMs;
+    const isSlow = latencyMs > baselineMs + deadlineMs() * latencyTolerance;
+    const reduced = this.#limit - Math.ceil(this.#limit * decreaseFraction);
+    if (isSlow) this.#limit = Math.max(Math.min(minLimit, max), reduced);
+    else if (this.isFull) this.#limit = Math.min(max, this.#limit + 1);
   }
 }
 
 /** An operation in flight, which notifies the throttle when it completes. */
 class Operation implements Listener<unknown> {
   readonly slot: number;
-  readonly beganMs: number;
+  readonly startedAtMs: number;
   readonly cohort: OperationCohort;
   readonly #throttle: Throttle;
 
-  constructor(throttle: Throttle, slot: number, beganMs: number, cohort: OperationCohort) {
+  constructor(throttle: Throttle, slot: number, startedAtMs: number, cohort: OperationCohort) {
     this.#throttle = throttle;
     this.slot = slot;
-    this.beganMs = beganMs;
+    this.startedAtMs = startedAtMs;
     this.cohort = cohort;
   }
 
@@ -183,7 +183,7 @@ class Operation implements Listener<unknown> {
 }
 
 /** Calls `start` and converts a synchronous exception into a rejection. */
-function begun<T>(start: () => MaybePromise<T>): MaybePromise<T> {
+function tryStart<T>(start: () => MaybePromise<T>): MaybePromise<T> {
   try {
     return start();
   } catch (error) {

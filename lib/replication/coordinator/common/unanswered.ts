@@ -3,22 +3,22 @@ import { RedisError } from '../../../base/errors.ts';
 import type { PeerError } from '../../../cluster/transport/transport.ts';
 
 /** Too few replicas are reachable. Nothing was written. */
-export function tooFew(needed: number, reachable: number): RedisError {
+export function tooFewReplicasError(needed: number, reachable: number): RedisError {
   return new RedisError(`CLUSTERDOWN need ${needed} replicas, ${reachable} reachable`);
 }
 
 /** The write was sent but did not reach its quorum. It may have been applied. */
-export function uncertain(acknowledged: number, needed: number): RedisError {
+export function uncertainWriteError(acknowledged: number, needed: number): RedisError {
   return new RedisError(`UNCERTAIN acknowledged by ${acknowledged} of ${needed} replicas`);
 }
 
 /** A client request was forwarded to a member that did not respond. */
-export class Unanswered extends RedisError {
+export class NoResponseError extends RedisError {
   /** True if the member may have executed the request. */
-  readonly mayHaveHappened: boolean;
+  readonly mayHaveExecuted: boolean;
 
-  constructor({ wasSent, message }: PeerError, what: string) {
-    super(`${wasSent ? 'UNCERTAIN' : 'CLUSTERDOWN'} ${what}: ${message}`);
-    this.mayHaveHappened = wasSent;
+  constructor({ wasSent, message }: PeerError, description: string) {
+    super(`${wasSent ? 'UNCERTAIN' : 'CLUSTERDOWN'} ${description}: ${message}`);
+    this.mayHaveExecuted = wasSent;
   }
 }

@@ -9,13 +9,13 @@
 import type { Deferred, MaybePromise } from '../../../base/later.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 
-export class Undecided {
+export class UnexecutedWrites {
   readonly #writes = new Map<string, Set<Deferred<void>>>();
   /** The last write in each key's queue. */
-  readonly #lastInLine = new Map<string, Deferred<void>>();
+  readonly #queueTails = new Map<string, Deferred<void>>();
 
-  has(place: RecordKey): boolean {
-    return this.#writes.size > 0 && this.#writes.has(place.id);
+  has(recordKey: RecordKey): boolean {
+    return this.#writes.size > 0 && this.#writes.has(recordKey.id);
   }
 
   /** Registers a write. The caller must later call `end`, which resolves `write`. */
@@ -25,32 +25,34 @@ export class Undecided {
     else others.add(write);
   }
 
-  hasLine(place: RecordKey): boolean {
-    return this.#lastInLine.size > 0 && this.#lastInLine.has(place.id);
+  hasQueue(recordKey: RecordKey): boolean {
+    return this.#queueTails.size > 0 && this.#queueTails.has(recordKey.id);
   }
 
   /** Appends `write` to the key's queue and returns its predecessor, if any. */
-  joinLine({ id }: RecordKey, write: Deferred<void>): Deferred<void> | undefined {
-    const before = this.#lastInLine.get(id);
-    this.#lastInLine.set(id, write);
-    return before;
+  enqueue({ id }: RecordKey, write: Deferred<void>): Deferred<void> | undefined {
+    const previous = this.#queueTails.get(id);
+    this.#queueTails.set(id, write);
+    return previous;
   }
 
   /** Marks a write as executed or abandoned. Idempotent and safe to call at any time. */
   end({ id }: RecordKey, write: Deferred<void>): void {
     const writes = this.#writes.get(id);
     if (writes?.delete(write) === true && writes.size === 0) this.#writes.delete(id);
-    if (this.#lastInLine.get(id) === write) this.#lastInLine.delete(id);
+    if (this.#queueTails.get(id) === write) this.#queueTails.delete(id);
     write.resolve();
   }
 
   /** Resolves once the writes now pending on these keys have executed. */
-  settled(places: readonly RecordKey[]): MaybePromise<void> {
-    return places.some((place) => this.has(place)) ? this.#decided(places) : undefined;
+  settled(recordKeys: readonly RecordKey[]): MaybePromise<void> {
+    return recordKeys.some((recordKey) => this.has(recordKey))
+      ? this.#waitForWrites(recordKeys)
+      : undefined;
   }
 
-  async #decided(places: readonly RecordKey[]): Promise<void> {
-    for (const { id } of places) {
+  async #waitForWrites(recordKeys: readonly RecordKey[]): Promise<void> {
+    for (const { id } of recordKeys) {
       const writes = this.#writes.get(id);
       if (writes !== undefined) for (const write of [...writes]) await write;
     }

@@ -6,22 +6,22 @@
 import type { Deferred } from '../../../base/later.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 
-export class Undelivered {
+export class UnreplicatedTransactions {
   /** The replication outcome of the latest transaction on each key, by key id. */
-  readonly #units = new Map<string, Deferred<void>>();
+  readonly #byKey = new Map<string, Deferred<void>>();
 
   /** Tracks `keys` until `outcome`, the replication of their transaction, settles. */
-  note(keys: Iterable<string>, outcome: Deferred<void>): void {
+  track(keys: Iterable<string>, outcome: Deferred<void>): void {
     const ids = [...keys];
-    for (const id of ids) this.#units.set(id, outcome);
+    for (const id of ids) this.#byKey.set(id, outcome);
     const end = (): void => {
-      for (const id of ids) if (this.#units.get(id) === outcome) this.#units.delete(id);
+      for (const id of ids) if (this.#byKey.get(id) === outcome) this.#byKey.delete(id);
     };
     outcome.listen(end, end);
   }
 
   /** Returns the pending replication of the transaction that wrote the key, if any. */
-  of({ id }: RecordKey): Deferred<void> | undefined {
-    return this.#units.size === 0 ? undefined : this.#units.get(id);
+  pendingFor({ id }: RecordKey): Deferred<void> | undefined {
+    return this.#byKey.size === 0 ? undefined : this.#byKey.get(id);
   }
 }

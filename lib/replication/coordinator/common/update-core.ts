@@ -44,7 +44,7 @@ import type { PutRequest, UpdateResult } from './coordinator.ts';
 export type BlindSet = Extract<Update, { kind: 'set' }> & { readonly expireAtMs: number };
 
 /** Collections are merged element by element, so there are no siblings for a client to resolve. */
-export const noSiblings =
+export const collectionHasNoSiblingsMessage =
   'WRONGTYPE the key holds a collection, which has no siblings or context because its ' +
   'elements are merged individually; read it with the commands for its type or with ' +
   'DYN.GET key FIELD name';
@@ -57,31 +57,31 @@ export interface UpdateLimits extends ApplyLimits {
 /**
  * With a `clientContext` (TRACK), the write supersedes only the siblings that the context covers.
  */
-export function decideUpdate(
+export function executeUpdate(
   current: CurrentRecord,
   update: Update,
   limits: UpdateLimits,
-  given: VersionVector | undefined,
+  clientContext: VersionVector | undefined,
 ): MutationResult<UpdateResult> {
   // A client's context does not cover the elements of a collection.
-  const context = given && !holdsCollection(current.record) ? given : undefined;
-  if (context === undefined && readsNothing(update)) return overwrite(current, update);
-  const seen = visibleSibling(current.record, current.nowMs);
-  if (seen?.kind === siblingKind.collection && !mayMeetCollection(update)) {
+  const context = clientContext && !holdsCollection(current.record) ? clientContext : undefined;
+  if (context === undefined && isBlindSet(update)) return overwrite(current, update);
+  const existing = visibleSibling(current.record, current.nowMs);
+  if (existing?.kind === siblingKind.collection && !acceptsAnyType(update)) {
     throw new RedisError(wrongType);
   }
-  const effect = applyUpdate(update, seen, current.nowMs, limits);
+  const effect = applyUpdate(update, existing, current.nowMs, limits);
   if (effect.kind === 'error') throw new RedisError(effect.text);
-  const record = write(current, update, effect, context) ?? endLosers(current, update);
+  const record = write(current, update, effect, context) ?? deleteHiddenSiblings(current, update);
   if (record !== undefined) checkSiblings(current, record, limits.siblingLimit);
   const result: UpdateResult = {
     applied: effect.kind !== 'none',
     before:
-      seen !== undefined && answersOld(update)
-        ? { bytes: copyIfBorrowed(seen.bytes), expireAtMs: seen.expireAtMs }
+      existing !== undefined && needsOldValue(update)
+        ? { bytes: copyIfBorrowed(existing.bytes), expireAtMs: existing.expireAtMs }
         : undefined,
-    after: update.kind === 'set-bit' ? undefined : seenAfter(effect, seen),
-    vv: seenBy(current, record, context),
+    after: update.kind === 'set-bit' ? undefined : valueAfter(effect, existing),
+    vv: contextAfterWrite(current, record, context),
   };
   return record === undefined ? { result } : { record, result };
 }
@@ -89,7 +89,7 @@ export function decideUpdate(
 /** Replaces the record without reading its value. */
 function overwrite(current: CurrentRecord, update: BlindSet): MutationResult<UpdateResult> {
   const dot = current.issue(current.vv);
-  const held = { vv: allSeen(current) };
+  const held = { vv: fullVersionVector(current) };
   const record = putCoveringAll(held, plainSibling(dot, update.bytes, update.expireAtMs));
   return { record, result: { applied: true, before: undefined, after: update, vv: record.vv } };
 }
@@ -98,25 +98,25 @@ function overwrite(current: CurrentRecord, update: BlindSet): MutationResult<Upd
  * Implements DYN.PUT and DYN.DEL, which replace exactly the siblings that the client's context
  * covers.
  */
-export function decidePut(
+export function executePut(
   current: CurrentRecord,
   request: PutRequest,
   siblingLimit: number,
 ): MutationResult<UpdateResult> {
   const { context, value } = request;
-  const seen = (vv: VersionVector): UpdateResult => ({
+  const resultWith = (vv: VersionVector): UpdateResult => ({
     applied: true,
     before: undefined,
     after: undefined,
     vv,
   });
   const shown = visibleSibling(current.record, current.nowMs);
-  if (shown?.kind === siblingKind.collection) throw new RedisError(noSiblings);
+  if (shown?.kind === siblingKind.collection) throw new RedisError(collectionHasNoSiblingsMessage);
   // Drop even an expired collection, along with its elements, because it would hide the new value.
-  const held = { ...withoutCollections(current.record), vv: allSeen(current) };
+  const held = { ...withoutCollections(current.record), vv: fullVersionVector(current) };
   if (value === undefined) {
     const record = removeSiblings(holdsCollection(current.record) ? held : current.record, context);
-    const result = seen(context);
+    const result = resultWith(context);
     return record === current.record ? { result } : { record, result };
   }
   const fresh = newSibling(current, context);
@@ -126,7 +126,7 @@ export function decidePut(
     bytes: value,
   });
   checkSiblings(current, record, siblingLimit);
-  return { record, result: seen(withDot(context, fresh.dot)) };
+  return { record, result: resultWith(withDot(context, fresh.dot)) };
 }
 
 /**
@@ -135,21 +135,21 @@ export function decidePut(
  * coordinator sees such writes after a process pause or a network partition, during which its own
  * write was retried on another node.
  */
-export function decideCovering(
+export function executeSecondRound(
   current: CurrentRecord,
   first: Sibling,
   unseen: readonly Record[],
-  apart: number,
+  maxSkew: number,
 ): MutationResult<UpdateResult> {
   const record = unseen.reduce(mergeRecords, current.record);
   const result = { applied: true, before: undefined, after: first, vv: record.vv };
   const latest = winningSibling(record.siblings);
-  const isOutrun = latest !== undefined && latest.order > first.order + apart;
-  if (isOutrun || isSuperseded(record, first.dot)) return { record, result };
+  const hasLaterWinner = latest !== undefined && latest.order > first.order + maxSkew;
+  if (hasLaterWinner || isSuperseded(record, first.dot)) return { record, result };
   const dot = current.issue(record.vv);
-  const held = { vv: allSeen({ vv: record.vv, elements: current.elements }) };
-  const again = putCoveringAll(held, { ...first, dot, order: dot.stamp });
-  return { record: again, result: { ...result, vv: again.vv } };
+  const held = { vv: fullVersionVector({ vv: record.vv, elements: current.elements }) };
+  const rewritten = putCoveringAll(held, { ...first, dot, order: dot.stamp });
+  return { record: rewritten, result: { ...result, vv: rewritten.vv } };
 }
 
 /** True if a later write has seen and replaced the write identified by `dot`. */
@@ -171,7 +171,7 @@ function checkSiblings(current: CurrentRecord, record: Record, siblingLimit: num
  * Returns the writer's new context: `context` plus this write, or the record's whole version vector
  * if no context was given.
  */
-function seenBy(
+function contextAfterWrite(
   current: CurrentRecord,
   record: Record | undefined,
   context: VersionVector | undefined,
@@ -195,13 +195,17 @@ function write(
     assert(old !== undefined, 'an expiry can only be set on an existing value');
     const next: Sibling =
       effect.kind === 'expiry'
-        ? { ...withAllFills(old, current.record), dot: fresh.dot, expireAtMs: effect.expireAtMs }
+        ? {
+            ...withAllSnapshots(old, current.record),
+            dot: fresh.dot,
+            expireAtMs: effect.expireAtMs,
+          }
         : { ...fresh, kind: siblingKind.tombstone };
     // A collection has a single expiry, even if both sides of a network partition set one.
     const siblings = current.record.siblings.filter(
-      (one) => one === old || one.kind !== siblingKind.collection,
+      (sibling) => sibling === old || sibling.kind !== siblingKind.collection,
     );
-    const vv = next.kind === siblingKind.tombstone ? allSeen(current) : current.record.vv;
+    const vv = next.kind === siblingKind.tombstone ? fullVersionVector(current) : current.record.vv;
     return replaceSibling({ vv, siblings }, old.dot, next);
   }
   const next: Sibling =
@@ -209,16 +213,17 @@ function write(
       ? { ...fresh, kind: siblingKind.tombstone }
       : plainSibling(fresh.dot, effect.bytes, effect.expireAtMs);
   return context === undefined
-    ? putCoveringAll({ vv: allSeen(current) }, next)
+    ? putCoveringAll({ vv: fullVersionVector(current) }, next)
     : putSibling(current.record, context, next);
 }
 
 /** A collection recreated on both sides of a network partition keeps the snapshots of both. */
-function withAllFills(shown: Sibling, record: Record): Sibling {
-  if (record.siblings.length === 1 || shown.kind !== siblingKind.collection) return shown;
+function withAllSnapshots(visibleSibling: Sibling, record: Record): Sibling {
+  if (record.siblings.length === 1 || visibleSibling.kind !== siblingKind.collection)
+    return visibleSibling;
   return {
-    ...shown,
-    bytes: encodeCollectionMeta(shown.bytes[0] as number, activeSnapshots(record)),
+    ...visibleSibling,
+    bytes: encodeCollectionMeta(visibleSibling.bytes[0] as number, activeSnapshots(record)),
   };
 }
 
@@ -226,21 +231,27 @@ function withAllFills(shown: Sibling, record: Record): Sibling {
  * When a delete finds no visible value, removes any live siblings hidden behind a winning tombstone
  * or expired value.
  */
-function endLosers(current: CurrentRecord, update: Update): Record | undefined {
+function deleteHiddenSiblings(current: CurrentRecord, update: Update): Record | undefined {
   if (update.kind !== 'delete' || liveSiblings(current.record, current.nowMs).length === 0) {
     return undefined;
   }
   const fresh = newSibling(current, undefined);
-  return putCoveringAll({ vv: allSeen(current) }, { ...fresh, kind: siblingKind.tombstone });
+  return putCoveringAll(
+    { vv: fullVersionVector(current) },
+    { ...fresh, kind: siblingKind.tombstone },
+  );
 }
 
 /** Returns a version vector that covers the key and all its elements on this replica. */
-function allSeen({ vv, elements }: Pick<CurrentRecord, 'elements' | 'vv'>): VersionVector {
+function fullVersionVector({
+  vv,
+  elements,
+}: Pick<CurrentRecord, 'elements' | 'vv'>): VersionVector {
   return elements.length === 0 ? vv : joinVectors(vv, elements);
 }
 
 /** True if Redis allows the command on a key of any type. */
-function mayMeetCollection(update: Update): boolean {
+function acceptsAnyType(update: Update): boolean {
   switch (update.kind) {
     case 'set':
       return update.readsOld !== true;
@@ -258,13 +269,13 @@ function newSibling(current: CurrentRecord, context: VersionVector | undefined):
   return plainSibling(current.issue(context ?? current.record.vv), emptyBytes);
 }
 
-export function readsNothing(update: Update): update is BlindSet {
+export function isBlindSet(update: Update): update is BlindSet {
   if (update.kind !== 'set' || update.expireAtMs === 'keep') return false;
   return update.condition === undefined && update.readsOld !== true;
 }
 
 /** The result of a `BlindSet`. Its version vector is decoded lazily from the row. */
-export class Overwritten implements UpdateResult {
+export class BlindSetResult implements UpdateResult {
   readonly applied = true;
   readonly before = undefined;
   readonly after = undefined;
@@ -280,7 +291,7 @@ export class Overwritten implements UpdateResult {
 }
 
 /** True if the command needs the previous value. Other commands avoid the cost of copying it. */
-function answersOld(update: Update): boolean {
+function needsOldValue(update: Update): boolean {
   switch (update.kind) {
     case 'set':
       return update.readsOld === true;
@@ -297,7 +308,7 @@ function answersOld(update: Update): boolean {
   }
 }
 
-function seenAfter(effect: UpdateEffect, seen: Sibling | undefined): VisibleValue | undefined {
+function valueAfter(effect: UpdateEffect, seen: Sibling | undefined): VisibleValue | undefined {
   switch (effect.kind) {
     case 'value':
       return effect;

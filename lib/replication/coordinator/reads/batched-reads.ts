@@ -6,20 +6,20 @@
  */
 import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
-import type { Known } from './digest-reads.ts';
+import type { QuorumRecord } from './digest-reads.ts';
 
-interface Waiting {
+interface Waiter {
   readonly r: number;
-  readonly turn: Deferred<Known>;
+  readonly result: Deferred<QuorumRecord>;
 }
 
 export class BatchedReads {
   /** For each key being read, the writes that arrived after that read started. */
-  readonly #reading = new Map<string, Waiting[]>();
-  readonly #read: (place: RecordKey, r: number) => MaybePromise<Known>;
+  readonly #reading = new Map<string, Waiter[]>();
+  readonly #read: (recordKey: RecordKey, r: number) => MaybePromise<QuorumRecord>;
 
   /** `read` is called with the highest R among the writes that share it. */
-  constructor(read: (place: RecordKey, r: number) => MaybePromise<Known>) {
+  constructor(read: (recordKey: RecordKey, r: number) => MaybePromise<QuorumRecord>) {
     this.#read = read;
   }
 
@@ -27,36 +27,36 @@ export class BatchedReads {
    * Joins the next quorum read of the key. Listeners run in arrival order, in the tick in which it
    * completes.
    */
-  join(place: RecordKey, r: number): Deferred<Known> {
-    const turn = new Deferred<Known>();
-    const late = this.#reading.get(place.id);
-    if (late !== undefined) late.push({ r, turn });
-    else this.#begin(place, [{ r, turn }]);
-    return turn;
+  join(recordKey: RecordKey, r: number): Deferred<QuorumRecord> {
+    const result = new Deferred<QuorumRecord>();
+    const queued = this.#reading.get(recordKey.id);
+    if (queued !== undefined) queued.push({ r, result });
+    else this.#startRead(recordKey, [{ r, result }]);
+    return result;
   }
 
-  #begin(place: RecordKey, batch: readonly Waiting[]): void {
-    this.#reading.set(place.id, []);
-    const r = batch.reduce((most, waiting) => Math.max(most, waiting.r), 1);
+  #startRead(recordKey: RecordKey, batch: readonly Waiter[]): void {
+    this.#reading.set(recordKey.id, []);
+    const r = batch.reduce((max, waiter) => Math.max(max, waiter.r), 1);
     runWithCallbacks(
-      () => this.#read(place, r),
-      (known) => {
-        for (const { turn } of batch) turn.resolve(known);
-        this.#goOn(place);
+      () => this.#read(recordKey, r),
+      (value) => {
+        for (const { result } of batch) result.resolve(value);
+        this.#startNext(recordKey);
       },
       (error) => {
-        for (const { turn } of batch) turn.reject(error);
-        this.#goOn(place);
+        for (const { result } of batch) result.reject(error);
+        this.#startNext(recordKey);
       },
     );
   }
 
-  #goOn(place: RecordKey): void {
-    const late = this.#reading.get(place.id) ?? [];
-    if (late.length > 0) {
-      this.#begin(place, late);
+  #startNext(recordKey: RecordKey): void {
+    const queued = this.#reading.get(recordKey.id) ?? [];
+    if (queued.length > 0) {
+      this.#startRead(recordKey, queued);
       return;
     }
-    this.#reading.delete(place.id);
+    this.#reading.delete(recordKey.id);
   }
 }

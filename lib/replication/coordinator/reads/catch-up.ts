@@ -11,7 +11,7 @@ import type { Replica } from '../../../storage/replica/replica.ts';
 import type { OperationSettings } from '../common/parts.ts';
 import type { ElementReads } from './element-reads.ts';
 
-interface CatchUpParts {
+interface CatchUpDeps {
   readonly replica: Replica;
   readonly settings: () => OperationSettings;
   readonly store: Store;
@@ -22,37 +22,37 @@ interface CatchUpParts {
  * Time limit for catching up. With very many keys, finding the large collections takes longer, and
  * the node relieves the other owners without finishing.
  */
-const catchUpMsMax = 30_000;
+const maxCatchUpMs = 30_000;
 
-export class CatchUp {
-  readonly #parts: CatchUpParts;
+export class CollectionCatchUp {
+  readonly #deps: CatchUpDeps;
   readonly #elements: Pick<ElementReads, 'confirm'>;
-  readonly #endAtMs: number;
+  readonly #deadlineMs: number;
   #hasFoundAll = false;
-  #isOver = false;
+  #isDone = false;
 
-  constructor(parts: CatchUpParts, elements: Pick<ElementReads, 'confirm'>) {
-    this.#parts = parts;
+  constructor(deps: CatchUpDeps, elements: Pick<ElementReads, 'confirm'>) {
+    this.#deps = deps;
     this.#elements = elements;
-    this.#endAtMs = parts.system.clock.monotonicMs() + catchUpMsMax;
-    const found = (): void => {
+    this.#deadlineMs = deps.system.clock.monotonicMs() + maxCatchUpMs;
+    const onScanned = (): void => {
       this.#hasFoundAll = true;
     };
-    parts.store.verified.listen(found, found);
-    parts.replica.preloader.onLoaded = (head) => this.#compare(head);
+    deps.store.verified.listen(onScanned, onScanned);
+    deps.replica.preloader.onLoaded = (meta) => this.#compare(meta);
   }
 
-  get isOver(): boolean {
-    const { replica, system } = this.#parts;
+  get isDone(): boolean {
+    const { replica, system } = this.#deps;
     const { preloader } = replica;
-    if (this.#isOver) return true;
-    const isThrough = this.#hasFoundAll && !preloader.isLoading;
-    this.#isOver = isThrough || system.clock.monotonicMs() >= this.#endAtMs;
-    if (this.#isOver) preloader.onLoaded = noop;
-    return this.#isOver;
+    if (this.#isDone) return true;
+    const isLoaded = this.#hasFoundAll && !preloader.isLoading;
+    this.#isDone = isLoaded || system.clock.monotonicMs() >= this.#deadlineMs;
+    if (this.#isDone) preloader.onLoaded = noop;
+    return this.#isDone;
   }
 
-  #compare(head: RecordKey): MaybePromise<unknown> {
-    return this.#elements.confirm(head, this.#parts.settings().quorum(head.db).r);
+  #compare(meta: RecordKey): MaybePromise<unknown> {
+    return this.#elements.confirm(meta, this.#deps.settings().quorum(meta.db).r);
   }
 }

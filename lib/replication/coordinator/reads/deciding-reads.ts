@@ -12,32 +12,33 @@ import { isPromise, type MaybePromise } from '../../../base/later.ts';
 import type { FailedPeerDrain } from '../../../cluster/leadership/last-messages.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
-import type { Damage } from '../common/damage.ts';
+import type { DamageTracker } from '../common/damage.ts';
 import type { TermsView } from '../common/parts.ts';
 
-export function readToDecide<T>(
-  parts: {
-    readonly damage: Damage;
+export function readBeforeWrite<T>(
+  deps: {
+    readonly damage: DamageTracker;
     readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
     readonly ring: RingView;
     readonly terms: TermsView;
   },
-  place: RecordKey,
+  recordKey: RecordKey,
   r: number,
   read: (r: number) => MaybePromise<T>,
 ): MaybePromise<T> {
-  const { damage, lastMessages, ring, terms } = parts;
+  const { damage, lastMessages, ring, terms } = deps;
   const { allDrained } = lastMessages;
-  if (isPromise(allDrained)) return allDrained.then(() => readToDecide(parts, place, r, read));
-  const owners = ring.ownersOf(place.slot);
-  const isUsual = !terms.hasRecentStart && !lastMessages.hasRecentDisconnect;
-  if (isUsual && !damage.isPossibleAmong(owners)) return read(r);
+  if (isPromise(allDrained))
+    return allDrained.then(() => readBeforeWrite(deps, recordKey, r, read));
+  const owners = ring.ownersOf(recordKey.slot);
+  const isStable = !terms.hasRecentStart && !lastMessages.hasRecentDisconnect;
+  if (isStable && !damage.isPossibleAmong(owners)) return read(r);
   // Suspect owners are left out, because they would block every write until they are marked down.
-  const readMost = (count: number): MaybePromise<T> => {
+  const readUpTo = (count: number): MaybePromise<T> => {
     if (count <= r) return read(r);
-    const known = read(count);
+    const result = read(count);
     // An owner may fail during the read, so retry with one fewer.
-    return isPromise(known) ? known.then(undefined, () => readMost(count - 1)) : known;
+    return isPromise(result) ? result.then(undefined, () => readUpTo(count - 1)) : result;
   };
-  return readMost(owners.filter((owner) => ring.status(owner) === 'up').length);
+  return readUpTo(owners.filter((owner) => ring.status(owner) === 'up').length);
 }

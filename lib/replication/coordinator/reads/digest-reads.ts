@@ -17,263 +17,269 @@ import { haveSameWinner, visibleSibling, withoutFlushed } from '../../../model/c
 import type { VisibleValue } from '../../../model/strings/update.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import { type Asked, type Bundled, Bundles } from '../common/bundles.ts';
-import type { Waiting } from '../common/delay-line.ts';
-import type { Expiries } from '../common/expiries.ts';
-import { peerKinds } from '../common/peer-kinds.ts';
-import { QuorumRead, type ReadParts } from './quorum-read.ts';
-import { compared, versionOfState, writeComparison } from './read-messages.ts';
+import { type BatchedRequest, type BatchTarget, RequestBatcher } from '../common/bundles.ts';
+import type { TimeoutListener } from '../common/delay-line.ts';
+import type { ExpiryBarrier } from '../common/expiries.ts';
+import { coordinatorKinds } from '../common/peer-kinds.ts';
+import { QuorumRead, type QuorumReadDeps } from './quorum-read.ts';
+import { compareStatus, stateDigest, writeComparison } from './read-messages.ts';
 import { writeBack } from './write-back.ts';
 
-interface DigestParts extends ReadParts {
-  readonly expiries: Expiries;
+interface DigestReadDeps extends QuorumReadDeps {
+  readonly expiries: ExpiryBarrier;
 }
 
 /** Converts a read into the caller's result. */
-interface Look<T> {
+interface ResultMapper<T> {
   /**
    * Builds the result when all queried members have this row. `row` is borrowed, and undefined if
    * none of them has the key.
    */
-  held(place: RecordKey, row: Buffer | undefined): T;
+  fromRow(recordKey: RecordKey, row: Buffer | undefined): T;
   /**
    * Builds the result from a merged record. `isReplicated` is true if R nodes already serve its
    * value.
    */
-  merged(record: Record, isHeld: boolean): T;
+  fromMerged(record: Record, isReplicated: boolean): T;
   /** Returns the final result, waiting if necessary until it is safe to expose. */
-  told(result: T): MaybePromise<T>;
+  finalize(result: T): MaybePromise<T>;
   /** True if the result must be written back to R nodes before it is returned. */
-  readonly mustBeHeld: boolean;
+  readonly needsWriteBack: boolean;
 }
 
 /** The result of the quorum read that precedes a write. */
-export interface Known {
+export interface QuorumRecord {
   readonly record: Record;
   /** False if the record's newest write has not reached all queried replicas yet. */
-  readonly isHeld: boolean;
+  readonly isReplicated: boolean;
 }
 
 export class DigestReads {
-  readonly #parts: DigestParts;
-  readonly #plain: Look<VisibleValue | undefined>;
-  readonly #whole: Look<Record>;
-  readonly #known: Look<Known>;
-  readonly #questions: Bundles;
-  readonly #secondLooks: SecondLooks;
+  readonly #deps: DigestReadDeps;
+  readonly #valueMapper: ResultMapper<VisibleValue | undefined>;
+  readonly #recordMapper: ResultMapper<Record>;
+  readonly #writeMapper: ResultMapper<QuorumRecord>;
+  readonly #batcher: RequestBatcher;
+  readonly #readRepair: DelayedReadRepair;
 
-  constructor(parts: DigestParts) {
-    this.#parts = parts;
-    this.#questions = new Bundles(parts, peerKinds.compare);
-    this.#secondLooks = new SecondLooks(parts);
-    const { replica, expiries } = parts;
-    this.#plain = {
-      held: ({ db }, row) => row && replica.valueReader.visibleIn(db, row, false, expiries.latest),
-      merged: (record) => certainlyShown(parts, record),
-      told: (shown) => expiries.told(shown),
-      mustBeHeld: true,
+  constructor(deps: DigestReadDeps) {
+    this.#deps = deps;
+    this.#batcher = new RequestBatcher(deps, coordinatorKinds.compare);
+    this.#readRepair = new DelayedReadRepair(deps);
+    const { replica, expiries } = deps;
+    this.#valueMapper = {
+      fromRow: ({ db }, row) =>
+        row && replica.valueReader.visibleIn(db, row, false, expiries.slowestClock),
+      fromMerged: (record) => visibleBySlowestClock(deps, record),
+      finalize: (value) => expiries.confirmValue(value),
+      needsWriteBack: true,
     };
-    this.#whole = {
-      held: (place, row) => (row ? replica.decodeRow(place, row).copy() : emptyRecord),
-      merged: (record) => record,
-      told: (record) => record,
-      mustBeHeld: true,
+    this.#recordMapper = {
+      fromRow: (recordKey, row) => (row ? replica.decodeRow(recordKey, row).copy() : emptyRecord),
+      fromMerged: (record) => record,
+      finalize: (record) => record,
+      needsWriteBack: true,
     };
-    const { held } = this.#whole;
-    this.#known = {
-      held: (place, row) => ({ record: held(place, row), isHeld: true }),
-      merged: (record, isHeld) => ({ record, isHeld }),
-      told: (known) => known,
-      mustBeHeld: false,
+    const { fromRow } = this.#recordMapper;
+    this.#writeMapper = {
+      fromRow: (recordKey, row) => ({ record: fromRow(recordKey, row), isReplicated: true }),
+      fromMerged: (record, isReplicated) => ({ record, isReplicated }),
+      finalize: (result) => result,
+      needsWriteBack: false,
     };
   }
 
   /** Reads the value for GET from R nodes. Fails with `-CLUSTERDOWN`. */
-  read(place: RecordKey, r: number): MaybePromise<VisibleValue | undefined> {
-    return this.#read(place, r, this.#plain);
+  read(recordKey: RecordKey, r: number): MaybePromise<VisibleValue | undefined> {
+    return this.#read(recordKey, r, this.#valueMapper);
   }
 
   /**
    * Returns the merged record without flushed siblings, or fails with `-CLUSTERDOWN`. `source` is a
    * member that must be queried because it has executed writes that may not be replicated yet.
    */
-  readRecord(place: RecordKey, r: number, source?: number): MaybePromise<Record> {
-    return this.#read(place, r, this.#whole, source);
+  readRecord(recordKey: RecordKey, r: number, source?: number): MaybePromise<Record> {
+    return this.#read(recordKey, r, this.#recordMapper, source);
   }
 
   /**
    * Reads the record for a write, without waiting for lagging replicas. Fails with `-CLUSTERDOWN`.
    */
-  readKnown(place: RecordKey, r: number): MaybePromise<Known> {
-    return this.#read(place, r, this.#known);
+  readForWrite(recordKey: RecordKey, r: number): MaybePromise<QuorumRecord> {
+    return this.#read(recordKey, r, this.#writeMapper);
   }
 
-  #read<T>(place: RecordKey, least: number, look: Look<T>, source?: number): MaybePromise<T> {
-    const { ring, replica } = this.#parts;
-    const owners = ring.ownersOf(place.slot);
+  #read<T>(
+    recordKey: RecordKey,
+    minR: number,
+    mapper: ResultMapper<T>,
+    source?: number,
+  ): MaybePromise<T> {
+    const { ring, replica } = this.#deps;
+    const owners = ring.ownersOf(recordKey.slot);
     const isOwner = owners.includes(ring.self);
-    const row = isOwner ? replica.peek(place) : undefined;
-    const asked = isOwner ? [ring.self] : [];
-    if (source !== undefined && source !== ring.self) asked.push(source);
-    const question = { place, r: Math.max(least, asked.length), look, source };
-    const { r } = question;
-    if (isOwner && row === undefined) return readQuorum(this.#parts, question);
-    while (asked.length < r) {
-      const member = ring.nearest(owners, asked);
-      if (member === undefined) return readQuorum(this.#parts, question);
-      asked.push(member);
+    const row = isOwner ? replica.peek(recordKey) : undefined;
+    const queried = isOwner ? [ring.self] : [];
+    if (source !== undefined && source !== ring.self) queried.push(source);
+    const query = { recordKey, r: Math.max(minR, queried.length), mapper, source };
+    const { r } = query;
+    if (isOwner && row === undefined) return readQuorum(this.#deps, query);
+    while (queried.length < r) {
+      const member = ring.nearest(owners, queried);
+      if (member === undefined) return readQuorum(this.#deps, query);
+      queried.push(member);
     }
-    if (r === 1 && row !== undefined) return look.told(look.held(place, row));
-    const read = new DigestRead(this.#parts, question, row, this.#secondLooks);
-    for (const member of asked) if (member !== ring.self) this.#questions.add(member, read);
-    return read.answer;
+    if (r === 1 && row !== undefined) return mapper.finalize(mapper.fromRow(recordKey, row));
+    const read = new DigestRead(this.#deps, query, row, this.#readRepair);
+    for (const member of queried) if (member !== ring.self) this.#batcher.add(member, read);
+    return read.outcome;
   }
 }
 
-interface Question<T> {
-  readonly place: RecordKey;
+interface ReadQuery<T> {
+  readonly recordKey: RecordKey;
   readonly r: number;
-  readonly look: Look<T>;
+  readonly mapper: ResultMapper<T>;
   readonly source: number | undefined;
 }
 
 /** An encoded record returned by another owner. */
-interface Other {
+interface RemoteRecord {
   readonly member: number;
   readonly bytes: Buffer;
 }
 
 /** The state of one digest read in flight. */
-class DigestRead<T> implements Bundled {
-  readonly answer = new Deferred<T>();
-  readonly #parts: ReadParts;
-  readonly #question: Question<T>;
-  readonly #secondLooks: SecondLooks;
+class DigestRead<T> implements BatchedRequest {
+  readonly outcome = new Deferred<T>();
+  readonly #deps: QuorumReadDeps;
+  readonly #query: ReadQuery<T>;
+  readonly #readRepair: DelayedReadRepair;
   /** The version of the read layout. */
   readonly #layout: number;
   readonly #isOwner: boolean;
   /** The result to return if all other owners have the same version. */
-  readonly #held: T;
+  readonly #localResult: T;
   /** The local version. Empty on a non-owner, so that every owner responds with its record. */
   readonly #version: Buffer;
   /** The encoded records of owners with a different version. */
-  #others: Other[] | undefined;
+  #others: RemoteRecord[] | undefined;
   /** Owners that hold the same version as this node. */
   readonly #same: number[] = [];
   #missing: number;
-  #isLeft = false;
+  #hasFallenBack = false;
 
   /** `row` is the borrowed local row, or undefined if this node is not an owner. */
   constructor(
-    parts: ReadParts,
-    question: Question<T>,
+    deps: QuorumReadDeps,
+    query: ReadQuery<T>,
     row: Buffer | undefined,
-    secondLooks: SecondLooks,
+    readRepair: DelayedReadRepair,
   ) {
-    const { replica, ring, mac } = parts;
-    const { place, r, look } = question;
-    this.#parts = parts;
-    this.#question = question;
-    this.#secondLooks = secondLooks;
+    const { replica, ring, mac } = deps;
+    const { recordKey, r, mapper } = query;
+    this.#deps = deps;
+    this.#query = query;
+    this.#readRepair = readRepair;
     this.#layout = ring.readLayout.version;
     this.#isOwner = row !== undefined;
-    this.#held = look.held(place, row);
-    this.#version = row ? versionOfState(replica.decodeRow(place, row).state, mac) : emptyBytes;
+    this.#localResult = mapper.fromRow(recordKey, row);
+    this.#version = row ? stateDigest(replica.decodeRow(recordKey, row).state, mac) : emptyBytes;
     this.#missing = row ? r - 1 : r;
   }
 
   writeTo(body: ByteWriter): void {
-    writeComparison(body, this.#layout, this.#question.place, this.#version);
+    writeComparison(body, this.#layout, this.#query.recordKey, this.#version);
   }
 
-  answered(asked: Asked, code: number, more: ByteReader): void {
-    if (code === compared.other) {
+  onResponse(target: BatchTarget, code: number, extra: ByteReader): void {
+    if (code === compareStatus.different) {
       this.#others ??= [];
-      this.#others.push({ member: asked.member, bytes: more.bytes(more.varint()) });
-    } else if (code === compared.same) this.#same.push(asked.member);
+      this.#others.push({ member: target.member, bytes: extra.bytes(extra.varint()) });
+    } else if (code === compareStatus.same) this.#same.push(target.member);
     else {
-      this.#leave(asked);
+      this.#fallBack(target);
       return;
     }
     this.#missing -= 1;
     if (this.#missing > 0) return;
-    if (this.#others === undefined) this.#tell(this.#held);
-    else this.#settleWith(this.#others, asked);
+    if (this.#others === undefined) this.#complete(this.#localResult);
+    else this.#mergeResponses(this.#others, target);
   }
 
-  late(asked: Asked): void {
-    this.#leave(asked);
+  onSlow(target: BatchTarget): void {
+    this.#fallBack(target);
   }
 
-  failed(asked: Asked): void {
-    this.#leave(asked);
+  onFailure(target: BatchTarget): void {
+    this.#fallBack(target);
   }
 
   /**
    * Merges the differing records with the local one, which is reread and can only have become
    * newer.
    */
-  #settleWith(others: readonly Other[], asked: Asked): void {
-    const { replica, ring } = this.#parts;
-    const { place, r, look } = this.#question;
-    const row = this.#isOwner ? replica.peek(place) : emptyBytes;
+  #mergeResponses(others: readonly RemoteRecord[], target: BatchTarget): void {
+    const { replica, ring } = this.#deps;
+    const { recordKey, r, mapper } = this.#query;
+    const row = this.#isOwner ? replica.peek(recordKey) : emptyBytes;
     if (row === undefined) {
-      this.#leave(asked);
+      this.#fallBack(target);
       return;
     }
-    const flushStamp = replica.flushed.of(place.db);
-    const own = row.length === 0 ? emptyRecord : replica.decodeRow(place, row).copy();
+    const flushStamp = replica.flushed.of(recordKey.db);
+    const own = row.length === 0 ? emptyRecord : replica.decodeRow(recordKey, row).copy();
     const records = others.map(({ bytes }) => withoutFlushed(decodeRecord(bytes), flushStamp));
-    const whole = records.reduce(mergeRecords, own);
-    const behind = others
-      .filter((_, at) => !haveSameWinner(records[at] ?? emptyRecord, whole))
+    const merged = records.reduce(mergeRecords, own);
+    const lagging = others
+      .filter((_, at) => !haveSameWinner(records[at] ?? emptyRecord, merged))
       .map(({ member }) => member);
-    if (this.#isOwner && !haveSameWinner(own, whole)) behind.push(ring.self, ...this.#same);
-    const isHeld = behind.length === 0;
-    const settle = (): void => this.#tell(look.merged(whole, isHeld));
-    if (isHeld || !look.mustBeHeld) settle();
-    else writeBack(this.#parts, place, whole, behind, asked.atMs).listen(settle, settle);
-    if (this.#isOwner || others.length > 1) this.#secondLooks.add(place, r);
+    if (this.#isOwner && !haveSameWinner(own, merged)) lagging.push(ring.self, ...this.#same);
+    const isReplicated = lagging.length === 0;
+    const settle = (): void => this.#complete(mapper.fromMerged(merged, isReplicated));
+    if (isReplicated || !mapper.needsWriteBack) settle();
+    else writeBack(this.#deps, recordKey, merged, lagging, target.atMs).listen(settle, settle);
+    if (this.#isOwner || others.length > 1) this.#readRepair.add(recordKey, r);
   }
 
-  #tell(result: T): void {
-    const told = this.#question.look.told(result);
-    if (isPromise(told)) told.then((value) => this.answer.resolve(value));
-    else this.answer.resolve(told);
+  #complete(result: T): void {
+    const finalized = this.#query.mapper.finalize(result);
+    if (isPromise(finalized)) finalized.then((value) => this.outcome.resolve(value));
+    else this.outcome.resolve(finalized);
   }
 
   /** Falls back to a full quorum read with the remaining time. */
-  #leave({ atMs }: Asked): void {
-    if (this.#isLeft || !this.answer.pending) return;
-    this.#isLeft = true;
-    this.answer.resolveWith(() => readQuorum(this.#parts, this.#question, atMs));
+  #fallBack({ atMs }: BatchTarget): void {
+    if (this.#hasFallenBack || !this.outcome.pending) return;
+    this.#hasFallenBack = true;
+    this.outcome.resolveWith(() => readQuorum(this.#deps, this.#query, atMs));
   }
 }
 
 function readQuorum<T>(
-  parts: ReadParts,
-  { place, r, look, source }: Question<T>,
+  deps: QuorumReadDeps,
+  { recordKey, r, mapper, source }: ReadQuery<T>,
   startedAtMs?: number,
 ): Deferred<T> {
-  return new QuorumRead(parts, place, r, { startedAtMs, source })
+  return new QuorumRead(deps, recordKey, r, { startedAtMs, source })
     .start()
-    .then((record) => look.told(look.merged(record, true)));
+    .then((record) => mapper.finalize(mapper.fromMerged(record, true)));
 }
 
 /** Returns the value that GET would return for `record`. */
-export function shownOf(
-  parts: { readonly expiries: Expiries; readonly replica: Replica },
+export function resolveVisibleValue(
+  deps: { readonly expiries: ExpiryBarrier; readonly replica: Replica },
   record: Record,
 ): MaybePromise<VisibleValue | undefined> {
-  return parts.expiries.told(certainlyShown(parts, record));
+  return deps.expiries.confirmValue(visibleBySlowestClock(deps, record));
 }
 
-function certainlyShown(
-  parts: { readonly expiries: Expiries; readonly replica: Replica },
+function visibleBySlowestClock(
+  deps: { readonly expiries: ExpiryBarrier; readonly replica: Replica },
   record: Record,
 ): VisibleValue | undefined {
-  countSiblings(parts, record);
-  return visibleSibling(record, parts.expiries.latest.wallMs());
+  countSiblings(deps, record);
+  return visibleSibling(record, deps.expiries.slowestClock.wallMs());
 }
 
 export function countSiblings(
@@ -284,32 +290,32 @@ export function countSiblings(
 }
 
 /** Maximum number of keys awaiting a recheck. Other keys are left for a later read to repair. */
-const looksMax = 256;
+const maxPendingRechecks = 256;
 
 /**
  * Read repair (Dynamo 5) for digest reads. A version mismatch usually means that a write is in
  * flight, so the key is read again after the request timeout and repaired only if the replicas
  * still differ.
  */
-class SecondLooks {
-  readonly #parts: ReadParts;
+class DelayedReadRepair {
+  readonly #deps: QuorumReadDeps;
   /** The waiting keys, by `memoryHash`. */
   readonly #keys = new Set<number>();
 
-  constructor(parts: ReadParts) {
-    this.#parts = parts;
+  constructor(deps: QuorumReadDeps) {
+    this.#deps = deps;
   }
 
   /** `r` is the quorum of the original read. */
-  add(place: RecordKey, r: number): void {
-    if (this.#keys.size >= looksMax || this.#keys.has(place.memoryHash)) return;
-    this.#keys.add(place.memoryHash);
-    const look: Waiting = {
-      waited: () => {
-        this.#keys.delete(place.memoryHash);
-        new QuorumRead(this.#parts, place, r).start();
+  add(recordKey: RecordKey, r: number): void {
+    if (this.#keys.size >= maxPendingRechecks || this.#keys.has(recordKey.memoryHash)) return;
+    this.#keys.add(recordKey.memoryHash);
+    const listener: TimeoutListener = {
+      onTimeout: () => {
+        this.#keys.delete(recordKey.memoryHash);
+        new QuorumRead(this.#deps, recordKey, r).start();
       },
     };
-    this.#parts.deadline.add(look);
+    this.#deps.deadline.add(listener);
   }
 }

@@ -17,18 +17,18 @@ import { emptyBytes } from '../../../base/bytes.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
 import { type RecordKey, readRecordKey } from '../../../storage/records/place.ts';
 
-const usualBytes = 128;
+const initialBufferBytes = 128;
 
 export interface ElementsRequest {
   /** The sync id of the last complete response, or 0 if there was none. */
-  readonly known: number;
-  readonly head: RecordKey;
-  readonly behind: Buffer;
+  readonly lastSyncId: number;
+  readonly meta: RecordKey;
+  readonly resumeAfter: Buffer;
   /**
    * Number of elements that the sender has in memory, so that the receiver can preload a large
    * collection.
    */
-  readonly ready?: number | undefined;
+  readonly cachedCount?: number | undefined;
   /**
    * The sender's Merkle hash of the key's slot. A member with the same hash has nothing to send.
    */
@@ -36,23 +36,23 @@ export interface ElementsRequest {
 }
 
 export interface ElementsPage {
-  readonly number: number;
+  readonly syncId: number;
   readonly hasMore: boolean;
   readonly elements: readonly { readonly element: Buffer; readonly record: Buffer }[];
 }
 
 /** The cursor that requests the first page of elements. */
-export const fromTheFirst: Buffer = emptyBytes;
+export const firstElementCursor: Buffer = emptyBytes;
 
-export const nothingNew: ElementsPage = { number: 0, hasMore: false, elements: [] };
+export const unchangedElementsPage: ElementsPage = { syncId: 0, hasMore: false, elements: [] };
 
 export function encodeElementsRequest(request: ElementsRequest): Buffer {
-  const { known, head, behind, ready, slotHash } = request;
-  const writer = new ByteWriter(usualBytes)
-    .u48(known)
-    .lengthPrefixed(head.storageKey)
-    .lengthPrefixed(behind);
-  if (ready !== undefined) writer.varint(ready);
+  const { lastSyncId, meta, resumeAfter, cachedCount, slotHash } = request;
+  const writer = new ByteWriter(initialBufferBytes)
+    .u48(lastSyncId)
+    .lengthPrefixed(meta.storageKey)
+    .lengthPrefixed(resumeAfter);
+  if (cachedCount !== undefined) writer.varint(cachedCount);
   if (slotHash !== undefined) writer.varint(slotHash.low >>> 0).varint(slotHash.high >>> 0);
   return writer.finish();
 }
@@ -60,20 +60,20 @@ export function encodeElementsRequest(request: ElementsRequest): Buffer {
 /** The result does not reference `body`. */
 export function decodeElementsRequest(body: Buffer): ElementsRequest {
   const reader = new ByteReader('an elements request', body);
-  const known = reader.u48();
-  const head = readRecordKey(reader);
-  const behind = reader.copy(reader.varint());
-  const ready = reader.isAtEnd ? 0 : reader.varint();
+  const lastSyncId = reader.u48();
+  const meta = readRecordKey(reader);
+  const resumeAfter = reader.copy(reader.varint());
+  const cachedCount = reader.isAtEnd ? 0 : reader.varint();
   const slotHash = reader.isAtEnd
     ? undefined
     : { low: reader.varint() | 0, high: reader.varint() | 0 };
   reader.expectEnd();
-  return { known, head, behind, ready, slotHash };
+  return { lastSyncId, meta, resumeAfter, cachedCount, slotHash };
 }
 
-export function encodeElementsPage({ number, hasMore, elements }: ElementsPage): Buffer {
-  const writer = new ByteWriter(usualBytes).u48(number);
-  if (number === 0) return writer.finish();
+export function encodeElementsPage({ syncId, hasMore, elements }: ElementsPage): Buffer {
+  const writer = new ByteWriter(initialBufferBytes).u48(syncId);
+  if (syncId === 0) return writer.finish();
   writer.byte(hasMore ? 1 : 0);
   for (const { element, record } of elements) writer.lengthPrefixed(element).lengthPrefixed(record);
   return writer.finish();
@@ -82,13 +82,13 @@ export function encodeElementsPage({ number, hasMore, elements }: ElementsPage):
 /** Elements and records are views of `body`. */
 export function decodeElementsPage(body: Buffer): ElementsPage {
   const reader = new ByteReader('an elements response', body);
-  const number = reader.u48();
-  if (number === 0) return nothingNew;
+  const syncId = reader.u48();
+  if (syncId === 0) return unchangedElementsPage;
   const hasMore = reader.byte() === 1;
   const elements: { element: Buffer; record: Buffer }[] = [];
   while (!reader.isAtEnd) {
     const element = reader.bytes(reader.varint());
     elements.push({ element, record: reader.bytes(reader.varint()) });
   }
-  return { number, hasMore, elements };
+  return { syncId, hasMore, elements };
 }

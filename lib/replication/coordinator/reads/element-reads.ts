@@ -23,49 +23,49 @@ import type { Store } from '../../../storage/engine/store.ts';
 import { parseRecordKey, type RecordKey } from '../../../storage/records/place.ts';
 import { encodedRecordInRow } from '../../../storage/records/stored-record.ts';
 import { largeCollectionSize } from '../../../storage/replica/collections/found-keys.ts';
-import type { Damage } from '../common/damage.ts';
-import { timeoutFor } from '../common/deadlines.ts';
+import type { DamageTracker } from '../common/damage.ts';
+import { timeoutForSize } from '../common/deadlines.ts';
 import type { SlotHashes } from '../common/parts.ts';
-import { peerKinds } from '../common/peer-kinds.ts';
-import { tooFew } from '../common/unanswered.ts';
+import { coordinatorKinds } from '../common/peer-kinds.ts';
+import { tooFewReplicasError } from '../common/unanswered.ts';
 import {
   decodeElementsPage,
   type ElementsPage,
   encodeElementsRequest,
-  fromTheFirst,
+  firstElementCursor,
 } from './element-messages.ts';
-import { QuorumRead, type ReadParts, soundCopiesNeeded } from './quorum-read.ts';
-import { unlikeElements } from './unlike-elements.ts';
+import { QuorumRead, type QuorumReadDeps, repairQuorumSize } from './quorum-read.ts';
+import { findDifferingElements } from './unlike-elements.ts';
 
-interface ElementParts extends ReadParts {
-  readonly damage: Damage;
+interface ElementReadDeps extends QuorumReadDeps {
+  readonly damage: DamageTracker;
   readonly store: Store;
   readonly trees: SlotHashes;
 }
 type Elements = ElementsPage['elements'];
 
 /** Number of slot hash comparisons, and the delay between them, before a full transfer. */
-const looksMax = 3;
-const lookAgainMs = 50;
+const maxComparisons = 3;
+const compareRetryMs = 50;
 /** Maximum number of cached sync ids. A collection whose id was evicted needs a full sync. */
-const knownMax = 100_000;
+const maxSyncIds = 100_000;
 
 export class ElementReads {
-  readonly #parts: ElementParts;
+  readonly #deps: ElementReadDeps;
   /** The last sync id received, keyed by member, local epoch, layout and key. */
-  readonly #known = new LinkedMap<string, number>();
+  readonly #syncIds = new LinkedMap<string, number>();
   /** Initial syncs in flight, keyed like `#syncIds`. */
-  readonly #readings = new Map<string, Promise<boolean>>();
+  readonly #initialSyncs = new Map<string, Promise<boolean>>();
   /**
    * Ids of keys whose metadata record has not been read since a peer reported changes. Peers report
    * each change only once.
    */
-  readonly #unread = new Set<string>();
+  readonly #staleMeta = new Set<string>();
   /** Ids of collections being synchronized because a plain write is about to replace them. */
-  readonly #ending = new Set<string>();
+  readonly #overwriting = new Set<string>();
 
-  constructor(parts: ElementParts) {
-    this.#parts = parts;
+  constructor(deps: ElementReadDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -78,53 +78,55 @@ export class ElementReads {
    * (`catch-up.ts`).
    */
   confirm(
-    head: RecordKey,
+    meta: RecordKey,
     r: number,
-    source: number = this.#parts.ring.self,
-    least: number = r,
+    source: number = this.#deps.ring.self,
+    minR: number = r,
   ): MaybePromise<boolean> {
-    const { ring, hedge, replica, damage } = this.#parts;
-    if (ring.isDown(source)) return this.confirm(head, r, ring.self, least);
-    const owners = ring.ownersOf(head.slot);
+    const { ring, hedge, replica, damage } = this.#deps;
+    if (ring.isDown(source)) return this.confirm(meta, r, ring.self, minR);
+    const owners = ring.ownersOf(meta.slot);
     // A replica with corrupt rows does not count toward R if the other owners can form a quorum.
-    const isHoled = damage.isPossible && this.#hasHoles(head) && least < owners.length;
-    const own = owners.includes(ring.self) && !isHoled ? 1 : 0;
-    const isLarge = replica.elements.collections.countOf(head) >= largeCollectionSize;
+    const isLocalCorrupt = damage.isPossible && this.#hasCorruptRows(meta) && minR < owners.length;
+    const own = owners.includes(ring.self) && !isLocalCorrupt ? 1 : 0;
+    const isLarge = replica.elements.collections.countOf(meta) >= largeCollectionSize;
     const ready = owners.filter((owner) => !isLarge || ring.isCoordinating(owner));
-    const wanted = Math.max(least, Math.min(r, ready.length - (isHoled ? 1 : 0)));
-    const isDoubtful = damage.isPossible && owners.length > 1;
-    const needed = Math.max(wanted - own, source === ring.self && !isDoubtful ? 0 : 1);
+    const wanted = Math.max(minR, Math.min(r, ready.length - (isLocalCorrupt ? 1 : 0)));
+    const mayBeDamaged = damage.isPossible && owners.length > 1;
+    const needed = Math.max(wanted - own, source === ring.self && !mayBeDamaged ? 0 : 1);
     if (needed <= 0) return true;
     const done = new Deferred<boolean>();
     let isSame = true;
-    const asked = [ring.self];
-    let answered = 0;
-    let open = 0;
-    let isSourceOpen = source !== ring.self;
-    const askNext = (): void => {
-      const member = asked.includes(source)
-        ? (ring.nearest(ready, asked) ?? ring.nearest(ring.ownersOf(head.slot), asked))
+    const queried = [ring.self];
+    let responses = 0;
+    let outstanding = 0;
+    let isSourcePending = source !== ring.self;
+    const queryNext = (): void => {
+      const member = queried.includes(source)
+        ? (ring.nearest(ready, queried) ?? ring.nearest(ring.ownersOf(meta.slot), queried))
         : source;
       if (member === undefined) {
-        if (open === 0) done.reject(tooFew(Math.max(r, needed + own), answered + own));
+        if (outstanding === 0)
+          done.reject(tooFewReplicasError(Math.max(r, needed + own), responses + own));
         return;
       }
-      asked.push(member);
-      open += 1;
-      const patience = hedge.add({ waited: () => done.pending && askNext() });
-      const close = (isAnswer: boolean): void => {
-        patience.cancel();
-        open -= 1;
-        if (member === source) isSourceOpen = false;
-        if (answered >= needed && !isSourceOpen) done.resolve(isSame && !this.#unread.has(head.id));
+      queried.push(member);
+      outstanding += 1;
+      const hedgeTimer = hedge.add({ onTimeout: () => done.pending && queryNext() });
+      const close = (succeeded: boolean): void => {
+        hedgeTimer.cancel();
+        outstanding -= 1;
+        if (member === source) isSourcePending = false;
+        if (responses >= needed && !isSourcePending)
+          done.resolve(isSame && !this.#staleMeta.has(meta.id));
         // The last response may still leave the quorum short, if another owner failed earlier.
-        else if (!isAnswer || open === 0) askNext();
+        else if (!succeeded || outstanding === 0) queryNext();
       };
       runWithCallbacks(
-        () => this.#takeFrom(member, head),
-        (hadNews) => {
-          answered += 1;
-          isSame &&= !hadNews;
+        () => this.#syncFrom(member, meta),
+        (hadChanges) => {
+          responses += 1;
+          isSame &&= !hadChanges;
           close(true);
         },
         (error) => {
@@ -134,7 +136,7 @@ export class ElementReads {
         },
       );
     };
-    for (let count = 0; count < needed; count += 1) askNext();
+    for (let count = 0; count < needed; count += 1) queryNext();
     return done;
   }
 
@@ -142,78 +144,85 @@ export class ElementReads {
    * Like `confirm`, for a write that replaces the collection. That write must supersede as many
    * elements as possible, so fetched elements also overwrite corrupt rows.
    */
-  async confirmToEnd(head: RecordKey, r: number, least: number): Promise<void> {
-    this.#ending.add(head.id);
+  async confirmForOverwrite(meta: RecordKey, r: number, minR: number): Promise<void> {
+    this.#overwriting.add(meta.id);
     try {
-      await this.confirm(head, r, this.#parts.ring.self, least);
+      await this.confirm(meta, r, this.#deps.ring.self, minR);
     } finally {
-      this.#ending.delete(head.id);
+      this.#overwriting.delete(meta.id);
     }
   }
 
   /** Records that the key's metadata record has been read from a quorum and merged locally. */
-  hasRead({ id }: RecordKey): void {
-    this.#unread.delete(id);
+  markMetaRead({ id }: RecordKey): void {
+    this.#staleMeta.delete(id);
   }
 
   /**
    * Fetches changes from `member` and returns false if there were none. The first caller performs a
    * full sync, and concurrent callers wait for it.
    */
-  #takeFrom(member: number, head: RecordKey): MaybePromise<boolean> {
-    const { ring, replica } = this.#parts;
+  #syncFrom(member: number, meta: RecordKey): MaybePromise<boolean> {
+    const { ring, replica } = this.#deps;
     // A new owner may have dropped the rows that it had when it last owned the key.
-    const layout = ring.coordinatorsOf(head.slot).includes(ring.self) ? 0 : ring.version;
+    const layout = ring.coordinatorsOf(meta.slot).includes(ring.self) ? 0 : ring.version;
     // The epoch is included because, after a failed commit, this node may lack writes that it sent
     // to the member.
-    const name = `${member} ${replica.actors.epoch} ${layout} ${head.id}`;
-    const underWay = this.#readings.size === 0 ? undefined : this.#readings.get(name);
-    return andThen(underWay, () => {
-      const known = this.#known.get(name);
-      if (known === undefined) return this.#readFirst(member, head, name);
-      return this.#readNews(member, head, name, known);
+    const cacheKey = `${member} ${replica.actors.epoch} ${layout} ${meta.id}`;
+    const inFlight = this.#initialSyncs.size === 0 ? undefined : this.#initialSyncs.get(cacheKey);
+    return andThen(inFlight, () => {
+      const lastSyncId = this.#syncIds.get(cacheKey);
+      if (lastSyncId === undefined) return this.#readFirst(member, meta, cacheKey);
+      return this.#readChanges(member, meta, cacheKey, lastSyncId);
     });
   }
 
-  async #readFirst(member: number, head: RecordKey, name: string): Promise<boolean> {
-    const reading = this.#readAll(member, head, name);
-    this.#readings.set(name, reading);
+  async #readFirst(member: number, meta: RecordKey, cacheKey: string): Promise<boolean> {
+    const sync = this.#readAll(member, meta, cacheKey);
+    this.#initialSyncs.set(cacheKey, sync);
     try {
-      return await reading;
+      return await sync;
     } finally {
-      if (this.#readings.get(name) === reading) this.#readings.delete(name);
+      if (this.#initialSyncs.get(cacheKey) === sync) this.#initialSyncs.delete(cacheKey);
     }
   }
 
-  #readNews(member: number, head: RecordKey, name: string, known: number): MaybePromise<boolean> {
-    return this.#ask(member, head, known, fromTheFirst).then(({ number, hasMore, elements }) => {
-      if (number === 0) return false;
-      // There are too many changes for a delta. Compare hashes first, since this node may have them
-      // already.
-      if (hasMore) return this.#readAll(member, head, name);
-      return this.#merge(this.#parts.ring.idOf(member), head, elements).then(() => {
-        this.#remember(name, head, number);
-        return true;
-      });
-    });
+  #readChanges(
+    member: number,
+    meta: RecordKey,
+    cacheKey: string,
+    lastSyncId: number,
+  ): MaybePromise<boolean> {
+    return this.#requestPage(member, meta, lastSyncId, firstElementCursor).then(
+      ({ syncId, hasMore, elements }) => {
+        if (syncId === 0) return false;
+        // There are too many changes for a delta. Compare hashes first, since this node may have them
+        // already.
+        if (hasMore) return this.#readAll(member, meta, cacheKey);
+        return this.#merge(this.#deps.ring.idOf(member), meta, elements).then(() => {
+          this.#remember(cacheKey, meta, syncId);
+          return true;
+        });
+      },
+    );
   }
 
-  async #readAll(member: number, head: RecordKey, name: string): Promise<boolean> {
-    const from = this.#parts.ring.idOf(member);
-    let page = await this.#compare(member, head);
-    const { number } = page;
+  async #readAll(member: number, meta: RecordKey, cacheKey: string): Promise<boolean> {
+    const from = this.#deps.ring.idOf(member);
+    let page = await this.#compare(member, meta);
+    const { syncId } = page;
     for (;;) {
       const last = page.hasMore ? page.elements.at(-1) : undefined;
       const [next] = await Promise.all([
-        last && this.#ask(member, head, number, Buffer.from(last.element)),
-        this.#mergeUnlike(from, head, page.elements),
+        last && this.#requestPage(member, meta, syncId, Buffer.from(last.element)),
+        this.#mergeDiffering(from, meta, page.elements),
       ]);
       if (next === undefined) break;
       // Older releases restart the sync whenever the collection changes.
-      if (next.number !== number) return this.#readAll(member, head, name);
+      if (next.syncId !== syncId) return this.#readAll(member, meta, cacheKey);
       page = next;
     }
-    this.#remember(name, head, number);
+    this.#remember(cacheKey, meta, syncId);
     return true;
   }
 
@@ -222,58 +231,58 @@ export class ElementReads {
    * write in flight makes them differ briefly, so the comparison is retried before a large
    * collection is transferred.
    */
-  async #compare(member: number, head: RecordKey): Promise<ElementsPage> {
-    const { ring, system, trees } = this.#parts;
-    for (let left = looksMax; ; left -= 1) {
+  async #compare(member: number, meta: RecordKey): Promise<ElementsPage> {
+    const { ring, system, trees } = this.#deps;
+    for (let left = maxComparisons; ; left -= 1) {
       // The in-memory hashes do not reflect rows that were corrupted on disk.
-      const mayCompare = ring.allSupport('same-slot') && !this.#hasHoles(head);
-      const isStored = mayCompare && (await this.#isStored(head));
-      const slotHash = isStored && trees.complete ? trees.slot(head.slot) : undefined;
-      const page = await this.#ask(member, head, 0, fromTheFirst, slotHash);
+      const mayCompare = ring.allSupport('same-slot') && !this.#hasCorruptRows(meta);
+      const isStored = mayCompare && (await this.#isStored(meta));
+      const slotHash = isStored && trees.complete ? trees.slot(meta.slot) : undefined;
+      const page = await this.#requestPage(member, meta, 0, firstElementCursor, slotHash);
       if (!page.hasMore || left === 1) return page;
-      await sleepFor(system.timers, lookAgainMs);
+      await sleepFor(system.timers, compareRetryMs);
     }
   }
 
-  #hasHoles(head: RecordKey): boolean {
-    return this.#parts.replica.elements.collections.corruptRowsOf(head).length > 0;
+  #hasCorruptRows(meta: RecordKey): boolean {
+    return this.#deps.replica.elements.collections.corruptRowsOf(meta).length > 0;
   }
 
-  #remember(name: string, { id }: RecordKey, number: number): void {
-    if (this.#unread.size >= knownMax) {
-      this.#known.clear();
-      this.#unread.clear();
+  #remember(cacheKey: string, { id }: RecordKey, syncId: number): void {
+    if (this.#staleMeta.size >= maxSyncIds) {
+      this.#syncIds.clear();
+      this.#staleMeta.clear();
     }
-    this.#unread.add(id);
-    this.#known.set(name, number);
-    const { size, oldest } = this.#known;
-    if (size > knownMax && oldest !== undefined) this.#known.delete(oldest.key);
+    this.#staleMeta.add(id);
+    this.#syncIds.set(cacheKey, syncId);
+    const { size, oldest } = this.#syncIds;
+    if (size > maxSyncIds && oldest !== undefined) this.#syncIds.delete(oldest.key);
   }
 
   /**
    * Requests one page. If `slotHash` matches, the member returns an empty page without reading any
    * rows.
    */
-  #ask(
+  #requestPage(
     member: number,
-    head: RecordKey,
-    known: number,
-    behind: Buffer,
+    meta: RecordKey,
+    lastSyncId: number,
+    resumeAfter: Buffer,
     slotHash?: Hash64,
   ): Deferred<ElementsPage> {
-    const { ring, transport, replica } = this.#parts;
-    const ready = ring.allSupport('same-slot')
-      ? replica.elements.collections.countOf(head)
+    const { ring, transport, replica } = this.#deps;
+    const cachedCount = ring.allSupport('same-slot')
+      ? replica.elements.collections.countOf(meta)
       : undefined;
-    const body = encodeElementsRequest({ known, head, behind, ready, slotHash });
+    const body = encodeElementsRequest({ lastSyncId, meta, resumeAfter, cachedCount, slotHash });
     return transport
-      .call(ring.idOf(member), peerKinds.elements, body, timeoutFor(this.#parts, 0))
-      .then((answer) => decodeElementsPage(pooledCopy(answer)));
+      .call(ring.idOf(member), coordinatorKinds.elements, body, timeoutForSize(this.#deps, 0))
+      .then((response) => decodeElementsPage(pooledCopy(response)));
   }
 
   /** Waits for local writes to the elements to commit. Returns false if the commit failed. */
-  #isStored(head: RecordKey): Promise<boolean> {
-    const committed = Promise.resolve(this.#parts.replica.staging.elementsCommitted(head));
+  #isStored(meta: RecordKey): Promise<boolean> {
+    const committed = Promise.resolve(this.#deps.replica.staging.elementsCommitted(meta));
     return committed.then(
       () => true,
       () => false,
@@ -284,43 +293,43 @@ export class ElementReads {
    * Merges the elements that differ locally. `elements` is one page of a full sync, in storage
    * order.
    */
-  async #mergeUnlike(from: string, head: RecordKey, elements: Elements): Promise<void> {
-    const { replica, store } = this.#parts;
-    const hasHoles = this.#hasHoles(head);
+  async #mergeDiffering(from: string, meta: RecordKey, elements: Elements): Promise<void> {
+    const { replica, store } = this.#deps;
+    const hasCorruptRows = this.#hasCorruptRows(meta);
     // After a delete, the member may still have millions of superseded rows.
     const unknown = elements.filter(({ element, record }) => {
-      const place = placeOfElementKey(head, element);
-      if (hasHoles) replica.rows.uncache(place);
-      const isDead = replica.elements.isCovered(place, decodeVersionVector(record, 0));
-      return !isDead && !this.#holds(place, record);
+      const recordKey = toElementRecordKey(meta, element);
+      if (hasCorruptRows) replica.rows.uncache(recordKey);
+      const isDead = replica.elements.isCovered(recordKey, decodeVersionVector(record, 0));
+      return !isDead && !this.#holds(recordKey, record);
     });
-    await this.#merge(from, head, await unlikeElements(store, head, unknown));
+    await this.#merge(from, meta, await findDifferingElements(store, meta, unknown));
   }
 
   /**
    * Merges elements received from `from`. They are tracked as changes for every peer except that
    * one.
    */
-  async #merge(from: string, head: RecordKey, elements: Elements): Promise<void> {
-    const { replica } = this.#parts;
-    const flushStamp = replica.flushed.of(head.db);
-    const incoming: { readonly place: RecordKey; readonly record: Record }[] = [];
+  async #merge(from: string, meta: RecordKey, elements: Elements): Promise<void> {
+    const { replica } = this.#deps;
+    const flushStamp = replica.flushed.of(meta.db);
+    const incoming: { readonly recordKey: RecordKey; readonly record: Record }[] = [];
     for (const { element, record } of elements) {
-      const place = placeOfElementKey(head, element);
+      const recordKey = toElementRecordKey(meta, element);
       // Usually both hold the same, and there is nothing to merge.
-      if (this.#holds(place, record)) continue;
+      if (this.#holds(recordKey, record)) continue;
       const sent = decodeRecord(record);
-      incoming.push({ place, record: withoutFlushed(sent, flushStamp) });
+      incoming.push({ recordKey, record: withoutFlushed(sent, flushStamp) });
     }
     if (incoming.length === 0) return;
     try {
       await replica.staging.merge(incoming, noop, from);
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
-      const isEnding = this.#ending.has(head.id);
+      const isOverwriting = this.#overwriting.has(meta.id);
       await Promise.all(
-        incoming.map(({ place, record }) =>
-          isEnding ? replica.merge(place, record) : this.#mergeOne(place, record),
+        incoming.map(({ recordKey, record }) =>
+          isOverwriting ? replica.merge(recordKey, record) : this.#mergeOne(recordKey, record),
         ),
       );
     }
@@ -330,25 +339,25 @@ export class ElementReads {
    * Merges one element. A corrupt local row is first repaired from a quorum, since a single member
    * may have missed the write that it held.
    */
-  async #mergeOne(place: RecordKey, record: Record): Promise<void> {
-    const { replica } = this.#parts;
+  async #mergeOne(recordKey: RecordKey, record: Record): Promise<void> {
+    const { replica } = this.#deps;
     try {
-      await replica.readRecord(place);
+      await replica.readRecord(recordKey);
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
-      const needed = Math.max(1, soundCopiesNeeded(this.#parts, place.db));
-      await replica.merge(place, await new QuorumRead(this.#parts, place, needed).start());
+      const needed = Math.max(1, repairQuorumSize(this.#deps, recordKey.db));
+      await replica.merge(recordKey, await new QuorumRead(this.#deps, recordKey, needed).start());
     }
-    await replica.merge(place, record);
+    await replica.merge(recordKey, record);
   }
 
   /** True if the cache shows that exactly this record is committed locally. */
-  #holds(place: RecordKey, record: Buffer): boolean {
-    const row = this.#parts.replica.peek(place);
+  #holds(recordKey: RecordKey, record: Buffer): boolean {
+    const row = this.#deps.replica.peek(recordKey);
     return row !== undefined && row.length > 0 && encodedRecordInRow(row).equals(record);
   }
 }
 
-function placeOfElementKey(head: RecordKey, element: Buffer): RecordKey {
-  return parseRecordKey(Buffer.concat([head.storageKey, element]));
+function toElementRecordKey(meta: RecordKey, element: Buffer): RecordKey {
+  return parseRecordKey(Buffer.concat([meta.storageKey, element]));
 }

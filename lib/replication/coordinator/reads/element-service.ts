@@ -23,13 +23,13 @@ import {
   type ElementsPage,
   type ElementsRequest,
   encodeElementsPage,
-  nothingNew,
+  unchangedElementsPage,
 } from './element-messages.ts';
 
 const pageBytes = 512 * 1024;
 const pageRows = 500;
 /** Maximum number of cursor reads per page, even if most rows are filtered out. */
-const readsMax = 100;
+const maxReads = 100;
 
 export interface ElementServiceDeps {
   readonly replica: Replica;
@@ -38,74 +38,74 @@ export interface ElementServiceDeps {
 }
 
 export class ElementService {
-  readonly #parts: ElementServiceDeps;
+  readonly #deps: ElementServiceDeps;
 
-  constructor(parts: ElementServiceDeps) {
-    this.#parts = parts;
+  constructor(deps: ElementServiceDeps) {
+    this.#deps = deps;
   }
 
-  answer(from: PeerId, body: Buffer): MaybePromise<Buffer> {
+  handle(from: PeerId, body: Buffer): MaybePromise<Buffer> {
     const request = decodeElementsRequest(body);
-    const { known, head, behind, ready = 0 } = request;
-    const { replica } = this.#parts;
-    const isFirst = behind.length === 0;
-    if (isFirst) replica.preloader.request(head, ready);
+    const { lastSyncId, meta, resumeAfter, cachedCount = 0 } = request;
+    const { replica } = this.#deps;
+    const isFirst = resumeAfter.length === 0;
+    if (isFirst) replica.preloader.request(meta, cachedCount);
     // Changes made during a paged sync are reported in the next sync.
-    const since = isFirst ? replica.elements.changeLog.since(head.id, from, known) : undefined;
-    if (since?.isSame === true) return encodeElementsPage(nothingNew);
+    const since = isFirst ? replica.elements.changeLog.since(meta.id, from, lastSyncId) : undefined;
+    if (since?.isSame === true) return encodeElementsPage(unchangedElementsPage);
     return this.#pageFor(from, request, since?.elements).then(encodeElementsPage);
   }
 
   /** `changed` lists the elements modified since the member's last sync, if they are known. */
   async #pageFor(
     from: PeerId,
-    { known, head, behind, slotHash }: ElementsRequest,
+    { lastSyncId, meta, resumeAfter, slotHash }: ElementsRequest,
     changed: readonly string[] | undefined,
   ): Promise<ElementsPage> {
-    const { replica, trees } = this.#parts;
-    const isFirst = behind.length === 0;
-    const number = isFirst ? replica.elements.changeLog.cursorFor(head.id, from) : known;
+    const { replica, trees } = this.#deps;
+    const isFirst = resumeAfter.length === 0;
+    const syncId = isFirst ? replica.elements.changeLog.cursorFor(meta.id, from) : lastSyncId;
     if (changed !== undefined) {
-      const elements = await this.#changed(head, changed);
-      if (elements !== undefined) return { number, hasMore: false, elements };
+      const elements = await this.#changed(meta, changed);
+      if (elements !== undefined) return { syncId, hasMore: false, elements };
     }
-    if (!replica.rows.mayHoldElements(head)) return { number, hasMore: false, elements: [] };
-    await replica.staging.elementsCommitted(head);
-    if (slotHash !== undefined && trees.complete && hash64Equals(trees.slot(head.slot), slotHash)) {
-      return { number, hasMore: false, elements: [] };
+    if (!replica.rows.mayHoldElements(meta)) return { syncId, hasMore: false, elements: [] };
+    await replica.staging.elementsCommitted(meta);
+    if (slotHash !== undefined && trees.complete && hash64Equals(trees.slot(meta.slot), slotHash)) {
+      return { syncId, hasMore: false, elements: [] };
     }
-    const few = isFirst ? this.#atHand(head) : undefined;
-    if (few !== undefined) return { number, hasMore: false, elements: few };
-    return { number, ...(await this.#read({ known, head, behind })) };
+    const cached = isFirst ? this.#cachedElements(meta) : undefined;
+    if (cached !== undefined) return { syncId, hasMore: false, elements: cached };
+    return { syncId, ...(await this.#read({ lastSyncId, meta, resumeAfter })) };
   }
 
   /** Returns all elements of a key if they are cached and fit in one page. */
-  #atHand(head: RecordKey): ElementsPage['elements'] | undefined {
-    const rows = this.#parts.replica.rows.peekElements(head);
+  #cachedElements(meta: RecordKey): ElementsPage['elements'] | undefined {
+    const rows = this.#deps.replica.rows.peekElements(meta);
     if (rows === undefined) return undefined;
-    if (rows.reduce((bytes, row) => bytes + bytesOf(row), 0) > pageBytes) return undefined;
-    return this.#withoutDead(head, rows).map(({ key, value }) =>
-      this.#asSent(head, { key, value: pooledCopy(value) }),
+    if (rows.reduce((bytes, row) => bytes + rowSize(row), 0) > pageBytes) return undefined;
+    return this.#withoutDead(meta, rows).map(({ key, value }) =>
+      this.#toWireElement(meta, { key, value: pooledCopy(value) }),
     );
   }
 
-  #asSent(head: RecordKey, { key, value }: StorageEntry): ElementsPage['elements'][number] {
-    const record = recordUnder(this.#parts.replica.flushed.of(head.db), value);
-    return { element: key.subarray(head.storageKey.length), record };
+  #toWireElement(meta: RecordKey, { key, value }: StorageEntry): ElementsPage['elements'][number] {
+    const record = encodeUnflushed(this.#deps.replica.flushed.of(meta.db), value);
+    return { element: key.subarray(meta.storageKey.length), record };
   }
 
   /** Returns the current records of `elements`, or undefined if they do not fit in one page. */
   async #changed(
-    head: RecordKey,
+    meta: RecordKey,
     elements: readonly string[],
   ): Promise<ElementsPage['elements'] | undefined> {
-    const { replica } = this.#parts;
+    const { replica } = this.#deps;
     const found: { element: Buffer; record: Buffer }[] = [];
     let bytes = 0;
     for (const name of elements) {
       const element = Buffer.from(name, 'latin1');
-      const place = parseRecordKey(Buffer.concat([head.storageKey, element]));
-      const held = await replica.readRecord(place);
+      const recordKey = parseRecordKey(Buffer.concat([meta.storageKey, element]));
+      const held = await replica.readRecord(recordKey);
       if (held.vv.length === 0) continue;
       const record = encodeRecord(held);
       bytes += element.length + record.length;
@@ -115,25 +115,27 @@ export class ElementService {
     return found;
   }
 
-  async #read({ head, behind }: ElementsRequest): Promise<Omit<ElementsPage, 'number'>> {
-    const { store } = this.#parts;
-    const range = elementRange(head.storageKey);
+  async #read({ meta, resumeAfter }: ElementsRequest): Promise<Omit<ElementsPage, 'syncId'>> {
+    const { store } = this.#deps;
+    const range = elementRange(meta.storageKey);
     const from =
-      behind.length === 0 ? range.from : keySuccessor(Buffer.concat([head.storageKey, behind]));
+      resumeAfter.length === 0
+        ? range.from
+        : keySuccessor(Buffer.concat([meta.storageKey, resumeAfter]));
     const cursor = store.cursor({ ...range, from });
     const elements: { element: Buffer; record: Buffer }[] = [];
     let bytes = 0;
     try {
-      for (let reads = 0; bytes === 0 || (bytes < pageBytes && reads < readsMax); reads += 1) {
+      for (let reads = 0; bytes === 0 || (bytes < pageBytes && reads < maxReads); reads += 1) {
         const rows = await cursor.next(pageRows);
         if (rows.length === 0) return { hasMore: false, elements };
         // Skipping a corrupt row would make the response look complete. Fail, so that another owner
         // is queried.
-        const areSound = rows.every(({ key, value }) => store.verify(key, value));
-        if (!areSound) throw new StoreError('corrupt');
-        for (const row of this.#withoutDead(head, rows)) {
-          elements.push(this.#asSent(head, row));
-          bytes += bytesOf(row);
+        const areValid = rows.every(({ key, value }) => store.verify(key, value));
+        if (!areValid) throw new StoreError('corrupt');
+        for (const row of this.#withoutDead(meta, rows)) {
+          elements.push(this.#toWireElement(meta, row));
+          bytes += rowSize(row);
         }
       }
       return { hasMore: true, elements };
@@ -146,19 +148,19 @@ export class ElementService {
    * Filters out the elements superseded by the key's version vector. The last row is always kept,
    * because it is the cursor for the next page.
    */
-  #withoutDead(head: RecordKey, rows: readonly StorageEntry[]): readonly StorageEntry[] {
-    const row = this.#parts.replica.peek(head);
+  #withoutDead(meta: RecordKey, rows: readonly StorageEntry[]): readonly StorageEntry[] {
+    const row = this.#deps.replica.peek(meta);
     if (row === undefined || row.length === 0) return rows;
     return rows.filter(({ value }, at) => at === rows.length - 1 || !supersedesElement(row, value));
   }
 }
 
-function bytesOf({ key, value }: StorageEntry): number {
+function rowSize({ key, value }: StorageEntry): number {
   return key.length + value.length;
 }
 
 /** Returns the encoded record of a row, without flushed siblings. */
-function recordUnder(flushStamp: Timestamp, row: Buffer): Buffer {
+function encodeUnflushed(flushStamp: Timestamp, row: Buffer): Buffer {
   if (flushStamp === 0) return encodedRecordInRow(row);
   return encodeRecord(withoutFlushed(readRecord(row), flushStamp));
 }

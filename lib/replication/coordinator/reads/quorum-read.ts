@@ -24,40 +24,40 @@ import type { Record } from '../../../model/causal/record.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import { isCorruptThere } from '../common/damage.ts';
-import { timeoutFor } from '../common/deadlines.ts';
-import type { DelayLine, Wait, Waiting } from '../common/delay-line.ts';
-import { type Answer, GetCore, overlappingR } from '../common/get-core.ts';
-import { readHead, writeHead } from '../common/heads.ts';
+import { isPeerCorruptionError } from '../common/damage.ts';
+import { timeoutForSize } from '../common/deadlines.ts';
+import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from '../common/delay-line.ts';
+import { overlappingR, ReadQuorumTracker, type ReplicaResponse } from '../common/get-core.ts';
+import { headerForRead, headerForWrite } from '../common/heads.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
-import type { AskingParts, OperationSettings } from '../common/parts.ts';
-import { peerKinds } from '../common/peer-kinds.ts';
+import type { OperationSettings, PeerCallDeps } from '../common/parts.ts';
+import { coordinatorKinds } from '../common/peer-kinds.ts';
 import { encodeReplicate } from '../common/replicate-messages.ts';
-import { tooFew } from '../common/unanswered.ts';
-import type { Undelivered } from '../common/undelivered.ts';
+import { tooFewReplicasError } from '../common/unanswered.ts';
+import type { UnreplicatedTransactions } from '../common/undelivered.ts';
 import {
-  decodeReadAnswer,
-  encodeRead,
-  type ReadAnswer,
+  decodeReadResponse,
+  encodeReadRequest,
   type ReadMode,
-  versionOf,
-  versionOfState,
+  type ReadResponse,
+  recordDigest,
+  stateDigest,
 } from './read-messages.ts';
 import { writeBack } from './write-back.ts';
 
-export interface ReadParts extends AskingParts {
+export interface QuorumReadDeps extends PeerCallDeps {
   readonly background: AdmissionController;
   readonly counts: OperationCounts;
-  readonly deadline: DelayLine;
-  readonly hedge: DelayLine;
+  readonly deadline: TimeoutQueue;
+  readonly hedge: TimeoutQueue;
   readonly hints: HintStore;
   readonly mac: (bytes: Buffer) => Buffer;
   readonly replica: Replica;
-  readonly undelivered: Undelivered;
+  readonly unreplicated: UnreplicatedTransactions;
 }
 
 /** Maximum number of read repairs in flight. Further repairs are left to a later read. */
-const repairsMax = 256;
+const maxRepairs = 256;
 
 export interface QuorumReadOptions {
   /** The start time of an earlier attempt, if there was one. Defaults to now. */
@@ -66,21 +66,21 @@ export interface QuorumReadOptions {
   readonly source?: number | undefined;
 }
 
-export class QuorumRead implements Waiting {
+export class QuorumRead implements TimeoutListener {
   /** Resolves with the merged record, or rejects with `-CLUSTERDOWN`. */
   readonly outcome = new Deferred<Record>();
-  readonly #parts: ReadParts;
-  readonly #place: RecordKey;
-  readonly #core: GetCore;
+  readonly #deps: QuorumReadDeps;
+  readonly #recordKey: RecordKey;
+  readonly #tracker: ReadQuorumTracker;
   readonly #owners: readonly number[];
   /** Members to query once all owners have been tried. */
   readonly #fallbacks: readonly number[];
   /** The version of the read layout. */
   readonly #version: number;
   readonly #source: number | undefined;
-  readonly #asked: number[] = [];
+  readonly #queried: number[] = [];
   /** Members with an outstanding request. */
-  readonly #open: number[] = [];
+  readonly #outstanding: number[] = [];
   readonly #startedAtMs: number;
   /** Members whose full record was requested because their version differs. */
   readonly #fetched: number[] = [];
@@ -88,37 +88,42 @@ export class QuorumRead implements Waiting {
   #recordBytes = 0;
   /** Owners whose copy of the record is corrupt. */
   readonly #corrupt: number[] = [];
-  #hasMended = false;
+  #hasRepairedCorrupt = false;
   /** True once the quorum is reached. Only write-back and read repair remain. */
   #isReached = false;
-  #hedgeWait: Wait | undefined;
-  #deadlineWait: Wait | undefined;
+  #hedgeWait: TimeoutEntry | undefined;
+  #deadlineWait: TimeoutEntry | undefined;
 
-  constructor(parts: ReadParts, place: RecordKey, r: number, options: QuorumReadOptions = {}) {
-    const { ring, settings } = parts;
-    this.#parts = parts;
-    this.#place = place;
-    this.#core = new GetCore(r, (record) => versionOf(record, parts.mac));
-    this.#startedAtMs = options.startedAtMs ?? parts.system.clock.monotonicMs();
+  constructor(
+    deps: QuorumReadDeps,
+    recordKey: RecordKey,
+    r: number,
+    options: QuorumReadOptions = {},
+  ) {
+    const { ring, settings } = deps;
+    this.#deps = deps;
+    this.#recordKey = recordKey;
+    this.#tracker = new ReadQuorumTracker(r, (record) => recordDigest(record, deps.mac));
+    this.#startedAtMs = options.startedAtMs ?? deps.system.clock.monotonicMs();
     const { source } = options;
     this.#source = source !== undefined && ring.isDown(source) ? undefined : source;
-    this.#owners = ring.ownersOf(place.slot);
+    this.#owners = ring.ownersOf(recordKey.slot);
     this.#version = ring.readLayout.version;
-    this.#fallbacks = settings().strict ? noMembers : ring.fallbacksOf(place.slot);
+    this.#fallbacks = settings().strict ? noMembers : ring.fallbacksOf(recordKey.slot);
   }
 
   start(): Deferred<Record> {
-    const { ring, hedge, deadline } = this.#parts;
-    const { needed } = this.#core;
+    const { ring, hedge, deadline } = this.#deps;
+    const { needed } = this.#tracker;
     const ownersUp = ring.countUp(this.#owners);
     const reachable = ownersUp < needed ? ownersUp + ring.countUp(this.#fallbacks) : ownersUp;
     if (reachable < needed) {
       this.#fail(reachable);
       return this.outcome;
     }
-    if (this.#owners.includes(ring.self)) this.#askNext();
-    else this.#askMore();
-    if (this.#lacksSource()) this.#askNext();
+    if (this.#owners.includes(ring.self)) this.#queryNext();
+    else this.#queryMore();
+    if (this.#lacksSource()) this.#queryNext();
     if (this.outcome.pending) {
       this.#hedgeWait = hedge.add(this, this.#startedAtMs);
       this.#deadlineWait = deadline.add(this, this.#startedAtMs);
@@ -126,142 +131,154 @@ export class QuorumRead implements Waiting {
     return this.outcome;
   }
 
-  waited(wait: Wait): void {
+  onTimeout(wait: TimeoutEntry): void {
     if (wait === this.#deadlineWait) this.#expire();
     else this.#hedge();
   }
 
   /** Cancels the timers so that they do not keep this read in memory. */
-  #stopWaiting(): void {
+  #cancelTimers(): void {
     this.#hedgeWait?.cancel();
     this.#deadlineWait?.cancel();
   }
 
-  #close(member: number): void {
-    const at = this.#open.indexOf(member);
-    const last = this.#open.pop();
-    if (last !== undefined && at < this.#open.length) this.#open[at] = last;
+  #markResponded(member: number): void {
+    const at = this.#outstanding.indexOf(member);
+    const last = this.#outstanding.pop();
+    if (last !== undefined && at < this.#outstanding.length) this.#outstanding[at] = last;
   }
 
   /**
    * Reads the local replica. This happens first, so that the other owners only need to compare
    * versions.
    */
-  #own(self: number): void {
-    this.#open.push(self);
-    const done = (answer: Answer | undefined): void => {
-      this.#close(self);
-      if (answer !== undefined) this.#core.add(answer);
-      this.#judge();
+  #readLocal(self: number): void {
+    this.#outstanding.push(self);
+    const done = (response: ReplicaResponse | undefined): void => {
+      this.#markResponded(self);
+      if (response !== undefined) this.#tracker.add(response);
+      this.#advance();
     };
     const failed = (error: unknown): void => {
       if (!(error instanceof StoreError)) throw error;
       if (error.code === 'corrupt') this.#corrupt.push(self);
-      this.#close(self);
-      this.#judge();
+      this.#markResponded(self);
+      this.#advance();
     };
-    runWithCallbacks(() => this.#ownAnswer(self), done, failed);
+    runWithCallbacks(() => this.#localResponse(self), done, failed);
   }
 
   /** Returns undefined if this node is not an owner and has no hint. */
-  #ownAnswer(member: number): MaybePromise<Answer | undefined> {
-    const { replica, hints, ring, mac } = this.#parts;
+  #localResponse(member: number): MaybePromise<ReplicaResponse | undefined> {
+    const { replica, hints, ring, mac } = this.#deps;
     if (this.#owners.includes(member)) {
-      return replica.inspect(this.#place, (held) => {
-        const version = versionOfState(held.state, mac);
+      return replica.inspect(this.#recordKey, (held) => {
+        const version = stateDigest(held.state, mac);
         return { member, version, record: held.copy() };
       });
     }
     const targets = this.#owners.map((owner) => ring.idBytesOf(owner));
-    return andThen(hints.read(targets, this.#place), (record) =>
-      record === undefined ? undefined : { member, version: versionOf(record, mac), record },
+    return andThen(hints.read(targets, this.#recordKey), (record) =>
+      record === undefined ? undefined : { member, version: recordDigest(record, mac), record },
     );
   }
 
   /** Queries more members until the responses and outstanding requests add up to R. */
-  #askMore(): void {
-    while (this.outcome.pending && this.#core.answered + this.#open.length < this.#core.needed) {
-      if (!this.#askNext()) return;
+  #queryMore(): void {
+    while (
+      this.outcome.pending &&
+      this.#tracker.responseCount + this.#outstanding.length < this.#tracker.needed
+    ) {
+      if (!this.#queryNext()) return;
     }
   }
 
   #lacksSource(): boolean {
-    return this.#source !== undefined && !this.#asked.includes(this.#source);
+    return this.#source !== undefined && !this.#queried.includes(this.#source);
   }
 
   /**
    * Queries one more member: this node first, then `source`, then the nearest. Returns false if
    * none is left.
    */
-  #askNext(): boolean {
-    const { ring } = this.#parts;
+  #queryNext(): boolean {
+    const { ring } = this.#deps;
     const member =
-      (this.#asked.length > 0 && this.#lacksSource() ? this.#source : undefined) ??
-      ring.nearest(this.#owners, this.#asked) ??
-      ring.nearest(this.#fallbacks, this.#asked);
+      (this.#queried.length > 0 && this.#lacksSource() ? this.#source : undefined) ??
+      ring.nearest(this.#owners, this.#queried) ??
+      ring.nearest(this.#fallbacks, this.#queried);
     if (member === undefined) return false;
-    this.#asked.push(member);
+    this.#queried.push(member);
     if (member === ring.self) {
-      this.#own(member);
+      this.#readLocal(member);
       return true;
     }
-    const { version } = this.#core;
-    if (version !== undefined) this.#ask(member, 'compare', version);
-    else this.#ask(member, this.#open.length === 0 ? 'record' : 'version', emptyBytes);
+    const { version } = this.#tracker;
+    if (version !== undefined) this.#query(member, 'compare', version);
+    else this.#query(member, this.#outstanding.length === 0 ? 'record' : 'version', emptyBytes);
     return true;
   }
 
-  #ask(member: number, mode: ReadMode, version: Buffer): void {
-    const { ring, transport } = this.#parts;
-    const head = { ...readHead(this.#parts, this.#place), layout: this.#version };
-    const timeoutMs = timeoutFor(this.#parts, this.#recordBytes);
-    this.#open.push(member);
+  #query(member: number, mode: ReadMode, version: Buffer): void {
+    const { ring, transport } = this.#deps;
+    const header = { ...headerForRead(this.#deps, this.#recordKey), layout: this.#version };
+    const timeoutMs = timeoutForSize(this.#deps, this.#recordBytes);
+    this.#outstanding.push(member);
     transport
-      .call(ring.idOf(member), peerKinds.read, encodeRead(head, mode, version), timeoutMs)
+      .call(
+        ring.idOf(member),
+        coordinatorKinds.read,
+        encodeReadRequest(header, mode, version),
+        timeoutMs,
+      )
       .listen(
         (body) => {
-          const answer = decodeReadAnswer(body);
-          this.#take(member, answer.kind === 'same' ? { kind: 'version', version } : answer);
-          this.#judge();
+          const response = decodeReadResponse(body);
+          this.#addResponse(
+            member,
+            response.kind === 'same' ? { kind: 'version', version } : response,
+          );
+          this.#advance();
         },
         (error) => {
-          if (isCorruptThere(error) && this.#owners.includes(member)) this.#corrupt.push(member);
-          this.#close(member);
-          this.#core.drop(member);
-          this.#judge();
+          if (isPeerCorruptionError(error) && this.#owners.includes(member))
+            this.#corrupt.push(member);
+          this.#markResponded(member);
+          this.#tracker.drop(member);
+          this.#advance();
         },
       );
   }
 
-  #take(member: number, answer: ReadAnswer): void {
-    this.#close(member);
-    if (answer.kind === 'record') this.#core.record(member, answer.record);
-    else if (answer.kind === 'version') this.#core.heldVersion(member, answer.version);
-    else if (answer.kind === 'large') {
-      this.#recordBytes = Math.max(this.#recordBytes, answer.recordBytes);
-      this.#core.heldVersion(member, answer.version);
+  #addResponse(member: number, response: ReadResponse): void {
+    this.#markResponded(member);
+    if (response.kind === 'record') this.#tracker.record(member, response.record);
+    else if (response.kind === 'version') this.#tracker.addVersion(member, response.version);
+    else if (response.kind === 'large') {
+      this.#recordBytes = Math.max(this.#recordBytes, response.recordBytes);
+      this.#tracker.addVersion(member, response.version);
     }
   }
 
-  #judge(): void {
+  #advance(): void {
     if (!this.outcome.pending || this.#isReached) return;
-    if (this.#source !== undefined && this.#open.includes(this.#source)) return;
-    const state = this.#core.state();
+    if (this.#source !== undefined && this.#outstanding.includes(this.#source)) return;
+    const state = this.#tracker.state();
     if (state.kind === 'reached') {
-      const { background, system } = this.#parts;
+      const { background, system } = this.#deps;
       background.observe(system.clock.monotonicMs() - this.#startedAtMs);
-      this.#stopWaiting();
+      this.#cancelTimers();
       this.#isReached = true;
       const { record } = state;
-      const behind = state.stale.length === 0 ? noMembers : this.#core.behind(record);
-      const stale = state.stale.filter((member) => !behind.includes(member));
-      if (behind.length === 0) this.outcome.resolve(record);
+      const lagging = state.stale.length === 0 ? noMembers : this.#tracker.laggingMembers(record);
+      const stale = state.stale.filter((member) => !lagging.includes(member));
+      if (lagging.length === 0) this.outcome.resolve(record);
       else {
         const settle = (): void => this.outcome.resolve(record);
         const sinceMs = this.#startedAtMs;
-        writeBack(this.#parts, this.#place, record, behind, sinceMs).listen(settle, settle);
+        writeBack(this.#deps, this.#recordKey, record, lagging, sinceMs).listen(settle, settle);
       }
-      const damaged = this.#knowsAll() ? this.#corrupt : noMembers;
+      const damaged = this.#hasRepairQuorum() ? this.#corrupt : noMembers;
       for (const member of [...stale, ...damaged]) this.#repair(member, record, noop);
       return;
     }
@@ -269,16 +286,16 @@ export class QuorumRead implements Waiting {
       this.#fetch(state.members);
       return;
     }
-    this.#askMore();
-    if (this.#open.length > 0 || !this.outcome.pending) return;
-    if (!this.#mend()) this.#fail(this.#core.complete);
+    this.#queryMore();
+    if (this.#outstanding.length > 0 || !this.outcome.pending) return;
+    if (!this.#repairCorrupt()) this.#fail(this.#tracker.recordCount);
   }
 
   /** Requests the full records of `members`. Returns false if all were already requested. */
   #fetch(members: readonly number[]): boolean {
     const others = members.filter((member) => !this.#fetched.includes(member));
     this.#fetched.push(...others);
-    for (const member of others) this.#ask(member, 'whole', emptyBytes);
+    for (const member of others) this.#query(member, 'whole', emptyBytes);
     return others.length > 0;
   }
 
@@ -286,41 +303,44 @@ export class QuorumRead implements Waiting {
    * Repairs corrupt replicas and rereads them, at most once. A repaired replica counts toward R, so
    * it must receive every acknowledged write, or at least every write that survives on any owner.
    */
-  #mend(): boolean {
-    if (this.#corrupt.length === 0 || this.#hasMended) return false;
-    const core = this.#core;
-    const isAllLeft = this.#owners.every((one) => this.#corrupt.includes(one) || core.has(one));
-    if (isAllLeft && core.lacking.length > 0) return this.#fetch(core.lacking);
-    const record = core.whole();
+  #repairCorrupt(): boolean {
+    if (this.#corrupt.length === 0 || this.#hasRepairedCorrupt) return false;
+    const tracker = this.#tracker;
+    const allOwnersResponded = this.#owners.every(
+      (owner) => this.#corrupt.includes(owner) || tracker.has(owner),
+    );
+    if (allOwnersResponded && tracker.versionOnlyMembers.length > 0)
+      return this.#fetch(tracker.versionOnlyMembers);
+    const record = tracker.merged();
     if (record === undefined) return false;
     // An owner that never received the key cannot prove that the key does not exist.
-    if (!this.#knowsAll() && !(isAllLeft && record.vv.length > 0)) return false;
-    this.#hasMended = true;
+    if (!this.#hasRepairQuorum() && !(allOwnersResponded && record.vv.length > 0)) return false;
+    this.#hasRepairedCorrupt = true;
     const members = this.#corrupt.splice(0);
-    this.#open.push(...members);
+    this.#outstanding.push(...members);
     for (const member of members) {
       this.#repair(member, record, () => {
-        this.#close(member);
-        if (member === this.#parts.ring.self) this.#own(member);
-        else this.#ask(member, 'record', emptyBytes);
+        this.#markResponded(member);
+        if (member === this.#deps.ring.self) this.#readLocal(member);
+        else this.#query(member, 'record', emptyBytes);
       });
     }
     return true;
   }
 
-  #knowsAll(): boolean {
-    return this.#core.complete >= soundCopiesNeeded(this.#parts, this.#place.db);
+  #hasRepairQuorum(): boolean {
+    return this.#tracker.recordCount >= repairQuorumSize(this.#deps, this.#recordKey.db);
   }
 
   /**
    * Fails the read at its deadline, or extends the deadline if a member reported a large record.
    */
   #expire(): void {
-    const { system, settings } = this.#parts;
-    const moreMs = timeoutFor(this.#parts, this.#recordBytes) - settings().timeoutMs;
-    const fail = (): void => this.#fail(this.#core.complete);
-    if (moreMs === 0) fail();
-    else system.timers.after(moreMs, fail);
+    const { system, settings } = this.#deps;
+    const extraMs = timeoutForSize(this.#deps, this.#recordBytes) - settings().timeoutMs;
+    const fail = (): void => this.#fail(this.#tracker.recordCount);
+    if (extraMs === 0) fail();
+    else system.timers.after(extraMs, fail);
   }
 
   /**
@@ -329,50 +349,52 @@ export class QuorumRead implements Waiting {
    */
   #hedge(): void {
     if (!this.outcome.pending) return;
-    const waitedMs = this.#parts.system.clock.monotonicMs() - this.#startedAtMs;
-    const isOverdue = this.#open.some((member) => this.#parts.ring.isOverdue(member, waitedMs));
-    if (isOverdue && !this.#askNext()) return;
-    this.#hedgeWait = this.#parts.hedge.add(this);
+    const waitedMs = this.#deps.system.clock.monotonicMs() - this.#startedAtMs;
+    const isOverdue = this.#outstanding.some((member) =>
+      this.#deps.ring.isOverdue(member, waitedMs),
+    );
+    if (isOverdue && !this.#queryNext()) return;
+    this.#hedgeWait = this.#deps.hedge.add(this);
   }
 
   #fail(reachable: number): void {
     if (!this.outcome.pending) return;
-    this.#stopWaiting();
-    const { needed } = this.#core;
-    if (this.#parts.ring.readLayout.version !== this.#version) {
-      const again = { source: this.#source };
+    this.#cancelTimers();
+    const { needed } = this.#tracker;
+    if (this.#deps.ring.readLayout.version !== this.#version) {
+      const retryOptions = { source: this.#source };
       this.outcome.resolveWith(() =>
-        new QuorumRead(this.#parts, this.#place, needed, again).start(),
+        new QuorumRead(this.#deps, this.#recordKey, needed, retryOptions).start(),
       );
       return;
     }
-    this.#parts.counts.readFailures += 1;
-    this.outcome.reject(tooFew(needed, reachable));
+    this.#deps.counts.readFailures += 1;
+    this.outcome.reject(tooFewReplicasError(needed, reachable));
   }
 
   /** Replicates the merged record to a stale owner, without creating a new dot. */
-  #repair(member: number, record: Record, then: () => void): void {
-    const { ring, replica, transport, counts, settings, undelivered } = this.#parts;
-    const isOnItsWay = undelivered.of(this.#place) !== undefined;
-    const mayRepair = counts.repairsUnderWay < repairsMax && !isOnItsWay;
+  #repair(member: number, record: Record, onDone: () => void): void {
+    const { ring, replica, transport, counts, settings, unreplicated } = this.#deps;
+    const isReplicating = unreplicated.pendingFor(this.#recordKey) !== undefined;
+    const mayRepair = counts.repairsInFlight < maxRepairs && !isReplicating;
     if (!this.#owners.includes(member) || !mayRepair) {
-      then();
+      onDone();
       return;
     }
     counts.readRepairs += 1;
-    counts.repairsUnderWay += 1;
-    const over = (): void => {
-      counts.repairsUnderWay -= 1;
-      then();
+    counts.repairsInFlight += 1;
+    const onRepaired = (): void => {
+      counts.repairsInFlight -= 1;
+      onDone();
     };
     if (member === ring.self) {
-      runWithCallbacks(() => replica.mergeIfFits(this.#place, record), over, over);
+      runWithCallbacks(() => replica.mergeIfFits(this.#recordKey, record), onRepaired, onRepaired);
       return;
     }
-    const body = encodeReplicate(writeHead(this.#parts, this.#place), 0, record);
+    const body = encodeReplicate(headerForWrite(this.#deps, this.#recordKey), 0, record);
     transport
-      .call(ring.idOf(member), peerKinds.replicate, body, settings().timeoutMs)
-      .listen(over, over);
+      .call(ring.idOf(member), coordinatorKinds.replicate, body, settings().timeoutMs)
+      .listen(onRepaired, onRepaired);
   }
 }
 
@@ -380,7 +402,7 @@ export class QuorumRead implements Waiting {
  * Returns the number of intact replicas needed to repair a corrupt one: enough to include every
  * acknowledged write, or else all the others.
  */
-export function soundCopiesNeeded(
+export function repairQuorumSize(
   { ring, settings }: { readonly ring: RingView; readonly settings: () => OperationSettings },
   db: number,
 ): number {

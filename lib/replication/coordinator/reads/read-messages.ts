@@ -20,7 +20,7 @@ import {
   recordBytes,
 } from '../../../model/causal/record-codec.ts';
 import { type RecordKey, readBorrowedRecordKey } from '../../../storage/records/place.ts';
-import { decodeHead, type Head, messageWith } from '../common/heads.ts';
+import { decodeKeyHeader, type KeyMessageHeader, startKeyMessage } from '../common/heads.ts';
 
 /**
  * Selects what a replica returns for a read.
@@ -35,30 +35,34 @@ export type ReadMode = keyof typeof readModes;
 /** Read modes indexed by wire code. */
 const modes = Object.keys(readModes) as readonly ReadMode[];
 
-export interface ReadRequest extends Head {
+export interface ReadRequest extends KeyMessageHeader {
   readonly mode: ReadMode;
   /** Copied out of the message, so it may be retained. */
   readonly version: Buffer;
 }
 
-export function encodeRead(head: Head, mode: ReadMode, version: Buffer): Buffer {
-  return messageWith(head, version.length).byte(readModes[mode]).bytes(version).finish();
+export function encodeReadRequest(
+  header: KeyMessageHeader,
+  mode: ReadMode,
+  version: Buffer,
+): Buffer {
+  return startKeyMessage(header, version.length).byte(readModes[mode]).bytes(version).finish();
 }
 
-export function decodeRead(body: Buffer): ReadRequest {
+export function decodeReadRequest(body: Buffer): ReadRequest {
   const reader = new ByteReader('a read request', body);
-  const { layout, flushStamp, place } = decodeHead(reader);
+  const { layout, flushStamp, recordKey } = decodeKeyHeader(reader);
   const code = reader.byte();
   const mode = modes[code];
   if (mode === undefined) throw reader.error(`has the unknown mode ${code}`);
-  return { layout, flushStamp, place, mode, version: pooledCopy(reader.rest()) };
+  return { layout, flushStamp, recordKey, mode, version: pooledCopy(reader.rest()) };
 }
 
 /**
  * `nothing` comes from a non-owner that has no hint for the key. `large` means that the record
  * would take long to send, so it must be requested again with a longer deadline.
  */
-export type ReadAnswer =
+export type ReadResponse =
   | { readonly kind: 'nothing' }
   | { readonly kind: 'same' }
   | { readonly kind: 'version'; readonly version: Buffer }
@@ -67,33 +71,33 @@ export type ReadAnswer =
 
 const nothing: Buffer = Buffer.of(0);
 const same: Buffer = Buffer.of(1);
-const theSame: ReadAnswer = { kind: 'same' };
+const sameResponse: ReadResponse = { kind: 'same' };
 
-export function encodeReadAnswer(answer: ReadAnswer): Buffer {
-  switch (answer.kind) {
+export function encodeReadResponse(response: ReadResponse): Buffer {
+  switch (response.kind) {
     case 'nothing':
       return nothing;
     case 'same':
       return same;
     case 'version':
-      return new ByteWriter(1 + answer.version.length).byte(2).bytes(answer.version).finish();
+      return new ByteWriter(1 + response.version.length).byte(2).bytes(response.version).finish();
     case 'record':
       return addRecord(
-        new ByteWriter(1 + recordBytes(answer.record)).byte(3),
-        answer.record,
+        new ByteWriter(1 + recordBytes(response.record)).byte(3),
+        response.record,
       ).finish();
     case 'large':
-      return new ByteWriter(16 + answer.version.length)
+      return new ByteWriter(16 + response.version.length)
         .byte(4)
-        .varint(answer.recordBytes)
-        .bytes(answer.version)
+        .varint(response.recordBytes)
+        .bytes(response.version)
         .finish();
   }
 }
 
 /** The result does not reference `body`. */
-export function decodeReadAnswer(body: Buffer): ReadAnswer {
-  if (body.length === 1 && body[0] === same[0]) return theSame;
+export function decodeReadResponse(body: Buffer): ReadResponse {
+  if (body.length === 1 && body[0] === same[0]) return sameResponse;
   const reader = new ByteReader('a read response', pooledCopy(body));
   const code = reader.byte();
   if (code === 0) return { kind: 'nothing' };
@@ -106,12 +110,12 @@ export function decodeReadAnswer(body: Buffer): ReadAnswer {
 }
 
 /** The status of each record in a `compare` response. */
-export const compared = {
+export const compareStatus = {
   /** The member cannot answer immediately, so a full read is needed. */
   unknown: 0,
   same: 1,
   /** The versions differ, and the member's record follows. */
-  other: 2,
+  different: 2,
 } as const;
 
 export function writeComparison(
@@ -124,37 +128,37 @@ export function writeComparison(
 }
 
 /** Appends the local record to a `compare` response after a version mismatch. */
-export function addOther(body: ByteWriter, record: Record): void {
+export function writeDifferingRecord(body: ByteWriter, record: Record): void {
   addRecord(body.varint(recordBytes(record)), record);
 }
 
 /** One entry of a `compare` request. The key and the version are views into the message. */
-export interface Comparison {
+export interface DigestComparison {
   readonly layout: number;
-  readonly place: RecordKey;
+  readonly recordKey: RecordKey;
   readonly version: Buffer;
 }
 
-export function decodeComparisons(body: Buffer): readonly Comparison[] {
+export function decodeComparisons(body: Buffer): readonly DigestComparison[] {
   const reader = new ByteReader('a compare request', body);
-  const comparisons: Comparison[] = [];
+  const comparisons: DigestComparison[] = [];
   while (!reader.isAtEnd) {
     const layout = reader.varint();
-    const place = readBorrowedRecordKey(reader);
-    comparisons.push({ layout, place, version: reader.bytes(reader.varint()) });
+    const recordKey = readBorrowedRecordKey(reader);
+    comparisons.push({ layout, recordKey, version: reader.bytes(reader.varint()) });
   }
   return comparisons;
 }
 
 /** Record states up to this size serve as their own digest. Longer ones are hashed. */
-const plainVersionBytesMax = 64;
+const maxPlainVersionBytes = 64;
 
 /** Returns a digest that is equal for two replicas exactly when they hold the same state. */
-export function versionOf(record: Record, hash: (bytes: Buffer) => Buffer): Buffer {
-  return versionOfState(encodeCausalState(record), hash);
+export function recordDigest(record: Record, hash: (bytes: Buffer) => Buffer): Buffer {
+  return stateDigest(encodeCausalState(record), hash);
 }
 
 /** Like `recordDigest`, for a `state` already computed by `encodeCausalState`. */
-export function versionOfState(state: Buffer, hash: (bytes: Buffer) => Buffer): Buffer {
-  return state.length <= plainVersionBytesMax ? state : hash(state);
+export function stateDigest(state: Buffer, hash: (bytes: Buffer) => Buffer): Buffer {
+  return state.length <= maxPlainVersionBytes ? state : hash(state);
 }

@@ -9,18 +9,18 @@ import type { LazyRecord } from '../../../storage/records/current.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import { refuseStale } from '../common/heads.ts';
-import type { Undelivered } from '../common/undelivered.ts';
+import { rejectStaleLayout } from '../common/heads.ts';
+import type { UnreplicatedTransactions } from '../common/undelivered.ts';
 import {
-  addOther,
-  type Comparison,
-  compared,
+  compareStatus,
+  type DigestComparison,
   decodeComparisons,
-  decodeRead,
-  encodeReadAnswer,
-  type ReadAnswer,
+  decodeReadRequest,
+  encodeReadResponse,
   type ReadRequest,
-  versionOfState,
+  type ReadResponse,
+  stateDigest,
+  writeDifferingRecord,
 } from './read-messages.ts';
 
 export interface ReadServiceDeps {
@@ -28,7 +28,7 @@ export interface ReadServiceDeps {
   readonly mac: (bytes: Buffer) => Buffer;
   readonly replica: Replica;
   readonly ring: RingView;
-  readonly undelivered: Undelivered;
+  readonly unreplicated: UnreplicatedTransactions;
 }
 
 /** Larger records may take longer to send than the normal request timeout allows. */
@@ -36,66 +36,66 @@ const largeRecordBytes = 1024 * 1024;
 /**
  * Maximum total size of the records in a `compare` response. More would delay subsequent messages.
  */
-const othersBytesMax = 64 * 1024;
-const othersRoomBytes = 1024;
+const maxDifferingBytes = 64 * 1024;
+const spareBufferBytes = 1024;
 
 export class ReadService {
-  readonly #parts: ReadServiceDeps;
+  readonly #deps: ReadServiceDeps;
 
-  constructor(parts: ReadServiceDeps) {
-    this.#parts = parts;
+  constructor(deps: ReadServiceDeps) {
+    this.#deps = deps;
   }
 
   read(body: Buffer): MaybePromise<Buffer> {
-    const request = decodeRead(body);
-    const unit = this.#parts.undelivered.of(request.place);
-    if (unit !== undefined) {
-      const kept = Buffer.from(body);
-      const read = (): MaybePromise<Buffer> => this.read(kept);
-      return unit.then(read, read);
+    const request = decodeReadRequest(body);
+    const replication = this.#deps.unreplicated.pendingFor(request.recordKey);
+    if (replication !== undefined) {
+      const ownedBody = Buffer.from(body);
+      const read = (): MaybePromise<Buffer> => this.read(ownedBody);
+      return replication.then(read, read);
     }
-    const { replica, hints, ring, mac } = this.#parts;
-    const { place, layout } = request;
-    replica.observeFlush(place.db, request.flushStamp);
-    refuseStale(request, ring.oldest);
-    const look = (held: Copy): Buffer => encodeReadAnswer(answerTo(request, held, mac));
-    if (ring.owns(layout, place.slot)) return replica.inspect(place, look);
-    const targets = ring.ownersOf(place.slot).map((owner) => ring.idBytesOf(owner));
-    return andThen(hints.read(targets, place), (record) =>
-      record === undefined ? encodeReadAnswer({ kind: 'nothing' }) : look(copyOf(record)),
+    const { replica, hints, ring, mac } = this.#deps;
+    const { recordKey, layout } = request;
+    replica.observeFlush(recordKey.db, request.flushStamp);
+    rejectStaleLayout(request, ring.oldest);
+    const respond = (held: Copy): Buffer => encodeReadResponse(buildResponse(request, held, mac));
+    if (ring.owns(layout, recordKey.slot)) return replica.inspect(recordKey, respond);
+    const targets = ring.ownersOf(recordKey.slot).map((owner) => ring.idBytesOf(owner));
+    return andThen(hints.read(targets, recordKey), (record) =>
+      record === undefined ? encodeReadResponse({ kind: 'nothing' }) : respond(copyOf(record)),
     );
   }
 
   compare(body: Buffer): Buffer {
     const comparisons = decodeComparisons(body);
-    this.#parts.replica.prefetchOf(comparisons);
-    const codes = Buffer.alloc(comparisons.length, compared.unknown);
-    let others: ByteWriter | undefined;
+    this.#deps.replica.prefetchOf(comparisons);
+    const codes = Buffer.alloc(comparisons.length, compareStatus.unknown);
+    let differing: ByteWriter | undefined;
     for (let at = 0; at < codes.length; at += 1) {
-      const { layout, place, version } = comparisons[at] as Comparison;
-      const held = this.#heldBy(layout, place);
+      const { layout, recordKey, version } = comparisons[at] as DigestComparison;
+      const held = this.#peekRow(layout, recordKey);
       if (held === undefined) continue;
-      if (sameBytes(versionOfState(held.state, this.#parts.mac), version)) {
-        codes[at] = compared.same;
-      } else if (held.bytes + (others?.length ?? 0) <= othersBytesMax) {
-        codes[at] = compared.other;
-        others ??= new ByteWriter(held.bytes + othersRoomBytes);
-        addOther(others, held.record);
+      if (sameBytes(stateDigest(held.state, this.#deps.mac), version)) {
+        codes[at] = compareStatus.same;
+      } else if (held.bytes + (differing?.length ?? 0) <= maxDifferingBytes) {
+        codes[at] = compareStatus.different;
+        differing ??= new ByteWriter(held.bytes + spareBufferBytes);
+        writeDifferingRecord(differing, held.record);
       }
     }
-    return others === undefined ? codes : Buffer.concat([codes, others.finish()]);
+    return differing === undefined ? codes : Buffer.concat([codes, differing.finish()]);
   }
 
   /**
    * Returns the cached row, or undefined if this node is not an owner or cannot answer in this
    * tick.
    */
-  #heldBy(layout: number, place: RecordKey): LazyRecord | undefined {
-    const { replica, ring, undelivered } = this.#parts;
-    const isOwner = layout >= ring.oldest && ring.owns(layout, place.slot);
-    const maySay = isOwner && undelivered.of(place) === undefined;
-    const row = maySay ? replica.peek(place) : undefined;
-    return row && replica.decodeRow(place, row);
+  #peekRow(layout: number, recordKey: RecordKey): LazyRecord | undefined {
+    const { replica, ring, unreplicated } = this.#deps;
+    const isOwner = layout >= ring.oldest && ring.owns(layout, recordKey.slot);
+    const canServe = isOwner && unreplicated.pendingFor(recordKey) === undefined;
+    const row = canServe ? replica.peek(recordKey) : undefined;
+    return row && replica.decodeRow(recordKey, row);
   }
 }
 
@@ -111,16 +111,16 @@ function copyOf(record: Record): Copy {
   return { record, state: encodeCausalState(record), bytes: recordBytes(record) };
 }
 
-function answerTo({ mode, version }: ReadRequest, held: Copy, hash: Hash): ReadAnswer {
+function buildResponse({ mode, version }: ReadRequest, held: Copy, hash: Hash): ReadResponse {
   const isLarge = held.bytes > largeRecordBytes;
   if (mode === 'whole' || (mode === 'record' && !isLarge)) {
     return { kind: 'record', record: held.record };
   }
-  const its = versionOfState(held.state, hash);
-  if (mode === 'version') return { kind: 'version', version: its };
-  if (mode === 'compare' && sameBytes(its, version)) return { kind: 'same' };
+  const localVersion = stateDigest(held.state, hash);
+  if (mode === 'version') return { kind: 'version', version: localVersion };
+  if (mode === 'compare' && sameBytes(localVersion, version)) return { kind: 'same' };
   return isLarge
-    ? { kind: 'large', version: its, recordBytes: held.bytes }
+    ? { kind: 'large', version: localVersion, recordBytes: held.bytes }
     : { kind: 'record', record: held.record };
 }
 

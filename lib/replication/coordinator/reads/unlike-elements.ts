@@ -8,45 +8,47 @@ import type { ElementsPage } from './element-messages.ts';
 
 type Elements = ElementsPage['elements'];
 
-const rowsAtOnce = 1000;
+const rowsPerRead = 1000;
 
 /**
  * Returns the elements that are missing or different on the local disk. `elements` must be in
  * storage order, so that one range scan replaces a lookup per element.
  */
-export async function unlikeElements(
+export async function findDifferingElements(
   store: Store,
-  head: RecordKey,
+  meta: RecordKey,
   elements: Elements,
 ): Promise<Elements> {
   const [first, last] = [elements[0], elements.at(-1)];
   if (first === undefined || last === undefined) return [];
-  const keyOf = (element: Buffer): Buffer => Buffer.concat([head.storageKey, element]);
+  const keyOf = (element: Buffer): Buffer => Buffer.concat([meta.storageKey, element]);
   const cursor = store.cursor({
     from: keyOf(first.element),
     to: keySuccessor(keyOf(last.element)),
   });
-  const unlike: Elements[number][] = [];
+  const differing: Elements[number][] = [];
   let at = 0;
   try {
     for (;;) {
-      const rows = await cursor.next(rowsAtOnce);
+      const rows = await cursor.next(rowsPerRead);
       if (rows.length === 0) break;
       for (const { key, value } of rows) {
-        const name = key.subarray(head.storageKey.length);
+        const name = key.subarray(meta.storageKey.length);
         let order = -1;
         for (; at < elements.length && order < 0; at += 1) {
-          const one = elements[at] as Elements[number];
-          order = one.element.compare(name);
+          const remote = elements[at] as Elements[number];
+          order = remote.element.compare(name);
           if (order > 0) break;
           const isSame =
-            order === 0 && store.verify(key, value) && encodedRecordInRow(value).equals(one.record);
-          if (!isSame) unlike.push(one);
+            order === 0 &&
+            store.verify(key, value) &&
+            encodedRecordInRow(value).equals(remote.record);
+          if (!isSame) differing.push(remote);
         }
       }
     }
   } finally {
     await cursor.close();
   }
-  return [...unlike, ...elements.slice(at)];
+  return [...differing, ...elements.slice(at)];
 }

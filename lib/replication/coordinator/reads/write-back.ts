@@ -7,51 +7,53 @@ import { Deferred, noop, runWithCallbacks } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import { atDeadline, timeoutFor } from '../common/deadlines.ts';
-import type { DelayLine } from '../common/delay-line.ts';
-import { writeHead } from '../common/heads.ts';
-import type { AskingParts } from '../common/parts.ts';
-import { peerKinds } from '../common/peer-kinds.ts';
+import { atDeadline, timeoutForSize } from '../common/deadlines.ts';
+import type { TimeoutQueue } from '../common/delay-line.ts';
+import { headerForWrite } from '../common/heads.ts';
+import type { PeerCallDeps } from '../common/parts.ts';
+import { coordinatorKinds } from '../common/peer-kinds.ts';
 import { encodeReplicate } from '../common/replicate-messages.ts';
-import type { Undelivered } from '../common/undelivered.ts';
+import type { UnreplicatedTransactions } from '../common/undelivered.ts';
 
 /**
  * Resolves once each of `members` has stored the record or failed, or at the deadline of the read
  * that started at `sinceMs`.
  */
 export function writeBack(
-  parts: AskingParts & {
-    readonly deadline: DelayLine;
+  deps: PeerCallDeps & {
+    readonly deadline: TimeoutQueue;
     readonly replica: Replica;
-    readonly undelivered: Undelivered;
+    readonly unreplicated: UnreplicatedTransactions;
   },
-  place: RecordKey,
+  recordKey: RecordKey,
   record: Record,
   members: readonly number[],
   sinceMs: number,
 ): Deferred<void> {
-  const { ring, transport, replica, undelivered } = parts;
+  const { ring, transport, replica, unreplicated } = deps;
   const written = new Deferred<void>();
-  const deadline = atDeadline(parts, 0, () => written.resolve(), sinceMs);
+  const deadline = atDeadline(deps, 0, () => written.resolve(), sinceMs);
   written.listen(() => deadline.cancel(), noop);
-  let open = members.length;
-  const over = (): void => {
-    open -= 1;
-    if (open === 0) written.resolve();
+  let outstanding = members.length;
+  const onDone = (): void => {
+    outstanding -= 1;
+    if (outstanding === 0) written.resolve();
   };
   const send = (): void => {
     for (const member of members) {
       if (member === ring.self) {
-        runWithCallbacks(() => replica.mergeIfFits(place, record), over, over);
+        runWithCallbacks(() => replica.mergeIfFits(recordKey, record), onDone, onDone);
         continue;
       }
-      const body = encodeReplicate(writeHead(parts, place), 0, record);
-      const timeoutMs = timeoutFor(parts, body.length);
-      transport.call(ring.idOf(member), peerKinds.replicate, body, timeoutMs).listen(over, over);
+      const body = encodeReplicate(headerForWrite(deps, recordKey), 0, record);
+      const timeoutMs = timeoutForSize(deps, body.length);
+      transport
+        .call(ring.idOf(member), coordinatorKinds.replicate, body, timeoutMs)
+        .listen(onDone, onDone);
     }
   };
-  const unit = undelivered.of(place);
-  if (unit === undefined) send();
-  else unit.listen(send, send);
+  const replication = unreplicated.pendingFor(recordKey);
+  if (replication === undefined) send();
+  else replication.listen(send, send);
   return written;
 }

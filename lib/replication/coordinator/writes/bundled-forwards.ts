@@ -11,31 +11,36 @@ import { ByteWriter } from '../../../base/byte-writer.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
 import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
 import { PeerError, refusalText } from '../../../cluster/transport/transport.ts';
-import { type Asked, type Bundled, type BundleParts, Bundles } from '../common/bundles.ts';
-import { peerKinds } from '../common/peer-kinds.ts';
+import {
+  type BatchedRequest,
+  type BatchTarget,
+  RequestBatcher,
+  type RequestBatcherDeps,
+} from '../common/bundles.ts';
+import { coordinatorKinds } from '../common/peer-kinds.ts';
 
 /** Maximum size of a batched request. A larger request would delay the others in its batch. */
-export const forwardBytesMax = 8 * 1024;
+export const maxBatchedForwardBytes = 8 * 1024;
 
 const outcomes = { done: 0, refused: 1 } as const;
 
-export class BundledForwards {
-  readonly #requests: Bundles;
+export class BatchedForwards {
+  readonly #requests: RequestBatcher;
 
-  constructor(parts: BundleParts) {
-    this.#requests = new Bundles(parts, peerKinds.forwardAll);
+  constructor(deps: RequestBatcherDeps) {
+    this.#requests = new RequestBatcher(deps, coordinatorKinds.forwardAll);
   }
 
   /** Like `transport.call`, but sends `body` as part of a batch. */
-  ask(member: number, body: Buffer): Deferred<Buffer> {
-    const forwarded = new BundledForward(body);
+  send(member: number, body: Buffer): Deferred<Buffer> {
+    const forwarded = new BatchedForward(body);
     this.#requests.add(member, forwarded);
-    return forwarded.answer;
+    return forwarded.response;
   }
 }
 
-class BundledForward implements Bundled {
-  readonly answer = new Deferred<Buffer>();
+class BatchedForward implements BatchedRequest {
+  readonly response = new Deferred<Buffer>();
   readonly #body: Buffer;
 
   constructor(body: Buffer) {
@@ -46,33 +51,33 @@ class BundledForward implements Bundled {
     body.lengthPrefixed(this.#body);
   }
 
-  answered(_asked: Asked, outcome: number, more: ByteReader): void {
+  onResponse(_asked: BatchTarget, outcome: number, more: ByteReader): void {
     const bytes = more.bytes(more.varint());
-    if (outcome === outcomes.done) this.answer.resolve(bytes);
-    else this.answer.reject(new PeerError('refused', bytes.toString()));
+    if (outcome === outcomes.done) this.response.resolve(bytes);
+    else this.response.reject(new PeerError('refused', bytes.toString()));
   }
 
   /** Forwards are never hedged, because two coordinators would then execute the write. */
-  late(): void {}
+  onSlow(): void {}
 
-  failed(_asked: Asked, error: unknown): void {
-    this.answer.reject(error);
+  onFailure(_asked: BatchTarget, error: unknown): void {
+    this.response.reject(error);
   }
 }
 
 /** Handles a batch by calling `execute` with each request in order, as a view into `body`. */
-export function answerEach(
+export function handleForwardBatch(
   body: Buffer,
   execute: (request: Buffer) => MaybePromise<Buffer>,
 ): MaybePromise<Buffer> {
   const reader = new ByteReader('a batch of forwarded writes', body);
-  const answer = new Deferred<Buffer>();
+  const response = new Deferred<Buffer>();
   const codes: number[] = [];
   const results: Buffer[] = [];
   let open = 1;
   const end = (): void => {
     open -= 1;
-    if (open === 0) answer.resolve(encodeAnswers(codes, results));
+    if (open === 0) response.resolve(encodeResponses(codes, results));
   };
   while (!reader.isAtEnd) {
     const at = codes.length;
@@ -88,7 +93,7 @@ export function answerEach(
       },
       (error) => {
         const text = refusalText(error);
-        if (text === undefined) answer.reject(error);
+        if (text === undefined) response.reject(error);
         codes[at] = outcomes.refused;
         results[at] = Buffer.from(text ?? '');
         end();
@@ -96,10 +101,10 @@ export function answerEach(
     );
   }
   end();
-  return answer;
+  return response;
 }
 
-function encodeAnswers(codes: readonly number[], results: readonly Buffer[]): Buffer {
+function encodeResponses(codes: readonly number[], results: readonly Buffer[]): Buffer {
   const bytes = results.reduce((sum, { length }) => sum + length, 0);
   const writer = new ByteWriter(codes.length * 4 + bytes);
   for (const code of codes) writer.byte(code);

@@ -13,54 +13,62 @@ import { Deferred } from '../../../base/later.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
-import { type Asked, type Bundled, Bundles } from '../common/bundles.ts';
-import { writeHead } from '../common/heads.ts';
-import { peerKinds } from '../common/peer-kinds.ts';
-import { addReplicate, replicated, replicateFlags } from '../common/replicate-messages.ts';
-import { uncertain } from '../common/unanswered.ts';
+import { type BatchedRequest, type BatchTarget, RequestBatcher } from '../common/bundles.ts';
+import { headerForWrite } from '../common/heads.ts';
+import { coordinatorKinds } from '../common/peer-kinds.ts';
 import {
-  type Delivery,
+  replicateFlags,
+  replicateStatus,
+  writeReplicateRequest,
+} from '../common/replicate-messages.ts';
+import { uncertainWriteError } from '../common/unanswered.ts';
+import {
   Replication,
-  type ReplicationNeeds,
-  type ReplicationParts,
+  type ReplicationDeps,
+  type ReplicationHandle,
+  type ReplicationOptions,
 } from './replication.ts';
 
 /** Maximum size of a batched record. A larger record would delay the others in its batch. */
-export const recordBytesMax = 8 * 1024;
+export const maxBatchedRecordBytes = 8 * 1024;
 
-export class BundledWrites {
-  readonly #parts: ReplicationParts;
-  readonly #requests: Bundles;
+export class BatchedWrites {
+  readonly #deps: ReplicationDeps;
+  readonly #requests: RequestBatcher;
 
-  constructor(parts: ReplicationParts) {
-    this.#parts = parts;
-    this.#requests = new Bundles(parts, peerKinds.replicateAll);
+  constructor(deps: ReplicationDeps) {
+    this.#deps = deps;
+    this.#requests = new RequestBatcher(deps, coordinatorKinds.replicateAll);
   }
 
   /**
    * Sends the write, or returns undefined if it needs a full `Replication`. `record` is already
    * encoded and must not be modified afterwards.
    */
-  start(place: RecordKey, record: Buffer, needs: ReplicationNeeds): Delivery | undefined {
-    const { ring } = this.#parts;
-    const [owners = [], another] = ring.ownerSets(place.slot);
-    const isOwner = needs.ownShare === ring.self && owners.includes(ring.self);
+  start(
+    recordKey: RecordKey,
+    record: Buffer,
+    needs: ReplicationOptions,
+  ): ReplicationHandle | undefined {
+    const { ring } = this.#deps;
+    const [owners = [], another] = ring.ownerSets(recordKey.slot);
+    const isOwner = needs.onBehalfOf === ring.self && owners.includes(ring.self);
     if (another !== undefined || !isOwner) return undefined;
-    if (record.length > recordBytesMax) return undefined;
+    if (record.length > maxBatchedRecordBytes) return undefined;
     for (const owner of owners) if (ring.status(owner) !== 'up') return undefined;
-    const write = new BundledWrite(this.#parts, place, record, owners, needs);
+    const write = new BatchedWrite(this.#deps, recordKey, record, owners, needs);
     for (const owner of owners) if (owner !== ring.self) this.#requests.add(owner, write);
     return write;
   }
 }
 
 /** The state of one batched write in flight. */
-class BundledWrite implements Delivery, Bundled {
+class BatchedWrite implements ReplicationHandle, BatchedRequest {
   readonly outcome = new Deferred<readonly Record[]>();
-  readonly #parts: ReplicationParts;
-  readonly #place: RecordKey;
+  readonly #deps: ReplicationDeps;
+  readonly #recordKey: RecordKey;
   readonly #record: Buffer;
-  readonly #needs: ReplicationNeeds;
+  readonly #needs: ReplicationOptions;
   readonly #owners: readonly number[];
   readonly #layout: number;
   /** One bit for each owner that has the write. */
@@ -69,26 +77,26 @@ class BundledWrite implements Delivery, Bundled {
   #replication: Replication | undefined;
 
   constructor(
-    parts: ReplicationParts,
-    place: RecordKey,
+    deps: ReplicationDeps,
+    recordKey: RecordKey,
     record: Buffer,
     owners: readonly number[],
-    needs: ReplicationNeeds,
+    needs: ReplicationOptions,
   ) {
-    this.#parts = parts;
-    this.#place = place;
+    this.#deps = deps;
+    this.#recordKey = recordKey;
     this.#record = record;
     this.#owners = owners;
     this.#needs = needs;
-    this.#layout = parts.ring.version;
+    this.#layout = deps.ring.version;
   }
 
   get record(): Record {
     return decodeRecord(this.#record);
   }
 
-  get uncertainty(): RedisError {
-    return this.#replication?.uncertainty ?? uncertain(this.#held, this.#needed());
+  get uncertainError(): RedisError {
+    return this.#replication?.uncertainError ?? uncertainWriteError(this.#held, this.#needed());
   }
 
   #needed(): number {
@@ -96,40 +104,40 @@ class BundledWrite implements Delivery, Bundled {
   }
 
   writeTo(body: ByteWriter): void {
-    const flags = this.#needs.examine ? replicateFlags.examine : 0;
-    addReplicate(body, writeHead(this.#parts, this.#place), flags, this.#record);
+    const flags = this.#needs.reportUnseen ? replicateFlags.returnUnseen : 0;
+    writeReplicateRequest(body, headerForWrite(this.#deps, this.#recordKey), flags, this.#record);
   }
 
   resolve(): void {
-    if (this.#replication === undefined) this.#heldBy(this.#needs.ownShare);
+    if (this.#replication === undefined) this.#heldBy(this.#needs.onBehalfOf);
     else this.#replication.resolve();
   }
 
   reject(): void {
-    this.#leave(this.#parts.system.clock.monotonicMs()).reject();
+    this.#fallBack(this.#deps.system.clock.monotonicMs()).reject();
   }
 
-  answered({ member, atMs }: Asked, code: number): void {
-    const isKept = code === replicated.kept || code === replicated.unseen;
+  onResponse({ member, atMs }: BatchTarget, code: number): void {
+    const isKept = code === replicateStatus.stored || code === replicateStatus.unseen;
     // Once the client has its reply, later acknowledgements cannot change the outcome.
     if (isKept && !this.outcome.pending) this.#holders |= this.#bitOf(member);
-    else if (code === replicated.kept) this.#heldBy(member);
-    else this.#leave(atMs);
+    else if (code === replicateStatus.stored) this.#heldBy(member);
+    else this.#fallBack(atMs);
   }
 
-  late({ atMs }: Asked): void {
-    if (this.outcome.pending) this.#leave(atMs);
+  onSlow({ atMs }: BatchTarget): void {
+    if (this.outcome.pending) this.#fallBack(atMs);
   }
 
-  failed({ atMs }: Asked): void {
-    this.#leave(atMs);
+  onFailure({ atMs }: BatchTarget): void {
+    this.#fallBack(atMs);
   }
 
   expire(): void {
     if (this.#replication !== undefined) this.#replication.expire();
     else if (this.outcome.pending) {
-      this.#parts.counts.writesUncertain += 1;
-      this.outcome.reject(this.uncertainty);
+      this.#deps.counts.writesUncertain += 1;
+      this.outcome.reject(this.uncertainError);
     }
   }
 
@@ -138,25 +146,31 @@ class BundledWrite implements Delivery, Bundled {
     this.#holders |= this.#bitOf(owner);
     this.#held += 1;
     if (this.#held < this.#needed() || !this.outcome.pending) return;
-    const { ring, system } = this.#parts;
+    const { ring, system } = this.#deps;
     if (ring.version === this.#layout) this.outcome.resolve(nothingUnseen);
-    else this.#leave(system.clock.monotonicMs());
+    else this.#fallBack(system.clock.monotonicMs());
   }
 
   /**
    * Falls back to a full `Replication`. This happens even after the client has its reply, because a
    * hint must be stored for an owner that failed.
    */
-  #leave(startedAtMs: number): Replication {
+  #fallBack(startedAtMs: number): Replication {
     if (this.#replication !== undefined) return this.#replication;
-    const { ownShare } = this.#needs;
+    const { onBehalfOf } = this.#needs;
     const holders = this.#owners.filter((owner) => (this.#holders & this.#bitOf(owner)) !== 0);
     const sofar = { holders, startedAtMs };
-    const replication = new Replication(this.#parts, this.#place, this.record, this.#needs, sofar);
+    const replication = new Replication(
+      this.#deps,
+      this.#recordKey,
+      this.record,
+      this.#needs,
+      sofar,
+    );
     this.#replication = replication;
     if (!this.outcome.pending) replication.outcome.resolve(nothingUnseen);
     replication.start();
-    if (holders.includes(ownShare)) replication.resolve();
+    if (holders.includes(onBehalfOf)) replication.resolve();
     this.outcome.resolveWith(() => replication.outcome);
     return replication;
   }

@@ -11,9 +11,14 @@ import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Update, VisibleValue } from '../../../model/strings/update.ts';
 import { decodeUpdate, updateBytes, writeUpdate } from '../../../model/strings/update-codec.ts';
 import type { PutRequest, UpdateResult } from '../common/coordinator.ts';
-import { decodeHead, type Head, headBytesMax, messageWith } from '../common/heads.ts';
+import {
+  decodeKeyHeader,
+  type KeyMessageHeader,
+  maxKeyHeaderBytes,
+  startKeyMessage,
+} from '../common/heads.ts';
 
-export type Forwarded =
+export type ForwardedWrite =
   | {
       readonly op: 'update';
       readonly update: Update;
@@ -30,46 +35,50 @@ export interface ForwardOptions {
 const ops = { update: 0, updateWithContext: 1, put: 2, remove: 3 } as const;
 
 /** Returns a copy of the message with the layout version in its header replaced. */
-export function restamped(body: Buffer, layout: number): Buffer {
+export function withLayoutVersion(body: Buffer, layout: number): Buffer {
   const reader = new ByteReader('a message header', body);
   reader.varint();
   const rest = reader.rest();
-  return new ByteWriter(headBytesMax + rest.length).varint(layout).bytes(rest).finish();
+  return new ByteWriter(maxKeyHeaderBytes + rest.length).varint(layout).bytes(rest).finish();
 }
 
-export function encodeForward(head: Head, options: ForwardOptions, what: Forwarded): Buffer {
+export function encodeForward(
+  header: KeyMessageHeader,
+  options: ForwardOptions,
+  write: ForwardedWrite,
+): Buffer {
   const { timeoutMs, w, r } = options;
-  const bytes = what.op === 'update' ? updateBytes(what.update) : what.request.value?.length;
-  const writer = messageWith(head, 128 + (bytes ?? 0));
-  writer.byte(opOf(what)).varint(Math.ceil(timeoutMs)).varint(w).varint(r);
-  if (what.op === 'update') {
-    if (what.context !== undefined) addVersionVector(writer, what.context);
-    writer.fill(updateBytes(what.update), (target, at) => writeUpdate(target, at, what.update));
+  const bytes = write.op === 'update' ? updateBytes(write.update) : write.request.value?.length;
+  const writer = startKeyMessage(header, 128 + (bytes ?? 0));
+  writer.byte(opOf(write)).varint(Math.ceil(timeoutMs)).varint(w).varint(r);
+  if (write.op === 'update') {
+    if (write.context !== undefined) addVersionVector(writer, write.context);
+    writer.fill(updateBytes(write.update), (target, at) => writeUpdate(target, at, write.update));
     return writer.finish();
   }
-  const { context, value, expireAtMs } = what.request;
+  const { context, value, expireAtMs } = write.request;
   addVersionVector(writer, context);
   if (value !== undefined) writer.timestamp(expireAtMs).bytes(value);
   return writer.finish();
 }
 
-function opOf(what: Forwarded): number {
-  if (what.op === 'put') return what.request.value === undefined ? ops.remove : ops.put;
-  return what.context === undefined ? ops.update : ops.updateWithContext;
+function opOf(write: ForwardedWrite): number {
+  if (write.op === 'put') return write.request.value === undefined ? ops.remove : ops.put;
+  return write.context === undefined ? ops.update : ops.updateWithContext;
 }
 
 /** Values are views of `body`. */
 export function decodeForward(
   body: Buffer,
-): Head & { readonly options: ForwardOptions; readonly what: Forwarded } {
+): KeyMessageHeader & { readonly options: ForwardOptions; readonly write: ForwardedWrite } {
   const reader = new ByteReader('a forwarded write', body);
-  const { layout, flushStamp, place } = decodeHead(reader);
+  const { layout, flushStamp, recordKey } = decodeKeyHeader(reader);
   const op = reader.byte();
   const options = { timeoutMs: reader.varint(), w: reader.varint(), r: reader.varint() };
-  return { layout, flushStamp, place, options, what: readForwarded(reader, op, options.w) };
+  return { layout, flushStamp, recordKey, options, write: readForwarded(reader, op, options.w) };
 }
 
-function readForwarded(reader: ByteReader, op: number, w: number): Forwarded {
+function readForwarded(reader: ByteReader, op: number, w: number): ForwardedWrite {
   switch (op) {
     case ops.update:
     case ops.updateWithContext: {

@@ -6,14 +6,14 @@ import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { InFlight } from '../../../cluster/leadership/under-way.ts';
 import type { PeerRequest } from '../../../cluster/transport/transport.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import { ownRequest, ownUpdate } from '../common/borrowed.ts';
+import { copyPutRequest, copyUpdate } from '../common/borrowed.ts';
 import type { UpdateResult } from '../common/coordinator.ts';
-import { tooLate, whileAwaited } from '../common/deadlines.ts';
-import type { Gates } from '../common/gates.ts';
-import { refuseStale } from '../common/heads.ts';
+import { requestExpiredMessage, withStartDeadline } from '../common/deadlines.ts';
+import type { SlotLocks } from '../common/gates.ts';
+import { rejectStaleLayout } from '../common/heads.ts';
 import type { LeadershipView } from '../common/parts.ts';
-import { refuseElsewhere } from '../common/routes.ts';
-import { readsNothing } from '../common/update-core.ts';
+import { rejectUnlessCoordinator } from '../common/routes.ts';
+import { isBlindSet } from '../common/update-core.ts';
 import { decodeForward, encodeUpdateResult, encodeVersionVector } from './forward-messages.ts';
 import type { WriteCoordinator } from './write-coordinator.ts';
 
@@ -23,7 +23,7 @@ export interface ForwardServiceDeps {
   readonly ring: RingView;
   readonly leadership: LeadershipView;
   readonly system: System;
-  readonly underWay: InFlight;
+  readonly inFlight: InFlight;
 }
 type ForwardRequest = ReturnType<typeof decodeForward>;
 
@@ -33,15 +33,15 @@ type ForwardRequest = ReturnType<typeof decodeForward>;
 const tokenAgeMs = 300;
 
 export class ForwardService {
-  readonly #parts: ForwardServiceDeps;
+  readonly #deps: ForwardServiceDeps;
   readonly #here: WriteCoordinator;
-  readonly #gates: Gates;
+  readonly #locks: SlotLocks;
 
   /** Forwarded writes wait on `locks`, so they cannot interleave with a local EXEC. */
-  constructor(parts: ForwardServiceDeps, here: WriteCoordinator, gates: Gates) {
-    this.#parts = parts;
+  constructor(deps: ForwardServiceDeps, here: WriteCoordinator, locks: SlotLocks) {
+    this.#deps = deps;
     this.#here = here;
-    this.#gates = gates;
+    this.#locks = locks;
   }
 
   /**
@@ -53,13 +53,14 @@ export class ForwardService {
     const { from, ageMs } = message;
     const request = decodeForward(body);
     const { options } = request;
-    if (ageMs > options.timeoutMs + tokenAgeMs) throw new RedisError(tooLate);
-    const { ring, catchUp, replica, leadership: succession } = this.#parts;
-    refuseElsewhere(this.#parts, message);
-    refuseStale(request, ring.oldest);
-    replica.observeFlush(request.place.db, request.flushStamp);
+    if (ageMs > options.timeoutMs + tokenAgeMs) throw new RedisError(requestExpiredMessage);
+    const { ring, catchUp, replica, leadership } = this.#deps;
+    rejectUnlessCoordinator(this.#deps, message);
+    rejectStaleLayout(request, ring.oldest);
+    replica.observeFlush(request.recordKey.db, request.flushStamp);
     const isAhead = request.layout > ring.oldest;
-    if (this.#gates.areOpen && succession.isServing && !isAhead) return this.#coordinate(request);
+    if (this.#locks.noneLocked && leadership.isServing && !isAhead)
+      return this.#coordinate(request);
     const execute = this.#inTurn(decodeForward(Buffer.from(body)));
     if (!isAhead) return execute();
     const caughtUp = new Deferred<void>();
@@ -80,31 +81,32 @@ export class ForwardService {
    * it may have been retried elsewhere.
    */
   #inTurn(request: ForwardRequest): () => MaybePromise<Buffer> {
-    const { place, options } = request;
-    const { system, leadership: succession } = this.#parts;
+    const { recordKey, options } = request;
+    const { system, leadership } = this.#deps;
     const cameAtMs = system.clock.monotonicMs();
-    const execute = whileAwaited(system, options.timeoutMs, () => {
-      if (succession.lostLeadershipSince(cameAtMs)) throw new NotCoordinator();
+    const execute = withStartDeadline(system, options.timeoutMs, () => {
+      if (leadership.lostLeadershipSince(cameAtMs)) throw new NotCoordinator();
       return this.#coordinate(request);
     });
-    return () => this.#gates.pass(place.slot, () => succession.run(execute, place.slot));
+    return () =>
+      this.#locks.whenUnlocked(recordKey.slot, () => leadership.run(execute, recordKey.slot));
   }
 
   #coordinate(request: ForwardRequest): MaybePromise<Buffer> {
-    refuseStale(request, this.#parts.ring.oldest);
-    return this.#parts.underWay.track(this.#decide(request));
+    rejectStaleLayout(request, this.#deps.ring.oldest);
+    return this.#deps.inFlight.track(this.#decide(request));
   }
 
-  #decide({ place, options, what }: ForwardRequest): MaybePromise<Buffer> {
-    if (what.op === 'put') {
-      const request = ownRequest(what.request);
-      return andThen(this.#here.put(place, request, options), encodeVersionVector);
+  #decide({ recordKey, options, write }: ForwardRequest): MaybePromise<Buffer> {
+    if (write.op === 'put') {
+      const request = copyPutRequest(write.request);
+      return andThen(this.#here.put(recordKey, request, options), encodeVersionVector);
     }
-    const { update, context } = what;
-    const plain = context === undefined && readsNothing(update);
+    const { update, context } = write;
+    const plain = context === undefined && isBlindSet(update);
     const written =
-      (plain ? this.#here.overwrite(place, update, options.w) : undefined) ??
-      this.#here.update(place, ownUpdate(update), options, context);
+      (plain ? this.#here.overwrite(recordKey, update, options.w) : undefined) ??
+      this.#here.update(recordKey, copyUpdate(update), options, context);
     return andThen(written, plain ? encodePlainResult : encodeUpdateResult);
   }
 }

@@ -13,21 +13,21 @@ import type { OperationCohort } from '../../../cluster/leadership/under-way.ts';
 import { isRefusedWith, PeerError } from '../../../cluster/transport/transport.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import { atDeadline, timeoutFor } from '../common/deadlines.ts';
-import type { DelayLine } from '../common/delay-line.ts';
-import { isStale, routeHead } from '../common/heads.ts';
+import { atDeadline, timeoutForSize } from '../common/deadlines.ts';
+import type { TimeoutQueue } from '../common/delay-line.ts';
+import { headerForForward, isStaleLayoutError } from '../common/heads.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
-import type { AskingParts, LeadershipView, TermsView } from '../common/parts.ts';
-import { peerKinds } from '../common/peer-kinds.ts';
-import { tooFew } from '../common/unanswered.ts';
-import { type BundledForwards, forwardBytesMax } from './bundled-forwards.ts';
-import { encodeForward, type Forwarded, restamped } from './forward-messages.ts';
-import type { Needs } from './write-coordinator.ts';
+import type { LeadershipView, PeerCallDeps, TermsView } from '../common/parts.ts';
+import { coordinatorKinds } from '../common/peer-kinds.ts';
+import { tooFewReplicasError } from '../common/unanswered.ts';
+import { type BatchedForwards, maxBatchedForwardBytes } from './bundled-forwards.ts';
+import { encodeForward, type ForwardedWrite, withLayoutVersion } from './forward-messages.ts';
+import type { WriteQuorumOptions } from './write-coordinator.ts';
 
-interface ForwardParts extends AskingParts {
+interface ForwardDeps extends PeerCallDeps {
   readonly catchUp: (member: number) => MaybePromise<void>;
   readonly counts: OperationCounts;
-  readonly hedge: DelayLine;
+  readonly hedge: TimeoutQueue;
   readonly replica: Replica;
   readonly leadership: LeadershipView;
   readonly terms: TermsView;
@@ -36,10 +36,10 @@ interface ForwardParts extends AskingParts {
 export interface ForwardPlan<T> {
   /** Returns the candidate coordinators under the currently active layouts, best first. */
   readonly routes: () => readonly number[];
-  readonly needs: Needs;
-  readonly repeatable: boolean;
+  readonly needs: WriteQuorumOptions;
+  readonly isRetryable: boolean;
   /** True if the caller can reroute the write, so that it may fail with `RerouteRequired`. */
-  readonly mayBeginAnew: boolean;
+  readonly mayReroute: boolean;
   /** Arrival time of the request on the monotonic clock. The timeout counts from here. */
   readonly sinceMs: number;
   /**
@@ -47,10 +47,10 @@ export interface ForwardPlan<T> {
    * waiting for.
    */
   readonly cohort?: OperationCohort | undefined;
-  readonly what: Forwarded;
+  readonly write: ForwardedWrite;
   readonly decode: (body: Buffer) => T;
   /** Executes the write on this node. */
-  readonly here: () => MaybePromise<T>;
+  readonly runLocally: () => MaybePromise<T>;
 }
 
 /**
@@ -61,7 +61,7 @@ export interface ForwardPlan<T> {
  * The message is returned to the client if the retry fails, since an earlier candidate may have
  * executed the write.
  */
-export class HandedOver extends RedisError {}
+export class RerouteRequired extends RedisError {}
 
 /**
  * Fraction of the remaining time given to the coordinator, so that its response arrives before the
@@ -71,8 +71,8 @@ const shareOfTime = 0.9;
 
 class Forwarding<T> {
   readonly answer = new Deferred<T>();
-  readonly #parts: ForwardParts;
-  readonly #bundled: BundledForwards;
+  readonly #deps: ForwardDeps;
+  readonly #batcher: BatchedForwards;
   readonly #plan: ForwardPlan<T>;
   readonly #slot: number;
   #body: Buffer;
@@ -86,31 +86,31 @@ class Forwarding<T> {
   #version: number;
 
   constructor(
-    parts: ForwardParts,
-    bundled: BundledForwards,
-    place: RecordKey,
+    deps: ForwardDeps,
+    batcher: BatchedForwards,
+    recordKey: RecordKey,
     plan: ForwardPlan<T>,
   ) {
-    this.#parts = parts;
-    this.#bundled = bundled;
+    this.#deps = deps;
+    this.#batcher = batcher;
     this.#plan = plan;
-    this.#slot = place.slot;
-    this.#version = parts.ring.oldest;
-    const timeoutMs = timeoutFor(parts, valueBytesOf(plan.what));
-    this.#begunAtMs = parts.system.clock.monotonicMs();
+    this.#slot = recordKey.slot;
+    this.#version = deps.ring.oldest;
+    const timeoutMs = timeoutForSize(deps, valueBytesOf(plan.write));
+    this.#begunAtMs = deps.system.clock.monotonicMs();
     this.#endAtMs = plan.sinceMs + timeoutMs;
     const leftMs = Math.max(0, this.#endAtMs - this.#begunAtMs);
     const options = { r: plan.needs.r, w: plan.needs.w, timeoutMs: leftMs * shareOfTime };
-    this.#body = encodeForward(routeHead(parts, place), options, plan.what);
+    this.#body = encodeForward(headerForForward(deps, recordKey), options, plan.write);
   }
 
   tryNext(): void {
     if (!this.answer.pending) return;
-    const { system, leadership: succession } = this.#parts;
+    const { system, leadership } = this.#deps;
     const leftMs = this.#endAtMs - system.clock.monotonicMs();
     // After a stall, the client may have retried on another node, and later writes may have been
     // applied.
-    const isHeldUp = succession.stalledSince(this.#plan.sinceMs);
+    const isHeldUp = leadership.stalledSince(this.#plan.sinceMs);
     const member = leftMs > 0 && !isHeldUp ? this.#next() : undefined;
     if (member === undefined) {
       if (this.#open === 0) this.#fail(this.#failure ?? this.#noCoordinator());
@@ -130,8 +130,8 @@ class Forwarding<T> {
   }
 
   #handedOver(): void {
-    const { message, code } = moreUncertain(this.#failure, new NotCoordinator());
-    this.answer.reject(new HandedOver(message, code));
+    const { message, code } = preferUncertainError(this.#failure, new NotCoordinator());
+    this.answer.reject(new RerouteRequired(message, code));
   }
 
   /**
@@ -139,8 +139,8 @@ class Forwarding<T> {
    * deadlock.
    */
   #isAwaitedBy(member: number): boolean {
-    if (!this.#plan.mayBeginAnew || this.#open > 0) return false;
-    return this.#parts.terms.hasChangedSince(member, this.#begunAtMs);
+    if (!this.#plan.mayReroute || this.#open > 0) return false;
+    return this.#deps.terms.hasChangedSince(member, this.#begunAtMs);
   }
 
   /**
@@ -149,7 +149,7 @@ class Forwarding<T> {
    */
   #next(): number | undefined {
     const tried = this.#tried;
-    const first = tried.length === 0 ? this.#parts.ring.coordinatorOf(this.#slot) : undefined;
+    const first = tried.length === 0 ? this.#deps.ring.coordinatorOf(this.#slot) : undefined;
     return first ?? this.#plan.routes().find((member) => !tried.includes(member));
   }
 
@@ -170,15 +170,15 @@ class Forwarding<T> {
   }
 
   #ask(member: number, leftMs: number): MaybePromise<T> {
-    const { ring, transport, counts } = this.#parts;
-    if (member === ring.self) return this.#plan.here();
+    const { ring, transport, counts } = this.#deps;
+    if (member === ring.self) return this.#plan.runLocally();
     counts.forwards += 1;
     this.waitsFor(member);
-    const mayShare = this.#plan.repeatable && this.#body.length <= forwardBytesMax;
+    const mayShare = this.#plan.isRetryable && this.#body.length <= maxBatchedForwardBytes;
     const asked =
       mayShare && ring.allSupport('forward-all')
-        ? this.#bundled.ask(member, this.#body)
-        : transport.call(ring.idOf(member), peerKinds.forward, this.#body, leftMs);
+        ? this.#batcher.send(member, this.#body)
+        : transport.call(ring.idOf(member), coordinatorKinds.forward, this.#body, leftMs);
     return asked.then(this.#plan.decode);
   }
 
@@ -186,12 +186,12 @@ class Forwarding<T> {
     this.#open -= 1;
     this.waitsFor(undefined);
     if (!this.answer.pending) return;
-    if (isStale(error)) {
+    if (isStaleLayoutError(error)) {
       const goOn = (): void => this.#startAgain();
-      runWithCallbacks(() => this.#parts.catchUp(member), goOn, goOn);
+      runWithCallbacks(() => this.#deps.catchUp(member), goOn, goOn);
       return;
     }
-    if (this.#plan.repeatable && this.#isBrokenLink(member, error)) {
+    if (this.#plan.isRetryable && this.#isBrokenLink(member, error)) {
       this.#failure = this.#unanswered(member);
       this.#tried = this.#tried.filter((one) => one !== member);
       this.tryNext();
@@ -199,52 +199,52 @@ class Forwarding<T> {
     }
     if (isBusy(error)) {
       this.#tried = this.#tried.filter((one) => one !== member);
-      this.#parts.hedge.add({ waited: () => this.tryNext() });
+      this.#deps.hedge.add({ onTimeout: () => this.tryNext() });
       return;
     }
-    if (this.#plan.mayBeginAnew && this.#open === 0 && isRefusedWith(error, 'not-coordinator')) {
+    if (this.#plan.mayReroute && this.#open === 0 && isRefusedWith(error, 'not-coordinator')) {
       this.#handedOver();
       return;
     }
     const outcome = this.#judge(member, error);
-    this.#failure = moreUncertain(this.#failure, outcome.error);
-    if (outcome.goesOn) this.tryNext();
+    this.#failure = preferUncertainError(this.#failure, outcome.error);
+    if (outcome.canRetry) this.tryNext();
     else this.#fail(this.#failure);
   }
 
   /** Restarts routing if the layout has changed, and otherwise tries the next candidate. */
   #startAgain(): void {
-    const { ring } = this.#parts;
+    const { ring } = this.#deps;
     if (!this.answer.pending) return;
     if (ring.oldest > this.#version) {
-      if (this.#plan.mayBeginAnew) {
+      if (this.#plan.mayReroute) {
         this.#handedOver();
         return;
       }
       this.#version = ring.oldest;
       this.#tried = [];
-      this.#body = restamped(this.#body, ring.oldest);
+      this.#body = withLayoutVersion(this.#body, ring.oldest);
     }
     this.tryNext();
   }
 
   #fail(failure: RedisError): void {
-    const { counts } = this.#parts;
+    const { counts } = this.#deps;
     if (failure.code === 'uncertain') counts.writesUncertain += 1;
     else counts.writeFailures += 1;
     this.answer.reject(failure);
   }
 
-  #judge(member: number, error: unknown): { error: RedisError; goesOn: boolean } {
-    const name = this.#parts.ring.nameOf(member);
+  #judge(member: number, error: unknown): { error: RedisError; canRetry: boolean } {
+    const name = this.#deps.ring.nameOf(member);
     const cause = error instanceof PeerError ? error.remoteError : error;
     if (cause instanceof RedisError || cause instanceof StoreError) {
       const refused = cause instanceof StoreError ? storageFailure(cause, name) : cause;
-      return { error: refused, goesOn: isRefusal(refused) };
+      return { error: refused, canRetry: isRefusal(refused) };
     }
     if (!(error instanceof PeerError)) throw error;
-    if (!error.wasSent) return { error: this.#noCoordinator(), goesOn: true };
-    return { error: this.#unanswered(member), goesOn: this.#plan.repeatable };
+    if (!error.wasSent) return { error: this.#noCoordinator(), canRetry: true };
+    return { error: this.#unanswered(member), canRetry: this.#plan.isRetryable };
   }
 
   /**
@@ -253,29 +253,29 @@ class Forwarding<T> {
    */
   #isBrokenLink(member: number, error: unknown): boolean {
     if (!(error instanceof PeerError && error.code === 'lost')) return false;
-    return !this.#parts.ring.isDown(member);
+    return !this.#deps.ring.isDown(member);
   }
 
   #unanswered(member: number): RedisError {
-    const name = this.#parts.ring.nameOf(member);
+    const name = this.#deps.ring.nameOf(member);
     const { w } = this.#plan.needs;
     return new RedisError(`UNCERTAIN acknowledged by 0 of ${w} replicas: no response from ${name}`);
   }
 
   #noCoordinator(): RedisError {
-    return tooFew(this.#plan.needs.w, 0);
+    return tooFewReplicasError(this.#plan.needs.w, 0);
   }
 }
 
-export function forward<T>(
-  parts: ForwardParts & { readonly deadline: DelayLine },
-  bundled: BundledForwards,
-  place: RecordKey,
+export function forwardWrite<T>(
+  deps: ForwardDeps & { readonly deadline: TimeoutQueue },
+  batcher: BatchedForwards,
+  recordKey: RecordKey,
   plan: ForwardPlan<T>,
 ): Deferred<T> {
-  const forwarding = new Forwarding(parts, bundled, place, plan);
+  const forwarding = new Forwarding(deps, batcher, recordKey, plan);
   const expire = (): void => forwarding.expire();
-  const deadline = atDeadline(parts, valueBytesOf(plan.what), expire, plan.sinceMs);
+  const deadline = atDeadline(deps, valueBytesOf(plan.write), expire, plan.sinceMs);
   const over = (): void => {
     deadline.cancel();
     forwarding.waitsFor(undefined);
@@ -285,9 +285,9 @@ export function forward<T>(
   return forwarding.answer;
 }
 
-function valueBytesOf(what: Forwarded): number {
-  if (what.op === 'put') return what.request.value?.length ?? 0;
-  return 'bytes' in what.update ? what.update.bytes.length : 0;
+function valueBytesOf(write: ForwardedWrite): number {
+  if (write.op === 'put') return write.request.value?.length ?? 0;
+  return 'bytes' in write.update ? write.update.bytes.length : 0;
 }
 
 /** Converts a storage failure on the coordinator `name` to an error for the client. */
@@ -312,6 +312,6 @@ function isRefusal(error: RedisError): boolean {
  * Returns the latest error, unless an earlier attempt was uncertain: that attempt may still have
  * been applied.
  */
-export function moreUncertain<T>(before: RedisError | undefined, now: T): RedisError | T {
+export function preferUncertainError<T>(before: RedisError | undefined, now: T): RedisError | T {
   return before?.code === 'uncertain' ? before : now;
 }

@@ -23,21 +23,21 @@ import type { Store } from '../../../storage/engine/store.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import type { PendingWrite } from '../../../storage/replica/rows/overlay.ts';
-import { accessOfLate } from '../common/damage.ts';
-import { refuseStale } from '../common/heads.ts';
+import { delayedMergeAccess } from '../common/damage.ts';
+import { rejectStaleLayout } from '../common/heads.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
 import {
   decodeHint,
   decodeReplicate,
   decodeReplicateAll,
-  encodeHeld,
+  encodeReplicateResponse,
   type ReplicateRequest,
-  replicated,
   replicateFlags,
+  replicateStatus,
 } from '../common/replicate-messages.ts';
 import { isSameRecord } from './record-trade.ts';
 
-export interface KeepServiceDeps {
+export interface ReplicaWriteServiceDeps {
   readonly counts: OperationCounts;
   readonly hints: HintStore;
   readonly replica: Replica;
@@ -45,11 +45,11 @@ export interface KeepServiceDeps {
   readonly store: Store;
 }
 
-export class KeepService {
-  readonly #parts: KeepServiceDeps;
+export class ReplicaWriteService {
+  readonly #deps: ReplicaWriteServiceDeps;
 
-  constructor(parts: KeepServiceDeps) {
-    this.#parts = parts;
+  constructor(deps: ReplicaWriteServiceDeps) {
+    this.#deps = deps;
   }
 
   replicate({ from, body }: PeerRequest): MaybePromise<Buffer> {
@@ -61,7 +61,7 @@ export class KeepService {
    * changes to collections.
    */
   #from<T>(member: PeerId, store: () => T): T {
-    const { elements } = this.#parts.replica;
+    const { elements } = this.#deps.replica;
     return elements.changeLog.isIdle ? store() : elements.asRemoteWrite(member, store);
   }
 
@@ -69,7 +69,7 @@ export class KeepService {
     const written = this.#succeed(request);
     return written === undefined
       ? this.#absorb(request)
-      : written.afterCommit(encodeHeld(undefined));
+      : written.afterCommit(encodeReplicateResponse(undefined));
   }
 
   /**
@@ -77,28 +77,28 @@ export class KeepService {
    * apply.
    */
   #succeed(request: ReplicateRequest): PendingWrite | undefined {
-    const { replica, ring } = this.#parts;
-    const { place, flags, layout } = request;
-    const isUsual = layout >= ring.version && (flags & ~replicateFlags.examine) === 0;
-    if (!isUsual || !ring.isOwner(place.slot)) return undefined;
-    replica.observeFlush(place.db, request.flushStamp);
-    return replica.applySuccessor(place, request.bytes);
+    const { replica, ring } = this.#deps;
+    const { recordKey, flags, layout } = request;
+    const isUsual = layout >= ring.version && (flags & ~replicateFlags.returnUnseen) === 0;
+    if (!isUsual || !ring.isOwner(recordKey.slot)) return undefined;
+    replica.observeFlush(recordKey.db, request.flushStamp);
+    return replica.applySuccessor(recordKey, request.bytes);
   }
 
   #absorb(request: ReplicateRequest): MaybePromise<Buffer> {
-    const { replica, store, ring } = this.#parts;
-    const { place, flags, bytes } = request;
-    refuseStale(request, ring.version);
-    if (!ring.isOwner(place.slot)) throw new RedisError('ERR this node does not own the key');
-    replica.observeFlush(place.db, request.flushStamp);
+    const { replica, store, ring } = this.#deps;
+    const { recordKey, flags, bytes } = request;
+    rejectStaleLayout(request, ring.version);
+    if (!ring.isOwner(recordKey.slot)) throw new RedisError('ERR this node does not own the key');
+    replica.observeFlush(recordKey.db, request.flushStamp);
     // Copy the bytes if the merged record will be returned after the commit, since it may reference
     // them.
-    const kept = (flags & replicateFlags.trade) === 0 ? bytes : ownedCopy(bytes);
+    const kept = (flags & replicateFlags.returnMerged) === 0 ? bytes : ownedCopy(bytes);
     const brought = decodeRecord(kept);
-    const isLate = (flags & (replicateFlags.synced | replicateFlags.trade)) !== 0;
-    const access = isLate ? accessOfLate(ring) : 'overwrite';
-    const merged = andThen(replica.mergeIfFits(place, brought, access), (held) =>
-      encodeHeld(this.#answerTo(brought, held, flags)),
+    const isLate = (flags & (replicateFlags.synced | replicateFlags.returnMerged)) !== 0;
+    const access = isLate ? delayedMergeAccess(ring) : 'overwrite';
+    const merged = andThen(replica.mergeIfFits(recordKey, brought, access), (held) =>
+      encodeReplicateResponse(this.#answerTo(brought, held, flags)),
     );
     if ((flags & replicateFlags.synced) === 0) return merged;
     return andThen(merged, (answer) => store.sync().then(() => answer));
@@ -114,9 +114,9 @@ export class KeepService {
    * needs to be awaited.
    */
   #replicateAll(requests: readonly ReplicateRequest[]): MaybePromise<Buffer> {
-    this.#parts.replica.prefetchOf(requests);
+    this.#deps.replica.prefetchOf(requests);
     const answer = new Deferred<Buffer>();
-    const codes = Buffer.alloc(requests.length, replicated.kept);
+    const codes = Buffer.alloc(requests.length, replicateStatus.stored);
     let open = 1;
     const end = (): void => {
       open -= 1;
@@ -134,11 +134,11 @@ export class KeepService {
       runWithCallbacks(
         () => this.#absorb(request),
         (held) => {
-          codes[at] = held[0] ?? replicated.refused;
+          codes[at] = held[0] ?? replicateStatus.refused;
           end();
         },
         (error) => {
-          codes[at] = replicated.refused;
+          codes[at] = replicateStatus.refused;
           if (refusalText(error) === undefined) answer.reject(error);
           else end();
         },
@@ -151,19 +151,20 @@ export class KeepService {
 
   /** Returns the merged record if the request's flags call for it. */
   #answerTo(brought: Record, held: Record, flags: number): Record | undefined {
-    if ((flags & replicateFlags.examine) !== 0) return unseenBy(brought, held);
-    if ((flags & replicateFlags.trade) === 0 || isSameRecord(brought, held)) return undefined;
-    this.#parts.counts.sync.recordsSent += 1;
+    if ((flags & replicateFlags.returnUnseen) !== 0) return unseenBy(brought, held);
+    if ((flags & replicateFlags.returnMerged) === 0 || isSameRecord(brought, held))
+      return undefined;
+    this.#deps.counts.sync.recordsSent += 1;
     return held;
   }
 
   hint({ body }: PeerRequest): MaybePromise<Buffer> {
-    const { hints, replica, ring } = this.#parts;
+    const { hints, replica, ring } = this.#deps;
     const request = decodeHint(body);
-    const { target, place, record } = request;
-    refuseStale(request, ring.version);
-    replica.observeFlush(place.db, request.flushStamp);
-    const kept = hints.put(target, place, record, 'load-bearing');
+    const { target, recordKey, record } = request;
+    rejectStaleLayout(request, ring.version);
+    replica.observeFlush(recordKey.db, request.flushStamp);
+    const kept = hints.put(target, recordKey, record, 'load-bearing');
     return andThen(kept, () => emptyBytes);
   }
 }

@@ -11,7 +11,7 @@ import { holdsCollection } from '../../../model/causal/visible.ts';
 import type { CurrentRecord } from '../../../storage/records/current.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 import { QuorumRead } from '../reads/quorum-read.ts';
-import type { WritePlan, WriteTools } from './write-plan.ts';
+import type { SharedWriteState, WritePlan } from './write-plan.ts';
 
 /**
  * Thrown when a write to a collection executes before its elements have been read from a quorum.
@@ -22,11 +22,11 @@ const lacksKey = new Error('the key must be read first');
 /** Thrown when an earlier write to the same key has not executed yet (`undecided.ts`). */
 const comesLater = new Error('an earlier write to the key must execute first');
 
-export class Prerequisites {
-  readonly #tools: WriteTools;
-  readonly #place: RecordKey;
+export class WritePrerequisites {
+  readonly #tools: SharedWriteState;
+  readonly #recordKey: RecordKey;
   readonly #plan: WritePlan;
-  readonly #undecided: Deferred<void>;
+  readonly #executed: Deferred<void>;
   /** The write's position in its key's queue, or undefined if it is not queued. */
   #inLine: { readonly behind: Deferred<void> | undefined } | undefined;
   #knowsKey = false;
@@ -38,46 +38,51 @@ export class Prerequisites {
   #isMended = false;
 
   /** `executed` resolves once the write has executed. */
-  constructor(tools: WriteTools, place: RecordKey, plan: WritePlan, undecided: Deferred<void>) {
+  constructor(
+    tools: SharedWriteState,
+    recordKey: RecordKey,
+    plan: WritePlan,
+    executed: Deferred<void>,
+  ) {
     this.#tools = tools;
-    this.#place = place;
+    this.#recordKey = recordKey;
     this.#plan = plan;
-    this.#undecided = undecided;
+    this.#executed = executed;
   }
 
   /**
    * Throws an error for `supply` unless the write can execute now. A write that replaces a
    * collection must supersede all known elements. `remoteRecords` are the records of other owners.
    */
-  check(current: CurrentRecord, elsewhere: readonly Record[], isOwner: boolean): void {
-    const records = [current.record, ...elsewhere];
+  check(current: CurrentRecord, remoteRecords: readonly Record[], isOwner: boolean): void {
+    const records = [current.record, ...remoteRecords];
     const isBehind = isOwner && this.#lacksKey(current);
-    const knowsElements = this.#knowsElementsIn === this.#tools.parts.replica.actors.epoch;
+    const knowsElements = this.#knowsElementsIn === this.#tools.deps.replica.actors.epoch;
     const lacks = isBehind || (isOwner && !knowsElements && records.some(holdsCollection));
-    const { undecided } = this.#tools;
-    if (lacks || undecided.hasLine(this.#place)) {
-      this.#inLine ??= { behind: undecided.joinLine(this.#place, this.#undecided) };
+    const { unexecuted } = this.#tools;
+    if (lacks || unexecuted.hasQueue(this.#recordKey)) {
+      this.#inLine ??= { behind: unexecuted.enqueue(this.#recordKey, this.#executed) };
     }
     if (lacks) throw isBehind ? lacksKey : lacksElements;
     if (this.#inLine?.behind?.pending === true) throw comesLater;
   }
 
   /** Satisfies the prerequisite that `error` reports as missing. Rethrows any other error. */
-  async supply(error: unknown, elsewhere: readonly Record[]): Promise<void> {
-    const { parts } = this.#tools;
-    const r = this.#plan.r ?? parts.settings().quorum(this.#place.db).r;
+  async supply(error: unknown, remoteRecords: readonly Record[]): Promise<void> {
+    const { deps } = this.#tools;
+    const r = this.#plan.r ?? deps.settings().quorum(this.#recordKey.db).r;
     if (error === comesLater) await this.#inLine?.behind;
     else if (error === lacksKey) await this.#catchUp(r);
     else if (error === lacksElements) {
       // Merge the metadata first: elements count as seen only if the local key record is a
       // collection.
-      for (const record of elsewhere) await parts.replica.merge(this.#place, record);
-      const { epoch } = parts.replica.actors;
+      for (const record of remoteRecords) await deps.replica.merge(this.#recordKey, record);
+      const { epoch } = deps.replica.actors;
       await this.#confirmElements(r);
       this.#knowsElementsIn = epoch;
     } else if (error instanceof StoreError && error.code === 'corrupt' && !this.#isMended) {
       this.#isMended = true;
-      await new QuorumRead(parts, this.#place, r).start();
+      await new QuorumRead(deps, this.#recordKey, r).start();
     } else throw error;
   }
 
@@ -86,10 +91,13 @@ export class Prerequisites {
    * require a read.
    */
   async #catchUp(r: number): Promise<void> {
-    const { parts } = this.#tools;
+    const { deps } = this.#tools;
     this.#knowsKey = true;
     try {
-      await parts.replica.merge(this.#place, await new QuorumRead(parts, this.#place, r).start());
+      await deps.replica.merge(
+        this.#recordKey,
+        await new QuorumRead(deps, this.#recordKey, r).start(),
+      );
     } catch (error) {
       if (!(error instanceof RedisError)) throw error;
     }
@@ -112,13 +120,14 @@ export class Prerequisites {
    * responses; otherwise it would go to a fallback, which has none of the elements.
    */
   async #confirmElements(r: number): Promise<void> {
-    const { elements, parts } = this.#tools;
-    const { n, w } = parts.settings().quorum(this.#place.db);
+    const { elements, deps } = this.#tools;
+    const { n, w } = deps.settings().quorum(this.#recordKey.db);
     for (let count = Math.max(r, n - w + 1); count > 0; count -= 1) {
       const least = Math.min(count, r);
       try {
-        if (this.#plan.isPlain === true) await elements.confirmToEnd(this.#place, count, least);
-        else await elements.confirm(this.#place, count, parts.ring.self, least);
+        if (this.#plan.isPlain === true)
+          await elements.confirmForOverwrite(this.#recordKey, count, least);
+        else await elements.confirm(this.#recordKey, count, deps.ring.self, least);
         return;
       } catch (error) {
         const areTooFew = error instanceof RedisError && error.code !== 'not-coordinator';

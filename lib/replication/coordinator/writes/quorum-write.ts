@@ -24,32 +24,32 @@ import type { RecordKey } from '../../../storage/records/place.ts';
 import type { MutationResult } from '../../../storage/replica/replica.ts';
 import type { UpdateResult } from '../common/coordinator.ts';
 import { atDeadline } from '../common/deadlines.ts';
-import type { WaitLimit } from '../common/ring-waits.ts';
-import { decideCovering } from '../common/update-core.ts';
-import type { Known } from '../reads/digest-reads.ts';
-import { recordBytesMax } from './bundled-writes.ts';
-import { Prerequisites } from './prerequisites.ts';
-import { type Delivery, Replication } from './replication.ts';
-import type { WriteParts, WritePlan, WriteTools } from './write-plan.ts';
+import type { WaitDeadline } from '../common/ring-waits.ts';
+import { executeSecondRound } from '../common/update-core.ts';
+import type { QuorumRecord } from '../reads/digest-reads.ts';
+import { maxBatchedRecordBytes } from './bundled-writes.ts';
+import { WritePrerequisites } from './prerequisites.ts';
+import { Replication, type ReplicationHandle } from './replication.ts';
+import type { QuorumWriteDeps, SharedWriteState, WritePlan } from './write-plan.ts';
 
 /** The state that a plain write carries into its second round. */
 export interface FirstRound {
-  readonly delivery: Delivery;
+  readonly delivery: ReplicationHandle;
   /** Start time on the monotonic clock. */
   readonly startedAtMs: number;
 }
 
-interface Decided {
+interface Executed {
   readonly result: UpdateResult;
   /** Undefined if nothing was written. */
-  readonly delivery: Delivery | undefined;
+  readonly delivery: ReplicationHandle | undefined;
 }
 
-export class QuorumWrite implements WaitLimit {
-  isOver = false;
-  over: Deferred<void> | undefined;
-  readonly #tools: WriteTools;
-  readonly #place: RecordKey;
+export class QuorumWrite implements WaitDeadline {
+  isExpired = false;
+  expired: Deferred<void> | undefined;
+  readonly #tools: SharedWriteState;
+  readonly #recordKey: RecordKey;
   readonly #plan: WritePlan;
   readonly #isFirstRound: boolean;
   /** The time from which the request timeout counts. */
@@ -57,7 +57,7 @@ export class QuorumWrite implements WaitLimit {
   /** When this node started the write, possibly after waiting to become the coordinator. */
   readonly #begunHereAtMs: number;
   /** The most recent replication of this write. */
-  #delivery: Delivery | undefined;
+  #delivery: ReplicationHandle | undefined;
   /** The siblings on which the reply is based, if the write changed nothing. */
   #untouched: readonly Sibling[] = [];
   readonly #decision: OperationCohort;
@@ -70,37 +70,32 @@ export class QuorumWrite implements WaitLimit {
   readonly #share: number;
   /** Resolves once the write has executed. */
   readonly #undecided = new Deferred<void>();
-  readonly #prerequisites: Prerequisites;
+  readonly #prerequisites: WritePrerequisites;
   /** The error reply of the command, if it produced one. */
   #refusal: RedisError | undefined;
 
-  constructor(tools: WriteTools, place: RecordKey, plan: WritePlan, first?: FirstRound) {
+  constructor(tools: SharedWriteState, recordKey: RecordKey, plan: WritePlan, first?: FirstRound) {
     this.#tools = tools;
-    this.#place = place;
+    this.#recordKey = recordKey;
     this.#plan = plan;
     this.#isFirstRound = first === undefined;
-    this.#begunHereAtMs = tools.parts.system.clock.monotonicMs();
+    this.#begunHereAtMs = tools.deps.system.clock.monotonicMs();
     this.#startedAtMs = first?.startedAtMs ?? plan.sinceMs ?? this.#begunHereAtMs;
     this.#delivery = first?.delivery;
-    this.#decision = tools.parts.decisions.begin();
-    this.#layout = tools.parts.ring.oldest;
-    this.#share = shareOf(tools.parts, place);
-    this.#prerequisites = new Prerequisites(tools, place, plan, this.#undecided);
+    this.#decision = tools.deps.decisions.begin();
+    this.#layout = tools.deps.ring.oldest;
+    this.#share = shareOf(tools.deps, recordKey);
+    this.#prerequisites = new WritePrerequisites(tools, recordKey, plan, this.#undecided);
   }
 
   start(): Deferred<UpdateResult> {
     const answer = new Deferred<UpdateResult>();
     const expire = (): void => {
-      this.isOver = true;
-      this.over?.resolve();
+      this.isExpired = true;
+      this.expired?.resolve();
       answer.reject(this.#lateness());
     };
-    const deadline = atDeadline(
-      this.#tools.parts,
-      this.#plan.valueBytes,
-      expire,
-      this.#startedAtMs,
-    );
+    const deadline = atDeadline(this.#tools.deps, this.#plan.valueBytes, expire, this.#startedAtMs);
     runWithCallbacks(
       () => this.#run(),
       (result) => {
@@ -123,56 +118,59 @@ export class QuorumWrite implements WaitLimit {
   async #run(): Promise<UpdateResult> {
     const { result, delivery } = await this.#decided();
     const unseen = (await delivery?.outcome) ?? [];
-    if (this.#untouched.length > 0) await this.#tools.parts.expiries.settled(this.#untouched);
+    if (this.#untouched.length > 0)
+      await this.#tools.deps.expiries.waitUntilUnambiguous(this.#untouched);
     if (this.#refusal !== undefined) throw this.#refusal;
-    if (delivery === undefined || unseen.length === 0 || this.isOver) return result;
+    if (delivery === undefined || unseen.length === 0 || this.isExpired) return result;
     const first = { delivery, startedAtMs: this.#startedAtMs };
-    return coverUnseen(this.#tools, this.#place, this.#plan, first, unseen);
+    return startSecondRound(this.#tools, this.#recordKey, this.#plan, first, unseen);
   }
 
-  #decided(): MaybePromise<Decided> {
-    const { lent } = this.#tools;
-    if (lent.areOpen) return this.#decideInTurn();
-    return lent.pass(this.#place.slot, () => this.#decideInTurn());
+  #decided(): MaybePromise<Executed> {
+    const { txnLocks } = this.#tools;
+    if (txnLocks.noneLocked) return this.#decideInTurn();
+    return txnLocks.whenUnlocked(this.#recordKey.slot, () => this.#decideInTurn());
   }
 
   /**
    * Registers the write as pending, so that a transaction that locks the key waits until it has
    * executed.
    */
-  async #decideInTurn(): Promise<Decided> {
-    const { undecided } = this.#tools;
-    undecided.begin(this.#place, this.#undecided);
+  async #decideInTurn(): Promise<Executed> {
+    const { unexecuted } = this.#tools;
+    unexecuted.begin(this.#recordKey, this.#undecided);
     try {
       await this.#reachable();
       return await this.#decideOn(await this.#known());
     } finally {
-      undecided.end(this.#place, this.#undecided);
+      unexecuted.end(this.#recordKey, this.#undecided);
     }
   }
 
   #reachable(): MaybePromise<void> {
     // A second round cannot be rejected, because the value has already been written.
     if (!this.#isFirstRound) return undefined;
-    return this.#tools.waits.untilReady(this.#place, this.#plan.w, this.#layout, this);
+    return this.#tools.waits.untilReady(this.#recordKey, this.#plan.w, this.#layout, this);
   }
 
   /** Performs the quorum read. Returns undefined if the write does not need one. */
-  async #known(): Promise<Known | undefined> {
+  async #known(): Promise<QuorumRecord | undefined> {
     const { r } = this.#plan;
     if (r === undefined) return undefined;
-    const { reads, parts } = this.#tools;
-    const { flushed } = parts.replica;
-    const known = await reads.join(this.#place, r);
+    const { reads, deps } = this.#tools;
+    const { flushed } = deps.replica;
+    const known = await reads.join(this.#recordKey, r);
     // Read again if a flush has invalidated the result.
-    return parts.replica.flushed === flushed ? known : this.#known();
+    return deps.replica.flushed === flushed ? known : this.#known();
   }
 
-  async #decideOn(known: Known | undefined): Promise<Decided> {
-    const elsewhere = known === undefined ? (this.#plan.elsewhere ?? []) : [known.record];
-    const decide: WritePlan['decide'] = (current) => {
-      this.#prerequisites.check(current, elsewhere, this.#share === this.#tools.parts.ring.self);
-      return known === undefined ? this.#plan.decide(current) : this.#decideOnKnown(current, known);
+  async #decideOn(known: QuorumRecord | undefined): Promise<Executed> {
+    const elsewhere = known === undefined ? (this.#plan.remoteRecords ?? []) : [known.record];
+    const decide: WritePlan['execute'] = (current) => {
+      this.#prerequisites.check(current, elsewhere, this.#share === this.#tools.deps.ring.self);
+      return known === undefined
+        ? this.#plan.execute(current)
+        : this.#decideOnKnown(current, known);
     };
     try {
       return await this.#decide(decide);
@@ -187,19 +185,19 @@ export class QuorumWrite implements WaitLimit {
    * reveals the current value to the client, so a value that is not fully replicated is written
    * back before the reply.
    */
-  #decideOnKnown(current: CurrentRecord, known: Known): MutationResult<UpdateResult> {
-    const { replica } = this.#tools.parts;
-    const all = mergedWith(current, replica.prunedActors.strip(this.#place, known.record));
+  #decideOnKnown(current: CurrentRecord, known: QuorumRecord): MutationResult<UpdateResult> {
+    const { replica } = this.#tools.deps;
+    const all = mergedWith(current, replica.prunedActors.strip(this.#recordKey, known.record));
     const decision = this.#answered(all);
     if (decision.record !== undefined) return decision;
     this.#untouched = all.record.siblings;
-    const isHeld = known.isHeld && haveSameWinner(all.record, known.record);
+    const isHeld = known.isReplicated && haveSameWinner(all.record, known.record);
     return isHeld ? decision : { record: all.record, result: decision.result };
   }
 
   #answered(all: CurrentRecord): MutationResult<UpdateResult> {
     try {
-      return this.#plan.decide(all);
+      return this.#plan.execute(all);
     } catch (error) {
       if (!(error instanceof RedisError)) throw error;
       this.#refusal = error;
@@ -212,24 +210,24 @@ export class QuorumWrite implements WaitLimit {
    * later ones.
    */
   #isVoid(): boolean {
-    const { leadership: succession } = this.#tools.parts;
-    const hasCeased = succession.lostLeadershipSince(this.#begunHereAtMs);
-    return hasCeased || succession.stalledSince(this.#startedAtMs);
+    const { leadership } = this.#tools.deps;
+    const hasCeased = leadership.lostLeadershipSince(this.#begunHereAtMs);
+    return hasCeased || leadership.stalledSince(this.#startedAtMs);
   }
 
   /**
    * Resolves in the tick in which the write executes. If nothing is replicated, resolves once the
    * state that it read is committed.
    */
-  #decide(decide: WritePlan['decide']): Deferred<Decided> {
-    const decided = new Deferred<Decided>();
-    let delivery: Delivery | undefined;
+  #decide(decide: WritePlan['execute']): Deferred<Executed> {
+    const decided = new Deferred<Executed>();
+    let delivery: ReplicationHandle | undefined;
     const decideAndSend = (current: CurrentRecord): MutationResult<UpdateResult> => {
-      if (this.isOver)
+      if (this.isExpired)
         throw new RedisError('CLUSTERDOWN the write timed out before it was executed');
       if (this.#isVoid()) throw new NotCoordinator();
       const { record, result } = decide(current);
-      const sent = record ?? (this.#plan.sendsAlways ? current.record : undefined);
+      const sent = record ?? (this.#plan.alwaysReplicate ? current.record : undefined);
       if (sent !== undefined) {
         delivery = this.#send(sent);
         decided.resolve({ result, delivery });
@@ -251,24 +249,25 @@ export class QuorumWrite implements WaitLimit {
   }
 
   /** Updates the local record or, on a fallback, the hint for an unavailable owner. */
-  #commit(decide: WritePlan['decide']): MaybePromise<UpdateResult> {
-    const { replica, hints, ring } = this.#tools.parts;
+  #commit(decide: WritePlan['execute']): MaybePromise<UpdateResult> {
+    const { replica, hints, ring } = this.#tools.deps;
     const { isPlain, r } = this.#plan;
     const share = this.#share;
-    if (share !== ring.self) return hints.coordinate(ring.idBytesOf(share), this.#place, decide);
+    if (share !== ring.self)
+      return hints.coordinate(ring.idBytesOf(share), this.#recordKey, decide);
     const replacesDamaged = isPlain === true || r !== undefined;
-    return replica.mutate(this.#place, decide, replacesDamaged ? 'overwrite' : 'change');
+    return replica.mutate(this.#recordKey, decide, replacesDamaged ? 'overwrite' : 'change');
   }
 
-  #send(record: Record): Delivery {
-    const { parts, bundledWrites } = this.#tools;
+  #send(record: Record): ReplicationHandle {
+    const { deps, batchedWrites } = this.#tools;
     const { w, isPlain = false } = this.#plan;
-    const needs = { w, examine: isPlain, ownShare: this.#share };
+    const needs = { w, reportUnseen: isPlain, onBehalfOf: this.#share };
     const bundled =
-      recordBytes(record) <= recordBytesMax
-        ? bundledWrites.start(this.#place, encodeRecord(record), needs)
+      recordBytes(record) <= maxBatchedRecordBytes
+        ? batchedWrites.start(this.#recordKey, encodeRecord(record), needs)
         : undefined;
-    this.#delivery = bundled ?? Replication.start(parts, this.#place, record, needs);
+    this.#delivery = bundled ?? Replication.start(deps, this.#recordKey, record, needs);
     return this.#delivery;
   }
 
@@ -276,9 +275,9 @@ export class QuorumWrite implements WaitLimit {
   #lateness(): RedisError {
     if (this.#delivery !== undefined) {
       this.#delivery.expire();
-      return this.#delivery.uncertainty;
+      return this.#delivery.uncertainError;
     }
-    this.#tools.parts.counts.writeFailures += 1;
+    this.#tools.deps.counts.writeFailures += 1;
     return new RedisError(`CLUSTERDOWN need ${this.#plan.w} replicas, 0 reachable in time`);
   }
 }
@@ -287,23 +286,23 @@ export class QuorumWrite implements WaitLimit {
  * Writes the value of a plain write again, superseding the winning siblings that it had not seen.
  * `unseen` holds the records that the owners returned.
  */
-export function coverUnseen(
-  tools: WriteTools,
-  place: RecordKey,
+export function startSecondRound(
+  tools: SharedWriteState,
+  recordKey: RecordKey,
   { w, valueBytes }: Pick<WritePlan, 'w' | 'valueBytes'>,
   first: FirstRound,
   unseen: readonly Record[],
 ): Deferred<UpdateResult> {
   const [sibling] = first.delivery.record.siblings;
   assert(sibling !== undefined, 'a plain write must have a value');
-  tools.parts.counts.secondRounds += 1;
-  const apart = msToClockTicks(tools.parts.expiries.spreadMs());
-  const decide = (current: CurrentRecord) => {
-    const held = unseen.map((record) => tools.parts.replica.prunedActors.strip(place, record));
-    return decideCovering(current, sibling, held, apart);
+  tools.deps.counts.secondRounds += 1;
+  const apart = msToClockTicks(tools.deps.expiries.skewMs());
+  const execute = (current: CurrentRecord) => {
+    const held = unseen.map((record) => tools.deps.replica.prunedActors.strip(recordKey, record));
+    return executeSecondRound(current, sibling, held, apart);
   };
-  const plan = { w, valueBytes, decide, sendsAlways: true, elsewhere: unseen };
-  return new QuorumWrite(tools, place, plan, first).start();
+  const plan = { w, valueBytes, execute, alwaysReplicate: true, remoteRecords: unseen };
+  return new QuorumWrite(tools, recordKey, plan, first).start();
 }
 
 function isRefusal(error: unknown): boolean {
@@ -314,7 +313,7 @@ function isRefusal(error: unknown): boolean {
  * Returns the owner on whose behalf this node stores a write: itself or, on a fallback, the first
  * owner that is down.
  */
-function shareOf({ ring }: WriteParts, { slot }: RecordKey): number {
+function shareOf({ ring }: QuorumWriteDeps, { slot }: RecordKey): number {
   if (ring.isOwner(slot)) return ring.self;
   const owners = ring.ownersOf(slot);
   const share = owners.find((owner) => ring.isDown(owner)) ?? owners[0];

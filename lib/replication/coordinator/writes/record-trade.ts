@@ -9,11 +9,15 @@ import { emptyRecord, type Record } from '../../../model/causal/record.ts';
 import { compareDots, compareVersions } from '../../../model/causal/version-vector.ts';
 import type { RecordKey } from '../../../storage/records/place.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import { writeHead } from '../common/heads.ts';
+import { headerForWrite } from '../common/heads.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
-import { peerKinds } from '../common/peer-kinds.ts';
-import { decodeHeld, encodeReplicate, replicateFlags } from '../common/replicate-messages.ts';
-import { QuorumRead, type ReadParts, soundCopiesNeeded } from '../reads/quorum-read.ts';
+import { coordinatorKinds } from '../common/peer-kinds.ts';
+import {
+  decodeReplicateResponse,
+  encodeReplicate,
+  replicateFlags,
+} from '../common/replicate-messages.ts';
+import { QuorumRead, type QuorumReadDeps, repairQuorumSize } from '../reads/quorum-read.ts';
 
 /** Generous, because the record may hold a value of the maximum size and no client is waiting. */
 const timeoutMs = 30_000;
@@ -22,38 +26,45 @@ const timeoutMs = 30_000;
  * Sends the local record, if any, and merges the response. Both nodes then hold the same version,
  * barring concurrent writes. Fails with a PeerError or a StoreError.
  */
-export async function trade(
-  parts: {
+export async function syncRecordWithPeer(
+  deps: {
     readonly counts: OperationCounts;
     readonly replica: Replica;
     readonly ring: RingView;
     readonly transport: Transport;
   },
   member: number,
-  place: RecordKey,
+  recordKey: RecordKey,
 ): Promise<void> {
-  const { ring, transport, replica, counts } = parts;
-  const record = await replica.readRecord(place);
+  const { ring, transport, replica, counts } = deps;
+  const record = await replica.readRecord(recordKey);
   if (!isSameRecord(record, emptyRecord)) counts.sync.recordsSent += 1;
-  const body = encodeReplicate(writeHead(parts, place), replicateFlags.trade, record);
+  const body = encodeReplicate(
+    headerForWrite(deps, recordKey),
+    replicateFlags.returnMerged,
+    record,
+  );
   await transport
-    .call(ring.idOf(member), peerKinds.replicate, body, timeoutMs)
-    .then((answer): MaybePromise<unknown> => {
-      const held = decodeHeld(answer);
-      return held && replica.mergeIfFits(place, held);
+    .call(ring.idOf(member), coordinatorKinds.replicate, body, timeoutMs)
+    .then((response): MaybePromise<unknown> => {
+      const held = decodeReplicateResponse(response);
+      return held && replica.mergeIfFits(recordKey, held);
     });
 }
 
 /** Repairs a corrupt record by reading it from other owners (quorum-read.ts). */
-export async function mend(parts: ReadParts, place: RecordKey): Promise<boolean> {
-  const needed = soundCopiesNeeded(parts, place.db);
+export async function repairCorruptRecord(
+  deps: QuorumReadDeps,
+  recordKey: RecordKey,
+): Promise<boolean> {
+  const needed = repairQuorumSize(deps, recordKey.db);
   if (needed < 1) return false;
-  const { ring, replica } = parts;
+  const { ring, replica } = deps;
   // Evict the cached row only if enough other owners are up; otherwise it may be the only intact
   // copy available.
-  if (ring.countUp(ring.ownersOf(place.slot)) > needed) replica.rows.uncache(place);
+  if (ring.countUp(ring.ownersOf(recordKey.slot)) > needed) replica.rows.uncache(recordKey);
   try {
-    await new QuorumRead(parts, place, needed).start();
+    await new QuorumRead(deps, recordKey, needed).start();
     return true;
   } catch {
     return false;

@@ -22,53 +22,53 @@ import type { RecordKey } from '../../../storage/records/place.ts';
 import type { HintKind } from '../../../storage/records/standing.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import { timeoutFor } from '../common/deadlines.ts';
-import type { DelayLine, Wait, Waiting } from '../common/delay-line.ts';
-import { isStale, writeHead } from '../common/heads.ts';
+import { timeoutForSize } from '../common/deadlines.ts';
+import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from '../common/delay-line.ts';
+import { headerForWrite, isStaleLayoutError } from '../common/heads.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
-import type { AskingParts } from '../common/parts.ts';
-import { peerKinds } from '../common/peer-kinds.ts';
-import { PutCore } from '../common/put-core.ts';
+import type { PeerCallDeps } from '../common/parts.ts';
+import { coordinatorKinds } from '../common/peer-kinds.ts';
+import { WriteQuorumTracker } from '../common/put-core.ts';
 import {
-  decodeHeld,
   decodeReplicate,
+  decodeReplicateResponse,
   encodeHint,
   encodeReplicate,
   replicateFlags,
 } from '../common/replicate-messages.ts';
-import { uncertain } from '../common/unanswered.ts';
+import { uncertainWriteError } from '../common/unanswered.ts';
 
-export interface ReplicationParts extends AskingParts {
+export interface ReplicationDeps extends PeerCallDeps {
   readonly background: AdmissionController;
   readonly catchUp: (member: number) => MaybePromise<void>;
   readonly counts: OperationCounts;
-  readonly hedge: DelayLine;
+  readonly hedge: TimeoutQueue;
   readonly hints: HintStore;
   readonly replica: Replica;
 }
 
-export interface ReplicationNeeds {
+export interface ReplicationOptions {
   readonly w: number;
   /** True if replicas should report a winning sibling that the write has not seen. */
-  readonly examine: boolean;
+  readonly reportUnseen: boolean;
   /**
    * The owner for which the local commit counts: this node or, on a fallback, the owner that it
    * replaces.
    */
-  readonly ownShare: number;
+  readonly onBehalfOf: number;
   /** Disables fallbacks, as `quorum-strict` does. */
   readonly isStrict?: boolean;
 }
 
 /** The progress that a write made on the batched path before falling back. */
-export interface Beginning {
+export interface ReplicationProgress {
   /** Owners that have already acknowledged the write. */
   readonly holders: readonly number[];
   readonly startedAtMs: number;
 }
 
 /** A write being replicated. It is notified of the local commit, which counts toward W. */
-export interface Delivery extends CommitWaiter {
+export interface ReplicationHandle extends CommitWaiter {
   /**
    * Resolves with the records of replicas whose winning sibling the write has not seen (see
    * `reportUnseen`). Rejects with `-UNCERTAIN`, because the write has been sent.
@@ -77,7 +77,7 @@ export interface Delivery extends CommitWaiter {
   /** The written record. It does not reference borrowed buffers. */
   readonly record: Record;
   /** An UNCERTAIN error that reports the acknowledgements received so far. */
-  readonly uncertainty: RedisError;
+  readonly uncertainError: RedisError;
   /** Fails `outcome` at the deadline. Requests in flight continue. */
   expire(): void;
 }
@@ -89,11 +89,11 @@ interface Refusal {
   readonly version: number;
 }
 
-export class Replication implements Delivery, Waiting {
+export class Replication implements ReplicationHandle, TimeoutListener {
   readonly outcome = new Deferred<readonly Record[]>();
-  readonly #parts: ReplicationParts;
-  readonly #place: RecordKey;
-  readonly #core: PutCore;
+  readonly #deps: ReplicationDeps;
+  readonly #recordKey: RecordKey;
+  readonly #core: WriteQuorumTracker;
   readonly #flags: number;
   /** The encoded request, which holds its own copy of the record. */
   #body: Buffer;
@@ -109,47 +109,47 @@ export class Replication implements Delivery, Waiting {
   readonly #fallbacks: number[] = [];
   #hintCounted = false;
   /** The owner for which the local commit counts. */
-  readonly #ownShare: number;
+  readonly #onBehalfOf: number;
   readonly #isStrict: boolean;
   readonly #startedAtMs: number;
-  #secondLook: Wait | undefined;
+  #secondLook: TimeoutEntry | undefined;
 
   /** Starts replicating `record`, which is borrowed for the current tick. */
   static start(
-    parts: ReplicationParts,
-    place: RecordKey,
+    deps: ReplicationDeps,
+    recordKey: RecordKey,
     record: Record,
-    needs: ReplicationNeeds,
+    needs: ReplicationOptions,
   ): Replication {
-    const replication = new Replication(parts, place, record, needs);
+    const replication = new Replication(deps, recordKey, record, needs);
     replication.start();
     return replication;
   }
 
   /** `record` is borrowed for the current tick. */
   constructor(
-    parts: ReplicationParts,
-    place: RecordKey,
+    deps: ReplicationDeps,
+    recordKey: RecordKey,
     record: Record,
-    needs: ReplicationNeeds,
-    beginning?: Beginning,
+    needs: ReplicationOptions,
+    progress?: ReplicationProgress,
   ) {
-    this.#parts = parts;
-    this.#ownShare = needs.ownShare;
+    this.#deps = deps;
+    this.#onBehalfOf = needs.onBehalfOf;
     this.#isStrict = needs.isStrict === true;
-    this.#place = place;
-    const sets = parts.ring.ownerSets(place.slot);
-    this.#core = new PutCore(needs.w, sets);
-    this.#version = parts.ring.version;
-    this.#flags = needs.examine ? replicateFlags.examine : 0;
-    this.#body = encodeReplicate(writeHead(parts, place), this.#flags, record);
+    this.#recordKey = recordKey;
+    const sets = deps.ring.ownerSets(recordKey.slot);
+    this.#core = new WriteQuorumTracker(needs.w, sets);
+    this.#version = deps.ring.version;
+    this.#flags = needs.reportUnseen ? replicateFlags.returnUnseen : 0;
+    this.#body = encodeReplicate(headerForWrite(deps, recordKey), this.#flags, record);
     this.#owners = allOf(sets);
-    this.#heard = [needs.ownShare];
-    this.#startedAtMs = beginning?.startedAtMs ?? parts.system.clock.monotonicMs();
-    for (const owner of beginning?.holders ?? noMembers) {
-      if (owner === needs.ownShare) continue;
+    this.#heard = [needs.onBehalfOf];
+    this.#startedAtMs = progress?.startedAtMs ?? deps.system.clock.monotonicMs();
+    for (const owner of progress?.holders ?? noMembers) {
+      if (owner === needs.onBehalfOf) continue;
       this.#heard.push(owner);
-      this.#core.attempt();
+      this.#core.startAttempt();
       this.#core.held(owner, owner);
     }
   }
@@ -161,12 +161,12 @@ export class Replication implements Delivery, Waiting {
 
   /** Sends the write to every owner that has not acknowledged it. */
   start(): void {
-    const { ring, hedge } = this.#parts;
-    const ownShare = this.#ownShare;
-    this.#core.attempt();
-    if (ownShare !== ring.self) {
+    const { ring, hedge } = this.#deps;
+    const onBehalfOf = this.#onBehalfOf;
+    this.#core.startAttempt();
+    if (onBehalfOf !== ring.self) {
       this.#fallbacks.push(ring.self);
-      this.#standsIn.push(ownShare);
+      this.#standsIn.push(onBehalfOf);
       this.#hintCounted = true;
     }
     for (const owner of this.#owners) {
@@ -178,7 +178,7 @@ export class Replication implements Delivery, Waiting {
   }
 
   resolve(): void {
-    this.#held(this.#parts.ring.self, this.#ownShare);
+    this.#held(this.#deps.ring.self, this.#onBehalfOf);
   }
 
   reject(): void {
@@ -186,21 +186,21 @@ export class Replication implements Delivery, Waiting {
   }
 
   #replicate(owner: number): void {
-    const { ring, transport } = this.#parts;
+    const { ring, transport } = this.#deps;
     const version = this.#version;
-    this.#core.attempt();
+    this.#core.startAttempt();
     if (owner === ring.self) {
       this.#holdHere();
       return;
     }
-    const timeoutMs = timeoutFor(this.#parts, this.#body.length);
-    transport.call(ring.idOf(owner), peerKinds.replicate, this.#body, timeoutMs).listen(
+    const timeoutMs = timeoutForSize(this.#deps, this.#body.length);
+    transport.call(ring.idOf(owner), coordinatorKinds.replicate, this.#body, timeoutMs).listen(
       (answer) => {
         // Usually the client already has its reply, and this response no longer matters.
         if (!this.outcome.pending) return;
         this.#heard.push(owner);
         if (answer[0] !== 0) {
-          const unseen = decodeHeld(Buffer.from(answer));
+          const unseen = decodeReplicateResponse(Buffer.from(answer));
           if (unseen !== undefined) this.#unseen.push(unseen);
         }
         this.#held(owner, owner);
@@ -221,10 +221,10 @@ export class Replication implements Delivery, Waiting {
    * owner.
    */
   #holdHere(): void {
-    const { ring, replica } = this.#parts;
+    const { ring, replica } = this.#deps;
     this.#heard.push(ring.self);
     runWithCallbacks(
-      () => behindDecision(() => replica.merge(this.#place, this.record)),
+      () => deferLocalWrite(() => replica.merge(this.#recordKey, this.record)),
       () => this.#held(ring.self, ring.self),
       () => this.#missed(),
     );
@@ -236,25 +236,25 @@ export class Replication implements Delivery, Waiting {
    */
   #standIn(owner: number): void {
     if (this.#standsIn.includes(owner)) return;
-    const mayAnswer = !this.#heard.includes(owner) && !this.#parts.ring.isDown(owner);
+    const mayAnswer = !this.#heard.includes(owner) && !this.#deps.ring.isDown(owner);
     if (mayAnswer && this.#nextFallback(owner) === undefined) return;
     this.#standsIn.push(owner);
     this.#hint(owner);
   }
 
   #hint(owner: number): void {
-    const { ring, transport, hints } = this.#parts;
+    const { ring, transport, hints } = this.#deps;
     const fallback = this.#nextFallback(owner);
     const target = ring.idBytesOf(owner);
     const keep = (kind: HintKind) =>
-      behindDecision(() => hints.put(target, this.#place, this.record, kind));
+      deferLocalWrite(() => hints.put(target, this.#recordKey, this.record, kind));
     if (fallback === undefined) {
       runWithCallbacks(() => keep('courtesy'), noop, noop);
       return;
     }
     const version = ring.version;
     this.#fallbacks.push(fallback);
-    this.#core.attempt();
+    this.#core.startAttempt();
     const kept = (): void => {
       this.#hintCounted ||= this.outcome.pending;
       this.#held(fallback, owner);
@@ -267,12 +267,14 @@ export class Replication implements Delivery, Waiting {
       runWithCallbacks(() => keep('load-bearing'), kept, goOn);
       return;
     }
-    const body = encodeHint(writeHead(this.#parts, this.#place), target, this.record);
-    const timeoutMs = timeoutFor(this.#parts, body.length);
-    transport.call(ring.idOf(fallback), peerKinds.hint, body, timeoutMs).listen(kept, (error) => {
-      const hint = (): void => this.#hint(owner);
-      this.#again({ error, member: fallback, version }, hint, hint);
-    });
+    const body = encodeHint(headerForWrite(this.#deps, this.#recordKey), target, this.record);
+    const timeoutMs = timeoutForSize(this.#deps, body.length);
+    transport
+      .call(ring.idOf(fallback), coordinatorKinds.hint, body, timeoutMs)
+      .listen(kept, (error) => {
+        const hint = (): void => this.#hint(owner);
+        this.#again({ error, member: fallback, version }, hint, hint);
+      });
   }
 
   /**
@@ -281,13 +283,13 @@ export class Replication implements Delivery, Waiting {
   #again(refusal: Refusal, again: () => void, giveUp: () => void): void {
     const { error, member, version } = refusal;
     const goOn = (): void => {
-      const { ring } = this.#parts;
+      const { ring } = this.#deps;
       if (ring.version > this.#version) this.#extend();
       if (ring.version > version) again();
       else giveUp();
       this.#missed();
     };
-    if (isStale(error)) runWithCallbacks(() => this.#parts.catchUp(member), goOn, goOn);
+    if (isStaleLayoutError(error)) runWithCallbacks(() => this.#deps.catchUp(member), goOn, goOn);
     else {
       giveUp();
       this.#missed();
@@ -296,11 +298,11 @@ export class Replication implements Delivery, Waiting {
 
   /** Extends the write to the owners in the newest layout. */
   #extend(): void {
-    const { ring } = this.#parts;
+    const { ring } = this.#deps;
     const { record } = this;
     this.#version = ring.version;
-    this.#body = encodeReplicate(writeHead(this.#parts, this.#place), this.#flags, record);
-    for (const owners of ring.ownerSets(this.#place.slot)) {
+    this.#body = encodeReplicate(headerForWrite(this.#deps, this.#recordKey), this.#flags, record);
+    for (const owners of ring.ownerSets(this.#recordKey.slot)) {
       this.#core.add(owners);
       const others = owners.filter((owner) => !this.#owners.includes(owner));
       this.#owners = [...this.#owners, ...others];
@@ -315,17 +317,17 @@ export class Replication implements Delivery, Waiting {
    * Returns an unused fallback that is up. A coordinator that is itself a fallback counts as used.
    */
   #nextFallback(owner: number): number | undefined {
-    const { ring, settings } = this.#parts;
+    const { ring, settings } = this.#deps;
     if (this.#isStrict || settings().strict) return undefined;
     return ring
-      .hintHoldersOf(this.#place.slot, owner)
+      .hintHoldersOf(this.#recordKey.slot, owner)
       .find((member) => !this.#fallbacks.includes(member) && ring.status(member) === 'up');
   }
 
   /** Hedges by storing hints for owners that are slower than usual. */
-  waited(): void {
+  onTimeout(): void {
     if (!this.outcome.pending) return;
-    const { ring, hedge, system } = this.#parts;
+    const { ring, hedge, system } = this.#deps;
     const waitedMs = system.clock.monotonicMs() - this.#startedAtMs;
     for (const owner of this.#owners) {
       if (!this.#heard.includes(owner) && ring.isOverdue(owner, waitedMs)) this.#standIn(owner);
@@ -340,7 +342,7 @@ export class Replication implements Delivery, Waiting {
    */
   #awaitsOwner(): boolean {
     if (this.#flags === 0 || !this.#hintCounted) return false;
-    const { ring, system } = this.#parts;
+    const { ring, system } = this.#deps;
     const waitedMs = system.clock.monotonicMs() - this.#startedAtMs;
     const isDue = (owner: number): boolean => !ring.isOverdue(owner, waitedMs);
     return this.#owners.some((owner) => !this.#heard.includes(owner) && isDue(owner));
@@ -356,32 +358,32 @@ export class Replication implements Delivery, Waiting {
   }
 
   #missed(): void {
-    this.#core.missed();
+    this.#core.failAttempt();
     this.#judge();
   }
 
   #judge(): void {
     if (!this.outcome.pending || this.#core.state === 'waiting') return;
-    if (this.#parts.ring.version > this.#version) this.#extend();
+    if (this.#deps.ring.version > this.#version) this.#extend();
     const { state } = this.#core;
     if (state === 'short') this.#fail();
     else if (state === 'reached' && !this.#awaitsOwner()) {
-      const { background, system } = this.#parts;
+      const { background, system } = this.#deps;
       background.observe(system.clock.monotonicMs() - this.#startedAtMs);
-      if (this.#hintCounted) this.#parts.counts.writesSloppy += 1;
+      if (this.#hintCounted) this.#deps.counts.writesSloppy += 1;
       this.#secondLook?.cancel();
       this.outcome.resolve(this.#unseen);
     }
   }
 
-  get uncertainty(): RedisError {
-    return uncertain(this.#core.acknowledged, this.#core.needed);
+  get uncertainError(): RedisError {
+    return uncertainWriteError(this.#core.acknowledged, this.#core.needed);
   }
 
   #fail(): void {
-    this.#parts.counts.writesUncertain += 1;
+    this.#deps.counts.writesUncertain += 1;
     this.#secondLook?.cancel();
-    this.outcome.reject(this.uncertainty);
+    this.outcome.reject(this.uncertainError);
   }
 }
 
@@ -391,7 +393,7 @@ const noMembers: readonly number[] = [];
  * Defers a local write until the current write has finished executing. That write is still reading
  * the row that it replaces, and the cache could reuse the row's memory.
  */
-export function behindDecision<T>(write: () => MaybePromise<T>): Promise<T> {
+export function deferLocalWrite<T>(write: () => MaybePromise<T>): Promise<T> {
   return Promise.resolve().then(write);
 }
 

@@ -18,26 +18,26 @@ import type { RecordKey } from '../../../storage/records/place.ts';
 import { encodedRecordInRow, readRecord } from '../../../storage/records/stored-record.ts';
 import type { PutRequest, UpdateResult } from '../common/coordinator.ts';
 import { atDeadline } from '../common/deadlines.ts';
-import type { Gates } from '../common/gates.ts';
-import { RingWaits } from '../common/ring-waits.ts';
-import { Undecided } from '../common/undecided.ts';
+import type { SlotLocks } from '../common/gates.ts';
+import { RingReadiness } from '../common/ring-waits.ts';
+import { UnexecutedWrites } from '../common/undecided.ts';
 import {
   type BlindSet,
-  decidePut,
-  decideUpdate,
-  Overwritten,
-  readsNothing,
+  BlindSetResult,
+  executePut,
+  executeUpdate,
+  isBlindSet,
 } from '../common/update-core.ts';
 import { BatchedReads } from '../reads/batched-reads.ts';
-import { readToDecide } from '../reads/deciding-reads.ts';
+import { readBeforeWrite } from '../reads/deciding-reads.ts';
 import type { DigestReads } from '../reads/digest-reads.ts';
 import type { ElementReads } from '../reads/element-reads.ts';
-import { BundledWrites } from './bundled-writes.ts';
-import { coverUnseen, QuorumWrite } from './quorum-write.ts';
+import { BatchedWrites } from './bundled-writes.ts';
+import { QuorumWrite, startSecondRound } from './quorum-write.ts';
 import { Replication } from './replication.ts';
-import type { WriteParts, WritePlan, WriteTools } from './write-plan.ts';
+import type { QuorumWriteDeps, SharedWriteState, WritePlan } from './write-plan.ts';
 
-export interface Needs {
+export interface WriteQuorumOptions {
   readonly w: number;
   readonly r: number;
   /** Start of the request timeout on the monotonic clock. Defaults to now. */
@@ -45,20 +45,25 @@ export interface Needs {
 }
 
 export class WriteCoordinator {
-  readonly #tools: WriteTools;
+  readonly #tools: SharedWriteState;
 
   /** `txnLocks` are the slot locks held by transactions. */
-  constructor(parts: WriteParts, reads: DigestReads, elements: ElementReads, lent: Gates) {
+  constructor(
+    deps: QuorumWriteDeps,
+    reads: DigestReads,
+    elements: ElementReads,
+    txnLocks: SlotLocks,
+  ) {
     this.#tools = {
-      lent,
+      txnLocks,
       elements,
-      parts,
-      reads: new BatchedReads((place, r) =>
-        readToDecide(parts, place, r, (most) => reads.readKnown(place, most)),
+      deps,
+      reads: new BatchedReads((recordKey, r) =>
+        readBeforeWrite(deps, recordKey, r, (most) => reads.readForWrite(recordKey, most)),
       ),
-      waits: new RingWaits(parts),
-      undecided: new Undecided(),
-      bundledWrites: new BundledWrites(parts),
+      waits: new RingReadiness(deps),
+      unexecuted: new UnexecutedWrites(),
+      batchedWrites: new BatchedWrites(deps),
     };
   }
 
@@ -66,22 +71,26 @@ export class WriteCoordinator {
    * Fast path for a plain SET of a cached record. `value` is borrowed for the call. Returns
    * undefined if the caller must use `update` instead.
    */
-  overwrite(place: RecordKey, value: BlindSet, w: number): MaybePromise<UpdateResult> | undefined {
-    const { parts, waits, bundledWrites, lent, undecided } = this.#tools;
-    const { ring, replica, system, decisions } = parts;
-    if (!lent.areOpen || waits.mustWait(place, w) || ring.isDisputed) return undefined;
+  overwrite(
+    recordKey: RecordKey,
+    value: BlindSet,
+    w: number,
+  ): MaybePromise<UpdateResult> | undefined {
+    const { deps, waits, batchedWrites, txnLocks, unexecuted } = this.#tools;
+    const { ring, replica, system, decisions } = deps;
+    if (!txnLocks.noneLocked || waits.mustWait(recordKey, w) || ring.isDisputed) return undefined;
     // Do not overtake an earlier write to the key that is still waiting.
-    if (!ring.isOwner(place.slot) || undecided.has(place)) return undefined;
-    const written = replica.overwrite(place, value);
+    if (!ring.isOwner(recordKey.slot) || unexecuted.has(recordKey)) return undefined;
+    const written = replica.overwrite(recordKey, value);
     if (written === undefined) return undefined;
     const startedAtMs = system.clock.monotonicMs();
     const { row } = written;
-    const needs = { w, examine: true, ownShare: ring.self };
+    const needs = { w, reportUnseen: true, onBehalfOf: ring.self };
     const delivery =
-      bundledWrites.start(place, encodedRecordInRow(row), needs) ??
-      Replication.start(parts, place, readRecord(row), needs);
+      batchedWrites.start(recordKey, encodedRecordInRow(row), needs) ??
+      Replication.start(deps, recordKey, readRecord(row), needs);
     const valueBytes = value.bytes.length;
-    const deadline = atDeadline(parts, valueBytes, () => delivery.expire(), startedAtMs);
+    const deadline = atDeadline(deps, valueBytes, () => delivery.expire(), startedAtMs);
     written.listen(delivery);
     const decision = decisions.begin();
     return delivery.outcome.then(
@@ -89,10 +98,10 @@ export class WriteCoordinator {
         deadline.cancel();
         if (unseen.length === 0) {
           decision.end();
-          return new Overwritten(row);
+          return new BlindSetResult(row);
         }
         const first = { delivery, startedAtMs };
-        const covered = coverUnseen(this.#tools, place, { w, valueBytes }, first, unseen);
+        const covered = startSecondRound(this.#tools, recordKey, { w, valueBytes }, first, unseen);
         const end = (): void => decision.end();
         covered.listen(end, end);
         return covered;
@@ -106,23 +115,23 @@ export class WriteCoordinator {
 
   /** With a `context`, replaces exactly the siblings that the client has seen. */
   update(
-    place: RecordKey,
+    recordKey: RecordKey,
     update: Update,
-    { w, r, sinceMs }: Needs,
+    { w, r, sinceMs }: WriteQuorumOptions,
     context: VersionVector | undefined,
   ): MaybePromise<UpdateResult> {
     const valueBytes = 'bytes' in update ? update.bytes.length : 0;
-    const isBlind = context === undefined && readsNothing(update);
-    if (context === undefined && !isBlind) this.#refuseUnlessOwner(place);
-    const { replica, settings } = this.#tools.parts;
-    return this.#write(place, {
+    const isBlind = context === undefined && isBlindSet(update);
+    if (context === undefined && !isBlind) this.#refuseUnlessOwner(recordKey);
+    const { replica, settings } = this.#tools.deps;
+    return this.#write(recordKey, {
       w,
       valueBytes,
       sinceMs,
       context,
-      decide: (current) => {
-        const seen = context && replica.prunedActors.stripFromContext(place, context);
-        return replica.ifFits(current, decideUpdate(current, update, settings().limits, seen));
+      execute: (current) => {
+        const seen = context && replica.prunedActors.stripFromContext(recordKey, context);
+        return replica.ifFits(current, executeUpdate(current, update, settings().limits, seen));
       },
       ...(isBlind && { isPlain: true }),
       ...(context === undefined && !isBlind && { r }),
@@ -131,36 +140,36 @@ export class WriteCoordinator {
 
   /** Returns the client's context plus the new write. */
   put(
-    place: RecordKey,
+    recordKey: RecordKey,
     request: PutRequest,
-    { w, sinceMs }: Omit<Needs, 'r'>,
+    { w, sinceMs }: Omit<WriteQuorumOptions, 'r'>,
   ): MaybePromise<VersionVector> {
-    const { replica, settings } = this.#tools.parts;
-    const written = this.#write(place, {
+    const { replica, settings } = this.#tools.deps;
+    const written = this.#write(recordKey, {
       w,
       sinceMs,
       valueBytes: request.value?.length ?? 0,
       context: request.context,
-      decide: (current) => {
-        const context = replica.prunedActors.stripFromContext(place, request.context);
-        return decidePut(current, { ...request, context }, settings().limits.siblingLimit);
+      execute: (current) => {
+        const context = replica.prunedActors.stripFromContext(recordKey, request.context);
+        return executePut(current, { ...request, context }, settings().limits.siblingLimit);
       },
-      sendsAlways: true,
+      alwaysReplicate: true,
     });
     return written.then(({ vv }) => vv);
   }
 
   /** Resolves once the writes now pending on these keys have executed. */
-  settled(places: readonly RecordKey[]): MaybePromise<void> {
-    return this.#tools.undecided.settled(places);
+  settled(recordKeys: readonly RecordKey[]): MaybePromise<void> {
+    return this.#tools.unexecuted.settled(recordKeys);
   }
 
-  #write(place: RecordKey, plan: WritePlan): Deferred<UpdateResult> {
-    return new QuorumWrite(this.#tools, place, plan).start();
+  #write(recordKey: RecordKey, plan: WritePlan): Deferred<UpdateResult> {
+    return new QuorumWrite(this.#tools, recordKey, plan).start();
   }
 
   #refuseUnlessOwner({ slot }: RecordKey): void {
-    const { ring, counts } = this.#tools.parts;
+    const { ring, counts } = this.#tools.deps;
     if (ring.isOwner(slot)) return;
     counts.writeFailures += 1;
     throw new RedisError('CLUSTERDOWN need 1 owner of the key, 0 reachable');

@@ -7,38 +7,38 @@ import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { CurrentRecord } from '../../../storage/records/current.ts';
 import type { MutationResult } from '../../../storage/replica/replica.ts';
 import type { UpdateResult } from '../common/coordinator.ts';
-import type { Damage } from '../common/damage.ts';
-import type { Expiries } from '../common/expiries.ts';
-import type { Gates } from '../common/gates.ts';
+import type { DamageTracker } from '../common/damage.ts';
+import type { ExpiryBarrier } from '../common/expiries.ts';
+import type { SlotLocks } from '../common/gates.ts';
 import type { LeadershipView, TermsView } from '../common/parts.ts';
-import type { RingWaits } from '../common/ring-waits.ts';
-import type { Undecided } from '../common/undecided.ts';
+import type { RingReadiness } from '../common/ring-waits.ts';
+import type { UnexecutedWrites } from '../common/undecided.ts';
 import type { BatchedReads } from '../reads/batched-reads.ts';
 import type { ElementReads } from '../reads/element-reads.ts';
-import type { ReadParts } from '../reads/quorum-read.ts';
-import type { BundledWrites } from './bundled-writes.ts';
-import type { ReplicationParts } from './replication.ts';
+import type { QuorumReadDeps } from '../reads/quorum-read.ts';
+import type { BatchedWrites } from './bundled-writes.ts';
+import type { ReplicationDeps } from './replication.ts';
 
-export interface WriteParts extends ReadParts, ReplicationParts {
-  readonly damage: Damage;
+export interface QuorumWriteDeps extends QuorumReadDeps, ReplicationDeps {
+  readonly damage: DamageTracker;
   readonly decisions: InFlight;
-  readonly expiries: Expiries;
+  readonly expiries: ExpiryBarrier;
   readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
   readonly leadership: LeadershipView;
   readonly terms: TermsView;
 }
 
 /** State shared by all writes that a node coordinates. */
-export interface WriteTools {
-  readonly parts: WriteParts;
+export interface SharedWriteState {
+  readonly deps: QuorumWriteDeps;
   /** Read-modify-writes that wait for the same key share a read. */
   readonly reads: BatchedReads;
-  readonly waits: RingWaits;
+  readonly waits: RingReadiness;
   readonly elements: ElementReads;
-  readonly undecided: Undecided;
+  readonly unexecuted: UnexecutedWrites;
   /** Slot locks held by transactions. All writes to a locked slot wait. */
-  readonly lent: Gates;
-  readonly bundledWrites: BundledWrites;
+  readonly txnLocks: SlotLocks;
+  readonly batchedWrites: BatchedWrites;
 }
 
 export interface WritePlan {
@@ -49,7 +49,7 @@ export interface WritePlan {
   /** Start of the request timeout on the monotonic clock. Defaults to now. */
   readonly sinceMs?: number | undefined;
   /** Computes the new record. Runs at most once per round. */
-  readonly decide: (current: CurrentRecord) => MutationResult<UpdateResult>;
+  readonly execute: (current: CurrentRecord) => MutationResult<UpdateResult>;
   /** The read quorum of a read-modify-write. Omitted if the write needs no read. */
   readonly r?: number;
   /** The client's causal context, if the write replaces exactly the siblings in it. */
@@ -60,7 +60,7 @@ export interface WritePlan {
    */
   readonly isPlain?: boolean;
   /** W nodes must hold the record even if this write changes nothing. */
-  readonly sendsAlways?: boolean;
+  readonly alwaysReplicate?: boolean;
   /** Records already received from other owners. */
-  readonly elsewhere?: readonly Record[];
+  readonly remoteRecords?: readonly Record[];
 }
