@@ -12,8 +12,8 @@ export const linearMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/commands/transactions/together.ts',
-        find: "if (node === 'several') return apart(call, copiedAll(args));",
-        replace: 'if (node !== undefined) return apart(call, copiedAll(args));',
+        find: "if (node === 'several') return crossShard(call, copyArguments(args));",
+        replace: 'if (node !== undefined) return crossShard(call, copyArguments(args));',
       },
     ],
   },

@@ -182,7 +182,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/commands/session/in-flight.ts',
-        find: '    this.#over ??= new Deferred();',
+        find: '    this.#drained ??= new Deferred();',
         replace: '',
       },
     ],

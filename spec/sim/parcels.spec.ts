@@ -138,7 +138,7 @@ describe('unacknowledged pops', () => {
     for (const delayMs of delaysMs) {
       await ring.run(0, 'RPUSH', 'queue', 'job');
       const session = ring.session(0);
-      session.parcels = [];
+      session.unackedPops = [];
       ring.begin(0, session, 'LPOP', 'queue').listen(noop, noop);
       await ring.time.advance(10 + delayMs);
       for (const node of ring.present) ring.crash(node, 'process');
@@ -153,7 +153,7 @@ describe('unacknowledged pops', () => {
     const [first = 0, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     await ring.run(other, 'RPUSH', 'queue', 'job', 'next');
     const session = ring.session(first);
-    session.parcels = [];
+    session.unackedPops = [];
     await ring.time.run(Promise.resolve(ring.begin(first, session, 'LPOP', 'queue')));
     ring.crash(first, 'process');
     await ring.time.advance(downMs);
@@ -172,7 +172,7 @@ describe('unacknowledged pops', () => {
     await ring.run(other, 'RPUSH', 'queue', ...jobs, 'last');
     const pops = jobs.map(() => {
       const session = ring.session(first);
-      session.parcels = [];
+      session.unackedPops = [];
       return ring.begin(first, session, 'LPOP', 'queue');
     });
     expect(await ring.time.run(Promise.all(pops))).to.deep.equal(jobs);
@@ -186,7 +186,7 @@ describe('unacknowledged pops', () => {
   it('does not requeue an element into a database that has since been flushed', async () => {
     await ring.run(0, 'RPUSH', 'queue', 'job');
     const session = ring.session(0);
-    session.parcels = [];
+    session.unackedPops = [];
     await ring.time.run(Promise.resolve(ring.begin(0, session, 'LPOP', 'queue')));
     await ring.run(1, 'FLUSHDB');
     await ring.time.advance(backMs);
@@ -309,7 +309,7 @@ describe('unacknowledged pops', () => {
       await ring.run(node, 'RPUSH', key, 'reply');
       await ring.run(node, 'PEXPIRE', key, key.startsWith('brief') ? 500 : 600_000);
       const session = ring.session(node);
-      session.parcels = [];
+      session.unackedPops = [];
       await ring.time.run(Promise.resolve(ring.begin(node, session, 'LPOP', key)));
     }
     await ring.time.advance(backMs);
@@ -326,9 +326,9 @@ describe('unacknowledged pops', () => {
         const before = await returnedIn(among);
         await among.run(node, 'ZADD', 'places', 1, 'a', 2, 'b');
         const session = among.session(node);
-        session.parcels = [];
+        session.unackedPops = [];
         among.begin(node, session, 'BZPOPMIN', 'places', 0).listen(noop, noop);
-        session.leave();
+        session.disconnect();
         await among.time.advance(backMs);
         expect(await among.run(node, 'ZRANGE', 'places', 0, -1)).to.deep.equal(['a', 'b']);
         expect(await returnedIn(among)).to.equal(before + 1);
@@ -341,9 +341,9 @@ describe('unacknowledged pops', () => {
       for (const node of among.present) {
         await among.run(node, 'SADD', 'tickets', 'a');
         const session = among.session(node);
-        session.parcels = [];
+        session.unackedPops = [];
         const popped = among.begin(node, session, 'SPOP', 'tickets');
-        session.leave();
+        session.disconnect();
         await among.time.run(Promise.resolve(popped));
         await among.time.advance(backMs);
         expect(await among.run(node, 'EXISTS', 'tickets'), `node ${node}`).to.equal(0);
@@ -363,11 +363,11 @@ describe('unacknowledged pops', () => {
       jobs.push(`job${job}`);
       await growing.run(node, 'RPUSH', key, `job${job}`);
       const session = growing.session(node);
-      if (!stays) session.parcels = [];
+      if (!stays) session.unackedPops = [];
       growing
         .begin(node, session, 'BLPOP', key, 1)
         .listen((answer) => stays && had.push(...String(answer).split(',')), noop);
-      if (!stays) session.leave();
+      if (!stays) session.disconnect();
       await growing.time.advance(5);
     }
     await growing.time.run(joined);

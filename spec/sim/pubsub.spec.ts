@@ -75,7 +75,7 @@ describe('pub/sub in a ring', () => {
     ]);
     expect(await ring.run(2, 'PUBSUB', 'CHANNELS')).to.have.members(['a', 'b']);
     expect(await ring.run(2, 'PUBSUB', 'NUMPAT')).to.equal(1);
-    session.leave();
+    session.disconnect();
     await ring.time.advance(100);
     expect(await ring.run(2, 'PUBSUB', 'CHANNELS')).to.deep.equal(['a']);
     expect(await ring.run(2, 'PUBLISH', 'b', 'x')).to.equal(1);

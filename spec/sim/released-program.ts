@@ -56,7 +56,7 @@ export async function releasedNode(): Promise<Program | undefined> {
         overlaps,
         prefetch,
         find: () => undefined,
-        goesOn() {},
+        heartbeat() {},
       };
       return { ...node, dispatch, stop: () => node.stop() };
     },

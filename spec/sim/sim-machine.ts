@@ -183,7 +183,7 @@ export class SimMachine {
       use: () => idle,
       kill: () => {},
       push: (message) => void messages.push(plain(message)),
-      pushBehind: (message) => void messages.push(plain(message)),
+      pushAfterReplies: (message) => void messages.push(plain(message)),
     });
     return session;
   }

@@ -1,6 +1,6 @@
 /** Streams and consumer groups in a ring, under network partitions and process pauses. */
 import { expect } from 'chai';
-import { writtenKeysMax } from '../../lib/commands/session/written-keys.ts';
+import { maxWrittenKeys } from '../../lib/commands/session/written-keys.ts';
 import type { Word } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -116,7 +116,7 @@ describe('a stream in a simulated ring', () => {
     const ring = await new SimRing(53, { nodes: 3 }).found();
     const session = ring.session(0);
     const run = (...words: readonly Word[]) => ring.time.run(ring.begin(0, session, ...words));
-    const names = Array.from({ length: writtenKeysMax + 1 }, (_, number) => `stream${number}`);
+    const names = Array.from({ length: maxWrittenKeys + 1 }, (_, number) => `stream${number}`);
     expect(await run('XREAD', 'STREAMS', ...names, ...names.map(() => 0))).to.equal('*nil');
     await run('SET', 'key', 'value');
     await ring.time.advance(1000);

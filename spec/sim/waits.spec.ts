@@ -1,6 +1,6 @@
 /** Tests WAIT in a ring after each kind of write that a connection can issue. */
 import { expect } from 'chai';
-import { writtenKeysMax } from '../../lib/commands/session/written-keys.ts';
+import { maxWrittenKeys } from '../../lib/commands/session/written-keys.ts';
 import { antiEntropyKinds } from '../../lib/replication/antientropy/peer-kinds.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
 import { SimRing } from './sim-ring.ts';
@@ -91,7 +91,7 @@ describe('WAIT after a collection update', () => {
 describe('WAIT after writing more keys than a connection tracks', () => {
   async function crowded(ring: SimRing, node: number): Promise<ReturnType<typeof clientAt>> {
     const run = clientAt(ring, node);
-    const pairs = Array.from({ length: writtenKeysMax + 1 }, (_, at) => [`key ${at}`, at]);
+    const pairs = Array.from({ length: maxWrittenKeys + 1 }, (_, at) => [`key ${at}`, at]);
     expect(await run(['MSET', ...pairs.flat()])).to.equal('+OK');
     return run;
   }

@@ -11,21 +11,21 @@ import { RerouteQueue } from '../../lib/cluster/leadership/hold-back.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
 import type { Command } from '../../lib/commands/core/command.ts';
 import type {
-  ClusterPort,
-  HealthPort,
-  KeyspacePort,
-  Ports,
+  ClusterDeps,
+  CommandDeps,
+  HealthDeps,
+  KeyspaceDeps,
   ProcessView,
   Ring,
   RingChanges,
 } from '../../lib/commands/core/ports.ts';
-import { catalogue } from '../../lib/commands/dispatch/catalogue.ts';
+import { aclCatalogue } from '../../lib/commands/dispatch/catalogue.ts';
 import { Dispatcher } from '../../lib/commands/dispatch/dispatcher.ts';
 import { commandTable } from '../../lib/commands/dispatch/table.ts';
-import { Saves } from '../../lib/commands/dump-files/saves.ts';
-import type { Client, ClientUse, Traffic } from '../../lib/commands/session/clients.ts';
+import { SaveManager } from '../../lib/commands/dump-files/saves.ts';
+import type { Client, ClientUsage, TrafficCounters } from '../../lib/commands/session/clients.ts';
 import { Session } from '../../lib/commands/session/session.ts';
-import { Users } from '../../lib/commands/session/users.ts';
+import { UserRegistry } from '../../lib/commands/session/users.ts';
 import { createContextCodec } from '../../lib/model/causal/context.ts';
 import { createInitialLayout } from '../../lib/model/ring/claim.ts';
 import { createSlotMap, type SlotMap } from '../../lib/model/ring/slot-map.ts';
@@ -59,13 +59,13 @@ class FakeClient implements Client {
   /** Push messages that were sent to this client. */
   readonly messages: unknown[] = [];
   killed: 'now' | 'after-replies' | undefined;
-  usage: ClientUse = { fd: 8, queryBytes: 0, outputBytes: 0, pendingReplies: 0, idleMs: 0 };
+  usage: ClientUsage = { fd: 8, queryBytes: 0, outputBytes: 0, pendingReplies: 0, idleMs: 0 };
 
   constructor(session: Session) {
     this.session = session;
   }
 
-  use(): ClientUse {
+  use(): ClientUsage {
     return this.usage;
   }
 
@@ -73,7 +73,7 @@ class FakeClient implements Client {
     this.messages.push(plain(message));
   }
 
-  pushBehind(message: Reply): void {
+  pushAfterReplies(message: Reply): void {
     this.push(message);
   }
 
@@ -99,8 +99,8 @@ const processView: ProcessView = {
 };
 
 /** Creates the ACL users defined by the configuration. */
-export function usersOf(settings: Config): Users {
-  return new Users(settings, new ManualTime().system(), catalogue);
+export function usersOf(settings: Config): UserRegistry {
+  return new UserRegistry(settings, new ManualTime().system(), aclCatalogue);
 }
 
 /**
@@ -129,10 +129,10 @@ export class Frame {
   readonly coordinator: MemoryCoordinator;
   readonly units: MemoryUnits;
   readonly dispatcher: Dispatcher;
-  readonly ports: Ports;
+  readonly ports: CommandDeps;
   readonly clients: FakeClient[] = [];
   readonly pubsub = new PubSub();
-  readonly traffic: Traffic = {
+  readonly traffic: TrafficCounters = {
     connectionsReceived: 3,
     connectionsRejected: 1,
     bytesRead: 100,
@@ -154,12 +154,12 @@ export class Frame {
     remove: noChange,
     plan: noChange,
   };
-  keysInSlot: KeyspacePort['keysInSlot'] = () => 0;
+  keysInSlot: KeyspaceDeps['keysInSlot'] = () => 0;
   /** When set, the node rejects commands with this error. */
-  refusal: ReturnType<HealthPort['refusal']>;
-  outage: ReturnType<HealthPort['outage']>;
+  refusal: ReturnType<HealthDeps['refusal']>;
+  outage: ReturnType<HealthDeps['outage']>;
   /** Stub that tests of forwarded batches replace with a transport. */
-  delegate: ClusterPort['delegate'] = () => {
+  delegate: ClusterDeps['forward'] = () => {
     throw new Error('unexpected request to a peer');
   };
   shutdowns = 0;
@@ -189,7 +189,7 @@ export class Frame {
   connect(localAddress = '127.0.0.1:6379'): Session {
     const id = this.clients.length + 1;
     const session = new Session(id, `127.0.0.1:${50_000 + id}`, localAddress, this.#nowMs);
-    this.ports.connections.users.welcome(session);
+    this.ports.connections.users.resetSession(session);
     this.clients.push(new FakeClient(session));
     return session;
   }
@@ -228,7 +228,7 @@ export class Frame {
     return this.time.monotonicMs();
   }
 
-  #makePorts(): Ports {
+  #makePorts(): CommandDeps {
     const { clients } = this;
     const system = this.time.system();
     const files = new SimFiles(system.random, {
@@ -240,10 +240,10 @@ export class Frame {
       system,
       settings: this.settings,
       keyspace: {
-        units: this.units,
+        transactions: this.units,
         coordinator: this.coordinator,
         storedBytes: () => undefined,
-        parcels: {
+        unackedPops: {
           fromReceipt: () => ({ receipt: emptyBytes, confirm: noop, requeue: noop }),
         },
         waits: {
@@ -257,11 +257,11 @@ export class Frame {
         },
         contexts: createContextCodec(Buffer.alloc(16, 7), system.hashes),
         keysInSlot: (slot) => this.keysInSlot(slot),
-        lastLife: () => 0,
+        lastPurgedTimestamp: () => 0,
         prefetch: (keys) => this.prefetched.push(...keys.map(String)),
       },
       cluster: {
-        otherScripts: {
+        scriptExchange: {
           share: noop,
           flush: noop,
           functionsChanged: noop,
@@ -271,9 +271,9 @@ export class Frame {
         members: { allSupport: () => true, requireAll: () => undefined },
         slotMap: () => this.slotMap,
         changes: this.changes,
-        severalMembers: this.coordinator.quorum().n > 1,
-        wayChanges: () => 0,
-        holdBack: new RerouteQueue({
+        isMultiNode: this.coordinator.quorum().n > 1,
+        routingVersion: () => 0,
+        rerouteQueue: new RerouteQueue({
           system,
           coordinatorOf: () => 0,
           layout: () => 1,
@@ -282,19 +282,19 @@ export class Frame {
           isResuming: () => false,
           timeoutMs: () => 5000,
         }),
-        delegate: (peer, body) => this.delegate(peer, body),
+        forward: (peer, body) => this.delegate(peer, body),
       },
       health: {
-        goesOn: () => {},
+        heartbeat: () => {},
         refusal: () => this.refusal,
-        diskRefusal: () => undefined,
+        diskFullError: () => undefined,
         outage: () => this.outage,
-        stoodStillSince: () => false,
+        stalledSince: () => false,
       },
       connections: {
         users: usersOf(this.settings),
         clients: {
-          numberAbove: noop,
+          startIdsAfter: noop,
           all: () => clients,
           byId: (id) => clients.find(({ session }) => session.id === id),
           get count() {
@@ -306,8 +306,8 @@ export class Frame {
       },
       disk: {
         files,
-        saves: new Saves(files, system),
-        libraryNames: { atStart: [], keep: noop },
+        saves: new SaveManager(files, system),
+        libraryNames: { atStart: [], save: noop },
       },
       metrics: {
         longWaits: this.longWaits,

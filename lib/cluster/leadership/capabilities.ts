@@ -9,7 +9,7 @@
  *      support it. Otherwise `ring.requireAll('units', 'EVAL')` throws a client error that names a
  *      member that needs upgrading.
  *
- * `ring` is the `RingView`. Commands have the same two methods on `ClusterPort.members`.
+ * `ring` is the `RingView`. Commands have the same two methods on `ClusterDeps.members`.
  *
  * A member that is down keeps the capabilities it last advertised. A member that this process has
  * never heard from is assumed to have the set common to all members. That set is persisted and also

@@ -8,13 +8,13 @@ import { describeSelector, describeUserFlags } from '../../redis/acl/description
 import { joinSelectors } from '../../redis/acl/rights.ts';
 import { hasSpaces, type Selector } from '../../redis/acl/selector.ts';
 import { DoubleReply, MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
-import type { Call, Command, Handler } from '../core/command.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { argument, clampedInteger, isWord } from '../protocol/arguments.ts';
+import { argument, isKeyword, parseClampedInteger } from '../protocol/arguments.ts';
 import { wrongArgumentCount, wrongSubcommand } from '../protocol/errors.ts';
 import type { Client } from '../session/clients.ts';
-import { defaultName, type User, type UsersFile } from '../session/users.ts';
-import { denialUnder } from './permissions.ts';
+import { type AclFile, defaultUserName, type User } from '../session/users.ts';
+import { checkCommandPermissions } from './permissions.ts';
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 
@@ -22,8 +22,8 @@ const wordsOf = (args: readonly Buffer[], from: number): string[] =>
   args.slice(from).map((argument) => argument.toString('latin1'));
 
 /** Applies the rules atomically: if any rule is invalid, the user is unchanged. */
-function setUser(call: Call, args: readonly Buffer[]): Reply {
-  const { users } = call.ports.connections;
+function setUser(call: CommandContext, args: readonly Buffer[]): Reply {
+  const { users } = call.deps.connections;
   const [name = '', ...words] = wordsOf(args, 2);
   if (hasSpaces(name))
     throw new RedisError("ERR Usernames can't contain spaces or null characters");
@@ -32,25 +32,25 @@ function setUser(call: Call, args: readonly Buffer[]): Reply {
     const at = latin1(unclosed);
     throw new RedisError(`ERR Unmatched parenthesis in acl selector starting at '${at}'.`);
   }
-  const rights = users.ruled(name, rules, (rule, reason) => {
+  const rights = users.previewRules(name, rules, (rule, reason) => {
     throw new RedisError(`ERR Error in ACL SETUSER modifier '${latin1(rule)}': ${reason}`);
   });
-  endForbiddenSubscribers(call, users.set(name, rights, rules));
+  disconnectForbiddenSubscribers(call, users.set(name, rights, rules));
   return ok;
 }
 
-function deleteUsers(call: Call, args: readonly Buffer[]): Reply {
+function deleteUsers(call: CommandContext, args: readonly Buffer[]): Reply {
   const names = wordsOf(args, 2);
-  if (names.includes(defaultName)) {
+  if (names.includes(defaultUserName)) {
     throw new RedisError("ERR The 'default' user cannot be removed");
   }
-  const removed = names.flatMap((name) => call.ports.connections.users.remove(name) ?? []);
-  for (const user of removed) endConnectionsOf(call, user);
+  const removed = names.flatMap((name) => call.deps.connections.users.remove(name) ?? []);
+  for (const user of removed) disconnectUser(call, user);
   return removed.length;
 }
 
-function getUser({ ports }: Call, args: readonly Buffer[]): Reply {
-  const { users } = ports.connections;
+function getUser({ deps }: CommandContext, args: readonly Buffer[]): Reply {
+  const { users } = deps.connections;
   const user = users.find(argument(args, 2).toString('latin1'));
   if (user === undefined) return null;
   const entriesOf = (selector: Selector): readonly (readonly [string, Reply])[] => {
@@ -63,53 +63,54 @@ function getUser({ ports }: Call, args: readonly Buffer[]): Reply {
     ];
   };
   const { passwords, selectors } = user.rights;
-  const [own, ...others] = selectors;
+  const [root, ...others] = selectors;
   return new MapReply([
     ['flags', new SetReply(describeUserFlags(user.rights))],
     ['passwords', passwords],
-    ...entriesOf(own),
+    ...entriesOf(root),
     ['selectors', others.map((selector) => new MapReply(entriesOf(selector)))],
   ]);
 }
 
-function categoryOr({ ports }: Call, args: readonly Buffer[]): Reply {
+function listCategories({ deps }: CommandContext, args: readonly Buffer[]): Reply {
   const [, , category] = args;
   if (category === undefined) return categories;
   if (args.length > 3) throw new RedisError(wrongSubcommand('acl', args[1]));
-  const { catalogue } = ports.connections.users;
+  const { catalogue } = deps.connections.users;
   const found = catalogue.categories.get(category.toString('latin1').toLowerCase());
   if (found === undefined) throw new RedisError(`ERR Unknown category '${category}'`);
   return catalogue.names.filter((name) => found.members.has(name));
 }
 
-const passwordBitsMax = 4096;
+const maxPasswordBits = 4096;
 
-function generatePassword({ ports }: Call, args: readonly Buffer[]): Reply {
+function generatePassword({ deps }: CommandContext, args: readonly Buffer[]): Reply {
   if (args.length > 3) throw new RedisError(wrongSubcommand('acl', args[1]));
-  const bits = args[2] === undefined ? 256 : clampedInteger(args[2]);
-  if (bits <= 0 || bits > passwordBitsMax) {
+  const bits = args[2] === undefined ? 256 : parseClampedInteger(args[2]);
+  if (bits <= 0 || bits > maxPasswordBits) {
     throw new RedisError(
       'ERR ACL GENPASS argument must be the number of bits for the output password, a positive ' +
-        `number up to ${passwordBitsMax}`,
+        `number up to ${maxPasswordBits}`,
     );
   }
   const digits = Math.ceil(bits / 4);
-  return ports.system.random
+  return deps.system.random
     .bytes(Math.ceil(digits / 2))
     .toString('hex')
     .slice(0, digits);
 }
 
 /** Reports whether the user is allowed to run the command, without running it. */
-function dryRun({ ports, commands, session }: Call, args: readonly Buffer[]): Reply {
+function dryRun({ deps, commands, session }: CommandContext, args: readonly Buffer[]): Reply {
   const name = argument(args, 2);
   const request = args.slice(3);
-  const user = ports.connections.users.find(name.toString('latin1'));
+  const user = deps.connections.users.find(name.toString('latin1'));
   if (user === undefined) throw new RedisError(`ERR User '${name}' not found`);
   const entry = commands.find(request);
   if (entry === undefined) throw new RedisError(`ERR Command '${request[0]}' not found`);
   if (!entry.accepts(request.length)) throw new RedisError(wrongArgumentCount(entry.fullName));
-  const denial = user.limits && denialUnder(user.limits, entry, request, session);
+  const denial =
+    user.restrictions && checkCommandPermissions(user.restrictions, entry, request, session);
   if (denial === undefined || denial.reason === 'any-key') return ok;
   if (denial.reason === 'command') {
     return `This user has no permissions to run the '${entry.fullName}' command`;
@@ -120,8 +121,8 @@ function dryRun({ ports, commands, session }: Call, args: readonly Buffer[]): Re
   return latin1(`This user has no permissions to access ${target}`);
 }
 
-function fileOr({ ports }: Call): UsersFile {
-  const { file } = ports.connections.users;
+function requireAclFile({ deps }: CommandContext): AclFile {
+  const { file } = deps.connections.users;
   if (file !== undefined) return file;
   throw new RedisError(
     'ERR This Redis instance is not configured to use an ACL file. You may want to specify users ' +
@@ -130,30 +131,30 @@ function fileOr({ ports }: Call): UsersFile {
   );
 }
 
-function load(call: Call): Reply {
-  const { users } = call.ports.connections;
-  for (const user of users.load(fileOr(call))) endConnectionsOf(call, user);
-  for (const user of users.all) endForbiddenSubscribers(call, user);
+function load(call: CommandContext): Reply {
+  const { users } = call.deps.connections;
+  for (const user of users.load(requireAclFile(call))) disconnectUser(call, user);
+  for (const user of users.all) disconnectForbiddenSubscribers(call, user);
   return ok;
 }
 
-function save(call: Call): Reply {
-  call.ports.connections.users.save(fileOr(call));
+function save(call: CommandContext): Reply {
+  call.deps.connections.users.save(requireAclFile(call));
   return ok;
 }
 
-const shownEntries = 10;
+const defaultLogEntries = 10;
 
-function log({ ports }: Call, args: readonly Buffer[]): Reply {
+function log({ deps }: CommandContext, args: readonly Buffer[]): Reply {
   if (args.length > 3) throw new RedisError(wrongSubcommand('acl', args[1]));
   const [, , option] = args;
-  const { users } = ports.connections;
-  const { system } = ports;
-  if (isWord(option, 'reset')) {
+  const { users } = deps.connections;
+  const { system } = deps;
+  if (isKeyword(option, 'reset')) {
     users.log.reset();
     return ok;
   }
-  const count = option === undefined ? shownEntries : Math.max(0, clampedInteger(option));
+  const count = option === undefined ? defaultLogEntries : Math.max(0, parseClampedInteger(option));
   const nowMs = system.clock.monotonicMs();
   return users.log.entries.slice(0, count).map(
     (entry) =>
@@ -169,16 +170,16 @@ function log({ ports }: Call, args: readonly Buffer[]): Reply {
   );
 }
 
-const lineOf = ({ name, description }: User): Buffer => latin1(`user ${name} ${description}`);
+const formatUser = ({ name, description }: User): Buffer => latin1(`user ${name} ${description}`);
 
-const whoAmI: Handler = ({ session }) => latin1(session.user?.name ?? defaultName);
+const whoAmI: Handler = ({ session }) => latin1(session.user?.name ?? defaultUserName);
 
 const own = { flags: ['noscript', 'loading', 'stale'], group: 'server', since: '6.0.0' } as const;
-const operator = { ...own, flags: ['admin', 'noscript', 'loading', 'stale'] } as const;
+const adminDefaults = { ...own, flags: ['admin', 'noscript', 'loading', 'stale'] } as const;
 
 const subcommands: readonly Command[] = [
   {
-    ...operator,
+    ...adminDefaults,
     name: 'setuser',
     arity: -3,
     summary: 'Modify or create the rules for a specific ACL user',
@@ -186,7 +187,7 @@ const subcommands: readonly Command[] = [
     handler: setUser,
   },
   {
-    ...operator,
+    ...adminDefaults,
     name: 'getuser',
     arity: 3,
     summary: 'Get the rules for a specific ACL user',
@@ -194,7 +195,7 @@ const subcommands: readonly Command[] = [
     handler: getUser,
   },
   {
-    ...operator,
+    ...adminDefaults,
     name: 'deluser',
     arity: -3,
     summary: 'Remove the specified ACL users and the associated rules',
@@ -202,23 +203,23 @@ const subcommands: readonly Command[] = [
     handler: deleteUsers,
   },
   {
-    ...operator,
+    ...adminDefaults,
     name: 'list',
     arity: 2,
     summary: 'List the current ACL rules in ACL config file format',
     syntax: '',
-    handler: ({ ports }) => ports.connections.users.all.map(lineOf),
+    handler: ({ deps }) => deps.connections.users.all.map(formatUser),
   },
   {
-    ...operator,
+    ...adminDefaults,
     name: 'users',
     arity: 2,
     summary: 'List the username of all the configured ACL rules',
     syntax: '',
-    handler: ({ ports }) => ports.connections.users.all.map(({ name }) => latin1(name)),
+    handler: ({ deps }) => deps.connections.users.all.map(({ name }) => latin1(name)),
   },
   {
-    ...operator,
+    ...adminDefaults,
     name: 'load',
     arity: 2,
     summary: 'Reload the ACLs from the configured ACL file',
@@ -226,7 +227,7 @@ const subcommands: readonly Command[] = [
     handler: load,
   },
   {
-    ...operator,
+    ...adminDefaults,
     name: 'save',
     arity: 2,
     summary: 'Save the current ACL rules in the configured ACL file',
@@ -234,7 +235,7 @@ const subcommands: readonly Command[] = [
     handler: save,
   },
   {
-    ...operator,
+    ...adminDefaults,
     name: 'log',
     arity: -2,
     summary: 'List latest events denied because of ACLs in place',
@@ -242,7 +243,7 @@ const subcommands: readonly Command[] = [
     handler: log,
   },
   {
-    ...operator,
+    ...adminDefaults,
     name: 'dryrun',
     arity: -4,
     since: '7.0.0',
@@ -264,7 +265,7 @@ const subcommands: readonly Command[] = [
     arity: -2,
     summary: 'List the ACL categories or the commands inside a category',
     syntax: '[categoryname]',
-    handler: categoryOr,
+    handler: listCategories,
   },
   {
     ...own,
@@ -279,33 +280,33 @@ const subcommands: readonly Command[] = [
 
 // A connection is closed when its user is deleted or loses access to a subscribed channel.
 
-function endConnectionsOf(call: Call, user: User): void {
+function disconnectUser(call: CommandContext, user: User): void {
   for (const client of clientsOf(call, user)) {
     client.session.authenticated = false;
-    end(call, client);
+    disconnect(call, client);
   }
 }
 
-function endForbiddenSubscribers(call: Call, user: User): void {
-  if (user.limits === undefined) return;
-  const { selectors } = user.limits;
-  const mayHear = (channel: Buffer, isPattern: boolean): boolean =>
+function disconnectForbiddenSubscribers(call: CommandContext, user: User): void {
+  if (user.restrictions === undefined) return;
+  const { selectors } = user.restrictions;
+  const maySubscribe = (channel: Buffer, isPattern: boolean): boolean =>
     selectors.some((selector) => allowsChannel(selector, { channel, isPattern }));
   for (const client of clientsOf(call, user)) {
-    const held = client.session.subscriptions;
+    const subscriptions = client.session.subscriptions;
     const isForbidden = (['channel', 'pattern', 'shard'] as const).some((kind) =>
-      held?.names(kind).some((name) => !mayHear(name, kind === 'pattern')),
+      subscriptions?.names(kind).some((name) => !maySubscribe(name, kind === 'pattern')),
     );
-    if (isForbidden) end(call, client);
+    if (isForbidden) disconnect(call, client);
   }
 }
 
-function clientsOf({ ports }: Call, user: User): readonly Client[] {
-  return ports.connections.clients.all().filter(({ session }) => session.user === user);
+function clientsOf({ deps }: CommandContext, user: User): readonly Client[] {
+  return deps.connections.clients.all().filter(({ session }) => session.user === user);
 }
 
 /** The caller's own connection is closed only after its reply has been sent. */
-function end({ session }: Call, client: Client): void {
+function disconnect({ session }: CommandContext, client: Client): void {
   if (client.session === session) session.closing = true;
   else client.kill('now');
 }

@@ -1,7 +1,7 @@
 /** Derives a command's Redis ACL categories from its flags and its group. */
 import { categories } from '../../redis/acl/catalogue.ts';
 import type { Command } from '../core/command.ts';
-import { groupCategories } from '../metadata/command-facts.ts';
+import { categoryOverrides } from '../metadata/command-facts.ts';
 import type { CommandGroup } from '../metadata/command-metadata.ts';
 
 const categoryOfGroup: { readonly [group in CommandGroup]?: string } = {
@@ -21,7 +21,7 @@ const categoryOfGroup: { readonly [group in CommandGroup]?: string } = {
 };
 
 /** For a subcommand, `fullName` includes the parent, as in `acl|list`. */
-export function categoriesOf({
+export function aclCategoriesOf({
   row,
   fullName,
 }: {
@@ -29,8 +29,10 @@ export function categoriesOf({
   readonly fullName: string;
 }): readonly string[] {
   const { flags } = row;
-  const ofGroup = row.handler === undefined ? undefined : categoryOfGroup[row.group];
-  const found = new Set(groupCategories.get(fullName) ?? (ofGroup === undefined ? [] : [ofGroup]));
+  const groupCategory = row.handler === undefined ? undefined : categoryOfGroup[row.group];
+  const found = new Set(
+    categoryOverrides.get(fullName) ?? (groupCategory === undefined ? [] : [groupCategory]),
+  );
   if (flags.includes('pubsub')) found.add('pubsub');
   if (flags.includes('write')) found.add('write');
   if (flags.includes('readonly') && row.group !== 'scripting') found.add('read');

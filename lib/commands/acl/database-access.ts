@@ -2,9 +2,9 @@
 import { parseInteger } from '../../base/units.ts';
 import type { DatabaseAccessRequest } from '../../redis/acl/decision.ts';
 import type { CommandEntry } from '../core/command.ts';
-import { isWord } from '../protocol/arguments.ts';
+import { isKeyword } from '../protocol/arguments.ts';
 import type { QueuedRequest, Session } from '../session/session.ts';
-import { categoriesOf } from './categories.ts';
+import { aclCategoriesOf } from './categories.ts';
 
 const onAllDatabases = new Set(['flushall', 'swapdb', 'dyn.load']);
 /** Commands that use the selected database although their ACL categories do not imply it. */
@@ -22,7 +22,7 @@ export function databasesOf(
   const usesSelected =
     entry.isScript ||
     onSelectedDatabase.has(fullName) ||
-    categoriesOf(entry).some((category) => dataCategories.has(category));
+    aclCategoriesOf(entry).some((category) => dataCategories.has(category));
   return usesSelected ? [...named, { db: selected, label: fullName }] : named;
 }
 
@@ -31,7 +31,7 @@ function namedDatabases({ entry: { fullName }, args }: QueuedRequest): readonly 
   const isIndex = (at: number): boolean =>
     (fullName === 'select' && at === 1) ||
     (fullName === 'move' && at === 2) ||
-    (fullName === 'copy' && at > 3 && isWord(args[at - 1], 'db'));
+    (fullName === 'copy' && at > 3 && isKeyword(args[at - 1], 'db'));
   return args.filter((_, at) => isIndex(at)).flatMap((index) => parseInteger(`${index}`) ?? []);
 }
 

@@ -4,40 +4,50 @@
  */
 
 import type { CommandEntry } from '../core/command.ts';
-import { type Access, keyAccess } from '../metadata/command-facts.ts';
-import { isWord } from '../protocol/arguments.ts';
+import { type KeyAccessFlags, keyAccess } from '../metadata/command-facts.ts';
+import { isKeyword } from '../protocol/arguments.ts';
 
-const reads: Access = ['RO', 'access'];
-const changes: Access = ['RW', 'access', 'update'];
+const readAccess: KeyAccessFlags = ['RO', 'access'];
+const updateAccess: KeyAccessFlags = ['RW', 'access', 'update'];
 /** Access flags for a destination key that follows a keyword, as in `STORE key`. */
-export const replaces: Access = ['OW', 'update'];
+export const overwriteAccess: KeyAccessFlags = ['OW', 'update'];
 
 /**
  * Returns the access flags for each of the command's keys in order. The last entry applies to all
  * remaining keys.
  */
-export function accessesOf({ row, fullName }: CommandEntry): readonly Access[] {
+export function keyAccessFlagsOf({ row, fullName }: CommandEntry): readonly KeyAccessFlags[] {
   const known = keyAccess.get(fullName);
   if (known !== undefined) return known;
-  const { flags, keyCountAt, keysBehind } = row;
+  const { flags, keyCountAt, keysAfter } = row;
   const isScript = keyCountAt !== undefined && !flags.includes('readonly');
-  return [keysBehind === undefined && (isScript || flags.includes('write')) ? changes : reads];
+  return [
+    keysAfter === undefined && (isScript || flags.includes('write')) ? updateAccess : readAccess,
+  ];
 }
 
 /** Commands whose key access depends on their options. */
-const chosenAccess: ReadonlyMap<string, (request: readonly Buffer[]) => Access> = new Map([
-  ['set', (request) => (hasWord(request.slice(3), 'get') ? changes : replaces)],
-  ['bitfield', (request) => (['set', 'incrby'].some((w) => hasWord(request, w)) ? changes : reads)],
-]);
+const accessByOptions: ReadonlyMap<string, (request: readonly Buffer[]) => KeyAccessFlags> =
+  new Map([
+    ['set', (request) => (hasWord(request.slice(3), 'get') ? updateAccess : overwriteAccess)],
+    [
+      'bitfield',
+      (request) => (['set', 'incrby'].some((w) => hasWord(request, w)) ? updateAccess : readAccess),
+    ],
+  ]);
 
 function hasWord(request: readonly Buffer[], word: string): boolean {
-  return request.some((argument) => isWord(argument, word));
+  return request.some((argument) => isKeyword(argument, word));
 }
 
 /** Returns the access flags for the key at index `at` among the request's keys. */
-export function accessTo(entry: CommandEntry, at: number, request: readonly Buffer[]): Access {
-  if (at > 0 && entry.row.targetsBehind !== undefined) return replaces;
-  const accesses = accessesOf(entry);
-  const chosen = chosenAccess.get(entry.fullName)?.(request);
-  return chosen ?? accesses[Math.min(at, accesses.length - 1)] ?? reads;
+export function keyAccessAt(
+  entry: CommandEntry,
+  at: number,
+  request: readonly Buffer[],
+): KeyAccessFlags {
+  if (at > 0 && entry.row.targetsAfter !== undefined) return overwriteAccess;
+  const accesses = keyAccessFlagsOf(entry);
+  const chosen = accessByOptions.get(entry.fullName)?.(request);
+  return chosen ?? accesses[Math.min(at, accesses.length - 1)] ?? readAccess;
 }

@@ -12,34 +12,34 @@ import {
   type KeyAccessRequest,
 } from '../../redis/acl/decision.ts';
 import type { UserPermissions } from '../../redis/acl/rights.ts';
-import type { Call, CommandEntry, QueuedCommand } from '../core/command.ts';
-import { isWord } from '../protocol/arguments.ts';
+import type { CommandContext, CommandEntry, QueuedCommand } from '../core/command.ts';
+import { isKeyword } from '../protocol/arguments.ts';
 import type { Session } from '../session/session.ts';
 import { databasesOf, nextDatabase } from './database-access.ts';
-import { accessTo } from './key-access.ts';
+import { keyAccessAt } from './key-access.ts';
 
 /**
  * Returns the reason why the request is denied, or undefined if it is allowed. Unrestricted users
  * skip all checks.
  */
-export function denialFor(
+export function checkSessionPermissions(
   session: Pick<Session, 'user' | 'db' | 'queue'>,
   entry: CommandEntry,
   args: readonly Buffer[],
 ): Denial | undefined {
-  const limits = session.user?.limits;
-  return limits === undefined ? undefined : denialUnder(limits, entry, args, session);
+  const limits = session.user?.restrictions;
+  return limits === undefined ? undefined : checkCommandPermissions(limits, entry, args, session);
 }
 
 /** Checks the commands of a transaction, each against the database in which it will run. */
-export function denialsInExec(
-  call: Call,
+export function checkExecPermissions(
+  call: CommandContext,
   queue: readonly QueuedCommand[],
 ): readonly (Denial | undefined)[] {
   const { session } = call;
   const { db } = session;
   const denials = queue.map(({ entry, args }) => {
-    const denial = denialFor(session, entry, args);
+    const denial = checkSessionPermissions(session, entry, args);
     if (denial !== undefined || entry.fullName !== 'select') return denial;
     try {
       // SELECT is synchronous and changes only `session.db`, which is restored below.
@@ -53,16 +53,16 @@ export function denialsInExec(
   return denials;
 }
 
-export function denialUnder(
+export function checkCommandPermissions(
   limits: UserPermissions,
   entry: CommandEntry,
   args: readonly Buffer[],
   session: Pick<Session, 'db' | 'queue'>,
 ): Denial | undefined {
-  return findAclDenial(limits, wishOf(entry, args, session));
+  return findAclDenial(limits, toAccessRequest(entry, args, session));
 }
 
-function wishOf(
+function toAccessRequest(
   entry: CommandEntry,
   args: readonly Buffer[],
   session: Pick<Session, 'db' | 'queue'>,
@@ -72,16 +72,16 @@ function wishOf(
     command: withoutAuth ? undefined : fullName,
     firstArgument: args[1],
     databases: () => databasesOf(entry, args, nextDatabase(session)),
-    keys: () => entry.keysOf(args).map((key, at) => keyUse(key, accessTo(entry, at, args))),
+    keys: () => entry.keysOf(args).map((key, at) => keyUse(key, keyAccessAt(entry, at, args))),
     channels: () => channelsOf(fullName, args),
-    readsAnyKey: () => fullName.startsWith('sort') && patternOfSort(args) !== undefined,
+    readsAnyKey: () => fullName.startsWith('sort') && findSortPattern(args) !== undefined,
   };
 }
 
-const writing = ['insert', 'delete', 'update'];
+const writeFlags = ['insert', 'delete', 'update'];
 
 function keyUse(key: Buffer, access: readonly string[]): KeyAccessRequest {
-  const writes = writing.some((flag) => access.includes(flag));
+  const writes = writeFlags.some((flag) => access.includes(flag));
   return { key, reads: access.includes('access'), writes };
 }
 
@@ -95,19 +95,23 @@ function channelsOf(name: string, args: readonly Buffer[]): readonly ChannelAcce
 const asterisk = '*'.charCodeAt(0);
 
 /** Returns the first SORT option that reads other keys, such as `BY weight_*` or `GET name_*`. */
-function patternOfSort(args: readonly Buffer[]): 'BY' | 'GET' | undefined {
+function findSortPattern(args: readonly Buffer[]): 'BY' | 'GET' | undefined {
   for (let at = 2; at < args.length - 1; at += 1) {
-    if (isWord(args[at], 'get')) return 'GET';
-    if (isWord(args[at], 'by') && args[at + 1]?.includes(asterisk)) return 'BY';
-    if (isWord(args[at], 'limit')) at += 2;
-    else if (isWord(args[at], 'by') || isWord(args[at], 'store')) at += 1;
+    if (isKeyword(args[at], 'get')) return 'GET';
+    if (isKeyword(args[at], 'by') && args[at + 1]?.includes(asterisk)) return 'BY';
+    if (isKeyword(args[at], 'limit')) at += 2;
+    else if (isKeyword(args[at], 'by') || isKeyword(args[at], 'store')) at += 1;
   }
   return undefined;
 }
 
 /** Returns the error message for a denied command that the client sent directly. */
-export function refusalText(denial: Denial, entry: CommandEntry, args: readonly Buffer[]): string {
-  if (denial.reason === 'any-key') return sortRefusal(args);
+export function aclDenialMessage(
+  denial: Denial,
+  entry: CommandEntry,
+  args: readonly Buffer[],
+): string {
+  if (denial.reason === 'any-key') return sortDenialMessage(args);
   if (denial.reason === 'database') return 'NOPERM No permissions to access database';
   if (denial.reason === 'command') {
     return `NOPERM this user has no permissions to run the '${entry.fullName}' command`;
@@ -118,11 +122,11 @@ export function refusalText(denial: Denial, entry: CommandEntry, args: readonly 
   );
 }
 
-function sortRefusal(args: readonly Buffer[]): string {
-  return `ERR ${patternOfSort(args)} option of SORT denied due to insufficient ACL permissions.`;
+function sortDenialMessage(args: readonly Buffer[]): string {
+  return `ERR ${findSortPattern(args)} option of SORT denied due to insufficient ACL permissions.`;
 }
 
-const sinceQueued = {
+const execDenialReasons = {
   'any-key': 'no permission to touch the specified keys',
   command: 'no permission to execute the command or subcommand',
   database: 'no permission to access the database',
@@ -133,14 +137,14 @@ const sinceQueued = {
 /**
  * Returns the error message for a command whose permission was revoked between queueing and EXEC.
  */
-export function refusalInExec({ reason }: Denial): string {
+export function execDenialMessage({ reason }: Denial): string {
   return (
     'NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC ' +
-    `call. This command is no longer allowed for the following reason: ${sinceQueued[reason]}`
+    `call. This command is no longer allowed for the following reason: ${execDenialReasons[reason]}`
   );
 }
 
-const inScripts = {
+const scriptDenialReasons = {
   command: "can't run this command or subcommand",
   database: "can't access the database",
   key: "can't access at least one of the keys mentioned in the command arguments",
@@ -148,7 +152,7 @@ const inScripts = {
 } as const;
 
 /** Returns the error message for a denied command called from a script. */
-export function refusalInScript(denial: Denial, args: readonly Buffer[]): string {
-  if (denial.reason === 'any-key') return sortRefusal(args);
-  return `ERR The user executing the script ${inScripts[denial.reason]}`;
+export function scriptDenialMessage(denial: Denial, args: readonly Buffer[]): string {
+  if (denial.reason === 'any-key') return sortDenialMessage(args);
+  return `ERR The user executing the script ${scriptDenialReasons[denial.reason]}`;
 }

@@ -9,18 +9,18 @@ import { rangesByMaster, type SlotMapMember } from '../../model/ring/slot-map.ts
 import type { SlotRange } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { MapReply, PreparedReply, type Reply, Verbatim } from '../../redis/resp/reply.ts';
-import type { ShownMap, ShownMember } from './shown-map.ts';
+import type { ClientSlotMap, ClientSlotMapMember } from './shown-map.ts';
 
 type Field = readonly [name: string, value: Reply];
-type View = (map: ShownMap) => PreparedReply;
+type View = (map: ClientSlotMap) => PreparedReply;
 
-function madeOnce(make: (map: ShownMap) => Reply): View {
-  const made = new WeakMap<ShownMap, PreparedReply>();
+function cachedView(build: (map: ClientSlotMap) => Reply): View {
+  const cache = new WeakMap<ClientSlotMap, PreparedReply>();
   return (map) => {
-    let view = made.get(map);
+    let view = cache.get(map);
     if (view === undefined) {
-      view = new PreparedReply(make(map));
-      made.set(map, view);
+      view = new PreparedReply(build(map));
+      cache.set(map, view);
     }
     return view;
   };
@@ -31,7 +31,7 @@ function madeOnce(make: (map: ShownMap) => Reply): View {
  * node-redis with `useReplicas`, give a node the role in which it first appears, so they would miss
  * some masters. The reply therefore starts with one slot per master, listed without replicas.
  */
-export const slotsView: View = madeOnce(({ runs, members, endpointType }) => {
+export const clusterSlotsReply: View = cachedView(({ runs, members, endpointType }) => {
   const nodes = members.map(({ id, endpoint, host, hostname, port }): Reply => {
     const alternatives: Field[] = [];
     if (endpointType !== 'ip') alternatives.push(['ip', host]);
@@ -56,7 +56,7 @@ export const slotsView: View = madeOnce(({ runs, members, endpointType }) => {
 });
 
 /** Reports one shard per distinct preference list, plus one for each member that owns no slots. */
-export const shardsView: View = madeOnce(({ runs, members }) => {
+export const clusterShardsReply: View = cachedView(({ runs, members }) => {
   const shards = new Map<
     string,
     { readonly slots: number[]; readonly owners: readonly number[] }
@@ -76,15 +76,13 @@ export const shardsView: View = madeOnce(({ runs, members }) => {
         ['slots', slots],
         [
           'nodes',
-          owners.map((owner, place) =>
-            shardNode(members[owner], place === 0 ? 'master' : 'replica'),
-          ),
+          owners.map((owner, rank) => shardNode(members[owner], rank === 0 ? 'master' : 'replica')),
         ],
       ]),
   );
 });
 
-function shardNode(member: ShownMember | undefined, role: 'master' | 'replica'): Reply {
+function shardNode(member: ClientSlotMapMember | undefined, role: 'master' | 'replica'): Reply {
   if (member === undefined) return null;
   const ifSet = (name: string, value: string | number): Field[] => (value ? [[name, value]] : []);
   return new MapReply([
@@ -101,7 +99,7 @@ function shardNode(member: ShownMember | undefined, role: 'master' | 'replica'):
 }
 
 /** CLUSTER NODES flags by member state. Joining and leaving members appear as ordinary masters. */
-const flagsOf: { readonly [state in SlotMapMember['state']]: string } = {
+const flagsByState: { readonly [state in SlotMapMember['state']]: string } = {
   up: 'master',
   suspect: 'master,fail?',
   down: 'master,fail',
@@ -109,19 +107,19 @@ const flagsOf: { readonly [state in SlotMapMember['state']]: string } = {
   leaving: 'master',
 };
 
-export const nodesView: View = madeOnce((map) => {
+export const clusterNodesReply: View = cachedView((map) => {
   const ranges = rangesByMaster(map);
   const lines = map.members.map(({ id, host, hostname, port, peerPort, state }, index) => {
-    const flags = index === map.self ? `myself,${flagsOf[state]}` : flagsOf[state];
+    const flags = index === map.self ? `myself,${flagsByState[state]}` : flagsByState[state];
     const link = state === 'down' ? 'disconnected' : 'connected';
-    const slots = (ranges[index] ?? []).map((range) => ` ${textOf(range)}`).join('');
+    const slots = (ranges[index] ?? []).map((range) => ` ${formatRange(range)}`).join('');
     const address = `${host}:${port}@${peerPort}${hostname === '' ? '' : `,${hostname}`}`;
     return `${id} ${address} ${flags} - 0 0 ${map.version} ${link}${slots}\n`;
   });
   return new Verbatim(lines.join(''));
 });
 
-function textOf({ start, end }: SlotRange): string {
+function formatRange({ start, end }: SlotRange): string {
   return start === end ? `${start}` : `${start}-${end}`;
 }
 
@@ -129,7 +127,7 @@ function textOf({ start, end }: SlotRange): string {
  * `cluster_state` is `ok` unless all owners of some slot are down, which makes that slot
  * unreadable.
  */
-export const infoView: View = madeOnce((map) => {
+export const clusterInfoReply: View = cachedView((map) => {
   const { members, version } = map;
   const masters = rangesByMaster(map).map((ranges, index) => ({
     state: members[index]?.state,

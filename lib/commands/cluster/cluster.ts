@@ -9,26 +9,31 @@ import { andThen, type MaybePromise } from '../../base/later.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
-import type { Call, Command, Handler } from '../core/command.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { argument, clampedInteger } from '../protocol/arguments.ts';
-import { clusterDisabled } from '../protocol/errors.ts';
-import { isCluster } from '../settings/settings.ts';
-import { infoView, nodesView, shardsView, slotsView } from './cluster-views.ts';
-import { shownMap } from './shown-map.ts';
+import { argument, parseClampedInteger } from '../protocol/arguments.ts';
+import { clusterDisabledError } from '../protocol/errors.ts';
+import { isClusterEnabled } from '../settings/settings.ts';
+import {
+  clusterInfoReply,
+  clusterNodesReply,
+  clusterShardsReply,
+  clusterSlotsReply,
+} from './cluster-views.ts';
+import { clientSlotMap } from './shown-map.ts';
 
 /** Wraps a handler so that it fails unless `cluster-enabled yes` is set. */
-function inCluster(handler: Handler): Handler {
+function requireClusterMode(handler: Handler): Handler {
   return (call, args) => {
-    if (!isCluster(call.ports)) throw new RedisError(clusterDisabled);
+    if (!isClusterEnabled(call.deps)) throw new RedisError(clusterDisabledError);
     return handler(call, args);
   };
 }
 
-const countKeysInSlot: Handler = ({ ports }, args) => {
-  const slot = clampedInteger(argument(args, 2));
+const countKeysInSlot: Handler = ({ deps }, args) => {
+  const slot = parseClampedInteger(argument(args, 2));
   if (!isSlot(slot)) throw new RedisError('ERR Invalid slot');
-  return ports.keyspace.keysInSlot(slot);
+  return deps.keyspace.keysInSlot(slot);
 };
 
 function isSlot(slot: number): boolean {
@@ -36,8 +41,8 @@ function isSlot(slot: number): boolean {
 }
 
 const getKeysInSlot: Handler = (call, args) => {
-  const slot = clampedInteger(argument(args, 2));
-  const count = clampedInteger(argument(args, 3));
+  const slot = parseClampedInteger(argument(args, 2));
+  const count = parseClampedInteger(argument(args, 3));
   if (!isSlot(slot) || count < 0) {
     throw new RedisError('ERR Invalid slot or number of keys');
   }
@@ -45,7 +50,11 @@ const getKeysInSlot: Handler = (call, args) => {
 };
 
 /** Keys are stored in slot order, so a slot is a contiguous range of SCAN cursors. */
-async function keysInSlot({ coordinator }: Call, slot: number, count: number): Promise<Reply> {
+async function keysInSlot(
+  { coordinator }: CommandContext,
+  slot: number,
+  count: number,
+): Promise<Reply> {
   const end = BigInt(slot + 1) << 32n;
   const found: Buffer[] = [];
   let cursor = BigInt(slot) << 32n;
@@ -57,25 +66,25 @@ async function keysInSlot({ coordinator }: Call, slot: number, count: number): P
   return found.slice(0, count);
 }
 
-const meet: Handler = ({ ports }, args) => {
+const meet: Handler = ({ deps }, args) => {
   const host = argument(args, 2).toString();
-  const port = portAt(args, 3, 'base');
-  const busPort = args.length > 4 ? portAt(args, 4, 'bus') : 0;
+  const port = parsePort(args, 3, 'base');
+  const busPort = args.length > 4 ? parsePort(args, 4, 'bus') : 0;
   const peerPort = busPort === 0 ? port + peerPortOffset : busPort;
   if (args.length > 5)
     throw new RedisError(`ERR wrong number of arguments for 'cluster|meet' command`);
   if (host === '' || !isPort(port) || !isPort(peerPort)) {
     throw new RedisError(`ERR Invalid node address specified: ${host}:${port}`);
   }
-  return andThen(ports.cluster.changes.join(host, peerPort), () => ok);
+  return andThen(deps.cluster.changes.join(host, peerPort), () => ok);
 };
 
 /** Redis' default offset from the client port to the cluster bus port. */
 const peerPortOffset = 10_000;
 
-function portAt(args: readonly Buffer[], at: number, kind: 'base' | 'bus'): number {
+function parsePort(args: readonly Buffer[], at: number, kind: 'base' | 'bus'): number {
   const text = argument(args, at);
-  return clampedInteger(text, `ERR Invalid TCP ${kind} port specified: ${text}`);
+  return parseClampedInteger(text, `ERR Invalid TCP ${kind} port specified: ${text}`);
 }
 
 function isPort(port: number): boolean {
@@ -87,7 +96,7 @@ function isPort(port: number): boolean {
  * permanent.
  */
 const forget: Handler = (call, args) => {
-  const { id, isSelf } = known(call, args);
+  const { id, isSelf } = requireMember(call, args);
   if (isSelf) throw new RedisError("ERR I tried hard but I can't forget myself...");
   throw new RedisError(
     'ERR CLUSTER FORGET is not supported because removing a node is permanent; use ' +
@@ -96,22 +105,25 @@ const forget: Handler = (call, args) => {
 };
 
 /** Looks up the member whose id is `args[2]`. Throws if the id is unknown. */
-function known({ ports }: Call, args: readonly Buffer[]): { id: string; isSelf: boolean } {
+function requireMember(
+  { deps }: CommandContext,
+  args: readonly Buffer[],
+): { id: string; isSelf: boolean } {
   const id = argument(args, 2).toString();
-  const { members, self } = ports.cluster.slotMap();
+  const { members, self } = deps.cluster.slotMap();
   const index = members.findIndex((member) => member.id === id);
   if (index < 0) throw new RedisError(`ERR Unknown node ${id}`);
   return { id, isSelf: index === self };
 }
 
-function aboutMember(answer: Reply): Handler {
+function constantMemberHandler(reply: Reply): Handler {
   return (call, args): MaybePromise<Reply> => {
-    known(call, args);
-    return answer;
+    requireMember(call, args);
+    return reply;
   };
 }
 
-const myId: Handler = ({ ports }) => ports.cluster.ring().selfId;
+const myId: Handler = ({ deps }) => deps.cluster.ring().selfId;
 
 const group = { group: 'cluster' } as const;
 const view = { ...group, flags: ['stale'], arity: 2, syntax: '' } as const;
@@ -124,28 +136,28 @@ const views: readonly Command[] = [
     name: 'slots',
     since: '3.0.0',
     summary: 'Return the slot ranges and their owners in preference order',
-    handler: (call) => slotsView(shownMap(call)),
+    handler: (call) => clusterSlotsReply(clientSlotMap(call)),
   },
   {
     ...view,
     name: 'shards',
     since: '7.0.0',
     summary: 'Return each distinct list of owners and its slots',
-    handler: (call) => shardsView(shownMap(call)),
+    handler: (call) => clusterShardsReply(clientSlotMap(call)),
   },
   {
     ...view,
     name: 'nodes',
     since: '3.0.0',
     summary: 'Return the members and the slots that each one coordinates',
-    handler: (call) => nodesView(shownMap(call)),
+    handler: (call) => clusterNodesReply(clientSlotMap(call)),
   },
   {
     ...view,
     name: 'info',
     since: '3.0.0',
     summary: 'Return the cluster state, including whether every slot has a live owner',
-    handler: (call) => infoView(shownMap(call)),
+    handler: (call) => clusterInfoReply(clientSlotMap(call)),
   },
   {
     ...view,
@@ -218,7 +230,7 @@ const changes: readonly Command[] = [
     since: '5.0.0',
     summary: 'Return an empty list: every member is a master',
     syntax: 'node-id',
-    handler: aboutMember([]),
+    handler: constantMemberHandler([]),
   },
   {
     ...admin,
@@ -227,7 +239,7 @@ const changes: readonly Command[] = [
     since: '3.0.0',
     summary: 'Return an empty list: every member is a master',
     syntax: 'node-id',
-    handler: aboutMember([]),
+    handler: constantMemberHandler([]),
   },
   {
     ...admin,
@@ -236,7 +248,7 @@ const changes: readonly Command[] = [
     since: '3.0.0',
     summary: 'Return 0: failures are detected by gossip',
     syntax: 'node-id',
-    handler: aboutMember(0),
+    handler: constantMemberHandler(0),
   },
 ];
 
@@ -245,7 +257,7 @@ const mode = {
   arity: 1,
   since: '3.0.0',
   syntax: '',
-  handler: inCluster(() => ok),
+  handler: requireClusterMode(() => ok),
 } as const;
 
 export const clusterCommands: readonly Command[] = [
@@ -259,7 +271,7 @@ export const clusterCommands: readonly Command[] = [
     syntax: '',
     subcommands: [...views, ...changes, helpSubcommand('cluster', '5.0.0')].map((row) => ({
       ...row,
-      ...(row.handler && { handler: inCluster(row.handler) }),
+      ...(row.handler && { handler: requireClusterMode(row.handler) }),
     })),
   },
   {

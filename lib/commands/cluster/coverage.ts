@@ -6,7 +6,7 @@ import type { SlotMap } from '../../model/ring/slot-map.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import type { Session } from '../session/session.ts';
 import type { Settings } from '../settings/settings.ts';
-import { isCluster } from '../settings/settings.ts';
+import { isClusterEnabled } from '../settings/settings.ts';
 
 const down = 'CLUSTERDOWN The cluster is down';
 const readOnly = `${down} and only accepts read commands`;
@@ -17,33 +17,33 @@ interface CoverageDependencies {
   slotMap(): SlotMap;
 }
 
-export class Coverage {
-  readonly #ports: CoverageDependencies;
+export class SlotCoverageGuard {
+  readonly #deps: CoverageDependencies;
   #isRequired = false;
   #checkedMap: SlotMap | undefined;
   #hasGap = false;
 
-  constructor(ports: CoverageDependencies) {
-    this.#ports = ports;
+  constructor(deps: CoverageDependencies) {
+    this.#deps = deps;
     const update = (): void => {
-      this.#isRequired = isCluster(ports) && this.#isOn('cluster-require-full-coverage');
+      this.#isRequired = isClusterEnabled(deps) && this.#isOn('cluster-require-full-coverage');
     };
-    ports.settings.onChange('cluster-require-full-coverage', update);
+    deps.settings.onChange('cluster-require-full-coverage', update);
     update();
   }
 
   /** Returns the error for a request, or undefined if it may run. */
-  refusalOf(session: Session, entry: CommandMetadata, args: readonly Buffer[]): string | undefined {
+  errorFor(session: Session, entry: CommandMetadata, args: readonly Buffer[]): string | undefined {
     if (!this.#isRequired || !this.#isDown()) return undefined;
-    if (entry.fullName !== 'exec') return this.#refusalWhileDown(entry, args);
+    if (entry.fullName !== 'exec') return this.#errorWhileDown(entry, args);
     for (const queued of session.queue ?? []) {
-      const refusal = this.#refusalWhileDown(queued.entry, queued.args);
-      if (refusal !== undefined) return refusal;
+      const error = this.#errorWhileDown(queued.entry, queued.args);
+      if (error !== undefined) return error;
     }
     return undefined;
   }
 
-  #refusalWhileDown(entry: CommandMetadata, args: readonly Buffer[]): string | undefined {
+  #errorWhileDown(entry: CommandMetadata, args: readonly Buffer[]): string | undefined {
     if (shardCommands.has(entry.fullName)) {
       return this.#isOn('cluster-allow-pubsubshard-when-down') ? undefined : down;
     }
@@ -53,7 +53,7 @@ export class Coverage {
   }
 
   #isDown(): boolean {
-    const map = this.#ports.slotMap();
+    const map = this.#deps.slotMap();
     if (map !== this.#checkedMap) {
       this.#checkedMap = map;
       const isDown = (owner: number): boolean => map.members[owner]?.state === 'down';
@@ -63,6 +63,6 @@ export class Coverage {
   }
 
   #isOn(directive: string): boolean {
-    return this.#ports.settings.number(directive) === 1;
+    return this.#deps.settings.number(directive) === 1;
   }
 }

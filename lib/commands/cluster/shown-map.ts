@@ -1,8 +1,8 @@
 /** The slot map with the addresses that apply to one client's connection. */
 import type { SlotMap, SlotMapMember } from '../../model/ring/slot-map.ts';
-import type { Call } from '../core/command.ts';
+import type { CommandContext } from '../core/command.ts';
 
-export interface ShownMember extends SlotMapMember {
+export interface ClientSlotMapMember extends SlotMapMember {
   /** Empty if none is announced. */
   readonly hostname: string;
   /** The name to connect to; null tells the client to reuse the host of its current connection. */
@@ -12,8 +12,8 @@ export interface ShownMember extends SlotMapMember {
   readonly tlsPort: number;
 }
 
-export interface ShownMap extends SlotMap {
-  readonly members: readonly ShownMember[];
+export interface ClientSlotMap extends SlotMap {
+  readonly members: readonly ClientSlotMapMember[];
   /** The value of `cluster-preferred-endpoint-type`. */
   readonly endpointType: string;
 }
@@ -26,27 +26,29 @@ interface Viewer {
 }
 
 const loopback = '127.0.0.1';
-const viewersMax = 16;
+const maxViewers = 16;
 
 /** Encoded replies are cached by map, so equal viewers must get the same object. */
-const cache = new WeakMap<SlotMap, Map<string, ShownMap>>();
+const cache = new WeakMap<SlotMap, Map<string, ClientSlotMap>>();
 
-export function shownMap(call: Call): ShownMap {
-  const map = call.ports.cluster.slotMap();
+export function clientSlotMap(call: CommandContext): ClientSlotMap {
+  const map = call.deps.cluster.slotMap();
   const viewer = viewerOf(call);
   const key = JSON.stringify(viewer);
-  const byViewer = cache.get(map) ?? new Map<string, ShownMap>();
-  let shown = byViewer.get(key);
-  if (shown === undefined) {
-    const members = map.members.map((member, at) => shownMember(member, at === map.self, viewer));
-    shown = { ...map, members, endpointType: viewer.endpointType };
-    if (byViewer.size >= viewersMax) byViewer.clear();
-    cache.set(map, byViewer.set(key, shown));
+  const byViewer = cache.get(map) ?? new Map<string, ClientSlotMap>();
+  let clientMap = byViewer.get(key);
+  if (clientMap === undefined) {
+    const members = map.members.map((member, at) =>
+      memberForViewer(member, at === map.self, viewer),
+    );
+    clientMap = { ...map, members, endpointType: viewer.endpointType };
+    if (byViewer.size >= maxViewers) byViewer.clear();
+    cache.set(map, byViewer.set(key, clientMap));
   }
-  return shown;
+  return clientMap;
 }
 
-function viewerOf({ ports: { settings }, session }: Call): Viewer {
+function viewerOf({ deps: { settings }, session }: CommandContext): Viewer {
   // Unix sockets have port 0 and do not match.
   const [, localHost = loopback, port] =
     /^\[?(.*?)\]?:([1-9]\d*)$/.exec(session.localAddress) ?? [];
@@ -57,7 +59,11 @@ function viewerOf({ ports: { settings }, session }: Call): Viewer {
   };
 }
 
-function shownMember(member: SlotMapMember, isSelf: boolean, viewer: Viewer): ShownMember {
+function memberForViewer(
+  member: SlotMapMember,
+  isSelf: boolean,
+  viewer: Viewer,
+): ClientSlotMapMember {
   const { hostname = '', port = 0, tlsPort = 0, busPort = 0 } = member.announced ?? {};
   const host = hostOf(member, isSelf, viewer);
   const plainPort = port || member.port;

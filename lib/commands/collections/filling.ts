@@ -12,43 +12,45 @@ import type { Elements } from '../../model/collections/elements.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { DatabaseKey, Transaction } from '../../replication/transactions/unit.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import type { Call } from '../core/command.ts';
-import type { Ports } from '../core/ports.ts';
+import type { CommandContext } from '../core/command.ts';
+import type { CommandDeps } from '../core/ports.ts';
 
 /** Number of chunks sent to the key's owners in one message. */
-const cratesAtOnce = 4;
+const chunksPerMessage = 4;
 
 /** Collections up to this size are stored as one record per element. */
-const fewMax = 1000;
+const maxUnchunkedElements = 1000;
 
 /**
  * True if `count` elements are enough for a chunked snapshot and all ring members support the
  * format.
  */
-export function mayFill({ cluster }: Ports, count: number): boolean {
-  return count > fewMax && (!cluster.severalMembers || cluster.members.allSupport('crates'));
+export function shouldUseSnapshot({ cluster }: CommandDeps, count: number): boolean {
+  return (
+    count > maxUnchunkedElements && (!cluster.isMultiNode || cluster.members.allSupport('crates'))
+  );
 }
 
 /** Synchronously writes the elements as a snapshot into `target`, which must be empty. */
-export function fillNow(
-  unit: Transaction,
+export function writeSnapshotSync(
+  txn: Transaction,
   { db, key }: DatabaseKey,
   target: KeyElements,
   elements: Iterable<readonly [name: string, value: string]>,
 ): void {
   const destination = target.newDestination();
   for (const _ of buildChunkedCollection(elements, { ...destination, order: undefined }))
-    unit.heartbeat();
-  const fill = target.newSnapshotId();
-  unit.storeChunks(db, key, { snapshot: fill, first: 0, chunks: destination.chunks.take() });
-  if (target.fill(fill, destination.into)) return;
+    txn.heartbeat();
+  const snapshot = target.newSnapshotId();
+  txn.storeChunks(db, key, { snapshot, first: 0, chunks: destination.chunks.take() });
+  if (target.fill(snapshot, destination.into)) return;
   // A node with a fast clock has flushed the database, which hides the snapshot. Fall back to
   // individual records, although the flush hides them too.
   for (const [name, value] of elements) target.set(name, value);
 }
 
 /** A snapshot whose chunks are stored but not yet attached to the key. */
-export interface Fill {
+export interface PreparedSnapshot {
   readonly kind: ElementKind;
   readonly dot: Dot;
   readonly elements: Elements;
@@ -57,15 +59,15 @@ export interface Fill {
 /**
  * Stores the elements as snapshot chunks for a key, yielding to other clients between time slices.
  */
-export async function fillAhead(
-  call: Call,
+export async function prepareSnapshot(
+  call: CommandContext,
   to: DatabaseKey,
   target: KeyElements,
   elements: Iterable<readonly [name: string, value: string]>,
-): Promise<Fill> {
+): Promise<PreparedSnapshot> {
   const dot = target.newSnapshotId();
   const destination = target.newDestination();
-  await storeAhead(
+  await storeSnapshotChunks(
     call,
     to,
     dot,
@@ -76,30 +78,30 @@ export async function fillAhead(
 }
 
 /** Runs `steps` to completion in time slices and stores the chunks that they add to `writer`. */
-export async function storeAhead(
-  { ports, session }: Call,
+export async function storeSnapshotChunks(
+  { deps, session }: CommandContext,
   { db, key }: DatabaseKey,
-  fill: Dot,
+  snapshot: Dot,
   writer: ChunkWriter,
   steps: Iterator<void>,
 ): Promise<void> {
-  const { units } = ports.keyspace;
-  const { system } = ports;
+  const { transactions } = deps.keyspace;
+  const { system } = deps;
   const { w } = session;
   let first = 0;
   let isDone = false;
   function* untilFull(): Generator<void> {
-    while (!isDone && writer.readyCount < cratesAtOnce) {
+    while (!isDone && writer.readyCount < chunksPerMessage) {
       isDone = steps.next().done === true;
       yield;
     }
   }
   while (!isDone) {
     await runTimeSliced(untilFull(), system);
-    const crates = writer.take();
-    await units.run({ keys: [], w }, (unit) =>
-      unit.storeChunks(db, key, { snapshot: fill, first, chunks: crates }),
+    const chunks = writer.take();
+    await transactions.run({ keys: [], w }, (txn) =>
+      txn.storeChunks(db, key, { snapshot, first, chunks }),
     );
-    first += crates.length;
+    first += chunks.length;
   }
 }

@@ -20,83 +20,94 @@ import {
   type SetReply,
 } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import type { Call } from '../core/command.ts';
-import { onlyAsUnit } from '../transactions/together.ts';
+import type { CommandContext } from '../core/command.ts';
+import { atomicOnlyHandler } from '../transactions/together.ts';
 
 /** A read-only view of a set or sorted set, either local or fetched from another node. */
-export type Members = Pick<KeyElements, 'get' | 'has' | 'size' | typeof Symbol.iterator>;
+export type SetView = Pick<KeyElements, 'get' | 'has' | 'size' | typeof Symbol.iterator>;
 
-export type Algebra = 'union' | 'inter' | 'diff';
+export type SetOperation = 'union' | 'inter' | 'diff';
 
 /** The types allowed for source keys. Sorted sets are fetched with their scores. */
-export type Sources = 'sets' | 'sets or sorted sets';
+export type SetSourceTypes = 'sets' | 'sets or sorted sets';
 
 /**
  * A source more than this many times larger than the candidate set is probed instead of fetched.
  */
-const largerBy = 4;
+const probeRatio = 4;
 /** Maximum number of members probed in one request. */
-const pageMax = 1000;
+const maxProbeBatch = 1000;
 /** With more concurrent fetches, requests would time out while queued at the owners. */
-const sourcesAtOnce = 100;
+const maxConcurrentSources = 100;
 
 interface Source {
   readonly key: Buffer;
   readonly size: number;
   /** The command that looks up specific members in this source. */
-  readonly asks: 'smismember' | 'zmscore';
+  readonly probeCommand: 'smismember' | 'zmscore';
 }
 
-export async function gathered(
-  call: Call,
+export async function fetchSetSources(
+  call: CommandContext,
   keys: readonly Buffer[],
-  algebra: Algebra,
-  kinds: Sources,
-): Promise<readonly Members[]> {
-  if (algebra === 'union') return ofEach(keys, (key) => whole(call, key, kinds));
-  const sources = await ofEach(keys, (key) => measured(call, key, kinds));
-  const [leader] = algebra === 'diff' ? sources : sources.toSorted((a, b) => a.size - b.size);
-  assert(leader !== undefined, 'at least one source key is required');
-  const fetch = ({ key, size }: Source) => (size === 0 ? new Elements() : whole(call, key, kinds));
-  const leading = await fetch(leader);
-  return ofEach(sources, (source) => {
-    if (source === leader) return leading;
-    const isLarge = source.size > largerBy * leading.size;
-    return isLarge ? among(call, source, leading) : fetch(source);
+  operation: SetOperation,
+  kinds: SetSourceTypes,
+): Promise<readonly SetView[]> {
+  if (operation === 'union') return mapSources(keys, (key) => fetchAll(call, key, kinds));
+  const sources = await mapSources(keys, (key) => measureSource(call, key, kinds));
+  const [candidateSource] =
+    operation === 'diff' ? sources : sources.toSorted((a, b) => a.size - b.size);
+  assert(candidateSource !== undefined, 'at least one source key is required');
+  const fetch = ({ key, size }: Source) =>
+    size === 0 ? new Elements() : fetchAll(call, key, kinds);
+  const candidates = await fetch(candidateSource);
+  return mapSources(sources, (source) => {
+    if (source === candidateSource) return candidates;
+    const isLarge = source.size > probeRatio * candidates.size;
+    return isLarge ? probe(call, source, candidates) : fetch(source);
   });
 }
 
-async function ofEach<T, A>(
-  all: readonly T[],
-  get: (one: T) => MaybePromise<A>,
+async function mapSources<T, A>(
+  items: readonly T[],
+  get: (item: T) => MaybePromise<A>,
 ): Promise<readonly A[]> {
-  const found = new Array<A>(all.length);
-  await forEachConcurrently([...all.entries()], sourcesAtOnce, async ([at, one]) => {
-    found[at] = await get(one);
+  const found = new Array<A>(items.length);
+  await forEachConcurrently([...items.entries()], maxConcurrentSources, async ([at, item]) => {
+    found[at] = await get(item);
   });
   return found;
 }
 
-async function measured(call: Call, key: Buffer, kinds: Sources): Promise<Source> {
+async function measureSource(
+  call: CommandContext,
+  key: Buffer,
+  kinds: SetSourceTypes,
+): Promise<Source> {
   if (kinds !== 'sets') {
     try {
-      return { key, size: Number(await ask(call, 'zcard', key)), asks: 'zmscore' };
+      return { key, size: Number(await runOnOwner(call, 'zcard', key)), probeCommand: 'zmscore' };
     } catch (error) {
       if (!hasCode(error, 'wrong-type')) throw error;
     }
   }
-  return { key, size: Number(await ask(call, 'scard', key)), asks: 'smismember' };
+  return { key, size: Number(await runOnOwner(call, 'scard', key)), probeCommand: 'smismember' };
 }
 
-async function whole(call: Call, key: Buffer, kinds: Sources): Promise<Members> {
+async function fetchAll(
+  call: CommandContext,
+  key: Buffer,
+  kinds: SetSourceTypes,
+): Promise<SetView> {
   const members = new Elements();
   if (kinds === 'sets') {
-    const { items } = (await ask(call, 'sunion', key)) as SetReply;
-    for (const name of items) members.set(textOf(name), '');
+    const { items } = (await runOnOwner(call, 'sunion', key)) as SetReply;
+    for (const name of items) members.set(memberNameOf(name), '');
   } else {
     const words = [Buffer.from('1'), key, Buffer.from('WITHSCORES')];
-    const { entries } = (await ask(call, 'zunion', key, words)) as PairsReply;
-    for (const [name, score] of entries) members.set(textOf(name), valueIn(score) ?? '');
+    const { entries } = (await runOnOwner(call, 'zunion', key, words)) as PairsReply;
+    for (const [name, score] of entries)
+      members.set(memberNameOf(name), elementValueOf(score) ?? '');
   }
   return members;
 }
@@ -105,15 +116,19 @@ async function whole(call: Call, key: Buffer, kinds: Sources): Promise<Members> 
  * Returns the candidates that are members of the source. The result reports the source's full size,
  * because scores are summed in order of source size.
  */
-async function among(call: Call, { key, size, asks }: Source, leading: Members): Promise<Members> {
+async function probe(
+  call: CommandContext,
+  { key, size, probeCommand }: Source,
+  candidates: SetView,
+): Promise<SetView> {
   const found = new Elements();
-  const names = Array.from(leading, ({ name }) => name);
-  for (let from = 0; from < names.length; from += pageMax) {
-    const page = names.slice(from, from + pageMax);
+  const names = Array.from(candidates, ({ name }) => name);
+  for (let from = 0; from < names.length; from += maxProbeBatch) {
+    const page = names.slice(from, from + maxProbeBatch);
     const words = [key, ...page.map(fromMapKey)];
-    const answers = (await ask(call, asks, key, words)) as readonly Reply[];
+    const replies = (await runOnOwner(call, probeCommand, key, words)) as readonly Reply[];
     for (const [at, name] of page.entries()) {
-      const value = valueIn(answers[at]);
+      const value = elementValueOf(replies[at]);
       if (value !== undefined) found.set(name, value);
     }
   }
@@ -126,17 +141,22 @@ async function among(call: Call, { key, size, asks }: Source, leading: Members):
 }
 
 /** Runs a single-key command on one of the key's owners. Fails if no owner is reachable. */
-async function ask(call: Call, name: string, key: Buffer, words = [key]): Promise<Reply> {
-  const handler = call.ownNames.named(name)?.row.handler;
+async function runOnOwner(
+  call: CommandContext,
+  name: string,
+  key: Buffer,
+  words = [key],
+): Promise<Reply> {
+  const handler = call.canonicalCommands.findByFullName(name)?.row.handler;
   assert(handler !== undefined, `the command table must contain ${name}`);
-  return await onlyAsUnit(handler, () => [key])(call, [Buffer.from(name), ...words]);
+  return await atomicOnlyHandler(handler, () => [key])(call, [Buffer.from(name), ...words]);
 }
 
 /**
  * Extracts a member name from a reply, which is a `Bulk` if local and a `Buffer` if it came from a
  * peer.
  */
-function textOf(name: Reply): string {
+function memberNameOf(name: Reply): string {
   return name instanceof Bulk ? name.text : mapKey(name as Buffer);
 }
 
@@ -144,9 +164,9 @@ function textOf(name: Reply): string {
  * Converts one item of a ZMSCORE or SMISMEMBER reply to an element value. Returns undefined for a
  * non-member.
  */
-function valueIn(answer: Reply | undefined): string | undefined {
-  if (answer instanceof DoubleReply) return encodeScore(answer.value);
-  return answer === 1 ? '' : undefined;
+function elementValueOf(reply: Reply | undefined): string | undefined {
+  if (reply instanceof DoubleReply) return encodeScore(reply.value);
+  return reply === 1 ? '' : undefined;
 }
 
 // Set difference, for SDIFF and ZDIFF.
@@ -155,19 +175,19 @@ function valueIn(answer: Reply | undefined): string | undefined {
  * If a set is this many times smaller than the first set, iterating over it is faster than probing
  * it for each member.
  */
-const smallerBy = 4;
+const mergeRatio = 4;
 
 /** Yields the members of the first set that are in none of the others. */
-export function* difference([first, ...others]: readonly Members[]): Iterable<Element> {
+export function* setDifference([first, ...others]: readonly SetView[]): Iterable<Element> {
   if (first === undefined) return;
   // Merge the small sets, so that they do not each cost one lookup per member of the first set.
-  const larger = others.filter(({ size }) => size * smallerBy >= first.size);
-  const ofSmaller = new Elements();
+  const larger = others.filter(({ size }) => size * mergeRatio >= first.size);
+  const smallUnion = new Elements();
   for (const set of others) {
-    if (set.size * smallerBy < first.size) for (const { name } of set) ofSmaller.set(name, '');
+    if (set.size * mergeRatio < first.size) for (const { name } of set) smallUnion.set(name, '');
   }
   for (const member of first) {
     const { name } = member;
-    if (!ofSmaller.has(name) && !larger.some((set) => set.has(name))) yield member;
+    if (!smallUnion.has(name) && !larger.some((set) => set.has(name))) yield member;
   }
 }

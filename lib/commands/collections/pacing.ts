@@ -1,32 +1,37 @@
 /**
- * Loop helpers for commands on very large collections. They send heartbeats (`HealthPort.goesOn`)
+ * Loop helpers for commands on very large collections. They send heartbeats (`HealthDeps.heartbeat`)
  * while they run, so that other ring members do not mark this node as down.
  */
 import { heartbeatMinItems } from '../../base/long-turns.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import type { RankIndex } from '../../model/collections/ranked.ts';
-import type { Call } from '../core/command.ts';
+import type { CommandContext } from '../core/command.ts';
 
 /** Like `Array.from`, but sends heartbeats during long loops. */
-export function mapPaced<T, U>({ ports }: Call, items: Iterable<T>, make: (item: T) => U): U[] {
-  const made: U[] = [];
-  for (const item of items) if (made.push(make(item)) >= heartbeatMinItems) ports.health.goesOn();
-  return made;
+export function mapWithHeartbeats<T, U>(
+  { deps }: CommandContext,
+  items: Iterable<T>,
+  transform: (item: T) => U,
+): U[] {
+  const results: U[] = [];
+  for (const item of items)
+    if (results.push(transform(item)) >= heartbeatMinItems) deps.health.heartbeat();
+  return results;
 }
 
-export function listPaced<T>(call: Call, items: Iterable<T>): T[] {
-  return mapPaced(call, items, (item) => item);
+export function collectWithHeartbeats<T>(call: CommandContext, items: Iterable<T>): T[] {
+  return mapWithHeartbeats(call, items, (item) => item);
 }
 
 /** Like `RankIndex.slice`, but sends heartbeats for large ranges. */
-export function slicePaced(
-  call: Call,
+export function sliceWithHeartbeats(
+  call: CommandContext,
   ranked: RankIndex,
   [from, to]: readonly [from: number, to: number],
   reverse = false,
 ): readonly Element[] {
   if (to - from < heartbeatMinItems) return ranked.slice(from, to, reverse);
-  return listPaced(call, ranked.range(from, to, reverse));
+  return collectWithHeartbeats(call, ranked.range(from, to, reverse));
 }
 
 /**
@@ -36,8 +41,8 @@ export function slicePaced(
 const comparisonsPerStep = 64;
 
 /** Like `toSorted`, but sends heartbeats while sorting large arrays. */
-export function sortedPaced<T>(
-  { ports }: Call,
+export function sortWithHeartbeats<T>(
+  { deps }: CommandContext,
   items: readonly T[],
   compare: (a: T, b: T) => number,
 ): T[] {
@@ -45,7 +50,7 @@ export function sortedPaced<T>(
   let count = 0;
   return items.toSorted((a, b) => {
     count += 1;
-    if (count % comparisonsPerStep === 0) ports.health.goesOn();
+    if (count % comparisonsPerStep === 0) deps.health.heartbeat();
     return compare(a, b);
   });
 }

@@ -4,28 +4,33 @@ import type { Element } from '../../model/collections/ordering.ts';
 import { int64Max, int64Min } from '../../model/strings/integers.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import { databaseKeyId } from '../../replication/transactions/unit.ts';
-import { type Call, drawn } from '../core/command.ts';
-import { argument, clampedInteger, integer64, isWord } from '../protocol/arguments.ts';
-import { listPaced } from './pacing.ts';
+import { type CommandContext, stableAcrossRetries } from '../core/command.ts';
+import {
+  argument,
+  isKeyword,
+  parseClampedInteger,
+  parseInt64Argument,
+} from '../protocol/arguments.ts';
+import { collectWithHeartbeats } from './pacing.ts';
 
 /**
  * Maximum number of elements sampled with replacement. With scores, a reply this large takes about
  * 400 MB.
  */
-const picksMax = 2_000_000;
+const maxSampleSize = 2_000_000;
 
-const notWithin = `ERR value is out of range, value must between -${int64Max} and ${int64Max}`;
+const countOutOfRange = `ERR value is out of range, value must between -${int64Max} and ${int64Max}`;
 
 /**
  * Validates `key [count [word]]` as Redis does. With `word` (WITHVALUES or WITHSCORES) each element
  * takes two reply items, so the maximum count is halved.
  */
-export function checkPick(args: readonly Buffer[], word?: string): void {
+export function checkSampleArgs(args: readonly Buffer[], word?: string): void {
   if (args.length === 2) return;
-  const count = integer64(argument(args, 2));
-  if (count === int64Min) throw new RedisError(notWithin);
+  const count = parseInt64Argument(argument(args, 2));
+  if (count === int64Min) throw new RedisError(countOutOfRange);
   if (args.length === 3) return;
-  if (args.length > 4 || word === undefined || !isWord(args[3], word)) {
+  if (args.length > 4 || word === undefined || !isKeyword(args[3], word)) {
     throw new RedisError(syntaxError);
   }
   if (count > int64Max / 2n || count < -int64Max / 2n) {
@@ -34,8 +39,8 @@ export function checkPick(args: readonly Buffer[], word?: string): void {
 }
 
 /** A request to sample elements from the command's first key. */
-interface Picking {
-  readonly call: Call;
+interface SampleRequest {
+  readonly call: CommandContext;
   readonly args: readonly Buffer[];
   readonly elements: KeyElements;
 }
@@ -44,45 +49,45 @@ interface Picking {
  * Samples as many elements as the command's count argument specifies. A negative count allows
  * duplicates.
  */
-export function pick(picking: Picking): readonly Element[] {
-  const count = clampedInteger(argument(picking.args, 2));
-  return count < 0 ? pickRepeating(picking, -count) : pickDistinct(picking, count);
+export function sampleElements(request: SampleRequest): readonly Element[] {
+  const count = parseClampedInteger(argument(request.args, 2));
+  return count < 0 ? sampleWithReplacement(request, -count) : sampleDistinct(request, count);
 }
 
 /** Returns `count` random elements, possibly with duplicates. */
-export function pickRepeating(picking: Picking, count: number): readonly Element[] {
-  const { call, elements } = picking;
-  const { random } = call.ports.system;
+export function sampleWithReplacement(request: SampleRequest, count: number): readonly Element[] {
+  const { call, elements } = request;
+  const { random } = call.deps.system;
   if (elements.size === 0) return [];
-  if (count > picksMax) {
+  if (count > maxSampleSize) {
     throw new RedisError(
-      `ERR value is out of range, at most ${picksMax} elements can be returned at once`,
+      `ERR value is out of range, at most ${maxSampleSize} elements can be returned at once`,
     );
   }
-  return picked(picking, count, () => {
+  return stableSample(request, count, () => {
     if (count <= elements.size) {
       return Array.from({ length: count }, () => elements.sample(1, random)[0] as Element);
     }
     // Sampling may copy an element. Read each one once, so that repeated picks share its memory.
-    const all = listPaced(call, elements);
+    const all = collectWithHeartbeats(call, elements);
     return Array.from({ length: count }, () => all[random.below(all.length)] as Element);
   });
 }
 
 /** Returns `count` distinct random elements, or the whole collection if it has fewer. */
-export function pickDistinct(picking: Picking, count: number): readonly Element[] {
-  const { call, elements } = picking;
+export function sampleDistinct(request: SampleRequest, count: number): readonly Element[] {
+  const { call, elements } = request;
   if (count >= elements.size) return [...elements];
-  return picked(picking, count, () => elements.sample(count, call.ports.system.random));
+  return stableSample(request, count, () => elements.sample(count, call.deps.system.random));
 }
 
-function picked(
-  { call, args, elements }: Picking,
+function stableSample(
+  { call, args, elements }: SampleRequest,
   count: number,
   draw: () => readonly Element[],
 ): readonly Element[] {
   const kind = `${count} of ${databaseKeyId(call.session.db, argument(args, 1))}`;
-  const areThere = (kept: readonly Element[]): boolean =>
-    kept.every(({ name, value }) => elements.get(name) === value);
-  return drawn(call, kind, draw, areThere);
+  const stillExist = (cached: readonly Element[]): boolean =>
+    cached.every(({ name, value }) => elements.get(name) === value);
+  return stableAcrossRetries(call, kind, draw, stillExist);
 }

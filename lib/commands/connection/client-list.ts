@@ -2,58 +2,67 @@
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { andThen } from '../../base/later.ts';
 import { ok, type Reply, Verbatim } from '../../redis/resp/reply.ts';
-import { clientLine } from '../core/client-line.ts';
-import type { Call, Handler } from '../core/command.ts';
-import type { Ports } from '../core/ports.ts';
-import { clampedInteger, integerWithin, isWord, Options } from '../protocol/arguments.ts';
+import { formatClientInfo } from '../core/client-line.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
+import type { CommandDeps } from '../core/ports.ts';
+import {
+  isKeyword,
+  OptionReader,
+  parseClampedInteger,
+  parseIntegerInRange,
+} from '../protocol/arguments.ts';
 import type { Client } from '../session/clients.ts';
 import { isSubscribed } from '../session/session.ts';
-import { atAllMembers, sum } from './clients-of-ring.ts';
+import { runOnAllMembers, sumIntegerReplies } from './clients-of-ring.ts';
 
 /** All Redis client types are accepted, but only `normal` and `pubsub` ever match a connection. */
 const clientTypes: readonly string[] = ['normal', 'slave', 'replica', 'pubsub', 'master'];
 
-function ofType(argument: Buffer): Filter {
-  const type = clientTypes.find((name) => isWord(argument, name));
+function typeFilter(argument: Buffer): Filter {
+  const type = clientTypes.find((name) => isKeyword(argument, name));
   if (type === undefined) throw new RedisError(`ERR Unknown client type '${argument}'`);
   return ({ session }) => type === (isSubscribed(session) ? 'pubsub' : 'normal');
 }
 
-export const list = atAllMembers(listHere, (replies) => {
-  return new Verbatim(replies.map((one) => (one instanceof Verbatim ? one.text : '')).join(''));
+export const clientList = runOnAllMembers(listLocal, (replies) => {
+  return new Verbatim(
+    replies.map((reply) => (reply instanceof Verbatim ? reply.text : '')).join(''),
+  );
 });
 
-function listHere(call: Call, args: readonly Buffer[]): Reply {
-  const { clients } = call.ports.connections;
+function listLocal(call: CommandContext, args: readonly Buffer[]): Reply {
+  const { clients } = call.deps.connections;
   const [, , option, ...values] = args;
   const [type] = values;
-  let shown: readonly Client[];
-  if (option === undefined) shown = clients.all();
-  else if (isWord(option, 'type') && type !== undefined && values.length === 1) {
-    shown = clients.all().filter(ofType(type));
-  } else if (isWord(option, 'id') && values.length > 0) {
-    shown = values
-      .map((value) => clients.byId(clampedInteger(value, 'ERR Invalid client ID')))
+  let selected: readonly Client[];
+  if (option === undefined) selected = clients.all();
+  else if (isKeyword(option, 'type') && type !== undefined && values.length === 1) {
+    selected = clients.all().filter(typeFilter(type));
+  } else if (isKeyword(option, 'id') && values.length > 0) {
+    selected = values
+      .map((value) => clients.byId(parseClampedInteger(value, 'ERR Invalid client ID')))
       .filter((client) => client !== undefined);
   } else throw new RedisError(syntaxError);
-  return new Verbatim(shown.map((client) => `${clientLine(call.ports, client)}\n`).join(''));
+  return new Verbatim(
+    selected.map((client) => `${formatClientInfo(call.deps, client)}\n`).join(''),
+  );
 }
 
-export function info(call: Call): Reply {
-  const client = call.ports.connections.clients.byId(call.session.id);
-  return new Verbatim(client === undefined ? '' : `${clientLine(call.ports, client)}\n`);
+export function clientInfo(call: CommandContext): Reply {
+  const client = call.deps.connections.clients.byId(call.session.id);
+  return new Verbatim(client === undefined ? '' : `${formatClientInfo(call.deps, client)}\n`);
 }
 
 type Filter = (client: Client) => boolean;
 
-const killFilters: { readonly [option: string]: (value: Buffer, ports: Ports) => Filter } = {
+const killFilters: { readonly [option: string]: (value: Buffer, ports: CommandDeps) => Filter } = {
   id: (value) => {
     const text = 'ERR client-id should be greater than 0';
-    const id = integerWithin(value, 1, Number.MAX_SAFE_INTEGER, text);
+    const id = parseIntegerInRange(value, 1, Number.MAX_SAFE_INTEGER, text);
     return ({ session }) => session.id === id;
   },
   type: (value) => {
-    return ofType(value);
+    return typeFilter(value);
   },
   addr: (value) => {
     const address = value.toString();
@@ -74,7 +83,7 @@ const killFilters: { readonly [option: string]: (value: Buffer, ports: Ports) =>
  * `CLIENT KILL ip:port` can close the caller's own connection. The filter form skips the caller
  * unless `SKIPME no` is given.
  */
-export const kill: Handler = (call, args) => {
+export const clientKill: Handler = (call, args) => {
   if (args.length > 3) return killFiltered(call, args);
   const filtered = [...args.slice(0, 2), addr, ...args.slice(2), ...skipNone];
   return andThen(killFiltered(call, filtered), (killed) => {
@@ -86,18 +95,18 @@ export const kill: Handler = (call, args) => {
 const addr = Buffer.from('addr');
 const skipNone = [Buffer.from('skipme'), Buffer.from('no')];
 
-const killFiltered = atAllMembers(killHere, sum);
+const killFiltered = runOnAllMembers(killLocal, sumIntegerReplies);
 
-function killHere(call: Call, args: readonly Buffer[]): number {
+function killLocal(call: CommandContext, args: readonly Buffer[]): number {
   const filters: Filter[] = [];
   let skipsSelf = true;
-  const options = new Options(args, 2);
+  const options = new OptionReader(args, 2);
   while (!options.done) {
-    if (options.take('skipme')) skipsSelf = yesOrNo(options.value());
+    if (options.take('skipme')) skipsSelf = parseYesNo(options.value());
     else {
       const word = options.value().toString().toLowerCase();
       const filter = Object.hasOwn(killFilters, word) ? killFilters[word] : undefined;
-      filters.push(filter?.(options.value(), call.ports) ?? options.refuse());
+      filters.push(filter?.(options.value(), call.deps) ?? options.reject());
     }
   }
   return killMatching(
@@ -107,17 +116,17 @@ function killHere(call: Call, args: readonly Buffer[]): number {
   );
 }
 
-function killMatching({ session, ports }: Call, matches: Filter): number {
-  const doomed = ports.connections.clients.all().filter(matches);
-  for (const client of doomed) {
+function killMatching({ session, deps }: CommandContext, matches: Filter): number {
+  const targets = deps.connections.clients.all().filter(matches);
+  for (const client of targets) {
     if (client.session === session) session.closing = true;
     else client.kill('now');
   }
-  return doomed.length;
+  return targets.length;
 }
 
-function yesOrNo(argument: Buffer): boolean {
-  if (isWord(argument, 'yes')) return true;
-  if (isWord(argument, 'no')) return false;
+function parseYesNo(argument: Buffer): boolean {
+  if (isKeyword(argument, 'yes')) return true;
+  if (isKeyword(argument, 'no')) return false;
   throw new RedisError(syntaxError);
 }

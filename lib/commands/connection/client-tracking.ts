@@ -6,11 +6,11 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
-import type { Call } from '../core/command.ts';
-import { clampedInteger, isWord, Options } from '../protocol/arguments.ts';
-import type { Caching, CachingMode } from '../session/session.ts';
+import type { CommandContext } from '../core/command.ts';
+import { isKeyword, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
+import type { TrackingMode, TrackingState } from '../session/session.ts';
 
-interface Wanted {
+interface TrackingOptions {
   bcast: boolean;
   optin: boolean;
   optout: boolean;
@@ -19,8 +19,8 @@ interface Wanted {
   readonly prefixes: Buffer[];
 }
 
-function readOptions(call: Call, args: readonly Buffer[]): Wanted {
-  const wanted: Wanted = {
+function parseOptions(call: CommandContext, args: readonly Buffer[]): TrackingOptions {
+  const requested: TrackingOptions = {
     bcast: false,
     optin: false,
     optout: false,
@@ -28,30 +28,32 @@ function readOptions(call: Call, args: readonly Buffer[]): Wanted {
     redirect: 0,
     prefixes: [],
   };
-  const options = new Options(args, 3);
+  const options = new OptionReader(args, 3);
   while (!options.done) {
-    if (options.take('redirect')) wanted.redirect = redirectTo(call, options, wanted.redirect);
-    else if (options.take('bcast')) wanted.bcast = true;
-    else if (options.take('optin')) wanted.optin = true;
-    else if (options.take('optout')) wanted.optout = true;
-    else if (options.take('noloop')) wanted.noLoop = true;
-    else if (options.take('prefix')) wanted.prefixes.push(ownedCopy(options.value()));
-    else options.refuse();
+    if (options.take('redirect'))
+      requested.redirect = parseRedirect(call, options, requested.redirect);
+    else if (options.take('bcast')) requested.bcast = true;
+    else if (options.take('optin')) requested.optin = true;
+    else if (options.take('optout')) requested.optout = true;
+    else if (options.take('noloop')) requested.noLoop = true;
+    else if (options.take('prefix')) requested.prefixes.push(ownedCopy(options.value()));
+    else options.reject();
   }
-  return wanted;
+  return requested;
 }
 
-function redirectTo({ ports }: Call, options: Options, before: number): number {
+function parseRedirect({ deps }: CommandContext, options: OptionReader, previous: number): number {
   const text = options.value();
-  if (before !== 0) throw new RedisError('ERR A client can only redirect to a single other client');
-  const id = clampedInteger(text);
-  if (ports.connections.clients.byId(id) === undefined) {
+  if (previous !== 0)
+    throw new RedisError('ERR A client can only redirect to a single other client');
+  const id = parseClampedInteger(text);
+  if (deps.connections.clients.byId(id) === undefined) {
     throw new RedisError('ERR The client ID you want redirect to does not exist');
   }
   return id;
 }
 
-const switches = (what: string): RedisError =>
+const modeSwitchError = (what: string): RedisError =>
   new RedisError(
     `ERR You can't switch ${what} before disabling tracking for this client, and then ` +
       're-enabling it with a different mode.',
@@ -61,36 +63,39 @@ const switches = (what: string): RedisError =>
  * Returns the requested tracking mode. Throws if the options conflict with each other or with the
  * active mode.
  */
-function modeOf(wanted: Wanted, before: Caching | undefined): CachingMode {
-  const { bcast, optin, optout, prefixes } = wanted;
+function modeOf(requested: TrackingOptions, previous: TrackingState | undefined): TrackingMode {
+  const { bcast, optin, optout, prefixes } = requested;
   if (!bcast && prefixes.length > 0) {
     throw new RedisError('ERR PREFIX option requires BCAST mode to be enabled');
   }
-  if (before !== undefined && bcast !== (before.mode === 'bcast'))
-    throw switches('BCAST mode on/off');
+  if (previous !== undefined && bcast !== (previous.mode === 'bcast'))
+    throw modeSwitchError('BCAST mode on/off');
   if (bcast && (optin || optout)) {
     throw new RedisError('ERR OPTIN and OPTOUT are not compatible with BCAST');
   }
   if (optin && optout) {
     throw new RedisError("ERR You can't specify both OPTIN mode and OPTOUT mode");
   }
-  if ((optin && before?.mode === 'optout') || (optout && before?.mode === 'optin')) {
-    throw switches('OPTIN/OPTOUT mode');
+  if ((optin && previous?.mode === 'optout') || (optout && previous?.mode === 'optin')) {
+    throw modeSwitchError('OPTIN/OPTOUT mode');
   }
   if (bcast) return 'bcast';
   return optin ? 'optin' : optout ? 'optout' : 'default';
 }
 
 /** Returns the existing and new prefixes in byte order. Throws if a new prefix overlaps another. */
-function joined(prefixes: readonly Buffer[], before: readonly Buffer[]): readonly Buffer[] {
+function mergePrefixes(
+  prefixes: readonly Buffer[],
+  previous: readonly Buffer[],
+): readonly Buffer[] {
   for (const [index, prefix] of prefixes.entries()) {
-    refuseOverlap(prefix, before, 'an existing prefix');
-    refuseOverlap(prefix, prefixes.slice(index + 1), 'another provided prefix');
+    checkNoOverlap(prefix, previous, 'an existing prefix');
+    checkNoOverlap(prefix, prefixes.slice(index + 1), 'another provided prefix');
   }
-  return [...before, ...prefixes].sort(Buffer.compare);
+  return [...previous, ...prefixes].sort(Buffer.compare);
 }
 
-function refuseOverlap(prefix: Buffer, others: readonly Buffer[], which: string): void {
+function checkNoOverlap(prefix: Buffer, others: readonly Buffer[], which: string): void {
   for (const other of others) {
     const shorter = Math.min(prefix.length, other.length);
     if (!prefix.subarray(0, shorter).equals(other.subarray(0, shorter))) continue;
@@ -102,36 +107,38 @@ function refuseOverlap(prefix: Buffer, others: readonly Buffer[], which: string)
 }
 
 /** Adds the empty prefix, which matches every key. */
-function withEveryKey(before: readonly Buffer[]): readonly Buffer[] {
-  return [Buffer.alloc(0), ...before.filter(({ length }) => length > 0)];
+function withEmptyPrefix(previous: readonly Buffer[]): readonly Buffer[] {
+  return [Buffer.alloc(0), ...previous.filter(({ length }) => length > 0)];
 }
 
-export function tracking(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
-  const { session, ports, notifier } = call;
-  const client = ports.connections.clients.byId(session.id);
-  const wanted = readOptions(call, args);
-  if (isWord(args[2], 'off')) {
+export function clientTracking(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+  const { session, deps, notifier } = call;
+  const client = deps.connections.clients.byId(session.id);
+  const requested = parseOptions(call, args);
+  if (isKeyword(args[2], 'off')) {
     if (client !== undefined) notifier.caches.end(client);
     return ok;
   }
-  if (!isWord(args[2], 'on')) throw new RedisError(syntaxError);
+  if (!isKeyword(args[2], 'on')) throw new RedisError(syntaxError);
   // Members that run release 5394cea do not send invalidations for their writes.
-  ports.cluster.members.requireAll('collections', 'CLIENT TRACKING');
-  const before = session.caching;
-  const mode = modeOf(wanted, before);
-  const known = before?.prefixes ?? [];
-  const isForAll = mode === 'bcast' && wanted.prefixes.length === 0;
-  const prefixes = isForAll ? withEveryKey(known) : joined(wanted.prefixes, known);
+  deps.cluster.members.requireAll('collections', 'CLIENT TRACKING');
+  const previous = session.caching;
+  const mode = modeOf(requested, previous);
+  const existing = previous?.prefixes ?? [];
+  const tracksAllKeys = mode === 'bcast' && requested.prefixes.length === 0;
+  const prefixes = tracksAllKeys
+    ? withEmptyPrefix(existing)
+    : mergePrefixes(requested.prefixes, existing);
   if (client === undefined) return ok;
-  const { noLoop, redirect } = wanted;
-  const next = before?.mode === mode ? before.next : undefined;
-  const caching = { mode, prefixes, noLoop, redirect, next };
-  return andThen(notifier.caches.begin(client, caching), () => ok);
+  const { noLoop, redirect } = requested;
+  const next = previous?.mode === mode ? previous.next : undefined;
+  const state = { mode, prefixes, noLoop, redirect, next };
+  return andThen(notifier.caches.enable(client, state), () => ok);
 }
 
-export function caching({ session }: Call, args: readonly Buffer[]): Reply {
-  const now = session.caching;
-  if (now === undefined) {
+export function clientCaching({ session }: CommandContext, args: readonly Buffer[]): Reply {
+  const current = session.caching;
+  if (current === undefined) {
     throw new RedisError(
       'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or ' +
         'OPTOUT mode enabled',
@@ -141,37 +148,37 @@ export function caching({ session }: Call, args: readonly Buffer[]): Reply {
     ['yes', 'optin'],
     ['no', 'optout'],
   ] as const) {
-    if (!isWord(args[2], word)) continue;
-    if (now.mode !== mode) {
-      const [said, needed] = [word.toUpperCase(), mode.toUpperCase()];
+    if (!isKeyword(args[2], word)) continue;
+    if (current.mode !== mode) {
+      const [option, requiredMode] = [word.toUpperCase(), mode.toUpperCase()];
       throw new RedisError(
-        `ERR CLIENT CACHING ${said} is only valid when tracking is enabled in ${needed} mode.`,
+        `ERR CLIENT CACHING ${option} is only valid when tracking is enabled in ${requiredMode} mode.`,
       );
     }
-    now.next = word;
+    current.next = word;
     return ok;
   }
   throw new RedisError(syntaxError);
 }
 
-export function redirection({ session }: Call): Reply {
+export function clientGetRedir({ session }: CommandContext): Reply {
   return session.caching?.redirect ?? -1;
 }
 
-export function trackingInfo({ session, ports }: Call): Reply {
-  const now = session.caching;
-  const flags = [now === undefined ? 'off' : 'on'];
-  if (now !== undefined) {
-    if (now.mode !== 'default') flags.push(now.mode);
-    if (now.next !== undefined) flags.push(`caching-${now.next}`);
-    if (now.noLoop) flags.push('noloop');
+export function clientTrackingInfo({ session, deps }: CommandContext): Reply {
+  const current = session.caching;
+  const flags = [current === undefined ? 'off' : 'on'];
+  if (current !== undefined) {
+    if (current.mode !== 'default') flags.push(current.mode);
+    if (current.next !== undefined) flags.push(`caching-${current.next}`);
+    if (current.noLoop) flags.push('noloop');
     const isBroken =
-      now.redirect !== 0 && ports.connections.clients.byId(now.redirect) === undefined;
+      current.redirect !== 0 && deps.connections.clients.byId(current.redirect) === undefined;
     if (isBroken) flags.push('broken_redirect');
   }
   return new MapReply([
     ['flags', new SetReply(flags)],
-    ['redirect', now?.redirect ?? -1],
-    ['prefixes', now?.prefixes ?? []],
+    ['redirect', current?.redirect ?? -1],
+    ['prefixes', current?.prefixes ?? []],
   ]);
 }

@@ -9,25 +9,25 @@ import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { decodeReply } from '../../redis/resp/reply-codec.ts';
-import type { Call, Handler } from '../core/command.ts';
-import type { Ports } from '../core/ports.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
+import type { CommandDeps } from '../core/ports.ts';
 import { encodeBatch } from '../forwarding/delegated.ts';
-import { isCluster } from '../settings/settings.ts';
+import { isClusterEnabled } from '../settings/settings.ts';
 
 /**
  * Wraps a CLIENT handler to run on every live member. `combine` merges the replies, with this
  * node's reply first.
  */
-export function atAllMembers(
-  handler: (call: Call, args: readonly Buffer[]) => Reply,
-  whole: (replies: readonly Reply[]) => Reply,
+export function runOnAllMembers(
+  handler: (call: CommandContext, args: readonly Buffer[]) => Reply,
+  combine: (replies: readonly Reply[]) => Reply,
 ): Handler {
   return (call, args) => {
-    const { ports, batched } = call;
-    const own = handler(call, args);
-    if (batched || !ports.cluster.severalMembers || isCluster(ports)) return own;
+    const { deps, batched } = call;
+    const localReply = handler(call, args);
+    if (batched || !deps.cluster.isMultiNode || isClusterEnabled(deps)) return localReply;
     const commands = [[Buffer.from('client'), ...args.slice(1)]];
-    const isCounted = ports.cluster.members.allSupport('script-lines');
+    const isCounted = deps.cluster.members.allSupport('script-lines');
     const body = encodeBatch({
       db: 0,
       r: undefined,
@@ -36,10 +36,10 @@ export function atAllMembers(
       commands,
       isCounted,
     });
-    const { members, selfId } = ports.cluster.ring();
+    const { members, selfId } = deps.cluster.ring();
     const others = members.filter(({ id, state }) => id !== selfId && state !== 'down');
-    const answers = others.map(({ id }) => answerOf(ports, id, body));
-    return Promise.all(answers).then((replies) => whole([own, ...replies.flat()]));
+    const peerReplies = others.map(({ id }) => queryPeer(deps, id, body));
+    return Promise.all(peerReplies).then((replies) => combine([localReply, ...replies.flat()]));
   };
 }
 
@@ -47,9 +47,13 @@ export function atAllMembers(
  * Returns the member's reply in an array, which is empty if the member is down or does not support
  * the command.
  */
-async function answerOf(ports: Ports, peer: string, body: Buffer): Promise<readonly Reply[]> {
+async function queryPeer(
+  ports: CommandDeps,
+  peer: string,
+  body: Buffer,
+): Promise<readonly Reply[]> {
   try {
-    const reply: MaybePromise<Reply> = andThen(ports.cluster.delegate(peer, body), decodeReply);
+    const reply: MaybePromise<Reply> = andThen(ports.cluster.forward(peer, body), decodeReply);
     const replies = await reply;
     return Array.isArray(replies) ? replies : [];
   } catch (error) {
@@ -58,6 +62,9 @@ async function answerOf(ports: Ports, peer: string, body: Buffer): Promise<reado
   }
 }
 
-export function sum(replies: readonly Reply[]): number {
-  return replies.reduce<number>((all, one) => all + (typeof one === 'number' ? one : 0), 0);
+export function sumIntegerReplies(replies: readonly Reply[]): number {
+  return replies.reduce<number>(
+    (total, reply) => total + (typeof reply === 'number' ? reply : 0),
+    0,
+  );
 }

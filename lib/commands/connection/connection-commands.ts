@@ -12,17 +12,22 @@ import {
   type Reply,
   SimpleString,
 } from '../../redis/resp/reply.ts';
-import { noteWrongPassword } from '../acl/denials.ts';
-import type { Call, Command } from '../core/command.ts';
-import { databaseIndex, integerWithin, isWord, Options } from '../protocol/arguments.ts';
-import { notInCluster, wrongArgumentCount } from '../protocol/errors.ts';
+import { logAuthFailure } from '../acl/denials.ts';
+import type { Command, CommandContext } from '../core/command.ts';
+import {
+  isKeyword,
+  OptionReader,
+  parseDatabaseIndex,
+  parseIntegerInRange,
+} from '../protocol/arguments.ts';
+import { notAllowedInClusterError, wrongArgumentCount } from '../protocol/errors.ts';
 import { redisVersion } from '../protocol/redis-version.ts';
 import { unsubscribeFromAll } from '../pubsub/subscribed.ts';
-import { takesOnlyMessages } from '../session/session.ts';
-import { defaultName } from '../session/users.ts';
-import { isCluster } from '../settings/settings.ts';
-import { leaveTransaction } from '../transactions/transactions.ts';
-import { checkClientText } from './client-commands.ts';
+import { isResp2Subscriber } from '../session/session.ts';
+import { defaultUserName } from '../session/users.ts';
+import { isClusterEnabled } from '../settings/settings.ts';
+import { resetMultiState } from '../transactions/transactions.ts';
+import { parseClientAttribute } from './client-commands.ts';
 
 const wrongPassword = 'WRONGPASS invalid username-password pair or user is disabled.';
 const noPasswordConfigured =
@@ -33,39 +38,39 @@ const helloNeedsAuth =
   'AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol ' +
   'version at the same time';
 
-const notAProtocol = 'ERR Protocol version is not an integer or out of range';
+const invalidProtocol = 'ERR Protocol version is not an integer or out of range';
 
 /** Authenticates the connection as the named user, or throws WRONGPASS. */
 function authenticate(
-  call: Call,
+  call: CommandContext,
   command: Buffer | undefined,
   name: string,
   password: Buffer,
 ): void {
-  const { session, ports } = call;
-  const user = ports.connections.users.authenticate(name, password);
+  const { session, deps } = call;
+  const user = deps.connections.users.authenticate(name, password);
   if (user === undefined) {
-    noteWrongPassword(call, command, name);
-    ports.system.log.warning('client authentication failed', { client: session.address });
+    logAuthFailure(call, command, name);
+    deps.system.log.warning('client authentication failed', { client: session.address });
     throw new RedisError(wrongPassword);
   }
   session.user = user;
   session.authenticated = true;
 }
 
-function auth(call: Call, args: readonly Buffer[]): Reply {
+function auth(call: CommandContext, args: readonly Buffer[]): Reply {
   const [, first, second] = args;
   if (first === undefined || args.length > 3) throw new RedisError(syntaxError);
-  if (second === undefined && call.ports.connections.users.default.rights.nopass) {
+  if (second === undefined && call.deps.connections.users.default.rights.nopass) {
     throw new RedisError(noPasswordConfigured);
   }
-  if (second === undefined) authenticate(call, args[0], defaultName, first);
+  if (second === undefined) authenticate(call, args[0], defaultUserName, first);
   else authenticate(call, args[0], first.toString('latin1'), second);
   return ok;
 }
 
-function protocolOf(argument: Buffer): 2 | 3 {
-  const version = integerWithin(argument, -Infinity, Infinity, notAProtocol);
+function parseProtocol(argument: Buffer): 2 | 3 {
+  const version = parseIntegerInRange(argument, -Infinity, Infinity, invalidProtocol);
   if (version === 2 || version === 3) return version;
   throw new RedisError('NOPROTO unsupported protocol version');
 }
@@ -74,19 +79,19 @@ function protocolOf(argument: Buffer): 2 | 3 {
  * HELLO [protover [AUTH user password] [SETNAME name]]. The session changes only if every option is
  * valid.
  */
-function hello(call: Call, args: readonly Buffer[]): Reply {
-  const { session, ports } = call;
-  const protocol = args[1] === undefined ? undefined : protocolOf(args[1]);
+function hello(call: CommandContext, args: readonly Buffer[]): Reply {
+  const { session, deps } = call;
+  const protocol = args[1] === undefined ? undefined : parseProtocol(args[1]);
   let name: string | undefined;
   let credentials: readonly [string, Buffer] | undefined;
   for (let at = 2; at < args.length; at += 1) {
-    const left = args.length - 1 - at;
-    const option = new Options(args, at + 1);
-    if (isWord(args[at], 'auth') && left >= 2) {
+    const remaining = args.length - 1 - at;
+    const option = new OptionReader(args, at + 1);
+    if (isKeyword(args[at], 'auth') && remaining >= 2) {
       credentials = [option.value().toString('latin1'), option.value()];
       at += 2;
-    } else if (isWord(args[at], 'setname') && left >= 1) {
-      name = checkClientText(option.value(), 'Client names');
+    } else if (isKeyword(args[at], 'setname') && remaining >= 1) {
+      name = parseClientAttribute(option.value(), 'Client names');
       at += 1;
     } else throw new RedisError(`ERR Syntax error in HELLO option '${args[at]}'`);
   }
@@ -99,40 +104,40 @@ function hello(call: Call, args: readonly Buffer[]): Reply {
     ['version', redisVersion],
     ['proto', session.protocol],
     ['id', session.id],
-    ['mode', isCluster(ports) ? 'cluster' : 'standalone'],
+    ['mode', isClusterEnabled(deps) ? 'cluster' : 'standalone'],
     ['role', 'master'],
     ['modules', []],
   ]);
 }
 
 /** As in Redis, PING returns the same error as other commands while the node cannot serve them. */
-function ping({ session, ports }: Call, args: readonly Buffer[]): Reply {
+function ping({ session, deps }: CommandContext, args: readonly Buffer[]): Reply {
   if (args.length > 2) throw new RedisError(wrongArgumentCount('ping'));
-  const outage = ports.health.outage();
+  const outage = deps.health.outage();
   if (outage !== undefined) return new ErrorReply(outage);
-  if (takesOnlyMessages(session)) return ['pong', args[1] ?? ''];
+  if (isResp2Subscriber(session)) return ['pong', args[1] ?? ''];
   return args[1] ?? pong;
 }
 
-function quit({ session }: Call): Reply {
+function quit({ session }: CommandContext): Reply {
   session.closing = true;
   return ok;
 }
 
-function stopPushes({ session, ports, notifier, diagnostics }: Call): void {
-  const client = ports.connections.clients.byId(session.id);
+function stopPushes({ session, deps, notifier, diagnostics }: CommandContext): void {
+  const client = deps.connections.clients.byId(session.id);
   if (client === undefined) return;
   diagnostics.stopMonitor(client);
   if (session.caching !== undefined) notifier.caches.end(client);
 }
 
 /** Restores the state of a new connection. The reply is sent even after CLIENT REPLY OFF. */
-function reset(call: Call): Reply {
-  const { session, ports } = call;
-  leaveTransaction(session);
+function reset(call: CommandContext): Reply {
+  const { session, deps } = call;
+  resetMultiState(session);
   unsubscribeFromAll(call);
   stopPushes(call);
-  ports.connections.users.welcome(session);
+  deps.connections.users.resetSession(session);
   session.protocol = 2;
   session.db = 0;
   session.name = '';
@@ -143,12 +148,12 @@ function reset(call: Call): Reply {
   return new SimpleString('RESET');
 }
 
-function select({ session, ports }: Call, args: readonly Buffer[]): Reply {
+function select({ session, deps }: CommandContext, args: readonly Buffer[]): Reply {
   const [, index = emptyBytes] = args;
-  if (isCluster(ports) && integerWithin(index, -(2 ** 31), 2 ** 31 - 1) !== 0) {
-    throw new RedisError(notInCluster('SELECT'));
+  if (isClusterEnabled(deps) && parseIntegerInRange(index, -(2 ** 31), 2 ** 31 - 1) !== 0) {
+    throw new RedisError(notAllowedInClusterError('SELECT'));
   }
-  session.db = databaseIndex(index, ports.settings.number('databases'));
+  session.db = parseDatabaseIndex(index, deps.settings.number('databases'));
   return ok;
 }
 

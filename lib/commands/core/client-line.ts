@@ -5,43 +5,43 @@
  */
 import type { Client } from '../session/clients.ts';
 import { isSubscribed } from '../session/session.ts';
-import { defaultName } from '../session/users.ts';
-import type { ConnectionsPort, Ports } from './ports.ts';
+import { defaultUserName } from '../session/users.ts';
+import type { CommandDeps, ConnectionsDeps } from './ports.ts';
 
-type Around = Pick<Ports, 'connections' | 'system'>;
+type ClientLineDeps = Pick<CommandDeps, 'connections' | 'system'>;
 
-export function clientLine(ports: Around, client: Client): string {
+export function formatClientInfo(ports: ClientLineDeps, client: Client): string {
   const { session } = client;
-  const use = client.use();
+  const usage = client.use();
   const nowMs = ports.system.clock.monotonicMs();
-  const events = use.outputBytes > 0 ? 'rw' : 'r';
+  const events = usage.outputBytes > 0 ? 'rw' : 'r';
   const fields: readonly (readonly [string, string | number])[] = [
     ['id', session.id],
     ['addr', session.address],
     ['laddr', session.localAddress],
-    ['fd', use.fd],
+    ['fd', usage.fd],
     ['name', session.name],
     ['age', Math.floor((nowMs - session.createdAtMs) / 1000)],
-    ['idle', Math.floor(use.idleMs / 1000)],
+    ['idle', Math.floor(usage.idleMs / 1000)],
     ['flags', flagsOf(ports.connections, client)],
     ['db', session.db],
     ['sub', session.subscriptions?.count('channel') ?? 0],
     ['psub', session.subscriptions?.count('pattern') ?? 0],
     ['ssub', session.subscriptions?.count('shard') ?? 0],
     ['multi', session.queue?.length ?? -1],
-    ['qbuf', use.queryBytes],
+    ['qbuf', usage.queryBytes],
     ['qbuf-free', 0],
     ['argv-mem', 0],
     ['multi-mem', session.queuedBytes],
     ['rbs', 0],
     ['rbp', 0],
     ['obl', 0],
-    ['oll', use.pendingReplies],
-    ['omem', use.outputBytes],
-    ['tot-mem', use.queryBytes + use.outputBytes + session.queuedBytes],
+    ['oll', usage.pendingReplies],
+    ['omem', usage.outputBytes],
+    ['tot-mem', usage.queryBytes + usage.outputBytes + session.queuedBytes],
     ['events', events],
     ['cmd', session.lastCommand === '' ? 'NULL' : session.lastCommand],
-    ['user', Buffer.from(session.user?.name ?? defaultName, 'latin1').toString()],
+    ['user', Buffer.from(session.user?.name ?? defaultUserName, 'latin1').toString()],
     ['redir', session.caching?.redirect ?? -1],
     ['resp', session.protocol],
     ['lib-name', session.libraryName],
@@ -54,16 +54,16 @@ export function clientLine(ports: Around, client: Client): string {
  * Returns Redis' client flags: O monitor, P subscriber, x in MULTI, b blocked, t tracking enabled,
  * R tracking redirect target is gone, B broadcast tracking, c closing, e no-evict, T no-touch.
  */
-function flagsOf({ clients }: ConnectionsPort, client: Client): string {
+function flagsOf({ clients }: ConnectionsDeps, client: Client): string {
   const { session } = client;
-  const listener = session.caching?.redirect ?? 0;
+  const redirectId = session.caching?.redirect ?? 0;
   const letters = [
     session.isMonitor ? 'O' : '',
     isSubscribed(session) ? 'P' : '',
     session.queue !== undefined ? 'x' : '',
     session.isBlocked || session.isPaused ? 'b' : '',
     session.caching === undefined ? '' : 't',
-    listener !== 0 && clients.byId(listener) === undefined ? 'R' : '',
+    redirectId !== 0 && clients.byId(redirectId) === undefined ? 'R' : '',
     session.caching?.mode === 'bcast' ? 'B' : '',
     session.closing ? 'c' : '',
     session.noEvict ? 'e' : '',

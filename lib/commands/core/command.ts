@@ -15,29 +15,29 @@ import type { Statistics } from '../diagnostics/statistics.ts';
 import { CommandCounters } from '../diagnostics/statistics.ts';
 import type { AccessPath, CommandMetadata, CommandSpec } from '../metadata/command-metadata.ts';
 import {
-  countedKeys,
-  keysBehindWord,
+  keysAfterKeyword,
+  keysAfterNumkeys,
   largeRequestArguments,
   targetKeys,
 } from '../metadata/command-metadata.ts';
-import type { Notifier } from '../notifications/notifier.ts';
-import { isWord, ownAll } from '../protocol/arguments.ts';
-import { errorReply, wrongArgumentCount } from '../protocol/errors.ts';
+import type { KeyspaceNotifier } from '../notifications/notifier.ts';
+import { isKeyword, retainArguments } from '../protocol/arguments.ts';
+import { toErrorReply, wrongArgumentCount } from '../protocol/errors.ts';
 import type { FunctionCache } from '../script-cache/function-cache.ts';
 import type { ScriptCache } from '../script-cache/script-cache.ts';
-import type { Pause } from '../session/pause.ts';
+import type { ClientPause } from '../session/pause.ts';
 import type { QueuedRequest, Session } from '../session/session.ts';
-import type { Ports } from './ports.ts';
+import type { CommandDeps } from './ports.ts';
 
 /**
  * The session and services available to a command handler. It is immutable, so a handler may retain
  * it.
  */
-export interface Call {
+export interface CommandContext {
   readonly session: Session;
   /** Inside EXEC, this is the coordinator of the transaction that has locked the keys. */
   readonly coordinator: Coordinator;
-  readonly ports: Ports;
+  readonly deps: CommandDeps;
   readonly statistics: Statistics;
   /** Commands by the names that clients and scripts use, after `rename-command` is applied. */
   readonly commands: CommandIndex;
@@ -45,31 +45,31 @@ export interface Call {
    * Commands by their original names, ignoring `rename-command`. Requests between nodes always use
    * these names.
    */
-  readonly ownNames: CommandIndex;
-  readonly pause: Pause;
-  readonly editLines: EditScheduler;
+  readonly canonicalCommands: CommandIndex;
+  readonly pause: ClientPause;
+  readonly editScheduler: EditScheduler;
   readonly scripts: ScriptCache;
   readonly functions: FunctionCache;
-  readonly notifier: Notifier;
+  readonly notifier: KeyspaceNotifier;
   readonly diagnostics: Diagnostics;
   /** True inside EXEC or a script, where a command must not block. */
   readonly batched: boolean;
   /** The enclosing transaction, if any. Its `coordinator` returns results synchronously. */
-  readonly unit: Transaction | undefined;
+  readonly txn: Transaction | undefined;
   /**
    * True if the command must execute on this node even if the keys' coordinator has changed,
    * because an enclosing EXEC has locked the keys or a peer forwarded the command here. A request
    * is never forwarded twice.
    */
-  readonly settledHere: boolean;
+  readonly mustRunLocally: boolean;
 }
 
 /**
  * Returns the wall-clock time in milliseconds. The time is frozen for the duration of a
  * transaction.
  */
-export function wallMsOf({ unit, ports }: Pick<Call, 'unit' | 'ports'>): number {
-  return unit?.nowMs ?? ports.system.clock.wallMs();
+export function wallMsOf({ txn, deps }: Pick<CommandContext, 'txn' | 'deps'>): number {
+  return txn?.nowMs ?? deps.system.clock.wallMs();
 }
 
 /**
@@ -77,24 +77,26 @@ export function wallMsOf({ unit, ports }: Pick<Call, 'unit' | 'ports'>): number 
  * may derive key names from the value, and a retry to lock those keys must arrive at the same
  * names. See `Transaction.memoize`.
  */
-export function drawn<T>(
-  { session, unit }: Pick<Call, 'session' | 'unit'>,
+export function stableAcrossRetries<T>(
+  { session, txn }: Pick<CommandContext, 'session' | 'txn'>,
   kind: string,
-  draw: () => T,
-  holds?: (kept: T) => boolean,
+  compute: () => T,
+  isStillValid?: (cached: T) => boolean,
 ): T {
-  return session.source === 'lua' && unit !== undefined ? unit.memoize(kind, draw, holds) : draw();
+  return session.source === 'lua' && txn !== undefined
+    ? txn.memoize(kind, compute, isStillValid)
+    : compute();
 }
 
 /**
  * `args[0]` is the command name as the client spelled it. The arguments are borrowed: copy them
  * with `own()` to keep them beyond the current tick.
  */
-export type Handler = (call: Call, args: readonly Buffer[]) => MaybePromise<Reply>;
+export type Handler = (call: CommandContext, args: readonly Buffer[]) => MaybePromise<Reply>;
 
 /** Batches concurrent edits of one string; see `edit-lines.ts`. */
 export interface EditScheduler {
-  run(call: Call, args: readonly Buffer[], handler: Handler): MaybePromise<Reply>;
+  run(call: CommandContext, args: readonly Buffer[], handler: Handler): MaybePromise<Reply>;
 }
 
 /** A queued request together with the means to execute it. */
@@ -134,7 +136,7 @@ export class CommandEntry implements CommandMetadata {
   readonly mayWrite: boolean;
   /** True if CLIENT PAUSE WRITE delays the command. */
   readonly mayReplicate: boolean;
-  readonly #onlyReads: boolean;
+  readonly #isReadOnly: boolean;
   readonly withoutAuth: boolean;
   readonly notInMulti: boolean;
   readonly notInScripts: boolean;
@@ -160,14 +162,14 @@ export class CommandEntry implements CommandMetadata {
     );
     this.writes = row.flags.includes('write');
     this.addsData = row.flags.includes('denyoom');
-    this.#onlyReads = row.flags.includes('readonly');
+    this.#isReadOnly = row.flags.includes('readonly');
     this.isScript = row.group === 'scripting' && row.keyCountAt !== undefined;
-    this.mayWrite = this.writes || (this.isScript && !this.#onlyReads);
+    this.mayWrite = this.writes || (this.isScript && !this.#isReadOnly);
     this.mayReplicate = this.mayWrite || row.mayReplicate === true;
     this.withoutAuth = row.flags.includes('no_auth');
     this.notInMulti = row.flags.includes('no_multi');
     this.notInScripts = row.flags.includes('noscript');
-    this.#path = row.path ?? (this.#onlyReads ? 'read' : 'change');
+    this.#path = row.path ?? (this.#isReadOnly ? 'read' : 'change');
     this.#handler = row.handler ?? (() => new ErrorReply(wrongArgumentCount(fullName)));
     this.#statistics = statistics;
   }
@@ -188,17 +190,17 @@ export class CommandEntry implements CommandMetadata {
 
   /** Extracts the request's keys, using the key positions in the command table. */
   keysOf(args: readonly Buffer[]): readonly Buffer[] {
-    const { keys, keyCountAt, keysBehind, targetsBehind } = this.row;
-    if (keysBehind !== undefined) return keysBehindWord(args, keysBehind);
+    const { keys, keyCountAt, keysAfter, targetsAfter } = this.row;
+    if (keysAfter !== undefined) return keysAfterKeyword(args, keysAfter);
     if (keyCountAt !== undefined) {
-      const counted = countedKeys(args, keyCountAt);
+      const counted = keysAfterNumkeys(args, keyCountAt);
       return keys === undefined ? counted : [...args.slice(keys.first, keys.last + 1), ...counted];
     }
     if (keys === undefined) return [];
     const last = keys.last < 0 ? args.length + keys.last : keys.last;
     const only = last === keys.first ? args[last] : undefined;
-    if (only !== undefined && targetsBehind !== undefined) {
-      return [only, ...targetKeys(args, targetsBehind)];
+    if (only !== undefined && targetsAfter !== undefined) {
+      return [only, ...targetKeys(args, targetsAfter)];
     }
     if (only !== undefined) return [only];
     return args.filter(
@@ -207,7 +209,7 @@ export class CommandEntry implements CommandMetadata {
   }
 
   /** Returns the request with `rename-command` undone, for forwarding to other nodes. */
-  byOwnName(args: readonly Buffer[]): readonly Buffer[] {
+  withCanonicalName(args: readonly Buffer[]): readonly Buffer[] {
     if (!this.isRenamed) return args;
     const [name = ''] = this.fullName.split('|');
     return [Buffer.from(name), ...args.slice(1)];
@@ -219,9 +221,9 @@ export class CommandEntry implements CommandMetadata {
   }
 
   /** Tracks the keys of a read command. A script is tracked through the commands that it calls. */
-  noteReads({ notifier, session, unit }: Call, args: readonly Buffer[]): void {
-    if (this.#onlyReads && !this.isScript && unit?.isSpeculative !== true) {
-      notifier.caches.reads(session, this.keysOf(args));
+  trackReads({ notifier, session, txn }: CommandContext, args: readonly Buffer[]): void {
+    if (this.#isReadOnly && !this.isScript && txn?.isSpeculative !== true) {
+      notifier.caches.trackReads(session, this.keysOf(args));
     }
   }
 
@@ -229,74 +231,74 @@ export class CommandEntry implements CommandMetadata {
    * Runs the command and updates its statistics. Failures become an `ErrorReply`; only internal
    * bugs throw.
    */
-  run(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
+  run(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
     const { session } = call;
-    if (session.isCountedElsewhere) return this.runUncounted(call, args);
-    const { clock } = call.ports.system;
-    const startedAtMs = session.turnAtMs === 0 ? clock.monotonicMs() : session.turnAtMs;
-    const isRepeated = call.unit?.isRepeating === true;
-    if (!isRepeated) this.#statistics.started(startedAtMs);
-    if (session.caching !== undefined) this.noteReads(call, args);
+    if (session.isCountedByOrigin) return this.runUncounted(call, args);
+    const { clock } = call.deps.system;
+    const startedAtMs = session.lastClockMs === 0 ? clock.monotonicMs() : session.lastClockMs;
+    const isRepeated = call.txn?.isRepeating === true;
+    if (!isRepeated) this.#statistics.countCommand(startedAtMs);
+    if (session.caching !== undefined) this.trackReads(call, args);
     const { diagnostics } = call;
     // MONITOR shows a script before its commands, but EXEC and SELECT after they take effect.
-    // Commands inside a transaction are reported by `runInside`.
-    const isShown = diagnostics.isMonitored && call.unit === undefined;
-    const isScript = isShown && this.row.flags.includes('skip_monitor');
-    const isExec = isShown && this.row.name === 'exec';
-    if (isScript) diagnostics.show(this, call, args);
-    const reply = this.#begin(call, args);
+    // Commands inside a transaction are reported by `runInTransaction`.
+    const isMonitored = diagnostics.isMonitored && call.txn === undefined;
+    const isScript = isMonitored && this.row.flags.includes('skip_monitor');
+    const isExec = isMonitored && this.row.name === 'exec';
+    if (isScript) diagnostics.feedMonitors(this, call, args);
+    const reply = this.#invokeHandler(call, args);
     // Count the call after running it, so that INFO does not report itself and CONFIG RESETSTAT
     // does not erase its own call.
     if (!isRepeated) this.counters.calls += 1;
-    if (isShown && !isScript && !isExec) diagnostics.show(this, call, args);
+    if (isMonitored && !isScript && !isExec) diagnostics.feedMonitors(this, call, args);
     const endedAtMs = clock.monotonicMs();
     this.counters.busyMs += endedAtMs - startedAtMs;
-    if (session.turnAtMs !== 0) session.turnAtMs = endedAtMs;
-    const answer = mapResult(reply, this.#answered, this.#failed);
-    if (!isRepeated) diagnostics.took(this, session, args, startedAtMs, endedAtMs, answer);
-    return isExec ? this.#shownBehind(call, ownAll(args), answer) : answer;
+    if (session.lastClockMs !== 0) session.lastClockMs = endedAtMs;
+    const result = mapResult(reply, this.#onReply, this.#onError);
+    if (!isRepeated) diagnostics.recordCall(this, session, args, startedAtMs, endedAtMs, result);
+    return isExec ? this.#feedMonitorsAfter(call, retainArguments(args), result) : result;
   }
 
   /**
    * Like `run`, but records only the execution time. The node that the client is connected to
    * records the other statistics.
    */
-  runUncounted(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
-    const { clock } = call.ports.system;
+  runUncounted(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+    const { clock } = call.deps.system;
     const startedAtMs = clock.monotonicMs();
-    const reply = this.#begin(call, args);
+    const reply = this.#invokeHandler(call, args);
     this.counters.busyMs += clock.monotonicMs() - startedAtMs;
-    return mapResult(reply, (answer) => answer, errorReply);
+    return mapResult(reply, (result) => result, toErrorReply);
   }
 
-  #shownBehind(
-    call: Call,
+  #feedMonitorsAfter(
+    call: CommandContext,
     args: readonly Buffer[],
-    answer: MaybePromise<Reply>,
+    result: MaybePromise<Reply>,
   ): MaybePromise<Reply> {
-    return mapResult(answer, (reply) => {
-      call.diagnostics.show(this, call, args);
+    return mapResult(result, (reply) => {
+      call.diagnostics.feedMonitors(this, call, args);
       return reply;
     });
   }
 
-  #begin(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
+  #invokeHandler(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
     try {
       return this.#handler(call, args);
     } catch (error) {
-      return errorReply(error);
+      return toErrorReply(error);
     }
   }
 
-  readonly #answered = (reply: Reply): Reply => {
+  readonly #onReply = (reply: Reply): Reply => {
     if (reply instanceof ErrorReply) {
       this.counters.failed += 1;
-      if (!reply.isCounted) this.#statistics.answeredError(reply);
+      if (!reply.isCounted) this.#statistics.countError(reply);
     }
     return reply;
   };
 
-  readonly #failed = (error: unknown): Reply => this.#answered(errorReply(error));
+  readonly #onError = (error: unknown): Reply => this.#onReply(toErrorReply(error));
 }
 
 /** A case-insensitive hash table from command names to entries. */
@@ -313,9 +315,9 @@ class NameTable {
   }
 
   find(name: Buffer | undefined): CommandEntry | undefined {
-    if (name === undefined || name.length > nameBytesMax) return undefined;
+    if (name === undefined || name.length > maxNameBytes) return undefined;
     const bucket = this.#buckets[this.#bucketOf(name)] ?? [];
-    for (const entry of bucket) if (isWord(name, entry.name)) return entry;
+    for (const entry of bucket) if (isKeyword(name, entry.name)) return entry;
     return undefined;
   }
 
@@ -329,7 +331,7 @@ class NameTable {
 }
 
 /** Longer names are treated as unknown without spending time on hashing them. */
-const nameBytesMax = 1024;
+const maxNameBytes = 1024;
 
 export class CommandIndex {
   readonly #table: NameTable;
@@ -380,7 +382,7 @@ export class CommandIndex {
   }
 
   /** Looks up an entry by its case-insensitive full name, such as `get` or `config|get`. */
-  named(fullName: string): CommandEntry | undefined {
+  findByFullName(fullName: string): CommandEntry | undefined {
     const name = fullName.toLowerCase();
     const entry = this.find(name.split('|').map((part) => Buffer.from(part)));
     return entry?.fullName === name ? entry : undefined;

@@ -5,7 +5,7 @@
  */
 import type { MaybePromise } from '../../base/later.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import type { Overlap } from '../metadata/command-metadata.ts';
+import type { PipelineOverlap } from '../metadata/command-metadata.ts';
 import type { Session } from '../session/session.ts';
 import type { CommandEntry } from './command.ts';
 
@@ -20,12 +20,12 @@ export interface Dispatch {
    * can be passed to the methods below to save a second lookup.
    */
   find(args: readonly Buffer[]): CommandEntry | undefined;
-  overlaps(session: Session, args: readonly Buffer[], command?: CommandEntry): Overlap;
+  overlaps(session: Session, args: readonly Buffer[], command?: CommandEntry): PipelineOverlap;
   /**
    * Starts one request. Failures are returned as an `ErrorReply`, not thrown. The exception is an
    * internal bug (`AssertionFailure`), which propagates and stops the node.
    */
   execute(session: Session, args: readonly Buffer[], command?: CommandEntry): MaybePromise<Reply>;
-  /** Sends heartbeats while a large reply is being encoded; see `HealthPort.goesOn`. */
-  goesOn(): void;
+  /** Sends heartbeats while a large reply is being encoded; see `HealthDeps.heartbeat`. */
+  heartbeat(): void;
 }

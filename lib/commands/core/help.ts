@@ -19,7 +19,7 @@ export function helpSubcommand(group: CommandGroup, since: string): Command {
     since,
     summary: 'Show helpful text about the different subcommands',
     syntax: '',
-    handler: (call, args) => helpLines(call.ownNames.parent(args[0])),
+    handler: (call, args) => helpLines(call.canonicalCommands.parent(args[0])),
   };
 }
 

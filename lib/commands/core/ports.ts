@@ -23,10 +23,10 @@ import type { UnackedPops } from '../../replication/transactions/parcels.ts';
 import type { ScriptExchange } from '../../replication/transactions/script-exchange.ts';
 import type { TransactionManager } from '../../replication/transactions/unit.ts';
 import type { DataFiles } from '../../storage/engine/storage.ts';
-import type { Saves } from '../dump-files/saves.ts';
-import type { KeptNames } from '../script-cache/function-cache.ts';
-import type { Clients, Traffic } from '../session/clients.ts';
-import type { Users } from '../session/users.ts';
+import type { SaveManager } from '../dump-files/saves.ts';
+import type { LibraryNameStore } from '../script-cache/function-cache.ts';
+import type { Clients, TrafficCounters } from '../session/clients.ts';
+import type { UserRegistry } from '../session/users.ts';
 import type { Settings } from '../settings/settings.ts';
 
 /** A ring member as reported by DYN.RING STATUS and CLUSTER. */
@@ -70,9 +70,9 @@ export interface ProcessView extends ProcessStats {
 export type InfoFields = readonly (readonly [name: string, value: string | number])[];
 
 /** Reads, writes and waits for keys. */
-export interface KeyspacePort {
+export interface KeyspaceDeps {
   /** Replaced when the ring grows from one member to several, or shrinks back to one. */
-  readonly units: TransactionManager;
+  readonly transactions: TransactionManager;
   /** Used inside a transaction for operations that must run outside it. */
   readonly coordinator: Coordinator;
   /** Clients that are blocked on keys. */
@@ -81,7 +81,7 @@ export interface KeyspacePort {
    * Tracks elements that other nodes have popped for this node's clients until delivery is
    * acknowledged.
    */
-  readonly parcels: Pick<UnackedPops, 'fromReceipt'>;
+  readonly unackedPops: Pick<UnackedPops, 'fromReceipt'>;
   readonly contexts: ContextCodec;
   /** Returns the number of keys that this node stores in a slot of database 0. */
   keysInSlot(slot: number): MaybePromise<number>;
@@ -89,7 +89,7 @@ export interface KeyspacePort {
    * Returns the last timestamp of a deleted key whose tombstone was purged immediately, as on a
    * single node. Otherwise returns 0.
    */
-  lastLife(db: number, key: Buffer): Timestamp;
+  lastPurgedTimestamp(db: number, key: Buffer): Timestamp;
   /** The size of a key's record, or undefined if the record is not in memory. */
   storedBytes(db: number, key: Buffer): number | undefined;
   /** Reads ahead for requests that are about to run. The keys are borrowed. */
@@ -97,13 +97,13 @@ export interface KeyspacePort {
 }
 
 /** The ring, its members and the forwarding of requests to them. */
-export interface ClusterPort {
+export interface ClusterDeps {
   /** The current state of the ring. */
   ring(): Ring;
   /** Checks whether all members support a feature; see `cluster/leadership/capabilities.ts`. */
   readonly members: Pick<RingView, 'allSupport' | 'requireAll'>;
   /** True if the ring has more than one member. The value changes as nodes join and leave. */
-  readonly severalMembers: boolean;
+  readonly isMultiNode: boolean;
   /** The slot map for cluster clients; the same object until it changes. */
   slotMap(): SlotMap;
   /** The membership changes that DYN.RING can request. */
@@ -112,21 +112,21 @@ export interface ClusterPort {
    * Returns a counter that increases whenever routing may have changed. Commands that take the new
    * route could overtake earlier commands that still have to be resent.
    */
-  wayChanges(): number;
+  routingVersion(): number;
   /** Preserves the order of command batches forwarded to peers. */
-  readonly holdBack: Pick<RerouteQueue, 'canSend' | 'ticket' | 'waitToSend' | 'track'>;
+  readonly rerouteQueue: Pick<RerouteQueue, 'canSend' | 'ticket' | 'waitToSend' | 'track'>;
   /**
-   * Forwards a batch to a peer, which runs it with `Dispatcher.runDelegated`. The reply buffer is
+   * Forwards a batch to a peer, which runs it with `Dispatcher.runForwarded`. The reply buffer is
    * valid only during the current tick. Fails with `CLUSTERDOWN` if nothing was sent, and with
    * `UNCERTAIN` otherwise.
    */
-  delegate(peer: string, body: Buffer): MaybePromise<Buffer>;
+  forward(peer: string, body: Buffer): MaybePromise<Buffer>;
   /** Shares cached scripts and function changes with other members. */
-  readonly otherScripts: Pick<ScriptExchange, 'share' | 'find' | 'flush' | 'functionsChanged'>;
+  readonly scriptExchange: Pick<ScriptExchange, 'share' | 'find' | 'flush' | 'functionsChanged'>;
 }
 
 /** Whether this node is responsive and may serve requests. */
-export interface HealthPort {
+export interface HealthDeps {
   /**
    * Returns the error that all requests, or all writes, currently receive, or undefined if the node
    * is healthy. Used by PING and health checks.
@@ -138,37 +138,37 @@ export interface HealthPort {
    */
   refusal(): Refusal | undefined;
   /** The error for a write that is refused for lack of disk space. */
-  readonly diskRefusal: FullDisks['refusal'];
+  readonly diskFullError: FullDisks['refusal'];
   /**
    * Call this on each iteration of a long loop, so that other members keep receiving heartbeats
    * from this node.
    */
-  readonly goesOn: () => void;
+  readonly heartbeat: () => void;
   /**
    * True if the process has stalled since the monotonic time `sinceMs`. Requests that waited
    * through a stall must not write, because their clients may have retried on another node.
    */
-  stoodStillSince(sinceMs: number): boolean;
+  stalledSince(sinceMs: number): boolean;
 }
 
 /** Client connections, their users and their subscriptions. */
-export interface ConnectionsPort {
+export interface ConnectionsDeps {
   readonly clients: Clients;
-  readonly traffic: Traffic;
-  readonly users: Users;
+  readonly traffic: TrafficCounters;
+  readonly users: UserRegistry;
   readonly pubsub: PubSub;
 }
 
 /** The files that commands keep in the data directory. */
-export interface DiskPort {
+export interface DiskDeps {
   /** Files in the data directory, used for full dumps. */
   readonly files: Pick<DataFiles, 'names' | 'readChunks' | 'create' | 'rename' | 'remove'>;
-  readonly saves: Saves;
-  readonly libraryNames: KeptNames;
+  readonly saves: SaveManager;
+  readonly libraryNames: LibraryNameStore;
 }
 
 /** Measurements that INFO and SLOWLOG report. */
-export interface MetricsPort {
+export interface MetricsDeps {
   /** Recent long waits and their causes. */
   readonly longWaits: WaitTracker;
   /** These two methods return the fields of the `persistence` and `dynamo` INFO sections. */
@@ -183,7 +183,7 @@ export interface MetricsPort {
 }
 
 /** The identity, clock and lifecycle of the server process. */
-export interface ServerPort {
+export interface ServerDeps {
   readonly clientPort: number;
   /** The product version, such as `0.1.0`. */
   readonly version: string;
@@ -197,14 +197,14 @@ export interface ServerPort {
 }
 
 /** The services available to command handlers, grouped by subject. */
-export interface Ports {
+export interface CommandDeps {
   readonly system: System;
   readonly settings: Settings;
-  readonly keyspace: KeyspacePort;
-  readonly cluster: ClusterPort;
-  readonly health: HealthPort;
-  readonly connections: ConnectionsPort;
-  readonly disk: DiskPort;
-  readonly metrics: MetricsPort;
-  readonly server: ServerPort;
+  readonly keyspace: KeyspaceDeps;
+  readonly cluster: ClusterDeps;
+  readonly health: HealthDeps;
+  readonly connections: ConnectionsDeps;
+  readonly disk: DiskDeps;
+  readonly metrics: MetricsDeps;
+  readonly server: ServerDeps;
 }

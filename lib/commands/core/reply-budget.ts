@@ -6,22 +6,22 @@ import { oversizedReply, PackedReply, type Reply } from '../../redis/resp/reply.
 import { encodeReply } from '../../redis/resp/reply-codec.ts';
 import { itemCount, replyBytes } from '../../redis/resp/reply-size.ts';
 import { outputLimit } from '../settings/settings.ts';
-import type { Call, CommandEntry } from './command.ts';
+import type { CommandContext, CommandEntry } from './command.ts';
 
 /** Smaller replies are simply built. The connection applies the limit to them. */
 const uncheckedBytes = 4 * 1024 * 1024;
 /** A low limit on this node must not disconnect the clients of other nodes. */
-const forwardedBytesMin = 1024 ** 3;
+const minForwardedBytes = 1024 ** 3;
 /** With items smaller than this, the objects of a reply are a large part of its memory. */
-const packedItemBytesMax = 256;
+const maxPackedItemBytes = 256;
 
 export class ReplyBudget {
   isExceeded = false;
-  readonly #call: Call;
+  readonly #call: CommandContext;
   #bytes = 0;
-  #bytesMax: number | undefined;
+  #maxBytes: number | undefined;
 
-  constructor(call: Call) {
+  constructor(call: CommandContext) {
     this.#call = call;
   }
 
@@ -30,8 +30,8 @@ export class ReplyBudget {
     this.#bytes += replyBytes(item);
     if (item === oversizedReply) this.isExceeded = true;
     else if (this.#bytes > uncheckedBytes) {
-      this.#bytesMax ??= bytesMaxFor(this.#call);
-      this.isExceeded ||= this.#bytes > this.#bytesMax;
+      this.#maxBytes ??= maxBytesFor(this.#call);
+      this.isExceeded ||= this.#bytes > this.#maxBytes;
     }
     return this.isExceeded ? null : item;
   }
@@ -44,8 +44,8 @@ export class ReplyBudget {
     const isData = row.group !== 'scripting' && row.group !== 'pubsub';
     if (before <= uncheckedBytes || !isData) return admitted;
     const bytes = this.#bytes - before;
-    if (bytes >= itemCount(admitted) * packedItemBytesMax) return admitted;
-    return new PackedReply(encodeReply(admitted, this.#call.ports.health.goesOn), bytes);
+    if (bytes >= itemCount(admitted) * maxPackedItemBytes) return admitted;
+    return new PackedReply(encodeReply(admitted, this.#call.deps.health.heartbeat), bytes);
   }
 
   /** True if the command has no effect other than a reply that would be discarded. */
@@ -59,9 +59,9 @@ export class ReplyBudget {
   }
 }
 
-function bytesMaxFor({ ports, session }: Call): number {
+function maxBytesFor({ deps, session }: CommandContext): number {
   // Replies to a script do not go to the client. The memory limit of scripts covers them.
   if (session.caller !== undefined) return Number.POSITIVE_INFINITY;
-  const { hardBytes } = outputLimit(ports.settings, 'normal');
-  return session.isRemote ? Math.max(hardBytes, forwardedBytesMin) : hardBytes;
+  const { hardBytes } = outputLimit(deps.settings, 'normal');
+  return session.isRemote ? Math.max(hardBytes, minForwardedBytes) : hardBytes;
 }

@@ -10,8 +10,8 @@ import type { Client } from '../session/clients.ts';
 import type { Session } from '../session/session.ts';
 import type { Settings } from '../settings/settings.ts';
 import { LatencyMonitor } from './latency-monitor.ts';
-import { type NotePage, RequestNotes } from './request-notes.ts';
-import { quoted, withoutPasswords } from './shown-requests.ts';
+import { type CapturePage, RequestCapture } from './request-notes.ts';
+import { quoteArgument, redactPasswords } from './shown-requests.ts';
 import { SlowLog } from './slow-log.ts';
 import type { CommandCounters } from './statistics.ts';
 
@@ -19,8 +19,8 @@ import type { CommandCounters } from './statistics.ts';
  * Slow commands are written to the slow log in batches, once this many are pending or the flush
  * interval has passed.
  */
-const slowMax = 4000;
-const slowApartMs = 100;
+const maxPendingSlowCommands = 4000;
+const slowLogFlushIntervalMs = 100;
 
 interface MeasuredCommand extends CommandMetadata {
   readonly counters: CommandCounters;
@@ -29,7 +29,7 @@ interface MeasuredCommand extends CommandMetadata {
 /** The session and the transaction in which a command runs. */
 interface Origin {
   readonly session: Session;
-  readonly unit: Transaction | undefined;
+  readonly txn: Transaction | undefined;
 }
 
 interface DiagnosticsDependencies {
@@ -43,15 +43,15 @@ export class Diagnostics {
   readonly clock: Clock;
   readonly #slowLog: SlowLog;
   readonly #longWaits: WaitTracker;
-  #notes = new RequestNotes();
+  #captures = new RequestCapture();
   #tracksLatency = true;
-  /** Maps each MONITOR client to the function that removes its `onLeave` listener. */
+  /** Maps each MONITOR client to the function that removes its `onDisconnect` listener. */
   readonly #monitors = new Map<Client, () => void>();
   /** The cached value of `tickTimeMs`, or -1 if the clock has not been read in this tick. */
   #nowMs = -1;
   /** Slow commands that have not been written to the slow log yet. */
-  #slow: Waiting[] = [];
-  #loggedAtMs = Number.NEGATIVE_INFINITY;
+  #pendingSlow: PendingCommand[] = [];
+  #flushedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor({ settings, system, longWaits }: DiagnosticsDependencies) {
     this.#slowLog = new SlowLog(settings, longWaits);
@@ -60,9 +60,9 @@ export class Diagnostics {
     this.#longWaits = longWaits;
     const configure = (): void => {
       this.#tracksLatency = settings.number('latency-tracking') === 1;
-      this.#notes = new RequestNotes({
-        argumentsMax: settings.number('slowlog-entry-max-argc'),
-        argumentBytesMax: settings.number('slowlog-entry-max-string-len'),
+      this.#captures = new RequestCapture({
+        maxArguments: settings.number('slowlog-entry-max-argc'),
+        maxArgumentBytes: settings.number('slowlog-entry-max-string-len'),
       });
     };
     settings.onChange('latency-tracking', configure);
@@ -75,17 +75,17 @@ export class Diagnostics {
    * The monotonic time, read once per event-loop tick. One commit can complete hundreds of
    * commands, and reading the clock costs as much as a key lookup.
    */
-  get answeredAtMs(): number {
+  get tickTimeMs(): number {
     if (this.#nowMs < 0) {
       this.#nowMs = this.clock.monotonicMs();
-      void turnOver.then(this.#endTurn);
+      void endOfTick.then(this.#endTick);
     }
     return this.#nowMs;
   }
 
   /** Returns the slow log after flushing pending entries to it. */
   get slowLog(): SlowLog {
-    this.#logSlow();
+    this.#flushSlowLog();
     return this.#slowLog;
   }
 
@@ -93,21 +93,25 @@ export class Diagnostics {
    * Flushes are rate-limited because under heavy load every command is slow, and newer entries
    * would evict most of the pending ones immediately.
    */
-  readonly #endTurn = (): void => {
+  readonly #endTick = (): void => {
     const nowMs = this.#nowMs;
     this.#nowMs = -1;
-    if (this.#slow.length === 0) return;
-    if (this.#slow.length < slowMax && nowMs - this.#loggedAtMs < slowApartMs) return;
-    this.#loggedAtMs = nowMs;
-    this.#logSlow();
+    if (this.#pendingSlow.length === 0) return;
+    if (
+      this.#pendingSlow.length < maxPendingSlowCommands &&
+      nowMs - this.#flushedAtMs < slowLogFlushIntervalMs
+    )
+      return;
+    this.#flushedAtMs = nowMs;
+    this.#flushSlowLog();
   };
 
-  #logSlow(): void {
-    const slow = this.#slow;
+  #flushSlowLog(): void {
+    const slow = this.#pendingSlow;
     if (slow.length === 0) return;
-    this.#slow = [];
-    const passed = this.#slowLog.pass(slow.length);
-    for (const [index, waiting] of slow.entries()) waiting.end(index >= passed);
+    this.#pendingSlow = [];
+    const skipped = this.#slowLog.skipOverflow(slow.length);
+    for (const [index, pending] of slow.entries()) pending.end(index >= skipped);
   }
 
   get isMonitored(): boolean {
@@ -116,11 +120,11 @@ export class Diagnostics {
 
   monitor(client: Client): void {
     const { session } = client;
-    if (session.isGone) return;
+    if (session.isDisconnected) return;
     session.isMonitor = true;
     this.#monitors.set(
       client,
-      session.onLeave(() => this.stopMonitor(client)),
+      session.onDisconnect(() => this.stopMonitor(client)),
     );
   }
 
@@ -134,115 +138,115 @@ export class Diagnostics {
    * Sends a started command to MONITOR clients. A command is reported on the node that its client
    * is connected to, except that a script's commands are reported on the node that runs the script.
    */
-  show(entry: MeasuredCommand, { session, unit }: Origin, args: readonly Buffer[]): void {
+  feedMonitors(entry: MeasuredCommand, { session, txn }: Origin, args: readonly Buffer[]): void {
     if (entry.row.flags.includes('admin') || session.isRemote) return;
     const seconds = (this.clock.wallMs() / 1000).toFixed(6);
-    const words = withoutPasswords(entry, args).map(quoted).join(' ');
+    const words = redactPasswords(entry, args).map(quoteArgument).join(' ');
     const line = `${seconds} [${session.db} ${session.source}] ${words}`;
     const message = new PreparedReply(new SimpleString(line));
     const send = (): void => {
-      for (const client of this.#monitors.keys()) client.pushBehind(message);
+      for (const client of this.#monitors.keys()) client.pushAfterReplies(message);
     };
-    if (unit === undefined) send();
-    else unit.unlessSpeculative(send);
+    if (txn === undefined) send();
+    else txn.unlessSpeculative(send);
   }
 
   /**
    * Records a command's duration, either now or when its reply becomes available. `args` are valid
    * only during this tick.
    */
-  took(
+  recordCall(
     entry: MeasuredCommand,
     session: Session,
     args: readonly Buffer[],
     startedAtMs: number,
     endedAtMs: number,
-    answer: MaybePromise<Reply>,
+    reply: MaybePromise<Reply>,
   ): void {
     // Time spent blocked on a key does not count as latency.
-    if (!isPromise(answer) || entry.row.flags.includes('blocking')) {
-      const tookMs = endedAtMs - startedAtMs;
-      if (this.#tracksLatency) entry.counters.durations.add(tookMs);
-      this.#countSpike(entry, tookMs);
-      if (this.#isLogged(entry, tookMs)) {
-        this.#logSlow();
+    if (!isPromise(reply) || entry.row.flags.includes('blocking')) {
+      const durationMs = endedAtMs - startedAtMs;
+      if (this.#tracksLatency) entry.counters.durations.add(durationMs);
+      this.#countSpike(entry, durationMs);
+      if (this.#isLogged(entry, durationMs)) {
+        this.#flushSlowLog();
         const time = { sinceMs: startedAtMs, untilMs: endedAtMs };
-        this.log(entry, session, this.#notes.shown(args), time);
+        this.log(entry, session, this.#captures.truncated(args), time);
       }
       return;
     }
-    const page = this.#slowLog.isOn ? this.#notes.page : undefined;
-    const noteAt = page === undefined ? 0 : page.add(args);
-    addListener(answer, new Waiting(this, entry, session, startedAtMs, page, noteAt));
+    const page = this.#slowLog.isOn ? this.#captures.page : undefined;
+    const captureOffset = page === undefined ? 0 : page.add(args);
+    addListener(reply, new PendingCommand(this, entry, session, startedAtMs, page, captureOffset));
   }
 
   /** Adds a command to the slow log. `args` are retained, so they must not be borrowed buffers. */
   log(entry: MeasuredCommand, session: Session, args: readonly Buffer[], time: TimeSpan): void {
     const waits = this.#longWaits.during(time, entry.keysOf(args).map(slotOf));
-    const shown = [...withoutPasswords(entry, args), ...shownWaits(waits)];
+    const loggedArgs = [...redactPasswords(entry, args), ...formatWaits(waits)];
     const agoMs = this.clock.monotonicMs() - time.untilMs;
     const atMs = this.clock.wallMs() - agoMs;
-    this.#slowLog.add(session, shown, time.untilMs - time.sinceMs, atMs);
+    this.#slowLog.add(session, loggedArgs, time.untilMs - time.sinceMs, atMs);
   }
 
   /** True if the command exceeded the slow log threshold and is not exempt from logging. */
-  #isLogged({ row }: MeasuredCommand, tookMs: number): boolean {
-    return this.#slowLog.isSlow(tookMs) && !row.flags.includes('skip_slowlog');
+  #isLogged({ row }: MeasuredCommand, durationMs: number): boolean {
+    return this.#slowLog.isSlow(durationMs) && !row.flags.includes('skip_slowlog');
   }
 
-  #countSpike({ row }: MeasuredCommand, tookMs: number): void {
-    if (!this.latency.isSpike(tookMs)) return;
+  #countSpike({ row }: MeasuredCommand, durationMs: number): void {
+    if (!this.latency.isSpike(durationMs)) return;
     const event = row.flags.includes('fast') ? 'fast-command' : 'command';
-    this.latency.add(event, tookMs, this.clock.wallMs());
+    this.latency.add(event, durationMs, this.clock.wallMs());
   }
 
   /**
    * Records the latency of a command that completed asynchronously. Returns true if it was queued
    * for the slow log.
    */
-  waited(waiting: Waiting, entry: MeasuredCommand, tookMs: number): boolean {
-    if (this.#tracksLatency) entry.counters.durations.add(tookMs);
-    this.#countSpike(entry, tookMs);
-    const isLogged = this.#isLogged(entry, tookMs);
-    if (isLogged) this.#slow.push(waiting);
+  recordAsyncCall(pending: PendingCommand, entry: MeasuredCommand, durationMs: number): boolean {
+    if (this.#tracksLatency) entry.counters.durations.add(durationMs);
+    this.#countSpike(entry, durationMs);
+    const isLogged = this.#isLogged(entry, durationMs);
+    if (isLogged) this.#pendingSlow.push(pending);
     return isLogged;
   }
 }
 
 /** Callbacks chained to this promise run as microtasks at the end of the current tick. */
-const turnOver = Promise.resolve();
+const endOfTick = Promise.resolve();
 
 /** Times a command whose reply is still pending. */
-class Waiting implements Listener<Reply> {
+class PendingCommand implements Listener<Reply> {
   readonly #diagnostics: Diagnostics;
   readonly #entry: MeasuredCommand;
   readonly #session: Session;
   readonly #startedAtMs: number;
   /** The page that holds a copy of the arguments, or undefined if the slow log is disabled. */
-  readonly #page: NotePage | undefined;
-  readonly #noteAt: number;
-  #answeredAtMs = 0;
+  readonly #page: CapturePage | undefined;
+  readonly #captureOffset: number;
+  #repliedAtMs = 0;
 
   constructor(
     diagnostics: Diagnostics,
     entry: MeasuredCommand,
     session: Session,
     startedAtMs: number,
-    page: NotePage | undefined,
-    noteAt: number,
+    page: CapturePage | undefined,
+    captureOffset: number,
   ) {
     this.#diagnostics = diagnostics;
     this.#entry = entry;
     this.#session = session;
     this.#startedAtMs = startedAtMs;
     this.#page = page;
-    this.#noteAt = noteAt;
+    this.#captureOffset = captureOffset;
   }
 
   onValue(): void {
-    this.#answeredAtMs = this.#diagnostics.answeredAtMs;
-    const tookMs = this.#answeredAtMs - this.#startedAtMs;
-    if (!this.#diagnostics.waited(this, this.#entry, tookMs)) this.#page?.drop();
+    this.#repliedAtMs = this.#diagnostics.tickTimeMs;
+    const durationMs = this.#repliedAtMs - this.#startedAtMs;
+    if (!this.#diagnostics.recordAsyncCall(this, this.#entry, durationMs)) this.#page?.release();
   }
 
   /**
@@ -250,15 +254,15 @@ class Waiting implements Listener<Reply> {
    */
   end(isLogged: boolean): void {
     if (isLogged) {
-      const args = this.#page?.read(this.#noteAt) ?? [];
-      const time = { sinceMs: this.#startedAtMs, untilMs: this.#answeredAtMs };
+      const args = this.#page?.read(this.#captureOffset) ?? [];
+      const time = { sinceMs: this.#startedAtMs, untilMs: this.#repliedAtMs };
       this.#diagnostics.log(this.#entry, this.#session, args, time);
     }
-    this.#page?.drop();
+    this.#page?.release();
   }
 
   onError(): void {
-    this.#page?.drop();
+    this.#page?.release();
   }
 }
 
@@ -266,7 +270,7 @@ class Waiting implements Listener<Reply> {
  * Formats the wait breakdown as an extra argument, like Redis' note about omitted arguments.
  * Clients expect a fixed set of fields in a SLOWLOG entry and would not display a new one.
  */
-function shownWaits(waits: ReadonlyMap<WaitReason, number>): readonly Buffer[] {
+function formatWaits(waits: ReadonlyMap<WaitReason, number>): readonly Buffer[] {
   if (waits.size === 0) return [];
   const parts = [...waits].map(([reason, ms]) => `${reason} ${Math.round(ms)} ms`);
   return [Buffer.from(`... (waited: ${parts.join(', ')})`)];

@@ -6,7 +6,7 @@ const stepCount = 2 ** stepBits;
 const lastBucketUs = 2 ** (bucketCount - 1);
 
 /** A histogram of durations. The upper bounds of the buckets are powers of two, in microseconds. */
-export class Durations {
+export class DurationHistogram {
   /** Allocated on the first sample, because most commands are never called. */
   #counts: Float64Array | undefined;
   sumMs = 0;

@@ -7,7 +7,7 @@ import type { Settings } from '../settings/settings.ts';
 /** `fast-command` covers commands with Redis' `fast` flag. */
 export type LatencyEvent = 'command' | 'fast-command';
 
-export interface Spike {
+export interface LatencySpike {
   /** Unix time in seconds. */
   readonly atSeconds: number;
   readonly ms: number;
@@ -15,11 +15,11 @@ export interface Spike {
 
 interface Series {
   /** Oldest first. */
-  spikes: Spike[];
+  spikes: LatencySpike[];
   worstMs: number;
 }
 
-const spikesMax = 160;
+const maxSpikes = 160;
 
 export class LatencyMonitor {
   readonly #series = new Map<string, Series>();
@@ -41,22 +41,26 @@ export class LatencyMonitor {
     return this.isOn && ms >= this.#thresholdMs;
   }
 
-  add(event: LatencyEvent, tookMs: number, nowMs: number): void {
+  add(event: LatencyEvent, durationMs: number, nowMs: number): void {
     const series = this.#series.get(event) ?? { spikes: [], worstMs: 0 };
     this.#series.set(event, series);
-    const spike = { atSeconds: Math.floor(nowMs / 1000), ms: Math.floor(tookMs) };
+    const spike = { atSeconds: Math.floor(nowMs / 1000), ms: Math.floor(durationMs) };
     series.worstMs = Math.max(series.worstMs, spike.ms);
     const last = series.spikes.at(-1);
     if (last?.atSeconds !== spike.atSeconds) series.spikes.push(spike);
     else if (spike.ms > last.ms) series.spikes[series.spikes.length - 1] = spike;
-    if (series.spikes.length > spikesMax) series.spikes.shift();
+    if (series.spikes.length > maxSpikes) series.spikes.shift();
   }
 
-  spikes(event: string): readonly Spike[] {
+  spikes(event: string): readonly LatencySpike[] {
     return this.#series.get(event)?.spikes ?? [];
   }
 
-  latest(): readonly { readonly event: string; readonly last: Spike; readonly worstMs: number }[] {
+  latest(): readonly {
+    readonly event: string;
+    readonly last: LatencySpike;
+    readonly worstMs: number;
+  }[] {
     return [...this.#series].flatMap(([event, { spikes, worstMs }]) => {
       const last = spikes.at(-1);
       return last === undefined ? [] : [{ event, last, worstMs }];
@@ -64,7 +68,7 @@ export class LatencyMonitor {
   }
 
   /** Clears the event's samples. Returns true if there were any. */
-  forget(event: string): boolean {
+  reset(event: string): boolean {
     return this.#series.delete(event);
   }
 

@@ -1,7 +1,7 @@
 /** Redacts and quotes request arguments for MONITOR and SLOWLOG. */
 
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
-import { isWord } from '../protocol/arguments.ts';
+import { isKeyword } from '../protocol/arguments.ts';
 
 const redacted = Buffer.from('(redacted)');
 /** Matches the directives that hold a password or its username, including their aliases. */
@@ -10,12 +10,13 @@ const secretDirective = /(?:pass|auth|user|secret)$/i;
 const truncated = /\.\.\. \(\d+ more bytes\)$/;
 
 /** Returns the arguments with credentials replaced by `(redacted)`. */
-export function withoutPasswords(
+export function redactPasswords(
   { fullName }: CommandMetadata,
   args: readonly Buffer[],
 ): readonly Buffer[] {
-  const kept = { auth: 1, 'acl|setuser': 2 }[fullName];
-  if (kept !== undefined) return args.map((argument, at) => (at < kept ? argument : redacted));
+  const visibleCount = { auth: 1, 'acl|setuser': 2 }[fullName];
+  if (visibleCount !== undefined)
+    return args.map((argument, at) => (at < visibleCount ? argument : redacted));
   if (fullName === 'config|set') {
     const isSecret = (at: number): boolean =>
       at > 2 &&
@@ -25,7 +26,7 @@ export function withoutPasswords(
   }
   if (fullName !== 'hello') return args;
   const isAuth = (word: Buffer): boolean =>
-    isWord(word, 'auth') || /^(a|au|aut)\.{3} \(/i.test(`${word}`);
+    isKeyword(word, 'auth') || /^(a|au|aut)\.{3} \(/i.test(`${word}`);
   const auth = args.findIndex((argument, at) => at > 1 && isAuth(argument));
   const isSecret = (at: number): boolean => auth > 0 && (at === auth + 1 || at === auth + 2);
   return args.map((argument, at) => (isSecret(at) ? redacted : argument));
@@ -42,7 +43,7 @@ const escapes: { readonly [byte: number]: string } = {
 };
 
 /** Quotes and escapes an argument in the syntax that redis-cli parses. */
-export function quoted(argument: Buffer): string {
+export function quoteArgument(argument: Buffer): string {
   let text = '';
   for (const byte of argument) {
     const isPlain = byte >= 32 && byte < 127;

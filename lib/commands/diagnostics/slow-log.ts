@@ -7,11 +7,11 @@ import type { WaitTracker } from '../../base/runtime/long-waits.ts';
 import type { Session } from '../session/session.ts';
 import type { Settings } from '../settings/settings.ts';
 
-export interface SlowRequest {
+export interface SlowLogEntry {
   readonly id: number;
   /** Unix time in seconds. */
   readonly atSeconds: number;
-  readonly tookUs: number;
+  readonly durationUs: number;
   readonly args: readonly Buffer[];
   readonly address: string;
   readonly name: string;
@@ -21,23 +21,23 @@ export interface SlowRequest {
  * A wait is reported if it lasts at least this fraction of the slow log threshold, and at least
  * `minReportedWaitMs`.
  */
-const shareNamed = 0.1;
-const namedMinMs = 1;
+const reportedWaitFraction = 0.1;
+const minReportedWaitMs = 1;
 
 export class SlowLog {
-  #entries: SlowRequest[] = [];
+  #entries: SlowLogEntry[] = [];
   #lastId = -1;
   #thresholdMs = 0;
-  #entriesMax = 0;
+  #maxEntries = 0;
 
   constructor(settings: Settings, longWaits: WaitTracker) {
     const read = (): void => {
       const thresholdUs = settings.number('slowlog-log-slower-than');
       this.#thresholdMs = thresholdUs < 0 ? Number.POSITIVE_INFINITY : thresholdUs / 1000;
-      this.#entriesMax = settings.number('slowlog-max-len');
-      this.#entries = this.#entries.slice(0, this.#entriesMax);
+      this.#maxEntries = settings.number('slowlog-max-len');
+      this.#entries = this.#entries.slice(0, this.#maxEntries);
       longWaits.thresholdMs = this.isOn
-        ? Math.max(namedMinMs, this.#thresholdMs * shareNamed)
+        ? Math.max(minReportedWaitMs, this.#thresholdMs * reportedWaitFraction)
         : Number.POSITIVE_INFINITY;
     };
     settings.onChange('slowlog-log-slower-than', read);
@@ -47,40 +47,40 @@ export class SlowLog {
 
   /** False if the configuration disables the slow log. */
   get isOn(): boolean {
-    return this.#entriesMax > 0 && this.#thresholdMs !== Number.POSITIVE_INFINITY;
+    return this.#maxEntries > 0 && this.#thresholdMs !== Number.POSITIVE_INFINITY;
   }
 
   /** Newest first. */
-  get entries(): readonly SlowRequest[] {
+  get entries(): readonly SlowLogEntry[] {
     return this.#entries;
   }
 
-  isSlow(tookMs: number): boolean {
-    return tookMs >= this.#thresholdMs && this.isOn;
+  isSlow(durationMs: number): boolean {
+    return durationMs >= this.#thresholdMs && this.isOn;
   }
 
   /**
    * Returns how many of the oldest requests in a batch of `count` to skip because they would not
    * fit in the log. Skipped requests still consume entry ids.
    */
-  pass(count: number): number {
-    const passed = Math.max(0, count - this.#entriesMax);
-    this.#lastId += passed;
-    return passed;
+  skipOverflow(count: number): number {
+    const skipped = Math.max(0, count - this.#maxEntries);
+    this.#lastId += skipped;
+    return skipped;
   }
 
   /** `args` are retained, so they must not be borrowed buffers. */
-  add(session: Session, args: readonly Buffer[], tookMs: number, nowMs: number): void {
+  add(session: Session, args: readonly Buffer[], durationMs: number, nowMs: number): void {
     this.#lastId += 1;
     this.#entries.unshift({
       id: this.#lastId,
       atSeconds: Math.floor(nowMs / 1000),
-      tookUs: Math.round(tookMs * 1000),
+      durationUs: Math.round(durationMs * 1000),
       args,
       address: session.address,
       name: session.name,
     });
-    if (this.#entries.length > this.#entriesMax) this.#entries.pop();
+    if (this.#entries.length > this.#maxEntries) this.#entries.pop();
   }
 
   clear(): void {

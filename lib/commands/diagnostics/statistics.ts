@@ -7,7 +7,7 @@ import { errorPrefix } from '../../base/error-codes.ts';
 import { noop } from '../../base/later.ts';
 import type { ErrorReply } from '../../redis/resp/reply.ts';
 import { errorPrefixes } from '../protocol/error-prefixes.ts';
-import { Durations } from './durations.ts';
+import { DurationHistogram } from './durations.ts';
 
 /** Statistics for one command or subcommand, such as `get` or `client|list`. */
 export class CommandCounters {
@@ -18,7 +18,7 @@ export class CommandCounters {
    */
   busyMs = 0;
   /** Latency from the start of each call to its reply. */
-  readonly durations = new Durations();
+  readonly durations = new DurationHistogram();
   /**
    * Calls rejected before execution, for example for wrong arity, missing authentication or use
    * inside MULTI.
@@ -44,9 +44,9 @@ const bucketCount = 16;
  * Maximum number of distinct error prefixes, as in Redis. Clients can invent prefixes, so any
  * further ones are counted as ERR.
  */
-const errorCodesMax = 128;
+const maxErrorCodes = 128;
 
-/** Alerts depend on these codes, so they are counted separately even beyond `errorCodesMax`. */
+/** Alerts depend on these codes, so they are counted separately even beyond `maxErrorCodes`. */
 export const alertableErrors: readonly string[] = [
   ...errorPrefixes.map(({ code }) => code),
   ...['ERR', 'NOAUTH', 'NOPERM', 'WRONGPASS'],
@@ -75,18 +75,18 @@ export class Statistics {
   }
 
   /** Counts a command when it starts executing. */
-  started(nowMs: number): void {
+  countCommand(nowMs: number): void {
     this.commands += 1;
-    const tick = this.#turn(nowMs) % bucketCount;
+    const tick = this.#advanceWindow(nowMs) % bucketCount;
     this.#buckets[tick] = (this.#buckets[tick] ?? 0) + 1;
   }
 
-  answeredError(reply: ErrorReply): void {
+  countError(reply: ErrorReply): void {
     this.errors += 1;
-    const word = errorPrefix(reply.text);
-    if (word === 'UNCERTAIN') this.onUncertain();
-    const known = this.#errorsByCode.has(word) || this.#errorsByCode.size < errorCodesMax;
-    const code = known || alertableErrors.includes(word) ? word : 'ERR';
+    const prefix = errorPrefix(reply.text);
+    if (prefix === 'UNCERTAIN') this.onUncertain();
+    const known = this.#errorsByCode.has(prefix) || this.#errorsByCode.size < maxErrorCodes;
+    const code = known || alertableErrors.includes(prefix) ? prefix : 'ERR';
     this.#errorsByCode.set(code, (this.#errorsByCode.get(code) ?? 0) + 1);
   }
 
@@ -96,7 +96,7 @@ export class Statistics {
   }
 
   operationsPerSecond(nowMs: number): number {
-    this.#turn(nowMs);
+    this.#advanceWindow(nowMs);
     const recent = this.#buckets.reduce((sum, count) => sum + count, 0);
     return Math.round((recent * 1000) / (bucketMs * bucketCount));
   }
@@ -114,11 +114,11 @@ export class Statistics {
    * Advances the sliding window, clearing expired buckets. Returns the number of the current
    * interval.
    */
-  #turn(nowMs: number): number {
+  #advanceWindow(nowMs: number): number {
     const now = Math.floor(nowMs / bucketMs);
-    const passed = Math.min(now - this.#tick, bucketCount);
-    for (let step = 0; step < passed; step += 1) this.#buckets[(now - step) % bucketCount] = 0;
-    if (passed > 0) this.#tick = now;
+    const elapsed = Math.min(now - this.#tick, bucketCount);
+    for (let step = 0; step < elapsed; step += 1) this.#buckets[(now - step) % bucketCount] = 0;
+    if (elapsed > 0) this.#tick = now;
     return this.#tick;
   }
 }

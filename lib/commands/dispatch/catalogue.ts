@@ -3,7 +3,7 @@
  * does not implement.
  */
 import { AclCatalogue, type KnownCommand } from '../../redis/acl/catalogue.ts';
-import { categoriesOf } from '../acl/categories.ts';
+import { aclCategoriesOf } from '../acl/categories.ts';
 import type { Command } from '../core/command.ts';
 import { commandTable } from './table.ts';
 
@@ -29,17 +29,19 @@ const missing: readonly KnownCommand[] = Object.entries(onlyInRedis).flatMap(([l
   names.split(' ').map((name) => ({ name, categories: list.split(' ') })),
 );
 
-function known(row: Command): readonly KnownCommand[] {
-  const subcommands = (row.subcommands ?? []).map((sub) => factsOf(sub, `${row.name}|${sub.name}`));
+function catalogueEntries(row: Command): readonly KnownCommand[] {
+  const subcommands = (row.subcommands ?? []).map((sub) =>
+    toKnownCommand(sub, `${row.name}|${sub.name}`),
+  );
   const others = missing.filter(({ name }) => name.startsWith(`${row.name}|`));
-  return [factsOf(row, row.name), ...subcommands, ...others];
+  return [toKnownCommand(row, row.name), ...subcommands, ...others];
 }
 
-function factsOf(row: Command, fullName: string): KnownCommand {
-  return { name: fullName, categories: categoriesOf({ row, fullName }) };
+function toKnownCommand(row: Command, fullName: string): KnownCommand {
+  return { name: fullName, categories: aclCategoriesOf({ row, fullName }) };
 }
 
-export const catalogue = new AclCatalogue([
-  ...commandTable.flatMap(known),
+export const aclCatalogue = new AclCatalogue([
+  ...commandTable.flatMap(catalogueEntries),
   ...missing.filter(({ name }) => !name.includes('|')),
 ]);

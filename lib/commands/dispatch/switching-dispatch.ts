@@ -6,7 +6,7 @@ import type { MaybePromise } from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { CommandEntry } from '../core/command.ts';
 import type { Dispatch } from '../core/dispatch.ts';
-import type { Overlap } from '../metadata/command-metadata.ts';
+import type { PipelineOverlap } from '../metadata/command-metadata.ts';
 import type { Clients } from '../session/clients.ts';
 import type { Session } from '../session/session.ts';
 
@@ -42,7 +42,7 @@ export class SwitchingDispatch implements Dispatch {
     return this.#current?.find(args);
   }
 
-  overlaps(session: Session, args: readonly Buffer[], command?: CommandEntry): Overlap {
+  overlaps(session: Session, args: readonly Buffer[], command?: CommandEntry): PipelineOverlap {
     return this.#current?.overlaps(session, args, command) ?? false;
   }
 
@@ -50,8 +50,8 @@ export class SwitchingDispatch implements Dispatch {
     this.#current?.prefetch(requests);
   }
 
-  goesOn(): void {
-    this.#current?.goesOn();
+  heartbeat(): void {
+    this.#current?.heartbeat();
   }
 
   execute(session: Session, args: readonly Buffer[], command?: CommandEntry): MaybePromise<Reply> {

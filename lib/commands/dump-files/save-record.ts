@@ -16,7 +16,7 @@ export const dumpIdBytes = 8;
 
 const version = 1;
 /** Bounds the file when every backup gets a new name. */
-const dumpsMax = 1000;
+const maxDumps = 1000;
 
 export function withDump(
   record: SaveRecord | undefined,
@@ -25,7 +25,7 @@ export function withDump(
   savedAtMs: number,
 ): SaveRecord {
   const others = record?.dumps.filter(([other]) => other !== name) ?? [];
-  return { savedAtMs, dumps: [...others.slice(1 - dumpsMax), [name, id]] };
+  return { savedAtMs, dumps: [...others.slice(1 - maxDumps), [name, id]] };
 }
 
 export function encodeSaveRecord(record: SaveRecord): Buffer {

@@ -5,7 +5,7 @@ import type { Clock, System } from '../../base/runtime/ports.ts';
 import type { DataFiles } from '../../storage/engine/storage.ts';
 import { DumpDirectory, type DumpSource } from './dump-directory.ts';
 
-export class Saves {
+export class SaveManager {
   /** Connections whose SHUTDOWN SAVE is waiting for its dump, by client id. */
   readonly pendingShutdowns = new Set<number>();
   readonly #clock: Clock;
@@ -14,7 +14,7 @@ export class Saves {
   #finished: Promise<void> = Promise.resolve();
   /** Monotonic start time of the running save. */
   #beganAtMs: number | undefined;
-  #lastTookMs: number | undefined;
+  #lastDurationMs: number | undefined;
   #hasFailed = false;
   #completed = 0;
 
@@ -25,8 +25,8 @@ export class Saves {
   }
 
   /** Includes the saves of earlier processes. */
-  static async open(files: DataFiles, system: System, dbfilename: string): Promise<Saves> {
-    const saves = new Saves(files, system);
+  static async open(files: DataFiles, system: System, dbfilename: string): Promise<SaveManager> {
+    const saves = new SaveManager(files, system);
     await saves.#directory.recover(dbfilename);
     return saves;
   }
@@ -61,7 +61,7 @@ export class Saves {
       throw error;
     } finally {
       this.#beganAtMs = undefined;
-      this.#lastTookMs = this.#clock.monotonicMs() - beganAtMs;
+      this.#lastDurationMs = this.#clock.monotonicMs() - beganAtMs;
     }
   }
 
@@ -72,17 +72,20 @@ export class Saves {
     return [
       ['rdb_changes_since_last_save', 0],
       ['rdb_bgsave_in_progress', isRunning ? 1 : 0],
-      ['rdb_last_save_time', seconds(this.lastAtMs)],
+      ['rdb_last_save_time', msToSeconds(this.lastAtMs)],
       ['rdb_last_bgsave_status', this.#hasFailed ? 'err' : 'ok'],
-      ['rdb_last_bgsave_time_sec', this.#lastTookMs === undefined ? -1 : seconds(this.#lastTookMs)],
-      ['rdb_current_bgsave_time_sec', isRunning ? seconds(nowMs - beganAtMs) : -1],
+      [
+        'rdb_last_bgsave_time_sec',
+        this.#lastDurationMs === undefined ? -1 : msToSeconds(this.#lastDurationMs),
+      ],
+      ['rdb_current_bgsave_time_sec', isRunning ? msToSeconds(nowMs - beganAtMs) : -1],
       ['rdb_saves', this.#completed],
       // Unlike rdb_last_save_time, this never makes a restart look like a backup.
-      ['rdb_last_backup_time', seconds(this.#directory.savedAtMs ?? 0)],
+      ['rdb_last_backup_time', msToSeconds(this.#directory.savedAtMs ?? 0)],
     ];
   }
 }
 
-export function seconds(ms: number): number {
+export function msToSeconds(ms: number): number {
   return Math.floor(ms / 1000);
 }

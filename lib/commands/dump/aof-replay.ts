@@ -11,10 +11,10 @@ import { RedisError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/later.ts';
 import type { DumpPart } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import type { Call, CommandEntry } from '../core/command.ts';
+import type { CommandContext, CommandEntry } from '../core/command.ts';
 import type { Dispatch } from '../core/dispatch.ts';
-import { quoted } from '../diagnostics/shown-requests.ts';
-import { argument, clampedInteger } from '../protocol/arguments.ts';
+import { quoteArgument } from '../diagnostics/shown-requests.ts';
+import { argument, parseClampedInteger } from '../protocol/arguments.ts';
 import { errorPrefixes } from '../protocol/error-prefixes.ts';
 import { Session } from '../session/session.ts';
 import type { AofSupport } from './aof-support.ts';
@@ -22,7 +22,7 @@ import { addNewerCommands } from './replay-commands.ts';
 import { addHashCommands } from './replay-hashes.ts';
 import { ReplayKeyspace } from './replay-keyspace.ts';
 import { addStreamCommands } from './replay-streams.ts';
-import { type Args, keyword, ReplayTable, request } from './replay-table.ts';
+import { type Args, buildRequest, ReplayTable, toKeyword } from './replay-table.ts';
 import {
   LoadError,
   readSource,
@@ -35,7 +35,7 @@ import {
 const windowCommands = 256;
 const windowBytes = 256 * 1024;
 /** Distinct script errors that are logged. */
-const scriptErrorsMax = 100;
+const maxScriptErrors = 100;
 
 /** Commands that are not flagged as writes, but change something that later commands use. */
 const statefulCommands = new Set(['script|load', 'script|flush']);
@@ -44,26 +44,26 @@ const arrayCommand = /^ar(del|delrange|insert|mset|ring|seek|set)$/;
 
 /** Replays `source` and calls `use` with the result, which it may read several times. */
 export function replayAof<T>(
-  { ports, ownNames }: Call,
+  { deps, canonicalCommands }: CommandContext,
   aof: AofSupport | undefined,
   source: Source,
   use: (parts: () => AsyncIterable<SourcePart>) => Promise<T>,
 ): Promise<T> {
   if (aof === undefined) throw new LoadError('this node cannot replay append-only files');
-  const keyspace = new ReplayKeyspace(ports);
-  const table = new ReplayTable(ownNames.entries.map(({ row }) => row));
+  const keyspace = new ReplayKeyspace(deps);
+  const table = new ReplayTable(canonicalCommands.entries.map(({ row }) => row));
   keyspace.install(table);
   addNewerCommands(table);
   addHashCommands(table, keyspace.marker);
   addStreamCommands(table);
   return aof.withScratchNode(table.rows, async (node) => {
     const replay = new Replay(node.dispatch, keyspace);
-    for await (const part of readSource(ports, source)) await replay.apply(part);
+    for await (const part of readSource(deps, source)) await replay.apply(part);
     await replay.save();
     await node.stop();
     return use(async function* () {
       for (const ignored of replay.ignored) yield { ignored };
-      for await (const part of readSource(ports, { format: 'rdb', paths: [node.dumpPath] })) {
+      for await (const part of readSource(deps, { format: 'rdb', paths: [node.dumpPath] })) {
         yield 'dump' in part ? keyspace.decode(part) : part;
       }
     });
@@ -82,7 +82,7 @@ class Replay {
   readonly #keyspace: ReplayKeyspace;
   readonly #session = Object.assign(new Session(0, '', '', 0), {
     authenticated: true,
-    mayWait: false,
+    mayBlock: false,
   });
   #inFlight: InFlight[] = [];
   #inFlightBytes = 0;
@@ -104,19 +104,19 @@ class Replay {
   }
 
   save(): Promise<void> {
-    return this.#send(0, request('save'), undefined);
+    return this.#send(0, buildRequest('save'), undefined);
   }
 
   async #applyPreamble(part: DumpPart): Promise<void> {
     if ('ignored' in part) this.ignored.add(part.ignored);
     else if ('library' in part)
-      await this.#send(0, request('function', 'restore', part.library), part);
+      await this.#send(0, buildRequest('function', 'restore', part.library), part);
     else {
       const dump =
         'dump' in part ? part.dump : this.#keyspace.placeholderDump(part.unsupportedType);
       await this.#send(
         part.db,
-        request('restore', part.key, part.expireAtMs, dump, 'absttl'),
+        buildRequest('restore', part.key, part.expireAtMs, dump, 'absttl'),
         part,
       );
     }
@@ -126,16 +126,16 @@ class Replay {
     const { args, path } = command;
     if (path !== this.#path) this.#db = 0;
     this.#path = path;
-    const name = keyword(args[0]);
-    if (name === 'select' && args.length === 2) this.#db = clampedInteger(argument(args, 1));
+    const name = toKeyword(args[0]);
+    if (name === 'select' && args.length === 2) this.#db = parseClampedInteger(argument(args, 1));
     else if (!commandsWithoutEffect.has(name))
       await this.#send(this.#db, this.#translate(name, args), command);
   }
 
   #translate(name: string, args: Args): Args {
     const [, key, slot, payload] = args;
-    if (name === 'cluster' && keyword(key) === 'flushslot' && slot !== undefined) {
-      return request('trimslots', 'ranges', 1, slot, slot);
+    if (name === 'cluster' && toKeyword(key) === 'flushslot' && slot !== undefined) {
+      return buildRequest('trimslots', 'ranges', 1, slot, slot);
     }
     const entry = this.#dispatch.find(args);
     if (entry !== undefined && isDataCommand(entry)) {
@@ -149,7 +149,7 @@ class Replay {
     const type = arrayCommand.test(name)
       ? 'array'
       : `written by the unknown command ${nameOf(args)}`;
-    return request('set', key, this.#keyspace.placeholder(type), 'keepttl');
+    return buildRequest('set', key, this.#keyspace.placeholder(type), 'keepttl');
   }
 
   /** Pipelines commands by the same rule as a client connection. */
@@ -189,7 +189,7 @@ class Replay {
     if (entry?.isScript !== true)
       return code === 'WRONGTYPE' && entry?.keysOf(origin.args).length === 1;
     if (code === 'NOSCRIPT' || errorPrefixes.some((known) => known.code === code)) return false;
-    if (this.ignored.size < scriptErrorsMax)
+    if (this.ignored.size < maxScriptErrors)
       this.ignored.add(`the rest of a failed script: ${text}`);
     return true;
   }
@@ -201,7 +201,7 @@ function isDataCommand({ mayWrite, fullName, row }: CommandEntry): boolean {
 }
 
 function nameOf(args: Args): string {
-  return quoted(Buffer.from(keyword(args[0]).toUpperCase()));
+  return quoteArgument(Buffer.from(toKeyword(args[0]).toUpperCase()));
 }
 
 function failure(origin: SourcePart | undefined, reason: string): LoadError {
@@ -209,6 +209,6 @@ function failure(origin: SourcePart | undefined, reason: string): LoadError {
   if (origin !== undefined && 'args' in origin) {
     step = `${nameOf(origin.args)} at byte ${origin.offset} of ${JSON.stringify(origin.path)}`;
   } else if (origin !== undefined && 'key' in origin)
-    step = `restoring ${quoted(origin.key.subarray(0, 200))}`;
+    step = `restoring ${quoteArgument(origin.key.subarray(0, 200))}`;
   return new LoadError(`${step} failed: ${reason}`);
 }

@@ -5,24 +5,24 @@ import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import type { RdbCollection, RdbGroup, RdbStream } from '../../redis/rdb/value.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import { listPaced, mapPaced } from '../collections/pacing.ts';
-import { type Call, wallMsOf } from '../core/command.ts';
-import { groupsOf } from '../stream/consumer-group.ts';
+import { collectWithHeartbeats, mapWithHeartbeats } from '../collections/pacing.ts';
+import { type CommandContext, wallMsOf } from '../core/command.ts';
+import { listConsumerGroups } from '../stream/consumer-group.ts';
 import { Stream } from '../stream/stream.ts';
 import {
-  consumersOf,
-  consumerValue,
-  entryName,
-  entryValue,
-  factsName,
-  factsValue,
-  groupName,
-  groupValue,
-  pendingOf,
-  pendingValue,
+  consumerPrefix,
+  encodeConsumer,
+  encodeGroupState,
+  encodePendingEntry,
+  encodeStreamEntry,
+  encodeStreamMetadata,
+  entryElementName,
+  groupElementName,
+  groupPendingPrefix,
+  streamMetadataName,
 } from '../stream/stream-elements.ts';
 
-export function contentsOf(call: Call, elements: KeyElements): RdbCollection {
+export function toRdbCollection(call: CommandContext, elements: KeyElements): RdbCollection {
   const pairs = ({ name, value }: Element): [string, string] => [name, value];
   switch (elements.kind) {
     case 'hash':
@@ -30,14 +30,14 @@ export function contentsOf(call: Call, elements: KeyElements): RdbCollection {
     case 'set':
       return { type: 'set', members: [...elements].map(({ name }) => name) };
     case 'list': {
-      const items = mapPaced(call, elements.ranked('name').range(), ({ value }) => value);
+      const items = mapWithHeartbeats(call, elements.ranked('name').range(), ({ value }) => value);
       return { type: 'list', items };
     }
     case 'sortedSet': {
       const members = elements.ranked('value').range();
       return {
         type: 'sortedSet',
-        members: mapPaced(call, members, ({ name, value }) => [name, decodeScore(value)]),
+        members: mapWithHeartbeats(call, members, ({ name, value }) => [name, decodeScore(value)]),
       };
     }
     case 'stream':
@@ -45,14 +45,14 @@ export function contentsOf(call: Call, elements: KeyElements): RdbCollection {
   }
 }
 
-function streamContents(call: Call, stream: Stream): RdbStream {
-  const { extent } = stream;
+function streamContents(call: CommandContext, stream: Stream): RdbStream {
+  const { stats } = stream;
   return {
-    entries: listPaced(call, stream.range()),
-    lastId: extent.lastId,
-    maxDeletedId: extent.maxDeletedId,
-    entriesAdded: extent.entriesAdded,
-    groups: groupsOf(stream).map((group) => ({
+    entries: collectWithHeartbeats(call, stream.range()),
+    lastId: stats.lastId,
+    maxDeletedId: stats.maxDeletedId,
+    entriesAdded: stats.entriesAdded,
+    groups: listConsumerGroups(stream).map((group) => ({
       name: group.name,
       ...group.state,
       pending: [...group.pending()],
@@ -62,13 +62,13 @@ function streamContents(call: Call, stream: Stream): RdbStream {
 }
 
 /** The type and elements of a collection restored from a dump. */
-export interface Contents {
+export interface CollectionContents {
   readonly kind: ElementKind;
   readonly elements: readonly (readonly [name: string, value: string])[];
 }
 
-export function elementsFor(call: Call, value: RdbCollection): Contents {
-  const mark = (): number => call.ports.system.random.u48();
+export function fromRdbCollection(call: CommandContext, value: RdbCollection): CollectionContents {
+  const mark = (): number => call.deps.system.random.u48();
   const kind = value.type;
   switch (value.type) {
     case 'hash':
@@ -78,39 +78,48 @@ export function elementsFor(call: Call, value: RdbCollection): Contents {
     case 'list':
       return {
         kind,
-        elements: listPaced(call, assignListPositions(value.items, wallMsOf(call), mark)),
+        elements: collectWithHeartbeats(
+          call,
+          assignListPositions(value.items, wallMsOf(call), mark),
+        ),
       };
     case 'sortedSet':
       return {
         kind,
-        elements: mapPaced(call, value.members, ([member, score]) => [member, encodeScore(score)]),
+        elements: mapWithHeartbeats(call, value.members, ([member, score]) => [
+          member,
+          encodeScore(score),
+        ]),
       };
     case 'stream':
       return { kind, elements: streamElements(call, value) };
   }
 }
 
-function streamElements(call: Call, stream: RdbStream): Contents['elements'] {
+function streamElements(call: CommandContext, stream: RdbStream): CollectionContents['elements'] {
   const { entries, lastId, maxDeletedId, entriesAdded, groups } = stream;
   const removed = entriesAdded - entries.length;
   return [
-    [factsName, factsValue({ lastId, maxDeletedId, removed })],
-    ...mapPaced(
+    [streamMetadataName, encodeStreamMetadata({ lastId, maxDeletedId, removed })],
+    ...mapWithHeartbeats(
       call,
       entries,
-      ({ id, fields }) => [entryName(id), entryValue(id, fields)] as const,
+      ({ id, fields }) => [entryElementName(id), encodeStreamEntry(id, fields)] as const,
     ),
     ...groups.flatMap(groupElements),
   ];
 }
 
-function groupElements(group: RdbGroup): Contents['elements'] {
+function groupElements(group: RdbGroup): CollectionContents['elements'] {
   const { name, consumers, pending } = group;
   return [
-    [groupName(name), groupValue(group)],
+    [groupElementName(name), encodeGroupState(group)],
     ...consumers.map(
-      (consumer) => [consumersOf(name) + consumer.name, consumerValue(consumer.seenAtMs)] as const,
+      (consumer) =>
+        [consumerPrefix(name) + consumer.name, encodeConsumer(consumer.seenAtMs)] as const,
     ),
-    ...pending.map((one) => [pendingOf(name) + one.id, pendingValue(name, one)] as const),
+    ...pending.map(
+      (entry) => [groupPendingPrefix(name) + entry.id, encodePendingEntry(name, entry)] as const,
+    ),
   ];
 }

@@ -2,25 +2,25 @@
 import { RedisError } from '../../base/errors.ts';
 import type { UnsupportedKey } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import type { Call, Command, Handler } from '../core/command.ts';
-import type { Ports } from '../core/ports.ts';
-import { quoted } from '../diagnostics/shown-requests.ts';
-import { Options } from '../protocol/arguments.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
+import type { CommandDeps } from '../core/ports.ts';
+import { quoteArgument } from '../diagnostics/shown-requests.ts';
+import { OptionReader } from '../protocol/arguments.ts';
 import { replayAof } from './aof-replay.ts';
 import type { AofSupport } from './aof-support.ts';
 import { LoadError, readSource, type SourcePart } from './source-reader.ts';
 import { type SourceChoice, selectSource } from './source-selection.ts';
-import { beside, unseen } from './unseen.ts';
+import { createInternalContext, withNewSession } from './unseen.ts';
 
 /** How many unsupported keys an error names, and how much of each name it shows. */
-const namedKeysMax = 20;
-const shownKeyBytesMax = 1024;
+const maxNamedKeys = 20;
+const maxShownKeyBytes = 1024;
 /**
  * Limits on each batch of concurrent RESTOREs. The byte limit is low because a payload can hold
  * nearly one element per byte, and each element may become a record.
  */
-const roundKeys = 100;
-const roundBytes = 64 * 1024;
+const maxBatchKeys = 100;
+const maxBatchBytes = 64 * 1024;
 
 interface LoadOptions {
   readonly choice: SourceChoice;
@@ -29,35 +29,39 @@ interface LoadOptions {
 }
 
 function readOptions(args: readonly Buffer[]): LoadOptions {
-  const options = new Options(args, 1);
+  const options = new OptionReader(args, 1);
   let choice: SourceChoice = 'newest';
   let [replaces, skipsUnsupported] = [false, false];
   while (!options.done) {
     if (options.take('replace')) replaces = true;
     else if (options.take('skipunsupported')) skipsUnsupported = true;
-    else if (choice !== 'newest') options.refuse();
+    else if (choice !== 'newest') options.reject();
     else if (options.take('rdb')) choice = 'rdb';
     else if (options.take('aof')) choice = 'aof';
     else if (options.take('file')) choice = { path: options.value().toString() };
-    else options.refuse();
+    else options.reject();
   }
   return { choice, replaces, skipsUnsupported };
 }
 
 /** Returns the number of keys stored. */
-async function load(call: Call, args: readonly Buffer[], aof?: AofSupport): Promise<Reply> {
+async function load(
+  call: CommandContext,
+  args: readonly Buffer[],
+  aof?: AofSupport,
+): Promise<Reply> {
   const options = readOptions(args);
-  const { ports } = call;
-  ports.cluster.members.requireAll('collections', 'DYN.LOAD');
+  const { deps } = call;
+  deps.cluster.members.requireAll('collections', 'DYN.LOAD');
   try {
-    const source = await selectSource({ ...ports, aof }, options.choice);
-    ports.system.log.notice('DYN.LOAD started', { files: source.paths });
+    const source = await selectSource({ ...deps, aof }, options.choice);
+    deps.system.log.notice('DYN.LOAD started', { files: source.paths });
     const loader = new Loader(call, options.replaces);
-    if ((await check(ports, readSource(ports, source), options)) === 'valid') {
-      return await loader.load(readSource(ports, source));
+    if ((await check(deps, readSource(deps, source), options)) === 'valid') {
+      return await loader.load(readSource(deps, source));
     }
     return await replayAof(call, aof, source, async (parts) => {
-      await check(ports, parts(), options);
+      await check(deps, parts(), options);
       return loader.load(parts());
     });
   } catch (error) {
@@ -68,7 +72,7 @@ async function load(call: Call, args: readonly Buffer[], aof?: AofSupport): Prom
 
 /** Throws a LoadError unless every key can be stored. Stops at the first logged command. */
 async function check(
-  ports: Ports,
+  ports: CommandDeps,
   parts: AsyncIterable<SourcePart>,
   { skipsUnsupported }: LoadOptions,
 ): Promise<'valid' | 'needs replay'> {
@@ -84,7 +88,7 @@ async function check(
     }
     if ('dump' in part || skipsUnsupported) continue;
     unsupported += 1;
-    if (unsupported <= namedKeysMax) named.push(describeKey(part));
+    if (unsupported <= maxNamedKeys) named.push(describeKey(part));
   }
   if (unsupported === 0) return 'valid';
   const more = unsupported > named.length ? ` and ${unsupported - named.length} more` : '';
@@ -93,12 +97,12 @@ async function check(
   );
 }
 
-function hasExpired({ system }: Ports, expireAtMs: number): boolean {
+function hasExpired({ system }: CommandDeps, expireAtMs: number): boolean {
   return expireAtMs !== 0 && expireAtMs <= system.clock.wallMs();
 }
 
 function describeKey({ db, key, unsupportedType }: UnsupportedKey): string {
-  return `${quoted(key.subarray(0, shownKeyBytesMax))} in database ${db} (${unsupportedType})`;
+  return `${quoteArgument(key.subarray(0, maxShownKeyBytes))} in database ${db} (${unsupportedType})`;
 }
 
 type Request = readonly (string | Buffer)[];
@@ -108,18 +112,18 @@ type Request = readonly (string | Buffer)[];
  * many keys were loaded.
  */
 class Loader {
-  readonly #call: Call;
+  readonly #call: CommandContext;
   readonly #replaces: boolean;
-  #round: { readonly db: number; readonly request: Request }[] = [];
-  #roundBytes = 0;
+  #batch: { readonly db: number; readonly request: Request }[] = [];
+  #batchBytes = 0;
   #stored = 0;
   #existing = 0;
   #expired = 0;
   #unsupported = 0;
   readonly #ignored = new Set<string>();
 
-  constructor(call: Call, replaces: boolean) {
-    this.#call = unseen(call);
+  constructor(call: CommandContext, replaces: boolean) {
+    this.#call = createInternalContext(call);
     this.#replaces = replaces;
   }
 
@@ -131,7 +135,7 @@ class Loader {
       throw error instanceof LoadError ? this.#interrupted(`ERR ${error.message}`) : error;
     }
     await this.#store();
-    const { log } = this.#call.ports.system;
+    const { log } = this.#call.deps.system;
     for (const data of this.#ignored) log.warning(`DYN.LOAD ignored ${JSON.stringify(data)}`);
     log.notice('DYN.LOAD finished', {
       loaded: this.#stored,
@@ -154,33 +158,34 @@ class Loader {
       this.#check(await this.#run(0, 'function|restore', request));
       return;
     }
-    const { ports } = this.#call;
-    if (hasExpired(ports, part.expireAtMs)) {
+    const { deps } = this.#call;
+    if (hasExpired(deps, part.expireAtMs)) {
       this.#expired += 1;
       return;
     }
     if ('unsupportedType' in part) {
       this.#unsupported += 1;
-      ports.system.log.warning(`DYN.LOAD skipped the unsupported key ${describeKey(part)}`);
+      deps.system.log.warning(`DYN.LOAD skipped the unsupported key ${describeKey(part)}`);
       return;
     }
     const { db, key, expireAtMs, dump } = part;
     const replace = this.#replaces ? ['REPLACE'] : [];
     const request = ['RESTORE', key, String(expireAtMs), dump, 'ABSTTL', ...replace];
-    this.#round.push({ db, request });
-    this.#roundBytes += dump.length;
-    if (this.#round.length >= roundKeys || this.#roundBytes >= roundBytes) await this.#store();
+    this.#batch.push({ db, request });
+    this.#batchBytes += dump.length;
+    if (this.#batch.length >= maxBatchKeys || this.#batchBytes >= maxBatchBytes)
+      await this.#store();
   }
 
   async #store(): Promise<void> {
-    const round = this.#round;
-    this.#round = [];
-    this.#roundBytes = 0;
-    const restores = round.map(({ db, request }) => this.#restore(db, request));
+    const batch = this.#batch;
+    this.#batch = [];
+    this.#batchBytes = 0;
+    const restores = batch.map(({ db, request }) => this.#restore(db, request));
     const replies = await Promise.all(restores);
-    const refused = replies.filter((reply) => reply instanceof ErrorReply).length;
-    this.#stored += replies.length - refused;
-    this.#existing += refused;
+    const rejected = replies.filter((reply) => reply instanceof ErrorReply).length;
+    this.#stored += replies.length - rejected;
+    this.#existing += rejected;
     for (const reply of replies) this.#check(reply);
   }
 
@@ -198,12 +203,12 @@ class Loader {
 
   async #run(db: number, name: string, request: Request): Promise<Reply | undefined> {
     const words = request.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
-    const entry = this.#call.commands.named(name);
+    const entry = this.#call.commands.findByFullName(name);
     const refusal = entry?.writes
-      ? this.#call.ports.health.diskRefusal(entry, words, db)
+      ? this.#call.deps.health.diskFullError(entry, words, db)
       : undefined;
     if (refusal !== undefined) return new ErrorReply(refusal);
-    return await entry?.run(beside(this.#call, db), words);
+    return await entry?.run(withNewSession(this.#call, db), words);
   }
 
   /** Throws on an error reply, unless it only says that the key or library already exists. */

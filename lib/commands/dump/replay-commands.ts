@@ -11,45 +11,51 @@ import { encodeScore } from '../../model/collections/scores.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
-import { anyElementsOf, replaceElements, together } from '../collections/elements.ts';
-import type { Call, Handler } from '../core/command.ts';
-import { lookUp, update } from '../keyspace/access.ts';
+import { anyElementsOf, atomicOnKeys, replaceElements } from '../collections/elements.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
+import { lookUpString, updateKey } from '../keyspace/access.ts';
 import { readEach } from '../keyspace/fan-out.ts';
-import { countedKeys } from '../metadata/command-metadata.ts';
-import { argument, clampedInteger, integer64, integerWithin } from '../protocol/arguments.ts';
-import { type Args, keyword, type ReplayTable, request } from './replay-table.ts';
+import { keysAfterNumkeys } from '../metadata/command-metadata.ts';
+import {
+  argument,
+  parseClampedInteger,
+  parseInt64Argument,
+  parseIntegerInRange,
+} from '../protocol/arguments.ts';
+import { type Args, buildRequest, type ReplayTable, toKeyword } from './replay-table.ts';
 
 export function addNewerCommands(table: ReplayTable): void {
   const [set, del] = [table.handlerOf('set'), table.handlerOf('del')];
   table.rewrite('set', (args) => {
-    const at = args.findIndex((word, index) => index > 2 && /^ifd?(eq|ne)$/.test(keyword(word)));
+    const at = args.findIndex((word, index) => index > 2 && /^ifd?(eq|ne)$/.test(toKeyword(word)));
     return at < 0 ? args : args.toSpliced(at, 2);
   });
   for (const name of ['delex', 'delifeq']) {
-    table.add(name, -2, (call, args) => del(call, request('del', argument(args, 1))));
+    table.add(name, -2, (call, args) => del(call, buildRequest('del', argument(args, 1))));
   }
   table.add('msetex', -4, async (call, args) => {
-    const end = 2 + 2 * integerWithin(argument(args, 1), 1, (args.length - 2) / 2, syntaxError);
-    const expiry = args.slice(end).filter((word) => !/^[nx]x$/.test(keyword(word)));
+    const end =
+      2 + 2 * parseIntegerInRange(argument(args, 1), 1, (args.length - 2) / 2, syntaxError);
+    const expiry = args.slice(end).filter((word) => !/^[nx]x$/.test(toKeyword(word)));
     for (let at = 2; at < end; at += 2) {
-      await set(call, [...request('set'), ...args.slice(at, at + 2), ...expiry]);
+      await set(call, [...buildRequest('set'), ...args.slice(at, at + 2), ...expiry]);
     }
     return ok;
   });
   table.wrap('bitop', (original) => (call, args) => {
-    const operator = bitOperators.get(keyword(args[1]));
+    const operator = bitOperators.get(toKeyword(args[1]));
     return (operator === undefined ? original : bitop(operator))(call, args);
   });
   for (const name of ['zunionstore', 'zinterstore']) {
     table.wrap(name, (original) => (call, args) => {
-      const options = args.slice(3 + countedKeys(args, 2).length);
-      return (options.map(keyword).includes('count') ? storeCounts : original)(call, args);
+      const options = args.slice(3 + keysAfterNumkeys(args, 2).length);
+      return (options.map(toKeyword).includes('count') ? storeCounts : original)(call, args);
     });
   }
   table.wrap('pfcount', (original) => cachingCount(original, table.handlerOf('setrange')));
   // Newer servers truncate the index to 32 bits, and so accept some that are out of range.
   table.rewrite('lset', (args) =>
-    args.toSpliced(2, 1, ...request(BigInt.asIntN(32, integer64(argument(args, 2))))),
+    args.toSpliced(2, 1, ...buildRequest(BigInt.asIntN(32, parseInt64Argument(argument(args, 2))))),
   );
   // TRIMSLOTS RANGES count first last [first last ...]
   table.add('trimslots', -5, (call, args) => deleteSlots(call, args.slice(3)));
@@ -57,7 +63,7 @@ export function addNewerCommands(table: ReplayTable): void {
 
 /** Redis logs PFCOUNT because it caches the result in bytes 8 to 15 of the value. */
 function cachingCount(pfcount: Handler, setrange: Handler): Handler {
-  return together(
+  return atomicOnKeys(
     (args) => args.slice(1),
     (call, args) =>
       andThen(pfcount(call, args), (count) => {
@@ -66,10 +72,10 @@ function cachingCount(pfcount: Handler, setrange: Handler): Handler {
         if (args.length > 2 || !isCount) return count;
         const cache = Buffer.alloc(8);
         cache.writeBigUInt64LE(BigInt.asUintN(64, BigInt(count)));
-        return andThen(lookUp(call, key), (value) =>
+        return andThen(lookUpString(call, key), (value) =>
           value === undefined
             ? count
-            : andThen(setrange(call, request('setrange', key, 8, cache)), () => count),
+            : andThen(setrange(call, buildRequest('setrange', key, 8, cache)), () => count),
         );
       }),
   );
@@ -86,11 +92,11 @@ const bitOperators = new Map<string, BitOperator>([
 ]);
 
 function bitop(operator: BitOperator): Handler {
-  return together(
+  return atomicOnKeys(
     (args) => args.slice(2),
     (call, args) =>
       andThen(
-        readEach(call, args.slice(3), (key) => lookUp(call, key)),
+        readEach(call, args.slice(3), (key) => lookUpString(call, key)),
         (found) => {
           const bytes = combineBits(
             operator,
@@ -100,7 +106,7 @@ function bitop(operator: BitOperator): Handler {
             bytes.length === 0
               ? ({ kind: 'delete' } as const)
               : ({ kind: 'set', bytes, expireAtMs: 0 } as const);
-          return andThen(update(call, argument(args, 2), change), () => ok);
+          return andThen(updateKey(call, argument(args, 2), change), () => ok);
         },
       ),
   );
@@ -122,12 +128,12 @@ function combineBits(operator: BitOperator, sources: Args): Buffer {
 }
 
 /** AGGREGATE COUNT: a member's score is the sum of the weights of the sets that contain it. */
-const storeCounts = together(
-  (args) => [argument(args, 1), ...countedKeys(args, 2)],
+const storeCounts = atomicOnKeys(
+  (args) => [argument(args, 1), ...keysAfterNumkeys(args, 2)],
   (call, args) => {
-    const name = keyword(args[0]);
-    const keys = countedKeys(args, 2);
-    const options = args.slice(3 + keys.length).map(keyword);
+    const name = toKeyword(args[0]);
+    const keys = keysAfterNumkeys(args, 2);
+    const options = args.slice(3 + keys.length).map(toKeyword);
     const weightsAt = options.lastIndexOf('weights') + 1;
     const totals = new Map<string, { member: string; score: number; sets: number }>();
     for (const [at, key] of keys.entries()) {
@@ -154,11 +160,11 @@ const storeCounts = together(
  * Deletes the keys of slots that were migrated to another cluster node. `bounds` holds pairs of
  * first and last slot, inclusive.
  */
-async function deleteSlots({ coordinator, ports }: Call, bounds: Args): Promise<Reply> {
-  const limits = bounds.map((bound) => clampedInteger(bound));
+async function deleteSlots({ coordinator, deps }: CommandContext, bounds: Args): Promise<Reply> {
+  const limits = bounds.map((bound) => parseClampedInteger(bound));
   const isDeleted = (slot: number): boolean =>
     limits.some((first, at) => at % 2 === 0 && slot >= first && slot <= (limits[at + 1] ?? -1));
-  for (let db = 0; db < ports.settings.number('databases'); db += 1) {
+  for (let db = 0; db < deps.settings.number('databases'); db += 1) {
     if ((await coordinator.counts(db, 'whole ring')).keys === 0) continue;
     let cursor = 0n;
     do {

@@ -7,10 +7,10 @@ import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { ok } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { elementsAt, together } from '../collections/elements.ts';
+import { atomicOnKeys, elementsAt } from '../collections/elements.ts';
 import type { Handler } from '../core/command.ts';
-import { argument, firstKey, integerWithin } from '../protocol/arguments.ts';
-import { type Args, keyword, type ReplayTable } from './replay-table.ts';
+import { argument, firstKey, parseIntegerInRange } from '../protocol/arguments.ts';
+import { type Args, type ReplayTable, toKeyword } from './replay-table.ts';
 
 interface FieldRequest {
   /** Names, or alternating names and values. */
@@ -69,7 +69,7 @@ export function addHashCommands(table: ReplayTable, marker: string): void {
 
 /** `step` is the number of arguments per field. */
 function onFields(step: number, change: FieldChange, read: (args: Args) => FieldRequest): Handler {
-  return together(firstKey, (call, args) => {
+  return atomicOnKeys(firstKey, (call, args) => {
     const { fields, options } = read(args);
     if (fields.length % step !== 0) throw new RedisError(syntaxError);
     const hash = elementsAt(call, argument(args, 1), 'hash');
@@ -83,15 +83,15 @@ function onFields(step: number, change: FieldChange, read: (args: Args) => Field
 
 /** Options may precede or follow `FIELDS count ...`. */
 function readFields(args: Args, step: number): FieldRequest {
-  const start = 2 + args.findIndex((word, at) => at > 1 && keyword(word) === 'fields');
+  const start = 2 + args.findIndex((word, at) => at > 1 && toKeyword(word) === 'fields');
   if (start < 2 || start >= args.length) throw new RedisError(syntaxError);
-  const count = integerWithin(
+  const count = parseIntegerInRange(
     argument(args, start - 1),
     0,
     (args.length - start) / step,
     syntaxError,
   );
   const end = start + count * step;
-  const options = [...args.slice(2, start - 2), ...args.slice(end)].map(keyword);
+  const options = [...args.slice(2, start - 2), ...args.slice(end)].map(toKeyword);
   return { fields: args.slice(start, end), options };
 }

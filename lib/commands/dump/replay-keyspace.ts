@@ -16,12 +16,12 @@ import { decodeDump, encodeDump, isValidDump } from '../../redis/rdb/dump.ts';
 import type { DumpedKey, UnsupportedKey } from '../../redis/rdb/dump-file.ts';
 import { hashWithFieldExpiry, UnsupportedValue } from '../../redis/rdb/extensions.ts';
 import { ok } from '../../redis/resp/reply.ts';
-import type { Ports } from '../core/ports.ts';
-import { argument, clampedInteger, expiryForms } from '../protocol/arguments.ts';
-import { type Args, keyword, type ReplayTable, request } from './replay-table.ts';
+import type { CommandDeps } from '../core/ports.ts';
+import { argument, expiryForms, parseClampedInteger } from '../protocol/arguments.ts';
+import { type Args, buildRequest, type ReplayTable, toKeyword } from './replay-table.ts';
 
 /** Longer than any replay takes. */
-const replayMsMax = 365 * 24 * 3600 * 1000;
+const maxReplayMs = 365 * 24 * 3600 * 1000;
 /** Commands with an expiry time as their second argument, and its unit in milliseconds. */
 const expiryUnits = {
   expire: 1000,
@@ -43,9 +43,9 @@ export class ReplayKeyspace {
   /** Indexed by the database number in the log. */
   readonly #scratchDbs: number[];
 
-  constructor({ system, settings }: Ports) {
+  constructor({ system, settings }: CommandDeps) {
     this.marker = system.random.bytes(16).toString('hex');
-    this.#postponementMs = Math.ceil(system.clock.wallMs() / 1000) * 1000 + replayMsMax;
+    this.#postponementMs = Math.ceil(system.clock.wallMs() / 1000) * 1000 + maxReplayMs;
     this.#scratchDbs = Array.from({ length: settings.number('databases') }, (_, db) => db);
   }
 
@@ -88,7 +88,9 @@ export class ReplayKeyspace {
     table.rewrite('set', (args) => this.#postponeOption(args, 3));
     table.rewrite('getex', (args) => this.#postponeOption(args, 2));
     for (const name of ['restore', 'restore-asking']) {
-      table.rewrite(name, (args) => (keyword(args[2]) === '0' ? args : this.#postpone(args, 2, 1)));
+      table.rewrite(name, (args) =>
+        toKeyword(args[2]) === '0' ? args : this.#postpone(args, 2, 1),
+      );
     }
     for (const [name, unitMs] of Object.entries({ ttl: 1000, pttl: 1 })) {
       table.wrap(
@@ -104,12 +106,12 @@ export class ReplayKeyspace {
     table.rewrite('select', (args) => this.#mapDb(args, 1));
     table.rewrite('move', (args) => this.#mapDb(args, 2));
     table.rewrite('copy', (args) => {
-      const at = args.findLastIndex((word) => keyword(word) === 'db');
+      const at = args.findLastIndex((word) => toKeyword(word) === 'db');
       return at > 2 && at + 1 < args.length ? this.#mapDb(args, at + 1) : args;
     });
-    table.add('swapdb', 3, ({ unit }, args) => {
-      const [a = 0, b = 0] = args.slice(1).map((db) => clampedInteger(db));
-      if (unit !== undefined) throw new RedisError('ERR SWAPDB cannot be replayed in a script');
+    table.add('swapdb', 3, ({ txn }, args) => {
+      const [a = 0, b = 0] = args.slice(1).map((db) => parseClampedInteger(db));
+      if (txn !== undefined) throw new RedisError('ERR SWAPDB cannot be replayed in a script');
       [this.#scratchDbs[a], this.#scratchDbs[b]] = [this.scratchDb(b), this.scratchDb(a)];
       return ok;
     });
@@ -127,17 +129,21 @@ export class ReplayKeyspace {
   }
 
   #mapDb(args: Args, at: number): Args {
-    return args.toSpliced(at, 1, ...request(this.scratchDb(clampedInteger(argument(args, at)))));
+    return args.toSpliced(
+      at,
+      1,
+      ...buildRequest(this.scratchDb(parseClampedInteger(argument(args, at)))),
+    );
   }
 
   #postpone(args: Args, at: number, unitMs: number): Args {
-    const time = Math.min(Math.max(clampedInteger(argument(args, at)), 0), maxU48);
-    return args.toSpliced(at, 1, ...request(time + this.#postponementMs / unitMs));
+    const time = Math.min(Math.max(parseClampedInteger(argument(args, at)), 0), maxU48);
+    return args.toSpliced(at, 1, ...buildRequest(time + this.#postponementMs / unitMs));
   }
 
   #postponeOption(args: Args, from: number): Args {
     for (let at = from; at + 1 < args.length; at += 1) {
-      const unitMs = optionUnits.get(keyword(args[at]));
+      const unitMs = optionUnits.get(toKeyword(args[at]));
       if (unitMs !== undefined)
         return this.#postponeOption(this.#postpone(args, at + 1, unitMs), at + 2);
     }

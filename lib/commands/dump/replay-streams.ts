@@ -3,21 +3,32 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { andThen } from '../../base/later.ts';
 import { releasedConsumer } from '../../redis/rdb/value.ts';
 import { ok } from '../../redis/resp/reply.ts';
-import { together } from '../collections/elements.ts';
+import { atomicOnKeys } from '../collections/elements.ts';
 import type { Handler } from '../core/command.ts';
 import {
   argument,
-  clampedInteger,
   firstKey,
-  integerWithin,
-  Options,
+  OptionReader,
+  parseClampedInteger,
+  parseIntegerInRange,
 } from '../protocol/arguments.ts';
-import { type ConsumerGroup, groupOf, groupsOf, neededGroup } from '../stream/consumer-group.ts';
-import { asTheyAre, changesStream, nameAt, readIds, streamAt } from '../stream/on-stream.ts';
+import {
+  type ConsumerGroup,
+  findConsumerGroup,
+  listConsumerGroups,
+  requireConsumerGroup,
+} from '../stream/consumer-group.ts';
+import {
+  nameArgument,
+  openStream,
+  parseStreamIds,
+  rawArguments,
+  streamWriteHandler,
+} from '../stream/on-stream.ts';
 import type { Stream } from '../stream/stream.ts';
 import type { StreamId } from '../stream/stream-id.ts';
-import { type Trimming, TrimmingOptions, trim } from '../stream/trimming.ts';
-import { type Args, keyword, type ReplayTable } from './replay-table.ts';
+import { type TrimOptions, TrimOptionsParser, trimStream } from '../stream/trimming.ts';
+import { type Args, type ReplayTable, toKeyword } from './replay-table.ts';
 
 /** What a deletion does about consumer groups that still refer to the entry (Redis 8.2). */
 const policies = ['keepref', 'delref', 'acked'] as const;
@@ -40,14 +51,14 @@ export function addStreamCommands(table: ReplayTable): void {
 
 /** Runs `handler` without the trimming options, and then trims. */
 function thenTrim(handler: Handler): Handler {
-  return together(firstKey, (call, args) => {
+  return atomicOnKeys(firstKey, (call, args) => {
     const { rest, trimming, policy } = readTrimming(args);
     return andThen(handler(call, rest), (reply) => {
       if (trimming === undefined) return reply;
-      const stream = streamAt(call, argument(args, 1));
+      const stream = openStream(call, argument(args, 1));
       const count =
         policy === 'keepref'
-          ? trim(stream, trimming, call.ports.settings)
+          ? trimStream(stream, trimming, call.deps.settings)
           : trimByPolicy(stream, trimming, policy);
       return typeof reply === 'number' ? count : reply;
     });
@@ -55,8 +66,8 @@ function thenTrim(handler: Handler): Handler {
 }
 
 function readTrimming(args: Args) {
-  const options = new Options(args, 2);
-  const trimming = new TrimmingOptions();
+  const options = new OptionReader(args, 2);
+  const trimming = new TrimOptionsParser();
   const kept = args.slice(0, 2);
   let policy: Policy = 'keepref';
   for (;;) {
@@ -68,11 +79,11 @@ function readTrimming(args: Args) {
     else if (options.take('idmp')) void [options.value(), options.value()];
     else if (!trimming.take(options)) break;
   }
-  return { rest: [...kept, ...options.rest()], trimming: trimming.done(false), policy };
+  return { rest: [...kept, ...options.rest()], trimming: trimming.finish(false), policy };
 }
 
-function trimByPolicy(stream: Stream, { maxLength, minId }: Trimming, policy: Policy): number {
-  const groups = groupsOf(stream);
+function trimByPolicy(stream: Stream, { maxLength, minId }: TrimOptions, policy: Policy): number {
+  const groups = listConsumerGroups(stream);
   const surplus = stream.length - maxLength;
   const ids: StreamId[] = [];
   for (const { id } of stream.range()) {
@@ -94,7 +105,7 @@ function isPending(groups: readonly ConsumerGroup[], id: StreamId): boolean {
 }
 
 function deleteEntries(stream: Stream, ids: readonly StreamId[], options: readonly string[]): void {
-  const groups = groupsOf(stream);
+  const groups = listConsumerGroups(stream);
   for (const id of ids) {
     if (options.includes('acked') && (isUndelivered(groups, id) || isPending(groups, id))) continue;
     if (options.includes('delref')) for (const group of groups) group.acknowledge(id);
@@ -104,35 +115,36 @@ function deleteEntries(stream: Stream, ids: readonly StreamId[], options: readon
 
 /** Options may precede or follow `IDS count ...`. */
 function readIdBlock(args: Args, from: number) {
-  const start = 2 + args.findIndex((word, at) => at >= from && keyword(word) === 'ids');
+  const start = 2 + args.findIndex((word, at) => at >= from && toKeyword(word) === 'ids');
   if (start < 2 || start >= args.length) throw new RedisError(syntaxError);
-  const end = start + integerWithin(argument(args, start - 1), 1, args.length - start, syntaxError);
-  const options = [...args.slice(from, start - 2), ...args.slice(end)].map(keyword);
-  return { ids: readIds(args.slice(0, end), start), options };
+  const end =
+    start + parseIntegerInRange(argument(args, start - 1), 1, args.length - start, syntaxError);
+  const options = [...args.slice(from, start - 2), ...args.slice(end)].map(toKeyword);
+  return { ids: parseStreamIds(args.slice(0, end), start), options };
 }
 
-const xdelex = changesStream(asTheyAre, (stream, args) => {
+const xdelex = streamWriteHandler(rawArguments, (stream, args) => {
   const { ids, options } = readIdBlock(args, 2);
   deleteEntries(stream, ids, options);
   return ok;
 });
 
-const xackdel = changesStream(asTheyAre, (stream, args) => {
+const xackdel = streamWriteHandler(rawArguments, (stream, args) => {
   const { ids, options } = readIdBlock(args, 3);
-  const group = groupOf(stream, nameAt(args, 2));
+  const group = findConsumerGroup(stream, nameArgument(args, 2));
   const acknowledged = ids.filter((id) => group?.acknowledge(id));
   deleteEntries(stream, acknowledged, options);
   return ok;
 });
 
-const xnack = changesStream(asTheyAre, (stream, args, { key }) => {
+const xnack = streamWriteHandler(rawArguments, (stream, args, { key }) => {
   const { ids, options } = readIdBlock(args, 3);
-  const group = neededGroup(stream, key, nameAt(args, 2));
+  const group = requireConsumerGroup(stream, key, nameArgument(args, 2));
   for (const id of ids) {
     const pending = group.pendingAt(id);
     if (pending === undefined && !(options.includes('force') && stream.has(id))) continue;
     const deliveries = deliveriesAfterNack(pending?.deliveries ?? 0, options);
-    group.see(releasedConsumer, 0);
+    group.touchConsumer(releasedConsumer, 0);
     group.deliver({ id, consumer: releasedConsumer, deliveredAtMs: 0, deliveries });
   }
   return ok;
@@ -140,7 +152,7 @@ const xnack = changesStream(asTheyAre, (stream, args, { key }) => {
 
 function deliveriesAfterNack(before: number, options: readonly string[]): number {
   const at = options.lastIndexOf('retrycount');
-  if (at >= 0) return Math.max(0, clampedInteger(Buffer.from(options[at + 1] ?? '')));
+  if (at >= 0) return Math.max(0, parseClampedInteger(Buffer.from(options[at + 1] ?? '')));
   if (options.includes('fatal')) return Number.MAX_SAFE_INTEGER;
   return options.includes('silent') ? Math.max(0, before - 1) : before;
 }

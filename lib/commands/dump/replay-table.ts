@@ -1,16 +1,16 @@
 /** Builds the command table of the scratch node from this server's own. */
 import { assert } from '../../base/assert.ts';
 import type { Command, Handler } from '../core/command.ts';
-import { firstArgument } from '../metadata/command-metadata.ts';
+import { firstArgumentKey } from '../metadata/command-metadata.ts';
 
 export type Args = readonly Buffer[];
 
-export function request(...words: readonly (string | number | bigint | Buffer)[]): Buffer[] {
+export function buildRequest(...words: readonly (string | number | bigint | Buffer)[]): Buffer[] {
   return words.map((word) => (Buffer.isBuffer(word) ? word : Buffer.from(String(word))));
 }
 
 /** The argument as a lower-case keyword; empty if it is missing. */
-export function keyword(argument: Buffer | undefined): string {
+export function toKeyword(argument: Buffer | undefined): string {
   return argument?.toString('latin1', 0, 64).toLowerCase() ?? '';
 }
 
@@ -50,7 +50,7 @@ export class ReplayTable {
       name,
       arity,
       flags: ['write'],
-      keys: firstArgument,
+      keys: firstArgumentKey,
       handler,
     });
   }

@@ -10,36 +10,36 @@ import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
 import { type DumpedKey, DumpFileWriter } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, ok, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
-import type { Call, Command, CommandEntry, Handler } from '../core/command.ts';
-import { seconds } from '../dump-files/saves.ts';
-import { Options } from '../protocol/arguments.ts';
-import { beside, unseen } from './unseen.ts';
+import type { Command, CommandContext, CommandEntry, Handler } from '../core/command.ts';
+import { msToSeconds } from '../dump-files/saves.ts';
+import { OptionReader } from '../protocol/arguments.ts';
+import { createInternalContext, withNewSession } from './unseen.ts';
 
 /**
  * Limits on each batch of keys read. The size of a batch in bytes is estimated from the previous
  * batch.
  */
-const togetherMax = 100;
-const togetherBytes = 4 * 1024 * 1024;
+const maxBatchKeys = 100;
+const targetBatchBytes = 4 * 1024 * 1024;
 /** Number of bytes buffered before each disk write. */
 const chunkBytes = 256 * 1024;
 /** The reply of PEXPIRETIME for a missing key. */
-const isMissing = -2;
+const missingKeyExpiry = -2;
 
 const save: Handler = (call) => {
-  call.ports.disk.saves.requireIdle();
+  call.deps.disk.saves.requireIdle();
   return andThen(write(call), () => ok);
 };
 
 const bgsave: Handler = (call, args) => {
-  const options = new Options(args, 1);
-  if (!options.done && !options.take('schedule')) options.refuse();
-  if (!options.done) options.refuse();
-  call.ports.cluster.members.requireAll('collections', 'SAVE');
-  call.ports.disk.saves.requireIdle();
-  if (call.unit !== undefined) {
+  const options = new OptionReader(args, 1);
+  if (!options.done && !options.take('schedule')) options.reject();
+  if (!options.done) options.reject();
+  call.deps.cluster.members.requireAll('collections', 'SAVE');
+  call.deps.disk.saves.requireIdle();
+  if (call.txn !== undefined) {
     // The dump must include the writes of the enclosing transaction.
-    call.unit.onCommit(() => void saveAndLog(call));
+    call.txn.onCommit(() => void saveAndLog(call));
     return new SimpleString('Background saving scheduled');
   }
   void saveAndLog(call);
@@ -47,8 +47,8 @@ const bgsave: Handler = (call, args) => {
 };
 
 /** Writes a dump and logs the result. Resolves to false if it failed. */
-export async function saveAndLog(call: Call): Promise<boolean> {
-  const { settings, system } = call.ports;
+export async function saveAndLog(call: CommandContext): Promise<boolean> {
+  const { settings, system } = call.deps;
   const file = settings.text('dbfilename');
   try {
     await write(call);
@@ -61,63 +61,71 @@ export async function saveAndLog(call: Call): Promise<boolean> {
 }
 
 /** Throws at once if this node refuses reads, or members cannot run DUMP in a transaction. */
-function write(call: Call): Promise<void> {
-  const { ports } = call;
-  ports.cluster.members.requireAll('collections', 'SAVE');
-  const refusal = ports.health.refusal();
+function write(call: CommandContext): Promise<void> {
+  const { deps } = call;
+  deps.cluster.members.requireAll('collections', 'SAVE');
+  const refusal = deps.health.refusal();
   if (refusal?.scope === 'everything') throw new RedisError(refusal.text);
-  return ports.disk.saves.run(ports.settings.text('dbfilename'), {
-    chunks: (id) => chunksOf(dumpOf(unseen(call), id)),
-    isIncomplete: () => !ports.cluster.severalMembers && ports.metrics.damagedRecords() > 0,
+  return deps.disk.saves.run(deps.settings.text('dbfilename'), {
+    chunks: (id) => coalesce(serializeAll(createInternalContext(call), id)),
+    isIncomplete: () => !deps.cluster.isMultiNode && deps.metrics.damagedRecords() > 0,
   });
 }
 
 /** Coalesces small buffers into writes of about `chunkBytes`. */
-async function* chunksOf(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let held: Buffer[] = [];
+async function* coalesce(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let buffered: Buffer[] = [];
   let bytes = 0;
   for await (const piece of pieces) {
-    held.push(piece);
+    buffered.push(piece);
     bytes += piece.length;
     if (bytes < chunkBytes) continue;
-    yield Buffer.concat(held);
-    held = [];
+    yield Buffer.concat(buffered);
+    buffered = [];
     bytes = 0;
   }
-  yield Buffer.concat(held);
+  yield Buffer.concat(buffered);
 }
 
-async function* dumpOf(call: Call, id: string): AsyncGenerator<Buffer> {
-  const { settings, system } = call.ports;
-  const { version } = call.ports.server;
+async function* serializeAll(call: CommandContext, id: string): AsyncGenerator<Buffer> {
+  const { settings, system } = call.deps;
+  const { version } = call.deps.server;
   const writer = new DumpFileWriter();
   yield writer.header(`${version}+${id}`, system.clock.wallMs());
   const libraries = await commandOf(call, 'function|dump').run(call, []);
-  if (!Buffer.isBuffer(libraries)) throw failureOf(libraries);
+  if (!Buffer.isBuffer(libraries)) throw toError(libraries);
   yield writer.libraries(libraries);
   for (let db = 0; db < settings.number('databases'); db += 1) {
     const { keys, mayBeMore } = await call.coordinator.counts(db, 'whole ring');
     // Skip empty databases: every scan iterates over the keys of all databases, and fails if too
     // many owners are down.
-    if (keys > 0 || mayBeMore === true) yield* keysIn(call, db, writer);
+    if (keys > 0 || mayBeMore === true) yield* serializeDatabase(call, db, writer);
   }
   yield writer.end();
 }
 
-async function* keysIn(call: Call, db: number, writer: DumpFileWriter): AsyncGenerator<Buffer> {
+async function* serializeDatabase(
+  call: CommandContext,
+  db: number,
+  writer: DumpFileWriter,
+): AsyncGenerator<Buffer> {
   let cursor = 0n;
   let count = 1;
   do {
     const page = await call.coordinator.scan(db, cursor, maxScanPageKeys, 'whole ring');
     for (let from = 0; from < page.keys.length; ) {
       const keys = page.keys.slice(from, from + count);
-      const reads = byOwner(call, db, keys).map((some) => read(beside(call, db), some));
+      const reads = groupByCoordinator(call, db, keys).map((group) =>
+        read(withNewSession(call, db), group),
+      );
       const pieces = (await Promise.all(reads)).flat().map((key) => writer.key({ db, ...key }));
       yield* pieces;
       const bytes = pieces.reduce((sum, { length }) => sum + length, 1);
       from += keys.length;
-      count = Math.ceil(Math.min(togetherMax, 2 * count, (togetherBytes * keys.length) / bytes));
-      await yieldToEventLoop(call.ports.system.timers);
+      count = Math.ceil(
+        Math.min(maxBatchKeys, 2 * count, (targetBatchBytes * keys.length) / bytes),
+      );
+      await yieldToEventLoop(call.deps.system.timers);
     }
     cursor = page.cursor;
   } while (cursor !== 0n);
@@ -126,10 +134,14 @@ async function* keysIn(call: Call, db: number, writer: DumpFileWriter): AsyncGen
 /**
  * Groups keys by coordinator, because a transaction is atomic only if one node owns all its keys.
  */
-function byOwner({ ports }: Call, db: number, keys: readonly Buffer[]): readonly Buffer[][] {
+function groupByCoordinator(
+  { deps }: CommandContext,
+  db: number,
+  keys: readonly Buffer[],
+): readonly Buffer[][] {
   const groups = new Map<string, Buffer[]>();
   for (const key of keys) {
-    const node = ports.keyspace.units.nodeFor(db, [key]);
+    const node = deps.keyspace.transactions.nodeFor(db, [key]);
     const name = typeof node === 'string' ? node : node.peer;
     const group = groups.get(name);
     if (group === undefined) groups.set(name, [key]);
@@ -143,31 +155,31 @@ function byOwner({ ports }: Call, db: number, keys: readonly Buffer[]): readonly
  * are omitted.
  */
 async function read(
-  call: Call,
+  call: CommandContext,
   keys: readonly Buffer[],
 ): Promise<readonly Omit<DumpedKey, 'db'>[]> {
-  const questions = [commandOf(call, 'dump'), commandOf(call, 'pexpiretime')];
+  const readCommands = [commandOf(call, 'dump'), commandOf(call, 'pexpiretime')];
   call.session.queue = keys.flatMap((key) =>
-    questions.map((entry) => ({ entry, args: [Buffer.from(entry.name), key] })),
+    readCommands.map((entry) => ({ entry, args: [Buffer.from(entry.name), key] })),
   );
   const replies = await commandOf(call, 'exec').run(call, []);
-  if (!Array.isArray(replies)) throw failureOf(replies);
+  if (!Array.isArray(replies)) throw toError(replies);
   return keys.flatMap((key, at) => {
     const [dump, expireAtMs] = replies.slice(2 * at, 2 * at + 2);
-    if (dump === null || expireAtMs === isMissing) return [];
-    if (!Buffer.isBuffer(dump)) throw failureOf(dump);
-    if (expireAtMs instanceof ErrorReply) throw failureOf(expireAtMs);
+    if (dump === null || expireAtMs === missingKeyExpiry) return [];
+    if (!Buffer.isBuffer(dump)) throw toError(dump);
+    if (expireAtMs instanceof ErrorReply) throw toError(expireAtMs);
     return [{ key, dump, expireAtMs: Math.max(0, Number(expireAtMs)) }];
   });
 }
 
-function commandOf({ commands }: Call, name: string): CommandEntry {
-  const entry = commands.named(name);
+function commandOf({ commands }: CommandContext, name: string): CommandEntry {
+  const entry = commands.findByFullName(name);
   assert(entry !== undefined, `the command table must contain ${name}`);
   return entry;
 }
 
-function failureOf(reply: Reply | undefined): RedisError {
+function toError(reply: Reply | undefined): RedisError {
   return new RedisError(
     reply instanceof ErrorReply
       ? reply.text
@@ -204,6 +216,6 @@ export const savingCommands: readonly Command[] = [
     flags: ['loading', 'stale', 'fast'],
     summary: 'Return the Unix time of the last successful save',
     syntax: '',
-    handler: ({ ports }) => seconds(ports.disk.saves.lastAtMs),
+    handler: ({ deps }) => msToSeconds(deps.disk.saves.lastAtMs),
   },
 ];

@@ -5,20 +5,20 @@
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { MaybePromise } from '../../base/later.ts';
 import { noReply, ok, type Reply } from '../../redis/resp/reply.ts';
-import type { Call, Command } from '../core/command.ts';
-import { Options } from '../protocol/arguments.ts';
+import type { Command, CommandContext } from '../core/command.ts';
+import { OptionReader } from '../protocol/arguments.ts';
 import { saveAndLog } from './saving.ts';
 
-function shutdown(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
+function shutdown(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
   const words = { nosave: false, save: false, now: false, force: false, abort: false };
-  const options = new Options(args, 1);
+  const options = new OptionReader(args, 1);
   while (!options.done) {
     if (options.take('nosave')) words.nosave = true;
     else if (options.take('save')) words.save = true;
     else if (options.take('now')) words.now = true;
     else if (options.take('force')) words.force = true;
     else if (options.take('abort')) words.abort = true;
-    else options.refuse();
+    else options.reject();
   }
   const others = words.nosave || words.save || words.now || words.force;
   if ((words.abort && others) || (words.nosave && words.save)) throw new RedisError(syntaxError);
@@ -26,12 +26,12 @@ function shutdown(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   return words.save ? saveAndStop(call, words.force) : stop(call);
 }
 
-async function saveAndStop(call: Call, force: boolean): Promise<Reply> {
-  const { session, ports, pause } = call;
-  const { pendingShutdowns } = ports.disk.saves;
+async function saveAndStop(call: CommandContext, force: boolean): Promise<Reply> {
+  const { session, deps, pause } = call;
+  const { pendingShutdowns } = deps.disk.saves;
   pendingShutdowns.add(session.id);
   // A single node's final dump must hold every acknowledged write. A ring keeps taking writes.
-  if (!ports.cluster.severalMembers) pause.beginShutdown();
+  if (!deps.cluster.isMultiNode) pause.beginShutdown();
   const isSaved = await saveAndLog(call);
   const isAborted = !pendingShutdowns.delete(session.id);
   if (!isAborted && (isSaved || force)) return stop(call);
@@ -39,18 +39,18 @@ async function saveAndStop(call: Call, force: boolean): Promise<Reply> {
   throw new RedisError('ERR Errors trying to SHUTDOWN. Check logs.');
 }
 
-function abort({ ports, pause }: Call): Reply {
-  const { pendingShutdowns } = ports.disk.saves;
+function abort({ deps, pause }: CommandContext): Reply {
+  const { pendingShutdowns } = deps.disk.saves;
   if (pendingShutdowns.size === 0) throw new RedisError('ERR No shutdown in progress.');
   pendingShutdowns.clear();
   pause.cancelShutdown();
-  ports.system.log.notice('shutdown aborted');
+  deps.system.log.notice('shutdown aborted');
   return ok;
 }
 
-function stop({ session, ports }: Call): Reply {
+function stop({ session, deps }: CommandContext): Reply {
   session.closing = true;
-  ports.server.shutdown();
+  deps.server.shutdown();
   return noReply;
 }
 

@@ -3,7 +3,7 @@ import { CodecError } from '../../base/byte-reader.ts';
 import { StoreError } from '../../base/errors.ts';
 import { AofReader, type LoggedCommand, startsCommandLog } from '../../redis/rdb/aof-reader.ts';
 import { DumpFileReader, type DumpPart } from '../../redis/rdb/dump-file.ts';
-import type { Ports } from '../core/ports.ts';
+import type { CommandDeps } from '../core/ports.ts';
 
 /** The files cannot be loaded. Raised before anything is stored. */
 export class LoadError extends Error {}
@@ -24,7 +24,7 @@ export type SourcePart = DumpPart | SourceCommand;
 const pieceBytes = 256 * 1024;
 
 export async function* readSource(
-  { disk, settings }: Pick<Ports, 'disk' | 'settings'>,
+  { disk, settings }: Pick<CommandDeps, 'disk' | 'settings'>,
   { format, paths }: Source,
 ): AsyncGenerator<SourcePart> {
   for (const path of paths) {

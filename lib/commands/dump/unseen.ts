@@ -2,7 +2,7 @@
  * Contexts for commands that the server runs internally, as in SAVE and DYN.LOAD. These commands do
  * not appear in statistics, MONITOR or SLOWLOG.
  */
-import type { Call } from '../core/command.ts';
+import type { CommandContext } from '../core/command.ts';
 import { CommandIndex } from '../core/command.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
 import { Statistics } from '../diagnostics/statistics.ts';
@@ -12,26 +12,26 @@ import { Session } from '../session/session.ts';
  * Returns a context with its own session, statistics and diagnostics, outside any enclosing
  * transaction.
  */
-export function unseen(call: Call): Call {
-  const { ports } = call;
+export function createInternalContext(call: CommandContext): CommandContext {
+  const { deps } = call;
   const statistics = new Statistics();
-  const rows = call.ownNames.entries.map(({ row }) => row);
+  const rows = call.canonicalCommands.entries.map(({ row }) => row);
   const commands = new CommandIndex(rows, statistics);
   return {
     ...call,
-    session: sessionIn(call, 0),
+    session: createSession(call, 0),
     statistics,
     commands,
-    ownNames: commands,
+    canonicalCommands: commands,
     diagnostics: new Diagnostics({
-      system: ports.system,
-      settings: ports.settings,
-      longWaits: ports.metrics.longWaits,
+      system: deps.system,
+      settings: deps.settings,
+      longWaits: deps.metrics.longWaits,
     }),
-    coordinator: ports.keyspace.coordinator,
+    coordinator: deps.keyspace.coordinator,
     batched: false,
-    unit: undefined,
-    settledHere: false,
+    txn: undefined,
+    mustRunLocally: false,
   };
 }
 
@@ -39,11 +39,11 @@ export function unseen(call: Call): Call {
  * Copies an internal context with a new session on database `db`, so that commands can run
  * concurrently.
  */
-export function beside(call: Call, db: number): Call {
-  return { ...call, session: sessionIn(call, db) };
+export function withNewSession(call: CommandContext, db: number): CommandContext {
+  return { ...call, session: createSession(call, db) };
 }
 
-function sessionIn({ ports }: Call, db: number): Session {
-  const session = new Session(0, '', '', ports.system.clock.monotonicMs());
+function createSession({ deps }: CommandContext, db: number): Session {
+  const session = new Session(0, '', '', deps.system.clock.monotonicMs());
   return Object.assign(session, { authenticated: true, db });
 }

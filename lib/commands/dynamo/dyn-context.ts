@@ -14,31 +14,31 @@ import {
   joinVectors,
 } from '../../model/causal/version-vector.ts';
 import { ok } from '../../redis/resp/reply.ts';
-import type { Call, Command, Handler } from '../core/command.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { secondArgument } from '../metadata/command-metadata.ts';
-import { argument, Options } from '../protocol/arguments.ts';
-import { SeenContexts } from '../session/seen-contexts.ts';
+import { secondArgumentKey } from '../metadata/command-metadata.ts';
+import { argument, OptionReader } from '../protocol/arguments.ts';
+import { TrackedContexts } from '../session/seen-contexts.ts';
 
-const otherKeys = 'BADCONTEXT the contexts belong to different keys';
+const keyMismatch = 'BADCONTEXT the contexts belong to different keys';
 
 const get: Handler = (call, args) => {
-  const { session, coordinator, ports } = call;
+  const { session, coordinator, deps } = call;
   const { db, r } = session;
   const key = ownedCopy(argument(args, 2));
   return andThen(coordinator.readRecord(db, key, r === undefined ? {} : { r }), (record) =>
-    ports.keyspace.contexts.seal(db, key, record?.vv ?? emptyVersionVector),
+    deps.keyspace.contexts.seal(db, key, record?.vv ?? emptyVersionVector),
   );
 };
 
 /** Decodes the contexts and drops empty ones. Throws unless they all belong to the same key. */
-function openAll(call: Call, texts: readonly Buffer[]): readonly OpenedContext[] {
+function openAll(call: CommandContext, texts: readonly Buffer[]): readonly OpenedContext[] {
   const opened = texts
-    .map((text) => call.ports.keyspace.contexts.open(text))
+    .map((text) => call.deps.keyspace.contexts.open(text))
     .filter((context) => context !== undefined);
   const [first] = opened;
   if (opened.every(({ keyHash }) => first?.keyHash.equals(keyHash))) return opened;
-  throw new RedisError(otherKeys);
+  throw new RedisError(keyMismatch);
 }
 
 const merge: Handler = (call, args) => {
@@ -46,32 +46,32 @@ const merge: Handler = (call, args) => {
   const [first] = opened;
   if (first === undefined) return '';
   const merged = opened.reduce((vv, context) => joinVectors(vv, context.vv), emptyVersionVector);
-  return call.ports.keyspace.contexts.sealWithKeyHash(first.keyHash, merged);
+  return call.deps.keyspace.contexts.sealWithKeyHash(first.keyHash, merged);
 };
 
 const compare: Handler = (call, args) => {
   const texts = args.slice(2);
   openAll(call, texts);
   const [a, b] = texts.map(
-    (text) => call.ports.keyspace.contexts.open(text)?.vv ?? emptyVersionVector,
+    (text) => call.deps.keyspace.contexts.open(text)?.vv ?? emptyVersionVector,
   );
   return compareVersions(a ?? emptyVersionVector, b ?? emptyVersionVector);
 };
 
 const describe: Handler = (call, args) => {
-  const opened = call.ports.keyspace.contexts.open(argument(args, 2));
+  const opened = call.deps.keyspace.contexts.open(argument(args, 2));
   return describeVersions(opened?.vv ?? emptyVersionVector);
 };
 
 const track: Handler = ({ session }, args) => {
-  const options = new Options(args, 2);
-  if (options.take('on')) session.contexts ??= new SeenContexts();
+  const options = new OptionReader(args, 2);
+  if (options.take('on')) session.contexts ??= new TrackedContexts();
   else if (options.take('off')) session.contexts = undefined;
-  else options.refuse();
+  else options.reject();
   return ok;
 };
 
-const ours = { group: 'dynamo', since: '0.1.0', flags: ['fast'], overlaps: true } as const;
+const common = { group: 'dynamo', since: '0.1.0', flags: ['fast'], overlaps: true } as const;
 
 export const contextCommand: Command = {
   name: 'dyn.context',
@@ -83,17 +83,17 @@ export const contextCommand: Command = {
   syntax: '',
   subcommands: [
     {
-      ...ours,
+      ...common,
       name: 'get',
       arity: 3,
       flags: ['readonly', 'fast'],
-      keys: secondArgument,
+      keys: secondArgumentKey,
       summary: 'Return the current causal context of a key',
       syntax: 'key',
       handler: get,
     },
     {
-      ...ours,
+      ...common,
       name: 'merge',
       arity: -4,
       summary: 'Merge several contexts of the same key into one that covers them all',
@@ -101,7 +101,7 @@ export const contextCommand: Command = {
       handler: merge,
     },
     {
-      ...ours,
+      ...common,
       name: 'compare',
       arity: 4,
       summary: 'Compare two contexts: equal, before, after or concurrent',
@@ -109,7 +109,7 @@ export const contextCommand: Command = {
       handler: compare,
     },
     {
-      ...ours,
+      ...common,
       name: 'describe',
       arity: 3,
       summary: 'List the actors in a context and the time of the latest write by each',

@@ -10,35 +10,35 @@ import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyExplanation } from '../../replication/coordinator/common/coordinator.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import { elementsToRead, onFirstKey } from '../collections/elements.ts';
-import type { Call, Handler } from '../core/command.ts';
-import { elementsIn } from '../keyspace/access.ts';
-import { itemAt } from '../list/reading.ts';
-import { argument, isWord } from '../protocol/arguments.ts';
+import { atomicOnFirstKey, elementsToRead } from '../collections/elements.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
+import { collectionKindOf } from '../keyspace/access.ts';
+import { listItemAt } from '../list/reading.ts';
+import { argument, isKeyword } from '../protocol/arguments.ts';
 import { scoreReply } from '../sorted-set/replies.ts';
-import { entryName, readEntry } from '../stream/stream-elements.ts';
-import { readId } from '../stream/stream-id.ts';
+import { decodeStreamEntry, entryElementName } from '../stream/stream-elements.ts';
+import { parseStreamId } from '../stream/stream-id.ts';
 
 /** How clients identify an element of one collection type, and how its value is returned. */
-interface Form {
+interface ElementFormat {
   /**
    * Converts the FIELD argument to the stored element name, or undefined if there is no such
    * element. `elements` is passed if the collection is loaded.
    */
   readonly nameOf: (word: Buffer, elements?: KeyElements) => string | undefined;
-  readonly show: (value: string, name: string) => Reply;
+  readonly toReply: (value: string, name: string) => Reply;
 }
 
-const forms: { readonly [kind in ElementKind]: Form } = {
-  hash: { nameOf: mapKey, show: (value) => new Bulk(value) },
-  set: { nameOf: mapKey, show: (_, name) => new Bulk(name) },
-  sortedSet: { nameOf: mapKey, show: scoreReply },
-  list: { nameOf: nameOfItem, show: (value) => new Bulk(value) },
-  stream: { nameOf: (id) => entryName(readId(id)), show: readEntry },
+const formats: { readonly [kind in ElementKind]: ElementFormat } = {
+  hash: { nameOf: mapKey, toReply: (value) => new Bulk(value) },
+  set: { nameOf: mapKey, toReply: (_, name) => new Bulk(name) },
+  sortedSet: { nameOf: mapKey, toReply: scoreReply },
+  list: { nameOf: nameOfItem, toReply: (value) => new Bulk(value) },
+  stream: { nameOf: (id) => entryElementName(parseStreamId(id)), toReply: decodeStreamEntry },
 };
 
 function nameOfItem(index: Buffer, items?: KeyElements): string | undefined {
-  if (items !== undefined) return itemAt(items, index)?.name;
+  if (items !== undefined) return listItemAt(items, index)?.name;
   throw new RedisError(
     'ERR list elements have no names; omit FIELD, since they are stored on the same ' +
       'nodes as the key',
@@ -46,13 +46,13 @@ function nameOfItem(index: Buffer, items?: KeyElements): string | undefined {
 }
 
 /** Whether the arguments of DYN.GET or DYN.EXPLAIN are `key FIELD name`. */
-export function namesElement(args: readonly Buffer[]): boolean {
-  return args.length === 4 && isWord(args[2], 'field');
+export function hasFieldOption(args: readonly Buffer[]): boolean {
+  return args.length === 4 && isKeyword(args[2], 'field');
 }
 
-function kindOf(shown: VisibleValue | undefined): ElementKind {
-  if (shown === undefined) throw new RedisError('ERR no such key');
-  const kind = elementsIn(shown);
+function kindOf(current: VisibleValue | undefined): ElementKind {
+  if (current === undefined) throw new RedisError('ERR no such key');
+  const kind = collectionKindOf(current);
   if (kind !== undefined) return kind;
   throw new RedisError('WRONGTYPE the key holds a string, which has no elements; omit FIELD');
 }
@@ -61,34 +61,40 @@ function kindOf(shown: VisibleValue | undefined): ElementKind {
  * Requires all members to support FIELD, because any of them may run the request or look up the
  * element.
  */
-function onceAllCan<T>(run: (call: Call, args: readonly Buffer[]) => T): typeof run {
+function requireFieldSupport<T>(
+  run: (call: CommandContext, args: readonly Buffer[]) => T,
+): typeof run {
   return (call, args) => {
     const command = argument(args, 0).toString().toUpperCase();
-    call.ports.cluster.members.requireAll('fields', `${command} with FIELD`);
+    call.deps.cluster.members.requireAll('fields', `${command} with FIELD`);
     return run(call, args);
   };
 }
 
-export const getElement: Handler = onceAllCan(
-  onFirstKey((call, args) => {
+export const getElement: Handler = requireFieldSupport(
+  atomicOnFirstKey((call, args) => {
     const key = argument(args, 1);
-    return andThen(call.coordinator.read(call.session.db, key), (shown) => {
-      const elements = elementsToRead(call, key, kindOf(shown));
-      const { nameOf, show } = forms[elements.kind];
+    return andThen(call.coordinator.read(call.session.db, key), (current) => {
+      const elements = elementsToRead(call, key, kindOf(current));
+      const { nameOf, toReply } = formats[elements.kind];
       const name = nameOf(argument(args, 3), elements);
       if (name === undefined) return [null, []];
-      return [null, elements.siblings(name).map((value) => show(value, name))];
+      return [null, elements.siblings(name).map((value) => toReply(value, name))];
     });
   }),
 );
 
 /** Reads the key's type with R = 1, so that the command works while other owners are down. */
-export const explainElement: (call: Call, args: readonly Buffer[]) => MaybePromise<KeyExplanation> =
-  onceAllCan(({ coordinator, session: { db } }, args) => {
+export const explainElement: (
+  call: CommandContext,
+  args: readonly Buffer[],
+) => MaybePromise<KeyExplanation> = requireFieldSupport(
+  ({ coordinator, session: { db } }, args) => {
     const [key, word] = [ownedCopy(argument(args, 1)), ownedCopy(argument(args, 3))];
-    return andThen(coordinator.read(db, key, { r: 1 }), (shown) => {
-      const kind = kindOf(shown);
-      const name = fromMapKey(forms[kind].nameOf(word) ?? '');
+    return andThen(coordinator.read(db, key, { r: 1 }), (current) => {
+      const kind = kindOf(current);
+      const name = fromMapKey(formats[kind].nameOf(word) ?? '');
       return coordinator.explain(db, key, { kind, name });
     });
-  });
+  },
+);

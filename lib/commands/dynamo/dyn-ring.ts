@@ -3,13 +3,13 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
-import type { Call, Command, Handler } from '../core/command.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { secondArgument } from '../metadata/command-metadata.ts';
-import { argument, isWord } from '../protocol/arguments.ts';
+import { secondArgumentKey } from '../metadata/command-metadata.ts';
+import { argument, isKeyword } from '../protocol/arguments.ts';
 
-const status: Handler = ({ ports }) => {
-  const { version, transition, members } = ports.cluster.ring();
+const status: Handler = ({ deps }) => {
+  const { version, transition, members } = deps.cluster.ring();
   return new MapReply([
     ['version', version],
     ['transition', transition],
@@ -38,37 +38,40 @@ const status: Handler = ({ ports }) => {
 const owners: Handler = ({ coordinator, session }, args) =>
   coordinator.owners(session.db, argument(args, 2));
 
-const nodeOf = ({ ports }: Call, args: readonly Buffer[], at: number): string =>
-  args.length > at ? argument(args, at).toString() : ports.cluster.ring().selfId;
+const nodeOf = ({ deps }: CommandContext, args: readonly Buffer[], at: number): string =>
+  args.length > at ? argument(args, at).toString() : deps.cluster.ring().selfId;
 
-const agreed = (changed: MaybePromise<void>): MaybePromise<Reply> => andThen(changed, () => ok);
+const okWhenAgreed = (changed: MaybePromise<void>): MaybePromise<Reply> =>
+  andThen(changed, () => ok);
 
-const join: Handler = ({ ports }, args) => {
+const join: Handler = ({ deps }, args) => {
   const port = Number(argument(args, 3).toString());
-  if (!Number.isInteger(port) || port < 1 || port > portMax) {
+  if (!Number.isInteger(port) || port < 1 || port > maxPort) {
     throw new RedisError('ERR invalid peer port');
   }
-  return agreed(ports.cluster.changes.join(argument(args, 2).toString(), port));
+  return okWhenAgreed(deps.cluster.changes.join(argument(args, 2).toString(), port));
 };
 
 const leave: Handler = (call, args) => {
   if (args.length > 3) throw new RedisError(syntaxError);
-  return agreed(call.ports.cluster.changes.leave(nodeOf(call, args, 2)));
+  return okWhenAgreed(call.deps.cluster.changes.leave(nodeOf(call, args, 2)));
 };
 
 const weight: Handler = (call, args) =>
-  agreed(call.ports.cluster.changes.weight(nodeOf(call, args, 2), weightOf(argument(args, 3))));
+  okWhenAgreed(
+    call.deps.cluster.changes.weight(nodeOf(call, args, 2), parseWeight(argument(args, 3))),
+  );
 
 const remove: Handler = (call, args) => {
   if (args.length > 4) throw new RedisError(syntaxError);
   const force = args.length === 4;
-  if (force && !isWord(argument(args, 3), 'force')) throw new RedisError(syntaxError);
-  return agreed(call.ports.cluster.changes.remove(nodeOf(call, args, 2), force));
+  if (force && !isKeyword(argument(args, 3), 'force')) throw new RedisError(syntaxError);
+  return okWhenAgreed(call.deps.cluster.changes.remove(nodeOf(call, args, 2), force));
 };
 
-const plan: Handler = ({ ports }, args) => {
-  const { moves, lowerBound, transfers } = ports.cluster.changes.plan(plannedChange(args));
-  const names = new Map(ports.cluster.ring().members.map(({ id, name }) => [id, name]));
+const plan: Handler = ({ deps }, args) => {
+  const { moves, lowerBound, transfers } = deps.cluster.changes.plan(parsePlannedChange(args));
+  const names = new Map(deps.cluster.ring().members.map(({ id, name }) => [id, name]));
   const nameOf = (id: string): string => names.get(id) ?? argument(args, 3).toString();
   return new MapReply([
     ['moves', moves],
@@ -84,38 +87,38 @@ const plan: Handler = ({ ports }, args) => {
   ]);
 };
 
-function plannedChange(args: readonly Buffer[]): PlannedChange {
+function parsePlannedChange(args: readonly Buffer[]): PlannedChange {
   const node = argument(args, 3).toString();
   const kind = argument(args, 2).toString().toLowerCase();
   if ((kind === 'leave' || kind === 'remove') && args.length === 4) return { kind, node };
   if (kind === 'weight' && args.length === 5) {
-    return { kind, node, weight: weightOf(argument(args, 4)) };
+    return { kind, node, weight: parseWeight(argument(args, 4)) };
   }
   if (kind === 'join' && args.length <= 6) {
     const [, , , , share, zone] = args;
-    const given = share === undefined ? 1 : weightOf(share);
+    const given = share === undefined ? 1 : parseWeight(share);
     return { kind, name: node, weight: given, zone: zone?.toString() ?? '' };
   }
   throw new RedisError(syntaxError);
 }
 
-function weightOf(text: Buffer): number {
+function parseWeight(text: Buffer): number {
   const value = Number(text.toString());
-  if (!Number.isInteger(value) || value < 1 || value > weightMax) {
-    throw new RedisError(`ERR weight must be between 1 and ${weightMax}`);
+  if (!Number.isInteger(value) || value < 1 || value > maxWeight) {
+    throw new RedisError(`ERR weight must be between 1 and ${maxWeight}`);
   }
   return value;
 }
 
-const portMax = 65_535;
+const maxPort = 65_535;
 /** Matches the maximum of the `weight` directive. */
-const weightMax = 1000;
+const maxWeight = 1000;
 
-const ours = { group: 'dynamo', since: '0.1.0' } as const;
-const change = { ...ours, flags: ['admin', 'noscript', 'stale'] } as const;
+const common = { group: 'dynamo', since: '0.1.0' } as const;
+const change = { ...common, flags: ['admin', 'noscript', 'stale'] } as const;
 
 export const ringCommand: Command = {
-  ...ours,
+  ...common,
   name: 'dyn.ring',
   arity: -2,
   flags: [],
@@ -123,7 +126,7 @@ export const ringCommand: Command = {
   syntax: '',
   subcommands: [
     {
-      ...ours,
+      ...common,
       name: 'status',
       arity: 2,
       flags: ['loading', 'stale'],
@@ -132,11 +135,11 @@ export const ringCommand: Command = {
       handler: status,
     },
     {
-      ...ours,
+      ...common,
       name: 'owners',
       arity: 3,
       flags: ['readonly', 'fast'],
-      keys: secondArgument,
+      keys: secondArgumentKey,
       summary: 'List the owners of a key in preference order',
       syntax: 'key',
       overlaps: true,

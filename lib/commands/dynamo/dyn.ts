@@ -16,55 +16,59 @@ import type {
   ReadOptions,
 } from '../../replication/coordinator/common/coordinator.ts';
 import { collectionHasNoSiblingsMessage } from '../../replication/coordinator/common/update-core.ts';
-import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
+import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
 import { isCollection } from '../keyspace/access.ts';
-import { put } from '../keyspace/tracked.ts';
+import { putVersioned } from '../keyspace/tracked.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
-import { firstArgument } from '../metadata/command-metadata.ts';
+import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import {
   argument,
   type ExpiryOption,
-  expiryInstant,
-  integerWithin,
-  isWord,
-  Options,
+  isKeyword,
+  OptionReader,
+  parseExpiry,
+  parseIntegerInRange,
 } from '../protocol/arguments.ts';
 import { version } from '../transactions/versions.ts';
 import { contextCommand } from './dyn-context.ts';
-import { explainElement, getElement, namesElement } from './dyn-element.ts';
+import { explainElement, getElement, hasFieldOption } from './dyn-element.ts';
 import { ringCommand } from './dyn-ring.ts';
 
 /** Parses the value of an `R n` or `W n` option, which must be between 1 and N. */
-function replicaCount(call: Call, letter: 'R' | 'W', text: Buffer): number {
+function parseQuorumSize(call: CommandContext, letter: 'R' | 'W', text: Buffer): number {
   const { n } = call.coordinator.quorum(call.session.db);
-  return integerWithin(text, 1, n, `ERR ${letter} must be between 1 and ${n}`);
+  return parseIntegerInRange(text, 1, n, `ERR ${letter} must be between 1 and ${n}`);
 }
 
 const dynGet: Handler = (call, args) => {
-  if (namesElement(args)) return getElement(call, args);
+  if (hasFieldOption(args)) return getElement(call, args);
   const { session, coordinator } = call;
   const key = argument(args, 1);
-  const seal = sealerOf(call, key);
-  const options = new Options(args, 2);
+  const seal = contextEncoderFor(call, key);
+  const options = new OptionReader(args, 2);
   let { r } = session;
   let local = false;
   while (!options.done) {
-    if (options.take('r')) r = replicaCount(call, 'R', options.value());
+    if (options.take('r')) r = parseQuorumSize(call, 'R', options.value());
     else if (options.take('local')) local = true;
-    else options.refuse();
+    else options.reject();
   }
   const readOptions: ReadOptions = { local, ...(r !== undefined && { r }) };
   return andThen(coordinator.readRecord(session.db, key, readOptions), (record) =>
-    record === undefined ? null : shownRecord(call, record, seal),
+    record === undefined ? null : siblingsReply(call, record, seal),
   );
 };
 
 function pathOfGet(args: readonly Buffer[]): AccessPath {
-  if (namesElement(args)) return 'change';
-  return args.some((word, at) => at > 1 && isWord(word, 'local')) ? 'local' : 'read';
+  if (hasFieldOption(args)) return 'change';
+  return args.some((word, at) => at > 1 && isKeyword(word, 'local')) ? 'local' : 'read';
 }
 
-function shownRecord(call: Call, record: Record, seal: (vv: VersionVector) => string): Reply {
+function siblingsReply(
+  call: CommandContext,
+  record: Record,
+  seal: (vv: VersionVector) => string,
+): Reply {
   const live = liveSiblings(record, wallMsOf(call));
   if (isCollection(live[0])) throw new RedisError(collectionHasNoSiblingsMessage);
   return [seal(record.vv), live.map(({ bytes }) => bytes)];
@@ -74,32 +78,32 @@ function shownRecord(call: Call, record: Record, seal: (vv: VersionVector) => st
  * Returns a function that encodes a version vector as a context for this key. The key is copied, so
  * the function can outlive the request buffer.
  */
-function sealerOf(call: Call, key: Buffer): (vv: VersionVector) => string {
+function contextEncoderFor(call: CommandContext, key: Buffer): (vv: VersionVector) => string {
   const { db } = call.session;
-  const kept = ownedCopy(key);
-  return (vv) => call.ports.keyspace.contexts.seal(db, kept, vv);
+  const ownedKey = ownedCopy(key);
+  return (vv) => call.deps.keyspace.contexts.seal(db, ownedKey, vv);
 }
 
 const dynPut: Handler = (call, args) => {
-  const options = new Options(args, 4);
+  const options = new OptionReader(args, 4);
   let { w } = call.session;
   let expiry: ExpiryOption | undefined;
   while (!options.done) {
-    if (options.take('w')) w = replicaCount(call, 'W', options.value());
-    else if (expiry === undefined) expiry = options.expiry() ?? options.refuse();
-    else options.refuse();
+    if (options.take('w')) w = parseQuorumSize(call, 'W', options.value());
+    else if (expiry === undefined) expiry = options.expiry() ?? options.reject();
+    else options.reject();
   }
   const nowMs = wallMsOf(call);
-  const expireAtMs = expiry === undefined ? 0 : expiryInstant(expiry, nowMs, 'dyn.put');
+  const expireAtMs = expiry === undefined ? 0 : parseExpiry(expiry, nowMs, 'dyn.put');
   return putWithContext(call, args, { value: argument(args, 3), expireAtMs, ...withW(w) });
 };
 
 const dynDel: Handler = (call, args) => {
-  const options = new Options(args, 3);
+  const options = new OptionReader(args, 3);
   let { w } = call.session;
   while (!options.done) {
-    if (options.take('w')) w = replicaCount(call, 'W', options.value());
-    else options.refuse();
+    if (options.take('w')) w = parseQuorumSize(call, 'W', options.value());
+    else options.reject();
   }
   return putWithContext(call, args, { value: undefined, expireAtMs: 0, ...withW(w) });
 };
@@ -110,42 +114,45 @@ function withW(w: number | undefined): { readonly w?: number } {
 
 /** Writes using the request's `key context` arguments, and replies with the key's new context. */
 function putWithContext(
-  call: Call,
+  call: CommandContext,
   args: readonly Buffer[],
   request: Omit<PutRequest, 'context'>,
 ): MaybePromise<Reply> {
   const { db } = call.session;
   const key = argument(args, 1);
-  const context = call.ports.keyspace.contexts.openFor(db, key, argument(args, 2));
-  return andThen(put(call, { db, key }, { ...request, context }), sealerOf(call, key));
+  const context = call.deps.keyspace.contexts.openFor(db, key, argument(args, 2));
+  return andThen(
+    putVersioned(call, { db, key }, { ...request, context }),
+    contextEncoderFor(call, key),
+  );
 }
 
 const dynQuorum: Handler = (call, args) => {
   const { session, coordinator } = call;
-  const options = new Options(args, 1);
+  const options = new OptionReader(args, 1);
   let { r, w } = session;
   while (!options.done) {
-    if (options.take('r')) r = replicaCount(call, 'R', options.value());
-    else if (options.take('w')) w = replicaCount(call, 'W', options.value());
-    else options.refuse();
+    if (options.take('r')) r = parseQuorumSize(call, 'R', options.value());
+    else if (options.take('w')) w = parseQuorumSize(call, 'W', options.value());
+    else options.reject();
   }
   session.r = r;
   session.w = w;
-  const usual = coordinator.quorum(session.db);
+  const defaults = coordinator.quorum(session.db);
   return new MapReply([
-    ['r', r ?? usual.r],
-    ['w', w ?? usual.w],
-    ['n', usual.n],
+    ['r', r ?? defaults.r],
+    ['w', w ?? defaults.w],
+    ['n', defaults.n],
   ]);
 };
 
 const dynExplain: Handler = (call, args) => {
-  if (namesElement(args)) return andThen(explainElement(call, args), explained);
+  if (hasFieldOption(args)) return andThen(explainElement(call, args), explanationReply);
   if (args.length > 2) throw new RedisError(syntaxError);
-  return andThen(call.coordinator.explain(call.session.db, argument(args, 1)), explained);
+  return andThen(call.coordinator.explain(call.session.db, argument(args, 1)), explanationReply);
 };
 
-function explained({ slot, partition, layout, owners, hints }: KeyExplanation): Reply {
+function explanationReply({ slot, partition, layout, owners, hints }: KeyExplanation): Reply {
   return new MapReply([
     ['slot', slot],
     ['partition', partition],
@@ -180,8 +187,8 @@ const dynHelp: Handler = (call) => {
   return lines.map((line) => new SimpleString(line));
 };
 
-const ours = { group: 'dynamo', since: '0.1.0' } as const;
-const onKey = { ...ours, keys: firstArgument, overlaps: true } as const;
+const common = { group: 'dynamo', since: '0.1.0' } as const;
+const onKey = { ...common, keys: firstArgumentKey, overlaps: true } as const;
 
 export const dynCommands: readonly Command[] = [
   {
@@ -230,7 +237,7 @@ export const dynCommands: readonly Command[] = [
   },
   contextCommand,
   {
-    ...ours,
+    ...common,
     name: 'dyn.quorum',
     arity: -1,
     flags: ['noscript', 'fast'],
@@ -249,7 +256,7 @@ export const dynCommands: readonly Command[] = [
     handler: dynExplain,
   },
   {
-    ...ours,
+    ...common,
     name: 'dyn.help',
     arity: 1,
     flags: ['loading', 'stale'],

@@ -36,24 +36,24 @@ import { encodeReply, readReply } from '../../redis/resp/reply-codec.ts';
 import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
 import { NoResponseError } from '../../replication/coordinator/common/unanswered.ts';
 import { databaseKeyId } from '../../replication/transactions/unit.ts';
-import type { Call, CommandIndex, QueuedCommand } from '../core/command.ts';
-import type { Ports } from '../core/ports.ts';
+import type { CommandContext, CommandIndex, QueuedCommand } from '../core/command.ts';
+import type { CommandDeps } from '../core/ports.ts';
 import type { ChangeWatch } from '../notifications/client-caches.ts';
 import { tracksReads } from '../notifications/client-caches.ts';
 import { unknownCommand, wrongArgumentCount } from '../protocol/errors.ts';
-import type { Caching } from '../session/session.ts';
-import { Session, type Watched } from '../session/session.ts';
+import type { TrackingState } from '../session/session.ts';
+import { Session, type WatchedKey } from '../session/session.ts';
 
-const usualBytes = 256;
+const initialBufferBytes = 256;
 const execRequest = [Buffer.from('exec')];
-const signs = { mayStop: 1, isCounted: 2 } as const;
+const batchModes = { mayStop: 1, isCounted: 2 } as const;
 const reportsReadsFlag = 4;
 
 interface Batch {
-  readonly watched: readonly Watched[];
+  readonly watched: readonly WatchedKey[];
   readonly commands: readonly (readonly Buffer[])[];
   /**
-   * Allows the receiver to run only a prefix of the batch; see `Session.queueMayStop`. Implies
+   * Allows the receiver to run only a prefix of the batch; see `Session.allowPartialExec`. Implies
    * `isCounted`.
    */
   readonly mayStop?: boolean | undefined;
@@ -66,7 +66,7 @@ interface Batch {
   readonly rules?: string | undefined;
 }
 
-interface DelegatedBatch extends Batch {
+interface ForwardedBatch extends Batch {
   readonly db: number;
   readonly r: number | undefined;
   readonly w: number | undefined;
@@ -78,12 +78,16 @@ interface DelegatedBatch extends Batch {
  * Forwards the batch to a peer and returns its EXEC reply. The batch is rerouted to the current
  * coordinator if the peer never started it, or if it is read-only and the peer did not reply.
  */
-export function delegate(call: Call, { peer }: PeerRef, batch: Batch): MaybePromise<Reply> {
+export function forwardBatch(
+  call: CommandContext,
+  { peer }: PeerRef,
+  batch: Batch,
+): MaybePromise<Reply> {
   const { db, r, w } = call.session;
   const rules = rulesForScripts(call, batch);
   // Older members do not understand this flag.
   const isCounted =
-    batch.isCounted === true && call.ports.cluster.members.allSupport('script-lines');
+    batch.isCounted === true && call.deps.cluster.members.allSupport('script-lines');
   const { watched, commands, mayStop } = batch;
   const reportsReads = prepareTracking(call, commands, isCounted);
   // Written out, because a spread here costs as much as the rest of this function.
@@ -99,21 +103,21 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): MaybeProm
     reportsReads,
   });
   const slots = fastFlatMap(commands, (args) => keysOf(call, args).map(slotOf));
-  const { holdBack } = call.ports.cluster;
-  const { longWaits } = call.ports.metrics;
-  const { pubsub } = call.ports.connections;
-  const ticket = holdBack.ticket(slots, 'batch');
-  for (const args of commands) keepSource(call, args);
-  const sending = { call, body, ticket };
-  const answer = andThen(pubsub.settled(), () =>
-    holdBack.canSend(ticket)
-      ? orAnew(sending, call.ports.cluster.delegate(peer, body), maxReroutes)
-      : sendLater(sending, new NotCoordinator(), maxReroutes, { peer }),
+  const { rerouteQueue } = call.deps.cluster;
+  const { longWaits } = call.deps.metrics;
+  const { pubsub } = call.deps.connections;
+  const ticket = rerouteQueue.ticket(slots, 'batch');
+  for (const args of commands) cacheScriptSource(call, args);
+  const pending = { call, body, ticket };
+  const response = andThen(pubsub.settled(), () =>
+    rerouteQueue.canSend(ticket)
+      ? rerouteOnFailure(pending, call.deps.cluster.forward(peer, body), maxReroutes)
+      : reroute(pending, new NotCoordinator(), maxReroutes, { peer }),
   );
-  const watch = reportsReads ? call.notifier.caches.watch(call.session, answer) : undefined;
-  return andThen(answer, (bytes) => {
+  const watch = reportsReads ? call.notifier.caches.watch(call.session, response) : undefined;
+  return andThen(response, (bytes) => {
     longWaits.recordAll('quorum', ticket.sinceMs, () => slots);
-    return replyOf(call, bytes, ticket.sinceMs, watch);
+    return decodeResponse(call, bytes, ticket.sinceMs, watch);
   });
 }
 
@@ -121,17 +125,20 @@ export function delegate(call: Call, { peer }: PeerRef, batch: Batch): MaybeProm
  * Returns the ACL rules to send with a restricted user's scripts. Throws if any member is too old
  * to enforce them.
  */
-function rulesForScripts({ ownNames, ports, session }: Call, batch: Batch): string | undefined {
+function rulesForScripts(
+  { canonicalCommands, deps, session }: CommandContext,
+  batch: Batch,
+): string | undefined {
   const { user } = session;
-  if (user?.limits === undefined) return undefined;
-  if (!batch.commands.some((args) => ownNames.find(args)?.isScript)) return undefined;
-  ports.cluster.members.requireAll('users', 'a script run by a restricted user');
-  if (user.limits.selectors.some(({ databases }) => databases !== 'all')) {
-    ports.cluster.members.requireAll('database-acls', 'a script run by a user with a db= rule');
+  if (user?.restrictions === undefined) return undefined;
+  if (!batch.commands.some((args) => canonicalCommands.find(args)?.isScript)) return undefined;
+  deps.cluster.members.requireAll('users', 'a script run by a restricted user');
+  if (user.restrictions.selectors.some(({ databases }) => databases !== 'all')) {
+    deps.cluster.members.requireAll('database-acls', 'a script run by a user with a db= rule');
   }
   // Members without that capability also mistake byte 0xA0 in a selector for a space.
-  if (user.limits.selectors.length > 1 && user.permissions.includes('\xa0')) {
-    ports.cluster.members.requireAll(
+  if (user.restrictions.selectors.length > 1 && user.permissions.includes('\xa0')) {
+    deps.cluster.members.requireAll(
       'database-acls',
       'a script run by a user with non-ASCII selectors',
     );
@@ -139,13 +146,17 @@ function rulesForScripts({ ownNames, ports, session }: Call, batch: Batch): stri
   return user.permissions;
 }
 
-function keepSource({ ownNames, scripts }: Call, args: readonly Buffer[]): void {
+function cacheScriptSource(
+  { canonicalCommands, scripts }: CommandContext,
+  args: readonly Buffer[],
+): void {
   const [, source] = args;
-  if (source !== undefined && ownNames.find(args)?.row.takesSource) scripts.keepSource(source);
+  if (source !== undefined && canonicalCommands.find(args)?.row.takesScriptSource)
+    scripts.addForwarded(source);
 }
 
-interface Sending {
-  readonly call: Call;
+interface PendingForward {
+  readonly call: CommandContext;
   readonly body: Buffer;
   readonly ticket: RerouteTicket;
 }
@@ -153,26 +164,28 @@ interface Sending {
 /**
  * Reroutes the batch if the attempt fails with a retryable error, at most `retriesLeft` more times.
  */
-function orAnew(
-  sending: Sending,
-  answer: MaybePromise<Buffer>,
-  times: number,
+function rerouteOnFailure(
+  pending: PendingForward,
+  response: MaybePromise<Buffer>,
+  retriesLeft: number,
 ): MaybePromise<Buffer> {
-  sending.call.ports.cluster.holdBack.track(sending.ticket, answer);
-  if (!isPromise(answer) || times === 0) return answer;
-  return answer.then(undefined, (error: unknown) => {
-    if (!(error instanceof RedisError && mayRepeat(sending, error))) throw error;
-    return sendLater(sending, error, times - 1);
+  pending.call.deps.cluster.rerouteQueue.track(pending.ticket, response);
+  if (!isPromise(response) || retriesLeft === 0) return response;
+  return response.then(undefined, (error: unknown) => {
+    if (!(error instanceof RedisError && isRetryable(pending, error))) throw error;
+    return reroute(pending, error, retriesLeft - 1);
   });
 }
 
-function mayRepeat(sending: Sending, error: RedisError): boolean {
+function isRetryable(pending: PendingForward, error: RedisError): boolean {
   if (!(error instanceof NoResponseError)) return error.code === 'not-coordinator';
-  return !error.mayHaveExecuted || onlyReads(sending);
+  return !error.mayHaveExecuted || isReadOnly(pending);
 }
 
-function onlyReads({ call, body }: Sending): boolean {
-  return decodeBatch(body).commands.every((args) => call.ownNames.find(args)?.mayWrite === false);
+function isReadOnly({ call, body }: PendingForward): boolean {
+  return decodeBatch(body).commands.every(
+    (args) => call.canonicalCommands.find(args)?.mayWrite === false,
+  );
 }
 
 /**
@@ -180,53 +193,66 @@ function onlyReads({ call, body }: Sending): boolean {
  * Fails with `error` if it cannot be sent. `crossShardPeer` is the destination if no single node
  * owns all the keys.
  */
-function sendLater(
-  sending: Sending,
+function reroute(
+  pending: PendingForward,
   error: RedisError,
-  times: number,
-  apart?: PeerRef,
+  retriesLeft: number,
+  crossShardPeer?: PeerRef,
 ): MaybePromise<Buffer> {
-  const { call, body, ticket } = sending;
-  const { ports } = call;
+  const { call, body, ticket } = pending;
+  const { deps } = call;
   const fail = (): never => {
     throw error;
   };
   const send = (): MaybePromise<Buffer> => {
-    if (ports.health.stoodStillSince(ticket.sinceMs) && !onlyReads(sending)) fail();
+    if (deps.health.stalledSince(ticket.sinceMs) && !isReadOnly(pending)) fail();
     const { db, watched, commands } = decodeBatch(body);
     const used = fastFlatMap(commands, (args) => keysOf(call, args));
-    const best = ports.keyspace.units.nodeFor(db, [...watched.map(({ key }) => key), ...used]);
-    const node = best === 'several' ? (apart ?? fail()) : best;
-    if (node !== 'here') return ports.cluster.delegate(node.peer, body);
-    return runDelegated({ ...call, session: sessionOfPeer(ports), settledHere: true }, body);
+    const best = deps.keyspace.transactions.nodeFor(db, [
+      ...watched.map(({ key }) => key),
+      ...used,
+    ]);
+    const node = best === 'several' ? (crossShardPeer ?? fail()) : best;
+    if (node !== 'here') return deps.cluster.forward(node.peer, body);
+    return runForwardedBatch(
+      { ...call, session: createPeerSession(deps), mustRunLocally: true },
+      body,
+    );
   };
-  return ports.cluster.holdBack.waitToSend(ticket).then(() => orAnew(sending, send(), times), fail);
+  return deps.cluster.rerouteQueue
+    .waitToSend(ticket)
+    .then(() => rerouteOnFailure(pending, send(), retriesLeft), fail);
 }
 
 /** Creates the session in which a forwarded batch runs. */
-export function sessionOfPeer({ system }: Pick<Ports, 'system'>): Session {
+export function createPeerSession({ system }: Pick<CommandDeps, 'system'>): Session {
   const session = new Session(0, 'peer', 'peer', system.clock.monotonicMs());
   session.authenticated = true;
   session.isRemote = true;
   return session;
 }
 
-function keysOf({ ownNames }: Call, args: readonly Buffer[]): readonly Buffer[] {
-  return ownNames.find(args)?.keysOf(args) ?? [];
+function keysOf({ canonicalCommands }: CommandContext, args: readonly Buffer[]): readonly Buffer[] {
+  return canonicalCommands.find(args)?.keysOf(args) ?? [];
 }
 
-function replyOf(call: Call, body: Buffer, askedAtMs: number, watch?: ChangeWatch): Reply {
-  const { notifier, ports, session } = call;
+function decodeResponse(
+  call: CommandContext,
+  body: Buffer,
+  sentAtMs: number,
+  watch?: ChangeWatch,
+): Reply {
+  const { notifier, deps, session } = call;
   try {
     const reader = new ByteReader('a reply', pooledCopy(body));
-    const reply = readReply(reader, ports.health.goesOn);
+    const reply = readReply(reader, deps.health.heartbeat);
     if (watch !== undefined) {
-      const keys = listOf(reader, () => reader.bytes(reader.varint()));
-      notifier.caches.readElsewhere(watch, keys);
+      const keys = readList(reader, () => reader.bytes(reader.varint()));
+      notifier.caches.trackRemoteReads(watch, keys);
     }
     while (!reader.isAtEnd) {
       const label = reader.bytes(reader.varint());
-      session.addPop(ports.keyspace.parcels.fromReceipt(label, askedAtMs));
+      session.addPop(deps.keyspace.unackedPops.fromReceipt(label, sentAtMs));
     }
     return reply;
   } catch (error) {
@@ -241,41 +267,41 @@ function replyOf(call: Call, body: Buffer, askedAtMs: number, watch?: ChangeWatc
  * Executes a forwarded batch by loading it into the new session of `call` and running EXEC. `body`
  * is valid only during this tick.
  */
-export function runDelegated(call: Call, body: Buffer): MaybePromise<Buffer> {
-  const { session, ownNames } = call;
+export function runForwardedBatch(call: CommandContext, body: Buffer): MaybePromise<Buffer> {
+  const { session, canonicalCommands } = call;
   const batch = decodeBatch(pooledCopy(body));
   session.db = batch.db;
   session.r = batch.r;
   session.w = batch.w;
-  session.parcels = [];
+  session.unackedPops = [];
   if (batch.reportsReads === true) session.caching = collectingReads();
-  session.queue = batch.commands.map((args) => queuedCommand(ownNames, args));
-  session.queueMayStop = batch.mayStop === true;
-  session.isCountedElsewhere = batch.isCounted === true;
-  if (batch.rules !== undefined) session.user = call.ports.connections.users.visitor(batch.rules);
+  session.queue = batch.commands.map((args) => queuedCommand(canonicalCommands, args));
+  session.allowPartialExec = batch.mayStop === true;
+  session.isCountedByOrigin = batch.isCounted === true;
+  if (batch.rules !== undefined) session.user = call.deps.connections.users.remoteUser(batch.rules);
   for (const watched of batch.watched) {
     session.watched.set(databaseKeyId(watched.db, watched.key), watched);
   }
-  const exec = ownNames.find(execRequest);
+  const exec = canonicalCommands.find(execRequest);
   assert(exec !== undefined, 'the command table must contain EXEC');
   return andThen(exec.runUncounted(call, []), (reply) => {
     if (reply instanceof ErrorReply && reply.code === 'not-coordinator') throw new NotCoordinator();
-    return andThen(call.ports.connections.pubsub.settled(), () => encodeAnswer(call, reply));
+    return andThen(call.deps.connections.pubsub.settled(), () => encodeResponse(call, reply));
   });
 }
 
-function encodeAnswer({ ports, session }: Call, reply: Reply): Buffer {
-  const { parcels = [] } = session;
+function encodeResponse({ deps, session }: CommandContext, reply: Reply): Buffer {
+  const { unackedPops = [] } = session;
   const encoded = encodeReply(
     reply,
-    ports.health.goesOn,
-    ports.cluster.members.allSupport('repeated-values'),
+    deps.health.heartbeat,
+    deps.cluster.members.allSupport('repeated-values'),
   );
   const readKeys = session.caching?.collected;
-  if (parcels.length === 0 && readKeys === undefined) return encoded;
-  const writer = new ByteWriter(encoded.length + usualBytes).bytes(encoded);
+  if (unackedPops.length === 0 && readKeys === undefined) return encoded;
+  const writer = new ByteWriter(encoded.length + initialBufferBytes).bytes(encoded);
   if (readKeys !== undefined) writeReadKeys(writer, readKeys);
-  for (const { receipt } of parcels) writer.lengthPrefixed(receipt);
+  for (const { receipt } of unackedPops) writer.lengthPrefixed(receipt);
   return writer.finish();
 }
 
@@ -284,7 +310,7 @@ function encodeAnswer({ ports, session }: Call, reply: Reply): Buffer {
  */
 function queuedCommand(commands: CommandIndex, args: readonly Buffer[]): QueuedCommand {
   const entry = commands.find(args);
-  if (entry === undefined || !(entry.row.ofMembers || isOfRing({ entry, args }))) {
+  if (entry === undefined || !(entry.row.allowedFromPeers || isNodeIndependent({ entry, args }))) {
     throw new RedisError(unknownCommand(args));
   }
   if (!entry.accepts(args.length)) throw new RedisError(wrongArgumentCount(entry.fullName));
@@ -295,12 +321,12 @@ function queuedCommand(commands: CommandIndex, args: readonly Buffer[]): QueuedC
  * True if the command depends only on its keys, not on node or connection state, so any node can
  * run it.
  */
-export function mayTravel({ entry, args }: QueuedCommand): boolean {
-  const { keys, keyCountAt, keysBehind } = entry.row;
-  return (keys ?? keyCountAt ?? keysBehind) !== undefined && entry.pathOf(args) !== 'local';
+export function isForwardable({ entry, args }: QueuedCommand): boolean {
+  const { keys, keyCountAt, keysAfter } = entry.row;
+  return (keys ?? keyCountAt ?? keysAfter) !== undefined && entry.pathOf(args) !== 'local';
 }
 
-const ofAllKeys = new Set([
+const ringWideCommands = new Set([
   ...['select', 'flushdb', 'flushall', 'dbsize', 'keys', 'scan', 'randomkey'],
   ...['publish', 'spublish'],
 ]);
@@ -309,14 +335,14 @@ const ofAllKeys = new Set([
  * Like `isForwardable`, but also true for keyless commands that affect the whole ring (FLUSHDB,
  * PUBLISH) or later commands in the batch (SELECT).
  */
-export function isOfRing(command: QueuedCommand): boolean {
+export function isNodeIndependent(command: QueuedCommand): boolean {
   const { row, fullName } = command.entry;
-  return mayTravel(command) || row.group === 'scripting' || ofAllKeys.has(fullName);
+  return isForwardable(command) || row.group === 'scripting' || ringWideCommands.has(fullName);
 }
 
-export function encodeBatch(batch: DelegatedBatch): Buffer {
+export function encodeBatch(batch: ForwardedBatch): Buffer {
   const { db, r = 0, w = 0, watched, commands, mayStop, isCounted, rules } = batch;
-  const writer = new ByteWriter(usualBytes).byte(db).varint(r).varint(w);
+  const writer = new ByteWriter(initialBufferBytes).byte(db).varint(r).varint(w);
   writer.varint(watched.length);
   for (const { db: watchedDb, key, version } of watched) {
     writer.byte(watchedDb).lengthPrefixed(key).lengthPrefixed(Buffer.from(version));
@@ -326,41 +352,42 @@ export function encodeBatch(batch: DelegatedBatch): Buffer {
     writer.varint(args.length);
     for (const argument of args) writer.lengthPrefixed(argument);
   }
-  const sign = mayStop === true ? signs.mayStop : isCounted === true ? signs.isCounted : 0;
-  const flags = batch.reportsReads === true ? sign | reportsReadsFlag : sign;
+  const mode =
+    mayStop === true ? batchModes.mayStop : isCounted === true ? batchModes.isCounted : 0;
+  const flags = batch.reportsReads === true ? mode | reportsReadsFlag : mode;
   if (flags > 0 || rules !== undefined) writer.byte(flags);
   if (rules !== undefined) writer.lengthPrefixed(Buffer.from(rules, 'latin1'));
   return writer.finish();
 }
 
 /** The returned keys and arguments share memory with `source`. */
-export function decodeBatch(source: Buffer): DelegatedBatch {
+export function decodeBatch(source: Buffer): ForwardedBatch {
   const reader = new ByteReader('a batch', source);
   const text = () => reader.bytes(reader.varint());
   try {
     const db = reader.byte();
     const r = reader.varint() || undefined;
     const w = reader.varint() || undefined;
-    const watched = listOf(reader, () => ({
+    const watched = readList(reader, () => ({
       db: reader.byte(),
       key: text(),
       version: text().toString(),
     }));
-    const commands = listOf(reader, () => listOf(reader, text));
+    const commands = readList(reader, () => readList(reader, text));
     const flags = reader.isAtEnd ? 0 : reader.byte();
-    const sign = flags & ~reportsReadsFlag;
+    const mode = flags & ~reportsReadsFlag;
     const rules = reader.isAtEnd ? undefined : text().toString('latin1');
     reader.expectEnd();
-    const mayStop = sign === signs.mayStop;
-    const batch = { db, r, w, watched, commands, mayStop, isCounted: sign > 0, rules };
-    return flags === sign ? batch : { ...batch, reportsReads: true };
+    const mayStop = mode === batchModes.mayStop;
+    const batch = { db, r, w, watched, commands, mayStop, isCounted: mode > 0, rules };
+    return flags === mode ? batch : { ...batch, reportsReads: true };
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
     throw new RedisError(`ERR ${error.message}`);
   }
 }
 
-function listOf<T>(reader: ByteReader, readOne: () => T): T[] {
+function readList<T>(reader: ByteReader, readOne: () => T): T[] {
   const count = reader.varint();
   reader.ensureAvailable(count);
   const items: T[] = [];
@@ -376,24 +403,24 @@ function listOf<T>(reader: ByteReader, readOne: () => T): T[] {
  * during an upgrade the declared keys are tracked instead.
  */
 function prepareTracking(
-  { session, ownNames, notifier, ports }: Call,
+  { session, canonicalCommands, notifier, deps }: CommandContext,
   commands: readonly (readonly Buffer[])[],
   isCounted: boolean,
 ): boolean {
   if (!tracksReads(session)) return false;
   for (const args of commands) {
-    const entry = ownNames.find(args);
+    const entry = canonicalCommands.find(args);
     if (entry === undefined) continue;
     // A command that this node counts has had its keys tracked by `CommandEntry.run`.
     if (!entry.isScript && (isCounted || !entry.row.flags.includes('readonly'))) continue;
-    if (ports.cluster.members.allSupport('read-reports')) return true;
-    notifier.caches.reads(session, entry.keysOf(args));
+    if (deps.cluster.members.allSupport('read-reports')) return true;
+    notifier.caches.trackReads(session, entry.keysOf(args));
   }
   return false;
 }
 
 /** The tracking state of the session that executes a forwarded batch. */
-function collectingReads(): Caching {
+function collectingReads(): TrackingState {
   const collected = new Set<string>();
   return { mode: 'default', prefixes: [], noLoop: false, redirect: 0, next: undefined, collected };
 }

@@ -5,10 +5,10 @@
  */
 
 import type { QueuedCommand } from '../core/command.ts';
-import type { ClusterPort } from '../core/ports.ts';
-import { mayTravel } from './delegated.ts';
+import type { ClusterDeps } from '../core/ports.ts';
+import { isForwardable } from './delegated.ts';
 
-const known: ReadonlySet<string> = new Set(
+const legacyCommands: ReadonlySet<string> = new Set(
   [
     'get set setnx setex psetex getset getdel getex mget mset msetnx incr decr incrby decrby',
     'incrbyfloat append strlen getrange substr setrange lcs setbit getbit bitcount bitpos',
@@ -28,18 +28,18 @@ function nameOf({ entry }: QueuedCommand): string {
  * True if release 5394cea supports the command. These commands can operate on strings without a
  * transaction.
  */
-export function isOfFirstRelease(command: QueuedCommand): boolean {
-  return known.has(nameOf(command));
+export function isLegacyCommand(command: QueuedCommand): boolean {
+  return legacyCommands.has(nameOf(command));
 }
 
 /** Throws EXECABORT if any member does not support one of the queued commands. */
-export function refuseUnknownToMembers(
-  { members, severalMembers }: Pick<ClusterPort, 'members' | 'severalMembers'>,
+export function requireMembersSupport(
+  { members, isMultiNode }: Pick<ClusterDeps, 'members' | 'isMultiNode'>,
   queue: readonly QueuedCommand[],
 ): void {
-  if (!severalMembers || members.allSupport('collections')) return;
+  if (!isMultiNode || members.allSupport('collections')) return;
   for (const command of queue) {
-    if (isOfFirstRelease(command) || !mayTravel(command)) continue;
+    if (isLegacyCommand(command) || !isForwardable(command)) continue;
     members.requireAll('collections', nameOf(command).toUpperCase(), discarded);
   }
 }

@@ -10,22 +10,22 @@ import type { KeyElements } from '../../replication/transactions/key-elements.ts
 import type { Settings } from '../settings/settings.ts';
 
 /** Inspects elements only if the collection is small enough for a compact encoding. */
-export function encodingOf(elements: KeyElements, settings: Settings): string {
-  const isShort = (type: 'hash' | 'zset', texts: (element: Element) => readonly string[]) => {
-    const bytesMax = settings.number(`${type}-max-listpack-value`);
+export function redisEncodingOf(elements: KeyElements, settings: Settings): string {
+  const fitsListpack = (type: 'hash' | 'zset', texts: (element: Element) => readonly string[]) => {
+    const maxBytes = settings.number(`${type}-max-listpack-value`);
     return (
       elements.size <= settings.number(`${type}-max-listpack-entries`) &&
-      every(elements, (element) => texts(element).every(({ length }) => length <= bytesMax))
+      every(elements, (element) => texts(element).every(({ length }) => length <= maxBytes))
     );
   };
   switch (elements.kind) {
     case 'hash':
-      return isShort('hash', ({ name, value }) => [name, value]) ? 'listpack' : 'hashtable';
+      return fitsListpack('hash', ({ name, value }) => [name, value]) ? 'listpack' : 'hashtable';
     case 'sortedSet':
-      return isShort('zset', ({ name }) => [name]) ? 'listpack' : 'skiplist';
+      return fitsListpack('zset', ({ name }) => [name]) ? 'listpack' : 'skiplist';
     case 'set': {
-      const isFew = elements.size <= settings.number('set-max-intset-entries');
-      return isFew && every(elements, isInteger) ? 'intset' : 'hashtable';
+      const isSmall = elements.size <= settings.number('set-max-intset-entries');
+      return isSmall && every(elements, isInteger) ? 'intset' : 'hashtable';
     }
     case 'list':
       return 'quicklist';
@@ -34,8 +34,8 @@ export function encodingOf(elements: KeyElements, settings: Settings): string {
   }
 }
 
-function every(elements: Iterable<Element>, holds: (element: Element) => boolean): boolean {
-  for (const element of elements) if (!holds(element)) return false;
+function every(elements: Iterable<Element>, predicate: (element: Element) => boolean): boolean {
+  for (const element of elements) if (!predicate(element)) return false;
   return true;
 }
 

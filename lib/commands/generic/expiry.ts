@@ -5,49 +5,51 @@
 import { andThen, mapResult } from '../../base/later.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { type Command, type Handler, wallMsOf } from '../core/command.ts';
-import { lookUpAny, update } from '../keyspace/access.ts';
-import { firstArgument } from '../metadata/command-metadata.ts';
+import { lookUpAny, updateKey } from '../keyspace/access.ts';
+import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import {
   argument,
   type ExpiryForm,
   expiryForms,
-  expiryInstantOrPast,
-  Options,
+  OptionReader,
+  parseExpiryAllowingPast,
 } from '../protocol/arguments.ts';
 
 /** Creates the handler for EXPIRE, PEXPIRE, EXPIREAT or PEXPIREAT. */
-function expireBy(form: ExpiryForm, command: string): Handler {
+function expireHandler(form: ExpiryForm, command: string): Handler {
   return (call, args) => {
-    const condition = expireCondition(args);
+    const condition = parseExpireCondition(args);
     const nowMs = wallMsOf(call);
     const option = { form, text: argument(args, 2) };
-    const expireAtMs = expiryInstantOrPast(option, nowMs, command);
+    const expireAtMs = parseExpiryAllowingPast(option, nowMs, command);
     const change = { kind: 'expire', expireAtMs, condition } as const;
-    return mapResult(update(call, argument(args, 1), change), ({ applied }) => (applied ? 1 : 0));
+    return mapResult(updateKey(call, argument(args, 1), change), ({ applied }) =>
+      applied ? 1 : 0,
+    );
   };
 }
 
-function expireCondition(args: readonly Buffer[]) {
-  const options = new Options(args, 3);
+function parseExpireCondition(args: readonly Buffer[]) {
+  const options = new OptionReader(args, 3);
   const condition = { nx: false, xx: false, gt: false, lt: false };
   while (!options.done) {
     if (options.take('nx')) condition.nx = true;
     else if (options.take('xx')) condition.xx = true;
     else if (options.take('gt')) condition.gt = true;
     else if (options.take('lt')) condition.lt = true;
-    else options.refuse(`ERR Unsupported option ${options.value()}`);
+    else options.reject(`ERR Unsupported option ${options.value()}`);
   }
   if (condition.nx && (condition.xx || condition.gt || condition.lt)) {
-    options.refuse('ERR NX and XX, GT or LT options at the same time are not compatible');
+    options.reject('ERR NX and XX, GT or LT options at the same time are not compatible');
   }
   if (condition.gt && condition.lt) {
-    options.refuse('ERR GT and LT options at the same time are not compatible');
+    options.reject('ERR GT and LT options at the same time are not compatible');
   }
   return condition;
 }
 
 const persist: Handler = (call, args) =>
-  mapResult(update(call, argument(args, 1), { kind: 'persist' }), ({ applied }) =>
+  mapResult(updateKey(call, argument(args, 1), { kind: 'persist' }), ({ applied }) =>
     applied ? 1 : 0,
   );
 
@@ -58,17 +60,17 @@ const withoutExpiry = -1;
  * Creates the handler for TTL, PTTL, EXPIRETIME or PEXPIRETIME. `toReply` converts the expiry time
  * to the reply.
  */
-function toldExpiry(told: (expireAtMs: number, nowMs: number) => number): Handler {
+function ttlHandler(toReply: (expireAtMs: number, nowMs: number) => number): Handler {
   return (call, args) => {
-    const shape = (shown: VisibleValue | undefined): number => {
-      if (shown === undefined) return missing;
-      return shown.expireAtMs === 0 ? withoutExpiry : told(shown.expireAtMs, wallMsOf(call));
+    const shape = (current: VisibleValue | undefined): number => {
+      if (current === undefined) return missing;
+      return current.expireAtMs === 0 ? withoutExpiry : toReply(current.expireAtMs, wallMsOf(call));
     };
     return andThen(lookUpAny(call, argument(args, 1), true), shape);
   };
 }
 
-function restMs(expireAtMs: number, nowMs: number): number {
+function remainingMs(expireAtMs: number, nowMs: number): number {
   return Math.max(expireAtMs - nowMs, 0);
 }
 
@@ -76,7 +78,7 @@ function roundedSeconds(ms: number): number {
   return Math.floor((ms + 500) / 1000);
 }
 
-const onKey = { group: 'generic', keys: firstArgument, overlaps: true } as const;
+const onKey = { group: 'generic', keys: firstArgumentKey, overlaps: true } as const;
 const setter = { ...onKey, arity: -3, flags: ['write', 'fast'] } as const;
 const getter = { ...onKey, arity: 2, flags: ['readonly', 'fast'], syntax: 'key' } as const;
 
@@ -87,7 +89,7 @@ export const expiryCommands: readonly Command[] = [
     since: '1.0.0',
     summary: "Set a key's time to live in seconds",
     syntax: 'key seconds [NX | XX | GT | LT]',
-    handler: expireBy(expiryForms.ex, 'expire'),
+    handler: expireHandler(expiryForms.ex, 'expire'),
   },
   {
     ...setter,
@@ -95,7 +97,7 @@ export const expiryCommands: readonly Command[] = [
     since: '2.6.0',
     summary: "Set a key's time to live in milliseconds",
     syntax: 'key milliseconds [NX | XX | GT | LT]',
-    handler: expireBy(expiryForms.px, 'pexpire'),
+    handler: expireHandler(expiryForms.px, 'pexpire'),
   },
   {
     ...setter,
@@ -103,7 +105,7 @@ export const expiryCommands: readonly Command[] = [
     since: '1.2.0',
     summary: 'Set the expiration for a key as a UNIX timestamp',
     syntax: 'key unix-time-seconds [NX | XX | GT | LT]',
-    handler: expireBy(expiryForms.exat, 'expireat'),
+    handler: expireHandler(expiryForms.exat, 'expireat'),
   },
   {
     ...setter,
@@ -111,35 +113,35 @@ export const expiryCommands: readonly Command[] = [
     since: '2.6.0',
     summary: 'Set the expiration for a key as a UNIX timestamp specified in milliseconds',
     syntax: 'key unix-time-milliseconds [NX | XX | GT | LT]',
-    handler: expireBy(expiryForms.pxat, 'pexpireat'),
+    handler: expireHandler(expiryForms.pxat, 'pexpireat'),
   },
   {
     ...getter,
     name: 'ttl',
     since: '1.0.0',
     summary: 'Get the time to live for a key in seconds',
-    handler: toldExpiry((expireAtMs, nowMs) => roundedSeconds(restMs(expireAtMs, nowMs))),
+    handler: ttlHandler((expireAtMs, nowMs) => roundedSeconds(remainingMs(expireAtMs, nowMs))),
   },
   {
     ...getter,
     name: 'pttl',
     since: '2.6.0',
     summary: 'Get the time to live for a key in milliseconds',
-    handler: toldExpiry(restMs),
+    handler: ttlHandler(remainingMs),
   },
   {
     ...getter,
     name: 'expiretime',
     since: '7.0.0',
     summary: 'Get the expiration Unix timestamp for a key',
-    handler: toldExpiry(roundedSeconds),
+    handler: ttlHandler(roundedSeconds),
   },
   {
     ...getter,
     name: 'pexpiretime',
     since: '7.0.0',
     summary: 'Get the expiration Unix timestamp for a key in milliseconds',
-    handler: toldExpiry((expireAtMs) => expireAtMs),
+    handler: ttlHandler((expireAtMs) => expireAtMs),
   },
   {
     ...onKey,

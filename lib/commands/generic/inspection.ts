@@ -10,16 +10,21 @@ import { visibleSibling } from '../../model/causal/visible.ts';
 import { parseInt64 } from '../../model/strings/integers.ts';
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { anyElementsOf, together } from '../collections/elements.ts';
-import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
+import { anyElementsOf, atomicOnKeys } from '../collections/elements.ts';
+import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { glance, isCollection } from '../keyspace/access.ts';
-import { secondArgument } from '../metadata/command-metadata.ts';
-import { argument, clampedInteger, Options, ownAll } from '../protocol/arguments.ts';
-import { encodingOf } from './encodings.ts';
+import { isCollection, peekKey } from '../keyspace/access.ts';
+import { secondArgumentKey } from '../metadata/command-metadata.ts';
+import {
+  argument,
+  OptionReader,
+  parseClampedInteger,
+  retainArguments,
+} from '../protocol/arguments.ts';
+import { redisEncodingOf } from './encodings.ts';
 
 /** Up to this length Redis calls the encoding `embstr`. */
-const embeddedBytesMax = 44;
+const maxEmbeddedBytes = 44;
 /** Redis shares the objects of integers below this, and reports `sharedReferences` for them. */
 const sharedIntegers = 10_000n;
 const sharedReferences = 2 ** 31 - 1;
@@ -30,7 +35,7 @@ const noFrequency =
   'ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that ' +
   'when switching between policies at runtime LRU and LFU data will take some time to adjust.';
 /** The error for OBJECT FREQ when an LFU policy is configured. */
-const neverCounted =
+const frequencyNotTracked =
   'ERR access frequency is not tracked, because no key is ever evicted; use MONITOR to ' +
   'see which keys are accessed';
 
@@ -38,30 +43,34 @@ const neverCounted =
  * Creates an OBJECT handler that dispatches on the key's type and returns null for a missing key.
  * Only `forCollection` may need a transaction.
  */
-function factOf(ofString: (bytes: Buffer) => Reply, ofElements: Handler): Handler {
+function objectHandler(forString: (bytes: Buffer) => Reply, forCollection: Handler): Handler {
   return (call, args) => {
-    const owned = ownAll(args);
-    return andThen(glance(call, argument(owned, 2)), (shown) => {
-      if (shown === undefined) return null;
-      return isCollection(shown) ? ofElements(call, owned) : ofString(shown.bytes);
+    const owned = retainArguments(args);
+    return andThen(peekKey(call, argument(owned, 2)), (current) => {
+      if (current === undefined) return null;
+      return isCollection(current) ? forCollection(call, owned) : forString(current.bytes);
     });
   };
 }
 
 const secondKey = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2, 3);
 
-function onElements(fact: (elements: KeyElements, call: Call, args: readonly Buffer[]) => Reply) {
-  return together(secondKey, (call, args) => {
+function onElements(
+  inspect: (elements: KeyElements, call: CommandContext, args: readonly Buffer[]) => Reply,
+) {
+  return atomicOnKeys(secondKey, (call, args) => {
     const elements = anyElementsOf(call, argument(args, 2));
-    return elements === undefined ? null : fact(elements, call, args);
+    return elements === undefined ? null : inspect(elements, call, args);
   });
 }
 
-const elementsEncoding = onElements((elements, { ports }) => encodingOf(elements, ports.settings));
+const elementsEncoding = onElements((elements, { deps }) =>
+  redisEncodingOf(elements, deps.settings),
+);
 
 function encoding(bytes: Buffer): Reply {
   if (parseInt64(bytes) !== undefined) return 'int';
-  return bytes.length <= embeddedBytesMax ? 'embstr' : 'raw';
+  return bytes.length <= maxEmbeddedBytes ? 'embstr' : 'raw';
 }
 
 function references(bytes: Buffer): Reply {
@@ -71,55 +80,55 @@ function references(bytes: Buffer): Reply {
 }
 
 const frequency: Handler = (call, args) =>
-  andThen(glance(call, argument(args, 2)), (shown) => {
-    if (shown === undefined) return null;
-    const policy = call.ports.settings.text('maxmemory-policy');
-    throw new RedisError(policy.endsWith('-lfu') ? neverCounted : noFrequency);
+  andThen(peekKey(call, argument(args, 2)), (current) => {
+    if (current === undefined) return null;
+    const policy = call.deps.settings.text('maxmemory-policy');
+    throw new RedisError(policy.endsWith('-lfu') ? frequencyNotTracked : noFrequency);
   });
 
 /** Number of elements that MEMORY USAGE samples by default, as in Redis. */
-const samplesDefault = 5;
+const defaultSamples = 5;
 /**
  * Bytes that an element's record takes in addition to its name and value: dots, timestamps and a
  * checksum.
  */
 const elementOverheadBytes = 40;
 
-function samplesOf(args: readonly Buffer[]): number {
-  const options = new Options(args, 3);
-  let samples = samplesDefault;
+function parseSamples(args: readonly Buffer[]): number {
+  const options = new OptionReader(args, 3);
+  let samples = defaultSamples;
   while (!options.done) {
-    if (!options.take('samples')) options.refuse();
-    samples = clampedInteger(options.value());
-    if (samples < 0) options.refuse();
+    if (!options.take('samples')) options.reject();
+    samples = parseClampedInteger(options.value());
+    if (samples < 0) options.reject();
   }
   return samples === 0 ? Number.POSITIVE_INFINITY : samples;
 }
 
 /** The size of the stored record, including siblings that a reader does not see. */
 const usage: Handler = (call, args) => {
-  samplesOf(args);
-  const owned = ownAll(args);
+  parseSamples(args);
+  const owned = retainArguments(args);
   const key = argument(owned, 2);
   return andThen(call.coordinator.readRecord(call.session.db, key), (record) => {
-    const shown = record && visibleSibling(record, wallMsOf(call));
-    if (record === undefined || shown === undefined) return null;
+    const current = record && visibleSibling(record, wallMsOf(call));
+    if (record === undefined || current === undefined) return null;
     const keyBytes = storedKeyOverheadBytes + key.length + recordBytes(record);
-    if (!isCollection(shown)) return keyBytes;
+    if (!isCollection(current)) return keyBytes;
     return andThen(elementsUsage(call, owned), (bytes) => keyBytes + Number(bytes));
   });
 };
 
 /** Estimates the total size of a collection's elements from a sample. */
 const elementsUsage = onElements((elements, _, args) => {
-  const most = samplesOf(args);
+  const maxSamples = parseSamples(args);
   const keyBytes = storedKeyOverheadBytes + argument(args, 2).length;
   let samples = 0;
   let bytes = 0;
   for (const { name, value } of elements) {
     samples += 1;
     bytes += keyBytes + elementOverheadBytes + name.length + value.length;
-    if (samples >= most) break;
+    if (samples >= maxSamples) break;
   }
   return Math.round((bytes * elements.size) / samples);
 });
@@ -128,7 +137,7 @@ const elementsUsage = onElements((elements, _, args) => {
  * These commands read the key and its elements in separate steps, so they must not run concurrently
  * with other commands in a pipeline.
  */
-const onKey = { flags: ['readonly'], keys: secondArgument, group: 'generic' } as const;
+const onKey = { flags: ['readonly'], keys: secondArgumentKey, group: 'generic' } as const;
 
 export const inspectionCommands: readonly Command[] = [
   {
@@ -147,7 +156,7 @@ export const inspectionCommands: readonly Command[] = [
         since: '2.2.3',
         summary: 'Inspect the internal encoding of a Redis object',
         syntax: 'key',
-        handler: factOf(encoding, elementsEncoding),
+        handler: objectHandler(encoding, elementsEncoding),
       },
       {
         ...onKey,
@@ -165,7 +174,7 @@ export const inspectionCommands: readonly Command[] = [
         since: '2.2.3',
         summary: 'Get the time since a Redis object was last accessed',
         syntax: 'key',
-        handler: factOf(
+        handler: objectHandler(
           () => 0,
           () => 0,
         ),
@@ -177,7 +186,7 @@ export const inspectionCommands: readonly Command[] = [
         since: '2.2.3',
         summary: 'Get the number of references to the value of the key',
         syntax: 'key',
-        handler: factOf(references, () => 1),
+        handler: objectHandler(references, () => 1),
       },
       helpSubcommand('generic', '6.2.0'),
     ],

@@ -3,9 +3,9 @@ import { andThen } from '../../base/later.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { SimpleString } from '../../redis/resp/reply.ts';
 import type { Command, Handler } from '../core/command.ts';
-import { lookUpAny, remove } from '../keyspace/access.ts';
+import { deleteKey, lookUpAny } from '../keyspace/access.ts';
 import { readEach, writeEach } from '../keyspace/fan-out.ts';
-import { everyArgument, firstArgument } from '../metadata/command-metadata.ts';
+import { allArgumentKeys, firstArgumentKey } from '../metadata/command-metadata.ts';
 import { argument } from '../protocol/arguments.ts';
 import { expiryCommands } from './expiry.ts';
 import { inspectionCommands } from './inspection.ts';
@@ -19,30 +19,30 @@ function sum(counts: readonly number[]): number {
 
 /** DEL and UNLINK. Returns the number of keys that existed. */
 const del: Handler = (call, args) => {
-  if (args.length === 2) return andThen(remove(call, argument(args, 1)), oneIfShown);
+  if (args.length === 2) return andThen(deleteKey(call, argument(args, 1)), oneIfExists);
   return andThen(
-    writeEach(call, args.slice(1), (key) => andThen(remove(call, key), oneIfShown)),
+    writeEach(call, args.slice(1), (key) => andThen(deleteKey(call, key), oneIfExists)),
     sum,
   );
 };
 
 /** EXISTS and TOUCH. Returns the number of keys that exist, counting a repeated key each time. */
 const exists: Handler = (call, args) => {
-  if (args.length === 2) return andThen(lookUpAny(call, argument(args, 1)), oneIfShown);
+  if (args.length === 2) return andThen(lookUpAny(call, argument(args, 1)), oneIfExists);
   return andThen(
-    readEach(call, args.slice(1), (key) => andThen(lookUpAny(call, key, true), oneIfShown)),
+    readEach(call, args.slice(1), (key) => andThen(lookUpAny(call, key, true), oneIfExists)),
     sum,
   );
 };
 
-function oneIfShown(shown: VisibleValue | undefined): number {
-  return shown === undefined ? 0 : 1;
+function oneIfExists(current: VisibleValue | undefined): number {
+  return current === undefined ? 0 : 1;
 }
 
 const type: Handler = (call, args) =>
-  andThen(lookUpAny(call, argument(args, 1)), (shown) => new SimpleString(typeNameOf(shown)));
+  andThen(lookUpAny(call, argument(args, 1)), (current) => new SimpleString(typeNameOf(current)));
 
-const onKeys = { group: 'generic', arity: -2, keys: everyArgument, overlaps: true } as const;
+const onKeys = { group: 'generic', arity: -2, keys: allArgumentKeys, overlaps: true } as const;
 
 const wholeKeyCommands: readonly Command[] = [
   {
@@ -85,7 +85,7 @@ const wholeKeyCommands: readonly Command[] = [
     name: 'type',
     arity: 2,
     flags: ['readonly', 'fast'],
-    keys: firstArgument,
+    keys: firstArgumentKey,
     group: 'generic',
     since: '1.0.0',
     summary: 'Determine the type stored at key',

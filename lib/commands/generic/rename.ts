@@ -12,17 +12,23 @@ import { visibleSibling } from '../../model/causal/visible.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { DatabaseKey } from '../../replication/transactions/unit.ts';
-import { countLook } from '../collections/elements.ts';
-import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
-import { elementsIn, update } from '../keyspace/access.ts';
-import { notify } from '../keyspace/key-notes.ts';
+import { countKeyLookup } from '../collections/elements.ts';
+import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
+import { collectionKindOf, updateKey } from '../keyspace/access.ts';
+import { notifyKeyChanged } from '../keyspace/key-notes.ts';
 import { removeCovered } from '../keyspace/tracked.ts';
-import { firstArgument, firstTwoArguments } from '../metadata/command-metadata.ts';
+import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
-import { argument, databaseIndex, firstKey, firstTwoKeys, Options } from '../protocol/arguments.ts';
-import { errorReply, notInCluster } from '../protocol/errors.ts';
-import { isCluster } from '../settings/settings.ts';
-import { asUnit } from '../transactions/together.ts';
+import {
+  argument,
+  firstKey,
+  firstTwoKeys,
+  OptionReader,
+  parseDatabaseIndex,
+} from '../protocol/arguments.ts';
+import { notAllowedInClusterError, toErrorReply } from '../protocol/errors.ts';
+import { isClusterEnabled } from '../settings/settings.ts';
+import { atomicHandler } from '../transactions/together.ts';
 import { copyElements } from './copies.ts';
 
 const copyNotInCluster = 'ERR Copying to another database is not allowed in cluster mode';
@@ -33,87 +39,87 @@ const moveEvents = [keyEvents.moveFrom, keyEvents.moveTo] as const;
 
 interface Source {
   readonly from: DatabaseKey;
-  readonly shown: VisibleValue;
+  readonly current: VisibleValue;
   /** The version vector that was read, so that the delete spares concurrent writes. */
-  readonly seen: VersionVector;
+  readonly context: VersionVector;
 }
 
 /**
  * Reads the source's current value and context, or returns undefined if it is missing. The result
  * holds no borrowed buffers.
  */
-function readSource(call: Call, key: Buffer): MaybePromise<Source | undefined> {
+function readSource(call: CommandContext, key: Buffer): MaybePromise<Source | undefined> {
   const { session, coordinator } = call;
   const from = { db: session.db, key: ownedCopy(key) };
   const options = session.r === undefined ? {} : { r: session.r };
   return andThen(coordinator.readRecord(from.db, from.key, options), (record) => {
-    const shown = record && visibleSibling(record, wallMsOf(call));
-    return record && shown && { from, shown, seen: record.vv };
+    const current = record && visibleSibling(record, wallMsOf(call));
+    return record && current && { from, current, context: record.vv };
   });
 }
 
 /** Returns false if `onlyIfAbsent` is set and the target exists. */
 function writeTarget(
-  call: Call,
+  call: CommandContext,
   target: DatabaseKey,
-  { from, shown }: Source,
-  onlyIfFree: boolean,
+  { from, current }: Source,
+  onlyIfAbsent: boolean,
   events: readonly KeyEvent[],
 ): MaybePromise<boolean> {
-  const { bytes, expireAtMs } = shown;
-  const kind = elementsIn(shown);
+  const { bytes, expireAtMs } = current;
+  const kind = collectionKindOf(current);
   if (kind !== undefined) {
-    return copyElements(call, { from, to: target, kind, expireAtMs, onlyIfFree, events });
+    return copyElements(call, { from, to: target, kind, expireAtMs, onlyIfAbsent, events });
   }
   const change: Update = { kind: 'set', bytes, expireAtMs };
-  const conditional: Update = onlyIfFree ? { ...change, condition: 'nx' } : change;
+  const conditional: Update = onlyIfAbsent ? { ...change, condition: 'nx' } : change;
   // An existing target counts as deleted first, so the `new` event is always published.
-  const told = [keyEvents.new, ...events];
-  const written = update(call, target.key, conditional, target.db, told);
+  const allEvents = [keyEvents.new, ...events];
+  const written = updateKey(call, target.key, conditional, target.db, allEvents);
   return andThen(written, ({ applied }) => applied);
 }
 
 /** Writes the target, then deletes the source. Returns false if the target was not written. */
 function transfer(
-  call: Call,
+  call: CommandContext,
   source: Source,
   target: DatabaseKey,
-  onlyIfFree: boolean,
+  onlyIfAbsent: boolean,
   [from, to]: readonly [KeyEvent, KeyEvent],
 ): MaybePromise<boolean> {
-  return andThen(writeTarget(call, target, source, onlyIfFree, []), (written) => {
+  return andThen(writeTarget(call, target, source, onlyIfAbsent, []), (written) => {
     if (!written) return false;
     return andThen(removeSource(call, source, from), () => {
-      notify(call, target.db, target.key, [to]);
+      notifyKeyChanged(call, target.db, target.key, [to]);
       return true;
     });
   });
 }
 
 function removeSource(
-  call: Call,
-  { from, shown, seen }: Source,
+  call: CommandContext,
+  { from, current, context }: Source,
   event: KeyEvent,
 ): MaybePromise<true> {
-  if (elementsIn(shown) !== undefined) {
-    return andThen(update(call, from.key, { kind: 'delete' }, from.db, [event]), () => true);
+  if (collectionKindOf(current) !== undefined) {
+    return andThen(updateKey(call, from.key, { kind: 'delete' }, from.db, [event]), () => true);
   }
   const removed = new Deferred<true>();
   runWithCallbacks(
-    () => removeCovered(call, from, seen, [event]),
+    () => removeCovered(call, from, context, [event]),
     () => removed.resolve(true),
-    (error) => removed.reject(withTargetWritten(error)),
+    (error) => removed.reject(toUncertain(error)),
   );
   return removed;
 }
 
 /** Converts a rejected delete to UNCERTAIN, because the target has already been written. */
-function withTargetWritten(error: unknown): unknown {
+function toUncertain(error: unknown): unknown {
   const isRefusal = error instanceof RedisError || error instanceof StoreError;
   if (!isRefusal || hasCode(error, 'uncertain')) return error;
   return new RedisError(
     'UNCERTAIN the target was written, but the source could not be deleted: ' +
-      `${errorReply(error).text}`,
+      `${toErrorReply(error).text}`,
   );
 }
 
@@ -121,20 +127,20 @@ function withTargetWritten(error: unknown): unknown {
  * Creates the handler for RENAME or RENAMENX. `toReply` builds the reply from whether the key was
  * renamed.
  */
-function renameBy(onlyIfFree: boolean, told: (changed: boolean) => Reply): Handler {
+function renameHandler(onlyIfAbsent: boolean, toReply: (changed: boolean) => Reply): Handler {
   return (call, args) => {
     const target = { db: call.session.db, key: ownedCopy(argument(args, 2)) };
     return andThen(readSource(call, argument(args, 1)), (source) => {
       if (source === undefined) throw new RedisError('ERR no such key');
-      if (source.from.key.equals(target.key)) return told(false);
-      return andThen(transfer(call, source, target, onlyIfFree, renameEvents), told);
+      if (source.from.key.equals(target.key)) return toReply(false);
+      return andThen(transfer(call, source, target, onlyIfAbsent, renameEvents), toReply);
     });
   };
 }
 
 const move: Handler = (call, args) => {
-  if (isCluster(call.ports)) throw new RedisError(notInCluster('MOVE'));
-  const db = databaseIndex(argument(args, 2), call.ports.settings.number('databases'));
+  if (isClusterEnabled(call.deps)) throw new RedisError(notAllowedInClusterError('MOVE'));
+  const db = parseDatabaseIndex(argument(args, 2), call.deps.settings.number('databases'));
   if (db === call.session.db) throw new RedisError(sameObject);
   return andThen(readSource(call, argument(args, 1)), (source) => {
     if (source === undefined) return 0;
@@ -146,23 +152,23 @@ const move: Handler = (call, args) => {
 };
 
 const copy: Handler = (call, args) => {
-  const options = new Options(args, 3);
-  const databases = call.ports.settings.number('databases');
+  const options = new OptionReader(args, 3);
+  const databases = call.deps.settings.number('databases');
   let { db } = call.session;
   let replace = false;
   while (!options.done) {
     if (options.take('replace')) replace = true;
-    else if (options.take('db')) db = databaseIndex(options.value(), databases);
-    else options.refuse();
+    else if (options.take('db')) db = parseDatabaseIndex(options.value(), databases);
+    else options.reject();
   }
-  if (db > 0 && isCluster(call.ports)) throw new RedisError(copyNotInCluster);
+  if (db > 0 && isClusterEnabled(call.deps)) throw new RedisError(copyNotInCluster);
   const target = { db, key: ownedCopy(argument(args, 2)) };
   if (db === call.session.db && target.key.equals(argument(args, 1))) {
     throw new RedisError(sameObject);
   }
   const from = ownedCopy(argument(args, 1));
   return andThen(readSource(call, from), (source) => {
-    countLook(call, from, source !== undefined);
+    countKeyLookup(call, from, source !== undefined);
     if (source === undefined) return 0;
     return andThen(writeTarget(call, target, source, !replace, [keyEvents.copyTo]), oneIfDone);
   });
@@ -173,8 +179,8 @@ function oneIfDone(done: boolean): number {
 }
 
 /** Runs a two-key command as a transaction on the coordinator of the destination key. */
-function betweenKeys(handler: Handler): Handler {
-  return asUnit(handler, firstTwoKeys, handler, { targetOf: (args) => argument(args, 2) });
+function atomicOnBothKeys(handler: Handler): Handler {
+  return atomicHandler(handler, firstTwoKeys, handler, { targetOf: (args) => argument(args, 2) });
 }
 
 /**
@@ -185,44 +191,44 @@ export const renameCommands: readonly Command[] = [
     name: 'rename',
     arity: 3,
     flags: ['write'],
-    keys: firstTwoArguments,
+    keys: firstTwoArgumentKeys,
     group: 'generic',
     since: '1.0.0',
     summary: 'Rename a key',
     syntax: 'key newkey',
-    handler: betweenKeys(renameBy(false, () => ok)),
+    handler: atomicOnBothKeys(renameHandler(false, () => ok)),
   },
   {
     name: 'renamenx',
     arity: 3,
     flags: ['write', 'fast'],
-    keys: firstTwoArguments,
+    keys: firstTwoArgumentKeys,
     group: 'generic',
     since: '1.0.0',
     summary: 'Rename a key, only if the new key does not exist',
     syntax: 'key newkey',
-    handler: betweenKeys(renameBy(true, oneIfDone)),
+    handler: atomicOnBothKeys(renameHandler(true, oneIfDone)),
   },
   {
     name: 'copy',
     arity: -3,
     flags: ['write', 'denyoom'],
-    keys: firstTwoArguments,
+    keys: firstTwoArgumentKeys,
     group: 'generic',
     since: '6.2.0',
     summary: 'Copy a key',
     syntax: 'source destination [DB destination-db] [REPLACE]',
-    handler: betweenKeys(copy),
+    handler: atomicOnBothKeys(copy),
   },
   {
     name: 'move',
     arity: 3,
     flags: ['write', 'fast'],
-    keys: firstArgument,
+    keys: firstArgumentKey,
     group: 'generic',
     since: '1.0.0',
     summary: 'Move a key to another database',
     syntax: 'key db',
-    handler: asUnit(move, firstKey),
+    handler: atomicHandler(move, firstKey),
   },
 ];

@@ -15,56 +15,61 @@ import {
 } from '../../replication/coordinator/common/coordinator.ts';
 import type { Transaction } from '../../replication/transactions/unit.ts';
 import { scanCursorStep } from '../../storage/engine/keys.ts';
-import type { Call, Command, Handler } from '../core/command.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { readEach } from '../keyspace/fan-out.ts';
-import { argument, clampedInteger, Options, scanCursor } from '../protocol/arguments.ts';
+import {
+  argument,
+  OptionReader,
+  parseClampedInteger,
+  parseScanCursor,
+} from '../protocol/arguments.ts';
 import { typeNameOf } from './types.ts';
 
-const pageKeysDefault = 10;
+const defaultScanCount = 10;
 /** SCAN keeps going until it has examined this many keys, unless it finds COUNT matches first. */
-const lookedAtMin = 1000;
+const minExaminedKeys = 1000;
 /**
  * A transaction is re-executed for every SCAN page that it requests, so page sizes double up to
  * this limit. Otherwise a script that scans 1000 keys ten at a time would run 100 times. A page of
  * this size still fits into Lua's `unpack`.
  */
-const unitPageKeysMax = 5000;
+const maxTxnPageKeys = 5000;
 /** Number of keys scanned so far in the current attempt of each transaction. */
-const walkedPast = new WeakMap<Transaction, number>();
+const scannedByTxn = new WeakMap<Transaction, number>();
 /** The position after the last key: positions are slot * 2^32 + hash32. */
 const positionEnd = BigInt(slotCount) * 2n ** 32n;
 const step = BigInt(scanCursorStep);
 
 const borrowing = { borrows: true } as const;
-const everything: Buffer = Buffer.from('*');
+const matchAll: Buffer = Buffer.from('*');
 
 const scan: Handler = (call, args) => {
-  const position = positionOf(call, scanCursor(argument(args, 1)));
-  const options = new Options(args, 2);
-  let pattern = everything;
-  let count = pageKeysDefault;
+  const position = positionOf(call, parseScanCursor(argument(args, 1)));
+  const options = new OptionReader(args, 2);
+  let pattern = matchAll;
+  let count = defaultScanCount;
   let type: string | undefined;
   while (!options.done) {
     if (options.take('match')) pattern = ownedCopy(options.value());
-    else if (options.take('count')) count = clampedInteger(options.value());
+    else if (options.take('count')) count = parseClampedInteger(options.value());
     else if (options.take('type')) type = mapKey(options.value()).toLowerCase();
-    else options.refuse();
-    if (count < 1) options.refuse();
+    else options.reject();
+    if (count < 1) options.reject();
   }
   if (position >= positionEnd) return ['0', []];
-  const { unit } = call;
-  const size = unit === undefined ? count : nextSize(unit, count);
-  const start = (): MaybePromise<KeyScanPage> => matchingFrom(call, position, size, pattern);
-  return andThen(unit === undefined ? start() : unit.once(start), ({ cursor: next, keys }) => {
-    const shown = type === undefined ? keys : ofType(call, keys, type);
-    return andThen(shown, (chosen) => [cursorOf(call, next).toString(), chosen]);
+  const { txn } = call;
+  const size = txn === undefined ? count : nextPageSize(txn, count);
+  const start = (): MaybePromise<KeyScanPage> => scanMatching(call, position, size, pattern);
+  return andThen(txn === undefined ? start() : txn.once(start), ({ cursor: next, keys }) => {
+    const result = type === undefined ? keys : filterByType(call, keys, type);
+    return andThen(result, (chosen) => [cursorOf(call, next).toString(), chosen]);
   });
 };
 
-function nextSize(unit: Transaction, count: number): number {
-  const past = walkedPast.get(unit) ?? 0;
-  const size = Math.max(count, Math.min(past, unitPageKeysMax));
-  walkedPast.set(unit, past + size);
+function nextPageSize(txn: Transaction, count: number): number {
+  const scanned = scannedByTxn.get(txn) ?? 0;
+  const size = Math.max(count, Math.min(scanned, maxTxnPageKeys));
+  scannedByTxn.set(txn, scanned + size);
   return size;
 }
 
@@ -73,13 +78,13 @@ function nextSize(unit: Transaction, count: number): number {
  * positions are used until all members support this, because a client may request its next page
  * from any node.
  */
-function cursorOf({ ports }: Call, position: bigint): bigint {
-  return ports.cluster.members.allSupport('cursors') ? position / step : position;
+function cursorOf({ deps }: CommandContext, position: bigint): bigint {
+  return deps.cluster.members.allSupport('cursors') ? position / step : position;
 }
 
 /** A cursor beyond the scaled range is a raw position issued by an older release. */
-function positionOf({ ports }: Call, cursor: bigint): bigint {
-  const isStep = cursor < positionEnd / step && ports.cluster.members.allSupport('cursors');
+function positionOf({ deps }: CommandContext, cursor: bigint): bigint {
+  const isStep = cursor < positionEnd / step && deps.cluster.members.allSupport('cursors');
   return isStep ? cursor * step : cursor;
 }
 
@@ -87,8 +92,8 @@ function positionOf({ ports }: Call, cursor: bigint): bigint {
  * Examines at least `count` keys starting at `from`, and more if too few match, because scanning
  * further is cheaper than another client round trip.
  */
-async function matchingFrom(
-  call: Call,
+async function scanMatching(
+  call: CommandContext,
   from: bigint,
   count: number,
   pattern: Buffer,
@@ -96,15 +101,15 @@ async function matchingFrom(
   const { db } = call.session;
   const found: Buffer[] = [];
   let cursor = from;
-  for (let lookedAt = 0; ; await yieldToEventLoop(call.ports.system.timers)) {
-    const wanted = lookedAt < count ? count - lookedAt : lookedAt;
+  for (let examined = 0; ; await yieldToEventLoop(call.deps.system.timers)) {
+    const wanted = examined < count ? count - examined : examined;
     const size = Math.min(wanted, maxScanPageKeys);
     const page = await call.coordinator.scan(db, cursor, size);
     found.push(...matching(page.keys, pattern));
     cursor = page.cursor;
-    lookedAt += size;
-    const isFull = found.length >= count || lookedAt >= lookedAtMin;
-    if (cursor === 0n || (lookedAt >= count && isFull)) return { cursor, keys: found };
+    examined += size;
+    const isFull = found.length >= count || examined >= minExaminedKeys;
+    if (cursor === 0n || (examined >= count && isFull)) return { cursor, keys: found };
   }
 }
 
@@ -113,27 +118,27 @@ async function matchingFrom(
  * transaction, because this node may not own them all. Keys that the transaction has opened reflect
  * its uncommitted writes.
  */
-function ofType(
-  call: Call,
+function filterByType(
+  call: CommandContext,
   keys: readonly Buffer[],
   type: string,
 ): MaybePromise<readonly Buffer[]> {
-  const { unit, coordinator, ports, session } = call;
+  const { txn, coordinator, deps, session } = call;
   const { db } = session;
   const types = readEach(call, keys, (key) => {
-    const isOutside = unit !== undefined && !unit.hasOpened(db, key);
-    const shown = (isOutside ? ports.keyspace.coordinator : coordinator).read(db, key, borrowing);
-    return andThen(shown, typeNameOf);
+    const isOutside = txn !== undefined && !txn.hasOpened(db, key);
+    const result = (isOutside ? deps.keyspace.coordinator : coordinator).read(db, key, borrowing);
+    return andThen(result, typeNameOf);
   });
   return andThen(types, (found) => keys.filter((_, at) => found[at] === type));
 }
 
 function matching(keys: readonly Buffer[], pattern: Buffer): readonly Buffer[] {
-  return pattern.equals(everything) ? keys : keys.filter((key) => matchesScanPattern(pattern, key));
+  return pattern.equals(matchAll) ? keys : keys.filter((key) => matchesScanPattern(pattern, key));
 }
 
 const keys: Handler = (call, args) => {
-  const all = matchingFrom(call, 0n, Number.POSITIVE_INFINITY, ownedCopy(argument(args, 1)));
+  const all = scanMatching(call, 0n, Number.POSITIVE_INFINITY, ownedCopy(argument(args, 1)));
   return andThen(all, ({ keys }) => keys);
 };
 
@@ -147,12 +152,16 @@ const dbsize: Handler = (call) =>
  * ASYNC and SYNC are equivalent, because a flush only stores a timestamp, whatever the size of the
  * database.
  */
-function flush(call: Call, args: readonly Buffer[], dbs: readonly number[]): MaybePromise<Reply> {
-  const options = new Options(args, 1);
-  if (!options.done && !options.take('async') && !options.take('sync')) options.refuse();
-  if (!options.done) options.refuse();
+function flush(
+  call: CommandContext,
+  args: readonly Buffer[],
+  dbs: readonly number[],
+): MaybePromise<Reply> {
+  const options = new OptionReader(args, 1);
+  if (!options.done && !options.take('async') && !options.take('sync')) options.reject();
+  if (!options.done) options.reject();
   return andThen(call.coordinator.flush(dbs), () => {
-    if (call.notifier.caches.isOn) call.notifier.caches.flushed();
+    if (call.notifier.caches.isActive) call.notifier.caches.flushed();
     return ok;
   });
 }
@@ -160,7 +169,7 @@ function flush(call: Call, args: readonly Buffer[], dbs: readonly number[]): May
 const flushdb: Handler = (call, args) => flush(call, args, [call.session.db]);
 
 const flushall: Handler = (call, args) => {
-  const databases = call.ports.settings.number('databases');
+  const databases = call.deps.settings.number('databases');
   return flush(call, args, [...Array(databases).keys()]);
 };
 

@@ -2,7 +2,7 @@
 
 import type { VisibleValue } from '../../model/strings/update.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import { elementsIn } from '../keyspace/access.ts';
+import { collectionKindOf } from '../keyspace/access.ts';
 
 const collectionTypes: { readonly [kind in ElementKind]: string } = {
   hash: 'hash',
@@ -12,8 +12,8 @@ const collectionTypes: { readonly [kind in ElementKind]: string } = {
   stream: 'stream',
 };
 
-export function typeNameOf(shown: VisibleValue | undefined): string {
-  if (shown === undefined) return 'none';
-  const kind = elementsIn(shown);
+export function typeNameOf(value: VisibleValue | undefined): string {
+  if (value === undefined) return 'none';
+  const kind = collectionKindOf(value);
   return kind === undefined ? 'string' : collectionTypes[kind];
 }

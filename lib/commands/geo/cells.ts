@@ -4,19 +4,19 @@
  * therefore form a contiguous range of scores.
  */
 
-export interface Position {
+export interface GeoPosition {
   readonly longitude: number;
   readonly latitude: number;
 }
 
 /** A cell of the grid that results from halving each axis `step` times. */
-export interface Cell {
+export interface GeohashCell {
   readonly step: number;
   readonly column: number;
   readonly row: number;
 }
 
-export interface Area {
+export interface BoundingBox {
   readonly west: number;
   readonly south: number;
   readonly east: number;
@@ -24,15 +24,19 @@ export interface Area {
 }
 
 /** The bounds of the square Web Mercator map. */
-export const limits: Area = {
+export const mercatorBounds: BoundingBox = {
   west: -180,
   south: -85.05112878,
   east: 180,
   north: 85.05112878,
 };
-export const stepMax = 26;
+export const maxGeohashStep = 26;
 
-export function cellAt(position: Position, step: number, world: Area = limits): Cell {
+export function cellAt(
+  position: GeoPosition,
+  step: number,
+  world: BoundingBox = mercatorBounds,
+): GeohashCell {
   const { longitude, latitude } = position;
   const count = 2 ** step;
   const column = ((longitude - world.west) / (world.east - world.west)) * count;
@@ -40,15 +44,15 @@ export function cellAt(position: Position, step: number, world: Area = limits): 
   return { step, column: Math.trunc(column), row: Math.trunc(row) };
 }
 
-export function areaOf({ step, column, row }: Cell): Area {
-  const width = limits.east - limits.west;
-  const height = limits.north - limits.south;
+export function cellBounds({ step, column, row }: GeohashCell): BoundingBox {
+  const width = mercatorBounds.east - mercatorBounds.west;
+  const height = mercatorBounds.north - mercatorBounds.south;
   const count = 2 ** step;
   return {
-    west: limits.west + (column / count) * width,
-    south: limits.south + (row / count) * height,
-    east: limits.west + ((column + 1) / count) * width,
-    north: limits.south + ((row + 1) / count) * height,
+    west: mercatorBounds.west + (column / count) * width,
+    south: mercatorBounds.south + (row / count) * height,
+    east: mercatorBounds.west + ((column + 1) / count) * width,
+    north: mercatorBounds.south + ((row + 1) / count) * height,
   };
 }
 
@@ -57,39 +61,49 @@ export function areaOf({ step, column, row }: Cell): Area {
  * north edge falls into a column or row past the last one, and its neighbours along that edge stay
  * outside the grid too.
  */
-export function beside({ step, column, row }: Cell, columns: number, rows: number): Cell {
-  return { step, column: further(column, columns, 2 ** step), row: further(row, rows, 2 ** step) };
+export function neighbourCell(
+  { step, column, row }: GeohashCell,
+  columns: number,
+  rows: number,
+): GeohashCell {
+  return {
+    step,
+    column: wrapIndex(column, columns, 2 ** step),
+    row: wrapIndex(row, rows, 2 ** step),
+  };
 }
 
-function further(place: number, places: number, count: number): number {
-  return places === 0 ? place : (place + places + count) % count;
+function wrapIndex(index: number, offset: number, count: number): number {
+  return offset === 0 ? index : (index + offset + count) % count;
 }
 
-export function scoreOfPosition(position: Position): number {
-  return bitsOf(cellAt(position, stepMax));
+export function scoreOfPosition(position: GeoPosition): number {
+  return interleave(cellAt(position, maxGeohashStep));
 }
 
 /**
  * Decodes a score to the centre of its cell. An invalid score is clamped to the edge of the map.
  */
-export function positionOfScore(score: number): Position {
-  const { west, south, east, north } = areaOf(cellOfBits(wholeOf(score)));
+export function positionOfScore(score: number): GeoPosition {
+  const { west, south, east, north } = cellBounds(deinterleave(truncateScore(score)));
   return {
-    longitude: within((west + east) / 2, limits.west, limits.east),
-    latitude: within((south + north) / 2, limits.south, limits.north),
+    longitude: clamp((west + east) / 2, mercatorBounds.west, mercatorBounds.east),
+    latitude: clamp((south + north) / 2, mercatorBounds.south, mercatorBounds.north),
   };
 }
 
 /** Returns the half-open range of scores that a cell covers. */
-export function scoresIn(cell: Cell): readonly [from: number, to: number] {
-  const bits = bitsOf(cell);
-  const size = 4 ** (stepMax - cell.step);
+export function scoreRangeOfCell(cell: GeohashCell): readonly [from: number, to: number] {
+  const bits = interleave(cell);
+  const size = 4 ** (maxGeohashStep - cell.step);
   return [bits * size, (bits + 1) * size];
 }
 
 /** Returns the standard base-32 geohash string, which covers latitudes from -90 to 90. */
-export function standardText(position: Position): string {
-  const bits = bitsOf(cellAt(position, stepMax, { ...limits, south: -90, north: 90 }));
+export function toGeohashString(position: GeoPosition): string {
+  const bits = interleave(
+    cellAt(position, maxGeohashStep, { ...mercatorBounds, south: -90, north: 90 }),
+  );
   let text = '';
   for (let size = 2 ** 47; size >= 4; size /= 32) text += alphabet[Math.floor(bits / size) % 32];
   // 52 bits fill only ten characters, so the eleventh is always 0.
@@ -102,28 +116,28 @@ const alphabet = '0123456789bcdefghjkmnpqrstuvwxyz';
  * Interleaves the row (even bits) and column (odd bits). Works in two halves because JavaScript's
  * bitwise operators are limited to 32 bits.
  */
-function bitsOf({ column, row }: Cell): number {
-  const low = spread(row & partMask) + 2 * spread(column & partMask);
-  const high = spread(row >>> partBits) + 2 * spread(column >>> partBits);
+function interleave({ column, row }: GeohashCell): number {
+  const low = spreadBits(row & partMask) + 2 * spreadBits(column & partMask);
+  const high = spreadBits(row >>> partBits) + 2 * spreadBits(column >>> partBits);
   return high * 4 ** partBits + low;
 }
 
 /**
  * Truncates a score to an integer as a C cast does on x86-64, including for values beyond 64 bits.
  */
-function wholeOf(score: number): number {
+function truncateScore(score: number): number {
   return score >= 2 ** 64 ? 0 : Math.max(Math.trunc(score), -(2 ** 63));
 }
 
 /**
  * Relies on `>>>` and `&` using the low 32 bits of a number, in two's complement if it is negative.
  */
-function cellOfBits(bits: number): Cell {
+function deinterleave(bits: number): GeohashCell {
   const high = Math.floor(bits / 2 ** 32);
   return {
-    step: stepMax,
-    column: gathered(high >>> 1) * 2 ** 16 + gathered(bits >>> 1),
-    row: gathered(high) * 2 ** 16 + gathered(bits),
+    step: maxGeohashStep,
+    column: compactBits(high >>> 1) * 2 ** 16 + compactBits(bits >>> 1),
+    row: compactBits(high) * 2 ** 16 + compactBits(bits),
   };
 }
 
@@ -131,7 +145,7 @@ const partBits = 13;
 const partMask = 2 ** partBits - 1;
 
 /** Spreads the low 16 bits over the even bit positions. */
-function spread(value: number): number {
+function spreadBits(value: number): number {
   let bits = (value | (value << 8)) & 0x00ff00ff;
   bits = (bits | (bits << 4)) & 0x0f0f0f0f;
   bits = (bits | (bits << 2)) & 0x33333333;
@@ -139,7 +153,7 @@ function spread(value: number): number {
 }
 
 /** Packs the even bits of a 32-bit value into 16 bits; the inverse of `spreadBits`. */
-function gathered(value: number): number {
+function compactBits(value: number): number {
   let bits = value & 0x55555555;
   bits = (bits | (bits >>> 1)) & 0x33333333;
   bits = (bits | (bits >>> 2)) & 0x0f0f0f0f;
@@ -147,6 +161,6 @@ function gathered(value: number): number {
   return (bits | (bits >>> 8)) & 0x0000ffff;
 }
 
-function within(value: number, least: number, most: number): number {
-  return Math.min(Math.max(value, least), most);
+function clamp(value: number, min: number, max: number): number {
+  return Math.min(Math.max(value, min), max);
 }

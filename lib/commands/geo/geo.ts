@@ -7,23 +7,23 @@ import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import {
-  changed,
+  atomicOnFirstKey,
+  collectionReader,
+  type ElementsHandler,
+  elementNamesFrom,
   elementsToChange,
   elementsToRead,
-  namesFrom,
-  type OnElements,
-  onFirstKey,
-  reads,
+  notifyCollectionChanged,
 } from '../collections/elements.ts';
 import type { Command, Handler } from '../core/command.ts';
-import type { KeyWord } from '../metadata/command-metadata.ts';
-import { firstArgument, firstTwoArguments } from '../metadata/command-metadata.ts';
+import type { KeywordSpec } from '../metadata/command-metadata.ts';
+import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
-import { argument, leadingFlags } from '../protocol/arguments.ts';
-import { type Position, positionOfScore, scoreOfPosition, standardText } from './cells.ts';
-import { readPosition, readUnit } from './request.ts';
+import { argument, parseLeadingFlags } from '../protocol/arguments.ts';
+import { type GeoPosition, positionOfScore, scoreOfPosition, toGeohashString } from './cells.ts';
+import { parseDistanceUnit, parseGeoPosition } from './request.ts';
 import { distanceReply, georadius, geosearch, geosearchstore, positionReply } from './search.ts';
-import { distance } from './shapes.ts';
+import { haversineDistance } from './shapes.ts';
 
 const flagNames = ['nx', 'xx', 'ch'] as const;
 
@@ -33,23 +33,23 @@ interface Placement {
 }
 
 /** `key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]` */
-function readPlacements(args: readonly Buffer[]) {
-  const [flags, first] = leadingFlags(args, 2, flagNames);
+function parseGeoAdd(args: readonly Buffer[]) {
+  const [flags, first] = parseLeadingFlags(args, 2, flagNames);
   const count = args.length - first;
   if (count === 0 || count % 3 !== 0 || (flags.has('nx') && flags.has('xx'))) {
     throw new RedisError(syntaxError);
   }
   const placements: Placement[] = [];
   for (let at = first; at < args.length; at += 3) {
-    const position = readPosition(argument(args, at), argument(args, at + 1));
+    const position = parseGeoPosition(argument(args, at), argument(args, at + 1));
     const value = encodeScore(scoreOfPosition(position));
     placements.push({ name: mapKey(argument(args, at + 2)), value });
   }
   return { flags, placements };
 }
 
-const geoadd: Handler = onFirstKey((call, args) => {
-  const { flags, placements } = readPlacements(args);
+const geoadd: Handler = atomicOnFirstKey((call, args) => {
+  const { flags, placements } = parseGeoAdd(args);
   const key = argument(args, 1);
   const members = elementsToChange(call, key, 'sortedSet');
   let added = 0;
@@ -61,11 +61,11 @@ const geoadd: Handler = onFirstKey((call, args) => {
     if (before === undefined) added += 1;
     else moved += 1;
   }
-  if (added + moved > 0) changed(call, key, sortedSetEvent('zadd'), members);
+  if (added + moved > 0) notifyCollectionChanged(call, key, sortedSetEvent('zadd'), members);
   return flags.has('ch') ? added + moved : added;
 });
 
-function positionOf(members: KeyElements, name: string): Position | undefined {
+function positionOf(members: KeyElements, name: string): GeoPosition | undefined {
   const value = members.get(name);
   return value === undefined ? undefined : positionOfScore(decodeScore(value));
 }
@@ -74,24 +74,29 @@ function positionOf(members: KeyElements, name: string): Position | undefined {
  * Creates a handler that replies with one item per requested member, using `missing` for unknown
  * members.
  */
-function ofEach(reply: (position: Position) => Reply, missing: Reply): OnElements {
+function perMemberHandler(
+  reply: (position: GeoPosition) => Reply,
+  missing: Reply,
+): ElementsHandler {
   return (members, _, args) =>
-    namesFrom(args, 2).map((name) => {
+    elementNamesFrom(args, 2).map((name) => {
       const position = positionOf(members, name);
       return position === undefined ? missing : reply(position);
     });
 }
 
-const geodist: Handler = onFirstKey((call, args) => {
+const geodist: Handler = atomicOnFirstKey((call, args) => {
   if (args.length > 5) throw new RedisError(syntaxError);
-  const [, , , , givenUnit] = args;
-  const unit = givenUnit === undefined ? 1 : readUnit(givenUnit);
+  const [, , , , unitArg] = args;
+  const unit = unitArg === undefined ? 1 : parseDistanceUnit(unitArg);
   const members = elementsToRead(call, argument(args, 1), 'sortedSet');
-  const [from, to] = namesFrom(args, 2).map((name) => positionOf(members, name));
-  return from === undefined || to === undefined ? null : distanceReply(distance(from, to) / unit);
+  const [from, to] = elementNamesFrom(args, 2).map((name) => positionOf(members, name));
+  return from === undefined || to === undefined
+    ? null
+    : distanceReply(haversineDistance(from, to) / unit);
 });
 
-const onKey = { group: 'geo', keys: firstArgument, overlaps: true, path: 'unit' } as const;
+const onKey = { group: 'geo', keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;
 const read = { ...onKey, flags: ['readonly'] } as const;
 const storing = { ...onKey, flags: ['write', 'denyoom', 'movablekeys'], overlaps: false } as const;
 
@@ -102,7 +107,7 @@ const shape =
   '<FROMMEMBER member | FROMLONLAT longitude latitude> ' +
   `<BYRADIUS radius ${unit} | BYBOX width height ${unit}>`;
 
-function targetsFrom(from: number): readonly KeyWord[] {
+function targetsFrom(from: number): readonly KeywordSpec[] {
   return ['store', 'storedist'].map((word) => ({ word, from }));
 }
 
@@ -120,7 +125,7 @@ const searchCommands: readonly Command[] = [
     group: 'geo',
     name: 'geosearchstore',
     arity: -8,
-    keys: firstTwoArguments,
+    keys: firstTwoArgumentKeys,
     flags: ['write', 'denyoom'],
     since: '6.2.0',
     summary: 'Find the members of a geospatial index inside a box or a circle, and store them',
@@ -131,7 +136,7 @@ const searchCommands: readonly Command[] = [
     ...storing,
     name: 'georadius',
     arity: -6,
-    targetsBehind: targetsFrom(6),
+    targetsAfter: targetsFrom(6),
     since: '3.2.0',
     summary: 'Find the members of a geospatial index within a distance from a point',
     syntax: `key longitude latitude radius ${unit} ${options} ${target}`,
@@ -141,7 +146,7 @@ const searchCommands: readonly Command[] = [
     ...storing,
     name: 'georadiusbymember',
     arity: -5,
-    targetsBehind: targetsFrom(5),
+    targetsAfter: targetsFrom(5),
     since: '3.2.0',
     summary: 'Find the members of a geospatial index within a distance from a member',
     syntax: `key member radius ${unit} ${options} ${target}`,
@@ -185,7 +190,7 @@ export const geoCommands: readonly Command[] = [
     since: '3.2.0',
     summary: 'Get the longitudes and latitudes of members of a geospatial index',
     syntax: 'key [member [member ...]]',
-    handler: reads('sortedSet', ofEach(positionReply, nullArray)),
+    handler: collectionReader('sortedSet', perMemberHandler(positionReply, nullArray)),
   },
   {
     ...read,
@@ -203,7 +208,7 @@ export const geoCommands: readonly Command[] = [
     since: '3.2.0',
     summary: 'Get members of a geospatial index as standard geohash strings',
     syntax: 'key [member [member ...]]',
-    handler: reads('sortedSet', ofEach(standardText, null)),
+    handler: collectionReader('sortedSet', perMemberHandler(toGeohashString, null)),
   },
   ...searchCommands,
 ];

@@ -9,29 +9,34 @@ import { heartbeatMinItems } from '../../base/long-turns.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import { DecimalReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { elementsToRead, onFirstKey, storeElements, together } from '../collections/elements.ts';
-import { mapPaced, sortedPaced } from '../collections/pacing.ts';
-import type { Call, Handler } from '../core/command.ts';
-import type { KeyWord } from '../metadata/command-metadata.ts';
+import {
+  atomicOnFirstKey,
+  atomicOnKeys,
+  elementsToRead,
+  storeElements,
+} from '../collections/elements.ts';
+import { mapWithHeartbeats, sortWithHeartbeats } from '../collections/pacing.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
+import type { KeywordSpec } from '../metadata/command-metadata.ts';
 import { targetKeys } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import { argument, firstTwoKeys } from '../protocol/arguments.ts';
-import { type Position, positionOfScore, scoresIn } from './cells.ts';
+import { type GeoPosition, positionOfScore, scoreRangeOfCell } from './cells.ts';
 import {
-  centreAt,
-  circle,
-  emptyRequest,
-  type Request,
-  readOptions,
-  readPosition,
-  searching,
-  searchStoring,
-  showing,
-  storing,
+  commonGeoOptions,
+  defaultGeoSearch,
+  type GeoSearchRequest,
+  geoRadiusOptions,
+  geoSearchOptions,
+  geoSearchStoreOptions,
+  parseCircle,
+  parseGeoOptions,
+  parseGeoPosition,
+  requireMemberPosition,
 } from './request.ts';
-import { cellsOver, distanceWithin, type Shape } from './shapes.ts';
+import { coveringCells, distanceWithin, type SearchShape } from './shapes.ts';
 
-interface Found {
+interface Match {
   readonly name: string;
   readonly score: number;
   readonly distance: number;
@@ -39,29 +44,29 @@ interface Found {
 
 /** Stops after `limit` matches, or finds all of them if `limit` is 0. */
 function membersWithin(
-  { ports }: Call,
+  { deps }: CommandContext,
   members: KeyElements,
-  shape: Shape,
-  enough: number,
-): Found[] {
+  shape: SearchShape,
+  limit: number,
+): Match[] {
   const ranked = members.ranked('value');
   const rankOf = (score: number): number =>
     ranked.rankOf({ name: '', value: encodeScore(score), hash: 0 });
-  const found: Found[] = [];
+  const found: Match[] = [];
   const searched = new Set<number>();
-  for (const cell of cellsOver(shape)) {
-    const [from, to] = scoresIn(cell);
+  for (const cell of coveringCells(shape)) {
+    const [from, to] = scoreRangeOfCell(cell);
     // In a very large search the grid wraps around, so the same cell can appear twice as a
     // neighbour.
     if (searched.has(from)) continue;
     searched.add(from);
     for (const { name, value } of ranked.range(rankOf(from), rankOf(to))) {
-      if (members.size >= heartbeatMinItems) ports.health.goesOn();
+      if (members.size >= heartbeatMinItems) deps.health.heartbeat();
       const score = decodeScore(value);
       const distance = distanceWithin(shape, positionOfScore(score));
       if (distance === undefined) continue;
       found.push({ name, score, distance });
-      if (found.length === enough) return found;
+      if (found.length === limit) return found;
     }
   }
   return found;
@@ -69,21 +74,21 @@ function membersWithin(
 
 /** Returns the matches in the requested order. COUNT without ANY defaults to nearest first. */
 function resultsOf(
-  call: Call,
+  call: CommandContext,
   members: KeyElements,
-  shape: Shape,
-  request: Request,
-): readonly Found[] {
+  shape: SearchShape,
+  request: GeoSearchRequest,
+): readonly Match[] {
   const { count, isAny, order = count > 0 && !isAny ? 'asc' : undefined } = request;
   const found = membersWithin(call, members, shape, isAny ? count : 0);
   const sign = order === 'asc' ? 1 : -1;
   const sorted = order
-    ? sortedPaced(call, found, (a, b) => sign * (a.distance - b.distance))
+    ? sortWithHeartbeats(call, found, (a, b) => sign * (a.distance - b.distance))
     : found;
   return count > 0 ? sorted.slice(0, count) : sorted;
 }
 
-export function positionReply({ longitude, latitude }: Position): Reply {
+export function positionReply({ longitude, latitude }: GeoPosition): Reply {
   return [new DecimalReply(longitude), new DecimalReply(latitude)];
 }
 
@@ -92,38 +97,39 @@ export function distanceReply(distance: number): Reply {
   return formatFixed(distance, 4);
 }
 
-function memberReply({ name, score, distance }: Found, request: Request): Reply {
-  const { showsDistance, showsHash, showsPosition, unit } = request;
-  const shown: Reply[] = [];
-  if (showsDistance) shown.push(distanceReply(distance / unit));
-  if (showsHash) shown.push(score);
-  if (showsPosition) shown.push(positionReply(positionOfScore(score)));
-  return shown.length === 0 ? fromMapKey(name) : [fromMapKey(name), ...shown];
+function memberReply({ name, score, distance }: Match, request: GeoSearchRequest): Reply {
+  const { withDist, withHash, withCoord, unit } = request;
+  const extras: Reply[] = [];
+  if (withDist) extras.push(distanceReply(distance / unit));
+  if (withHash) extras.push(score);
+  if (withCoord) extras.push(positionReply(positionOfScore(score)));
+  return extras.length === 0 ? fromMapKey(name) : [fromMapKey(name), ...extras];
 }
 
 /** Runs the search, then returns the results or stores them in the target key. */
-function finish(
-  call: Call,
+function executeSearch(
+  call: CommandContext,
   members: KeyElements,
-  request: Request,
+  request: GeoSearchRequest,
   event: string,
 ): ReturnType<Handler> {
   const { centre, extent, target, storesDistances, unit } = request;
   if (request.isAny && request.count === 0) {
     throw new RedisError('ERR the ANY argument requires COUNT argument');
   }
-  const isThere = members.size > 0 && centre !== undefined && extent !== undefined;
-  const found = isThere ? resultsOf(call, members, { centre, ...extent }, request) : [];
-  if (target === undefined) return mapPaced(call, found, (member) => memberReply(member, request));
-  const elements = mapPaced(call, found, ({ name, score, distance }) => {
+  const canSearch = members.size > 0 && centre !== undefined && extent !== undefined;
+  const found = canSearch ? resultsOf(call, members, { centre, ...extent }, request) : [];
+  if (target === undefined)
+    return mapWithHeartbeats(call, found, (member) => memberReply(member, request));
+  const elements = mapWithHeartbeats(call, found, ({ name, score, distance }) => {
     return [name, encodeScore(storesDistances ? distance / unit : score)] as const;
   });
   return storeElements(call, target, 'sortedSet', elements, sortedSetEvent(event));
 }
 
-function refuseShown(request: Request, command: string): void {
-  const { showsDistance, showsHash, showsPosition } = request;
-  if (!(showsDistance || showsHash || showsPosition)) return;
+function rejectWithOptions(request: GeoSearchRequest, command: string): void {
+  const { withDist, withHash, withCoord } = request;
+  if (!(withDist || withHash || withCoord)) return;
   throw new RedisError(
     `ERR ${command} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`,
   );
@@ -132,47 +138,47 @@ function refuseShown(request: Request, command: string): void {
 /** `key <longitude latitude | member> radius unit [option ...]` */
 export function georadius(
   centreBy: 'position' | 'member',
-  targetsBehind: readonly KeyWord[] = [],
+  targetsBehind: readonly KeywordSpec[] = [],
 ): Handler {
   const optionsAt = centreBy === 'position' ? 6 : 5;
-  const words = targetsBehind.length > 0 ? storing : showing;
-  const shapeFrom = (args: readonly Buffer[], members: KeyElements): Partial<Request> => {
+  const words = targetsBehind.length > 0 ? geoRadiusOptions : commonGeoOptions;
+  const shapeFrom = (args: readonly Buffer[], members: KeyElements): Partial<GeoSearchRequest> => {
     // If the key is missing, Redis does not validate the member or the radius.
     if (centreBy === 'member' && members.size === 0) return {};
     const centre =
       centreBy === 'position'
-        ? readPosition(argument(args, 2), argument(args, 3))
-        : centreAt(members, argument(args, 2));
-    return { centre, ...circle(argument(args, optionsAt - 2), argument(args, optionsAt - 1)) };
+        ? parseGeoPosition(argument(args, 2), argument(args, 3))
+        : requireMemberPosition(members, argument(args, 2));
+    return { centre, ...parseCircle(argument(args, optionsAt - 2), argument(args, optionsAt - 1)) };
   };
-  return together(
+  return atomicOnKeys(
     (args) => [argument(args, 1), ...targetKeys(args, targetsBehind)],
     (call, args) => {
       const members = elementsToRead(call, argument(args, 1), 'sortedSet');
-      const shape = { ...emptyRequest, ...shapeFrom(args, members) };
-      const request = readOptions(shape, args, optionsAt, words, members);
-      if (request.target !== undefined) refuseShown(request, 'STORE option in GEORADIUS');
-      return finish(call, members, request, 'georadiusstore');
+      const shape = { ...defaultGeoSearch, ...shapeFrom(args, members) };
+      const request = parseGeoOptions(shape, args, optionsAt, words, members);
+      if (request.target !== undefined) rejectWithOptions(request, 'STORE option in GEORADIUS');
+      return executeSearch(call, members, request, 'georadiusstore');
     },
   );
 }
 
 /** `source <FROMMEMBER ... | FROMLONLAT ...> <BYRADIUS ... | BYBOX ...> [option ...]` */
 function search(
-  call: Call,
+  call: CommandContext,
   args: readonly Buffer[],
   sourceAt: number,
   target?: Buffer,
 ): ReturnType<Handler> {
   const members = elementsToRead(call, argument(args, sourceAt), 'sortedSet');
-  const words = target === undefined ? searching : searchStoring;
-  const request = readOptions(emptyRequest, args, sourceAt + 1, words, members);
-  if (target !== undefined) refuseShown(request, 'GEOSEARCHSTORE');
+  const words = target === undefined ? geoSearchOptions : geoSearchStoreOptions;
+  const request = parseGeoOptions(defaultGeoSearch, args, sourceAt + 1, words, members);
+  if (target !== undefined) rejectWithOptions(request, 'GEOSEARCHSTORE');
   checkShape(request, argument(args, 0));
-  return finish(call, members, target ? { ...request, target } : request, 'geosearchstore');
+  return executeSearch(call, members, target ? { ...request, target } : request, 'geosearchstore');
 }
 
-function checkShape({ centreBy, extent }: Request, command: Buffer): void {
+function checkShape({ centreBy, extent }: GeoSearchRequest, command: Buffer): void {
   if (centreBy === undefined) {
     throw new RedisError(
       `ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${command}`,
@@ -183,8 +189,8 @@ function checkShape({ centreBy, extent }: Request, command: Buffer): void {
   }
 }
 
-export const geosearch: Handler = onFirstKey((call, args) => search(call, args, 1));
+export const geosearch: Handler = atomicOnFirstKey((call, args) => search(call, args, 1));
 
-export const geosearchstore: Handler = together(firstTwoKeys, (call, args) =>
+export const geosearchstore: Handler = atomicOnKeys(firstTwoKeys, (call, args) =>
   search(call, args, 2, argument(args, 1)),
 );

@@ -13,74 +13,75 @@ import {
 import { Bulk, MapReply, ok, PairsReply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import {
-  bulkOf,
-  bulksOfNames,
-  changed,
-  checked,
-  namesFrom,
-  type OnElements,
-  reads,
-  readsByName,
-  scans,
-  writes,
-  writesByName,
+  collectionReader,
+  collectionScanHandler,
+  collectionWriter,
+  type ElementsHandler,
+  elementNamesFrom,
+  namesToBulks,
+  notifyCollectionChanged,
+  pointReader,
+  pointWriter,
+  toBulkOrNull,
+  withArgumentCheck,
 } from '../collections/elements.ts';
-import { mapPaced } from '../collections/pacing.ts';
-import { checkPick, pick, pickRepeating } from '../collections/picks.ts';
-import type { Call, Command } from '../core/command.ts';
-import { firstArgument } from '../metadata/command-metadata.ts';
+import { mapWithHeartbeats } from '../collections/pacing.ts';
+import { checkSampleArgs, sampleElements, sampleWithReplacement } from '../collections/picks.ts';
+import type { Command, CommandContext } from '../core/command.ts';
+import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { hashEvent } from '../notifications/notifier.ts';
-import { argument, integer64 } from '../protocol/arguments.ts';
+import { argument, parseInt64Argument } from '../protocol/arguments.ts';
 import { wrongArgumentCount } from '../protocol/errors.ts';
 
 /**
  * HSCAN returns a hash of up to this many fields in one page. Matches the default of Redis'
  * `hash-max-listpack-entries`.
  */
-const shortFieldsMax = 512;
+const maxSinglePageFields = 512;
 
 /** Sets the request's field-value pairs and returns the number of new fields. */
-function setFields(fields: KeyElements, call: Call, args: readonly Buffer[]): number {
+function setFields(fields: KeyElements, call: CommandContext, args: readonly Buffer[]): number {
   let added = 0;
   for (let at = 2; at < args.length; at += 2) {
     const before = fields.set(mapKey(argument(args, at)), mapKey(argument(args, at + 1)));
     if (before === undefined) added += 1;
   }
-  changed(call, argument(args, 1), hashEvent('hset'), fields);
+  notifyCollectionChanged(call, argument(args, 1), hashEvent('hset'), fields);
   return added;
 }
 
 /** Returns a check that every field argument is followed by a value. */
-function hasPairs(command: string): (args: readonly Buffer[]) => void {
+function requirePairs(command: string): (args: readonly Buffer[]) => void {
   return (args) => {
     if (args.length % 2 !== 0) throw new RedisError(wrongArgumentCount(command));
   };
 }
 
-const hset: OnElements = (fields, call, args) => setFields(fields, call, args);
+const hset: ElementsHandler = (fields, call, args) => setFields(fields, call, args);
 
-const hmset: OnElements = (fields, call, args) => {
+const hmset: ElementsHandler = (fields, call, args) => {
   setFields(fields, call, args);
   return ok;
 };
 
-const hsetnx: OnElements = (fields, call, args) =>
+const hsetnx: ElementsHandler = (fields, call, args) =>
   fields.has(mapKey(argument(args, 2))) ? 0 : setFields(fields, call, args);
 
-const hget: OnElements = (fields, _, args) => bulkOf(fields.get(mapKey(argument(args, 2))));
+const hget: ElementsHandler = (fields, _, args) =>
+  toBulkOrNull(fields.get(mapKey(argument(args, 2))));
 
 /** Longer values are read once, however often a request names their field. */
-const sharedValueBytesMin = 256;
+const minSharedValueBytes = 256;
 
-const hmget: OnElements = (fields, _, args) => {
+const hmget: ElementsHandler = (fields, _, args) => {
   let shared: Map<string, string> | undefined;
-  return namesFrom(args, 2).map((name) => {
+  return elementNamesFrom(args, 2).map((name) => {
     const value = shared?.get(toHashableString(name)) ?? fields.get(name);
-    if (value !== undefined && value.length >= sharedValueBytesMin) {
+    if (value !== undefined && value.length >= minSharedValueBytes) {
       shared ??= new Map();
       shared.set(toHashableString(name), value);
     }
-    return bulkOf(value);
+    return toBulkOrNull(value);
   });
 };
 
@@ -88,60 +89,61 @@ function fieldReply({ name, value }: Element): readonly [Bulk, Bulk] {
   return [new Bulk(name), new Bulk(value)];
 }
 
-const hgetall: OnElements = (fields, call) => new MapReply(mapPaced(call, fields, fieldReply));
+const hgetall: ElementsHandler = (fields, call) =>
+  new MapReply(mapWithHeartbeats(call, fields, fieldReply));
 
-const hdel: OnElements = (fields, call, args) => {
+const hdel: ElementsHandler = (fields, call, args) => {
   let deleted = 0;
-  for (const name of namesFrom(args, 2)) if (fields.delete(name) !== undefined) deleted += 1;
-  if (deleted > 0) changed(call, argument(args, 1), hashEvent('hdel'), fields);
+  for (const name of elementNamesFrom(args, 2)) if (fields.delete(name) !== undefined) deleted += 1;
+  if (deleted > 0) notifyCollectionChanged(call, argument(args, 1), hashEvent('hdel'), fields);
   return deleted;
 };
 
-const hincrby: OnElements = (fields, call, args) => {
-  const by = integer64(argument(args, 3));
+const hincrby: ElementsHandler = (fields, call, args) => {
+  const by = parseInt64Argument(argument(args, 3));
   const name = mapKey(argument(args, 2));
   const value = parseInt64(fromMapKey(fields.get(name) ?? '0'));
   if (value === undefined) throw new RedisError('ERR hash value is not an integer');
   const sum = value + by;
   if (!fitsInt64(sum)) throw new RedisError('ERR increment or decrement would overflow');
   fields.set(name, sum.toString());
-  changed(call, argument(args, 1), hashEvent('hincrby'), fields);
+  notifyCollectionChanged(call, argument(args, 1), hashEvent('hincrby'), fields);
   return numberIfExact(sum);
 };
 
-function finite(increment: Buffer): LongDouble {
+function parseFiniteIncrement(increment: Buffer): LongDouble {
   const by = parseLongDouble(increment);
   if (by === undefined) throw new RedisError('ERR value is not a valid float');
   if (by.kind === 'infinite') throw new RedisError('ERR value is NaN or Infinity');
   return by;
 }
 
-const hincrbyfloat: OnElements = (fields, call, args) => {
-  const by = finite(argument(args, 3));
+const hincrbyfloat: ElementsHandler = (fields, call, args) => {
+  const by = parseFiniteIncrement(argument(args, 3));
   const name = mapKey(argument(args, 2));
   const value = parseLongDouble(fromMapKey(fields.get(name) ?? '0'));
   if (value === undefined) throw new RedisError('ERR hash value is not a float');
   const sum = formatLongDouble(addLongDoubles(value, by));
   if (sum === undefined) throw new RedisError('ERR increment would produce NaN or Infinity');
   fields.set(name, sum);
-  changed(call, argument(args, 1), hashEvent('hincrbyfloat'), fields);
+  notifyCollectionChanged(call, argument(args, 1), hashEvent('hincrbyfloat'), fields);
   return Buffer.from(sum);
 };
 
-const hrandfield: OnElements = (elements, call, args) => {
-  const picking = { call, args, elements };
-  if (args.length === 2) return bulkOf(pickRepeating(picking, 1)[0]?.name);
-  const picked = pick(picking);
-  return args.length > 3 ? new PairsReply(picked.map(fieldReply)) : bulksOfNames(picked);
+const hrandfield: ElementsHandler = (elements, call, args) => {
+  const request = { call, args, elements };
+  if (args.length === 2) return toBulkOrNull(sampleWithReplacement(request, 1)[0]?.name);
+  const picked = sampleElements(request);
+  return args.length > 3 ? new PairsReply(picked.map(fieldReply)) : namesToBulks(picked);
 };
 
-const hscan = scans(
+const hscan = collectionScanHandler(
   'hash',
-  (fields) => (fields.size <= shortFieldsMax ? fields : undefined),
+  (fields) => (fields.size <= maxSinglePageFields ? fields : undefined),
   fieldReply,
 );
 
-const onHash = { group: 'hash', keys: firstArgument, overlaps: true, path: 'unit' } as const;
+const onHash = { group: 'hash', keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;
 const write = { ...onHash, flags: ['write', 'denyoom', 'fast'] } as const;
 const read = { ...onHash, flags: ['readonly', 'fast'] } as const;
 const readAll = { ...onHash, flags: ['readonly'] } as const;
@@ -154,7 +156,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Set the string value of a hash field',
     syntax: 'key field value [field value ...]',
-    ...writesByName('hash', hset, hasPairs('hset')),
+    ...pointWriter('hash', hset, requirePairs('hset')),
   },
   {
     ...write,
@@ -163,7 +165,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Set multiple hash fields to multiple values',
     syntax: 'key field value [field value ...]',
-    ...writesByName('hash', hmset, hasPairs('hmset')),
+    ...pointWriter('hash', hmset, requirePairs('hmset')),
   },
   {
     ...write,
@@ -172,7 +174,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Set the value of a hash field, only if the field does not exist',
     syntax: 'key field value',
-    ...writesByName('hash', hsetnx),
+    ...pointWriter('hash', hsetnx),
   },
   {
     ...read,
@@ -181,7 +183,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get the value of a hash field',
     syntax: 'key field',
-    ...readsByName('hash', hget),
+    ...pointReader('hash', hget),
   },
   {
     ...read,
@@ -190,7 +192,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get the values of all the given hash fields',
     syntax: 'key field [field ...]',
-    ...readsByName('hash', hmget),
+    ...pointReader('hash', hmget),
   },
   {
     ...readAll,
@@ -199,7 +201,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get all the fields and values in a hash',
     syntax: 'key',
-    handler: reads('hash', hgetall),
+    handler: collectionReader('hash', hgetall),
   },
   {
     ...readAll,
@@ -208,7 +210,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get all the fields in a hash',
     syntax: 'key',
-    handler: reads('hash', (fields) => bulksOfNames([...fields])),
+    handler: collectionReader('hash', (fields) => namesToBulks([...fields])),
   },
   {
     ...readAll,
@@ -217,7 +219,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get all the values in a hash',
     syntax: 'key',
-    handler: reads('hash', (fields) => [...fields].map(({ value }) => new Bulk(value))),
+    handler: collectionReader('hash', (fields) => [...fields].map(({ value }) => new Bulk(value))),
   },
   {
     ...read,
@@ -226,7 +228,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get the number of fields in a hash',
     syntax: 'key',
-    handler: reads('hash', (fields) => fields.size),
+    handler: collectionReader('hash', (fields) => fields.size),
   },
   {
     ...read,
@@ -235,7 +237,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Determine if a hash field exists',
     syntax: 'key field',
-    ...readsByName('hash', (fields, _, args) => (fields.has(mapKey(argument(args, 2))) ? 1 : 0)),
+    ...pointReader('hash', (fields, _, args) => (fields.has(mapKey(argument(args, 2))) ? 1 : 0)),
   },
   {
     ...onHash,
@@ -245,7 +247,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Delete one or more hash fields',
     syntax: 'key field [field ...]',
-    handler: writes('hash', hdel),
+    handler: collectionWriter('hash', hdel),
   },
   {
     ...read,
@@ -254,7 +256,7 @@ export const hashCommands: readonly Command[] = [
     since: '3.2.0',
     summary: 'Get the length of the value of a hash field',
     syntax: 'key field',
-    ...readsByName(
+    ...pointReader(
       'hash',
       (fields, _, args) => (fields.get(mapKey(argument(args, 2))) ?? '').length,
     ),
@@ -266,7 +268,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Increment the integer value of a hash field by the given number',
     syntax: 'key field increment',
-    ...writesByName('hash', hincrby, (args) => integer64(argument(args, 3))),
+    ...pointWriter('hash', hincrby, (args) => parseInt64Argument(argument(args, 3))),
   },
   {
     ...write,
@@ -275,7 +277,7 @@ export const hashCommands: readonly Command[] = [
     since: '2.6.0',
     summary: 'Increment the float value of a hash field by the given amount',
     syntax: 'key field increment',
-    ...writesByName('hash', hincrbyfloat, (args) => finite(argument(args, 3))),
+    ...pointWriter('hash', hincrbyfloat, (args) => parseFiniteIncrement(argument(args, 3))),
   },
   {
     ...readAll,
@@ -284,7 +286,10 @@ export const hashCommands: readonly Command[] = [
     since: '6.2.0',
     summary: 'Get one or multiple random fields from a hash',
     syntax: 'key [count [WITHVALUES]]',
-    handler: checked((args) => checkPick(args, 'withvalues'), reads('hash', hrandfield)),
+    handler: withArgumentCheck(
+      (args) => checkSampleArgs(args, 'withvalues'),
+      collectionReader('hash', hrandfield),
+    ),
   },
   {
     ...readAll,

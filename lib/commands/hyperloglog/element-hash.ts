@@ -9,14 +9,14 @@ const indexBits = 14;
 const valueBits = 64 - indexBits;
 const u64 = (value: bigint): bigint => BigInt.asUintN(64, value);
 
-export interface Observation {
+export interface RegisterRank {
   readonly register: number;
   /** The 1-based position of the lowest set bit among the remaining hash bits. */
   readonly rank: number;
 }
 
-export function observed(element: Buffer): Observation {
-  const hash = hashOf(element);
+export function hashToRegister(element: Buffer): RegisterRank {
+  const hash = murmurHash64A(element);
   const register = Number(hash & 0x3fffn);
   const rest = hash >> BigInt(indexBits);
   let rank = 1;
@@ -24,7 +24,7 @@ export function observed(element: Buffer): Observation {
   return { register, rank };
 }
 
-function hashOf(bytes: Buffer): bigint {
+function murmurHash64A(bytes: Buffer): bigint {
   const { length } = bytes;
   let hash = seed ^ u64(BigInt(length) * multiplier);
   const tail = length - (length % 8);

@@ -10,11 +10,11 @@ import { registerCount } from './sparse.ts';
  */
 const rankBits = 50;
 /** Number of distinct values that a 6-bit register can hold. */
-const ranksMax = 64;
+const registerValues = 64;
 const alpha = 0.7213475204444817;
 
-export function estimated(registers: Uint8Array): bigint {
-  const counts = new Int32Array(ranksMax);
+export function estimateCardinality(registers: Uint8Array): bigint {
+  const counts = new Int32Array(registerValues);
   for (let at = 0; at < registerCount; at += 1) {
     const rank = byteAt(registers, at);
     counts[rank] = (counts[rank] ?? 0) + 1;
@@ -30,12 +30,12 @@ export function estimated(registers: Uint8Array): bigint {
 }
 
 /** Ertl's sigma function, x + sum of x^(2^k) * 2^(k - 1), iterated until it converges. */
-function sigma(given: number): number {
-  if (given === 1) return Number.POSITIVE_INFINITY;
-  let [x, weight, sum, before] = [given, 1, given, Number.NaN];
-  while (sum !== before) {
+function sigma(input: number): number {
+  if (input === 1) return Number.POSITIVE_INFINITY;
+  let [x, weight, sum, previous] = [input, 1, input, Number.NaN];
+  while (sum !== previous) {
     x *= x;
-    before = sum;
+    previous = sum;
     sum += x * weight;
     weight += weight;
   }
@@ -45,12 +45,12 @@ function sigma(given: number): number {
 /**
  * Ertl's tau function, (1 - x - sum of (1 - x^(2^-k))^2 * 2^-k) / 3, iterated until it converges.
  */
-function tau(given: number): number {
-  if (given === 0 || given === 1) return 0;
-  let [x, weight, sum, before] = [given, 1, 1 - given, Number.NaN];
-  while (sum !== before) {
+function tau(input: number): number {
+  if (input === 0 || input === 1) return 0;
+  let [x, weight, sum, previous] = [input, 1, 1 - input, Number.NaN];
+  while (sum !== previous) {
     x = Math.sqrt(x);
-    before = sum;
+    previous = sum;
     weight *= 0.5;
     sum -= (1 - x) ** 2 * weight;
   }

@@ -6,65 +6,73 @@
 import { byteAt } from '../../base/bytes.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import type { Call, Command, Handler } from '../core/command.ts';
-import { lookUp, lookUpToWrite, update } from '../keyspace/access.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
+import { lookUpForWrite, lookUpString, updateKey } from '../keyspace/access.ts';
 import { readEach } from '../keyspace/fan-out.ts';
-import { everyArgument, firstArgument } from '../metadata/command-metadata.ts';
+import { allArgumentKeys, firstArgumentKey } from '../metadata/command-metadata.ts';
 import type { KeyEvent } from '../notifications/notifier.ts';
 import { argument, firstKey } from '../protocol/arguments.ts';
-import { onlyAsUnit } from '../transactions/together.ts';
-import { estimated } from './estimate.ts';
-import { Sketch } from './sketch.ts';
+import { atomicOnlyHandler } from '../transactions/together.ts';
+import { estimateCardinality } from './estimate.ts';
+import { HllSketch } from './sketch.ts';
 import { registerCount } from './sparse.ts';
 
 const addEvent: KeyEvent = { letter: '$', name: 'pfadd' };
 
-function sketchOf(call: Call, bytes: Buffer | undefined): Sketch {
-  return new Sketch(bytes, call.ports.settings.number('hll-sparse-max-bytes'));
+function sketchOf(call: CommandContext, bytes: Buffer | undefined): HllSketch {
+  return new HllSketch(bytes, call.deps.settings.number('hll-sparse-max-bytes'));
 }
 
-function store(call: Call, key: Buffer, sketch: Sketch, reply: Reply): MaybePromise<Reply> {
-  sketch.forgetCount();
+function store(
+  call: CommandContext,
+  key: Buffer,
+  sketch: HllSketch,
+  reply: Reply,
+): MaybePromise<Reply> {
+  sketch.invalidateCachedCount();
   const change = { kind: 'set', bytes: sketch.bytes, expireAtMs: 'keep' } as const;
-  return andThen(update(call, key, change, call.session.db, [addEvent]), () => reply);
+  return andThen(updateKey(call, key, change, call.session.db, [addEvent]), () => reply);
 }
 
 const pfadd: Handler = (call, args) => {
   const key = argument(args, 1);
-  return andThen(lookUpToWrite(call, key), (shown) => {
-    const sketch = sketchOf(call, shown?.bytes);
-    let isChanged = shown === undefined;
+  return andThen(lookUpForWrite(call, key), (current) => {
+    const sketch = sketchOf(call, current?.bytes);
+    let isChanged = current === undefined;
     for (const element of args.slice(2)) if (sketch.add(element)) isChanged = true;
     return isChanged ? store(call, key, sketch, 1) : 0;
   });
 };
 
 /** Reads the sketches in key order, skipping missing keys. */
-function sketchesAt(call: Call, keys: readonly Buffer[]): MaybePromise<readonly Sketch[]> {
-  const sketchAt = (key: Buffer): MaybePromise<readonly Sketch[]> =>
-    andThen(lookUp(call, key), (shown) => (shown ? [sketchOf(call, shown.bytes)] : []));
+function readSketches(
+  call: CommandContext,
+  keys: readonly Buffer[],
+): MaybePromise<readonly HllSketch[]> {
+  const sketchAt = (key: Buffer): MaybePromise<readonly HllSketch[]> =>
+    andThen(lookUpString(call, key), (current) => (current ? [sketchOf(call, current.bytes)] : []));
   return andThen(readEach(call, keys, sketchAt), (found) => found.flat());
 }
 
 /** Returns the union of the sketches: the maximum of each register. */
-function merged(sketches: readonly Sketch[]): Uint8Array {
+function mergeRegisters(sketches: readonly HllSketch[]): Uint8Array {
   const registers = new Uint8Array(registerCount);
   for (const sketch of sketches) sketch.mergeInto(registers);
   return registers;
 }
 
 const pfcount: Handler = (call, args) =>
-  andThen(sketchesAt(call, args.slice(1)), (sketches) => {
+  andThen(readSketches(call, args.slice(1)), (sketches) => {
     if (args.length === 2) return sketches[0]?.count ?? 0;
-    return sketches.length === 0 ? 0 : estimated(merged(sketches));
+    return sketches.length === 0 ? 0 : estimateCardinality(mergeRegisters(sketches));
   });
 
 const pfmerge: Handler = (call, args) => {
   const key = argument(args, 1);
-  return andThen(sketchesAt(call, args.slice(1)), (sketches) => {
-    const registers = merged(sketches);
-    return andThen(lookUpToWrite(call, key), (shown) => {
-      const target = sketchOf(call, shown?.bytes);
+  return andThen(readSketches(call, args.slice(1)), (sketches) => {
+    const registers = mergeRegisters(sketches);
+    return andThen(lookUpForWrite(call, key), (current) => {
+      const target = sketchOf(call, current?.bytes);
       if (sketches.some(({ isDense }) => isDense)) target.makeDense();
       for (let at = 0; at < registerCount; at += 1) {
         if (registers[at] !== 0) target.raise(at, byteAt(registers, at));
@@ -74,27 +82,27 @@ const pfmerge: Handler = (call, args) => {
   });
 };
 
-const ours = { group: 'hyperloglog', since: '2.8.9' } as const;
+const common = { group: 'hyperloglog', since: '2.8.9' } as const;
 
 export const hyperloglogCommands: readonly Command[] = [
   {
-    ...ours,
+    ...common,
     name: 'pfadd',
     arity: -2,
     flags: ['write', 'denyoom', 'fast'],
-    keys: firstArgument,
+    keys: firstArgumentKey,
     summary: 'Add elements to a HyperLogLog',
     syntax: 'key [element [element ...]]',
     overlaps: true,
     path: 'unit',
-    handler: onlyAsUnit(pfadd, firstKey),
+    handler: atomicOnlyHandler(pfadd, firstKey),
   },
   {
-    ...ours,
+    ...common,
     name: 'pfcount',
     arity: -2,
     flags: ['readonly'],
-    keys: everyArgument,
+    keys: allArgumentKeys,
     summary: 'Return the approximate number of distinct elements in one or more HyperLogLogs',
     syntax: 'key [key ...]',
     overlaps: true,
@@ -102,13 +110,13 @@ export const hyperloglogCommands: readonly Command[] = [
     handler: pfcount,
   },
   {
-    ...ours,
+    ...common,
     name: 'pfmerge',
     arity: -2,
     flags: ['write', 'denyoom'],
-    keys: everyArgument,
+    keys: allArgumentKeys,
     summary: 'Merge HyperLogLogs into one',
     syntax: 'destkey [sourcekey [sourcekey ...]]',
-    handler: onlyAsUnit(pfmerge, (args) => args.slice(1)),
+    handler: atomicOnlyHandler(pfmerge, (args) => args.slice(1)),
   },
 ];

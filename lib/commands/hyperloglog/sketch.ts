@@ -9,9 +9,15 @@
  */
 import { byteAt } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { observed } from './element-hash.ts';
-import { estimated } from './estimate.ts';
-import { mergeRuns, noRanks, raised, registerCount, sparseRankMax } from './sparse.ts';
+import { hashToRegister } from './element-hash.ts';
+import { estimateCardinality } from './estimate.ts';
+import {
+  emptySparseRegisters,
+  maxSparseRank,
+  mergeRuns,
+  raiseSparseRegister,
+  registerCount,
+} from './sparse.ts';
 
 const magic = Buffer.from('HYLL');
 const headerBytes = 16;
@@ -22,18 +28,19 @@ const encodings = { dense: 0, sparse: 1 } as const;
 const rankBits = 6;
 const denseBytes = headerBytes + (registerCount * rankBits) / 8;
 
-const noSketch = 'WRONGTYPE Key is not a valid HyperLogLog string value.';
+const notAHyperLogLog = 'WRONGTYPE Key is not a valid HyperLogLog string value.';
 const corrupt = 'INVALIDOBJ Corrupted HLL object detected';
 
-export class Sketch {
+export class HllSketch {
   #bytes: Buffer;
-  readonly #sparseBytesMax: number;
+  readonly #maxSparseBytes: number;
 
   /** Takes ownership of `bytes`. Throws WRONGTYPE if they are not a HyperLogLog. */
-  constructor(bytes: Buffer | undefined, sparseBytesMax: number) {
-    if (bytes !== undefined && !isSketch(bytes)) throw new RedisError(noSketch);
-    this.#bytes = bytes ?? Buffer.concat([magic, Buffer.of(1), Buffer.alloc(11), noRanks]);
-    this.#sparseBytesMax = sparseBytesMax;
+  constructor(bytes: Buffer | undefined, maxSparseBytes: number) {
+    if (bytes !== undefined && !isSketch(bytes)) throw new RedisError(notAHyperLogLog);
+    this.#bytes =
+      bytes ?? Buffer.concat([magic, Buffer.of(1), Buffer.alloc(11), emptySparseRegisters]);
+    this.#maxSparseBytes = maxSparseBytes;
   }
 
   get bytes(): Buffer {
@@ -64,20 +71,21 @@ export class Sketch {
   /** The estimated cardinality, taken from the cached count if that is valid. */
   get count(): bigint {
     const count = this.#bytes.readBigUInt64LE(countAt);
-    return count < 2n ** 63n ? count : estimated(this.registers);
+    return count < 2n ** 63n ? count : estimateCardinality(this.registers);
   }
 
   /** Returns true if a register changed. */
   add(element: Buffer): boolean {
-    const { register, rank } = observed(element);
+    const { register, rank } = hashToRegister(element);
     return this.raise(register, rank);
   }
 
   raise(register: number, rank: number): boolean {
     if (this.isDense) return raiseDense(this.#bytes, register, rank);
     const runs = this.#bytes.subarray(headerBytes);
-    const bytesMax = this.#sparseBytesMax - headerBytes;
-    const next = rank > sparseRankMax ? 'long' : raised(runs, register, rank, bytesMax);
+    const maxBytes = this.#maxSparseBytes - headerBytes;
+    const next =
+      rank > maxSparseRank ? 'long' : raiseSparseRegister(runs, register, rank, maxBytes);
     if (next === undefined) throw new RedisError(corrupt);
     if (next === runs) return false;
     if (next === 'long') {
@@ -98,7 +106,7 @@ export class Sketch {
     this.#bytes = dense;
   }
 
-  forgetCount(): void {
+  invalidateCachedCount(): void {
     const last = countAt + 7;
     this.#bytes[last] = (this.#bytes[last] ?? 0) | staleBit;
   }

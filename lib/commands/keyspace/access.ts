@@ -12,13 +12,13 @@ import type { Reply } from '../../redis/resp/reply.ts';
 import { copyUpdate } from '../../replication/coordinator/common/borrowed.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import { type ElementKind, elementKindOf } from '../../storage/engine/element-keys.ts';
-import type { Call } from '../core/command.ts';
+import type { CommandContext } from '../core/command.ts';
 import type { Statistics } from '../diagnostics/statistics.ts';
 import { eventsOfUpdate, type KeyEvent, keyEvents } from '../notifications/notifier.ts';
-import { noteWrite, notify, tellMiss } from './key-notes.ts';
+import { notifyKeyChanged, notifyKeyMiss, recordWriteForWait } from './key-notes.ts';
 import {
   type Deletion,
-  shownBefore,
+  previousValue,
   trackedRead,
   trackedRemove,
   trackedUpdate,
@@ -30,8 +30,8 @@ const borrowing = { borrows: true } as const;
  * Reads a string value and counts a keyspace hit or miss. Throws WRONGTYPE for other types. Set
  * `borrows` if the value is used only in the tick in which it is returned.
  */
-export function lookUp(
-  call: Call,
+export function lookUpString(
+  call: CommandContext,
   key: Buffer,
   borrows = false,
 ): MaybePromise<VisibleValue | undefined> {
@@ -39,41 +39,41 @@ export function lookUp(
 }
 
 /** True if the key holds a collection, whose elements are stored as separate records. */
-export function isCollection(shown: VisibleValue | undefined): boolean {
-  return shown?.kind === siblingKind.collection;
+export function isCollection(current: VisibleValue | undefined): boolean {
+  return current?.kind === siblingKind.collection;
 }
 
 /** Returns the collection's type, or undefined for a string or a missing key. */
-export function elementsIn(shown: VisibleValue | undefined): ElementKind | undefined {
-  return isCollection(shown) ? elementKindOf(shown?.bytes[0]) : undefined;
+export function collectionKindOf(current: VisibleValue | undefined): ElementKind | undefined {
+  return isCollection(current) ? elementKindOf(current?.bytes[0]) : undefined;
 }
 
-function onlyString(shown: VisibleValue | undefined): VisibleValue | undefined {
-  if (isCollection(shown)) throw new RedisError(wrongType);
-  return shown;
+function onlyString(current: VisibleValue | undefined): VisibleValue | undefined {
+  if (isCollection(current)) throw new RedisError(wrongType);
+  return current;
 }
 
 /** Like `lookUpString`, but accepts a key of any type. */
 export function lookUpAny(
-  call: Call,
+  call: CommandContext,
   key: Buffer,
   borrows = false,
 ): MaybePromise<VisibleValue | undefined> {
-  return orTellMiss(call, key, counted(call.statistics, glance(call, key, borrows)));
+  return notifyIfMissing(call, key, countHitOrMiss(call.statistics, peekKey(call, key, borrows)));
 }
 
 /** Like `lookUpString`, for read-modify-write commands. Does not count a hit or miss. */
-export function lookUpToWrite(
-  call: Call,
+export function lookUpForWrite(
+  call: CommandContext,
   key: Buffer,
   borrows = false,
 ): MaybePromise<VisibleValue | undefined> {
-  return andThen(glance(call, key, borrows), onlyString);
+  return andThen(peekKey(call, key, borrows), onlyString);
 }
 
 /** Reads a key of any type without updating statistics or publishing events. */
-export function glance(
-  call: Call,
+export function peekKey(
+  call: CommandContext,
   key: Buffer,
   borrows = false,
 ): MaybePromise<VisibleValue | undefined> {
@@ -90,7 +90,7 @@ export function glance(
  * it also records the key's context.
  */
 export function readValue(
-  call: Call,
+  call: CommandContext,
   key: Buffer,
   borrows = false,
 ): MaybePromise<VisibleValue | undefined> {
@@ -98,38 +98,47 @@ export function readValue(
 }
 
 /** Like `readValue`, but treats keys of other types as missing, as MGET does. */
-export function readString(call: Call, key: Buffer): MaybePromise<VisibleValue | undefined> {
-  return andThen(readAny(call, key, false), (shown) => (isCollection(shown) ? undefined : shown));
+export function readString(
+  call: CommandContext,
+  key: Buffer,
+): MaybePromise<VisibleValue | undefined> {
+  return andThen(readAny(call, key, false), (current) =>
+    isCollection(current) ? undefined : current,
+  );
 }
 
 function readAny(
-  call: Call,
+  call: CommandContext,
   key: Buffer,
   borrows: boolean,
 ): MaybePromise<VisibleValue | undefined> {
   const { contexts } = call.session;
   if (contexts === undefined) return lookUpAny(call, key, borrows);
-  return orTellMiss(call, key, counted(call.statistics, trackedRead(call, key, contexts)));
+  return notifyIfMissing(
+    call,
+    key,
+    countHitOrMiss(call.statistics, trackedRead(call, key, contexts)),
+  );
 }
 
 /** Returns the read result unchanged, and publishes a `keymiss` event if the key is missing. */
-export function orTellMiss(
-  call: Call,
+export function notifyIfMissing(
+  call: CommandContext,
   key: Buffer,
   found: MaybePromise<VisibleValue | undefined>,
 ): MaybePromise<VisibleValue | undefined> {
-  if (!call.notifier.isOn) return found;
+  if (!call.notifier.isActive) return found;
   const owned = ownedCopy(key);
   const { db } = call.session;
-  return andThen(found, (shown) => {
-    if (shown === undefined) tellMiss(call, owned, db);
-    return shown;
+  return andThen(found, (current) => {
+    if (current === undefined) notifyKeyMiss(call, owned, db);
+    return current;
   });
 }
 
 /** Returns the value as a bulk reply, or null for a missing key. */
-export function bytesOrNull(shown: VisibleValue | undefined): Reply {
-  return shown === undefined ? null : shown.bytes;
+export function bytesOrNull(current: VisibleValue | undefined): Reply {
+  return current === undefined ? null : current.bytes;
 }
 
 /**
@@ -137,58 +146,68 @@ export function bytesOrNull(shown: VisibleValue | undefined): Reply {
  * the key's tracked context. `events` overrides the default events when the update is one step of a
  * larger command.
  */
-export function update(
-  call: Call,
+export function updateKey(
+  call: CommandContext,
   key: Buffer,
   change: Update,
   db: number = call.session.db,
   events?: readonly KeyEvent[],
 ): MaybePromise<UpdateResult> {
-  if (!call.notifier.isOn) return changeKey(call, key, change, db);
+  if (!call.notifier.isActive) return changeKey(call, key, change, db);
   const owned = ownedCopy(key);
-  if (!call.notifier.tells(keyEvents.new)) return toldUpdate(call, owned, change, db, events);
-  const kept = copyUpdate(change);
+  if (!call.notifier.isEventEnabled(keyEvents.new))
+    return updateAndNotify(call, owned, change, db, events);
+  const ownedChange = copyUpdate(change);
   // Lock the key so that it cannot be created or deleted between the existence check and the write.
-  const begun = call.coordinator.exclusive(db, [owned], (inside) =>
-    andThen(inside.read(db, owned, borrowing), (shown) => {
-      const isNew = shown === undefined;
-      return { done: toldUpdate({ ...call, coordinator: inside }, owned, kept, db, events, isNew) };
+  const started = call.coordinator.exclusive(db, [owned], (locked) =>
+    andThen(locked.read(db, owned, borrowing), (current) => {
+      const isNew = current === undefined;
+      return {
+        done: updateAndNotify(
+          { ...call, coordinator: locked },
+          owned,
+          ownedChange,
+          db,
+          events,
+          isNew,
+        ),
+      };
     }),
   );
-  return andThen(begun, ({ done }) => done);
+  return andThen(started, ({ done }) => done);
 }
 
-function toldUpdate(
-  call: Call,
+function updateAndNotify(
+  call: CommandContext,
   key: Buffer,
   change: Update,
   db: number,
   events: readonly KeyEvent[] | undefined,
   isNew = false,
 ): MaybePromise<UpdateResult> {
-  const shows = change.kind === 'set' && change.readsOld === true;
+  const returnsOld = change.kind === 'set' && change.readsOld === true;
   return andThen(changeKey(call, key, change, db), (result) => {
-    if (shows && result.before === undefined) tellMiss(call, key, db);
+    if (returnsOld && result.before === undefined) notifyKeyMiss(call, key, db);
     if (!result.applied) return result;
     const done = events ?? eventsOfUpdate(change, result);
-    const told = isNew && done[0] !== keyEvents.new ? [keyEvents.new, ...done] : done;
-    if (told.length > 0) notify(call, db, key, told);
+    const allEvents = isNew && done[0] !== keyEvents.new ? [keyEvents.new, ...done] : done;
+    if (allEvents.length > 0) notifyKeyChanged(call, db, key, allEvents);
     return result;
   });
 }
 
 function changeKey(
-  call: Call,
+  call: CommandContext,
   key: Buffer,
   change: Update,
   db: number,
 ): MaybePromise<UpdateResult> {
-  noteWrite(call, db, key);
+  recordWriteForWait(call, db, key);
   const { contexts, w } = call.session;
   if (contexts !== undefined) {
     const target = { db, key: ownedCopy(key) };
-    const kept = copyUpdate(change);
-    return contexts.inOrder(() => trackedUpdate(call, target, kept, contexts));
+    const ownedChange = copyUpdate(change);
+    return contexts.inOrder(() => trackedUpdate(call, target, ownedChange, contexts));
   }
   return w === undefined
     ? call.coordinator.update(db, key, change)
@@ -199,14 +218,14 @@ function changeKey(
  * Deletes a key and returns its previous value. Under DYN.CONTEXT TRACK, it deletes only the
  * siblings that the connection has seen.
  */
-export function remove(
-  call: Call,
+export function deleteKey(
+  call: CommandContext,
   key: Buffer,
   deletion: Deletion = plainDeletion,
 ): MaybePromise<VisibleValue | undefined> {
   const { contexts } = call.session;
   return contexts === undefined
-    ? andThen(update(call, key, deletion), shownBefore)
+    ? andThen(updateKey(call, key, deletion), previousValue)
     : trackedRemove(call, key, deletion, contexts);
 }
 
@@ -217,25 +236,25 @@ const plainDeletion: Deletion = { kind: 'delete' };
  * members, which do not understand it, are in the ring. That is safe because such a ring holds only
  * strings.
  */
-export function stringsOnly({ ports }: Call): { readonly onlyString?: true } {
-  return ports.cluster.members.allSupport('collections') ? { onlyString: true } : {};
+export function stringsOnly({ deps }: CommandContext): { readonly onlyString?: true } {
+  return deps.cluster.members.allSupport('collections') ? { onlyString: true } : {};
 }
 
 /** Counts a read result as a keyspace hit or miss, and returns it unchanged. */
-export function counted(
+export function countHitOrMiss(
   statistics: Statistics,
   found: MaybePromise<VisibleValue | undefined>,
 ): MaybePromise<VisibleValue | undefined> {
-  if (isPromise(found)) return countedLater(statistics, found);
+  if (isPromise(found)) return countHitOrMissAsync(statistics, found);
   if (found === undefined) statistics.miss();
   else statistics.hit();
   return found;
 }
 
 /** Separate from `countHitOrMiss`, so that a cache hit allocates no closure. */
-function countedLater(
+function countHitOrMissAsync(
   statistics: Statistics,
   found: PromiseLike<VisibleValue | undefined>,
 ): PromiseLike<VisibleValue | undefined> {
-  return found.then((value) => counted(statistics, value));
+  return found.then((value) => countHitOrMiss(statistics, value));
 }

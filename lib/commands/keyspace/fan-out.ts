@@ -12,10 +12,10 @@
 import { RedisError, StoreError } from '../../base/errors.ts';
 import { Deferred, isPromise, type MaybePromise } from '../../base/later.ts';
 import { NotLoadedError, type Transaction } from '../../replication/transactions/unit.ts';
-import type { Call } from '../core/command.ts';
-import type { Ports } from '../core/ports.ts';
+import type { CommandContext } from '../core/command.ts';
+import type { CommandDeps } from '../core/ports.ts';
 import { largeRequestArguments } from '../metadata/command-metadata.ts';
-import { errorReply } from '../protocol/errors.ts';
+import { toErrorReply } from '../protocol/errors.ts';
 
 /** Number of per-key operations started in each slice. */
 const sliceKeys = largeRequestArguments;
@@ -24,67 +24,71 @@ type Start<T> = (key: Buffer, index: number) => MaybePromise<T>;
 
 /** Returns the results in key order, or fails with the first error. */
 export function readEach<T>(
-  call: Call,
+  call: CommandContext,
   keys: readonly Buffer[],
   start: Start<T>,
 ): MaybePromise<readonly T[]> {
   if (keys.length === 0) return [];
-  if (call.unit !== undefined) return inTurn(call.unit, keys, start);
-  return new FanOut<T>(keys, start, firstOf, call.ports).run();
+  if (call.txn !== undefined) return runInTransaction(call.txn, keys, start);
+  return new FanOut<T>(keys, start, firstError, call.deps).run();
 }
 
 /** Like `readEach`, but for writes. Fails with UNCERTAIN if only some keys were written. */
 export function writeEach<T>(
-  call: Call,
+  call: CommandContext,
   keys: readonly Buffer[],
   start: Start<T>,
 ): MaybePromise<readonly T[]> {
-  if (call.unit !== undefined) return inTurn(call.unit, keys, start);
-  return new FanOut<T>(keys, start, uncertainIfPartial, call.ports).run();
+  if (call.txn !== undefined) return runInTransaction(call.txn, keys, start);
+  return new FanOut<T>(keys, start, uncertainIfPartial, call.deps).run();
 }
 
 /**
  * Inside a transaction, requests every key before rethrowing `NotLoadedError`, so that one retry loads all
  * missing keys.
  */
-function inTurn<T>(unit: Transaction, keys: readonly Buffer[], start: Start<T>): readonly T[] {
-  let lacks: NotLoadedError | undefined;
-  const answers: T[] = [];
+function runInTransaction<T>(
+  txn: Transaction,
+  keys: readonly Buffer[],
+  start: Start<T>,
+): readonly T[] {
+  let notLoaded: NotLoadedError | undefined;
+  const results: T[] = [];
   for (const [index, key] of keys.entries()) {
     try {
-      answers.push(unit.once(() => start(key, index)));
+      results.push(txn.once(() => start(key, index)));
     } catch (error) {
       if (!(error instanceof NotLoadedError)) throw error;
-      lacks = error;
+      notLoaded = error;
     }
   }
-  if (lacks !== undefined) throw lacks;
-  return answers;
+  if (notLoaded !== undefined) throw notLoaded;
+  return results;
 }
 
 /**
  * Combines the per-key errors, given in order of occurrence, into the error for the whole command.
  */
-type Judge = (failures: readonly unknown[], keysCount: number) => unknown;
+type ErrorCombiner = (failures: readonly unknown[], keysCount: number) => unknown;
 
-function firstOf([first]: readonly unknown[]): unknown {
+function firstError([first]: readonly unknown[]): unknown {
   return first;
 }
 
 function uncertainIfPartial(failures: readonly unknown[], keysCount: number): unknown {
-  const fault = failures.find((failure) => !isRefusal(failure));
-  if (fault !== undefined) return fault;
+  const ambiguous = failures.find((failure) => !isDefiniteFailure(failure));
+  if (ambiguous !== undefined) return ambiguous;
   const [first] = failures;
   if (failures.length === keysCount || !(first instanceof Error)) return first;
   const writtenCount = keysCount - failures.length;
   return new RedisError(
     `UNCERTAIN ${writtenCount} of ${keysCount} keys written; first error: ` +
-      `${errorReply(first).text}`,
+      `${toErrorReply(first).text}`,
   );
 }
 
 /** True if the error guarantees that the write was not applied. */
-function isRefusal(failure: unknown): boolean {
+function isDefiniteFailure(failure: unknown): boolean {
   if (failure instanceof StoreError) return failure.code !== 'unknown';
   return failure instanceof RedisError && failure.code !== 'uncertain';
 }
@@ -92,69 +96,73 @@ function isRefusal(failure: unknown): boolean {
 class FanOut<T> {
   readonly #keys: readonly Buffer[];
   readonly #start: Start<T>;
-  readonly #judge: Judge;
-  readonly #ports: Ports;
-  readonly #answers: T[] = [];
+  readonly #combineErrors: ErrorCombiner;
+  readonly #deps: CommandDeps;
+  readonly #results: T[] = [];
   readonly #failures: unknown[] = [];
-  readonly #whole = new Deferred<readonly T[]>();
+  readonly #completion = new Deferred<readonly T[]>();
   /** The index just past the last key of the current slice. */
   #sliceEnd = 0;
-  #endedCount = 0;
+  #doneCount = 0;
 
-  constructor(keys: readonly Buffer[], start: Start<T>, judge: Judge, ports: Ports) {
+  constructor(
+    keys: readonly Buffer[],
+    start: Start<T>,
+    combineErrors: ErrorCombiner,
+    deps: CommandDeps,
+  ) {
     this.#keys = keys;
     this.#start = start;
-    this.#judge = judge;
-    this.#ports = ports;
+    this.#combineErrors = combineErrors;
+    this.#deps = deps;
   }
 
   run(): MaybePromise<readonly T[]> {
     this.#startSlice();
-    return this.#whole;
+    return this.#completion;
   }
 
   #startSlice(): void {
     const first = this.#sliceEnd;
     this.#sliceEnd = Math.min(first + sliceKeys, this.#keys.length);
     const slice = this.#keys.slice(first, this.#sliceEnd);
-    if (slice.length > 1) this.#ports.keyspace.prefetch(slice);
+    if (slice.length > 1) this.#deps.keyspace.prefetch(slice);
     for (const [offset, key] of slice.entries()) this.#begin(key, first + offset);
   }
 
   #begin(key: Buffer, index: number): void {
     try {
-      const answer = this.#start(key, index);
-      if (isPromise(answer)) {
-        answer.then(
-          (value) => this.#answered(value, index),
-          (error: unknown) => this.#failed(error),
+      const result = this.#start(key, index);
+      if (isPromise(result)) {
+        result.then(
+          (value) => this.#onResult(value, index),
+          (error: unknown) => this.#onError(error),
         );
-      } else this.#answered(answer, index);
+      } else this.#onResult(result, index);
     } catch (error) {
-      this.#failed(error);
+      this.#onError(error);
     }
   }
 
-  #answered(answer: T, index: number): void {
-    this.#answers[index] = answer;
-    this.#ended();
+  #onResult(result: T, index: number): void {
+    this.#results[index] = result;
+    this.#onKeyDone();
   }
 
-  #failed(error: unknown): void {
+  #onError(error: unknown): void {
     this.#failures.push(error);
-    this.#ended();
+    this.#onKeyDone();
   }
 
-  #ended(): void {
-    this.#endedCount += 1;
-    if (this.#endedCount < this.#sliceEnd) return;
-    if (this.#sliceEnd < this.#keys.length)
-      this.#ports.system.timers.soon(() => this.#startSlice());
-    else this.#end();
+  #onKeyDone(): void {
+    this.#doneCount += 1;
+    if (this.#doneCount < this.#sliceEnd) return;
+    if (this.#sliceEnd < this.#keys.length) this.#deps.system.timers.soon(() => this.#startSlice());
+    else this.#finish();
   }
 
-  #end(): void {
-    if (this.#failures.length === 0) this.#whole.resolve(this.#answers);
-    else this.#whole.reject(this.#judge(this.#failures, this.#keys.length));
+  #finish(): void {
+    if (this.#failures.length === 0) this.#completion.resolve(this.#results);
+    else this.#completion.reject(this.#combineErrors(this.#failures, this.#keys.length));
   }
 }

@@ -14,55 +14,55 @@ import { holdsCollection, visibleSibling } from '../../model/causal/visible.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { PutRequest, UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import type { DatabaseKey } from '../../replication/transactions/unit.ts';
-import { type Call, wallMsOf } from '../core/command.ts';
+import { type CommandContext, wallMsOf } from '../core/command.ts';
 import { eventsOfUpdate, type KeyEvent, keyEvents } from '../notifications/notifier.ts';
-import type { SeenContexts } from '../session/seen-contexts.ts';
-import { noteWrite, notify } from './key-notes.ts';
+import type { TrackedContexts } from '../session/seen-contexts.ts';
+import { notifyKeyChanged, recordWriteForWait } from './key-notes.ts';
 
 /** Deletes only the siblings that the context covers, as DYN.DEL does. Returns the new context. */
 export function removeCovered(
-  call: Call,
+  call: CommandContext,
   target: DatabaseKey,
   context: VersionVector,
   events?: readonly KeyEvent[],
 ): MaybePromise<VersionVector> {
   const { w } = call.session;
   const request = { context, value: undefined, expireAtMs: 0 };
-  return put(call, target, w === undefined ? request : { ...request, w }, events);
+  return putVersioned(call, target, w === undefined ? request : { ...request, w }, events);
 }
 
 /**
  * Writes with a client-supplied context and publishes the events. Returns the key's new context.
  */
-export function put(
-  call: Call,
+export function putVersioned(
+  call: CommandContext,
   { db, key }: DatabaseKey,
   request: PutRequest,
   events: readonly KeyEvent[] = [request.value === undefined ? keyEvents.del : keyEvents.set],
 ): MaybePromise<VersionVector> {
-  noteWrite(call, db, key, request.w);
+  recordWriteForWait(call, db, key, request.w);
   const done = call.coordinator.put(db, key, request);
-  if (!call.notifier.isOn) return done;
+  if (!call.notifier.isActive) return done;
   const owned = ownedCopy(key);
-  return andThen(done, (seen) => {
-    notify(call, db, owned, events);
-    return seen;
+  return andThen(done, (newContext) => {
+    notifyKeyChanged(call, db, owned, events);
+    return newContext;
   });
 }
 
 export function trackedRead(
-  call: Call,
+  call: CommandContext,
   key: Buffer,
-  contexts: SeenContexts,
+  contexts: TrackedContexts,
 ): MaybePromise<VisibleValue | undefined> {
   const { session, coordinator } = call;
   const { db, r } = session;
   const target = { db, key: ownedCopy(key) };
   return contexts.inOrder(() => {
-    contexts.admit(target);
+    contexts.checkCapacity(target);
     const record = coordinator.readRecord(db, target.key, r === undefined ? {} : { r });
     return andThen(record, (found) => {
-      contexts.remember(target, found?.vv ?? emptyVersionVector);
+      contexts.set(target, found?.vv ?? emptyVersionVector);
       return found && visibleSibling(found, wallMsOf(call));
     });
   });
@@ -73,19 +73,19 @@ export function trackedRead(
  * returns the old value to the client.
  */
 export function trackedUpdate(
-  call: Call,
+  call: CommandContext,
   target: DatabaseKey,
   change: Update,
-  contexts: SeenContexts,
+  contexts: TrackedContexts,
 ): MaybePromise<UpdateResult> {
   const { w } = call.session;
   const readsOld = change.kind === 'set' && change.readsOld === true;
   const plainSet = change.kind === 'set' && change.condition === undefined && !readsOld;
-  contexts.admit(target);
-  const context = plainSet ? contexts.recall(target) : undefined;
+  contexts.checkCapacity(target);
+  const context = plainSet ? contexts.get(target) : undefined;
   const options = { ...(w !== undefined && { w }), ...(context !== undefined && { context }) };
   return andThen(call.coordinator.update(target.db, target.key, change, options), (result) => {
-    if (result.applied || readsOld) contexts.remember(target, result.vv);
+    if (result.applied || readsOld) contexts.set(target, result.vv);
     return result;
   });
 }
@@ -95,16 +95,16 @@ export function trackedUpdate(
  * ordinary delete.
  */
 export function trackedRemove(
-  call: Call,
+  call: CommandContext,
   key: Buffer,
   deletion: Deletion,
-  contexts: SeenContexts,
+  contexts: TrackedContexts,
 ): MaybePromise<VisibleValue | undefined> {
   const { db } = call.session;
-  noteWrite(call, db, key);
+  recordWriteForWait(call, db, key);
   const target = { db, key: ownedCopy(key) };
   return contexts.inOrder(() => {
-    const context = contexts.recall(target);
+    const context = contexts.get(target);
     return context === undefined
       ? deleteWholeKey(call, target, deletion, contexts)
       : removeSeen(call, target, { deletion, context, contexts });
@@ -112,21 +112,21 @@ export function trackedRemove(
 }
 
 function deleteWholeKey(
-  call: Call,
+  call: CommandContext,
   target: DatabaseKey,
   deletion: Deletion,
-  contexts: SeenContexts,
+  contexts: TrackedContexts,
 ): MaybePromise<VisibleValue | undefined> {
   return andThen(trackedUpdate(call, target, deletion, contexts), (result) => {
-    const events = result.applied && call.notifier.isOn ? eventsOfUpdate(deletion, result) : [];
-    if (events.length > 0) notify(call, target.db, target.key, events);
+    const events = result.applied && call.notifier.isActive ? eventsOfUpdate(deletion, result) : [];
+    if (events.length > 0) notifyKeyChanged(call, target.db, target.key, events);
     return result.before;
   });
 }
 
 export type Deletion = Extract<Update, { kind: 'delete' }>;
 
-export function shownBefore({ before }: UpdateResult): VisibleValue | undefined {
+export function previousValue({ before }: UpdateResult): VisibleValue | undefined {
   return before;
 }
 
@@ -134,7 +134,7 @@ interface Removal {
   readonly deletion: Deletion;
   /** The connection's tracked context for the key. */
   readonly context: VersionVector;
-  readonly contexts: SeenContexts;
+  readonly contexts: TrackedContexts;
 }
 
 /**
@@ -142,14 +142,14 @@ interface Removal {
  * delete.
  */
 function removeSeen(
-  call: Call,
+  call: CommandContext,
   target: DatabaseKey,
   removal: Removal,
 ): MaybePromise<VisibleValue | undefined> {
   const { db, key } = target;
-  const removed = call.coordinator.exclusive(db, [key], (inside) =>
-    andThen(inside.readRecord(db, key), (record = emptyRecord) => ({
-      done: removeFrom(record, { ...call, coordinator: inside }, target, removal),
+  const removed = call.coordinator.exclusive(db, [key], (locked) =>
+    andThen(locked.readRecord(db, key), (record = emptyRecord) => ({
+      done: removeFrom(record, { ...call, coordinator: locked }, target, removal),
     })),
   );
   return andThen(removed, ({ done }) => done);
@@ -158,7 +158,7 @@ function removeSeen(
 /** Contexts do not cover elements, so a collection gets an ordinary delete. */
 function removeFrom(
   record: Record,
-  call: Call,
+  call: CommandContext,
   target: DatabaseKey,
   { deletion, context, contexts }: Removal,
 ): MaybePromise<VisibleValue | undefined> {
@@ -166,9 +166,9 @@ function removeFrom(
     return deleteWholeKey(call, target, deletion, contexts);
   }
   const siblings = record.siblings.filter(({ dot }) => coversDot(context, dot));
-  const shown = visibleSibling({ vv: context, siblings }, wallMsOf(call));
-  return andThen(removeCovered(call, target, context), (seen) => {
-    contexts.remember(target, seen);
-    return shown;
+  const current = visibleSibling({ vv: context, siblings }, wallMsOf(call));
+  return andThen(removeCovered(call, target, context), (newContext) => {
+    contexts.set(target, newContext);
+    return current;
   });
 }

@@ -1,37 +1,37 @@
 /** Blocking list commands, which wait until a list has an element. */
 import { nullArray } from '../../redis/resp/reply.ts';
 import {
-  blocking,
-  type EndOfWait,
-  popsFromCountedKeys,
-  popsFromKeys,
-  timeoutAtEnd,
+  blockingHandler,
+  blockingMultiPopHandler,
+  blockingPopHandler,
+  parseTrailingTimeout,
+  type UnblockErrorResolver,
 } from '../collections/blocking.ts';
-import { bulksOf, checked } from '../collections/elements.ts';
-import { popRequest } from '../collections/pop-request.ts';
+import { toBulks, withArgumentCheck } from '../collections/elements.ts';
+import { parseMultiPopRequest } from '../collections/pop-request.ts';
 import type { Command, Handler } from '../core/command.ts';
-import { elementsIn, glance } from '../keyspace/access.ts';
-import { allButLast, firstTwoArguments } from '../metadata/command-metadata.ts';
+import { collectionKindOf, peekKey } from '../keyspace/access.ts';
+import { allButLastArgumentKeys, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { argument, firstKey } from '../protocol/arguments.ts';
-import { type End, endOf, ends, popFirst } from './items.ts';
-import { type EndsOf, moves } from './moving.ts';
+import { type ListEnd, listEnds, parseListEnd, popFromFirstList } from './items.ts';
+import { createListMoveHandler, type ListEndsParser } from './moving.ts';
 
 /** Name of the wait queue. Clients blocked on another data type wait in a separate queue. */
-const line = 'list';
+const waitQueue = 'list';
 
 /** BLPOP and BRPOP. */
-function popAnd(end: End): Handler {
-  return popsFromKeys(line, (call, keys) => {
-    const popped = popFirst(call, { keys, end, count: 1 });
-    return popped === undefined ? nullArray : [popped.key, ...bulksOf(popped.items)];
+function createPopHandler(end: ListEnd): Handler {
+  return blockingPopHandler(waitQueue, (call, keys) => {
+    const popped = popFromFirstList(call, { keys, end, count: 1 });
+    return popped === undefined ? nullArray : [popped.key, ...toBulks(popped.items)];
   });
 }
 
-const blmpop = checked(
-  (args) => void popRequest(args, 2, ends),
-  popsFromCountedKeys(line, (call, args) => {
-    const popped = popFirst(call, popRequest(args, 2, ends));
-    return popped === undefined ? nullArray : [popped.key, bulksOf(popped.items)];
+const blmpop = withArgumentCheck(
+  (args) => void parseMultiPopRequest(args, 2, listEnds),
+  blockingMultiPopHandler(waitQueue, (call, args) => {
+    const popped = popFromFirstList(call, parseMultiPopRequest(args, 2, listEnds));
+    return popped === undefined ? nullArray : [popped.key, toBulks(popped.items)];
   }),
 );
 
@@ -39,26 +39,26 @@ const blmpop = checked(
  * Unblocks the client with an error if the destination has the wrong type. A source of the wrong
  * type keeps it blocked, because that key may become a list again.
  */
-const endOfMove: EndOfWait = async (refusal, call, args) => {
-  const source = await glance(call, argument(args, 1));
-  const target = await glance(call, argument(args, 2));
-  const hasNoPlace = target !== undefined && elementsIn(target) !== 'list';
-  return elementsIn(source) === 'list' && hasNoPlace ? refusal : undefined;
+const failOnWrongTargetType: UnblockErrorResolver = async (refusal, call, args) => {
+  const source = await peekKey(call, argument(args, 1));
+  const target = await peekKey(call, argument(args, 2));
+  const isWrongType = target !== undefined && collectionKindOf(target) !== 'list';
+  return collectionKindOf(source) === 'list' && isWrongType ? refusal : undefined;
 };
 
 /** Creates the handler of BLMOVE or BRPOPLPUSH. `parseEnds` selects the end of each list. */
-function moveAnd(endsOf: EndsOf): Handler {
-  const waits = blocking({
-    attempt: moves(endsOf),
+function blockingMoveHandler(parseEnds: ListEndsParser): Handler {
+  const handler = blockingHandler({
+    attempt: createListMoveHandler(parseEnds),
     keysOf: firstKey,
-    alone: (args) => args,
-    timeoutOf: timeoutAtEnd,
-    nothing: nullArray,
-    lineOf: () => line,
-    takenFrom: (_, args) => args[1],
-    endOf: endOfMove,
+    forSingleKey: (args) => args,
+    timeoutOf: parseTrailingTimeout,
+    timeoutReply: nullArray,
+    queueOf: () => waitQueue,
+    consumedKey: (_, args) => args[1],
+    unblockError: failOnWrongTargetType,
   });
-  return checked((args) => void endsOf(args), waits);
+  return withArgumentCheck((args) => void parseEnds(args), handler);
 }
 
 const row = { group: 'list', path: 'unit' } as const;
@@ -70,22 +70,22 @@ export const blockingListCommands: readonly Command[] = [
     name: 'blpop',
     arity: -3,
     flags,
-    keys: allButLast,
+    keys: allButLastArgumentKeys,
     since: '2.0.0',
     summary: 'Remove and get the first element of a list, or block until one is available',
     syntax: 'key [key ...] timeout',
-    handler: popAnd('left'),
+    handler: createPopHandler('left'),
   },
   {
     ...row,
     name: 'brpop',
     arity: -3,
     flags,
-    keys: allButLast,
+    keys: allButLastArgumentKeys,
     since: '2.0.0',
     summary: 'Remove and get the last element of a list, or block until one is available',
     syntax: 'key [key ...] timeout',
-    handler: popAnd('right'),
+    handler: createPopHandler('right'),
   },
   {
     ...row,
@@ -103,22 +103,22 @@ export const blockingListCommands: readonly Command[] = [
     name: 'blmove',
     arity: 6,
     flags: ['write', 'denyoom', 'noscript', 'blocking'],
-    keys: firstTwoArguments,
+    keys: firstTwoArgumentKeys,
     since: '6.2.0',
     summary: 'Move an element from one list to another, or block until one is available',
     syntax: 'source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
-    handler: moveAnd((args) => [endOf(args[3]), endOf(args[4])]),
+    handler: blockingMoveHandler((args) => [parseListEnd(args[3]), parseListEnd(args[4])]),
   },
   {
     ...row,
     name: 'brpoplpush',
     arity: 4,
     flags: ['write', 'denyoom', 'noscript', 'blocking'],
-    keys: firstTwoArguments,
+    keys: firstTwoArgumentKeys,
     since: '2.2.0',
     summary:
       'Move the last element of a list to the head of another, or block until one is available',
     syntax: 'source destination timeout',
-    handler: moveAnd(() => ['right', 'left']),
+    handler: blockingMoveHandler(() => ['right', 'left']),
   },
 ];

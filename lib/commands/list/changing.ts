@@ -9,70 +9,74 @@ import {
 } from '../../model/collections/positions.ts';
 import { ok } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { changed, type OnElements } from '../collections/elements.ts';
-import { slicePaced } from '../collections/pacing.ts';
-import { type Call, wallMsOf } from '../core/command.ts';
+import { type ElementsHandler, notifyCollectionChanged } from '../collections/elements.ts';
+import { sliceWithHeartbeats } from '../collections/pacing.ts';
+import { type CommandContext, wallMsOf } from '../core/command.ts';
 import { listEvent } from '../notifications/notifier.ts';
-import { argument, clampedInteger, isWord } from '../protocol/arguments.ts';
-import { remove } from './items.ts';
-import { itemAt, ranksOf } from './reading.ts';
+import { argument, isKeyword, parseClampedInteger } from '../protocol/arguments.ts';
+import { removeItems } from './items.ts';
+import { listItemAt, parseListRange } from './reading.ts';
 
-export const lset: OnElements = (items, call, args) => {
+export const lset: ElementsHandler = (items, call, args) => {
   if (items.size === 0) throw new RedisError('ERR no such key');
-  const item = itemAt(items, argument(args, 2));
+  const item = listItemAt(items, argument(args, 2));
   if (item === undefined) throw new RedisError('ERR index out of range');
   items.set(item.name, mapKey(argument(args, 3)));
-  changed(call, argument(args, 1), listEvent('lset'), items);
+  notifyCollectionChanged(call, argument(args, 1), listEvent('lset'), items);
   return ok;
 };
 
 /** Parses the direction of LINSERT: true for BEFORE, false for AFTER. */
-export function goesBefore(args: readonly Buffer[]): boolean {
-  if (isWord(args[2], 'before')) return true;
-  if (isWord(args[2], 'after')) return false;
+export function isInsertBefore(args: readonly Buffer[]): boolean {
+  if (isKeyword(args[2], 'before')) return true;
+  if (isKeyword(args[2], 'after')) return false;
   throw new RedisError(syntaxError);
 }
 
-export const linsert: OnElements = (items, call, args) => {
+export const linsert: ElementsHandler = (items, call, args) => {
   if (items.size === 0) return 0;
   const [pivot] = items.ranked('name').ranksOf(mapKey(argument(args, 3)));
   if (pivot === undefined) return -1;
-  const position = positionAt(items, goesBefore(args) ? pivot : pivot + 1, call);
+  const position = positionAt(items, isInsertBefore(args) ? pivot : pivot + 1, call);
   items.add(position, mapKey(argument(args, 4)));
-  changed(call, argument(args, 1), listEvent('linsert'), items);
+  notifyCollectionChanged(call, argument(args, 1), listEvent('linsert'), items);
   return items.size;
 };
 
 /** Generates a position (sort key) that places a new item at index `rank`. */
-function positionAt(items: KeyElements, rank: number, call: Call): string {
+function positionAt(items: KeyElements, rank: number, call: CommandContext): string {
   const ranked = items.ranked('name');
-  const mark = call.ports.system.random.u48();
+  const tiebreaker = call.deps.system.random.u48();
   const left = ranked.at(rank - 1)?.name;
   const right = ranked.at(rank)?.name;
-  if (left === undefined) return positionBefore(right, wallMsOf(call), mark);
-  if (right === undefined) return positionAfter(left, wallMsOf(call), mark);
-  return positionBetween(left, right, mark);
+  if (left === undefined) return positionBefore(right, wallMsOf(call), tiebreaker);
+  if (right === undefined) return positionAfter(left, wallMsOf(call), tiebreaker);
+  return positionBetween(left, right, tiebreaker);
 }
 
-export const lrem: OnElements = (items, call, args) => {
-  const count = clampedInteger(argument(args, 2));
+export const lrem: ElementsHandler = (items, call, args) => {
+  const count = parseClampedInteger(argument(args, 2));
   const wanted = mapKey(argument(args, 3));
   const removed: Element[] = [];
   const ranked = items.ranked('name');
   for (const rank of ranked.ranksOf(wanted, count < 0)) {
     if (removed.push(ranked.at(rank) as Element) === Math.abs(count)) break;
   }
-  remove(items, removed);
-  if (removed.length > 0) changed(call, argument(args, 1), listEvent('lrem'), items);
+  removeItems(items, removed);
+  if (removed.length > 0)
+    notifyCollectionChanged(call, argument(args, 1), listEvent('lrem'), items);
   return removed.length;
 };
 
-export const ltrim: OnElements = (items, call, args) => {
+export const ltrim: ElementsHandler = (items, call, args) => {
   const { size } = items;
   if (size === 0) return ok;
-  const { from, to } = ranksOf(args, size);
+  const { from, to } = parseListRange(args, size);
   const ranked = items.ranked('name');
-  remove(items, [...slicePaced(call, ranked, [0, from]), ...slicePaced(call, ranked, [to, size])]);
-  changed(call, argument(args, 1), listEvent('ltrim'), items);
+  removeItems(items, [
+    ...sliceWithHeartbeats(call, ranked, [0, from]),
+    ...sliceWithHeartbeats(call, ranked, [to, size]),
+  ]);
+  notifyCollectionChanged(call, argument(args, 1), listEvent('ltrim'), items);
   return ok;
 };

@@ -7,34 +7,34 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { positionAfter, positionBefore } from '../../model/collections/positions.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { changed, elementsToChange } from '../collections/elements.ts';
-import type { PopRequest } from '../collections/pop-request.ts';
-import { type Call, wallMsOf } from '../core/command.ts';
+import { elementsToChange, notifyCollectionChanged } from '../collections/elements.ts';
+import type { MultiPopRequest } from '../collections/pop-request.ts';
+import { type CommandContext, wallMsOf } from '../core/command.ts';
 import { listEvent } from '../notifications/notifier.ts';
-import { isWord } from '../protocol/arguments.ts';
+import { isKeyword } from '../protocol/arguments.ts';
 
-export const ends = ['left', 'right'] as const;
-export type End = (typeof ends)[number];
+export const listEnds = ['left', 'right'] as const;
+export type ListEnd = (typeof listEnds)[number];
 
 const pushEvents = { left: listEvent('lpush'), right: listEvent('rpush') } as const;
 const popEvents = { left: listEvent('lpop'), right: listEvent('rpop') } as const;
 
 /** Parses `LEFT` or `RIGHT`. */
-export function endOf(argument: Buffer | undefined): End {
-  if (isWord(argument, 'left')) return 'left';
-  if (isWord(argument, 'right')) return 'right';
+export function parseListEnd(argument: Buffer | undefined): ListEnd {
+  if (isKeyword(argument, 'left')) return 'left';
+  if (isKeyword(argument, 'right')) return 'right';
   throw new RedisError(syntaxError);
 }
 
 /** Pushes the values in order, so the last one ends up at the given end of the list. */
-export function push(
-  call: Call,
+export function pushItems(
+  call: CommandContext,
   key: Buffer,
   items: KeyElements,
-  end: End,
+  end: ListEnd,
   values: readonly string[],
 ): void {
-  const { random } = call.ports.system;
+  const { random } = call.deps.system;
   const nowMs = wallMsOf(call);
   const positionBeyond = end === 'left' ? positionBefore : positionAfter;
   let position = items.outerName(end === 'left' ? 'first' : 'last');
@@ -42,21 +42,21 @@ export function push(
     position = positionBeyond(position, nowMs, random.u48());
     items.add(position, value);
   }
-  changed(call, key, pushEvents[end], items);
+  notifyCollectionChanged(call, key, pushEvents[end], items);
 }
 
 /** Pops up to `count` items and returns them in pop order. */
-export function pop(
-  call: Call,
+export function popItems(
+  call: CommandContext,
   key: Buffer,
   items: KeyElements,
-  end: End,
+  end: ListEnd,
   count = 1,
 ): readonly string[] {
-  const popped = outermost(items, end, count);
+  const popped = peekItems(items, end, count);
   if (popped.length === 0) return [];
-  items.pop(popped, () => remove(items, popped));
-  changed(call, key, popEvents[end], items);
+  items.pop(popped, () => removeItems(items, popped));
+  notifyCollectionChanged(call, key, popEvents[end], items);
   return popped.map(({ value }) => value);
 }
 
@@ -64,45 +64,45 @@ export function pop(
  * The list is rewritten, instead of deleting items one by one, if that saves more than this many
  * writes. See `KeyElements.deleteAll`.
  */
-const spareWrites = 1000;
+const rewriteThreshold = 1000;
 
-export function remove(items: KeyElements, removed: readonly Element[]): void {
-  items.deleteAll(removed, spareWrites);
+export function removeItems(items: KeyElements, removed: readonly Element[]): void {
+  items.deleteAll(removed, rewriteThreshold);
 }
 
 /** Pops an item from one list and pushes it to another, which may be the same list. */
-export function move(
-  call: Call,
-  from: { readonly key: Buffer; readonly end: End },
-  to: { readonly key: Buffer; readonly end: End },
+export function moveItem(
+  call: CommandContext,
+  from: { readonly key: Buffer; readonly end: ListEnd },
+  to: { readonly key: Buffer; readonly end: ListEnd },
 ): string | undefined {
   const source = elementsToChange(call, from.key, 'list');
-  const item = itemAt(source, from.end);
+  const item = peekItem(source, from.end);
   if (item === undefined) return undefined;
   // Push before deleting, so that rotating a single-item list preserves its TTL.
-  push(call, to.key, elementsToChange(call, to.key, 'list'), to.end, [item.value]);
+  pushItems(call, to.key, elementsToChange(call, to.key, 'list'), to.end, [item.value]);
   source.delete(item.name);
-  changed(call, from.key, popEvents[from.end], source);
+  notifyCollectionChanged(call, from.key, popEvents[from.end], source);
   return item.value;
 }
 
 /** Pops from the first non-empty list. Returns undefined if all lists are empty. */
-export function popFirst(
-  call: Call,
-  { keys, end, count }: PopRequest<End>,
+export function popFromFirstList(
+  call: CommandContext,
+  { keys, end, count }: MultiPopRequest<ListEnd>,
 ): { readonly key: Buffer; readonly items: readonly string[] } | undefined {
   for (const key of keys) {
     const items = elementsToChange(call, key, 'list');
-    if (items.size > 0) return { key, items: pop(call, key, items, end, count) };
+    if (items.size > 0) return { key, items: popItems(call, key, items, end, count) };
   }
   return undefined;
 }
 
-function itemAt(items: KeyElements, end: End): Element | undefined {
+function peekItem(items: KeyElements, end: ListEnd): Element | undefined {
   return items.ranked('name').at(end === 'left' ? 0 : items.size - 1);
 }
 
-function outermost(items: KeyElements, end: End, count: number): readonly Element[] {
+function peekItems(items: KeyElements, end: ListEnd, count: number): readonly Element[] {
   const { size } = items;
   const ranked = items.ranked('name');
   return end === 'left' ? ranked.slice(0, count) : ranked.slice(size - count, size, true);

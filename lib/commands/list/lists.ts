@@ -3,152 +3,174 @@ import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { nullArray } from '../../redis/resp/reply.ts';
 import {
-  bulkOf,
-  bulksOf,
-  checked,
-  namesFrom,
-  type OnElements,
-  reads,
-  writes,
+  collectionReader,
+  collectionWriter,
+  type ElementsHandler,
+  elementNamesFrom,
+  toBulkOrNull,
+  toBulks,
+  withArgumentCheck,
 } from '../collections/elements.ts';
-import { aloneOfCounted, popsFromFirst } from '../collections/key-by-key.ts';
-import { popRequest } from '../collections/pop-request.ts';
+import { numkeysRewriter, popFirstNonEmptyHandler } from '../collections/key-by-key.ts';
+import { parseMultiPopRequest } from '../collections/pop-request.ts';
 import type { Command, Handler } from '../core/command.ts';
-import { firstArgument, firstTwoArguments } from '../metadata/command-metadata.ts';
-import { argument, clampedInteger, integerWithin } from '../protocol/arguments.ts';
+import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
+import { argument, parseClampedInteger, parseIntegerInRange } from '../protocol/arguments.ts';
 import { wrongArgumentCount } from '../protocol/errors.ts';
 import { blockingListCommands } from './blocking-lists.ts';
-import { goesBefore, linsert, lrem, lset, ltrim } from './changing.ts';
-import { type End, endOf, ends, pop, popFirst, push } from './items.ts';
-import { type EndsOf, moves } from './moving.ts';
-import { lindex, lpos, lrange, ranksOf, searchOf } from './reading.ts';
+import { isInsertBefore, linsert, lrem, lset, ltrim } from './changing.ts';
+import {
+  type ListEnd,
+  listEnds,
+  parseListEnd,
+  popFromFirstList,
+  popItems,
+  pushItems,
+} from './items.ts';
+import { createListMoveHandler, type ListEndsParser } from './moving.ts';
+import { lindex, lpos, lrange, parseListRange, parseLposOptions } from './reading.ts';
 
 /** Implements LPUSH and RPUSH or, with `mustExist`, LPUSHX and RPUSHX. */
-function pushing(end: End, needsList = false): OnElements {
+function pushHandler(end: ListEnd, mustExist = false): ElementsHandler {
   return (items, call, args) => {
-    if (needsList && items.size === 0) return 0;
-    push(call, argument(args, 1), items, end, namesFrom(args, 2));
+    if (mustExist && items.size === 0) return 0;
+    pushItems(call, argument(args, 1), items, end, elementNamesFrom(args, 2));
     return items.size;
   };
 }
 
-function popCount(args: readonly Buffer[]): number {
+function parsePopCount(args: readonly Buffer[]): number {
   const count = args[2];
   if (count === undefined) return 1;
   const text = 'ERR value is out of range, must be positive';
-  return integerWithin(count, 0, Number.MAX_SAFE_INTEGER, text);
+  return parseIntegerInRange(count, 0, Number.MAX_SAFE_INTEGER, text);
 }
 
 /** LPOP and RPOP. */
-function popping(end: End): Handler {
-  const run = writes('list', (items, call, args) => {
-    const isCounted = args.length > 2;
-    if (items.size === 0) return isCounted ? nullArray : null;
-    const popped = pop(call, argument(args, 1), items, end, popCount(args));
-    return isCounted ? bulksOf(popped) : bulkOf(popped[0]);
+function popHandler(end: ListEnd): Handler {
+  const run = collectionWriter('list', (items, call, args) => {
+    const hasCount = args.length > 2;
+    if (items.size === 0) return hasCount ? nullArray : null;
+    const popped = popItems(call, argument(args, 1), items, end, parsePopCount(args));
+    return hasCount ? toBulks(popped) : toBulkOrNull(popped[0]);
   });
-  return checked((args) => {
+  return withArgumentCheck((args) => {
     if (args.length > 3) throw new RedisError(wrongArgumentCount(`${end[0]}pop`));
-    popCount(args);
+    parsePopCount(args);
   }, run);
 }
 
 /** Creates the handler of LMOVE or RPOPLPUSH. `parseEnds` selects the end of each list. */
-function moving(endsOf: EndsOf): Handler {
-  return checked(endsOf, moves(endsOf));
+function moveHandler(parseEnds: ListEndsParser): Handler {
+  return withArgumentCheck(parseEnds, createListMoveHandler(parseEnds));
 }
 
-const keysOfPop = (args: readonly Buffer[]): readonly Buffer[] => popRequest(args, 1, ends).keys;
+const lmpopKeys = (args: readonly Buffer[]): readonly Buffer[] =>
+  parseMultiPopRequest(args, 1, listEnds).keys;
 
-const lmpop = popsFromFirst(
-  keysOfPop,
+const lmpop = popFirstNonEmptyHandler(
+  lmpopKeys,
   (call, args) => {
-    const popped = popFirst(call, popRequest(args, 1, ends));
-    return popped === undefined ? nullArray : [ownedCopy(popped.key), bulksOf(popped.items)];
+    const popped = popFromFirstList(call, parseMultiPopRequest(args, 1, listEnds));
+    return popped === undefined ? nullArray : [ownedCopy(popped.key), toBulks(popped.items)];
   },
-  aloneOfCounted(1),
+  numkeysRewriter(1),
 );
 
-const checkRanks = (args: readonly Buffer[]): unknown => ranksOf(args, 0);
+const validateRange = (args: readonly Buffer[]): unknown => parseListRange(args, 0);
 
-const onLists = { group: 'list', overlaps: 'when decided' } as const;
-const onList = { ...onLists, keys: firstArgument, overlaps: true, path: 'unit' } as const;
-const pushes = { ...onList, arity: -3, flags: ['write', 'denyoom', 'fast'] } as const;
-const pops = { ...onList, arity: -2, flags: ['write', 'fast'], since: '1.0.0' } as const;
-const changes = { ...onList, flags: ['write', 'denyoom'] } as const;
-const shows = { ...onList, flags: ['readonly'] } as const;
+const multiKeyDefaults = { group: 'list', overlaps: 'when decided' } as const;
+const singleKeyDefaults = {
+  ...multiKeyDefaults,
+  keys: firstArgumentKey,
+  overlaps: true,
+  path: 'unit',
+} as const;
+const pushDefaults = {
+  ...singleKeyDefaults,
+  arity: -3,
+  flags: ['write', 'denyoom', 'fast'],
+} as const;
+const popDefaults = {
+  ...singleKeyDefaults,
+  arity: -2,
+  flags: ['write', 'fast'],
+  since: '1.0.0',
+} as const;
+const writeDefaults = { ...singleKeyDefaults, flags: ['write', 'denyoom'] } as const;
+const readDefaults = { ...singleKeyDefaults, flags: ['readonly'] } as const;
 
-const endCommands: readonly Command[] = [
+const pushPopCommands: readonly Command[] = [
   {
-    ...pushes,
+    ...pushDefaults,
     name: 'lpush',
     since: '1.0.0',
     summary: 'Prepend one or multiple elements to a list',
     syntax: 'key element [element ...]',
-    handler: writes('list', pushing('left')),
+    handler: collectionWriter('list', pushHandler('left')),
   },
   {
-    ...pushes,
+    ...pushDefaults,
     name: 'rpush',
     since: '1.0.0',
     summary: 'Append one or multiple elements to a list',
     syntax: 'key element [element ...]',
-    handler: writes('list', pushing('right')),
+    handler: collectionWriter('list', pushHandler('right')),
   },
   {
-    ...pushes,
+    ...pushDefaults,
     name: 'lpushx',
     since: '2.2.0',
     summary: 'Prepend an element to a list, only if the list exists',
     syntax: 'key element [element ...]',
-    handler: writes('list', pushing('left', true)),
+    handler: collectionWriter('list', pushHandler('left', true)),
   },
   {
-    ...pushes,
+    ...pushDefaults,
     name: 'rpushx',
     since: '2.2.0',
     summary: 'Append an element to a list, only if the list exists',
     syntax: 'key element [element ...]',
-    handler: writes('list', pushing('right', true)),
+    handler: collectionWriter('list', pushHandler('right', true)),
   },
   {
-    ...pops,
+    ...popDefaults,
     name: 'lpop',
     summary: 'Remove and get the first elements in a list',
     syntax: 'key [count]',
-    handler: popping('left'),
+    handler: popHandler('left'),
   },
   {
-    ...pops,
+    ...popDefaults,
     name: 'rpop',
     summary: 'Remove and get the last elements in a list',
     syntax: 'key [count]',
-    handler: popping('right'),
+    handler: popHandler('right'),
   },
   {
-    ...onLists,
+    ...multiKeyDefaults,
     name: 'lmove',
     arity: 5,
     flags: ['write', 'denyoom'],
-    keys: firstTwoArguments,
+    keys: firstTwoArgumentKeys,
     since: '6.2.0',
     summary: 'Pop an element from a list, push it to another list and return it',
     syntax: 'source destination <LEFT | RIGHT> <LEFT | RIGHT>',
-    handler: moving((args) => [endOf(args[3]), endOf(args[4])]),
+    handler: moveHandler((args) => [parseListEnd(args[3]), parseListEnd(args[4])]),
   },
   {
-    ...onLists,
+    ...multiKeyDefaults,
     name: 'rpoplpush',
     arity: 3,
     flags: ['write', 'denyoom'],
-    keys: firstTwoArguments,
+    keys: firstTwoArgumentKeys,
     since: '1.2.0',
     summary: 'Remove the last element in a list, prepend it to another list and return it',
     syntax: 'source destination',
-    handler: moving(() => ['right', 'left']),
+    handler: moveHandler(() => ['right', 'left']),
   },
   {
-    ...onLists,
+    ...multiKeyDefaults,
     name: 'lmpop',
     arity: -4,
     flags: ['write', 'movablekeys'],
@@ -162,84 +184,87 @@ const endCommands: readonly Command[] = [
 
 const itemCommands: readonly Command[] = [
   {
-    ...shows,
+    ...readDefaults,
     name: 'llen',
     arity: 2,
     flags: ['readonly', 'fast'],
     since: '1.0.0',
     summary: 'Get the length of a list',
     syntax: 'key',
-    handler: reads('list', (items) => items.size),
+    handler: collectionReader('list', (items) => items.size),
   },
   {
-    ...shows,
+    ...readDefaults,
     name: 'lrange',
     arity: 4,
     since: '1.0.0',
     summary: 'Get a range of elements from a list',
     syntax: 'key start stop',
-    handler: checked(checkRanks, reads('list', lrange)),
+    handler: withArgumentCheck(validateRange, collectionReader('list', lrange)),
   },
   {
-    ...shows,
+    ...readDefaults,
     name: 'lindex',
     arity: 3,
     since: '1.0.0',
     summary: 'Get an element from a list by its index',
     syntax: 'key index',
-    handler: reads('list', lindex),
+    handler: collectionReader('list', lindex),
   },
   {
-    ...shows,
+    ...readDefaults,
     name: 'lpos',
     arity: -3,
     since: '6.0.6',
     summary: 'Return the index of matching elements on a list',
     syntax: 'key element [RANK rank] [COUNT num-matches] [MAXLEN len]',
-    handler: checked(searchOf, reads('list', lpos)),
+    handler: withArgumentCheck(parseLposOptions, collectionReader('list', lpos)),
   },
   {
-    ...changes,
+    ...writeDefaults,
     name: 'lset',
     arity: 4,
     since: '1.0.0',
     summary: 'Set the value of an element in a list by its index',
     syntax: 'key index element',
-    handler: writes('list', lset),
+    handler: collectionWriter('list', lset),
   },
   {
-    ...changes,
+    ...writeDefaults,
     name: 'linsert',
     arity: 5,
     since: '2.2.0',
     summary: 'Insert an element before or after another element in a list',
     syntax: 'key <BEFORE | AFTER> pivot element',
-    handler: checked(goesBefore, writes('list', linsert)),
+    handler: withArgumentCheck(isInsertBefore, collectionWriter('list', linsert)),
   },
   {
-    ...changes,
+    ...writeDefaults,
     name: 'lrem',
     arity: 4,
     flags: ['write'],
     since: '1.0.0',
     summary: 'Remove elements from a list',
     syntax: 'key count element',
-    handler: checked((args) => clampedInteger(argument(args, 2)), writes('list', lrem)),
+    handler: withArgumentCheck(
+      (args) => parseClampedInteger(argument(args, 2)),
+      collectionWriter('list', lrem),
+    ),
   },
   {
-    ...changes,
+    ...writeDefaults,
     name: 'ltrim',
     arity: 4,
     flags: ['write'],
     since: '1.0.0',
     summary: 'Trim a list to the specified range',
     syntax: 'key start stop',
-    handler: checked(checkRanks, writes('list', ltrim)),
+    handler: withArgumentCheck(validateRange, collectionWriter('list', ltrim)),
   },
 ];
 
 export const listCommands: readonly Command[] = [
-  ...endCommands,
+  ...pushPopCommands,
   ...itemCommands,
   ...blockingListCommands,
 ];

@@ -6,75 +6,82 @@
  */
 import { mapKey } from '../../base/bytes.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
-import { bulkOf, reads, together, writes } from '../collections/elements.ts';
-import type { Call, Handler } from '../core/command.ts';
-import { sessionOfPeer } from '../forwarding/delegated.ts';
+import {
+  atomicOnKeys,
+  collectionReader,
+  collectionWriter,
+  toBulkOrNull,
+} from '../collections/elements.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
+import { createPeerSession } from '../forwarding/delegated.ts';
 import { argument, firstTwoKeys } from '../protocol/arguments.ts';
 import type { Session } from '../session/session.ts';
-import { type End, move, pop, push } from './items.ts';
+import { type ListEnd, moveItem, popItems, pushItems } from './items.ts';
 
-export type EndsOf = (args: readonly Buffer[]) => readonly [from: End, to: End];
+export type ListEndsParser = (args: readonly Buffer[]) => readonly [from: ListEnd, to: ListEnd];
 
 /** Creates a handler that runs `COMMAND source destination ...` as a transaction. */
-export function moves(endsOf: EndsOf): Handler {
-  return together(
+export function createListMoveHandler(parseEnds: ListEndsParser): Handler {
+  return atomicOnKeys(
     firstTwoKeys,
     (call, args) => {
-      const [from, to] = endsOf(args);
+      const [from, to] = parseEnds(args);
       const source = { key: argument(args, 1), end: from };
-      return bulkOf(move(call, source, { key: argument(args, 2), end: to }));
+      return toBulkOrNull(moveItem(call, source, { key: argument(args, 2), end: to }));
     },
-    (call, args) => moveApart(call, firstTwoKeys(args), endsOf(args)),
+    (call, args) => moveAcrossShards(call, firstTwoKeys(args), parseEnds(args)),
   );
 }
 
-const takes = { left: taking('left'), right: taking('right') } as const;
-const pushes = { left: pushing('left'), right: pushing('right') } as const;
+const popHandlers = { left: popHandler('left'), right: popHandler('right') } as const;
+const pushHandlers = { left: pushHandler('left'), right: pushHandler('right') } as const;
 
-function taking(end: End): Handler {
-  return writes('list', (items, call, args) => bulkOf(pop(call, argument(args, 1), items, end)[0]));
+function popHandler(end: ListEnd): Handler {
+  return collectionWriter('list', (items, call, args) =>
+    toBulkOrNull(popItems(call, argument(args, 1), items, end)[0]),
+  );
 }
 
-function pushing(end: End): Handler {
-  return writes('list', (items, call, args) => {
-    push(call, argument(args, 1), items, end, [mapKey(argument(args, 2))]);
+function pushHandler(end: ListEnd): Handler {
+  return collectionWriter('list', (items, call, args) => {
+    pushItems(call, argument(args, 1), items, end, [mapKey(argument(args, 2))]);
     return items.size;
   });
 }
 
 /** Runs LLEN, which throws WRONGTYPE if the key is not a list. */
-const length: Handler = reads('list', (items) => items.size);
+const checkListType: Handler = collectionReader('list', (items) => items.size);
 
-async function moveApart(
-  call: Call,
+async function moveAcrossShards(
+  call: CommandContext,
   [source, target]: readonly Buffer[],
-  [from, to]: readonly [End, End],
+  [from, to]: readonly [ListEnd, ListEnd],
 ): Promise<Reply> {
-  await length(call, [Buffer.from('LLEN'), target as Buffer]);
-  const carrier = carrierFor(call);
+  await checkListType(call, [Buffer.from('LLEN'), target as Buffer]);
+  const proxy = createProxySession(call);
   const name = { left: 'L', right: 'R' } as const;
   const request = [Buffer.from(`${name[from]}POP`), source as Buffer];
-  const reply = await takes[from]({ ...call, session: carrier }, request);
+  const reply = await popHandlers[from]({ ...call, session: proxy }, request);
   if (reply === null) return null;
   const item = reply instanceof Bulk ? Buffer.from(reply.text, 'latin1') : (reply as Buffer);
   try {
-    await pushes[to](call, [Buffer.from(`${name[to]}PUSH`), target as Buffer, item]);
+    await pushHandlers[to](call, [Buffer.from(`${name[to]}PUSH`), target as Buffer, item]);
   } catch (error) {
-    carrier.parcels?.pop()?.requeue();
+    proxy.unackedPops?.pop()?.requeue();
     throw error;
   }
-  carrier.confirmParcels(1);
+  proxy.acknowledgePops(1);
   return item;
 }
 
 /** Creates an internal session that holds the unacknowledged pop until the push has succeeded. */
-function carrierFor({ ports, session }: Call): Session {
-  const carrier = sessionOfPeer(ports);
-  carrier.caller = session;
-  carrier.db = session.db;
-  carrier.r = session.r;
-  carrier.w = session.w;
-  carrier.user = session.user;
-  carrier.parcels = [];
-  return carrier;
+function createProxySession({ deps, session }: CommandContext): Session {
+  const proxy = createPeerSession(deps);
+  proxy.caller = session;
+  proxy.db = session.db;
+  proxy.r = session.r;
+  proxy.w = session.w;
+  proxy.user = session.user;
+  proxy.unackedPops = [];
+  return proxy;
 }

@@ -3,7 +3,7 @@
  * these types; `command.ts` adds the handlers.
  */
 import type { PointLookupMode } from '../../storage/replica/look-up.ts';
-import { isWord } from '../protocol/arguments.ts';
+import { isKeyword } from '../protocol/arguments.ts';
 
 /** Redis command flags, as reported by COMMAND INFO. */
 type CommandFlag =
@@ -35,7 +35,7 @@ export interface KeyPositions {
 }
 
 /** A lowercase keyword that introduces keys. The search for it starts at argument `from`. */
-export interface KeyWord {
+export interface KeywordSpec {
   readonly word: string;
   readonly from: number;
 }
@@ -80,7 +80,7 @@ export type AccessPath = 'read' | 'overwrite' | 'change' | 'unit' | 'edit' | 'co
  *   is pending.
  * - `in line`: it may queue behind requests of the same kind. Requests of other kinds wait.
  */
-export type Overlap = boolean | 'when decided' | 'in line';
+export type PipelineOverlap = boolean | 'when decided' | 'in line';
 
 /**
  * A request with more arguments than this runs in slices of this many keys and yields to other
@@ -106,9 +106,9 @@ export interface CommandSpec {
   /**
    * The keys are the first half of the arguments after this keyword: `XREAD STREAMS key key id id`.
    */
-  readonly keysBehind?: KeyWord;
+  readonly keysAfter?: KeywordSpec;
   /** Optional keywords that are each followed by a destination key: `GEORADIUS ... STORE key`. */
-  readonly targetsBehind?: readonly KeyWord[];
+  readonly targetsAfter?: readonly KeywordSpec[];
   /** The command has no keys, and inside a transaction its effect is deferred until the commit. */
   readonly takesEffectOnCommit?: true;
   /**
@@ -134,18 +134,18 @@ export interface CommandSpec {
    * permits this on a single-node ring, and lets later commands start once this one has executed.
    * By default a command runs exclusively on its connection.
    */
-  readonly overlaps?: Overlap;
+  readonly overlaps?: PipelineOverlap;
   /**
    * How the command accesses its keys in a ring. Defaults to `read` for read-only commands and to
    * `change` otherwise.
    */
   readonly path?: AccessPath | ((args: readonly Buffer[]) => AccessPath);
   /** The first argument is the source of a script, which clients may later invoke by its SHA1. */
-  readonly takesSource?: true;
+  readonly takesScriptSource?: true;
   /**
    * The command operates on connections rather than keys, and peers may forward it to this node.
    */
-  readonly ofMembers?: true;
+  readonly allowedFromPeers?: true;
 }
 
 /** The properties of a resolved command or subcommand. `CommandEntry` implements and documents them. */
@@ -163,23 +163,23 @@ export interface CommandMetadata {
 // Common key positions for the command table.
 
 /** `GET key` */
-export const firstArgument: KeyPositions = { first: 1, last: 1, step: 1 };
+export const firstArgumentKey: KeyPositions = { first: 1, last: 1, step: 1 };
 /** `RENAME key newkey` */
-export const firstTwoArguments: KeyPositions = { first: 1, last: 2, step: 1 };
+export const firstTwoArgumentKeys: KeyPositions = { first: 1, last: 2, step: 1 };
 /** `DEL key [key ...]` */
-export const everyArgument: KeyPositions = { first: 1, last: -1, step: 1 };
+export const allArgumentKeys: KeyPositions = { first: 1, last: -1, step: 1 };
 /** `BLPOP key [key ...] timeout` */
-export const allButLast: KeyPositions = { first: 1, last: -2, step: 1 };
+export const allButLastArgumentKeys: KeyPositions = { first: 1, last: -2, step: 1 };
 /** `MSET key value [key value ...]` */
-export const everySecondArgument: KeyPositions = { first: 1, last: -1, step: 2 };
+export const alternateArgumentKeys: KeyPositions = { first: 1, last: -1, step: 2 };
 /** `OBJECT ENCODING key` */
-export const secondArgument: KeyPositions = { first: 2, last: 2, step: 1 };
+export const secondArgumentKey: KeyPositions = { first: 2, last: 2, step: 1 };
 
 /**
  * Returns the keys that follow `numkeys`, or none if the count is invalid. The handler reports the
  * error.
  */
-export function countedKeys(args: readonly Buffer[], countAt: number): readonly Buffer[] {
+export function keysAfterNumkeys(args: readonly Buffer[], countAt: number): readonly Buffer[] {
   const count = Number(args[countAt]?.toString('latin1'));
   return Number.isInteger(count) && count > 0 ? args.slice(countAt + 1, countAt + 1 + count) : [];
 }
@@ -188,11 +188,11 @@ export function countedKeys(args: readonly Buffer[], countAt: number): readonly 
  * Returns the first half of the arguments after the keyword, or none if it is missing. The handler
  * reports syntax errors.
  */
-export function keysBehindWord(
+export function keysAfterKeyword(
   args: readonly Buffer[],
-  { word, from }: KeyWord,
+  { word, from }: KeywordSpec,
 ): readonly Buffer[] {
-  const at = args.findIndex((argument, index) => index >= from && isWord(argument, word));
+  const at = args.findIndex((argument, index) => index >= from && isKeyword(argument, word));
   const count = at < 0 ? 0 : Math.floor((args.length - at - 1) / 2);
   return args.slice(at + 1, at + 1 + count);
 }
@@ -202,10 +202,10 @@ export function keysBehindWord(
  */
 export function targetKeys(
   args: readonly Buffer[],
-  targetsBehind: readonly KeyWord[],
+  targetsAfter: readonly KeywordSpec[],
 ): readonly Buffer[] {
-  return targetsBehind.flatMap(({ word, from }) => {
-    const at = args.findLastIndex((_, index) => index > from && isWord(args[index - 1], word));
+  return targetsAfter.flatMap(({ word, from }) => {
+    const at = args.findLastIndex((_, index) => index > from && isKeyword(args[index - 1], word));
     return at < 0 ? [] : args.slice(at, at + 1);
   });
 }

@@ -27,20 +27,20 @@ import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { Subscriber } from '../../cluster/pubsub/topics.ts';
 import { PushReply, type Reply } from '../../redis/resp/reply.ts';
 import type { Client, Clients } from '../session/clients.ts';
-import type { Caching, Session } from '../session/session.ts';
+import type { Session, TrackingState } from '../session/session.ts';
 import { isSubscribed } from '../session/session.ts';
 import type { Settings } from '../settings/settings.ts';
 
 /** The channel on which RESP2 clients receive redirected invalidations. */
 const invalidateChannel = Buffer.from('__redis__:invalidate');
 /** Callbacks chained to this promise run at the end of the current tick. */
-const turnOver = Promise.resolve();
+const endOfTick = Promise.resolve();
 const noPrefix: readonly Buffer[] = [Buffer.alloc(0)];
 
 /** How many keys are evicted in one event-loop tick after the limit was lowered. */
 const evictionsPerTick = 10_000;
 /** A `ChangeWatch` that sees more keys change assumes that all keys have. */
-const watchedChangesMax = 10_000;
+const maxWatchedChanges = 10_000;
 
 /** The keys that changed while another node was reading on behalf of a client. */
 export interface ChangeWatch {
@@ -55,14 +55,14 @@ interface Change {
   readonly by: Session | undefined;
 }
 
-interface ClientCachesDependencies {
+interface ClientTrackingDependencies {
   readonly clients: Clients;
   readonly pubsub: PubSub;
   readonly settings: Settings;
   readonly system: System;
 }
 
-export class ClientCaches implements Subscriber {
+export class ClientTracking implements Subscriber {
   readonly #clients: Clients;
   readonly #settings: Settings;
   readonly #pubsub: PubSub;
@@ -70,28 +70,28 @@ export class ClientCaches implements Subscriber {
   /** Maps each tracked key to the ids of the clients that have read it. */
   readonly #readers = new LinkedMap<string, Set<number>>();
   readonly #tracking = new Map<number, Client>();
-  /** For each client id, the function that removes its `onLeave` listener. */
-  readonly #stays = new Map<number, () => void>();
+  /** For each client id, the function that removes its `onDisconnect` listener. */
+  readonly #listenerRemovers = new Map<number, () => void>();
   /**
    * Whether this node subscribes to its peers' key changes. `#subscribed` resolves once all have
    * confirmed.
    */
-  #isListening = false;
-  #heard: MaybePromise<void> = undefined;
+  #isSubscribed = false;
+  #subscribed: MaybePromise<void> = undefined;
   /** Clients in broadcast mode. */
   readonly #broadcast = new Set<Client>();
   /** Changes to send to the broadcast clients at the end of the current tick. */
-  #changed = new Map<string, Change>();
+  #pendingBroadcasts = new Map<string, Change>();
   readonly #watches = new Set<ChangeWatch>();
   #itemCount = 0;
   #isEvictionScheduled = false;
 
-  constructor({ clients, settings, pubsub, system }: ClientCachesDependencies) {
+  constructor({ clients, settings, pubsub, system }: ClientTrackingDependencies) {
     this.#clients = clients;
     this.#settings = settings;
     this.#pubsub = pubsub;
     this.#timers = system.timers;
-    settings.onChange('tracking-table-max-keys', () => this.#forgetBeyondLimit());
+    settings.onChange('tracking-table-max-keys', () => this.#evictExcessKeys());
   }
 
   /** The tracked keys, the pairs of key and reader, and the distinct BCAST prefixes. */
@@ -110,59 +110,59 @@ export class ClientCaches implements Subscriber {
   }
 
   /** Returns the number of clients tracking the key. */
-  readersOf(key: Buffer): number {
+  readerCount(key: Buffer): number {
     return this.#readers.get(mapKey(key))?.size ?? 0;
   }
 
   /** True if a local client or a peer must be notified of key changes. */
-  get isOn(): boolean {
+  get isActive(): boolean {
     return this.#tracking.size > 0 || this.#pubsub.topics.has('changes');
   }
 
   /**
    * Enables tracking for a client. Resolves once every live peer is sending its key changes here.
    */
-  begin(client: Client, caching: Caching): MaybePromise<void> {
+  enable(client: Client, caching: TrackingState): MaybePromise<void> {
     const { session } = client;
     if (session.caching === undefined) {
-      const stays = session.onLeave(() => this.end(client));
-      this.#stays.set(session.id, stays);
+      const removeListener = session.onDisconnect(() => this.end(client));
+      this.#listenerRemovers.set(session.id, removeListener);
     }
     session.caching = caching;
     this.#tracking.set(session.id, client);
     if (caching.mode === 'bcast') this.#broadcast.add(client);
-    if (!this.#isListening) {
-      this.#isListening = true;
-      this.#heard = this.#pubsub.subscribe('changes', [invalidationTopic], this, () => false);
+    if (!this.#isSubscribed) {
+      this.#isSubscribed = true;
+      this.#subscribed = this.#pubsub.subscribe('changes', [invalidationTopic], this, () => false);
     }
-    return this.#heard;
+    return this.#subscribed;
   }
 
   end(client: Client): void {
     const { session } = client;
     session.caching = undefined;
-    this.#stays.get(session.id)?.();
-    this.#stays.delete(session.id);
+    this.#listenerRemovers.get(session.id)?.();
+    this.#listenerRemovers.delete(session.id);
     this.#broadcast.delete(client);
     if (!this.#tracking.delete(session.id) || this.#tracking.size > 0) return;
     this.#clearReaders();
     // Another client may enable tracking while the subscription is still propagating to the peers.
-    void andThen(this.#heard, () => {
-      if (this.#tracking.size > 0 || !this.#isListening) return;
-      this.#isListening = false;
+    void andThen(this.#subscribed, () => {
+      if (this.#tracking.size > 0 || !this.#isSubscribed) return;
+      this.#isSubscribed = false;
       this.#pubsub.unsubscribe('changes', [invalidationTopic], this);
     });
   }
 
   /** Tracks the keys of a read-only command as it starts. The key buffers are borrowed. */
-  reads(session: Session, keys: readonly Buffer[]): void {
+  trackReads(session: Session, keys: readonly Buffer[]): void {
     if (!tracksReads(session)) return;
     const collected = session.caching?.collected;
     for (const key of keys) {
       if (collected === undefined) this.#add(mapKey(key), session.id);
       else collected.add(mapKey(key));
     }
-    this.#forgetBeyondLimit(keys.length);
+    this.#evictExcessKeys(keys.length);
   }
 
   isReader({ id }: Session, key: Buffer): boolean {
@@ -170,11 +170,11 @@ export class ClientCaches implements Subscriber {
   }
 
   /** Records key changes until `reply` resolves or rejects. */
-  watch({ id }: Session, answer: MaybePromise<unknown>): ChangeWatch {
+  watch({ id }: Session, reply: MaybePromise<unknown>): ChangeWatch {
     const watch = { clientId: id, changed: new Map<string, boolean>() };
     this.#watches.add(watch);
     const end = (): void => void this.#watches.delete(watch);
-    runWithCallbacks(() => answer, end, end);
+    runWithCallbacks(() => reply, end, end);
     return watch;
   }
 
@@ -182,18 +182,18 @@ export class ClientCaches implements Subscriber {
    * Tracks keys that another node read for the client. A change can be announced before that node
    * answers, so a key that changed during `watch` is invalidated right after the reply instead.
    */
-  readElsewhere({ clientId: id, changed }: ChangeWatch, keys: readonly Buffer[]): void {
+  trackRemoteReads({ clientId: id, changed }: ChangeWatch, keys: readonly Buffer[]): void {
     const client = this.#tracking.get(id);
     if (client === undefined) return;
     for (const key of keys) {
       const text = mapKey(key);
-      const wasTold = changed === 'all' ? false : changed.get(text);
+      const wasNotified = changed === 'all' ? false : changed.get(text);
       // On a redirect connection, the earlier invalidation was not ordered after the reply.
       const isRedirected = client.session.caching?.redirect !== 0;
-      if (wasTold === undefined) this.#add(text, id);
-      else if (!wasTold || isRedirected) this.#tell(client, [key]);
+      if (wasNotified === undefined) this.#add(text, id);
+      else if (!wasNotified || isRedirected) this.#sendInvalidation(client, [key]);
     }
-    this.#forgetBeyondLimit(keys.length);
+    this.#evictExcessKeys(keys.length);
   }
 
   #add(text: string, id: number): void {
@@ -242,21 +242,24 @@ export class ClientCaches implements Subscriber {
       const { clientId, changed } = watch;
       if (changed === 'all' || changed.has(text)) continue;
       changed.set(text, clientId !== exceptId && this.#readers.get(text)?.has(clientId) === true);
-      if (changed.size > watchedChangesMax) watch.changed = 'all';
+      if (changed.size > maxWatchedChanges) watch.changed = 'all';
     }
-    this.#tellReaders(key, text, exceptId);
+    this.#notifyReaders(key, text, exceptId);
     if (this.#broadcast.size === 0) return;
-    if (this.#changed.size === 0) void turnOver.then(() => this.#tellChanged());
-    const before = this.#changed.get(text);
-    const isByOne = before === undefined || before.by === by;
-    this.#changed.set(text, { key: fromMapKey(text), by: isByOne ? by : undefined });
+    if (this.#pendingBroadcasts.size === 0) void endOfTick.then(() => this.#flushBroadcasts());
+    const before = this.#pendingBroadcasts.get(text);
+    const hasSingleWriter = before === undefined || before.by === by;
+    this.#pendingBroadcasts.set(text, {
+      key: fromMapKey(text),
+      by: hasSingleWriter ? by : undefined,
+    });
   }
 
   /**
    * Sends an invalidation to every reader of the key except `exceptId`. That client stays tracked,
    * because it may have read the new value.
    */
-  #tellReaders(key: Buffer, text: string, exceptId: number | undefined): void {
+  #notifyReaders(key: Buffer, text: string, exceptId: number | undefined): void {
     const readers = this.#readers.get(text);
     if (readers === undefined) return;
     this.#readers.delete(text);
@@ -266,62 +269,62 @@ export class ClientCaches implements Subscriber {
       // A client that has switched to BCAST still has entries from its previous mode.
       if (client === undefined || this.#broadcast.has(client)) continue;
       if (id === exceptId) this.#add(text, id);
-      else this.#tell(client, [key]);
+      else this.#sendInvalidation(client, [key]);
     }
   }
 
-  #tellChanged(): void {
-    const changes = [...this.#changed.values()].sort((a, b) => a.key.compare(b.key));
-    this.#changed = new Map();
+  #flushBroadcasts(): void {
+    const changes = [...this.#pendingBroadcasts.values()].sort((a, b) => a.key.compare(b.key));
+    this.#pendingBroadcasts = new Map();
     for (const client of this.#broadcast) {
       const { prefixes = [], noLoop = false } = client.session.caching ?? {};
-      const heard = noLoop ? changes.filter(({ by }) => by !== client.session) : changes;
+      const relevant = noLoop ? changes.filter(({ by }) => by !== client.session) : changes;
       for (const prefix of prefixes.length === 0 ? noPrefix : prefixes) {
-        const keys = heard.map(({ key }) => key).filter((key) => hasPrefix(key, prefix));
-        if (keys.length > 0) this.#tell(client, keys);
+        const keys = relevant.map(({ key }) => key).filter((key) => hasPrefix(key, prefix));
+        if (keys.length > 0) this.#sendInvalidation(client, keys);
       }
     }
   }
 
   #invalidateAll(): void {
     this.#clearReaders();
-    for (const client of this.#tracking.values()) this.#tell(client, null);
+    for (const client of this.#tracking.values()) this.#sendInvalidation(client, null);
   }
 
   /** Sends an invalidation to the client or its redirect target. Null invalidates all keys. */
-  #tell(client: Client, keys: readonly Buffer[] | null): void {
+  #sendInvalidation(client: Client, keys: readonly Buffer[] | null): void {
     const { caching } = client.session;
     if (caching === undefined) return;
     const { redirect } = caching;
     const target = redirect === 0 ? client : this.#clients.byId(redirect);
     if (target === undefined) {
       if (client.session.protocol === 3) {
-        client.pushBehind(new PushReply(['tracking-redir-broken', redirect]));
+        client.pushAfterReplies(new PushReply(['tracking-redir-broken', redirect]));
       }
     } else if (target.session.protocol === 3) {
-      target.pushBehind(new PushReply(['invalidate', keys]));
+      target.pushAfterReplies(new PushReply(['invalidate', keys]));
     } else if (redirect !== 0 && isSubscribed(target.session)) {
-      target.pushBehind(new PushReply(['message', invalidateChannel, keys]));
+      target.pushAfterReplies(new PushReply(['message', invalidateChannel, keys]));
     }
   }
 
   /**
    * Enforces tracking-table-max-keys. As in Redis, an evicted key is invalidated on its clients.
    */
-  #forgetBeyondLimit(evictionsMax: number = evictionsPerTick): void {
-    const keysMax = this.#settings.number('tracking-table-max-keys');
-    if (keysMax === 0) return;
+  #evictExcessKeys(maxEvictions: number = evictionsPerTick): void {
+    const maxKeys = this.#settings.number('tracking-table-max-keys');
+    if (maxKeys === 0) return;
     const readers = this.#readers;
-    const target = Math.max(keysMax, readers.size - evictionsMax);
+    const target = Math.max(maxKeys, readers.size - maxEvictions);
     while (readers.size > target && readers.oldest !== undefined) {
       const { key } = readers.oldest;
-      this.#tellReaders(fromMapKey(key), key, undefined);
+      this.#notifyReaders(fromMapKey(key), key, undefined);
     }
-    if (readers.size <= keysMax || this.#isEvictionScheduled) return;
+    if (readers.size <= maxKeys || this.#isEvictionScheduled) return;
     this.#isEvictionScheduled = true;
     this.#timers.soon(() => {
       this.#isEvictionScheduled = false;
-      this.#forgetBeyondLimit();
+      this.#evictExcessKeys();
     });
   }
 }

@@ -13,8 +13,8 @@ import type { UpdateResult } from '../../replication/coordinator/common/coordina
 import type { Clients } from '../session/clients.ts';
 import type { Session } from '../session/session.ts';
 import type { Settings } from '../settings/settings.ts';
-import { ClientCaches } from './client-caches.ts';
-import { UntoldChanges } from './untold-changes.ts';
+import { ClientTracking } from './client-caches.ts';
+import { MissedInvalidations } from './untold-changes.ts';
 
 /** A keyspace event. `letter` identifies its class in notify-keyspace-events. */
 export interface KeyEvent {
@@ -50,7 +50,7 @@ export const keyEvents = {
 } as const satisfies { readonly [name: string]: KeyEvent };
 
 /** The keyspace events that each kind of update emits when it changes a key. */
-const eventsOf: {
+const eventsByUpdateKind: {
   readonly [K in UpdateKind]: (update: UpdateOf[K], result: UpdateResult) => Events;
 } = {
   set: ({ expireAtMs }) =>
@@ -69,32 +69,32 @@ export function eventsOfUpdate<K extends UpdateKind>(
   update: UpdateOf[K],
   result: UpdateResult,
 ): Events {
-  return eventsOf[update.kind as K](update, result);
+  return eventsByUpdateKind[update.kind as K](update, result);
 }
 
 /** The event classes that `A` expands to in notify-keyspace-events. */
-export const usualEventClasses = 'g$lshzxetd';
+export const standardEventClasses = 'g$lshzxetd';
 
 interface NotifierDependencies {
   readonly clients: Clients;
   readonly pubsub: PubSub;
   readonly settings: Settings;
   readonly system: System;
-  wayChanges(): number;
+  routingVersion(): number;
 }
 
-export class Notifier {
-  readonly caches: ClientCaches;
-  readonly #untold: UntoldChanges;
+export class KeyspaceNotifier {
+  readonly caches: ClientTracking;
+  readonly #missedInvalidations: MissedInvalidations;
   readonly #pubsub: PubSub;
 
-  constructor(ports: NotifierDependencies) {
-    const { settings, pubsub } = ports;
-    this.caches = new ClientCaches(ports);
-    this.#untold = new UntoldChanges(ports, () => this.caches.flushed());
+  constructor(deps: NotifierDependencies) {
+    const { settings, pubsub } = deps;
+    this.caches = new ClientTracking(deps);
+    this.#missedInvalidations = new MissedInvalidations(deps, () => this.caches.flushed());
     this.#pubsub = pubsub;
     const read = (): void => {
-      const classes = settings.text('notify-keyspace-events').replace('A', usualEventClasses);
+      const classes = settings.text('notify-keyspace-events').replace('A', standardEventClasses);
       pubsub.setNodeSubscription('events', Buffer.from(classes));
     };
     settings.onChange('notify-keyspace-events', read);
@@ -102,8 +102,8 @@ export class Notifier {
   }
 
   /** True if keyspace notifications or client tracking are in use. */
-  get isOn(): boolean {
-    return this.#pubsub.topics.has('events') || this.caches.isOn;
+  get isActive(): boolean {
+    return this.#pubsub.topics.has('events') || this.caches.isActive;
   }
 
   /**
@@ -116,7 +116,7 @@ export class Notifier {
     return classes;
   }
 
-  tells({ letter }: KeyEvent): boolean {
+  isEventEnabled({ letter }: KeyEvent): boolean {
     return this.#classes().includes(letter);
   }
 
@@ -131,19 +131,19 @@ export class Notifier {
     by: Session | undefined,
     isUnread = false,
   ): void {
-    this.tell(db, key, events);
-    if (this.caches.isOn) this.caches.changed(key, by, isUnread);
+    this.publishEvents(db, key, events);
+    if (this.caches.isActive) this.caches.changed(key, by, isUnread);
   }
 
   /**
    * Reports that keys may have changed without an invalidation being sent, for the given reason.
    */
-  mayMiss(change: 'uncertainWrite' | 'expiryLeftToOthers'): void {
-    if (this.caches.isOn) this.#untold[change]();
+  reportPossibleMiss(change: 'uncertainWrite' | 'expiryLeftToOthers'): void {
+    if (this.caches.isActive) this.#missedInvalidations[change]();
   }
 
   /** Publishes keyspace notifications. `key` needs to stay valid only during the call. */
-  tell(db: number, key: Buffer, events: Events): void {
+  publishEvents(db: number, key: Buffer, events: Events): void {
     const classes = this.#classes();
     for (const { letter, name } of events) {
       if (!classes.includes(letter)) continue;

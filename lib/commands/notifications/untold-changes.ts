@@ -8,34 +8,34 @@ import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { Settings } from '../settings/settings.ts';
 
 /** Minimum interval between two invalidations of all keys. */
-const lookMs = 500;
+const checkIntervalMs = 500;
 
-interface UntoldChangesDependencies {
+interface MissedInvalidationsDependencies {
   readonly settings: Settings;
   readonly system: System;
-  wayChanges(): number;
+  routingVersion(): number;
 }
 
-export class UntoldChanges {
-  readonly #ports: UntoldChangesDependencies;
-  readonly #tellAll: () => void;
+export class MissedInvalidations {
+  readonly #deps: MissedInvalidationsDependencies;
+  readonly #invalidateAll: () => void;
   #timer: Timer | undefined;
   /** All times in this class are on the monotonic clock. */
   #watchUntilMs = 0;
-  #wayChanges = 0;
+  #routingVersion = 0;
   #isDue = false;
   /** The time by which the latest uncertain write will have reached all live owners. */
-  #landedAtMs = Number.POSITIVE_INFINITY;
+  #replicatedAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(ports: UntoldChangesDependencies, tellAll: () => void) {
-    this.#ports = ports;
-    this.#tellAll = tellAll;
+  constructor(deps: MissedInvalidationsDependencies, invalidateAll: () => void) {
+    this.#deps = deps;
+    this.#invalidateAll = invalidateAll;
   }
 
   uncertainWrite(): void {
     this.#watch();
     this.#isDue = true;
-    this.#landedAtMs = this.#watchUntilMs;
+    this.#replicatedAtMs = this.#watchUntilMs;
   }
 
   /**
@@ -47,22 +47,23 @@ export class UntoldChanges {
   }
 
   #watch(): void {
-    const { system, settings } = this.#ports;
-    const forMs = settings.number('request-timeout-ms') + settings.number('peer-silence-ms');
-    this.#watchUntilMs = system.clock.monotonicMs() + forMs;
+    const { system, settings } = this.#deps;
+    const durationMs = settings.number('request-timeout-ms') + settings.number('peer-silence-ms');
+    this.#watchUntilMs = system.clock.monotonicMs() + durationMs;
     if (this.#timer !== undefined) return;
-    this.#wayChanges = this.#ports.wayChanges();
-    this.#timer = system.timers.every(lookMs, () => this.#look());
+    this.#routingVersion = this.#deps.routingVersion();
+    this.#timer = system.timers.every(checkIntervalMs, () => this.#check());
   }
 
-  #look(): void {
-    const wayChanges = this.#ports.wayChanges();
-    const nowMs = this.#ports.system.clock.monotonicMs();
-    const hasLanded = nowMs >= this.#landedAtMs;
-    if (this.#isDue || hasLanded || wayChanges !== this.#wayChanges) this.#tellAll();
+  #check(): void {
+    const routingVersion = this.#deps.routingVersion();
+    const nowMs = this.#deps.system.clock.monotonicMs();
+    const isReplicated = nowMs >= this.#replicatedAtMs;
+    if (this.#isDue || isReplicated || routingVersion !== this.#routingVersion)
+      this.#invalidateAll();
     this.#isDue = false;
-    this.#wayChanges = wayChanges;
-    if (hasLanded) this.#landedAtMs = Number.POSITIVE_INFINITY;
+    this.#routingVersion = routingVersion;
+    if (isReplicated) this.#replicatedAtMs = Number.POSITIVE_INFINITY;
     if (nowMs < this.#watchUntilMs) return;
     this.#timer?.cancel();
     this.#timer = undefined;

@@ -33,7 +33,7 @@ export function firstTwoKeys(args: readonly Buffer[]): readonly Buffer[] {
  * Copies the arguments for long-term retention. The results are views of one buffer, which pins at
  * most 8 KB of extra memory.
  */
-export function ownAll(args: readonly Buffer[]): Buffer[] {
+export function retainArguments(args: readonly Buffer[]): Buffer[] {
   let bytes = 0;
   for (const argument of args) bytes += argument.length;
   const copy = Buffer.allocUnsafe(bytes);
@@ -48,12 +48,12 @@ export function ownAll(args: readonly Buffer[]): Buffer[] {
 }
 
 /** Copies the arguments so that they stay valid for the duration of an operation. */
-export function copiedAll(args: readonly Buffer[]): readonly Buffer[] {
+export function copyArguments(args: readonly Buffer[]): readonly Buffer[] {
   return args.map((argument) => pooledCopy(argument));
 }
 
 /** Parses a signed 64-bit integer, or throws a RedisError with `text`. */
-export function integer64(argument: Buffer, text: string = notAnInteger): bigint {
+export function parseInt64Argument(argument: Buffer, text: string = notAnInteger): bigint {
   const value = parseInt64(argument);
   if (value === undefined) throw new RedisError(text);
   return value;
@@ -63,7 +63,7 @@ export function integer64(argument: Buffer, text: string = notAnInteger): bigint
  * Parses a signed 64-bit integer and clamps it to the safe integer range. Intended for indexes and
  * counts, where all values beyond 2^53 are equivalent.
  */
-export function clampedInteger(argument: Buffer, text: string = notAnInteger): number {
+export function parseClampedInteger(argument: Buffer, text: string = notAnInteger): number {
   const value = parseInteger(argument);
   if (value === undefined) throw new RedisError(text);
   if (typeof value === 'number') return value;
@@ -71,19 +71,19 @@ export function clampedInteger(argument: Buffer, text: string = notAnInteger): n
 }
 
 /** Parses an integer from `min` to `max` inclusive, or throws a RedisError with `text`. */
-export function integerWithin(
+export function parseIntegerInRange(
   argument: Buffer,
-  least: number,
-  most: number,
+  min: number,
+  max: number,
   text: string = notAnInteger,
 ): number {
-  const value = clampedInteger(argument, text);
-  if (value < least || value > most) throw new RedisError(text);
+  const value = parseClampedInteger(argument, text);
+  if (value < min || value > max) throw new RedisError(text);
   return value;
 }
 
 /** Parses a SCAN-family cursor, an unsigned 64-bit integer. The empty string means 0. */
-export function scanCursor(argument: Buffer): bigint {
+export function parseScanCursor(argument: Buffer): bigint {
   const digits = argument.toString('latin1');
   const cursor = /^\d{0,20}$/.test(digits) ? BigInt(digits) : 2n ** 64n;
   if (cursor >= 2n ** 64n) throw new RedisError('ERR invalid cursor');
@@ -94,36 +94,39 @@ export function scanCursor(argument: Buffer): bigint {
  * Parses a double like strtod. Throws a RedisError with `text` if it is invalid, NaN or out of
  * range.
  */
-export function double(argument: Buffer, text = 'ERR value is not a valid float'): number {
+export function parseDoubleArgument(
+  argument: Buffer,
+  text = 'ERR value is not a valid float',
+): number {
   const integer = parseInteger(argument);
   if (typeof integer === 'number') return integer;
-  const written = argument.toString('latin1');
-  const value = parseDouble(written);
-  if (value === undefined || Number.isNaN(value) || isBeyondRange(value, written)) {
+  const literal = argument.toString('latin1');
+  const value = parseDouble(literal);
+  if (value === undefined || Number.isNaN(value) || isOutOfRange(value, literal)) {
     throw new RedisError(text);
   }
   return value;
 }
 
-function isBeyondRange(value: number, written: string): boolean {
-  if (value === 0) return notZero.test(written);
-  return !Number.isFinite(value) && !/inf/i.test(written);
+function isOutOfRange(value: number, literal: string): boolean {
+  if (value === 0) return notZero.test(literal);
+  return !Number.isFinite(value) && !/inf/i.test(literal);
 }
 
 const notZero = /^[+-]?(?:[\d.]*[1-9]|0x[\da-f.]*[1-9a-f])/i;
 
-const beyondInt = 'ERR value is out of range, value must between -2147483648 and 2147483647';
+const int32RangeError = 'ERR value is out of range, value must between -2147483648 and 2147483647';
 
 /** Parses a database index, which must be less than `databases`. */
-export function databaseIndex(argument: Buffer, databases: number): number {
-  const index = clampedInteger(argument);
-  if (Math.abs(index + 0.5) > 2 ** 31) throw new RedisError(beyondInt);
+export function parseDatabaseIndex(argument: Buffer, databases: number): number {
+  const index = parseClampedInteger(argument);
+  if (Math.abs(index + 0.5) > 2 ** 31) throw new RedisError(int32RangeError);
   if (index < 0 || index >= databases) throw new RedisError('ERR DB index is out of range');
   return index;
 }
 
 /** Compares an argument with `word`, ignoring case. `word` must be lowercase. */
-export function isWord(argument: Buffer | undefined, word: string): boolean {
+export function isKeyword(argument: Buffer | undefined, word: string): boolean {
   if (argument === undefined || argument.length !== word.length) return false;
   for (let at = 0; at < word.length; at += 1) {
     const byte = argument[at] ?? 0;
@@ -137,14 +140,14 @@ export function isWord(argument: Buffer | undefined, word: string): boolean {
  * Parses consecutive flags in any order, starting at `at`. Also returns the index of the next
  * argument.
  */
-export function leadingFlags<Flag extends string>(
+export function parseLeadingFlags<Flag extends string>(
   args: readonly Buffer[],
   at: number,
   names: readonly Flag[],
 ): readonly [flags: ReadonlySet<Flag>, next: number] {
   const flags = new Set<Flag>();
   for (let next = at; ; next += 1) {
-    const flag = names.find((name) => isWord(args[next], name));
+    const flag = names.find((name) => isKeyword(args[next], name));
     if (flag === undefined) return [flags, next];
     flags.add(flag);
   }
@@ -174,21 +177,25 @@ export interface ExpiryOption {
  * Converts an expiry that must be positive (SET, GETEX, SETEX, ...) to Unix milliseconds. Times
  * after the year 10889 are clamped to 2^48 - 1. `command` is the full name for the error message.
  */
-export function expiryInstant(option: ExpiryOption, nowMs: number, command: string): number {
-  if (clampedInteger(option.text) <= 0) throw invalidExpiry(command);
-  return expiryInstantOrPast(option, nowMs, command);
+export function parseExpiry(option: ExpiryOption, nowMs: number, command: string): number {
+  if (parseClampedInteger(option.text) <= 0) throw invalidExpiry(command);
+  return parseExpiryAllowingPast(option, nowMs, command);
 }
 
 /**
  * Like `parseExpiry`, but accepts zero and negative values, as EXPIRE, PEXPIRE, EXPIREAT and
  * PEXPIREAT do. The result is at least 1.
  */
-export function expiryInstantOrPast(option: ExpiryOption, nowMs: number, command: string): number {
+export function parseExpiryAllowingPast(
+  option: ExpiryOption,
+  nowMs: number,
+  command: string,
+): number {
   const { text, form } = option;
   const fromMs = form.relative ? nowMs : 0;
-  const at = clampedInteger(text) * form.unitMs + fromMs;
+  const at = parseClampedInteger(text) * form.unitMs + fromMs;
   if (at >= 1 && at <= maxU48) return at;
-  const duration = integer64(text) * BigInt(form.unitMs);
+  const duration = parseInt64Argument(text) * BigInt(form.unitMs);
   if (!fitsInt64(duration) || !fitsInt64(duration + BigInt(fromMs))) throw invalidExpiry(command);
   return at < 1 ? 1 : maxU48;
 }
@@ -207,7 +214,7 @@ function invalidExpiry(command: string): RedisError {
  *     else options.reject();
  *   }
  */
-export class Options {
+export class OptionReader {
   readonly #args: readonly Buffer[];
   #at: number;
 
@@ -225,7 +232,7 @@ export class Options {
    * follow. `values` is for commands in which a trailing keyword has another meaning.
    */
   take(word: string, values = 0): boolean {
-    if (!isWord(this.#args[this.#at], word)) return false;
+    if (!isKeyword(this.#args[this.#at], word)) return false;
     if (this.#at + values >= this.#args.length) return false;
     this.#at += 1;
     return true;
@@ -255,7 +262,7 @@ export class Options {
     return undefined;
   }
 
-  refuse(text: string = syntaxError): never {
+  reject(text: string = syntaxError): never {
     throw new RedisError(text);
   }
 }

@@ -8,17 +8,17 @@ import { withoutPrefix } from '../../base/error-codes.ts';
 import { isUnavailable, RedisError, StoreError, type StoreErrorCode } from '../../base/errors.ts';
 import { ErrorReply } from '../../redis/resp/reply.ts';
 
-export const noAuth = 'NOAUTH Authentication required.';
-export const notInMulti = 'ERR Command not allowed inside a transaction';
-export const abortedByErrors = 'EXECABORT Transaction discarded because of previous errors.';
-export const clusterDisabled = 'ERR This instance has cluster support disabled';
+export const noAuthError = 'NOAUTH Authentication required.';
+export const notAllowedInMultiError = 'ERR Command not allowed inside a transaction';
+export const execAbortError = 'EXECABORT Transaction discarded because of previous errors.';
+export const clusterDisabledError = 'ERR This instance has cluster support disabled';
 
 /** Returns the cluster-mode error for a command that needs more than one database. */
-export function notInCluster(command: string): string {
+export function notAllowedInClusterError(command: string): string {
   return `ERR ${command} is not allowed in cluster mode`;
 }
 
-export function notWhileSubscribed(command: string): string {
+export function notAllowedWhileSubscribedError(command: string): string {
   return (
     `ERR Can't execute '${command}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / ` +
     'RESET are allowed in this context'
@@ -26,7 +26,7 @@ export function notWhileSubscribed(command: string): string {
 }
 
 /** Redis truncates the text that it quotes from an unknown command to this length. */
-const quotedBytesMax = 128;
+const maxQuotedBytes = 128;
 
 export function wrongArgumentCount(command: string): string {
   return `ERR wrong number of arguments for '${command}' command`;
@@ -39,7 +39,7 @@ const noReplicas =
  * Explanations for unsupported Redis commands. The error still says "unknown command", because
  * clients rely on that text to fall back.
  */
-const leftOut: ReadonlyMap<string, string> = new Map([
+const unsupportedCommands: ReadonlyMap<string, string> = new Map([
   ['swapdb', 'databases cannot be swapped: the database number is part of each stored key'],
   ['migrate', 'use DUMP and RESTORE'],
   ['failover', noReplicas],
@@ -55,50 +55,50 @@ export function unknownCommand(args: readonly Buffer[]): string {
   let quoted = '';
   let quotedBytes = 0;
   for (const argument of args.slice(1)) {
-    if (quotedBytes >= quotedBytesMax) break;
-    const shown = argument.subarray(0, quotedBytesMax - quotedBytes);
-    quoted += `'${shown}' `;
-    quotedBytes += shown.length + 3;
+    if (quotedBytes >= maxQuotedBytes) break;
+    const truncated = argument.subarray(0, maxQuotedBytes - quotedBytes);
+    quoted += `'${truncated}' `;
+    quotedBytes += truncated.length + 3;
   }
-  const name = cut(args[0]);
-  const reason = leftOut.get(name.toLowerCase());
+  const name = truncate(args[0]);
+  const reason = unsupportedCommands.get(name.toLowerCase());
   const text = `ERR unknown command '${name}', with args beginning with: ${quoted}`;
   return reason === undefined ? text : `${text}(${reason})`;
 }
 
 export function unknownSubcommand(parent: string, subcommand: Buffer | undefined): string {
-  return `ERR unknown subcommand '${cut(subcommand)}'. Try ${parent.toUpperCase()} HELP.`;
+  return `ERR unknown subcommand '${truncate(subcommand)}'. Try ${parent.toUpperCase()} HELP.`;
 }
 
 /** Formats the error for a subcommand with invalid arguments. */
 export function wrongSubcommand(parent: string, subcommand: Buffer | undefined): string {
-  const name = cut(subcommand);
+  const name = truncate(subcommand);
   return (
     `ERR unknown subcommand or wrong number of arguments for '${name}'. ` +
     `Try ${parent.toUpperCase()} HELP.`
   );
 }
 
-function cut(text: Buffer | undefined): string {
-  return text?.subarray(0, quotedBytesMax).toString() ?? '';
+function truncate(text: Buffer | undefined): string {
+  return text?.subarray(0, maxQuotedBytes).toString() ?? '';
 }
 
-export const corruptHere =
+export const corruptRecordError =
   'UNAVAILABLE need 1 replica, 0 usable: the record is corrupt on this node';
 
 const storeErrorTexts: { readonly [code in StoreErrorCode]: (reason: string) => string } = {
-  locked: dataDirectory,
-  'cannot-open': dataDirectory,
-  format: dataDirectory,
-  corrupt: () => corruptHere,
-  fenced: dataDirectory,
+  locked: dataDirectoryError,
+  'cannot-open': dataDirectoryError,
+  format: dataDirectoryError,
+  corrupt: () => corruptRecordError,
+  fenced: dataDirectoryError,
   unknown: () => 'UNCERTAIN acknowledged by 0 of 1, the disk failed during the write',
-  full: dataDirectory,
+  full: dataDirectoryError,
   io: (reason) => `ERR failed to read from storage: ${reason}`,
   closed: () => 'ERR server is shutting down',
 };
 
-function dataDirectory(reason: string): string {
+function dataDirectoryError(reason: string): string {
   return (
     `MISCONF Errors writing to the data directory: ${reason}. Writes are refused until ` +
     'it has been reopened and checked; reads are still served'
@@ -113,7 +113,7 @@ export class RelayedError extends RedisError {
 }
 
 /** Converts an expected failure to a reply. Anything else is a bug, and is rethrown. */
-export function errorReply(error: unknown): ErrorReply {
+export function toErrorReply(error: unknown): ErrorReply {
   if (error instanceof RedisError) return new ErrorReply(clientText(error), false, error.code);
   if (!(error instanceof StoreError)) throw error;
   const text = storeErrorTexts[error.code](error.message);

@@ -11,72 +11,72 @@ import type { Command, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
 import { argument } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
-import { isCluster } from '../settings/settings.ts';
-import { subscribeTo, unsubscribeFrom } from './subscribing.ts';
+import { isClusterEnabled } from '../settings/settings.ts';
+import { createSubscribeHandler, createUnsubscribeHandler } from './subscribing.ts';
 
 /**
  * Inside a transaction, the message is published only once the transaction's writes are visible.
  */
-function publishTo(kind: Exclude<SubscriptionKind, 'pattern'>): Handler {
-  return ({ ports, unit }, args) => {
+function publishHandler(kind: Exclude<SubscriptionKind, 'pattern'>): Handler {
+  return ({ deps, txn }, args) => {
     const [channel, message] = [argument(args, 1), argument(args, 2)];
-    if (unit === undefined) return ports.connections.pubsub.publish(kind, channel, message);
+    if (txn === undefined) return deps.connections.pubsub.publish(kind, channel, message);
     const [ownChannel, ownMessage] = [ownedCopy(channel), ownedCopy(message)];
-    unit.onCommit(() => ports.connections.pubsub.publish(kind, ownChannel, ownMessage));
-    return ports.connections.pubsub.receivers(kind, channel);
+    txn.onCommit(() => deps.connections.pubsub.publish(kind, ownChannel, ownMessage));
+    return deps.connections.pubsub.receivers(kind, channel);
   };
 }
 
-function channelsOf(kind: Exclude<SubscriptionKind, 'pattern'>): Handler {
-  return ({ ports }, args) => {
+function channelsHandler(kind: Exclude<SubscriptionKind, 'pattern'>): Handler {
+  return ({ deps }, args) => {
     if (args.length > 3) throw new RedisError(wrongSubcommand('pubsub', args[1]));
     const pattern = args[2];
-    const names = ports.connections.pubsub.names(kind, isCluster(ports));
+    const names = deps.connections.pubsub.names(kind, isClusterEnabled(deps));
     return pattern === undefined ? names : names.filter((name) => globMatches(pattern, name));
   };
 }
 
-function subscribersOf(kind: Exclude<SubscriptionKind, 'pattern'>): Handler {
-  return ({ ports }, args) =>
+function numsubHandler(kind: Exclude<SubscriptionKind, 'pattern'>): Handler {
+  return ({ deps }, args) =>
     args
       .slice(2)
       .flatMap((name): readonly Reply[] => [
         name,
-        ports.connections.pubsub.subscribersOf(kind, name, isCluster(ports)),
+        deps.connections.pubsub.subscribersOf(kind, name, isClusterEnabled(deps)),
       ]);
 }
 
 const common = { group: 'pubsub' } as const;
-const subscribing = ['pubsub', 'noscript', 'loading', 'stale'] as const;
-const publishing = ['pubsub', 'loading', 'stale', 'fast'] as const;
-const looking = ['pubsub', 'loading', 'stale'] as const;
+const subscribeFlags = ['pubsub', 'noscript', 'loading', 'stale'] as const;
+const publishFlags = ['pubsub', 'loading', 'stale', 'fast'] as const;
+const introspectionFlags = ['pubsub', 'loading', 'stale'] as const;
 const allNames = { first: 1, last: -1, step: 1 } as const;
 
-function subscribeRow(name: string, kind: SubscriptionKind, what: string): Command {
+function subscribeRow(name: string, kind: SubscriptionKind, argumentName: string): Command {
   return {
     ...common,
     name,
     arity: -2,
-    flags: subscribing,
+    flags: subscribeFlags,
     ...(kind === 'shard' && { channels: allNames }),
     since: kind === 'shard' ? '7.0.0' : '2.0.0',
-    summary: `Listen for messages published to the given ${what}s`,
-    syntax: `${what} [${what} ...]`,
-    handler: subscribeTo(kind),
+    summary: `Listen for messages published to the given ${argumentName}s`,
+    syntax: `${argumentName} [${argumentName} ...]`,
+    handler: createSubscribeHandler(kind),
   };
 }
 
-function unsubscribeRow(name: string, kind: SubscriptionKind, what: string): Command {
+function unsubscribeRow(name: string, kind: SubscriptionKind, argumentName: string): Command {
   return {
     ...common,
     name,
     arity: -1,
-    flags: subscribing,
+    flags: subscribeFlags,
     ...(kind === 'shard' && { channels: allNames }),
     since: kind === 'shard' ? '7.0.0' : '2.0.0',
-    summary: `Stop listening for messages posted to the given ${what}s`,
-    syntax: `[${what} [${what} ...]]`,
-    handler: unsubscribeFrom(kind),
+    summary: `Stop listening for messages posted to the given ${argumentName}s`,
+    syntax: `[${argumentName} [${argumentName} ...]]`,
+    handler: createUnsubscribeHandler(kind),
   };
 }
 
@@ -85,51 +85,51 @@ const subcommands: readonly Command[] = [
     ...common,
     name: 'channels',
     arity: -2,
-    flags: looking,
+    flags: introspectionFlags,
     since: '2.8.0',
     summary: 'List active channels',
     syntax: '[pattern]',
-    handler: channelsOf('channel'),
+    handler: channelsHandler('channel'),
   },
   {
     ...common,
     name: 'numsub',
     arity: -2,
-    flags: looking,
+    flags: introspectionFlags,
     since: '2.8.0',
     summary: 'Get the count of subscribers for channels',
     syntax: '[channel [channel ...]]',
-    handler: subscribersOf('channel'),
+    handler: numsubHandler('channel'),
   },
   {
     ...common,
     name: 'numpat',
     arity: 2,
-    flags: looking,
+    flags: introspectionFlags,
     since: '2.8.0',
     summary: 'Get the number of unique pattern subscriptions',
     syntax: '',
-    handler: ({ ports }) => ports.connections.pubsub.names('pattern', isCluster(ports)).length,
+    handler: ({ deps }) => deps.connections.pubsub.names('pattern', isClusterEnabled(deps)).length,
   },
   {
     ...common,
     name: 'shardchannels',
     arity: -2,
-    flags: looking,
+    flags: introspectionFlags,
     since: '7.0.0',
     summary: 'List active shard channels',
     syntax: '[pattern]',
-    handler: channelsOf('shard'),
+    handler: channelsHandler('shard'),
   },
   {
     ...common,
     name: 'shardnumsub',
     arity: -2,
-    flags: looking,
+    flags: introspectionFlags,
     since: '7.0.0',
     summary: 'Get the count of subscribers for shard channels',
     syntax: '[shardchannel [shardchannel ...]]',
-    handler: subscribersOf('shard'),
+    handler: numsubHandler('shard'),
   },
   helpSubcommand('pubsub', '6.2.0'),
 ];
@@ -145,26 +145,26 @@ export const pubsubCommands: readonly Command[] = [
     ...common,
     name: 'publish',
     arity: 3,
-    flags: publishing,
+    flags: publishFlags,
     since: '2.0.0',
     summary: 'Post a message to a channel',
     syntax: 'channel message',
     takesEffectOnCommit: true,
     mayReplicate: true,
-    handler: publishTo('channel'),
+    handler: publishHandler('channel'),
   },
   {
     ...common,
     name: 'spublish',
     arity: 3,
-    flags: publishing,
+    flags: publishFlags,
     channels: { first: 1, last: 1, step: 1 },
     since: '7.0.0',
     summary: 'Post a message to a shard channel',
     syntax: 'shardchannel message',
     takesEffectOnCommit: true,
     mayReplicate: true,
-    handler: publishTo('shard'),
+    handler: publishHandler('shard'),
   },
   {
     ...common,

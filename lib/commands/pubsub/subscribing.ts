@@ -10,7 +10,7 @@ import type { ClientSubscriptions, SubscriptionKind } from '../../cluster/pubsub
 import { PushReply, type Reply, ReplySequence } from '../../redis/resp/reply.ts';
 import type { Handler } from '../core/command.ts';
 import type { Session } from '../session/session.ts';
-import { subscriptionsOf, unsubscribe } from './subscribed.ts';
+import { ensureSubscriptions, unsubscribe } from './subscribed.ts';
 
 const verbs: { readonly [kind in SubscriptionKind]: readonly [on: string, off: string] } = {
   channel: ['subscribe', 'unsubscribe'],
@@ -18,59 +18,70 @@ const verbs: { readonly [kind in SubscriptionKind]: readonly [on: string, off: s
   shard: ['ssubscribe', 'sunsubscribe'],
 };
 
-export function subscribeTo(kind: SubscriptionKind): Handler {
+export function createSubscribeHandler(kind: SubscriptionKind): Handler {
   return (call, args) => {
-    const { session, ports, batched } = call;
+    const { session, deps, batched } = call;
     if (kind === 'shard' && batched) {
       throw new RedisError("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
     }
     const names = args.slice(1).map(ownedCopy);
-    const client = ports.connections.clients.byId(session.id);
+    const client = deps.connections.clients.byId(session.id);
     if (client === undefined) return new ReplySequence([]);
-    const held = subscriptionsOf(call, client);
+    const subscriptions = ensureSubscriptions(call, client);
     const unique = new Map(names.map((name) => [mapKey(name), name])).values();
-    const fresh = [...unique].filter((name) => !held.has(kind, name));
-    held.beginSubscribe();
-    const heard = ports.connections.pubsub.subscribe(kind, fresh, client, () => session.isGone);
-    return andThen(heard, () => {
-      held.endSubscribe();
-      return confirmed(session, kind, names, held);
+    const newNames = [...unique].filter((name) => !subscriptions.has(kind, name));
+    subscriptions.beginSubscribe();
+    const propagated = deps.connections.pubsub.subscribe(
+      kind,
+      newNames,
+      client,
+      () => session.isDisconnected,
+    );
+    return andThen(propagated, () => {
+      subscriptions.endSubscribe();
+      return confirmSubscriptions(session, kind, names, subscriptions);
     });
   };
 }
 
-function confirmed(
+function confirmSubscriptions(
   session: Session,
   kind: SubscriptionKind,
   names: readonly Buffer[],
-  held: ClientSubscriptions,
+  subscriptions: ClientSubscriptions,
 ): Reply {
-  if (session.isGone) return new ReplySequence([]);
+  if (session.isDisconnected) return new ReplySequence([]);
   return new ReplySequence(
     names.map((name) => {
-      held.add(kind, name);
-      return new PushReply([verbs[kind][0], name, countOf(held, kind)]);
+      subscriptions.add(kind, name);
+      return new PushReply([verbs[kind][0], name, subscriptionCount(subscriptions, kind)]);
     }),
   );
 }
 
-export function unsubscribeFrom(kind: SubscriptionKind): Handler {
+export function createUnsubscribeHandler(kind: SubscriptionKind): Handler {
   return (call, args) => {
-    const held = call.session.subscriptions;
+    const subscriptions = call.session.subscriptions;
     const named = args.slice(1).map(ownedCopy);
-    const names = named.length > 0 ? named : (held?.names(kind) ?? []);
+    const names = named.length > 0 ? named : (subscriptions?.names(kind) ?? []);
     const verb = verbs[kind][1];
-    if (names.length === 0) return new PushReply([verb, null, countOf(held, kind)]);
+    if (names.length === 0)
+      return new PushReply([verb, null, subscriptionCount(subscriptions, kind)]);
     return new ReplySequence(
       names.map((name) => {
         unsubscribe(call, kind, name);
-        return new PushReply([verb, name, countOf(held, kind)]);
+        return new PushReply([verb, name, subscriptionCount(subscriptions, kind)]);
       }),
     );
   };
 }
 
-function countOf(held: ClientSubscriptions | undefined, kind: SubscriptionKind): number {
-  if (held === undefined) return 0;
-  return kind === 'shard' ? held.count('shard') : held.count('channel') + held.count('pattern');
+function subscriptionCount(
+  subscriptions: ClientSubscriptions | undefined,
+  kind: SubscriptionKind,
+): number {
+  if (subscriptions === undefined) return 0;
+  return kind === 'shard'
+    ? subscriptions.count('shard')
+    : subscriptions.count('channel') + subscriptions.count('pattern');
 }

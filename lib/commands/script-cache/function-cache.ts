@@ -24,31 +24,31 @@ import {
  */
 export const functionsDb = 255;
 
-const freshMs = 10_000;
+const cacheTtlMs = 10_000;
 /** Time limit for a library's top-level code, which registers its functions. */
-const loadingMs = 500;
-const loadTimeout = 'ERR Error registering functions: ERR FUNCTION LOAD timeout';
+const loadTimeoutMs = 500;
+const loadTimeoutError = 'ERR Error registering functions: ERR FUNCTION LOAD timeout';
 
-export interface KnownLibrary {
+export interface CompiledLibrary {
   readonly source: Buffer;
   readonly library: FunctionLibrary;
 }
 
 /** Persists the known library names across restarts. */
-export interface KeptNames {
+export interface LibraryNameStore {
   readonly atStart: readonly string[];
-  keep(names: Iterable<string>): void;
+  save(names: Iterable<string>): void;
 }
 
-export type Libraries = ReadonlyMap<string, KnownLibrary>;
+export type FunctionLibraries = ReadonlyMap<string, CompiledLibrary>;
 
 /** Whether to load only the libraries whose names are known, or all of them. */
-type Extent = 'known' | 'all';
+type LoadScope = 'known' | 'all';
 
-interface Reading {
+interface PendingLoad {
   /** The cache version when the load started. */
-  readonly changes: number;
-  readonly libraries: Promise<Libraries>;
+  readonly version: number;
+  readonly libraries: Promise<FunctionLibraries>;
 }
 
 export class FunctionCache {
@@ -57,34 +57,35 @@ export class FunctionCache {
    */
   readonly corrupt: Set<string> = new Set();
   /** The result of the last load. */
-  #libraries: Libraries = new Map();
+  #libraries: FunctionLibraries = new Map();
   /** Names of libraries that were loaded earlier or announced in a change notification. */
   readonly #names: Set<string>;
-  readonly #kept: KeptNames;
-  #changes = 0;
-  readonly #readings = new Map<Extent, Reading>();
+  readonly #nameStore: LibraryNameStore;
+  #version = 0;
+  readonly #pendingLoads = new Map<LoadScope, PendingLoad>();
   /** Scope of the last load. Undefined if the cache has been invalidated since. */
-  #extent: Extent | undefined;
+  #scope: LoadScope | undefined;
   #readAtMs = 0;
   #lastChange: Promise<void> = Promise.resolve();
 
-  constructor(kept: KeptNames) {
-    this.#kept = kept;
-    this.#names = new Set(kept.atStart);
+  constructor(nameStore: LibraryNameStore) {
+    this.#nameStore = nameStore;
+    this.#names = new Set(nameStore.atStart);
   }
 
   /**
    * Returns the cached libraries if they are still valid. With `functionName`, a partial load that
    * contains this function is sufficient.
    */
-  current(clock: Clock, wanted?: string): Libraries | undefined {
-    const isFresh = this.#extent !== undefined && clock.monotonicMs() - this.#readAtMs < freshMs;
-    const isEnough = this.#extent === 'all' || libraryWith(this.#libraries, wanted) !== undefined;
+  getCached(clock: Clock, functionName?: string): FunctionLibraries | undefined {
+    const isFresh = this.#scope !== undefined && clock.monotonicMs() - this.#readAtMs < cacheTtlMs;
+    const isEnough =
+      this.#scope === 'all' || findLibraryByFunction(this.#libraries, functionName) !== undefined;
     return isFresh && isEnough ? this.#libraries : undefined;
   }
 
   /** Runs a read-modify-write of the libraries after this node's earlier ones have finished. */
-  inTurn<T>(change: () => Promise<T>): Promise<T> {
+  serialize<T>(change: () => Promise<T>): Promise<T> {
     const done = this.#lastChange.then(change);
     this.#lastChange = done.then(noop, noop);
     return done;
@@ -96,75 +97,90 @@ export class FunctionCache {
   }
 
   /** Invalidates the cache after libraries were stored or deleted. `names` may be incomplete. */
-  changed(names: Iterable<string>): void {
-    this.#learn(names);
-    this.#changes += 1;
-    this.#extent = undefined;
+  invalidate(names: Iterable<string>): void {
+    this.#addNames(names);
+    this.#version += 1;
+    this.#scope = undefined;
   }
 
-  #learn(names: Iterable<string>): void {
+  #addNames(names: Iterable<string>): void {
     for (const name of names) this.#names.add(name);
-    this.#kept.keep(this.#names);
+    this.#nameStore.save(this.#names);
   }
 
   /** Loads the libraries from the ring. See `getCached` for `functionName`. */
-  read(coordinator: Coordinator, clock: Clock, wanted?: string): Promise<Libraries> {
-    if (wanted === undefined) return this.#shared('all', coordinator, clock);
-    return this.#shared('known', coordinator, clock).then((known) =>
-      libraryWith(known, wanted) === undefined ? this.read(coordinator, clock) : known,
+  read(coordinator: Coordinator, clock: Clock, functionName?: string): Promise<FunctionLibraries> {
+    if (functionName === undefined) return this.#sharedLoad('all', coordinator, clock);
+    return this.#sharedLoad('known', coordinator, clock).then((known) =>
+      findLibraryByFunction(known, functionName) === undefined
+        ? this.read(coordinator, clock)
+        : known,
     );
   }
 
   /** Concurrent callers share one load, unless the cache is invalidated in between. */
-  #shared(extent: Extent, coordinator: Coordinator, clock: Clock): Promise<Libraries> {
-    const changes = this.#changes;
-    const begun = this.#readings.get(extent);
-    if (begun?.changes === changes) return begun.libraries;
-    const reading = { changes, libraries: this.#read(extent, coordinator, clock) };
-    this.#readings.set(extent, reading);
-    const over = (): void => {
-      if (this.#readings.get(extent) === reading) this.#readings.delete(extent);
+  #sharedLoad(
+    scope: LoadScope,
+    coordinator: Coordinator,
+    clock: Clock,
+  ): Promise<FunctionLibraries> {
+    const version = this.#version;
+    const pending = this.#pendingLoads.get(scope);
+    if (pending?.version === version) return pending.libraries;
+    const load = { version, libraries: this.#read(scope, coordinator, clock) };
+    this.#pendingLoads.set(scope, load);
+    const cleanUp = (): void => {
+      if (this.#pendingLoads.get(scope) === load) this.#pendingLoads.delete(scope);
     };
-    reading.libraries.then(over, over);
-    return reading.libraries;
+    load.libraries.then(cleanUp, cleanUp);
+    return load.libraries;
   }
 
-  async #read(extent: Extent, coordinator: Coordinator, clock: Clock): Promise<Libraries> {
-    const changes = this.#changes;
-    const known = await this.#named([...this.#names], coordinator);
+  async #read(
+    scope: LoadScope,
+    coordinator: Coordinator,
+    clock: Clock,
+  ): Promise<FunctionLibraries> {
+    const version = this.#version;
+    const known = await this.#loadByName([...this.#names], coordinator);
     const isEnough =
-      extent === 'known' || known.size === (await coordinator.counts(functionsDb)).keys;
-    const found = isEnough ? known : await this.#named(await searched(coordinator), coordinator);
-    if (changes !== this.#changes) return found;
-    if (extent === 'all') this.#names.clear();
-    this.#learn(found.keys());
+      scope === 'known' || known.size === (await coordinator.counts(functionsDb)).keys;
+    const found = isEnough
+      ? known
+      : await this.#loadByName(await scanLibraryNames(coordinator), coordinator);
+    if (version !== this.#version) return found;
+    if (scope === 'all') this.#names.clear();
+    this.#addNames(found.keys());
     this.#libraries = found;
-    this.#extent = extent;
+    this.#scope = scope;
     this.#readAtMs = clock.monotonicMs();
     return found;
   }
 
   /** Reads and compiles the named libraries, skipping any that do not exist. */
-  async #named(names: readonly string[], coordinator: Coordinator): Promise<Libraries> {
-    const found = new Map<string, KnownLibrary>();
+  async #loadByName(
+    names: readonly string[],
+    coordinator: Coordinator,
+  ): Promise<FunctionLibraries> {
+    const found = new Map<string, CompiledLibrary>();
     for (const name of names) {
-      const shown = await this.#sourceOf(name, coordinator);
-      if (shown === undefined) continue;
-      const source = shown.bytes;
-      const same = this.#libraries.get(name);
-      const isSame = same?.source.equals(source) === true;
+      const value = await this.#readSource(name, coordinator);
+      if (value === undefined) continue;
+      const source = value.bytes;
+      const cached = this.#libraries.get(name);
+      const isUnchanged = cached?.source.equals(source) === true;
       // No time limit applies: the library met it in FUNCTION LOAD, and must also load on a busy
       // node.
-      found.set(name, isSame ? same : { source, library: loadLibrary(source, noop) });
+      found.set(name, isUnchanged ? cached : { source, library: loadLibrary(source, noop) });
     }
     return found;
   }
 
-  async #sourceOf(name: string, coordinator: Coordinator): Promise<VisibleValue | undefined> {
+  async #readSource(name: string, coordinator: Coordinator): Promise<VisibleValue | undefined> {
     try {
-      const shown = await coordinator.read(functionsDb, Buffer.from(name, 'latin1'));
+      const value = await coordinator.read(functionsDb, Buffer.from(name, 'latin1'));
       this.corrupt.delete(name);
-      return shown;
+      return value;
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
       this.corrupt.add(name);
@@ -177,8 +193,8 @@ export class FunctionCache {
  * Finds the library that defines the function `name` (lowercase). Concurrent loads can leave two
  * libraries with the same function; every node then picks the library whose name sorts first.
  */
-export function libraryWith(
-  libraries: Libraries | undefined,
+export function findLibraryByFunction(
+  libraries: FunctionLibraries | undefined,
   name: string | undefined,
 ): FunctionLibrary | undefined {
   if (name === undefined) return undefined;
@@ -190,7 +206,7 @@ export function libraryWith(
   return found;
 }
 
-async function searched(coordinator: Coordinator): Promise<readonly string[]> {
+async function scanLibraryNames(coordinator: Coordinator): Promise<readonly string[]> {
   const names: string[] = [];
   let cursor = 0n;
   do {
@@ -201,10 +217,10 @@ async function searched(coordinator: Coordinator): Promise<readonly string[]> {
   return names;
 }
 
-export function compiled(source: Buffer, clock: Clock): KnownLibrary {
-  const endAtMs = clock.monotonicMs() + loadingMs;
+export function compileLibraryWithTimeout(source: Buffer, clock: Clock): CompiledLibrary {
+  const endAtMs = clock.monotonicMs() + loadTimeoutMs;
   const checkpoint = (): void => {
-    if (clock.monotonicMs() > endAtMs) throw new RedisError(loadTimeout);
+    if (clock.monotonicMs() > endAtMs) throw new RedisError(loadTimeoutError);
   };
   return { source, library: loadLibrary(source, checkpoint) };
 }

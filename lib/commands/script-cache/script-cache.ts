@@ -11,19 +11,19 @@ import { compileScript } from '../../redis/lua/script.ts';
 import { sha1 } from '../../redis/lua/sha1.ts';
 import type { ScriptSources } from '../../replication/transactions/script-exchange.ts';
 
-export const evaluatedMax = 500;
+export const maxEvalScripts = 500;
 
-export interface KnownScript {
+export interface CachedScript {
   readonly script: Script;
   readonly source: Buffer;
 }
 
 export class ScriptCache implements ScriptSources {
-  readonly #loaded = new Map<string, KnownScript>();
+  readonly #loaded = new Map<string, CachedScript>();
   /** Scripts from EVAL, in LRU order. */
-  readonly #evaluated = new Map<string, KnownScript>();
+  readonly #evaluated = new Map<string, CachedScript>();
   /** Uncompiled sources of scripts forwarded to other nodes, least recently sent first. */
-  readonly #sent = new Map<string, Buffer>();
+  readonly #forwarded = new Map<string, Buffer>();
 
   get count(): number {
     return this.#loaded.size + this.#evaluated.size;
@@ -38,23 +38,23 @@ export class ScriptCache implements ScriptSources {
   }
 
   /** `sha1` must be lowercase. */
-  find(sha1: string): KnownScript | undefined {
+  find(sha1: string): CachedScript | undefined {
     const loaded = this.#loaded.get(sha1);
     if (loaded !== undefined) return loaded;
-    const known = this.#evaluated.get(sha1) ?? this.#compileSent(sha1);
-    if (known !== undefined) keepLast(this.#evaluated, sha1, known);
-    return known;
+    const cached = this.#evaluated.get(sha1) ?? this.#compileForwarded(sha1);
+    if (cached !== undefined) putLru(this.#evaluated, sha1, cached);
+    return cached;
   }
 
   sourceOf(sha1: string): Buffer | undefined {
-    return this.#sent.get(sha1) ?? this.find(sha1)?.source;
+    return this.#forwarded.get(sha1) ?? this.find(sha1)?.source;
   }
 
   /** Caches the source of a script that is being forwarded to another member. */
-  keepSource(source: Buffer): void {
+  addForwarded(source: Buffer): void {
     const name = sha1(source);
     if (this.#loaded.has(name) || this.#evaluated.has(name)) return;
-    keepLast(this.#sent, name, this.#sent.get(name) ?? ownedCopy(source));
+    putLru(this.#forwarded, name, this.#forwarded.get(name) ?? ownedCopy(source));
   }
 
   *loaded(): Iterable<Buffer> {
@@ -64,7 +64,7 @@ export class ScriptCache implements ScriptSources {
   /** Adds a script received from a peer, which has already compiled it successfully. */
   learn(source: Buffer): void {
     try {
-      this.take(source, 'loaded');
+      this.add(source, 'loaded');
     } catch (error) {
       if (!(error instanceof RedisError)) throw error;
     }
@@ -73,26 +73,26 @@ export class ScriptCache implements ScriptSources {
   /**
    * Caches a script, compiling it only if it is new. Throws a `RedisError` if compilation fails.
    */
-  take(source: Buffer, how: 'loaded' | 'evaluated'): Script {
+  add(source: Buffer, origin: 'loaded' | 'evaluated'): Script {
     const name = sha1(source);
-    const known = this.find(name) ?? { script: compileScript(source), source: ownedCopy(source) };
-    if (how === 'loaded') {
+    const cached = this.find(name) ?? { script: compileScript(source), source: ownedCopy(source) };
+    if (origin === 'loaded') {
       this.#evaluated.delete(name);
-      this.#loaded.set(name, known);
-    } else if (!this.#loaded.has(name)) keepLast(this.#evaluated, name, known);
-    return known.script;
+      this.#loaded.set(name, cached);
+    } else if (!this.#loaded.has(name)) putLru(this.#evaluated, name, cached);
+    return cached.script;
   }
 
   flush(): void {
     this.#loaded.clear();
     this.#evaluated.clear();
-    this.#sent.clear();
+    this.#forwarded.clear();
   }
 
-  #compileSent(sha1: string): KnownScript | undefined {
-    const source = this.#sent.get(sha1);
+  #compileForwarded(sha1: string): CachedScript | undefined {
+    const source = this.#forwarded.get(sha1);
     if (source === undefined) return undefined;
-    this.#sent.delete(sha1);
+    this.#forwarded.delete(sha1);
     try {
       return { script: compileScript(source), source };
     } catch (error) {
@@ -102,10 +102,10 @@ export class ScriptCache implements ScriptSources {
   }
 }
 
-function keepLast<T>(scripts: Map<string, T>, sha1: string, script: T): void {
+function putLru<T>(scripts: Map<string, T>, sha1: string, script: T): void {
   scripts.delete(sha1);
   scripts.set(sha1, script);
-  if (scripts.size <= evaluatedMax) return;
+  if (scripts.size <= maxEvalScripts) return;
   const [oldest] = scripts.keys();
   if (oldest !== undefined) scripts.delete(oldest);
 }

@@ -4,69 +4,76 @@ import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { MapReply, ok, type Reply, SetReply, SimpleString } from '../../redis/resp/reply.ts';
-import type { Call, Command, Handler } from '../core/command.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { argument, isWord, Options } from '../protocol/arguments.ts';
+import { argument, isKeyword, OptionReader } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
-import { type KnownLibrary, libraryWith } from '../script-cache/function-cache.ts';
-import { noOwnerOfAll, refusingApart } from '../transactions/apart.ts';
+import { type CompiledLibrary, findLibraryByFunction } from '../script-cache/function-cache.ts';
+import { createCrossShardRejection, noCommonOwnerError } from '../transactions/apart.ts';
 import {
-  isTold,
-  librariesOf,
-  libraryFrom,
-  mayBeDone,
-  refuseTakenNames,
-  remove,
-  store,
-  storedLibraries,
+  compileNewLibrary,
+  deleteLibraries,
+  getLibraries,
+  isRepeatedLibraryLoad,
+  mayBeAppliedByPeer,
+  readStoredLibraries,
+  rejectDuplicateFunctions,
+  storeLibraries,
 } from './libraries.ts';
 import { dumpLibraries, restoreLibraries } from './library-dumps.ts';
-import { kill, runScript, scriptArguments } from './run-script.ts';
-import { inLine } from './script-line.ts';
+import { parseScriptArguments, runScript, scriptKillHandler } from './run-script.ts';
+import { createQueuedScriptHandler } from './script-line.ts';
 
-function load(call: Call, args: readonly Buffer[]): Promise<Reply> {
-  const options = new Options(args, 2);
+function load(call: CommandContext, args: readonly Buffer[]): Promise<Reply> {
+  const options = new OptionReader(args, 2);
   const replaces = args.length > 3 && options.take('replace');
   const source = ownedCopy(options.value());
   if (!options.done)
     throw new RedisError(`ERR Unknown option given: ${argument(args, replaces ? 3 : 2)}`);
-  const known = libraryFrom(call, source);
-  return call.functions.inTurn(() => add(call, known, replaces));
+  const compiled = compileNewLibrary(call, source);
+  return call.functions.serialize(() => add(call, compiled, replaces));
 }
 
-async function add(call: Call, known: KnownLibrary, replaces: boolean): Promise<Reply> {
-  const { name } = known.library;
-  const others = new Map(await storedLibraries(call));
+async function add(
+  call: CommandContext,
+  compiled: CompiledLibrary,
+  replaces: boolean,
+): Promise<Reply> {
+  const { name } = compiled.library;
+  const others = new Map(await readStoredLibraries(call));
   const stored = others.get(name);
   if (stored !== undefined && !replaces) {
-    if (isTold(call, stored, known.source)) return Buffer.from(name, 'latin1');
+    if (isRepeatedLibraryLoad(call, stored, compiled.source)) return Buffer.from(name, 'latin1');
     throw new RedisError(`ERR Library '${name}' already exists`, 'already-exists');
   }
   others.delete(name);
-  refuseTakenNames(known, others.values());
-  await store(call, [known]);
+  rejectDuplicateFunctions(compiled, others.values());
+  await storeLibraries(call, [compiled]);
   return Buffer.from(name, 'latin1');
 }
 
-async function deleteOne(call: Call, args: readonly Buffer[]): Promise<Reply> {
+async function deleteLibrary(call: CommandContext, args: readonly Buffer[]): Promise<Reply> {
   const name = argument(args, 2).toString('latin1');
-  const wasThere = await remove(call, [name]);
-  if (!wasThere && !mayBeDone(call)) throw new RedisError('ERR Library not found');
+  const existed = await deleteLibraries(call, [name]);
+  if (!existed && !mayBeAppliedByPeer(call)) throw new RedisError('ERR Library not found');
   return ok;
 }
 
-async function flush(call: Call, args: readonly Buffer[]): Promise<Reply> {
+async function flush(call: CommandContext, args: readonly Buffer[]): Promise<Reply> {
   const [, , mode] = args;
   if (args.length > 3) throw new RedisError(wrongSubcommand('function', args[1]));
-  if (mode !== undefined && !isWord(mode, 'async') && !isWord(mode, 'sync')) {
+  if (mode !== undefined && !isKeyword(mode, 'async') && !isKeyword(mode, 'sync')) {
     throw new RedisError('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
   }
-  await remove(call, [...(await storedLibraries(call)).keys(), ...call.functions.corrupt]);
+  await deleteLibraries(call, [
+    ...(await readStoredLibraries(call)).keys(),
+    ...call.functions.corrupt,
+  ]);
   return ok;
 }
 
-function list(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
-  const options = new Options(args, 2);
+function list(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+  const options = new OptionReader(args, 2);
   let hasCode = false;
   let pattern: Buffer | undefined;
   while (!options.done) {
@@ -76,15 +83,15 @@ function list(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
       pattern = ownedCopy(options.value());
     } else throw new RedisError(`ERR Unknown argument ${options.value()}`);
   }
-  return andThen(librariesOf(call), (libraries) =>
+  return andThen(getLibraries(call), (libraries) =>
     [...libraries]
       .filter(([name]) => pattern === undefined || globMatches(pattern, Buffer.from(name), true))
       .map(([name, { source, library }]) => {
-        const functions = [...library.functions.values()].map((one) => {
+        const functions = [...library.functions.values()].map((fn) => {
           return new MapReply([
-            ['name', one.name],
-            ['description', one.description ?? null],
-            ['flags', new SetReply([...one.flags].map((flag) => new SimpleString(flag)))],
+            ['name', fn.name],
+            ['description', fn.description ?? null],
+            ['flags', new SetReply([...fn.flags].map((flag) => new SimpleString(flag)))],
           ]);
         });
         const entries: (readonly [Reply, Reply])[] = [
@@ -98,7 +105,7 @@ function list(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
 }
 
 const stats: Handler = (call) =>
-  andThen(librariesOf(call), (libraries) => {
+  andThen(getLibraries(call), (libraries) => {
     const functions = [...libraries.values()].map(({ library }) => library.functions.size);
     const counts = new MapReply([
       ['libraries_count', libraries.size],
@@ -112,27 +119,31 @@ const stats: Handler = (call) =>
 
 const badCount = 'ERR Bad number of keys provided';
 
-function calling(isReadOnly: boolean): Handler {
+function fcallHandler(isReadOnly: boolean): Handler {
   return (call, args) => {
     const name = argument(args, 1).toString('latin1').toLowerCase();
-    const libraries = call.unit?.memoize('libraries', () => librariesOf(call, name));
-    const library = libraryWith(libraries, name);
+    const libraries = call.txn?.memoize('libraries', () => getLibraries(call, name));
+    const library = findLibraryByFunction(libraries, name);
     const called = library?.functions.get(name);
     if (library === undefined || called === undefined) {
       throw new RedisError('ERR Function not found');
     }
-    const given = scriptArguments(args, isReadOnly, badCount);
-    return runScript(call, { flags: called.flags, run: (run) => library.run(name, run) }, given);
+    const scriptArgs = parseScriptArguments(args, isReadOnly, badCount);
+    return runScript(
+      call,
+      { flags: called.flags, run: (run) => library.run(name, run) },
+      scriptArgs,
+    );
   };
 }
 
 const keysOf = (args: readonly Buffer[]): readonly Buffer[] =>
-  scriptArguments(args, false, badCount).keys;
+  parseScriptArguments(args, false, badCount).keys;
 
-const apart = refusingApart(keysOf, noOwnerOfAll('function'));
+const rejectCrossShard = createCrossShardRejection(keysOf, noCommonOwnerError('function'));
 
 const common = { flags: ['noscript'], group: 'scripting', since: '7.0.0' } as const;
-const writing = { ...common, flags: ['noscript', 'write'] } as const;
+const writeDefaults = { ...common, flags: ['noscript', 'write'] } as const;
 
 const functionSubcommands: readonly Command[] = [
   {
@@ -145,15 +156,15 @@ const functionSubcommands: readonly Command[] = [
     handler: load,
   },
   {
-    ...writing,
+    ...writeDefaults,
     name: 'delete',
     arity: 3,
     summary: 'Delete a function by name',
     syntax: 'library-name',
-    handler: deleteOne,
+    handler: deleteLibrary,
   },
   {
-    ...writing,
+    ...writeDefaults,
     name: 'flush',
     arity: -2,
     summary: 'Delete all functions',
@@ -202,7 +213,7 @@ const functionSubcommands: readonly Command[] = [
     flags: ['noscript', 'allow_busy'],
     summary: 'Kill the function currently in execution',
     syntax: '',
-    handler: kill,
+    handler: scriptKillHandler,
   },
   helpSubcommand('scripting', '7.0.0'),
 ];
@@ -236,7 +247,7 @@ export const functionCommands: readonly Command[] = [
     since: '7.0.0',
     summary: 'Invoke a function',
     syntax: 'function numkeys [key [key ...]] [arg [arg ...]]',
-    handler: inLine(calling(false), keysOf, apart),
+    handler: createQueuedScriptHandler(fcallHandler(false), keysOf, rejectCrossShard),
   },
   {
     name: 'fcall_ro',
@@ -248,6 +259,6 @@ export const functionCommands: readonly Command[] = [
     since: '7.0.0',
     summary: 'Invoke a read-only function',
     syntax: 'function numkeys [key [key ...]] [arg [arg ...]]',
-    handler: inLine(calling(true), keysOf, apart),
+    handler: createQueuedScriptHandler(fcallHandler(true), keysOf, rejectCrossShard),
   },
 ];

@@ -2,96 +2,117 @@
 import { RedisError } from '../../base/errors.ts';
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
-import type { Call } from '../core/command.ts';
+import type { CommandContext } from '../core/command.ts';
 import {
-  compiled,
+  type CompiledLibrary,
+  compileLibraryWithTimeout,
+  type FunctionLibraries,
   functionsDb,
-  type KnownLibrary,
-  type Libraries,
 } from '../script-cache/function-cache.ts';
-import { isCluster } from '../settings/settings.ts';
+import { isClusterEnabled } from '../settings/settings.ts';
 
 /** Library access spans several event-loop ticks, so it bypasses the current transaction. */
-function storeOf({ unit, coordinator, ports }: Call): Coordinator {
-  return unit === undefined ? coordinator : ports.keyspace.coordinator;
+function libraryCoordinator({ txn, coordinator, deps }: CommandContext): Coordinator {
+  return txn === undefined ? coordinator : deps.keyspace.coordinator;
 }
 
 /**
  * Returns the compiled libraries, reloading them if the cache is stale. Pass `functionName` if only
  * one function is needed.
  */
-export function librariesOf(call: Call, wanted?: string): MaybePromise<Libraries> {
-  const { functions, ports } = call;
+export function getLibraries(
+  call: CommandContext,
+  functionName?: string,
+): MaybePromise<FunctionLibraries> {
+  const { functions, deps } = call;
   if (!hasFunctionStorage(call)) return new Map();
-  const { clock } = ports.system;
-  return functions.current(clock, wanted) ?? functions.read(storeOf(call), clock, wanted);
+  const { clock } = deps.system;
+  return (
+    functions.getCached(clock, functionName) ??
+    functions.read(libraryCoordinator(call), clock, functionName)
+  );
 }
 
 /** Reads the libraries from the ring, even if the cache is fresh. */
-export function storedLibraries(call: Call): Promise<Libraries> {
+export function readStoredLibraries(call: CommandContext): Promise<FunctionLibraries> {
   if (!hasFunctionStorage(call)) return Promise.resolve(new Map());
-  return call.functions.read(storeOf(call), call.ports.system.clock);
+  return call.functions.read(libraryCoordinator(call), call.deps.system.clock);
 }
 
 /** False if the database of the function libraries holds the keys of clients instead. */
-function hasFunctionStorage({ ports }: Pick<Call, 'ports'>): boolean {
-  return ports.settings.number('databases') <= functionsDb;
+function hasFunctionStorage({ deps }: Pick<CommandContext, 'deps'>): boolean {
+  return deps.settings.number('databases') <= functionsDb;
 }
 
 /** Compiles a library. `source` is retained, so it must not be a borrowed buffer. */
-export function libraryFrom({ ports }: Call, source: Buffer): KnownLibrary {
-  if (!hasFunctionStorage({ ports })) {
+export function compileNewLibrary({ deps }: CommandContext, source: Buffer): CompiledLibrary {
+  if (!hasFunctionStorage({ deps })) {
     throw new RedisError(
       `ERR functions need a reserved database; set databases to ${functionsDb} or less`,
     );
   }
-  return compiled(source, ports.system.clock);
+  return compileLibraryWithTimeout(source, deps.system.clock);
 }
 
 /**
  * True if another node may have applied this FUNCTION command already. Cluster clients send it to
  * every master, and the first one to receive it applies it to the whole ring.
  */
-export function mayBeDone({ ports }: Call): boolean {
-  return isCluster(ports) && ports.cluster.severalMembers;
+export function mayBeAppliedByPeer({ deps }: CommandContext): boolean {
+  return isClusterEnabled(deps) && deps.cluster.isMultiNode;
 }
 
 /** True if a cluster client is loading the same source again, which is not a name conflict. */
-export function isTold(call: Call, stored: KnownLibrary, source: Buffer): boolean {
-  return mayBeDone(call) && stored.source.equals(source);
+export function isRepeatedLibraryLoad(
+  call: CommandContext,
+  stored: CompiledLibrary,
+  source: Buffer,
+): boolean {
+  return mayBeAppliedByPeer(call) && stored.source.equals(source);
 }
 
 /** Throws if the library defines a function that another library already defines. */
-export function refuseTakenNames({ library }: KnownLibrary, others: Iterable<KnownLibrary>): void {
-  const taken = [...others];
+export function rejectDuplicateFunctions(
+  { library }: CompiledLibrary,
+  others: Iterable<CompiledLibrary>,
+): void {
+  const existing = [...others];
   for (const [key, { name }] of library.functions) {
-    if (taken.some((known) => known.library.functions.has(key))) {
+    if (existing.some((known) => known.library.functions.has(key))) {
       throw new RedisError(`ERR Function ${name} already exists`);
     }
   }
 }
 
-export async function store(call: Call, libraries: readonly KnownLibrary[]): Promise<void> {
+export async function storeLibraries(
+  call: CommandContext,
+  libraries: readonly CompiledLibrary[],
+): Promise<void> {
   for (const { source, library } of libraries) {
     const value = { kind: 'set', bytes: source, expireAtMs: 0 } as const;
-    await storeOf(call).update(functionsDb, keyOf(library.name), value);
+    await libraryCoordinator(call).update(functionsDb, keyOf(library.name), value);
   }
-  await changed(
+  await invalidateCaches(
     call,
     libraries.map(({ library }) => library.name),
   );
 }
 
 /** Deletes the libraries. Returns true if all of them existed. */
-export async function remove(call: Call, names: readonly string[]): Promise<boolean> {
+export async function deleteLibraries(
+  call: CommandContext,
+  names: readonly string[],
+): Promise<boolean> {
   if (!hasFunctionStorage(call)) return false;
-  let wereThere = true;
+  let allExisted = true;
   for (const name of names) {
-    const { applied } = await storeOf(call).update(functionsDb, keyOf(name), { kind: 'delete' });
-    wereThere &&= applied;
+    const { applied } = await libraryCoordinator(call).update(functionsDb, keyOf(name), {
+      kind: 'delete',
+    });
+    allExisted &&= applied;
   }
-  await changed(call, names);
-  return wereThere;
+  await invalidateCaches(call, names);
+  return allExisted;
 }
 
 function keyOf(name: string): Buffer {
@@ -99,7 +120,10 @@ function keyOf(name: string): Buffer {
 }
 
 /** Makes every live member reload the libraries before it next runs a function. */
-function changed({ functions, ports }: Call, names: readonly string[]): MaybePromise<void> {
-  functions.changed(names);
-  return andThen(ports.cluster.otherScripts.functionsChanged(names), () => undefined);
+function invalidateCaches(
+  { functions, deps }: CommandContext,
+  names: readonly string[],
+): MaybePromise<void> {
+  functions.invalidate(names);
+  return andThen(deps.cluster.scriptExchange.functionsChanged(names), () => undefined);
 }

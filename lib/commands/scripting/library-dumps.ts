@@ -5,71 +5,75 @@ import { RedisError } from '../../base/errors.ts';
 import { andThen } from '../../base/later.ts';
 import { decodeLibraryDump, encodeLibraryDump, isValidDump } from '../../redis/rdb/dump.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import type { Call, Handler } from '../core/command.ts';
-import { argument, isWord } from '../protocol/arguments.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
+import { argument, isKeyword } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
-import type { KnownLibrary, Libraries } from '../script-cache/function-cache.ts';
+import type { CompiledLibrary, FunctionLibraries } from '../script-cache/function-cache.ts';
 import {
-  isTold,
-  librariesOf,
-  libraryFrom,
-  refuseTakenNames,
-  remove,
-  store,
-  storedLibraries,
+  compileNewLibrary,
+  deleteLibraries,
+  getLibraries,
+  isRepeatedLibraryLoad,
+  readStoredLibraries,
+  rejectDuplicateFunctions,
+  storeLibraries,
 } from './libraries.ts';
 
 export const dumpLibraries: Handler = (call) =>
-  andThen(librariesOf(call), (libraries) =>
+  andThen(getLibraries(call), (libraries) =>
     encodeLibraryDump(Array.from(libraries.values(), ({ source }) => source)),
   );
 
 /** How FUNCTION RESTORE treats existing libraries. */
 const policies = ['append', 'replace', 'flush'] as const;
 
-export function restoreLibraries(call: Call, args: readonly Buffer[]): Promise<Reply> {
+export function restoreLibraries(call: CommandContext, args: readonly Buffer[]): Promise<Reply> {
   if (args.length > 4) throw new RedisError(wrongSubcommand('function', args[1]));
-  const policy = policies.find((name) => isWord(args[3] ?? Buffer.from('append'), name));
+  const policy = policies.find((name) => isKeyword(args[3] ?? Buffer.from('append'), name));
   if (policy === undefined) {
     throw new RedisError(
       'ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.',
     );
   }
-  const brought = new Map<string, KnownLibrary>();
-  for (const source of sourcesIn(ownedCopy(argument(args, 2)))) {
-    const known = libraryFrom(call, ownedCopy(source));
-    const { name } = known.library;
-    if (brought.has(name))
+  const incoming = new Map<string, CompiledLibrary>();
+  for (const source of decodeSources(ownedCopy(argument(args, 2)))) {
+    const compiled = compileNewLibrary(call, ownedCopy(source));
+    const { name } = compiled.library;
+    if (incoming.has(name))
       throw new RedisError(`ERR Library '${name}' already exists`, 'already-exists');
-    refuseTakenNames(known, brought.values());
-    brought.set(name, known);
+    rejectDuplicateFunctions(compiled, incoming.values());
+    incoming.set(name, compiled);
   }
-  return call.functions.inTurn(() => restore(call, brought, policy));
+  return call.functions.serialize(() => restore(call, incoming, policy));
 }
 
 async function restore(
-  call: Call,
-  brought: Libraries,
+  call: CommandContext,
+  incoming: FunctionLibraries,
   policy: (typeof policies)[number],
 ): Promise<Reply> {
-  const others = new Map(await storedLibraries(call));
+  const others = new Map(await readStoredLibraries(call));
   const names = [...others.keys(), ...call.functions.corrupt];
-  const flushed = policy === 'flush' ? names.filter((name) => !brought.has(name)) : [];
+  const flushed = policy === 'flush' ? names.filter((name) => !incoming.has(name)) : [];
   if (policy === 'flush') others.clear();
-  for (const [name, { source }] of brought) {
+  for (const [name, { source }] of incoming) {
     const stored = others.get(name);
-    if (stored !== undefined && policy === 'append' && !isTold(call, stored, source)) {
+    if (
+      stored !== undefined &&
+      policy === 'append' &&
+      !isRepeatedLibraryLoad(call, stored, source)
+    ) {
       throw new RedisError(`ERR Library ${name} already exists`, 'already-exists');
     }
     others.delete(name);
   }
-  for (const known of brought.values()) refuseTakenNames(known, others.values());
-  await remove(call, flushed);
-  await store(call, [...brought.values()]);
+  for (const compiled of incoming.values()) rejectDuplicateFunctions(compiled, others.values());
+  await deleteLibraries(call, flushed);
+  await storeLibraries(call, [...incoming.values()]);
   return ok;
 }
 
-function sourcesIn(payload: Buffer): readonly Buffer[] {
+function decodeSources(payload: Buffer): readonly Buffer[] {
   if (!isValidDump(payload)) throw new RedisError('ERR DUMP payload version or checksum are wrong');
   try {
     return decodeLibraryDump(payload);

@@ -20,16 +20,20 @@ import {
   Verbatim,
 } from '../../redis/resp/reply.ts';
 import { notLoaded } from '../../replication/transactions/unit.ts';
-import { noteDenial } from '../acl/denials.ts';
-import { denialFor, refusalInScript } from '../acl/permissions.ts';
+import { logAclDenial } from '../acl/denials.ts';
+import { checkSessionPermissions, scriptDenialMessage } from '../acl/permissions.ts';
 import type { CommandEntry } from '../core/command.ts';
-import { type Call, drawn, type Handler } from '../core/command.ts';
-import type { Ports } from '../core/ports.ts';
-import { argument, clampedInteger } from '../protocol/arguments.ts';
-import type { SeenContexts } from '../session/seen-contexts.ts';
+import { type CommandContext, type Handler, stableAcrossRetries } from '../core/command.ts';
+import type { CommandDeps } from '../core/ports.ts';
+import { argument, parseClampedInteger } from '../protocol/arguments.ts';
+import type { TrackedContexts } from '../session/seen-contexts.ts';
 import { Session } from '../session/session.ts';
-import { isCluster } from '../settings/settings.ts';
-import { runInside, unitOf, within } from '../transactions/together.ts';
+import { isClusterEnabled } from '../settings/settings.ts';
+import {
+  contextInTransaction,
+  currentTransaction,
+  runInTransaction,
+} from '../transactions/together.ts';
 
 /** An EVAL script or a library function. */
 interface Runnable {
@@ -48,12 +52,12 @@ interface ScriptArguments {
  * Parses `EVAL script numkeys [key ...] [arg ...]` and its variants. `notANumber` is the error text
  * for a non-numeric `numkeys`.
  */
-export function scriptArguments(
+export function parseScriptArguments(
   args: readonly Buffer[],
   isReadOnly: boolean,
   notANumber: string = notAnInteger,
 ): ScriptArguments {
-  const count = clampedInteger(argument(args, 2), notANumber);
+  const count = parseClampedInteger(argument(args, 2), notANumber);
   if (count > args.length - 3) {
     throw new RedisError("ERR Number of keys can't be greater than number of args");
   }
@@ -65,16 +69,20 @@ export function scriptArguments(
  * SCRIPT KILL and FUNCTION KILL. A script runs within one event-loop tick, so no script can be
  * running when another command is processed.
  */
-export const kill: Handler = () => {
+export const scriptKillHandler: Handler = () => {
   throw new RedisError('NOTBUSY No scripts in execution right now.');
 };
 
 /** Must be called inside a transaction. */
-export function runScript(call: Call, runnable: Runnable, given: ScriptArguments): Reply {
-  if (runnable.flags?.has('no-cluster') === true && isCluster(call.ports)) {
+export function runScript(
+  call: CommandContext,
+  runnable: Runnable,
+  scriptArgs: ScriptArguments,
+): Reply {
+  if (runnable.flags?.has('no-cluster') === true && isClusterEnabled(call.deps)) {
     throw new RedisError("ERR Can not run script on cluster, 'no-cluster' flag is set.");
   }
-  if (given.isReadOnly && runnable.flags?.has('no-writes') === false) {
+  if (scriptArgs.isReadOnly && runnable.flags?.has('no-writes') === false) {
     throw new RedisError('ERR Can not execute a script with write flag using *_ro command.');
   }
   const run = (): Reply => {
@@ -82,44 +90,44 @@ export function runScript(call: Call, runnable: Runnable, given: ScriptArguments
     // The connection inherits the causal contexts that the script saw, unless the script is
     // aborted.
     const seen = contexts?.fork();
-    const reply = replyOf(runnable.run(new Run(call, runnable, given, seen)));
+    const reply = toReply(runnable.run(new ScriptExecution(call, runnable, scriptArgs, seen)));
     if (seen !== undefined) contexts?.adopt(seen);
     return reply;
   };
   // Aborting the script does not fail the other commands of the transaction.
-  return unitOf(call).attempt(run);
+  return currentTransaction(call).attempt(run);
 }
 
 /** The server side of one script execution: runs its commands and enforces its limits. */
-class Run implements ScriptRun {
+class ScriptExecution implements ScriptRun {
   readonly keys: readonly Buffer[];
   readonly argv: readonly Buffer[];
-  readonly #call: Call;
+  readonly #call: CommandContext;
   readonly #isReadOnly: boolean;
   readonly #startedAtMs: number;
-  #lookAtMs: number;
+  #nextCheckAtMs: number;
   /** How long the script ran before the run became speculative. */
-  #soundMs = 0;
+  #nonSpeculativeMs = 0;
   #checkpointsLeft = 0;
   #memory: ScriptMemoryMonitor | undefined;
   #loggedBytes = 0;
   #usesDiskReserve: boolean;
 
   constructor(
-    call: Call,
+    call: CommandContext,
     { flags }: Runnable,
     { keys, argv, isReadOnly }: ScriptArguments,
-    seen: SeenContexts | undefined,
+    seen: TrackedContexts | undefined,
   ) {
     this.keys = keys;
     this.argv = argv;
     this.#isReadOnly = isReadOnly || flags?.has('no-writes') === true;
     this.#usesDiskReserve = flags?.has('allow-oom') === true;
-    const { session, ports } = call;
-    const unit = unitOf(call);
-    this.#startedAtMs = ports.system.clock.monotonicMs();
-    this.#lookAtMs = this.#startedAtMs + lookEveryMs;
-    this.#call = within(call, unit, scriptSession(session, seen, this.#startedAtMs));
+    const { session, deps } = call;
+    const txn = currentTransaction(call);
+    this.#startedAtMs = deps.system.clock.monotonicMs();
+    this.#nextCheckAtMs = this.#startedAtMs + checkIntervalMs;
+    this.#call = contextInTransaction(call, txn, scriptSession(session, seen, this.#startedAtMs));
   }
 
   /**
@@ -127,38 +135,39 @@ class Run implements ScriptRun {
    */
   get seed(): number {
     const call = this.#call;
-    return drawn(call, 'seed', () => call.ports.system.random.below(seedsMax));
+    return stableAcrossRetries(call, 'seed', () => call.deps.system.random.below(maxSeeds));
   }
 
   call(args: Buffer[]): CommandReply {
     const entry = this.#call.commands.find(args);
-    if (entry === undefined) return this.#refused(unknownCommand);
+    if (entry === undefined) return this.#countError(unknownCommand);
     const refusal =
-      refusalOf(entry, args, this.#isReadOnly) ??
-      this.#refusalOfUser(entry, args) ??
-      this.#refusalOfNode(entry) ??
-      this.#refusalOfDisk(entry, args);
-    if (refusal !== undefined) return this.#refused(refusal);
-    unitOf(this.#call).setScriptCommand(args);
+      checkCommand(entry, args, this.#isReadOnly) ??
+      this.#checkAcl(entry, args) ??
+      this.#checkNodeWritable(entry) ??
+      this.#checkDiskSpace(entry, args);
+    if (refusal !== undefined) return this.#countError(refusal);
+    currentTransaction(this.#call).setScriptCommand(args);
     const reply =
       entry.row.keys === undefined ? this.#runKeyless(entry, args) : this.#run(entry, args);
-    if (this.#call.session.turnAtMs > this.#lookAtMs) this.#afterLongCommands();
+    if (this.#call.session.lastClockMs > this.#nextCheckAtMs) this.#checkLimitsAfterCommand();
     return reply;
   }
 
   #run(entry: CommandEntry, args: readonly Buffer[]): CommandReply {
-    return runInside(this.#call, entry, args) as CommandReply;
+    return runInTransaction(this.#call, entry, args) as CommandReply;
   }
 
   #runKeyless(entry: CommandEntry, args: readonly Buffer[]): CommandReply {
     try {
       return this.#run(entry, args);
     } catch (error) {
-      const unit = unitOf(this.#call);
-      if (error !== notLoaded || unit.isSpeculative) throw error;
-      const waits = unit.memoize('waits', () => new ScriptWaits(this.#startedAtMs));
+      const txn = currentTransaction(this.#call);
+      if (error !== notLoaded || txn.isSpeculative) throw error;
+      const waits = txn.memoize('waits', () => new ScriptWaits(this.#startedAtMs));
       waits.add(args);
-      if (waits.seemEndless) this.#endAfter(thresholdMs(this.#call.ports), waits.sinceMs);
+      if (waits.isLikelyInfinite)
+        this.#enforceTimeLimit(thresholdMs(this.#call.deps), waits.sinceMs);
       throw error;
     }
   }
@@ -168,35 +177,35 @@ class Run implements ScriptRun {
    * The node can send heartbeats between commands, so the full busy-reply-threshold applies even in
    * a ring.
    */
-  #afterLongCommands(): void {
-    const { ports, session } = this.#call;
-    const unit = unitOf(this.#call);
-    unit.heartbeat(Number.POSITIVE_INFINITY);
-    this.#lookAtMs = session.turnAtMs + lookEveryMs;
-    const tookMs = session.turnAtMs - this.#startedAtMs;
-    if (!unit.isSpeculative) this.#soundMs = tookMs;
+  #checkLimitsAfterCommand(): void {
+    const { deps, session } = this.#call;
+    const txn = currentTransaction(this.#call);
+    txn.heartbeat(Number.POSITIVE_INFINITY);
+    this.#nextCheckAtMs = session.lastClockMs + checkIntervalMs;
+    const elapsedMs = session.lastClockMs - this.#startedAtMs;
+    if (!txn.isSpeculative) this.#nonSpeculativeMs = elapsedMs;
     // A speculative run only discovers which keys to load, so it gets a smaller time budget.
-    else if (tookMs > Math.max(timeInRingMaxMs, 2 * this.#soundMs)) throw notLoaded;
-    if (this.#watch().isOverLimitNow()) throw new RedisError(tooMuchMemory, 'aborted');
-    this.#endAfter(thresholdMs(ports));
+    else if (elapsedMs > Math.max(ringTimeLimitMs, 2 * this.#nonSpeculativeMs)) throw notLoaded;
+    if (this.#memoryWatch().isOverLimitNow()) throw new RedisError(memoryLimitError, 'aborted');
+    this.#enforceTimeLimit(thresholdMs(deps));
   }
 
-  #refused(refusal: ErrorReply): ErrorReply {
-    const { unit, statistics } = this.#call;
-    if (unit?.isRepeating !== true) statistics.answeredError(refusal);
+  #countError(refusal: ErrorReply): ErrorReply {
+    const { txn, statistics } = this.#call;
+    if (txn?.isRepeating !== true) statistics.countError(refusal);
     return refusal;
   }
 
-  #refusalOfUser(entry: CommandEntry, args: readonly Buffer[]): ErrorReply | undefined {
-    const denial = denialFor(this.#call.session, entry, args);
+  #checkAcl(entry: CommandEntry, args: readonly Buffer[]): ErrorReply | undefined {
+    const denial = checkSessionPermissions(this.#call.session, entry, args);
     if (denial === undefined) return undefined;
-    noteDenial(this.#call, entry, denial, 'lua');
-    return new ErrorReply(refusalInScript(denial, args));
+    logAclDenial(this.#call, entry, denial, 'lua');
+    return new ErrorReply(scriptDenialMessage(denial, args));
   }
 
   /** Returns an error for a script's write if the node is currently rejecting writes. */
-  #refusalOfNode({ writes }: CommandEntry): ErrorReply | undefined {
-    const refusal = writes ? this.#call.ports.health.refusal() : undefined;
+  #checkNodeWritable({ writes }: CommandEntry): ErrorReply | undefined {
+    const refusal = writes ? this.#call.deps.health.refusal() : undefined;
     return refusal && new ErrorReply(refusal.text);
   }
 
@@ -204,10 +213,10 @@ class Run implements ScriptRun {
    * As with `maxmemory` in Redis, a script that has written is not refused halfway. If the reserve
    * runs out too, the whole script is rolled back.
    */
-  #refusalOfDisk(entry: CommandEntry, args: readonly Buffer[]): ErrorReply | undefined {
+  #checkDiskSpace(entry: CommandEntry, args: readonly Buffer[]): ErrorReply | undefined {
     if (!entry.writes) return undefined;
-    const { ports, session } = this.#call;
-    const refusal = ports.health.diskRefusal(entry, args, session.db, this.#usesDiskReserve);
+    const { deps, session } = this.#call;
+    const refusal = deps.health.diskFullError(entry, args, session.db, this.#usesDiskReserve);
     if (refusal === undefined) {
       this.#usesDiskReserve = true;
       return undefined;
@@ -219,29 +228,29 @@ class Run implements ScriptRun {
   mayCall(args: Buffer[]): boolean | undefined {
     const { commands, session } = this.#call;
     const entry = commands.find(args);
-    return entry && denialFor(session, entry, args) === undefined;
+    return entry && checkSessionPermissions(session, entry, args) === undefined;
   }
 
   checkpoint(): void {
-    const { unit, ports } = this.#call;
+    const { txn, deps } = this.#call;
     // A speculative run works with guessed values and might never terminate. Allow it as many
     // checkpoints as it passed before, so that each attempt discovers twice as many keys.
-    this.#checkpointsLeft += unit?.isSpeculative === true ? -1 : 1;
+    this.#checkpointsLeft += txn?.isSpeculative === true ? -1 : 1;
     if (this.#checkpointsLeft < 0) throw notLoaded;
-    unit?.heartbeat();
-    if (this.#watch().isOverLimit()) throw new RedisError(tooMuchMemory, 'aborted');
-    this.#endAfter(timeLimitMs(ports));
+    txn?.heartbeat();
+    if (this.#memoryWatch().isOverLimit()) throw new RedisError(memoryLimitError, 'aborted');
+    this.#enforceTimeLimit(timeLimitMs(deps));
   }
 
-  #watch(): ScriptMemoryMonitor {
+  #memoryWatch(): ScriptMemoryMonitor {
     this.#memory ??= new ScriptMemoryMonitor(
-      () => this.#call.ports.server.process().usedMemoryBytes,
+      () => this.#call.deps.server.process().usedMemoryBytes,
     );
     return this.#memory;
   }
 
-  #endAfter(limitMs: number, sinceMs: number = this.#startedAtMs): void {
-    if (this.#call.ports.system.clock.monotonicMs() < sinceMs + limitMs) return;
+  #enforceTimeLimit(limitMs: number, sinceMs: number = this.#startedAtMs): void {
+    if (this.#call.deps.system.clock.monotonicMs() < sinceMs + limitMs) return;
     throw new RedisError(
       `ERR the script ran for more than ${limitMs} ms; it was aborted and ${wireText.rolledBack}`,
       'aborted',
@@ -253,42 +262,42 @@ class Run implements ScriptRun {
   }
 
   log(level: number, message: string): void {
-    const { log } = this.#call.ports.system;
-    if (this.#loggedBytes > logBytesMax) return;
+    const { log } = this.#call.deps.system;
+    if (this.#loggedBytes > maxLogBytes) return;
     this.#loggedBytes += bytesPerLogLine + message.length;
-    const line = this.#loggedBytes > logBytesMax ? logIsFull : message;
+    const line = this.#loggedBytes > maxLogBytes ? logLimitMessage : message;
     const write = (): void => log[logLevels[level] ?? 'notice'](line, { by: 'a script' });
-    unitOf(this.#call).unlessSpeculative(write);
+    currentTransaction(this.#call).unlessSpeculative(write);
   }
 }
 
-const seedsMax = 2 ** 31;
+const maxSeeds = 2 ** 31;
 
-const tooMuchMemory = `ERR the script used more than 1 GB of memory; it was aborted and ${wireText.rolledBack}`;
+const memoryLimitError = `ERR the script used more than 1 GB of memory; it was aborted and ${wireText.rolledBack}`;
 
 /**
  * Maximum log output of one run. The lines are buffered until it ends, and writing them blocks the
  * node.
  */
-const logBytesMax = 4 * 1024 * 1024;
+const maxLogBytes = 4 * 1024 * 1024;
 const bytesPerLogLine = 100;
-const logIsFull = 'script exceeded its log output limit; further lines are dropped';
+const logLimitMessage = 'script exceeded its log output limit; further lines are dropped';
 
 /**
  * Script time limit in a ring. Peers would consider a node down if it stayed silent much longer.
  */
-const timeInRingMaxMs = 500;
+const ringTimeLimitMs = 500;
 
-const lookEveryMs = 20;
+const checkIntervalMs = 20;
 
-function thresholdMs({ settings }: Ports): number {
+function thresholdMs({ settings }: CommandDeps): number {
   return settings.number('busy-reply-threshold') || Number.POSITIVE_INFINITY;
 }
 
-function timeLimitMs(ports: Ports): number {
+function timeLimitMs(ports: CommandDeps): number {
   return Math.min(
     thresholdMs(ports),
-    ports.cluster.severalMembers ? timeInRingMaxMs : Number.POSITIVE_INFINITY,
+    ports.cluster.isMultiNode ? ringTimeLimitMs : Number.POSITIVE_INFINITY,
   );
 }
 
@@ -298,29 +307,33 @@ const logLevels = ['debug', 'verbose', 'notice', 'warning'] as const;
  * Resets and returns the session that a connection's scripts share. SELECT in a script affects only
  * that script, and a script uses RESP2 unless it asks for RESP3.
  */
-function scriptSession(session: Session, seen: SeenContexts | undefined, nowMs: number): Session {
+function scriptSession(
+  session: Session,
+  seen: TrackedContexts | undefined,
+  nowMs: number,
+): Session {
   const { id, address, localAddress, createdAtMs } = session;
-  session.inScripts ??= new Session(id, address, localAddress, createdAtMs);
-  const own = session.inScripts;
-  own.source = 'lua';
-  own.authenticated = true;
-  own.user = session.user;
-  own.caching = session.caching;
-  own.db = session.db;
-  own.r = session.r;
-  own.w = session.w;
-  own.contexts = seen;
-  own.caller = session;
-  own.turnAtMs = nowMs;
-  return own;
+  session.scriptSession ??= new Session(id, address, localAddress, createdAtMs);
+  const inner = session.scriptSession;
+  inner.source = 'lua';
+  inner.authenticated = true;
+  inner.user = session.user;
+  inner.caching = session.caching;
+  inner.db = session.db;
+  inner.r = session.r;
+  inner.w = session.w;
+  inner.contexts = seen;
+  inner.caller = session;
+  inner.lastClockMs = nowMs;
+  return inner;
 }
 
 /** Redis propagates these commands to replicas, so it forbids them in read-only scripts. */
-const asWrites = new Set(['publish', 'spublish', 'pfcount']);
+const propagatedCommands = new Set(['publish', 'spublish', 'pfcount']);
 
 const unknownCommand = new ErrorReply('ERR Unknown Redis command called from script');
 
-function refusalOf(
+function checkCommand(
   entry: CommandEntry,
   args: readonly Buffer[],
   isReadOnly: boolean,
@@ -331,29 +344,29 @@ function refusalOf(
   if (entry.notInScripts) {
     return new ErrorReply('ERR This Redis command is not allowed from script');
   }
-  if (isReadOnly && (entry.writes || asWrites.has(entry.fullName))) {
+  if (isReadOnly && (entry.writes || propagatedCommands.has(entry.fullName))) {
     return new ErrorReply('ERR Write commands are not allowed from read-only scripts.');
   }
   return undefined;
 }
 
-function replyOf(answer: ScriptReply): Reply {
-  if (answer === null || typeof answer !== 'object' || isBytes(answer)) return answer;
-  if (!('kind' in answer)) return answer.map(replyOf);
-  switch (answer.kind) {
+function toReply(result: ScriptReply): Reply {
+  if (result === null || typeof result !== 'object' || isBytes(result)) return result;
+  if (!('kind' in result)) return result.map(toReply);
+  switch (result.kind) {
     case 'simple':
-      return new SimpleString(answer.text);
+      return new SimpleString(result.text);
     case 'error':
-      return new ErrorReply(answer.text, answer.isCounted);
+      return new ErrorReply(result.text, result.isCounted);
     case 'verbatim':
-      return new Verbatim(answer.text);
+      return new Verbatim(result.text);
     case 'double':
-      return new DoubleReply(answer.value);
+      return new DoubleReply(result.value);
     case 'set':
-      return new SetReply(answer.items.map(replyOf));
+      return new SetReply(result.items.map(toReply));
     case 'map':
       return new MapReply(
-        answer.entries.map(([key, value]) => [replyOf(key), replyOf(value)] as const),
+        result.entries.map(([key, value]) => [toReply(key), toReply(value)] as const),
       );
   }
 }
@@ -364,8 +377,8 @@ function replyOf(answer: ScriptReply): Reply {
 // limit.
 
 /** Maximum number of distinct requests tracked. This is enough to SCAN millions of keys. */
-const waitsMax = 1000;
-const repeatsMax = 10;
+const maxWaits = 1000;
+const maxRepeats = 10;
 
 class ScriptWaits {
   /** Start time of the first run that had to wait. */
@@ -379,11 +392,11 @@ class ScriptWaits {
 
   add(request: readonly Buffer[]): void {
     this.#count += 1;
-    if (this.#count <= waitsMax)
+    if (this.#count <= maxWaits)
       this.#requests.add(toHashableString(request.map(mapKey).join(' ')));
   }
 
-  get seemEndless(): boolean {
-    return this.#count - this.#requests.size > repeatsMax;
+  get isLikelyInfinite(): boolean {
+    return this.#count - this.#requests.size > maxRepeats;
   }
 }

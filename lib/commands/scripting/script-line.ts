@@ -12,116 +12,127 @@ import {
   runWithCallbacks,
 } from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import type { Call, Handler } from '../core/command.ts';
-import { delegate } from '../forwarding/delegated.ts';
-import { noteWrite } from '../keyspace/key-notes.ts';
-import { copiedAll } from '../protocol/arguments.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
+import { forwardBatch } from '../forwarding/delegated.ts';
+import { recordWriteForWait } from '../keyspace/key-notes.ts';
+import { copyArguments } from '../protocol/arguments.ts';
 import { RelayedError } from '../protocol/errors.ts';
-import { asUnit, replyOf, untilTurnEnds, within } from '../transactions/together.ts';
+import {
+  atomicHandler,
+  contextInTransaction,
+  createTimeSlicedRunner,
+  runHandlerCatchingErrors,
+} from '../transactions/together.ts';
 
 /** Maximum number of pipelined scripts in one batch. Slow scripts end a batch early. */
-const togetherMax = 100;
+const maxBatchSize = 100;
 
 /** Maximum total size of one client's queued scripts. */
-const waitingBytesMax = 1024 * 1024;
+const maxWaitingBytes = 1024 * 1024;
 
-interface Kind {
+interface ScriptHandlers {
   /** Runs a script inside an open transaction. */
   readonly inside: Handler;
   /** Runs a script as its own transaction. */
   readonly alone: Handler;
 }
 
-interface Waiting {
-  readonly kind: Kind;
+interface QueuedScript {
+  readonly handlers: ScriptHandlers;
   readonly args: readonly Buffer[];
   readonly keys: readonly Buffer[];
-  readonly answer: Deferred<Reply>;
+  readonly result: Deferred<Reply>;
   /** Arrival time on the monotonic clock. */
-  readonly sinceMs: number;
+  readonly queuedAtMs: number;
 }
 
 /**
  * Creates the handler of a script command. In a ring, a connection's pipelined scripts are queued
- * and run in batches. See `asUnit`.
+ * and run in batches. See `atomicHandler`.
  */
-export function inLine(
+export function createQueuedScriptHandler(
   inside: Handler,
   keysOf: (args: readonly Buffer[]) => readonly Buffer[],
-  apart: Handler,
+  crossShard: Handler,
 ): Handler {
-  const kind = { inside, alone: asUnit(inside, keysOf, apart) };
+  const handlers = { inside, alone: atomicHandler(inside, keysOf, crossShard) };
   return (call, args) => {
-    const { session, ports, unit, settledHere } = call;
-    const mayWait = ports.cluster.severalMembers && session.contexts === undefined;
-    if (unit !== undefined || settledHere || !mayWait) return kind.alone(call, args);
-    const line = session.scripts instanceof ScriptLine ? session.scripts : new ScriptLine();
-    session.scripts = line;
-    if (!line.isRunning) return line.begin(call, kind.alone(call, args));
-    const kept = copiedAll(args);
-    const sinceMs = ports.system.clock.monotonicMs();
-    return line.join({ kind, args: kept, keys: keysOf(kept), answer: new Deferred(), sinceMs });
+    const { session, deps, txn, mustRunLocally } = call;
+    const mayQueue = deps.cluster.isMultiNode && session.contexts === undefined;
+    if (txn !== undefined || mustRunLocally || !mayQueue) return handlers.alone(call, args);
+    const queue = session.scripts instanceof ScriptQueue ? session.scripts : new ScriptQueue();
+    session.scripts = queue;
+    if (!queue.isRunning) return queue.begin(call, handlers.alone(call, args));
+    const copiedArgs = copyArguments(args);
+    const queuedAtMs = deps.system.clock.monotonicMs();
+    return queue.enqueue({
+      handlers,
+      args: copiedArgs,
+      keys: keysOf(copiedArgs),
+      result: new Deferred(),
+      queuedAtMs,
+    });
   };
 }
 
-class ScriptLine {
-  #waiting: Waiting[] = [];
+class ScriptQueue {
+  #waiting: QueuedScript[] = [];
   #waitingBytes = 0;
   /**
    * Number of scripts at the head of the queue that must run individually because their batch was
    * aborted.
    */
-  #suspects = 0;
+  #individualRetries = 0;
   /** True while a script is in flight. */
   isRunning = false;
 
   /** True if another script may be queued. */
   get isOpen(): boolean {
-    return this.isRunning && this.#waitingBytes < waitingBytesMax;
+    return this.isRunning && this.#waitingBytes < maxWaitingBytes;
   }
 
-  begin(call: Call, reply: MaybePromise<Reply>): MaybePromise<Reply> {
+  begin(call: CommandContext, reply: MaybePromise<Reply>): MaybePromise<Reply> {
     if (!isPromise(reply)) return reply;
     this.isRunning = true;
-    const goOn = (): void => this.#goOn(call);
-    reply.then(goOn, goOn);
+    const runNext = (): void => this.#runNext(call);
+    reply.then(runNext, runNext);
     return reply;
   }
 
-  join(script: Waiting): MaybePromise<Reply> {
+  enqueue(script: QueuedScript): MaybePromise<Reply> {
     this.#waiting.push(script);
     this.#waitingBytes += bytesOf(script);
-    return script.answer;
+    return script.result;
   }
 
-  #goOn(call: Call): void {
+  #runNext(call: CommandContext): void {
     // Drop the queued scripts of a client that has disconnected.
-    if (call.session.isGone) this.#waiting = [];
-    const scripts = this.#waiting.slice(0, this.#suspects > 0 ? 1 : togetherMax);
+    if (call.session.isDisconnected) this.#waiting = [];
+    const scripts = this.#waiting.slice(0, this.#individualRetries > 0 ? 1 : maxBatchSize);
     this.isRunning = scripts.length > 0;
     if (!this.isRunning) return;
-    const end = (count: number, tell: (answer: Deferred<Reply>, at: number) => void): void => {
+    const end = (count: number, complete: (result: Deferred<Reply>, at: number) => void): void => {
       for (const [at, script] of this.#waiting.splice(0, count).entries()) {
         this.#waitingBytes -= bytesOf(script);
-        tell(script.answer, at);
+        complete(script.result, at);
       }
-      this.#suspects = Math.max(0, this.#suspects - count);
-      this.#goOn(call);
+      this.#individualRetries = Math.max(0, this.#individualRetries - count);
+      this.#runNext(call);
     };
     const failed = (error: unknown): void => {
       // One script can abort the whole batch. Nothing was written, so rerun them one by one.
-      const isOfOne = scripts.length > 1 && hasCode(error, 'aborted');
-      if (isOfOne) this.#suspects = scripts.length;
-      end(isOfOne ? 0 : scripts.length, (answer) => answer.reject(error));
+      const retryIndividually = scripts.length > 1 && hasCode(error, 'aborted');
+      if (retryIndividually) this.#individualRetries = scripts.length;
+      end(retryIndividually ? 0 : scripts.length, (result) => result.reject(error));
     };
-    const heldUp = scripts.filter(({ sinceMs }) => call.ports.health.stoodStillSince(sinceMs));
-    if (heldUp.length > 0) {
-      end(heldUp.length, (answer) => answer.reject(new NotCoordinator()));
+    const stalled = scripts.filter(({ queuedAtMs }) => call.deps.health.stalledSince(queuedAtMs));
+    if (stalled.length > 0) {
+      end(stalled.length, (result) => result.reject(new NotCoordinator()));
       return;
     }
     runWithCallbacks(
-      () => runFirst(call, scripts),
-      (replies) => end(replies.length, (answer, at) => answer.resolve(replies[at] ?? null)),
+      () => runBatch(call, scripts),
+      (replies) => end(replies.length, (result, at) => result.resolve(replies[at] ?? null)),
       failed,
     );
   }
@@ -131,42 +142,51 @@ class ScriptLine {
  * Runs as many scripts from the head of the queue as fit into one time slice, and returns their
  * replies.
  */
-function runFirst(call: Call, scripts: readonly Waiting[]): MaybePromise<readonly Reply[]> {
-  const { session, ports } = call;
+function runBatch(
+  call: CommandContext,
+  scripts: readonly QueuedScript[],
+): MaybePromise<readonly Reply[]> {
+  const { session, deps } = call;
   const { db, r, w } = session;
   const alone = (): MaybePromise<readonly Reply[]> =>
-    andThen(answerOf(call, scripts[0], 'alone'), (reply) => [reply]);
-  if (scripts.length === 1 || !ports.cluster.members.allSupport('script-lines')) return alone();
+    andThen(runOne(call, scripts[0], 'alone'), (reply) => [reply]);
+  if (scripts.length === 1 || !deps.cluster.members.allSupport('script-lines')) return alone();
   const keys = scripts.flatMap((script) => script.keys);
-  const node = ports.keyspace.units.nodeFor(db, keys);
+  const node = deps.keyspace.transactions.nodeFor(db, keys);
   if (node === 'several') return alone();
   if (node !== 'here') {
-    for (const key of keys) noteWrite(call, db, key);
+    for (const key of keys) recordWriteForWait(call, db, key);
     const commands = scripts.map(({ args }) => args);
-    return andThen(delegate(call, node, { watched: [], commands, mayStop: true }), (reply) => {
+    return andThen(forwardBatch(call, node, { watched: [], commands, mayStop: true }), (reply) => {
       if (reply instanceof ErrorReply) throw new RelayedError(reply);
       return Array.isArray(reply) ? reply : scripts.map(() => reply);
     });
   }
   const needs = { keys: keys.map((key) => ({ db, key })), r, w, recipient: session };
-  const inTurn = untilTurnEnds(ports.system, scripts);
-  return ports.keyspace.units.run(
+  const withinTimeSlice = createTimeSlicedRunner(deps.system, scripts);
+  return deps.keyspace.transactions.run(
     needs,
     (unit) => {
-      const inside = within(call, unit);
-      return inTurn((script) => {
+      const inside = contextInTransaction(call, unit);
+      return withinTimeSlice((script) => {
         unit.nextCommand();
-        return unit.once(() => answerOf(inside, script, 'inside'));
+        return unit.once(() => runOne(inside, script, 'inside'));
       });
     },
     alone,
   );
 }
 
-function answerOf(call: Call, script: Waiting | undefined, how: keyof Kind): MaybePromise<Reply> {
-  return script === undefined ? null : replyOf(script.kind[how], call, script.args);
+function runOne(
+  call: CommandContext,
+  script: QueuedScript | undefined,
+  mode: keyof ScriptHandlers,
+): MaybePromise<Reply> {
+  return script === undefined
+    ? null
+    : runHandlerCatchingErrors(script.handlers[mode], call, script.args);
 }
 
-function bytesOf({ args }: Waiting): number {
+function bytesOf({ args }: QueuedScript): number {
   return args.reduce((sum, { length }) => sum + length, 0);
 }

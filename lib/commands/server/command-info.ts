@@ -6,53 +6,53 @@
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { MapReply, type Reply, SetReply, SimpleString } from '../../redis/resp/reply.ts';
-import { categoriesOf } from '../acl/categories.ts';
-import { accessesOf, accessTo, replaces } from '../acl/key-access.ts';
-import type { Call, Command, CommandEntry } from '../core/command.ts';
+import { aclCategoriesOf } from '../acl/categories.ts';
+import { keyAccessAt, keyAccessFlagsOf, overwriteAccess } from '../acl/key-access.ts';
+import type { Command, CommandContext, CommandEntry } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { commandTips, complexities } from '../metadata/command-facts.ts';
-import type { KeyPositions, KeyWord } from '../metadata/command-metadata.ts';
-import { countedKeys } from '../metadata/command-metadata.ts';
-import { isWord } from '../protocol/arguments.ts';
+import { commandComplexities, commandTips } from '../metadata/command-facts.ts';
+import type { KeyPositions, KeywordSpec } from '../metadata/command-metadata.ts';
+import { keysAfterNumkeys } from '../metadata/command-metadata.ts';
+import { isKeyword } from '../protocol/arguments.ts';
 import { parseSyntax, type SyntaxArgument } from './syntax.ts';
 
 /** Ten fields: name, arity, flags, first, last, step, categories, tips, key specs, subcommands. */
-function infoOf(entry: CommandEntry): Reply {
+function commandInfo(entry: CommandEntry): Reply {
   const { row, fullName } = entry;
   const keys = row.keys ?? row.channels;
-  const subcommands = entry.subcommands.entries.map(infoOf);
+  const subcommands = entry.subcommands.entries.map(commandInfo);
   return [
     fullName,
     row.arity,
-    words(row.flags),
+    simpleStringSet(row.flags),
     keys?.first ?? 0,
     keys?.last ?? 0,
     keys?.step ?? 0,
-    words(categoriesOf(entry).map((category) => `@${category}`)),
+    simpleStringSet(aclCategoriesOf(entry).map((category) => `@${category}`)),
     new SetReply(commandTips.get(fullName) ?? []),
     new SetReply([
       ...(keys === undefined ? [] : keySpecs(entry, keys)),
       ...(row.keyCountAt === undefined ? [] : [countedKeySpec(entry, row.keyCountAt)]),
-      ...(row.keysBehind === undefined ? [] : [wordKeySpec(row.keysBehind, halfBehind)]),
-      ...(row.targetsBehind ?? []).map((word) => wordKeySpec(word, oneBehind)),
+      ...(row.keysAfter === undefined ? [] : [keywordKeySpec(row.keysAfter, streamKeysRange)]),
+      ...(row.targetsAfter ?? []).map((word) => keywordKeySpec(word, destinationRange)),
     ]),
     subcommands.length === 0 ? new SetReply([]) : subcommands,
   ];
 }
 
-function words(texts: readonly string[]): SetReply {
+function simpleStringSet(texts: readonly string[]): SetReply {
   return new SetReply(texts.map((text) => new SimpleString(text)));
 }
 
 function keySpecs(entry: CommandEntry, keys: KeyPositions): readonly Reply[] {
-  const known = accessesOf(entry);
+  const known = keyAccessFlagsOf(entry);
   const accesses = entry.row.keyCountAt === undefined ? known : known.slice(0, -1);
   return accesses.map((access, at) => {
     const first = keys.first + at;
     // Each spec covers one key, except the last, which covers all remaining keys.
     const toLast = keys.last < 0 ? keys.last : keys.last - first;
     return new MapReply([
-      ['flags', words(access)],
+      ['flags', simpleStringSet(access)],
       ['begin_search', spec('index', [['index', first]])],
       [
         'find_keys',
@@ -69,7 +69,7 @@ function keySpecs(entry: CommandEntry, keys: KeyPositions): readonly Reply[] {
 /** Builds the key spec for keys that follow a `numkeys` argument. */
 function countedKeySpec(entry: CommandEntry, countAt: number): Reply {
   return new MapReply([
-    ['flags', words(accessesOf(entry).at(-1) ?? [])],
+    ['flags', simpleStringSet(keyAccessFlagsOf(entry).at(-1) ?? [])],
     ['begin_search', spec('index', [['index', countAt]])],
     [
       'find_keys',
@@ -82,7 +82,7 @@ function countedKeySpec(entry: CommandEntry, countAt: number): Reply {
   ]);
 }
 
-interface Behind {
+interface KeywordRange {
   readonly access: readonly string[];
   readonly last: number;
   readonly limit: number;
@@ -92,12 +92,12 @@ interface Behind {
  * Key ranges after a keyword: half of the remaining arguments (STREAMS), or one destination
  * (STORE).
  */
-const halfBehind: Behind = { access: ['RO', 'access'], last: -1, limit: 2 };
-const oneBehind: Behind = { access: replaces, last: 0, limit: 0 };
+const streamKeysRange: KeywordRange = { access: ['RO', 'access'], last: -1, limit: 2 };
+const destinationRange: KeywordRange = { access: overwriteAccess, last: 0, limit: 0 };
 
-function wordKeySpec({ word, from }: KeyWord, { access, last, limit }: Behind): Reply {
+function keywordKeySpec({ word, from }: KeywordSpec, { access, last, limit }: KeywordRange): Reply {
   return new MapReply([
-    ['flags', words(access)],
+    ['flags', simpleStringSet(access)],
     [
       'begin_search',
       spec('keyword', [
@@ -123,18 +123,18 @@ function spec(type: string, fields: readonly (readonly [string, string | number]
   ]);
 }
 
-function docsOf(entry: CommandEntry): Reply {
+function commandDocs(entry: CommandEntry): Reply {
   const { row, fullName, subcommands } = entry;
   const parts = parseSyntax(row.syntax);
   const entries: (readonly [Reply, Reply])[] = [
     ['summary', row.summary],
     ['since', row.since],
     ['group', row.group],
-    ['complexity', complexities.get(fullName) ?? 'O(1)'],
+    ['complexity', commandComplexities.get(fullName) ?? 'O(1)'],
   ];
   if (parts.length > 0) entries.push(['arguments', parts.map(argumentDocs)]);
   if (subcommands.entries.length > 0) {
-    const docs = subcommands.entries.map((sub) => [sub.fullName, docsOf(sub)] as const);
+    const docs = subcommands.entries.map((sub) => [sub.fullName, commandDocs(sub)] as const);
     entries.push(['subcommands', new MapReply(docs)]);
   }
   return new MapReply(entries);
@@ -153,47 +153,47 @@ function argumentDocs(argument: SyntaxArgument): Reply {
   ];
   if (type === 'key') entries.push(['key_spec_index', 0]);
   if (token !== undefined) entries.push(['token', token]);
-  if (flags.length > 0) entries.push(['flags', words(flags)]);
+  if (flags.length > 0) entries.push(['flags', simpleStringSet(flags)]);
   if (parts !== undefined) entries.push(['arguments', parts.map(argumentDocs)]);
   return new MapReply(entries);
 }
 
-function info({ commands }: Call, args: readonly Buffer[]): Reply {
-  if (args.length === 2) return commands.entries.map(infoOf);
+function info({ commands }: CommandContext, args: readonly Buffer[]): Reply {
+  if (args.length === 2) return commands.entries.map(commandInfo);
   return args.slice(2).map((name) => {
-    const entry = commands.named(name.toString());
-    return entry === undefined ? null : infoOf(entry);
+    const entry = commands.findByFullName(name.toString());
+    return entry === undefined ? null : commandInfo(entry);
   });
 }
 
-function docs({ commands }: Call, args: readonly Buffer[]): Reply {
+function docs({ commands }: CommandContext, args: readonly Buffer[]): Reply {
   const chosen =
     args.length === 2
       ? commands.entries
-      : args.slice(2).flatMap((name) => commands.named(name.toString()) ?? []);
-  return new MapReply(chosen.map((entry) => [entry.fullName, docsOf(entry)]));
+      : args.slice(2).flatMap((name) => commands.findByFullName(name.toString()) ?? []);
+  return new MapReply(chosen.map((entry) => [entry.fullName, commandDocs(entry)]));
 }
 
-type Chooses = (entry: CommandEntry) => boolean;
+type CommandFilter = (entry: CommandEntry) => boolean;
 
-function filterOf(kind: Buffer | undefined, value: Buffer): Chooses {
-  if (isWord(kind, 'module')) return () => false;
-  if (isWord(kind, 'aclcat')) {
-    return (entry) => categoriesOf(entry).some((category) => isWord(value, category));
+function parseFilter(kind: Buffer | undefined, value: Buffer): CommandFilter {
+  if (isKeyword(kind, 'module')) return () => false;
+  if (isKeyword(kind, 'aclcat')) {
+    return (entry) => aclCategoriesOf(entry).some((category) => isKeyword(value, category));
   }
-  if (isWord(kind, 'pattern')) {
+  if (isKeyword(kind, 'pattern')) {
     return ({ fullName }) => globMatches(value, Buffer.from(fullName), true);
   }
   throw new RedisError(syntaxError);
 }
 
-function list({ commands }: Call, args: readonly Buffer[]): Reply {
+function list({ commands }: CommandContext, args: readonly Buffer[]): Reply {
   const [, , filterBy, kind, value] = args;
   if (filterBy === undefined) return commands.all.map(({ fullName }) => fullName);
-  if (!isWord(filterBy, 'filterby') || value === undefined || args.length !== 5) {
+  if (!isKeyword(filterBy, 'filterby') || value === undefined || args.length !== 5) {
     throw new RedisError(syntaxError);
   }
-  return commands.all.filter(filterOf(kind, value)).map(({ fullName }) => fullName);
+  return commands.all.filter(parseFilter(kind, value)).map(({ fullName }) => fullName);
 }
 
 const common = { flags: ['loading', 'stale'], group: 'server' } as const;
@@ -261,36 +261,37 @@ const subcommands: readonly Command[] = [
 /** Returns the keys of a request, or throws the same error as Redis if they cannot be extracted. */
 function keysOf(entry: CommandEntry | undefined, request: readonly Buffer[]): readonly Buffer[] {
   if (entry === undefined) throw new RedisError('ERR Invalid command specified');
-  const { keys, keysBehind, keyCountAt, flags } = entry.row;
-  if (keys === undefined && keysBehind === undefined && keyCountAt === undefined) {
+  const { keys, keysAfter, keyCountAt, flags } = entry.row;
+  if (keys === undefined && keysAfter === undefined && keyCountAt === undefined) {
     throw new RedisError('ERR The command has no key arguments');
   }
   if (!entry.accepts(request.length)) {
     throw new RedisError('ERR Invalid number of arguments specified for command');
   }
   const found = entry.keysOf(request);
-  const isWhole = keysBehind === undefined || found.length > 0;
-  if (isWhole && (keyCountAt === undefined || hasAll(request, keyCountAt))) return found;
+  const isComplete = keysAfter === undefined || found.length > 0;
+  if (isComplete && (keyCountAt === undefined || hasValidKeyCount(request, keyCountAt)))
+    return found;
   if (flags.includes('no_mandatory_keys')) return [];
   throw new RedisError('ERR Invalid arguments specified for command');
 }
 
 /** True if `numkeys` is positive and that many keys follow it. */
-function hasAll(request: readonly Buffer[], countAt: number): boolean {
-  const { length } = countedKeys(request, countAt);
+function hasValidKeyCount(request: readonly Buffer[], countAt: number): boolean {
+  const { length } = keysAfterNumkeys(request, countAt);
   return length > 0 && length === Number(request[countAt]);
 }
 
-function getKeys({ commands }: Call, args: readonly Buffer[]): Reply {
+function getKeys({ commands }: CommandContext, args: readonly Buffer[]): Reply {
   const request = args.slice(2);
   return keysOf(commands.find(request), request);
 }
 
-function getKeysAndFlags({ commands }: Call, args: readonly Buffer[]): Reply {
+function getKeysAndFlags({ commands }: CommandContext, args: readonly Buffer[]): Reply {
   const request = args.slice(2);
   const entry = commands.find(request) as CommandEntry;
   return keysOf(entry, request).map((key, at) => {
-    const access = accessTo(entry, at, request);
+    const access = keyAccessAt(entry, at, request);
     return [key, new SetReply(access.map((flag) => new SimpleString(flag)))];
   });
 }
@@ -304,6 +305,6 @@ export const commandCommands: readonly Command[] = [
     summary: 'Get array of command details',
     syntax: '',
     subcommands,
-    handler: ({ commands }) => commands.entries.map(infoOf),
+    handler: ({ commands }) => commands.entries.map(commandInfo),
   },
 ];

@@ -7,20 +7,20 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
 import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
-import type { Call, Command } from '../core/command.ts';
+import type { Command, CommandContext } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { isEnabledFor } from './protected-actions.ts';
+import { isProtectedActionAllowed } from './protected-actions.ts';
 
-function get({ ports }: Call, args: readonly Buffer[]): Reply {
+function get({ deps }: CommandContext, args: readonly Buffer[]): Reply {
   const patterns = args.slice(2);
-  const named = ports.settings.all().filter(([name]) => {
+  const named = deps.settings.all().filter(([name]) => {
     const text = Buffer.from(name);
     return patterns.some((pattern) => globMatches(pattern, text, true));
   });
   return new MapReply(named.map(([name, value]) => [name, encodeLossless(value)]));
 }
 
-function set({ ports, session }: Call, args: readonly Buffer[]): Reply {
+function set({ deps, session }: CommandContext, args: readonly Buffer[]): Reply {
   if (args.length % 2 !== 0) throw new RedisError(syntaxError);
   const pairs: (readonly [string, string])[] = [];
   for (let at = 2; at + 1 < args.length; at += 2) {
@@ -28,34 +28,34 @@ function set({ ports, session }: Call, args: readonly Buffer[]): Reply {
     pairs.push([decodeLossless(name).toLowerCase(), decodeLossless(value)]);
   }
   const isProtected = pairs.some(([name]) => name === 'dbfilename');
-  if (isProtected && !isEnabledFor({ ports, session }, 'enable-protected-configs')) {
+  if (isProtected && !isProtectedActionAllowed({ deps, session }, 'enable-protected-configs')) {
     throw new RedisError(
       "ERR CONFIG SET failed (possibly related to argument 'dbfilename') - " +
         "can't set protected config",
     );
   }
-  ports.settings.set(pairs);
+  deps.settings.set(pairs);
   return ok;
 }
 
-function resetStatistics({ ports, statistics, commands }: Call): Reply {
+function resetStatistics({ deps, statistics, commands }: CommandContext): Reply {
   statistics.reset();
   for (const { counters } of commands.all) counters.reset();
-  const { traffic } = ports.connections;
+  const { traffic } = deps.connections;
   traffic.connectionsReceived = 0;
   traffic.connectionsRejected = 0;
   traffic.bytesRead = 0;
   traffic.bytesWritten = 0;
   traffic.outputLimitDisconnections = 0;
   traffic.queryLimitDisconnections = 0;
-  ports.metrics.resetStatistics();
+  deps.metrics.resetStatistics();
   return ok;
 }
 
-function rewrite({ ports }: Call): Reply {
-  const { file, lines, defaultLine } = ports.connections.users;
-  ports.settings.rewrite(file === undefined ? lines : [], defaultLine);
-  ports.system.log.notice('the configuration file has been rewritten');
+function rewrite({ deps }: CommandContext): Reply {
+  const { file, lines, defaultLine } = deps.connections.users;
+  deps.settings.rewrite(file === undefined ? lines : [], defaultLine);
+  deps.system.log.notice('the configuration file has been rewritten');
   return ok;
 }
 

@@ -1,37 +1,39 @@
 /** MONITOR, SLOWLOG and LATENCY: diagnostics for a running server. */
 import { RedisError } from '../../base/errors.ts';
 import { MapReply, noReply, ok, type Reply, Verbatim } from '../../redis/resp/reply.ts';
-import type { Call, Command, CommandEntry } from '../core/command.ts';
+import type { Command, CommandContext, CommandEntry } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { integerWithin } from '../protocol/arguments.ts';
+import { parseIntegerInRange } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
 
-function monitor({ session, ports, diagnostics, batched }: Call): Reply {
+function monitor({ session, deps, diagnostics, batched }: CommandContext): Reply {
   if (batched) throw new RedisError("ERR MONITOR isn't allowed for DENY BLOCKING client");
-  const client = ports.connections.clients.byId(session.id);
+  const client = deps.connections.clients.byId(session.id);
   if (client === undefined || session.isMonitor) return noReply;
   diagnostics.monitor(client);
   return ok;
 }
 
-const usualCount = 10;
+const defaultCount = 10;
 
-function slowest({ diagnostics }: Call, args: readonly Buffer[]): Reply {
+function slowLogGet({ diagnostics }: CommandContext, args: readonly Buffer[]): Reply {
   const text = 'ERR count should be greater than or equal to -1';
-  const [, , given] = args;
+  const [, , countArgument] = args;
   if (args.length > 3) throw new RedisError(wrongSubcommand('slowlog', args[1]));
   const count =
-    given === undefined ? usualCount : integerWithin(given, -1, Number.MAX_SAFE_INTEGER, text);
+    countArgument === undefined
+      ? defaultCount
+      : parseIntegerInRange(countArgument, -1, Number.MAX_SAFE_INTEGER, text);
   const { entries } = diagnostics.slowLog;
   return entries
     .slice(0, count < 0 ? entries.length : count)
     .map((entry) => [
-      ...[entry.id, entry.atSeconds, entry.tookUs],
+      ...[entry.id, entry.atSeconds, entry.durationUs],
       ...[entry.args, entry.address, entry.name],
     ]);
 }
 
-function doctor({ diagnostics }: Call): Reply {
+function doctor({ diagnostics }: CommandContext): Reply {
   const { latency } = diagnostics;
   if (!latency.isOn) {
     return new Verbatim(
@@ -53,9 +55,10 @@ function doctor({ diagnostics }: Call): Reply {
   return new Verbatim(`${[...lines, advice].join('\n')}\n`);
 }
 
-function histogram({ commands }: Call, args: readonly Buffer[]): Reply {
-  const asked = args.slice(2).map((name) => commands.named(`${name}`));
-  const found = args.length > 2 ? asked.flatMap((entry) => withSubcommands(entry)) : commands.all;
+function histogram({ commands }: CommandContext, args: readonly Buffer[]): Reply {
+  const requested = args.slice(2).map((name) => commands.findByFullName(`${name}`));
+  const found =
+    args.length > 2 ? requested.flatMap((entry) => withSubcommands(entry)) : commands.all;
   return new MapReply(
     found
       .filter(({ counters }) => counters.durations.count > 0)
@@ -73,14 +76,17 @@ function withSubcommands(entry: CommandEntry | undefined): readonly CommandEntry
   return entry === undefined ? [] : [entry, ...entry.subcommands.entries];
 }
 
-function resetLatency({ diagnostics: { latency } }: Call, args: readonly Buffer[]): Reply {
+function resetLatency(
+  { diagnostics: { latency } }: CommandContext,
+  args: readonly Buffer[],
+): Reply {
   const events = args.length > 2 ? args.slice(2).map(String) : latency.events;
-  return events.filter((event) => latency.forget(event)).length;
+  return events.filter((event) => latency.reset(event)).length;
 }
 
 const common = { group: 'server' } as const;
 const logFlags = ['admin', 'loading', 'stale'] as const;
-const operator = ['admin', 'noscript', 'loading', 'stale'] as const;
+const adminFlags = ['admin', 'noscript', 'loading', 'stale'] as const;
 
 const slowLogSubcommands: readonly Command[] = [
   {
@@ -91,7 +97,7 @@ const slowLogSubcommands: readonly Command[] = [
     since: '2.2.12',
     summary: "Get the slow log's entries",
     syntax: '[count]',
-    handler: slowest,
+    handler: slowLogGet,
   },
   {
     ...common,
@@ -124,7 +130,7 @@ const latencySubcommands: readonly Command[] = [
     ...common,
     name: 'latest',
     arity: 2,
-    flags: operator,
+    flags: adminFlags,
     since: '2.8.13',
     summary: 'Return the latest latency samples for all events',
     syntax: '',
@@ -137,7 +143,7 @@ const latencySubcommands: readonly Command[] = [
     ...common,
     name: 'history',
     arity: 3,
-    flags: operator,
+    flags: adminFlags,
     since: '2.8.13',
     summary: 'Return timestamp-latency samples for the event',
     syntax: 'event',
@@ -148,7 +154,7 @@ const latencySubcommands: readonly Command[] = [
     ...common,
     name: 'reset',
     arity: -2,
-    flags: operator,
+    flags: adminFlags,
     since: '2.8.13',
     summary: 'Reset latency data for one or more events',
     syntax: '[event [event ...]]',
@@ -158,7 +164,7 @@ const latencySubcommands: readonly Command[] = [
     ...common,
     name: 'doctor',
     arity: 2,
-    flags: operator,
+    flags: adminFlags,
     since: '2.8.13',
     summary: 'Return a human readable latency analysis report',
     syntax: '',
@@ -168,7 +174,7 @@ const latencySubcommands: readonly Command[] = [
     ...common,
     name: 'histogram',
     arity: -2,
-    flags: operator,
+    flags: adminFlags,
     since: '7.0.0',
     summary: 'Return the cumulative distribution of command latencies',
     syntax: '[command [command ...]]',
@@ -182,7 +188,7 @@ export const diagnosticCommands: readonly Command[] = [
     ...common,
     name: 'monitor',
     arity: 1,
-    flags: operator,
+    flags: adminFlags,
     since: '1.0.0',
     summary: 'Listen for all requests received by the server in real time',
     syntax: '',

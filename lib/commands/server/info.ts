@@ -7,16 +7,16 @@
 import { andThen, type MaybePromise } from '../../base/later.ts';
 import { formatHumanSize } from '../../base/units.ts';
 import { type Reply, Verbatim } from '../../redis/resp/reply.ts';
-import type { Call } from '../core/command.ts';
+import type { CommandContext } from '../core/command.ts';
 import type { InfoFields } from '../core/ports.ts';
 import { redisVersion } from '../protocol/redis-version.ts';
-import { isCluster } from '../settings/settings.ts';
+import { isClusterEnabled } from '../settings/settings.ts';
 
 interface Section {
   readonly title: string;
   /** True for sections that a plain INFO leaves out. */
   readonly onlyOnDemand?: true;
-  readonly fields: (call: Call) => MaybePromise<InfoFields>;
+  readonly fields: (call: CommandContext) => MaybePromise<InfoFields>;
 }
 
 /** The sections by lower-case name, in the order of INFO. */
@@ -24,7 +24,7 @@ const sections: { readonly [name: string]: Section } = {
   server: { title: 'Server', fields: serverFields },
   clients: { title: 'Clients', fields: clientFields },
   memory: { title: 'Memory', fields: memoryFields },
-  persistence: { title: 'Persistence', fields: ({ ports }) => ports.metrics.persistence() },
+  persistence: { title: 'Persistence', fields: ({ deps }) => deps.metrics.persistence() },
   stats: { title: 'Stats', fields: statsFields },
   replication: { title: 'Replication', fields: replicationFields },
   cpu: { title: 'CPU', fields: cpuFields },
@@ -34,92 +34,93 @@ const sections: { readonly [name: string]: Section } = {
   latencystats: { title: 'Latencystats', onlyOnDemand: true, fields: latencyStatistics },
   cluster: {
     title: 'Cluster',
-    fields: ({ ports }) => [['cluster_enabled', isCluster(ports) ? 1 : 0]],
+    fields: ({ deps }) => [['cluster_enabled', isClusterEnabled(deps) ? 1 : 0]],
   },
   keyspace: { title: 'Keyspace', fields: keyspaceFields },
-  dynamo: { title: 'Dynamo', fields: ({ ports }) => ports.metrics.dynamo() },
+  dynamo: { title: 'Dynamo', fields: ({ deps }) => deps.metrics.dynamo() },
 };
 
-export function info(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
-  const chosen = chosenSections(args.slice(1).map((name) => name.toString().toLowerCase()));
+export function info(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+  const chosen = selectSections(args.slice(1).map((name) => name.toString().toLowerCase()));
   const texts = chosen.map(({ title, fields }) =>
-    andThen(fields(call), (lines) => `# ${title}\r\n${lines.map(line).join('')}`),
+    andThen(fields(call), (lines) => `# ${title}\r\n${lines.map(formatLine).join('')}`),
   );
   return andThen(Promise.all(texts), (ready) => new Verbatim(ready.join('\r\n')));
 }
 
 /** The fields of a plain INFO that this node can report without querying its peers. */
-export async function localFields(call: Call): Promise<InfoFields> {
-  const local = chosenSections([]).filter(({ fields }) => fields !== keyspaceFields);
+export async function localInfoFields(call: CommandContext): Promise<InfoFields> {
+  const local = selectSections([]).filter(({ fields }) => fields !== keyspaceFields);
   return (await Promise.all(local.map(({ fields }) => fields(call)))).flat();
 }
 
-function chosenSections(names: readonly string[]): readonly Section[] {
+function selectSections(names: readonly string[]): readonly Section[] {
   const all = names.includes('all') || names.includes('everything');
-  const usual = names.length === 0 || names.includes('default');
+  const useDefaults = names.length === 0 || names.includes('default');
   return Object.entries(sections)
     .filter(
-      ([name, { onlyOnDemand }]) => all || names.includes(name) || (usual && onlyOnDemand !== true),
+      ([name, { onlyOnDemand }]) =>
+        all || names.includes(name) || (useDefaults && onlyOnDemand !== true),
     )
     .map(([, section]) => section);
 }
 
-function line([name, value]: readonly [string, string | number]): string {
+function formatLine([name, value]: readonly [string, string | number]): string {
   return `${name}:${value}\r\n`;
 }
 
-function serverFields({ ports }: Call): InfoFields {
-  const facts = ports.server.process();
-  const nowMs = ports.system.clock.wallMs();
+function serverFields({ deps }: CommandContext): InfoFields {
+  const stats = deps.server.process();
+  const nowMs = deps.system.clock.wallMs();
   return [
     ['redis_version', redisVersion],
     ['redis_git_sha1', '00000000'],
     ['redis_git_dirty', 0],
-    ['redis_mode', isCluster(ports) ? 'cluster' : 'standalone'],
-    ['redynamo_version', ports.server.version],
-    ['node_version', facts.nodeVersion],
-    ['os', facts.os],
+    ['redis_mode', isClusterEnabled(deps) ? 'cluster' : 'standalone'],
+    ['redynamo_version', deps.server.version],
+    ['node_version', stats.nodeVersion],
+    ['os', stats.os],
     ['arch_bits', 64],
-    ['process_id', facts.processId],
-    ['run_id', ports.server.runId],
-    ['tcp_port', ports.server.clientPort],
+    ['process_id', stats.processId],
+    ['run_id', deps.server.runId],
+    ['tcp_port', deps.server.clientPort],
     ['server_time_usec', nowMs * 1000],
-    ['uptime_in_seconds', Math.floor(facts.uptimeMs / 1000)],
-    ['uptime_in_days', Math.floor(facts.uptimeMs / 86_400_000)],
-    ['executable', facts.executable],
-    ['config_file', facts.configFile],
+    ['uptime_in_seconds', Math.floor(stats.uptimeMs / 1000)],
+    ['uptime_in_days', Math.floor(stats.uptimeMs / 86_400_000)],
+    ['executable', stats.executable],
+    ['config_file', stats.configFile],
   ];
 }
 
-function clientFields({ ports, statistics, pause, notifier }: Call): InfoFields {
+function clientFields({ deps, statistics, pause, notifier }: CommandContext): InfoFields {
   return [
-    ['connected_clients', ports.connections.clients.count],
+    ['connected_clients', deps.connections.clients.count],
     ['cluster_connections', 0],
-    ['maxclients', ports.settings.number('maxclients')],
+    ['maxclients', deps.settings.number('maxclients')],
     ['blocked_clients', statistics.blockedClients + pause.count],
     ['tracking_clients', notifier.caches.count],
   ];
 }
 
-function memoryFields({ ports, scripts }: Call): InfoFields {
-  const facts = ports.server.process();
+function memoryFields({ deps, scripts }: CommandContext): InfoFields {
+  const stats = deps.server.process();
   return [
-    ['used_memory', facts.usedMemoryBytes],
-    ['used_memory_human', formatHumanSize(facts.usedMemoryBytes)],
-    ['used_memory_rss', facts.residentBytes],
-    ['used_memory_rss_human', formatHumanSize(facts.residentBytes)],
-    ['used_memory_peak', facts.peakMemoryBytes],
-    ['used_memory_peak_human', formatHumanSize(facts.peakMemoryBytes)],
+    ['used_memory', stats.usedMemoryBytes],
+    ['used_memory_human', formatHumanSize(stats.usedMemoryBytes)],
+    ['used_memory_rss', stats.residentBytes],
+    ['used_memory_rss_human', formatHumanSize(stats.residentBytes)],
+    ['used_memory_peak', stats.peakMemoryBytes],
+    ['used_memory_peak_human', formatHumanSize(stats.peakMemoryBytes)],
     // Lua scripts do not have a separate heap.
     ['used_memory_lua', 0],
     ['used_memory_lua_human', formatHumanSize(0)],
     ['number_of_cached_scripts', scripts.count],
-    ['total_system_memory', facts.totalSystemMemoryBytes],
-    ['total_system_memory_human', formatHumanSize(facts.totalSystemMemoryBytes)],
+    ['total_system_memory', stats.totalSystemMemoryBytes],
+    ['total_system_memory_human', formatHumanSize(stats.totalSystemMemoryBytes)],
     ['maxmemory', 0],
     ['maxmemory_human', '0B'],
     ['maxmemory_policy', 'noeviction'],
-    ['mem_fragmentation_ratio', ratio(facts.residentBytes, facts.usedMemoryBytes)],
+    ['mem_fragmentation_ratio', ratio(stats.residentBytes, stats.usedMemoryBytes)],
   ];
 }
 
@@ -127,10 +128,10 @@ function ratio(part: number, whole: number): string {
   return (whole > 0 ? part / whole : 0).toFixed(2);
 }
 
-function statsFields({ ports, statistics, notifier }: Call): InfoFields {
+function statsFields({ deps, statistics, notifier }: CommandContext): InfoFields {
   const tracking = notifier.caches.totals();
-  const { pubsub, traffic } = ports.connections;
-  const { system } = ports;
+  const { pubsub, traffic } = deps.connections;
+  const { system } = deps;
   return [
     ['total_connections_received', traffic.connectionsReceived],
     ['total_commands_processed', statistics.commands],
@@ -143,7 +144,7 @@ function statsFields({ ports, statistics, notifier }: Call): InfoFields {
     ['sync_full', 0],
     ['sync_partial_ok', 0],
     ['sync_partial_err', 0],
-    ['expired_keys', ports.metrics.expiredKeys()],
+    ['expired_keys', deps.metrics.expiredKeys()],
     ['evicted_keys', 0],
     ['evicted_clients', 0],
     ['keyspace_hits', statistics.keyspaceHits],
@@ -161,11 +162,11 @@ function statsFields({ ports, statistics, notifier }: Call): InfoFields {
   ];
 }
 
-function replicationFields({ ports }: Call): InfoFields {
+function replicationFields({ deps }: CommandContext): InfoFields {
   return [
     ['role', 'master'],
     ['connected_slaves', 0],
-    ['master_replid', ports.server.runId],
+    ['master_replid', deps.server.runId],
     ['master_replid2', '0'.repeat(40)],
     ['master_repl_offset', 0],
     ['second_repl_offset', -1],
@@ -173,11 +174,11 @@ function replicationFields({ ports }: Call): InfoFields {
   ];
 }
 
-function cpuFields({ ports }: Call): InfoFields {
-  const facts = ports.server.process();
+function cpuFields({ deps }: CommandContext): InfoFields {
+  const stats = deps.server.process();
   return [
-    ['used_cpu_sys', facts.systemCpuSeconds.toFixed(6)],
-    ['used_cpu_user', facts.userCpuSeconds.toFixed(6)],
+    ['used_cpu_sys', stats.systemCpuSeconds.toFixed(6)],
+    ['used_cpu_user', stats.userCpuSeconds.toFixed(6)],
     ['used_cpu_sys_children', '0.000000'],
     ['used_cpu_user_children', '0.000000'],
   ];
@@ -190,8 +191,11 @@ export interface KeyCounts {
 }
 
 /** Counts the keys of each non-empty database. In a ring this queries the other members. */
-export async function countKeys({ ports, coordinator }: Call): Promise<readonly KeyCounts[]> {
-  const length = isCluster(ports) ? 1 : ports.settings.number('databases');
+export async function countKeys({
+  deps,
+  coordinator,
+}: CommandContext): Promise<readonly KeyCounts[]> {
+  const length = isClusterEnabled(deps) ? 1 : deps.settings.number('databases');
   const databases = Array.from({ length }, (_, db) => db);
   const counts = await Promise.all(databases.map((db) => coordinator.counts(db)));
   return counts
@@ -199,14 +203,14 @@ export async function countKeys({ ports, coordinator }: Call): Promise<readonly 
     .filter(({ keys }) => keys > 0);
 }
 
-async function keyspaceFields(call: Call): Promise<InfoFields> {
+async function keyspaceFields(call: CommandContext): Promise<InfoFields> {
   return (await countKeys(call)).map(({ db, keys, expires }) => [
     `db${db}`,
     `keys=${keys},expires=${expires},avg_ttl=0`,
   ]);
 }
 
-function commandStatistics({ commands }: Call): InfoFields {
+function commandStatistics({ commands }: CommandContext): InfoFields {
   return commands.all
     .filter(({ counters }) => counters.calls + counters.rejected > 0)
     .map(({ fullName, counters }) => {
@@ -220,7 +224,7 @@ function commandStatistics({ commands }: Call): InfoFields {
     });
 }
 
-function latencyStatistics({ commands, ports: { settings } }: Call): InfoFields {
+function latencyStatistics({ commands, deps: { settings } }: CommandContext): InfoFields {
   if (settings.number('latency-tracking') === 0) return [];
   const percentiles = settings.text('latency-tracking-info-percentiles').match(/\S+/g) ?? [];
   return commands.all
@@ -231,6 +235,6 @@ function latencyStatistics({ commands, ports: { settings } }: Call): InfoFields 
     ]);
 }
 
-function errorStatistics({ statistics }: Call): InfoFields {
+function errorStatistics({ statistics }: CommandContext): InfoFields {
   return statistics.errorsByCode().map(([code, count]) => [`errorstat_${code}`, `count=${count}`]);
 }

@@ -1,9 +1,9 @@
 /** The command layer's contribution to `/metrics`. */
-import type { Call } from '../core/command.ts';
+import type { CommandContext } from '../core/command.ts';
 import type { CommandCounters } from '../diagnostics/statistics.ts';
-import { countKeys, type KeyCounts, localFields } from './info.ts';
+import { countKeys, type KeyCounts, localInfoFields } from './info.ts';
 
-export interface Measures {
+export interface CommandMetrics {
   /** INFO fields by name, without the keyspace section. */
   readonly info: ReadonlyMap<string, string | number>;
   readonly errors: readonly (readonly [code: string, count: number])[];
@@ -13,9 +13,9 @@ export interface Measures {
   countKeys(): Promise<readonly KeyCounts[]>;
 }
 
-export async function measure(call: Call): Promise<Measures> {
+export async function collectCommandMetrics(call: CommandContext): Promise<CommandMetrics> {
   return {
-    info: new Map(await localFields(call)),
+    info: new Map(await localInfoFields(call)),
     errors: call.statistics.errorsByCode(),
     commands: call.commands.all.filter(({ counters }) => counters.calls + counters.rejected > 0),
     countKeys: () => countKeys(call),

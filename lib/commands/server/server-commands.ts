@@ -2,19 +2,19 @@
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, type MaybePromise } from '../../base/later.ts';
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
-import { type Call, type Command, drawn } from '../core/command.ts';
+import { type Command, type CommandContext, stableAcrossRetries } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { isWord } from '../protocol/arguments.ts';
+import { isKeyword } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
 import { info } from './info.ts';
-import { isEnabledFor } from './protected-actions.ts';
+import { isProtectedActionAllowed } from './protected-actions.ts';
 import { waitCommand } from './wait.ts';
 
-function time(call: Call): Reply {
+function time(call: CommandContext): Reply {
   // Read the clock again on each transaction attempt, because other clients may have stored later
   // times. Reuse the previous value only if the script derives key names from it.
-  const isKept = (): boolean => call.unit?.hasDiverged === true;
-  const nowUs = drawn(call, 'time', () => call.ports.server.timeUs(), isKept);
+  const shouldReuse = (): boolean => call.txn?.hasDiverged === true;
+  const nowUs = stableAcrossRetries(call, 'time', () => call.deps.server.timeUs(), shouldReuse);
   return [String(Math.floor(nowUs / 1e6)), String(nowUs % 1e6)];
 }
 
@@ -24,30 +24,30 @@ const debugNotAllowed =
   'file, and then restart the server.';
 
 /** DEBUG SLEEP blocks only the calling connection. Other clients are still served. */
-function debug({ session, ports }: Call, args: readonly Buffer[]): MaybePromise<Reply> {
-  if (!isEnabledFor({ ports, session }, 'enable-debug-command')) {
+function debug({ session, deps }: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+  if (!isProtectedActionAllowed({ deps, session }, 'enable-debug-command')) {
     throw new RedisError(debugNotAllowed);
   }
   const [, word, duration] = args;
-  if (!isWord(word, 'sleep') || duration === undefined || args.length > 3) {
+  if (!isKeyword(word, 'sleep') || duration === undefined || args.length > 3) {
     throw new RedisError(wrongSubcommand('debug', word));
   }
   const seconds = Number(duration.toString());
   const slept = new Deferred<Reply>();
-  ports.system.timers.after(Math.min(Math.max(seconds || 0, 0), sleepSecondsMax) * 1000, () =>
+  deps.system.timers.after(Math.min(Math.max(seconds || 0, 0), maxSleepSeconds) * 1000, () =>
     slept.resolve(new SimpleString('OK')),
   );
   return slept;
 }
 
-const sleepSecondsMax = 86_400;
+const maxSleepSeconds = 86_400;
 
 /**
  * Accepts REPLICAOF NO ONE as a no-op. Admin scripts use it to promote a server, and every node is
  * already a master.
  */
-function replicaOf(_: Call, [, host, port]: readonly Buffer[]): Reply {
-  if (isWord(host, 'no') && isWord(port, 'one')) return new SimpleString('OK');
+function replicaOf(_: CommandContext, [, host, port]: readonly Buffer[]): Reply {
+  if (isKeyword(host, 'no') && isKeyword(port, 'one')) return new SimpleString('OK');
   throw new RedisError(
     'ERR master-replica replication is not supported; to join a ring, configure seeds ' +
       'HOST:PEERPORT',

@@ -28,10 +28,10 @@ const integerNames = new RegExp(
 
 export function parseSyntax(syntax: string): readonly SyntaxArgument[] {
   const words = syntax.match(/\.\.\.|[[\]<>|]|[^\s[\]<>|]+/g) ?? [];
-  return new Reader(words).whole();
+  return new SyntaxParser(words).whole();
 }
 
-class Reader {
+class SyntaxParser {
   readonly #words: readonly string[];
   #at = 0;
 
@@ -41,7 +41,7 @@ class Reader {
 
   whole(): readonly SyntaxArgument[] {
     const [first = [], ...others] = this.#choices();
-    return others.length === 0 ? first : [grouped([first, ...others])];
+    return others.length === 0 ? first : [groupChoices([first, ...others])];
   }
 
   /** Parses up to the end, a closing bracket, `|` or `...`. */
@@ -70,17 +70,18 @@ class Reader {
     const { choices, repeats } = this.#bracket();
     const [only = []] = choices;
     const repeated = before.slice(-only.length);
-    const again =
+    const isRepetition =
       repeats && only.length > 0 && only.every(({ name }, at) => name === repeated[at]?.name);
-    if (again) {
+    if (isRepetition) {
       const repeatsToken = only.length === 1 && only[0]?.token !== undefined;
       const whole = {
-        ...grouped([repeated]),
+        ...groupChoices([repeated]),
         multiple: true,
         ...(repeatsToken && { repeatsToken }),
       };
       before.splice(-only.length, only.length, whole);
-    } else before.push({ ...grouped(choices), optional: true, ...(repeats && { multiple: true }) });
+    } else
+      before.push({ ...groupChoices(choices), optional: true, ...(repeats && { multiple: true }) });
   }
 
   #bracket(): { choices: readonly (readonly SyntaxArgument[])[]; repeats: boolean } {
@@ -101,11 +102,11 @@ class Reader {
   /** Parses a placeholder, a token, a token with its value, or `<a | b>`. */
   #single(): SyntaxArgument {
     const word = this.#peek() ?? '';
-    if (word === '<') return grouped(this.#bracket().choices);
+    if (word === '<') return groupChoices(this.#bracket().choices);
     this.#at += 1;
     if (!isToken.test(word)) return placeholder(word);
     const next = this.#peek();
-    if (next === '<') return { ...grouped(this.#bracket().choices), token: word };
+    if (next === '<') return { ...groupChoices(this.#bracket().choices), token: word };
     if (next !== undefined && /^[a-z]/.test(next)) {
       this.#at += 1;
       return { ...placeholder(next), token: word };
@@ -121,19 +122,19 @@ function placeholder(name: string): SyntaxArgument {
 }
 
 /** Combines alternative argument sequences into a single argument. */
-function grouped(choices: readonly (readonly SyntaxArgument[])[]): SyntaxArgument {
+function groupChoices(choices: readonly (readonly SyntaxArgument[])[]): SyntaxArgument {
   const alternatives = choices.map(blockOf);
   const [first] = alternatives;
   if (first !== undefined && alternatives.length === 1) return first;
-  return { name: joined(alternatives), type: 'oneof', parts: alternatives };
+  return { name: joinNames(alternatives), type: 'oneof', parts: alternatives };
 }
 
 function blockOf(sequence: readonly SyntaxArgument[]): SyntaxArgument {
   const [first] = sequence;
   if (first !== undefined && sequence.length === 1) return first;
-  return { name: joined(sequence), type: 'block', parts: sequence };
+  return { name: joinNames(sequence), type: 'block', parts: sequence };
 }
 
-function joined(parts: readonly SyntaxArgument[]): string {
+function joinNames(parts: readonly SyntaxArgument[]): string {
   return parts.map(({ name }) => name).join('_');
 }

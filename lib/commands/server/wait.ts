@@ -10,64 +10,66 @@
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/later.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
-import type { Call, Command } from '../core/command.ts';
-import { argument, clampedInteger } from '../protocol/arguments.ts';
+import type { Command, CommandContext } from '../core/command.ts';
+import { argument, parseClampedInteger } from '../protocol/arguments.ts';
 
 /** Polling backs off exponentially, because an owner may be down for a long time. */
-const firstStepMs = 25;
-const stepGrowth = 1.125;
-const stepMsMax = 1000;
-const timeoutMsMax = 2 ** 31 - 1;
+const initialPollMs = 25;
+const backoffFactor = 1.125;
+const maxPollMs = 1000;
+const maxTimeoutMs = 2 ** 31 - 1;
 
-async function wait(call: Call, args: readonly Buffer[]): Promise<Reply> {
-  const wanted = clampedInteger(argument(args, 1));
-  const timeoutMs = timeoutOf(argument(args, 2));
-  const { session, coordinator, ports, batched } = call;
-  const { timers } = ports.system;
+async function wait(call: CommandContext, args: readonly Buffer[]): Promise<Reply> {
+  const required = parseClampedInteger(argument(args, 1));
+  const timeoutMs = parseTimeout(argument(args, 2));
+  const { session, coordinator, deps, batched } = call;
+  const { timers } = deps.system;
   const membersCount = coordinator.quorum(session.db).n;
   const replicasCount = () =>
-    Math.max(0, (session.written?.fewestHolders(membersCount) ?? membersCount) - 1);
+    Math.max(0, (session.written?.minReplicaCount(membersCount) ?? membersCount) - 1);
 
-  const ask = () => session.written?.ask(coordinator, wanted + 1, membersCount);
+  const poll = () => session.written?.poll(coordinator, required + 1, membersCount);
 
-  const isHopeless = wanted >= membersCount;
-  let isOver = batched || (timeoutMs === 0 && isHopeless);
-  let refusal: ErrorReply | undefined;
+  const isUnsatisfiable = required >= membersCount;
+  let isDone = batched || (timeoutMs === 0 && isUnsatisfiable);
+  let unblockError: ErrorReply | undefined;
   let next = new Deferred<unknown>();
   const end = (reply?: Reply) => {
-    if (reply instanceof ErrorReply) refusal = reply;
-    isOver = true;
+    if (reply instanceof ErrorReply) unblockError = reply;
+    isDone = true;
     next.resolve(undefined);
   };
   session.wait = { on: 'members', end };
-  const stays = session.onLeave(end);
-  const deadline = isOver || timeoutMs === 0 ? undefined : timers.after(timeoutMs, end);
+  const removeListener = session.onDisconnect(end);
+  const deadline = isDone || timeoutMs === 0 ? undefined : timers.after(timeoutMs, end);
   try {
-    for (let stepMs = firstStepMs; ; stepMs = Math.min(stepMs * stepGrowth, stepMsMax)) {
+    for (let pollMs = initialPollMs; ; pollMs = Math.min(pollMs * backoffFactor, maxPollMs)) {
       next = new Deferred();
-      next.resolveWith(ask);
+      next.resolveWith(poll);
       await next;
-      if (isOver || replicasCount() >= wanted) break;
+      if (isDone || replicasCount() >= required) break;
       // A client that has half-closed its connection gets a reply only if the wait has a timeout.
-      if (!session.mayWait && timeoutMs === 0) return session.giveUp();
+      if (!session.mayBlock && timeoutMs === 0) return session.closeWithoutReply();
       next = new Deferred();
-      const step = isHopeless ? undefined : timers.after(stepMs, () => next.resolve(undefined));
+      const pollTimer = isUnsatisfiable
+        ? undefined
+        : timers.after(pollMs, () => next.resolve(undefined));
       await next;
-      step?.cancel();
+      pollTimer?.cancel();
     }
   } finally {
     session.wait = undefined;
     deadline?.cancel();
-    stays();
+    removeListener();
   }
-  return refusal ?? replicasCount();
+  return unblockError ?? replicasCount();
 }
 
-function timeoutOf(text: Buffer): number {
+function parseTimeout(text: Buffer): number {
   const notATimeout = 'ERR timeout is not an integer or out of range';
-  const timeoutMs = clampedInteger(text, notATimeout);
+  const timeoutMs = parseClampedInteger(text, notATimeout);
   if (timeoutMs < 0) throw new RedisError('ERR timeout is negative');
-  return Math.min(timeoutMs, timeoutMsMax);
+  return Math.min(timeoutMs, maxTimeoutMs);
 }
 
 export const waitCommand: Command = {

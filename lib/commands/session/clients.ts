@@ -4,7 +4,7 @@ import type { Reply } from '../../redis/resp/reply.ts';
 import type { Session } from './session.ts';
 
 /** Buffer usage and idle time of one connection, for CLIENT LIST. */
-export interface ClientUse {
+export interface ClientUsage {
   /** File descriptor, or -1 if there is none. */
   readonly fd: number;
   /** Size of the buffered input that has not been parsed. */
@@ -19,12 +19,12 @@ export interface ClientUse {
 
 export interface Client extends Subscriber {
   readonly session: Session;
-  use(): ClientUse;
+  use(): ClientUsage;
   /**
    * Like `push`, but sends the message after the replies to all requests that have started. It does
    * not wait for a command that is blocked on a key.
    */
-  pushBehind(message: Reply): void;
+  pushAfterReplies(message: Reply): void;
   /** Closes the connection, either immediately or after sending its pending replies. */
   kill(when: 'now' | 'after-replies'): void;
 }
@@ -32,14 +32,14 @@ export interface Client extends Subscriber {
 /** The connections of this node, oldest first. */
 export interface Clients {
   /** Makes all future client ids greater than `id`. */
-  numberAbove(id: number): void;
+  startIdsAfter(id: number): void;
   all(): readonly Client[];
   byId(id: number): Client | undefined;
   readonly count: number;
 }
 
 /** Client traffic counters since startup or the last CONFIG RESETSTAT. */
-export interface Traffic {
+export interface TrafficCounters {
   connectionsReceived: number;
   connectionsRejected: number;
   bytesRead: number;

@@ -15,48 +15,48 @@ import { addListener, Deferred, type Listener } from '../../base/later.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
 
 /** Commands with the same access path and routing version cannot overtake each other. */
-export interface Way {
+export interface CommandRoute {
   readonly path: AccessPath;
-  /** See `ClusterPort.wayChanges`. */
-  readonly changes: number;
+  /** See `ClusterDeps.routingVersion`. */
+  readonly routingVersion: number;
 }
 
 /**
  * Maximum total size of a connection's requests that are waiting for earlier commands on their
  * keys.
  */
-const waitingBytesMax = 1024 * 1024;
+const maxWaitingBytes = 1024 * 1024;
 /**
  * Maximum total argument count of the expensive commands in flight. A command's timeout runs from
  * its start, and an owner processes about 10,000 elements per second, so most of a thousand large
  * SADDs would otherwise time out.
  */
-const argumentsMax = 4000;
+const maxInFlightArguments = 4000;
 /** A command with more arguments than this counts as expensive. */
-const fewArguments = 10;
+const maxCheapArguments = 10;
 /**
  * Minimum weight of a transaction, in arguments. Transactions read before they write, so on busy
  * machines many of a thousand concurrent HSETs would time out.
  */
-const unitArguments = 12;
+const minTransactionWeight = 12;
 
 /**
  * A group of concurrent commands with the same key and route. The next group starts once all of
  * them have completed.
  */
-class Flight implements HashTableItem<Flight>, Listener<unknown> {
+class InFlightGroup implements HashTableItem<InFlightGroup>, Listener<unknown> {
   readonly hash32: number;
-  readonly way: Way;
-  next: Flight | undefined;
-  readonly #all: ChainedHashTable<Flight>;
+  readonly route: CommandRoute;
+  next: InFlightGroup | undefined;
+  readonly #all: ChainedHashTable<InFlightGroup>;
   /** The barrier of the most recent command that had to wait. Cleared when that command starts. */
-  #turn: Deferred<void> | undefined;
-  #over: Deferred<void> | undefined;
-  #open = 0;
+  #barrier: Deferred<void> | undefined;
+  #drained: Deferred<void> | undefined;
+  #pendingCount = 0;
 
-  constructor(hash32: number, way: Way, all: ChainedHashTable<Flight>) {
+  constructor(hash32: number, route: CommandRoute, all: ChainedHashTable<InFlightGroup>) {
     this.hash32 = hash32;
-    this.way = way;
+    this.route = route;
     this.#all = all;
   }
 
@@ -64,33 +64,33 @@ class Flight implements HashTableItem<Flight>, Listener<unknown> {
    * Returns the barrier that the next command on `route` must wait for, if any. Commands that share
    * a barrier start in the same tick, so they are routed identically.
    */
-  turnOf(way: Way): Deferred<void> | undefined {
-    if (this.goes(way)) return this.#turn;
-    this.#over ??= new Deferred();
-    return this.#over;
+  barrierFor(route: CommandRoute): Deferred<void> | undefined {
+    if (this.hasRoute(route)) return this.#barrier;
+    this.#drained ??= new Deferred();
+    return this.#drained;
   }
 
-  goes({ path, changes }: Way): boolean {
-    return path === this.way.path && changes === this.way.changes;
+  hasRoute({ path, routingVersion }: CommandRoute): boolean {
+    return path === this.route.path && routingVersion === this.route.routingVersion;
   }
 
-  join(reply: PromiseLike<unknown>, turn: Deferred<void> | undefined): void {
-    this.#open += 1;
+  join(reply: PromiseLike<unknown>, barrier: Deferred<void> | undefined): void {
+    this.#pendingCount += 1;
     addListener(reply, this);
-    if (turn === undefined || turn === this.#turn) return;
-    this.#turn = turn;
-    void turn.then(() => {
-      if (this.#turn === turn) this.#turn = undefined;
+    if (barrier === undefined || barrier === this.#barrier) return;
+    this.#barrier = barrier;
+    void barrier.then(() => {
+      if (this.#barrier === barrier) this.#barrier = undefined;
     });
   }
 
   onValue(): void {
-    this.#open -= 1;
-    if (this.#open > 0) return;
+    this.#pendingCount -= 1;
+    if (this.#pendingCount > 0) return;
     this.#all.remove(this);
-    const over = this.#over;
+    const drained = this.#drained;
     // Resolve in a microtask, so that a long chain of waiting commands does not overflow the stack.
-    if (over !== undefined) void Promise.resolve().then(() => over.resolve());
+    if (drained !== undefined) void Promise.resolve().then(() => drained.resolve());
   }
 
   onError(): void {
@@ -100,35 +100,35 @@ class Flight implements HashTableItem<Flight>, Listener<unknown> {
 
 export class KeysInFlight {
   /** The most recent command group of each key. */
-  readonly #flights = new ChainedHashTable<Flight>();
+  readonly #groups = new ChainedHashTable<InFlightGroup>();
   /** Total size of the commands that are waiting for earlier ones. */
   waitingBytes = 0;
   /** Total argument count of the expensive commands in flight. */
   #argumentCount = 0;
 
   get isEmpty(): boolean {
-    return this.#flights.size === 0;
+    return this.#groups.size === 0;
   }
 
   /** True if a limit is exceeded, so the next command must wait for all pending replies. */
-  get isCrowded(): boolean {
-    return this.waitingBytes > waitingBytesMax || this.#argumentCount > argumentsMax;
+  get isSaturated(): boolean {
+    return this.waitingBytes > maxWaitingBytes || this.#argumentCount > maxInFlightArguments;
   }
 
   /**
    * Returns a barrier that resolves once a command can start without overtaking another, or
    * undefined if it can start now.
    */
-  turnOf(way: Way, keys: readonly Buffer[]): Deferred<void> | undefined {
+  barrierFor(route: CommandRoute, keys: readonly Buffer[]): Deferred<void> | undefined {
     if (this.isEmpty) return undefined;
     let first: Deferred<void> | undefined;
     let others: Set<Deferred<void>> | undefined;
     for (const key of keys) {
-      const turn = this.#latest(hashOf(key))?.turnOf(way);
-      first ??= turn;
-      if (turn === undefined || turn === first) continue;
+      const barrier = this.#latest(hashOf(key))?.barrierFor(route);
+      first ??= barrier;
+      if (barrier === undefined || barrier === first) continue;
       others ??= new Set();
-      others.add(turn);
+      others.add(barrier);
     }
     if (others === undefined) return first;
     const all = new Deferred<void>();
@@ -138,24 +138,25 @@ export class KeysInFlight {
 
   /** Tracks a command until its reply is ready. `barrier` is the result of `barrierFor`. */
   add(
-    way: Way,
+    route: CommandRoute,
     keys: readonly Buffer[],
     reply: PromiseLike<unknown>,
-    turn: Deferred<void> | undefined,
+    barrier: Deferred<void> | undefined,
   ): void {
     for (const key of keys) {
       const hash32 = hashOf(key);
       const latest = this.#latest(hash32);
-      const flight = latest?.goes(way) === true ? latest : this.#begin(hash32, way, latest);
-      flight.join(reply, turn);
+      const group =
+        latest?.hasRoute(route) === true ? latest : this.#startGroup(hash32, route, latest);
+      group.join(reply, barrier);
     }
   }
 
   /** Charges a command's argument count against the in-flight limit until its reply is ready. */
-  weigh(path: AccessPath, argumentCount: number, reply: PromiseLike<unknown>): void {
-    const mayBeUnit = path === 'unit' || path === 'edit';
-    const weight = mayBeUnit ? Math.max(argumentCount, unitArguments) : argumentCount;
-    if (weight <= fewArguments) return;
+  addWeight(path: AccessPath, argumentCount: number, reply: PromiseLike<unknown>): void {
+    const mayBeTransaction = path === 'unit' || path === 'edit';
+    const weight = mayBeTransaction ? Math.max(argumentCount, minTransactionWeight) : argumentCount;
+    if (weight <= maxCheapArguments) return;
     this.#argumentCount += weight;
     const end = (): void => {
       this.#argumentCount -= weight;
@@ -163,15 +164,19 @@ export class KeysInFlight {
     addListener(reply, { onValue: end, onError: end });
   }
 
-  #latest(hash32: number): Flight | undefined {
-    return this.#flights.find(hash32, always, undefined);
+  #latest(hash32: number): InFlightGroup | undefined {
+    return this.#groups.find(hash32, always, undefined);
   }
 
-  #begin(hash32: number, way: Way, before: Flight | undefined): Flight {
-    const flight = new Flight(hash32, way, this.#flights);
-    if (before !== undefined) this.#flights.remove(before);
-    this.#flights.add(flight);
-    return flight;
+  #startGroup(
+    hash32: number,
+    route: CommandRoute,
+    before: InFlightGroup | undefined,
+  ): InFlightGroup {
+    const group = new InFlightGroup(hash32, route, this.#groups);
+    if (before !== undefined) this.#groups.remove(before);
+    this.#groups.add(group);
+    return group;
   }
 }
 

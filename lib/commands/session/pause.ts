@@ -7,7 +7,7 @@ import { Deferred } from '../../base/later.ts';
 import type { Timer, Timers } from '../../base/runtime/ports.ts';
 import type { Session } from './session.ts';
 
-export class Pause {
+export class ClientPause {
   readonly #timers: Timers;
   /** Which commands are paused. `write` covers every command that may write, including scripts. */
   #mode: 'none' | 'write' | 'all' = 'none';
@@ -15,7 +15,7 @@ export class Pause {
   #isShuttingDown = false;
   #endAtMs = 0;
   #timer: Timer | undefined;
-  #over = new Deferred<void>();
+  #resumed = new Deferred<void>();
   /** Connections with a paused command. Their later commands must wait too. */
   readonly #waiting = new Set<Session>();
 
@@ -24,21 +24,21 @@ export class Pause {
   }
 
   /** Resolves when the current pause ends. */
-  get over(): Deferred<void> {
-    return this.#over;
+  get resumed(): Deferred<void> {
+    return this.#resumed;
   }
 
-  get isOn(): boolean {
+  get isActive(): boolean {
     return this.#mode !== 'none' || this.#isShuttingDown;
   }
 
   /** Number of paused connections. */
   get count(): number {
-    return [...this.#waiting].filter((session) => !session.isGone).length;
+    return [...this.#waiting].filter((session) => !session.isDisconnected).length;
   }
 
   /** True if the command must wait for `resumed`. Its connection is then marked as paused. */
-  holds(session: Session, mayWrite: boolean): boolean {
+  mustWait(session: Session, mayWrite: boolean): boolean {
     if (this.#mode === 'none' && !this.#isShuttingDown) return false;
     const held = this.#mode === 'all' || mayWrite || this.#waiting.has(session);
     if (held) this.#waiting.add(session);
@@ -72,8 +72,8 @@ export class Pause {
   /** Waiting commands are admitted again, and wait again if another pause still applies. */
   #release(): void {
     this.#waiting.clear();
-    const ended = this.#over;
-    this.#over = new Deferred<void>();
+    const ended = this.#resumed;
+    this.#resumed = new Deferred<void>();
     ended.resolve();
   }
 }

@@ -11,28 +11,28 @@ import { isPromise, type MaybePromise } from '../../base/later.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { type DatabaseKey, databaseKeyId } from '../../replication/transactions/unit.ts';
 
-export const trackedKeysMax = 1000;
+export const maxTrackedKeys = 1000;
 
 const tooManyKeys =
-  `ERR this connection tracks ${trackedKeysMax} keys, which is the limit; reset it ` +
+  `ERR this connection tracks ${maxTrackedKeys} keys, which is the limit; reset it ` +
   'with DYN.CONTEXT TRACK OFF and ON, or use DYN.GET and DYN.PUT, which need no ' +
   'tracking';
 
-export class SeenContexts {
+export class TrackedContexts {
   readonly #seen = new Map<string, VersionVector>();
-  readonly #before: SeenContexts | undefined;
+  readonly #parent: TrackedContexts | undefined;
   #last: MaybePromise<unknown> = undefined;
 
-  constructor(before?: SeenContexts) {
-    this.#before = before;
+  constructor(parent?: TrackedContexts) {
+    this.#parent = parent;
   }
 
   /** Creates an overlay for a transaction, which may be restarted. `adopt` merges it back. */
-  fork(): SeenContexts {
-    return new SeenContexts(this);
+  fork(): TrackedContexts {
+    return new TrackedContexts(this);
   }
 
-  adopt(fork: SeenContexts): void {
+  adopt(fork: TrackedContexts): void {
     for (const [key, seen] of fork.#seen) this.#seen.set(key, seen);
   }
 
@@ -44,21 +44,21 @@ export class SeenContexts {
   }
 
   /** Returns the key's context, or undefined if this connection has not read or written it. */
-  recall(target: DatabaseKey): VersionVector | undefined {
-    return this.#seen.get(databaseKeyId(target.db, target.key)) ?? this.#before?.recall(target);
+  get(target: DatabaseKey): VersionVector | undefined {
+    return this.#seen.get(databaseKeyId(target.db, target.key)) ?? this.#parent?.get(target);
   }
 
-  remember({ db, key }: DatabaseKey, seen: VersionVector): void {
+  set({ db, key }: DatabaseKey, seen: VersionVector): void {
     this.#seen.set(databaseKeyId(db, key), seen);
   }
 
   /** Throws if tracking the key would exceed the limit. Call this before accessing the key. */
-  admit(key: DatabaseKey): void {
-    if (this.#size < trackedKeysMax || this.recall(key) !== undefined) return;
+  checkCapacity(key: DatabaseKey): void {
+    if (this.#size < maxTrackedKeys || this.get(key) !== undefined) return;
     throw new RedisError(tooManyKeys);
   }
 
   get #size(): number {
-    return this.#seen.size + (this.#before === undefined ? 0 : this.#before.#size);
+    return this.#seen.size + (this.#parent === undefined ? 0 : this.#parent.#size);
   }
 }

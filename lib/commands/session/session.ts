@@ -4,7 +4,7 @@ import { type Reply, ReplySequence } from '../../redis/resp/reply.ts';
 import type { PopRecipient, UnackedPop } from '../../replication/transactions/unit.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import type { KeysInFlight } from './in-flight.ts';
-import type { SeenContexts } from './seen-contexts.ts';
+import type { TrackedContexts } from './seen-contexts.ts';
 import type { User } from './users.ts';
 import type { WrittenKeys } from './written-keys.ts';
 
@@ -15,7 +15,7 @@ export interface QueuedRequest {
 }
 
 /** A key and its version at the time of WATCH. Equal versions imply equal visible states. */
-export interface Watched {
+export interface WatchedKey {
   readonly db: number;
   readonly key: Buffer;
   readonly version: string;
@@ -57,7 +57,7 @@ export class Session implements PopRecipient {
    * command. 0 outside the slice. This lets a pipeline read the clock once per command instead of
    * twice.
    */
-  turnAtMs = 0;
+  lastClockMs = 0;
   /** The origin that MONITOR shows for this session's commands. */
   source: string;
   /** Lowercase full name, such as `client|list`. Empty before the first command. */
@@ -91,7 +91,7 @@ export class Session implements PopRecipient {
    * False once the client has half-closed the connection or the server is stopping. A blocked
    * command then ends without a reply, as in Redis.
    */
-  mayWait = true;
+  mayBlock = true;
   /** True while a request is held by CLIENT PAUSE. */
   isPaused = false;
 
@@ -102,9 +102,9 @@ export class Session implements PopRecipient {
   /** The approximate memory of the queue, limited by client-query-buffer-limit. */
   queuedBytes = 0;
   /** If true, EXEC runs only as many queued commands as fit into one time slice. */
-  queueMayStop = false;
+  allowPartialExec = false;
   /** The keys under WATCH, indexed by `databaseKeyId`. */
-  watched = new Map<string, Watched>();
+  watched = new Map<string, WatchedKey>();
 
   /** Undefined until the client first subscribes. */
   subscriptions: ClientSubscriptions | undefined;
@@ -113,16 +113,16 @@ export class Session implements PopRecipient {
   isMonitor = false;
 
   /** Client-side caching options, set by CLIENT TRACKING ON. */
-  caching: Caching | undefined;
+  caching: TrackingState | undefined;
 
   /** Quorum overrides from DYN.QUORUM. Undefined means the node's default. */
   r: number | undefined;
   w: number | undefined;
   /** The causal context last seen for each key. Set by DYN.CONTEXT TRACK ON. */
-  contexts: SeenContexts | undefined;
+  contexts: TrackedContexts | undefined;
 
   /** The internal session in which this connection's scripts run their commands. */
-  inScripts: Session | undefined;
+  scriptSession: Session | undefined;
   /** For an internal session, such as a script's, the client session that it acts for. */
   caller: Session | undefined;
 
@@ -140,16 +140,16 @@ export class Session implements PopRecipient {
    * Pops whose replies have not been written to the client yet. If undefined, a pop is acknowledged
    * as soon as its reply is ready.
    */
-  parcels: UnackedPop[] | undefined;
+  unackedPops: UnackedPop[] | undefined;
   /** True if the client is connected to another node, which forwarded its commands. */
   isRemote = false;
   /**
    * True if the forwarding node handles statistics, the slow log and MONITOR for these commands.
    */
-  isCountedElsewhere = false;
+  isCountedByOrigin = false;
 
-  #isGone = false;
-  #leavers: Set<() => void> | undefined;
+  #isDisconnected = false;
+  #disconnectListeners: Set<() => void> | undefined;
 
   constructor(id: number, address: string, localAddress: string, nowMonotonicMs: number) {
     this.id = id;
@@ -159,8 +159,8 @@ export class Session implements PopRecipient {
     this.createdAtMs = nowMonotonicMs;
   }
 
-  get isGone(): boolean {
-    return this.#isGone;
+  get isDisconnected(): boolean {
+    return this.#isDisconnected;
   }
 
   /** True if CLIENT LIST should show the client as blocked. */
@@ -172,40 +172,40 @@ export class Session implements PopRecipient {
    * Calls `run` when the client disconnects, or immediately if it already has. Used to clean up
    * blocked commands and per-connection resources. Returns a function that removes the listener.
    */
-  onLeave(run: () => void): () => void {
-    if (this.#isGone) run();
-    this.#leavers ??= new Set();
-    this.#leavers.add(run);
-    return () => void this.#leavers?.delete(run);
+  onDisconnect(run: () => void): () => void {
+    if (this.#isDisconnected) run();
+    this.#disconnectListeners ??= new Set();
+    this.#disconnectListeners.add(run);
+    return () => void this.#disconnectListeners?.delete(run);
   }
 
   /**
    * Ends a command that is not allowed to block. The connection closes without sending a reply or
    * running later commands.
    */
-  giveUp(): Reply {
+  closeWithoutReply(): Reply {
     this.closing = true;
     return new ReplySequence([]);
   }
 
-  addPop(parcel: UnackedPop): void {
-    if (this.#isGone) this.#miss(parcel);
-    else if (this.parcels === undefined) parcel.confirm();
-    else this.parcels.push(parcel);
+  addPop(pop: UnackedPop): void {
+    if (this.#isDisconnected) this.#handleUndeliveredPop(pop);
+    else if (this.unackedPops === undefined) pop.confirm();
+    else this.unackedPops.push(pop);
   }
 
   /** Acknowledges the first `count` pops, after their replies have been written. */
-  confirmParcels(count: number): void {
-    for (const parcel of this.parcels?.splice(0, count) ?? []) parcel.confirm();
+  acknowledgePops(count: number): void {
+    for (const pop of this.unackedPops?.splice(0, count) ?? []) pop.confirm();
   }
 
   /** Marks the connection as closed and runs the disconnect listeners. */
-  leave(): void {
-    if (this.#isGone) return;
-    this.#isGone = true;
-    for (const parcel of this.parcels?.splice(0) ?? []) this.#miss(parcel);
-    for (const run of this.#leavers ?? []) run();
-    this.#leavers = undefined;
+  disconnect(): void {
+    if (this.#isDisconnected) return;
+    this.#isDisconnected = true;
+    for (const pop of this.unackedPops?.splice(0) ?? []) this.#handleUndeliveredPop(pop);
+    for (const run of this.#disconnectListeners ?? []) run();
+    this.#disconnectListeners = undefined;
   }
 
   /**
@@ -213,17 +213,17 @@ export class Session implements PopRecipient {
    * nothing for a client that is no longer waiting. Any other pop stands even if its reply is never
    * read, since later commands may depend on it.
    */
-  #miss(parcel: UnackedPop): void {
-    if (this.wait === undefined) parcel.confirm();
-    else parcel.requeue();
+  #handleUndeliveredPop(pop: UnackedPop): void {
+    if (this.wait === undefined) pop.confirm();
+    else pop.requeue();
   }
 }
 
-export type CachingMode = 'default' | 'optin' | 'optout' | 'bcast';
+export type TrackingMode = 'default' | 'optin' | 'optout' | 'bcast';
 
 /** The options of CLIENT TRACKING ON. */
-export interface Caching {
-  readonly mode: CachingMode;
+export interface TrackingState {
+  readonly mode: TrackingMode;
   readonly prefixes: readonly Buffer[];
   readonly noLoop: boolean;
   /** Id of the client that receives the invalidations, or 0 if they are not redirected. */
@@ -243,6 +243,6 @@ export function isSubscribed({ subscriptions }: Session): boolean {
  * True for a subscribed RESP2 client. Its commands are restricted, because RESP2 cannot distinguish
  * messages from replies.
  */
-export function takesOnlyMessages(session: Session): boolean {
+export function isResp2Subscriber(session: Session): boolean {
   return session.protocol === 2 && isSubscribed(session);
 }

@@ -26,7 +26,7 @@ import { parseAclFile } from '../../redis/acl/user-lines.ts';
 import type { Settings } from '../settings/settings.ts';
 
 /** The identity and authentication state of a session. */
-interface Login {
+interface AuthState {
   readonly id: number;
   readonly address: string;
   readonly localAddress: string;
@@ -40,7 +40,7 @@ export class User {
   /**
    * The permissions that requests are checked against, or undefined if the user is unrestricted.
    */
-  limits: UserPermissions | undefined;
+  restrictions: UserPermissions | undefined;
   #rights: UserPermissions;
   #description: string | undefined;
   #permissions: string | undefined;
@@ -61,7 +61,7 @@ export class User {
     this.#rights = rights;
     this.#description = undefined;
     this.#permissions = undefined;
-    this.limits = hasFullAccess(rights, this.#catalogue) ? undefined : rights;
+    this.restrictions = hasFullAccess(rights, this.#catalogue) ? undefined : rights;
   }
 
   /** The user's rules in ACL LIST format. */
@@ -77,22 +77,22 @@ export class User {
     const portable = (selector: Selector): Selector => ({ ...selector, newerRules: new Map() });
     const [own, ...others] = this.#rights.selectors;
     const selectors = [portable(own), ...others.map(portable)] as const;
-    const known = { ...this.#rights, passwords: [], nopass: false, selectors };
-    this.#permissions = `${this.name} ${describePermissions(known, this.#catalogue)}`;
+    const portableRights = { ...this.#rights, passwords: [], nopass: false, selectors };
+    this.#permissions = `${this.name} ${describePermissions(portableRights, this.#catalogue)}`;
     return this.#permissions;
   }
 
   /** True if the user is enabled and needs no password. */
-  get isOpen(): boolean {
+  get isPasswordless(): boolean {
     return this.#rights.isEnabled && this.#rights.nopass;
   }
 }
 
 /** Throws an error for an invalid ACL rule. */
-export type OnRuleError = (refused: string, reason: string) => never;
+export type RuleErrorHandler = (rule: string, reason: string) => never;
 
 /** Access to the file named by the `aclfile` directive. */
-export interface UsersFile {
+export interface AclFile {
   /** Used in error messages. */
   readonly path: string;
   /** Throws a descriptive Error if the file cannot be read. */
@@ -101,54 +101,57 @@ export interface UsersFile {
   write(bytes: Buffer): void;
 }
 
-export const defaultName = 'default';
-const everything = ['+@all', '~*', '&*', 'on'];
+export const defaultUserName = 'default';
+const allowAllRules = ['+@all', '~*', '&*', 'on'];
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 
 /** Formats the user as the arguments of a `user` directive. */
-function lineOf({ name, description }: User): string {
+function formatUserLine({ name, description }: User): string {
   return decodeLossless(latin1(`${name} ${description}`));
 }
 
-export class Users {
+export class UserRegistry {
   /** The user of connections that have not authenticated explicitly. */
   readonly default: User;
   readonly catalogue: AclCatalogue;
   readonly log = new DenialLog();
   /** Undefined if users are defined in the configuration instead of an ACL file. */
-  readonly file: UsersFile | undefined;
+  readonly file: AclFile | undefined;
   readonly #byName = new Map<string, User>();
   readonly #settings: Settings;
   readonly #hashes: Hashes;
   readonly #serverLog: Log;
   /** Caches the last result of `remoteUser`. */
-  #visitor: { readonly permissions: string; readonly user: User } | undefined;
+  #lastRemoteUser: { readonly permissions: string; readonly user: User } | undefined;
   /** Called when the default user is set to be enabled without a password. */
-  onOpen: () => void = noop;
+  onDefaultPasswordless: () => void = noop;
 
   /** Throws a RedisError if the ACL file or a `user` directive is invalid. */
   constructor(
     settings: Settings,
     { hashes, log }: Pick<System, 'hashes' | 'log'>,
     catalogue: AclCatalogue,
-    file?: UsersFile,
+    file?: AclFile,
   ) {
     this.#settings = settings;
     this.#hashes = hashes;
     this.#serverLog = log;
     this.catalogue = catalogue;
     this.file = file;
-    this.default = this.set(defaultName, this.#plainDefault());
+    this.default = this.set(defaultUserName, this.#initialDefaultRights());
     if (file !== undefined) this.load(file);
     for (const line of settings.text('user').split('\n')) if (line !== '') this.#add(line);
     settings.onChange('requirepass', () => {
       const { rights } = this.default;
-      this.set(defaultName, this.#ruled(rights, ['resetpass', ...this.#passwordRules()]));
+      this.set(
+        defaultUserName,
+        this.#applyOrThrow(rights, ['resetpass', ...this.#passwordRules()]),
+      );
     });
   }
 
-  get #terms(): AclRuleContext {
+  get #ruleContext(): AclRuleContext {
     return {
       catalogue: this.catalogue,
       sha256: (text) => this.#hashes.sha256(latin1(text)).toString('hex'),
@@ -157,8 +160,11 @@ export class Users {
   }
 
   /** Returns the default user's permissions when only `requirepass` is configured. */
-  #plainDefault(): UserPermissions {
-    return this.#ruled(defaultPermissions(this.#terms), [...everything, ...this.#passwordRules()]);
+  #initialDefaultRights(): UserPermissions {
+    return this.#applyOrThrow(defaultPermissions(this.#ruleContext), [
+      ...allowAllRules,
+      ...this.#passwordRules(),
+    ]);
   }
 
   #passwordRules(): readonly string[] {
@@ -166,56 +172,59 @@ export class Users {
     return [password === '' ? 'nopass' : `>${password}`];
   }
 
-  #ruled(rights: UserPermissions, rules: readonly string[]): UserPermissions {
-    return applyAclRules(rights, rules, this.#terms, (refused, reason) => {
-      throw new RedisError(`ERR ${latin1(refused)}: ${reason}`);
+  #applyOrThrow(rights: UserPermissions, rules: readonly string[]): UserPermissions {
+    return applyAclRules(rights, rules, this.#ruleContext, (rule, reason) => {
+      throw new RedisError(`ERR ${latin1(rule)}: ${reason}`);
     });
   }
 
   #add(line: string): void {
     const [name = '', ...words] = encodeLossless(line).toString('latin1').split(' ');
     const { rules } = joinSelectors(words);
-    this.set(name, this.#ruled(defaultPermissions(this.#terms), rules), rules);
+    this.set(name, this.#applyOrThrow(defaultPermissions(this.#ruleContext), rules), rules);
   }
 
   /** The `user` directives for all users, omitting the default user if it is unmodified. */
   get lines(): readonly string[] {
-    const plain = new User(defaultName, this.#plainDefault(), this.catalogue);
+    const plain = new User(defaultUserName, this.#initialDefaultRights(), this.catalogue);
     return this.all
       .filter((user) => user !== this.default || user.description !== plain.description)
-      .map(lineOf);
+      .map(formatUserLine);
   }
 
   /** The `user` directive for the default user, even if it is unmodified. */
   get defaultLine(): string {
-    return lineOf(this.default);
+    return formatUserLine(this.default);
   }
 
   /**
    * Replaces all users with those in the ACL file and returns the removed users. Throws a
    * RedisError if the file is invalid.
    */
-  load(file: UsersFile): readonly User[] {
+  load(file: AclFile): readonly User[] {
     const path = encodeLossless(file.path).toString('latin1');
-    const { users, errors } = parseAclFile(file.read().toString('latin1'), path, this.#terms);
+    const { users, errors } = parseAclFile(file.read().toString('latin1'), path, this.#ruleContext);
     if (errors.length > 0) {
       throw new RedisError(
         `ERR ${latin1(errors.join(' '))} WARNING: ACL errors detected, no change to the ` +
           'previously active ACL rules was performed',
       );
     }
-    const gone = this.all.filter((user) => user !== this.default && !users.has(user.name));
-    for (const { name } of gone) this.remove(name);
+    const removed = this.all.filter((user) => user !== this.default && !users.has(user.name));
+    for (const { name } of removed) this.remove(name);
     // As in Redis, requirepass is ignored when an ACL file is used.
-    if (!users.has(defaultName)) {
-      const rights = this.#ruled(defaultPermissions(this.#terms), [...everything, 'nopass']);
-      this.set(defaultName, rights);
+    if (!users.has(defaultUserName)) {
+      const rights = this.#applyOrThrow(defaultPermissions(this.#ruleContext), [
+        ...allowAllRules,
+        'nopass',
+      ]);
+      this.set(defaultUserName, rights);
     }
     for (const [name, { permissions, rules }] of users) this.set(name, permissions, rules);
-    return gone;
+    return removed;
   }
 
-  save(file: UsersFile): void {
+  save(file: AclFile): void {
     const lines = this.all.map(({ name, description }) => `user ${name} ${description}\n`);
     file.write(latin1(lines.join('')));
   }
@@ -232,8 +241,8 @@ export class Users {
   /**
    * Computes the permissions that the user would have after `rules`. A new user starts with none.
    */
-  ruled(name: string, rules: readonly string[], onError: OnRuleError): UserPermissions {
-    const terms = this.#terms;
+  previewRules(name: string, rules: readonly string[], onError: RuleErrorHandler): UserPermissions {
+    const terms = this.#ruleContext;
     return applyAclRules(
       this.find(name)?.rights ?? defaultPermissions(terms),
       rules,
@@ -248,7 +257,7 @@ export class Users {
     const user = this.find(name) ?? new User(name, rights, this.catalogue);
     user.rights = rights;
     this.#byName.set(name, user);
-    if (user === this.default && user.isOpen) this.onOpen();
+    if (user === this.default && user.isPasswordless) this.onDefaultPasswordless();
     return user;
   }
 
@@ -273,33 +282,36 @@ export class Users {
   /** Returns undefined if the user does not exist or is disabled, or the password is wrong. */
   authenticate(name: string, password: Buffer): User | undefined {
     const user = this.find(name);
-    const given = Buffer.from(this.#hashes.sha256(password).toString('hex'));
+    const digest = Buffer.from(this.#hashes.sha256(password).toString('hex'));
     if (user?.rights.isEnabled !== true) return undefined;
     const { nopass, passwords } = user.rights;
-    const right = passwords.filter((hash) => this.#hashes.equal(Buffer.from(hash), given));
-    return nopass || right.length > 0 ? user : undefined;
+    const matches = passwords.filter((hash) => this.#hashes.equal(Buffer.from(hash), digest));
+    return nopass || matches.length > 0 ? user : undefined;
   }
 
   /** Reconstructs a peer's user from its serialized `permissions`, to run its forwarded scripts. */
-  visitor(permissions: string): User {
-    if (this.#visitor?.permissions === permissions) return this.#visitor.user;
+  remoteUser(permissions: string): User {
+    if (this.#lastRemoteUser?.permissions === permissions) return this.#lastRemoteUser.user;
     const [name = '', ...words] = permissions.split(' ');
-    const rights = this.#ruled(defaultPermissions(this.#terms), joinSelectors(words).rules);
-    this.#visitor = { permissions, user: new User(name, rights, this.catalogue) };
-    return this.#visitor.user;
+    const rights = this.#applyOrThrow(
+      defaultPermissions(this.#ruleContext),
+      joinSelectors(words).rules,
+    );
+    this.#lastRemoteUser = { permissions, user: new User(name, rights, this.catalogue) };
+    return this.#lastRemoteUser.user;
   }
 
   /** Assigns the default user to a new or reset connection. */
-  welcome(session: Login): void {
+  resetSession(session: AuthState): void {
     session.user = this.default;
-    session.authenticated = this.default.isOpen;
+    session.authenticated = this.default.isPasswordless;
   }
 
   /**
    * Logs a new connection in as the first enabled user that its verified TLS certificate names.
    * Without a match the connection remains the default user, and ACL LOG records the attempt.
    */
-  authenticateByCertificate(session: Login, identities: readonly string[]): void {
+  authenticateByCertificate(session: AuthState, identities: readonly string[]): void {
     const names = identities.map((identity) => Buffer.from(identity).toString('latin1'));
     const user = names.map((name) => this.find(name)).find((found) => found?.rights.isEnabled);
     if (user !== undefined) {

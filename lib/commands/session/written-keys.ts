@@ -13,119 +13,126 @@ import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import type { DatabaseKey } from '../../replication/transactions/unit.ts';
 
-export const writtenKeysMax = 1000;
+export const maxWrittenKeys = 1000;
 /** Above this many keys, their slots are polled first, which takes only two messages per member. */
-const askedSinglyMax = 32;
-const writtenBytesMax = 256 * 1024;
+const maxIndividualPolls = 32;
+const maxWrittenBytes = 256 * 1024;
 
 export class WrittenKeys {
   /** Maps `db:key` to the number of replicas known to hold the key's latest write. */
-  readonly #holders = new Map<string, number>();
+  readonly #replicaCounts = new Map<string, number>();
   #bytes = 0;
   /** The lowest W among the writes that exceeded the tracking limit. */
-  #wOfOthers = Number.POSITIVE_INFINITY;
+  #overflowW = Number.POSITIVE_INFINITY;
   /** After an overflow, the number of replicas confirmed for each slot since the last write. */
-  #holdersOfSlots: Uint8Array | undefined;
+  #slotReplicaCounts: Uint8Array | undefined;
   /** The lowest W of all writes. */
-  #leastW = Number.POSITIVE_INFINITY;
+  #minW = Number.POSITIVE_INFINITY;
   /** Write counter, used to discard the results of polls that started before a later write. */
   #writes = 0;
 
   /** Records the start of a write with write quorum `w`. The key buffer is borrowed. */
-  note(db: number, key: Buffer, w: number): void {
-    this.#leastW = Math.min(this.#leastW, w);
-    this.#holdersOfSlots = undefined;
+  recordWrite(db: number, key: Buffer, w: number): void {
+    this.#minW = Math.min(this.#minW, w);
+    this.#slotReplicaCounts = undefined;
     // Slot polling already covers this key, and connections that write this many keys rarely use
     // WAIT.
-    if (w >= this.#wOfOthers) return;
+    if (w >= this.#overflowW) return;
     const text = `${db}:${mapKey(key)}`;
     this.#writes += 1;
-    if (this.#holders.has(text)) this.#holders.set(text, 0);
-    else if (this.#holders.size < writtenKeysMax && this.#bytes + text.length <= writtenBytesMax) {
-      this.#holders.set(text, 0);
+    if (this.#replicaCounts.has(text)) this.#replicaCounts.set(text, 0);
+    else if (
+      this.#replicaCounts.size < maxWrittenKeys &&
+      this.#bytes + text.length <= maxWrittenBytes
+    ) {
+      this.#replicaCounts.set(text, 0);
       this.#bytes += text.length;
-    } else this.#wOfOthers = w;
+    } else this.#overflowW = w;
   }
 
   /** Returns the lowest confirmed replica count of any written key, at most `membersCount`. */
-  fewestHolders(membersCount: number): number {
+  minReplicaCount(membersCount: number): number {
     let fewest = membersCount;
-    for (const count of this.#holdersOfSlots ?? [this.#wOfOthers]) fewest = Math.min(fewest, count);
-    for (const count of this.#holders.values()) fewest = Math.min(fewest, count);
+    for (const count of this.#slotReplicaCounts ?? [this.#overflowW])
+      fewest = Math.min(fewest, count);
+    for (const count of this.#replicaCounts.values()) fewest = Math.min(fewest, count);
     return fewest;
   }
 
   /** Polls the keys and slots that have fewer than `required` confirmed replicas. */
-  async ask(coordinator: Coordinator, enough: number, membersCount: number): Promise<void> {
-    const open = (): string[] =>
-      [...this.#holders].filter(([, count]) => count < enough).map(([text]) => text);
-    const texts = open();
-    if (texts.length > askedSinglyMax) await this.#askBySlots(coordinator, texts, membersCount);
-    const asked = open().map((text) => this.#askFor(coordinator, text, membersCount));
-    if (this.#wOfOthers < enough) asked.push(this.#askForOthers(coordinator, enough, membersCount));
-    await Promise.all(asked);
+  async poll(coordinator: Coordinator, required: number, membersCount: number): Promise<void> {
+    const unconfirmed = (): string[] =>
+      [...this.#replicaCounts].filter(([, count]) => count < required).map(([text]) => text);
+    const texts = unconfirmed();
+    if (texts.length > maxIndividualPolls) await this.#pollSlots(coordinator, texts, membersCount);
+    const polls = unconfirmed().map((text) => this.#pollKey(coordinator, text, membersCount));
+    if (this.#overflowW < required)
+      polls.push(this.#pollOverflow(coordinator, required, membersCount));
+    await Promise.all(polls);
   }
 
-  async #askForOthers(
+  async #pollOverflow(
     coordinator: Coordinator,
-    enough: number,
+    required: number,
     membersCount: number,
   ): Promise<void> {
-    this.#holdersOfSlots ??= new Uint8Array(slotCount).fill(this.#wOfOthers);
-    const holders = this.#holdersOfSlots;
-    const wanted = Math.min(enough, membersCount);
+    this.#slotReplicaCounts ??= new Uint8Array(slotCount).fill(this.#overflowW);
+    const holders = this.#slotReplicaCounts;
+    const wanted = Math.min(required, membersCount);
     const slots = [...holders.keys()].filter((slot) => (holders[slot] ?? 0) < wanted);
     const counts =
-      slots.length > 0 ? await coordinator.countSlotReplicas(slots, this.#wOfOthers) : [];
-    if (holders !== this.#holdersOfSlots) return;
+      slots.length > 0 ? await coordinator.countSlotReplicas(slots, this.#overflowW) : [];
+    if (holders !== this.#slotReplicaCounts) return;
     for (const [at, slot] of slots.entries()) {
       holders[slot] = Math.max(holders[slot] ?? 0, counts[at] ?? 0);
     }
     if (holders.some((count) => count < membersCount)) return;
-    this.#holdersOfSlots = undefined;
-    this.#wOfOthers = Number.POSITIVE_INFINITY;
+    this.#slotReplicaCounts = undefined;
+    this.#overflowW = Number.POSITIVE_INFINITY;
   }
 
-  async #askBySlots(
+  async #pollSlots(
     coordinator: Coordinator,
     texts: readonly string[],
     membersCount: number,
   ): Promise<void> {
     const writes = this.#writes;
-    const slotsOfKeys = texts.map((text) => slotOf(keyIn(text).key));
+    const slotsOfKeys = texts.map((text) => slotOf(parseKey(text).key));
     const slots = [...new Set(slotsOfKeys)].sort((a, b) => a - b);
-    const counts = await coordinator.countSlotReplicas(slots, this.#leastW);
+    const counts = await coordinator.countSlotReplicas(slots, this.#minW);
     if (writes !== this.#writes) return;
     const bySlot = new Map(slots.map((slot, at) => [slot, counts[at] ?? 0]));
     for (const [at, text] of texts.entries()) {
       const count = bySlot.get(slotsOfKeys[at] ?? 0) ?? 0;
-      if (count > (this.#holders.get(text) ?? count)) this.#learn(text, count, membersCount);
+      if (count > (this.#replicaCounts.get(text) ?? count))
+        this.#updateCount(text, count, membersCount);
     }
   }
 
-  async #askFor(coordinator: Coordinator, text: string, membersCount: number): Promise<void> {
+  async #pollKey(coordinator: Coordinator, text: string, membersCount: number): Promise<void> {
     const writes = this.#writes;
-    const count = await holdersOf(coordinator, text, this.#leastW);
-    if (writes === this.#writes && this.#holders.has(text)) this.#learn(text, count, membersCount);
+    const count = await countReplicas(coordinator, text, this.#minW);
+    if (writes === this.#writes && this.#replicaCounts.has(text))
+      this.#updateCount(text, count, membersCount);
   }
 
-  #learn(text: string, count: number, membersCount: number): void {
-    if (count < membersCount) this.#holders.set(text, count);
+  #updateCount(text: string, count: number, membersCount: number): void {
+    if (count < membersCount) this.#replicaCounts.set(text, count);
     else {
-      this.#holders.delete(text);
+      this.#replicaCounts.delete(text);
       this.#bytes -= text.length;
     }
   }
 }
 
-function keyIn(text: string): DatabaseKey {
+function parseKey(text: string): DatabaseKey {
   const dbEnd = text.indexOf(':');
   return { db: Number(text.slice(0, dbEnd)), key: fromMapKey(text.slice(dbEnd + 1)) };
 }
 
 /** Counts the replicas that hold a key. If the query fails, only one copy can be assumed. */
-async function holdersOf(coordinator: Coordinator, text: string, w: number): Promise<number> {
-  const { db, key } = keyIn(text);
+async function countReplicas(coordinator: Coordinator, text: string, w: number): Promise<number> {
+  const { db, key } = parseKey(text);
   try {
     return await coordinator.countReplicas(db, key, w);
   } catch (error) {

@@ -4,92 +4,102 @@ import { RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { type Reply, SetReply } from '../../redis/resp/reply.ts';
-import { bulksOfNames, elementsToRead, storeElements, together } from '../collections/elements.ts';
-import { type Algebra, difference, gathered, type Members } from '../collections/gathering.ts';
-import { type Made, storesGathered } from '../collections/key-by-key.ts';
-import { mapPaced } from '../collections/pacing.ts';
-import type { Call, Command, Handler } from '../core/command.ts';
-import { everyArgument } from '../metadata/command-metadata.ts';
+import {
+  atomicOnKeys,
+  elementsToRead,
+  namesToBulks,
+  storeElements,
+} from '../collections/elements.ts';
+import {
+  fetchSetSources,
+  type SetOperation,
+  type SetView,
+  setDifference,
+} from '../collections/gathering.ts';
+import { crossShardStoreHandler, type SetOperationResult } from '../collections/key-by-key.ts';
+import { mapWithHeartbeats } from '../collections/pacing.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
+import { allArgumentKeys } from '../metadata/command-metadata.ts';
 import { setEvent } from '../notifications/notifier.ts';
-import { argument, integerWithin, Options } from '../protocol/arguments.ts';
-import { inOrder } from './members.ts';
+import { argument, OptionReader, parseIntegerInRange } from '../protocol/arguments.ts';
+import { sortIfIntset } from './members.ts';
 
-type Operation = (sets: readonly Members[]) => Iterable<Element>;
+type Operation = (sets: readonly SetView[]) => Iterable<Element>;
 
 /** Iterates over the smallest set and yields the members that all other sets contain. */
-function* intersection(sets: readonly Members[]): Iterable<Element> {
+function* intersection(sets: readonly SetView[]): Iterable<Element> {
   const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
   for (const member of smallest ?? []) {
     if (others.every((set) => set.has(member.name))) yield member;
   }
 }
 
-function union(sets: readonly Members[]): Iterable<Element> {
+function union(sets: readonly SetView[]): Iterable<Element> {
   const members = new Map<string, Element>();
   for (const set of sets)
     for (const member of set) members.set(toHashableString(member.name), member);
   return members.values();
 }
 
-const operations: { readonly [name in Algebra]: Operation } = {
+const operations: { readonly [name in SetOperation]: Operation } = {
   union,
   inter: intersection,
-  diff: difference,
+  diff: setDifference,
 };
 
-function setsOf(call: Call, keys: readonly Buffer[]): readonly Members[] {
+function readSets(call: CommandContext, keys: readonly Buffer[]): readonly SetView[] {
   return keys.map((key) => elementsToRead(call, key, 'set'));
 }
 
 const keysOf = (args: readonly Buffer[]): readonly Buffer[] => args.slice(1);
 
-function answers(name: Algebra): Handler {
+function readHandler(name: SetOperation): Handler {
   const operation = operations[name];
-  const answer = (sets: readonly Members[]): Reply =>
-    new SetReply(bulksOfNames(inOrder([...operation(sets)])));
-  return together(
+  const toReply = (sets: readonly SetView[]): Reply =>
+    new SetReply(namesToBulks(sortIfIntset([...operation(sets)])));
+  return atomicOnKeys(
     keysOf,
-    (call, args) => answer(setsOf(call, keysOf(args))),
-    (call, args) => gathered(call, keysOf(args), name, 'sets').then(answer),
+    (call, args) => toReply(readSets(call, keysOf(args))),
+    (call, args) => fetchSetSources(call, keysOf(args), name, 'sets').then(toReply),
   );
 }
 
-function stores(algebra: Algebra): Handler {
+function storeHandler(algebra: SetOperation): Handler {
   const operation = operations[algebra];
-  const make = (call: Call, sets: readonly Members[]): Made => {
-    const elements = mapPaced(call, operation(sets), ({ name }) => [name, ''] as const);
+  const compute = (call: CommandContext, sets: readonly SetView[]): SetOperationResult => {
+    const elements = mapWithHeartbeats(call, operation(sets), ({ name }) => [name, ''] as const);
     return { kind: 'set', elements, event: setEvent(`s${algebra}store`) };
   };
-  return together(
+  return atomicOnKeys(
     keysOf,
     (call, args) => {
-      const made = make(call, setsOf(call, args.slice(2)));
-      return storeElements(call, argument(args, 1), made.kind, made.elements, made.event);
+      const result = compute(call, readSets(call, args.slice(2)));
+      return storeElements(call, argument(args, 1), result.kind, result.elements, result.event);
     },
-    storesGathered(keysOf, async (call, args) =>
-      make(call, await gathered(call, args.slice(2), algebra, 'sets')),
+    crossShardStoreHandler(keysOf, async (call, args) =>
+      compute(call, await fetchSetSources(call, args.slice(2), algebra, 'sets')),
     ),
   );
 }
 
 /** Parses `SINTERCARD numkeys key [key ...] [LIMIT limit]`. A limit of 0 means unlimited. */
-function counted(args: readonly Buffer[]): { keys: readonly Buffer[]; limit: number } {
-  const most = Number.MAX_SAFE_INTEGER;
+function parseSintercard(args: readonly Buffer[]): { keys: readonly Buffer[]; limit: number } {
+  const max = Number.MAX_SAFE_INTEGER;
   const noKeys = 'ERR numkeys should be greater than 0';
-  const keysEnd = 2 + integerWithin(argument(args, 1), 1, most, noKeys);
+  const keysEnd = 2 + parseIntegerInRange(argument(args, 1), 1, max, noKeys);
   if (keysEnd > args.length) {
     throw new RedisError("ERR Number of keys can't be greater than number of args");
   }
-  const options = new Options(args, keysEnd);
+  const options = new OptionReader(args, keysEnd);
   let limit = 0;
   while (!options.done) {
-    if (!options.take('limit')) options.refuse();
-    limit = integerWithin(options.value(), 0, most, "ERR LIMIT can't be negative");
+    if (!options.take('limit')) options.reject();
+    limit = parseIntegerInRange(options.value(), 0, max, "ERR LIMIT can't be negative");
   }
   return { keys: args.slice(2, keysEnd), limit };
 }
 
-function countShared(sets: readonly Members[], limit: number): number {
+function countIntersection(sets: readonly SetView[], limit: number): number {
   const members = intersection(sets)[Symbol.iterator]();
   let count = 0;
   while (members.next().done !== true) {
@@ -99,21 +109,21 @@ function countShared(sets: readonly Members[], limit: number): number {
   return count;
 }
 
-const sintercard: Handler = together(
-  (args) => counted(args).keys,
+const sintercard: Handler = atomicOnKeys(
+  (args) => parseSintercard(args).keys,
   (call, args) => {
-    const { keys, limit } = counted(args);
-    return countShared(setsOf(call, keys), limit);
+    const { keys, limit } = parseSintercard(args);
+    return countIntersection(readSets(call, keys), limit);
   },
   async (call, args) => {
-    const { keys, limit } = counted(args);
-    return countShared(await gathered(call, keys, 'inter', 'sets'), limit);
+    const { keys, limit } = parseSintercard(args);
+    return countIntersection(await fetchSetSources(call, keys, 'inter', 'sets'), limit);
   },
 );
 
 const onSets = {
   group: 'set',
-  keys: everyArgument,
+  keys: allArgumentKeys,
   overlaps: 'when decided',
   since: '1.0.0',
 } as const;
@@ -125,18 +135,18 @@ const store = {
   syntax: 'destination key [key ...]',
 } as const;
 
-export const algebraCommands: readonly Command[] = [
+export const setOperationCommands: readonly Command[] = [
   {
     ...read,
     name: 'sinter',
     summary: 'Intersect multiple sets',
-    handler: answers('inter'),
+    handler: readHandler('inter'),
   },
   {
     ...store,
     name: 'sinterstore',
     summary: 'Intersect multiple sets and store the resulting set in a key',
-    handler: stores('inter'),
+    handler: storeHandler('inter'),
   },
   {
     name: 'sintercard',
@@ -150,18 +160,18 @@ export const algebraCommands: readonly Command[] = [
     syntax: 'numkeys key [key ...] [LIMIT limit]',
     handler: sintercard,
   },
-  { ...read, name: 'sunion', summary: 'Add multiple sets', handler: answers('union') },
+  { ...read, name: 'sunion', summary: 'Add multiple sets', handler: readHandler('union') },
   {
     ...store,
     name: 'sunionstore',
     summary: 'Add multiple sets and store the resulting set in a key',
-    handler: stores('union'),
+    handler: storeHandler('union'),
   },
-  { ...read, name: 'sdiff', summary: 'Subtract multiple sets', handler: answers('diff') },
+  { ...read, name: 'sdiff', summary: 'Subtract multiple sets', handler: readHandler('diff') },
   {
     ...store,
     name: 'sdiffstore',
     summary: 'Subtract multiple sets and store the resulting set in a key',
-    handler: stores('diff'),
+    handler: storeHandler('diff'),
   },
 ];

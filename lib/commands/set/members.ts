@@ -7,31 +7,31 @@ import { fitsInt64 } from '../../model/strings/integers.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 
 /** The default of Redis' `set-max-intset-entries`. */
-const integersMax = 512;
+const maxIntsetEntries = 512;
 /** An integer of up to this many characters always fits in 64 bits. */
-const shortLength = 18;
+const maxSafeDigits = 18;
 
 const integer = /^(?:0|-?[1-9]\d{0,18})$/;
 
-export function membersOf(set: KeyElements): readonly Element[] {
-  return inOrder([...set]);
+export function orderedSetMembers(set: KeyElements): readonly Element[] {
+  return sortIfIntset([...set]);
 }
 
 /** Sorts the members numerically if Redis would store them as an intset. They must be distinct. */
-export function inOrder(members: readonly Element[]): readonly Element[] {
-  const isSorted = members.length <= integersMax && members.every(isInteger);
-  return isSorted ? members.toSorted(compareIntegers) : members;
+export function sortIfIntset(members: readonly Element[]): readonly Element[] {
+  const isIntset = members.length <= maxIntsetEntries && members.every(isInteger);
+  return isIntset ? members.toSorted(compareIntegers) : members;
 }
 
 /** True if Redis would use an intset: the set is small and contains only integers. */
-export function isSorted(set: KeyElements): boolean {
-  if (set.size > integersMax) return false;
+export function isIntset(set: KeyElements): boolean {
+  if (set.size > maxIntsetEntries) return false;
   for (const member of set) if (!isInteger(member)) return false;
   return true;
 }
 
 function isInteger({ name }: Element): boolean {
-  return integer.test(name) && (name.length <= shortLength || fitsInt64(BigInt(name)));
+  return integer.test(name) && (name.length <= maxSafeDigits || fitsInt64(BigInt(name)));
 }
 
 /**

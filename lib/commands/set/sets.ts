@@ -4,27 +4,37 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { Bulk, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import {
-  bulkOf,
-  bulksOfNames,
-  changed,
-  checked,
+  atomicOnKeys,
+  collectionReader,
+  collectionScanHandler,
+  collectionWriter,
+  type ElementsHandler,
+  elementNamesFrom,
   elementsToChange,
-  namesFrom,
-  type OnElements,
-  reads,
-  readsByName,
-  scans,
-  together,
-  writes,
-  writesByName,
+  namesToBulks,
+  notifyCollectionChanged,
+  pointReader,
+  pointWriter,
+  toBulkOrNull,
+  withArgumentCheck,
 } from '../collections/elements.ts';
-import { checkPick, pick, pickDistinct, pickRepeating } from '../collections/picks.ts';
-import type { Call, Command, Handler } from '../core/command.ts';
-import { firstArgument, firstTwoArguments } from '../metadata/command-metadata.ts';
+import {
+  checkSampleArgs,
+  sampleDistinct,
+  sampleElements,
+  sampleWithReplacement,
+} from '../collections/picks.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
+import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { setEvent } from '../notifications/notifier.ts';
-import { argument, clampedInteger, firstTwoKeys, integer64 } from '../protocol/arguments.ts';
-import { algebraCommands } from './algebra.ts';
-import { isSorted, membersOf } from './members.ts';
+import {
+  argument,
+  firstTwoKeys,
+  parseClampedInteger,
+  parseInt64Argument,
+} from '../protocol/arguments.ts';
+import { setOperationCommands } from './algebra.ts';
+import { isIntset, orderedSetMembers } from './members.ts';
 
 const notPositive = 'ERR value is out of range, must be positive';
 
@@ -32,54 +42,57 @@ const notPositive = 'ERR value is out of range, must be positive';
  * Adds a member and returns true if it is new. In a ring an existing member is written again, so
  * that this add wins over a concurrent removal on the other side of a network partition.
  */
-function add(set: KeyElements, member: string, { ports }: Call): boolean {
+function add(set: KeyElements, member: string, { deps }: CommandContext): boolean {
   const isNew = !set.has(member);
-  if (isNew || ports.cluster.severalMembers) set.set(member, '');
+  if (isNew || deps.cluster.isMultiNode) set.set(member, '');
   return isNew;
 }
 
-const sadd: OnElements = (set, call, args) => {
+const sadd: ElementsHandler = (set, call, args) => {
   let added = 0;
-  for (const member of namesFrom(args, 2)) if (add(set, member, call)) added += 1;
-  if (added > 0) changed(call, argument(args, 1), setEvent('sadd'), set);
+  for (const member of elementNamesFrom(args, 2)) if (add(set, member, call)) added += 1;
+  if (added > 0) notifyCollectionChanged(call, argument(args, 1), setEvent('sadd'), set);
   return added;
 };
 
-const srem: OnElements = (set, call, args) => {
+const srem: ElementsHandler = (set, call, args) => {
   let removed = 0;
-  for (const member of namesFrom(args, 2)) if (set.delete(member) !== undefined) removed += 1;
-  if (removed > 0) changed(call, argument(args, 1), setEvent('srem'), set);
+  for (const member of elementNamesFrom(args, 2))
+    if (set.delete(member) !== undefined) removed += 1;
+  if (removed > 0) notifyCollectionChanged(call, argument(args, 1), setEvent('srem'), set);
   return removed;
 };
 
 const isMember = (set: KeyElements, member: Buffer): number => (set.has(mapKey(member)) ? 1 : 0);
 
-const smembers: OnElements = (set) => new SetReply(bulksOfNames(membersOf(set)));
+const smembers: ElementsHandler = (set) => new SetReply(namesToBulks(orderedSetMembers(set)));
 
-const spop: OnElements = (set, call, args) => {
+const spop: ElementsHandler = (set, call, args) => {
   if (args.length > 2) return popMany(set, call, args);
-  const [picked] = pickRepeating({ call, args, elements: set }, 1);
+  const [picked] = sampleWithReplacement({ call, args, elements: set }, 1);
   if (picked === undefined) return null;
   set.pop([picked], () => set.delete(picked.name));
-  changed(call, argument(args, 1), setEvent('spop'), set);
+  notifyCollectionChanged(call, argument(args, 1), setEvent('spop'), set);
   return new Bulk(picked.name);
 };
 
-function popMany(set: KeyElements, call: Call, args: readonly Buffer[]): Reply {
-  const count = clampedInteger(argument(args, 2));
+function popMany(set: KeyElements, call: CommandContext, args: readonly Buffer[]): Reply {
+  const count = parseClampedInteger(argument(args, 2));
   if (count === 0 || set.size === 0) return new SetReply([]);
   const isAll = count >= set.size;
-  const members = isAll ? membersOf(set) : pickDistinct({ call, args, elements: set }, count);
+  const members = isAll
+    ? orderedSetMembers(set)
+    : sampleDistinct({ call, args, elements: set }, count);
   set.pop(members, () => set.deleteAll(members, Number.POSITIVE_INFINITY));
-  changed(call, argument(args, 1), setEvent('spop'), set);
-  return new SetReply(bulksOfNames(members));
+  notifyCollectionChanged(call, argument(args, 1), setEvent('spop'), set);
+  return new SetReply(namesToBulks(members));
 }
 
-const srandmember: OnElements = (set, call, args) => {
+const srandmember: ElementsHandler = (set, call, args) => {
   const picking = { call, args, elements: set };
-  if (args.length === 2) return bulkOf(pickRepeating(picking, 1)[0]?.name);
-  const isAll = clampedInteger(argument(args, 2)) >= set.size;
-  return bulksOfNames(isAll ? membersOf(set) : pick(picking));
+  if (args.length === 2) return toBulkOrNull(sampleWithReplacement(picking, 1)[0]?.name);
+  const isAll = parseClampedInteger(argument(args, 2)) >= set.size;
+  return namesToBulks(isAll ? orderedSetMembers(set) : sampleElements(picking));
 };
 
 /**
@@ -95,30 +108,30 @@ const smove: Handler = (call, args) => {
   if (!from.has(member)) return 0;
   if (source.equals(target)) return 1;
   from.delete(member);
-  changed(call, source, setEvent('srem'), from);
-  if (add(to, member, call)) changed(call, target, setEvent('sadd'), to);
+  notifyCollectionChanged(call, source, setEvent('srem'), from);
+  if (add(to, member, call)) notifyCollectionChanged(call, target, setEvent('sadd'), to);
   return 1;
 };
 
-const sscan = scans(
+const sscan = collectionScanHandler(
   'set',
-  (set) => (isSorted(set) ? membersOf(set) : undefined),
+  (set) => (isIntset(set) ? orderedSetMembers(set) : undefined),
   ({ name }) => [new Bulk(name)],
 );
 
 function checkPop(args: readonly Buffer[]): void {
   if (args.length > 3) throw new RedisError(syntaxError);
-  if (args.length === 3 && integer64(argument(args, 2), notPositive) < 0n) {
+  if (args.length === 3 && parseInt64Argument(argument(args, 2), notPositive) < 0n) {
     throw new RedisError(notPositive);
   }
 }
 
 function checkRandom(args: readonly Buffer[]): void {
   if (args.length > 3) throw new RedisError(syntaxError);
-  checkPick(args);
+  checkSampleArgs(args);
 }
 
-const onSet = { group: 'set', keys: firstArgument, overlaps: true, path: 'unit' } as const;
+const onSet = { group: 'set', keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;
 const read = { ...onSet, flags: ['readonly', 'fast'] } as const;
 
 export const setCommands: readonly Command[] = [
@@ -130,7 +143,7 @@ export const setCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Add one or more members to a set',
     syntax: 'key member [member ...]',
-    ...writesByName('set', sadd),
+    ...pointWriter('set', sadd),
   },
   {
     ...onSet,
@@ -140,7 +153,7 @@ export const setCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Remove one or more members from a set',
     syntax: 'key member [member ...]',
-    handler: writes('set', srem),
+    handler: collectionWriter('set', srem),
   },
   {
     ...read,
@@ -149,7 +162,7 @@ export const setCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Determine if a given value is a member of a set',
     syntax: 'key member',
-    ...readsByName('set', (set, _, args) => isMember(set, argument(args, 2))),
+    ...pointReader('set', (set, _, args) => isMember(set, argument(args, 2))),
   },
   {
     ...read,
@@ -158,7 +171,7 @@ export const setCommands: readonly Command[] = [
     since: '6.2.0',
     summary: 'Returns the membership associated with the given elements for a set',
     syntax: 'key member [member ...]',
-    ...readsByName('set', (set, _, args) => args.slice(2).map((member) => isMember(set, member))),
+    ...pointReader('set', (set, _, args) => args.slice(2).map((member) => isMember(set, member))),
   },
   {
     ...onSet,
@@ -168,7 +181,7 @@ export const setCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Get all the members in a set',
     syntax: 'key',
-    handler: reads('set', smembers),
+    handler: collectionReader('set', smembers),
   },
   {
     ...read,
@@ -177,7 +190,7 @@ export const setCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Get the number of members in a set',
     syntax: 'key',
-    handler: reads('set', (set) => set.size),
+    handler: collectionReader('set', (set) => set.size),
   },
   {
     ...onSet,
@@ -187,7 +200,7 @@ export const setCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Remove and return one or multiple random members from a set',
     syntax: 'key [count]',
-    handler: checked(checkPop, writes('set', spop)),
+    handler: withArgumentCheck(checkPop, collectionWriter('set', spop)),
   },
   {
     ...onSet,
@@ -197,19 +210,19 @@ export const setCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Get one or multiple random members from a set',
     syntax: 'key [count]',
-    handler: checked(checkRandom, reads('set', srandmember)),
+    handler: withArgumentCheck(checkRandom, collectionReader('set', srandmember)),
   },
   {
     name: 'smove',
     arity: 4,
     flags: ['write', 'fast'],
-    keys: firstTwoArguments,
+    keys: firstTwoArgumentKeys,
     overlaps: 'when decided',
     group: 'set',
     since: '1.0.0',
     summary: 'Move a member from one set to another',
     syntax: 'source destination member',
-    handler: together(firstTwoKeys, smove),
+    handler: atomicOnKeys(firstTwoKeys, smove),
   },
   {
     ...onSet,
@@ -221,5 +234,5 @@ export const setCommands: readonly Command[] = [
     syntax: 'key cursor [MATCH pattern] [COUNT count]',
     handler: sscan,
   },
-  ...algebraCommands,
+  ...setOperationCommands,
 ];

@@ -4,18 +4,18 @@
  */
 import { encodeLossless } from '../../base/byte-text.ts';
 
-export const noName = '""';
+export const disabledCommandName = '""';
 
 /**
  * Maps original command names to their new names. An empty name means that the command is disabled.
  */
-export function renamesIn(text: string): ReadonlyMap<string, string> {
+export function parseCommandRenames(text: string): ReadonlyMap<string, string> {
   // Requests are matched byte by byte, so decode the names as latin1.
   const words = encodeLossless(text).toString('latin1').split(' ');
   const renames = new Map<string, string>();
   for (let at = 0; at + 1 < words.length; at += 2) {
     const [from = '', to = ''] = words.slice(at, at + 2);
-    renames.set(from, to === noName ? '' : to);
+    renames.set(from, to === disabledCommandName ? '' : to);
   }
   return renames;
 }

@@ -19,7 +19,7 @@ export interface Settings {
 }
 
 /** True if the node presents itself to clients as part of a Redis Cluster. */
-export function isCluster({ settings }: { readonly settings: Settings }): boolean {
+export function isClusterEnabled({ settings }: { readonly settings: Settings }): boolean {
   return settings.number('cluster-enabled') === 1;
 }
 
@@ -33,7 +33,7 @@ export interface OutputLimit {
   readonly softMs: number;
 }
 
-export const noLimit: OutputLimit = {
+export const noOutputLimit: OutputLimit = {
   hardBytes: Number.POSITIVE_INFINITY,
   softBytes: Number.POSITIVE_INFINITY,
   softMs: 0,
@@ -43,11 +43,11 @@ export const noLimit: OutputLimit = {
 export function outputLimit(settings: Settings, clientClass: 'normal' | 'pubsub'): OutputLimit {
   const words = settings.text('client-output-buffer-limit').split(' ');
   const at = words.indexOf(clientClass);
-  if (at < 0) return noLimit;
+  if (at < 0) return noOutputLimit;
   const [hard, soft, seconds] = words.slice(at + 1);
   return {
-    hardBytes: Number(hard) || noLimit.hardBytes,
-    softBytes: Number(soft) || noLimit.softBytes,
+    hardBytes: Number(hard) || noOutputLimit.hardBytes,
+    softBytes: Number(soft) || noOutputLimit.softBytes,
     softMs: Number(seconds) * 1000,
   };
 }

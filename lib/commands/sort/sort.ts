@@ -10,20 +10,35 @@ import type { Element } from '../../model/collections/ordering.ts';
 import { assignListPositions } from '../../model/collections/positions.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { anyElementsOf, bulkOf, countLook, storeElements } from '../collections/elements.ts';
-import { listPaced, mapPaced, sortedPaced } from '../collections/pacing.ts';
-import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
-import { elementsIn, lookUpAny } from '../keyspace/access.ts';
-import { firstArgument, targetKeys } from '../metadata/command-metadata.ts';
+import {
+  anyElementsOf,
+  countKeyLookup,
+  storeElements,
+  toBulkOrNull,
+} from '../collections/elements.ts';
+import {
+  collectWithHeartbeats,
+  mapWithHeartbeats,
+  sortWithHeartbeats,
+} from '../collections/pacing.ts';
+import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
+import { collectionKindOf, lookUpAny } from '../keyspace/access.ts';
+import { firstArgumentKey, targetKeys } from '../metadata/command-metadata.ts';
 import { listEvent } from '../notifications/notifier.ts';
-import { argument, clampedInteger, double, firstKey, Options } from '../protocol/arguments.ts';
-import { membersOf } from '../set/members.ts';
-import { isCluster } from '../settings/settings.ts';
-import { onlyAsUnit } from '../transactions/together.ts';
+import {
+  argument,
+  firstKey,
+  OptionReader,
+  parseClampedInteger,
+  parseDoubleArgument,
+} from '../protocol/arguments.ts';
+import { orderedSetMembers } from '../set/members.ts';
+import { isClusterEnabled } from '../settings/settings.ts';
+import { atomicOnlyHandler } from '../transactions/together.ts';
 
-const noScore = "ERR One or more scores can't be converted into double";
+const invalidScoreError = "ERR One or more scores can't be converted into double";
 
-interface Request {
+interface SortRequest {
   readonly isDescending: boolean;
   readonly isAlphabetic: boolean;
   readonly from: number;
@@ -35,11 +50,15 @@ interface Request {
   readonly storeAt: Buffer | undefined;
 }
 
-function requestOf(call: Call, args: readonly Buffer[], mayStore: boolean): Request {
-  const options = new Options(args, 2);
+function parseSortRequest(
+  call: CommandContext,
+  args: readonly Buffer[],
+  mayStore: boolean,
+): SortRequest {
+  const options = new OptionReader(args, 2);
   const gets: Pattern[] = [];
   let [isDescending, isAlphabetic, from, count] = [false, false, 0, -1];
-  let by: Request['by'];
+  let by: SortRequest['by'];
   let storeAt: Buffer | undefined;
   while (!options.done) {
     if (options.take('asc')) isDescending = false;
@@ -47,77 +66,81 @@ function requestOf(call: Call, args: readonly Buffer[], mayStore: boolean): Requ
     else if (options.take('alpha')) isAlphabetic = true;
     else if (options.take('limit')) {
       const [first, length] = [options.value(), options.value()];
-      from = clampedInteger(first, notAnInteger);
-      count = clampedInteger(length, notAnInteger);
+      from = parseClampedInteger(first, notAnInteger);
+      count = parseClampedInteger(length, notAnInteger);
     } else if (mayStore && options.take('store')) storeAt = options.value();
     else if (options.take('by')) {
       const pattern = mapKey(options.value());
-      if (pattern.includes('*')) refuseInCluster(call, 'BY');
-      by = pattern.includes('*') && by !== 'none' ? patternOf(pattern) : 'none';
+      if (pattern.includes('*')) rejectInCluster(call, 'BY');
+      by = pattern.includes('*') && by !== 'none' ? parsePattern(pattern) : 'none';
     } else if (options.take('get')) {
-      gets.push(patternOf(mapKey(options.value())));
-      refuseInCluster(call, 'GET');
-    } else options.refuse();
+      gets.push(parsePattern(mapKey(options.value())));
+      rejectInCluster(call, 'GET');
+    } else options.reject();
   }
   return { isDescending, isAlphabetic, from, count, by, gets, storeAt };
 }
 
 /** Cluster mode rejects BY and GET patterns, because the keys that they name may be in any slot. */
-function refuseInCluster({ ports }: Call, option: string): void {
-  if (isCluster(ports))
+function rejectInCluster({ deps }: CommandContext, option: string): void {
+  if (isClusterEnabled(deps))
     throw new RedisError(`ERR ${option} option of SORT denied in Cluster mode.`);
 }
 
 /** For each ordered type, the index that defines its order and how to extract an element's item. */
-const sequences = {
+const orderedTypes = {
   list: { order: 'name', itemOf: ({ value }: Element) => value },
   sortedSet: { order: 'value', itemOf: ({ name }: Element) => name },
 } as const;
 
 /** Returns the items to sort, in stored order. */
-function itemsOf(call: Call, elements: KeyElements | undefined): readonly string[] {
+function itemsOf(call: CommandContext, elements: KeyElements | undefined): readonly string[] {
   if (elements === undefined) return [];
-  if (elements.kind === 'set') return membersOf(elements).map(({ name }) => name);
+  if (elements.kind === 'set') return orderedSetMembers(elements).map(({ name }) => name);
   if (elements.kind !== 'list' && elements.kind !== 'sortedSet') throw new RedisError(wrongType);
-  const { order, itemOf } = sequences[elements.kind];
-  return mapPaced(call, elements.ranked(order).range(), itemOf);
+  const { order, itemOf } = orderedTypes[elements.kind];
+  return mapWithHeartbeats(call, elements.ranked(order).range(), itemOf);
 }
 
 /**
  * Returns the items after sorting and LIMIT. If a list or sorted set needs no sorting, only the
  * requested range is read.
  */
-function chosen(call: Call, request: Request, elements?: KeyElements): readonly string[] {
+function selectItems(
+  call: CommandContext,
+  request: SortRequest,
+  elements?: KeyElements,
+): readonly string[] {
   if (request.by !== 'none' || (elements?.kind !== 'list' && elements?.kind !== 'sortedSet')) {
-    const items = ordered(call, request, elements);
-    return items.slice(...limits(request, items.length));
+    const items = sortItems(call, request, elements);
+    return items.slice(...limitRange(request, items.length));
   }
-  const { order, itemOf } = sequences[elements.kind];
+  const { order, itemOf } = orderedTypes[elements.kind];
   const ranked = elements.ranked(order);
   const { size } = ranked;
-  const [from, to] = limits(request, size);
+  const [from, to] = limitRange(request, size);
   const page = request.isDescending
     ? ranked.range(size - to, size - from, true)
     : ranked.range(from, to);
-  return mapPaced(call, page, itemOf);
+  return mapWithHeartbeats(call, page, itemOf);
 }
 
-function sortBy(mayStore: boolean): Handler {
+function sortHandler(mayStore: boolean): Handler {
   return (call, args) => {
-    const request = requestOf(call, args, mayStore);
-    return andThen(lookUpAny(call, argument(args, 1)), (shown) => {
+    const request = parseSortRequest(call, args, mayStore);
+    return andThen(lookUpAny(call, argument(args, 1)), (visible) => {
       const elements = anyElementsOf(call, argument(args, 1));
-      if (shown !== undefined && elements === undefined) throw new RedisError(wrongType);
-      const rows = outputOf(call, request, chosen(call, request, elements));
-      if (request.storeAt === undefined) return mapPaced(call, rows, bulkOf);
+      if (visible !== undefined && elements === undefined) throw new RedisError(wrongType);
+      const rows = applyGetPatterns(call, request, selectItems(call, request, elements));
+      if (request.storeAt === undefined) return mapWithHeartbeats(call, rows, toBulkOrNull);
       return store(call, request.storeAt, rows);
     });
   };
 }
 
-function ordered(
-  call: Call,
-  request: Request,
+function sortItems(
+  call: CommandContext,
+  request: SortRequest,
   elements: KeyElements | undefined,
 ): readonly string[] {
   const items = itemsOf(call, elements);
@@ -125,40 +148,45 @@ function ordered(
   if (by === 'none') {
     // Sets are unordered, but scripts and STORE need a deterministic result.
     const needsOrder = request.storeAt !== undefined || call.session.source === 'lua';
-    return needsOrder ? directed(sortedPaced(call, items, compare), request) : items;
+    return needsOrder ? applyDirection(sortWithHeartbeats(call, items, compare), request) : items;
   }
-  if (by !== undefined) need(call, [by], items);
-  const weightOf = by && valuesBy(call, by);
+  if (by !== undefined) preloadKeys(call, [by], items);
+  const weightOf = by && createLookup(call, by);
   // As in Redis, a stored result does not depend on the locale.
   const collates = isAlphabetic && request.storeAt === undefined;
-  const collator = collates ? collatorOf(call.ports.settings.text('locale-collate')) : undefined;
-  const weighed = mapPaced(call, items, (item) => {
+  const collator = collates ? collatorOf(call.deps.settings.text('locale-collate')) : undefined;
+  const weighted = mapWithHeartbeats(call, items, (item) => {
     const bytes = weightOf === undefined ? item : weightOf(item);
     const weight = collator && bytes ? fromMapKey(bytes).toString() : bytes;
-    return { item, weight, score: isAlphabetic ? 0 : scoreOf(weight) };
+    return { item, weight, score: isAlphabetic ? 0 : parseScore(weight) };
   });
   const order = isAlphabetic
-    ? (a: Weighed, b: Weighed) => compareWeights(a.weight, b.weight, collator)
-    : (a: Weighed, b: Weighed) => compare(a.score, b.score) || compare(a.item, b.item);
-  const sorted = sortedPaced(call, weighed, (a, b) => (isDescending ? order(b, a) : order(a, b)));
+    ? (a: WeightedItem, b: WeightedItem) => compareWeights(a.weight, b.weight, collator)
+    : (a: WeightedItem, b: WeightedItem) => compare(a.score, b.score) || compare(a.item, b.item);
+  const sorted = sortWithHeartbeats(call, weighted, (a, b) =>
+    isDescending ? order(b, a) : order(a, b),
+  );
   return sorted.map(({ item }) => item);
 }
 
-interface Weighed {
+interface WeightedItem {
   readonly item: string;
   readonly weight: string | undefined;
   readonly score: number;
 }
 
-function directed(items: readonly string[], { isDescending }: Request): readonly string[] {
+function applyDirection(
+  items: readonly string[],
+  { isDescending }: SortRequest,
+): readonly string[] {
   return isDescending ? items.toReversed() : items;
 }
 
 /** Parses a numeric weight. A missing or empty weight counts as 0. */
-function scoreOf(text: string | undefined): number {
+function parseScore(text: string | undefined): number {
   return text === undefined || text === ''
     ? 0
-    : double(fromMapKey(text.replace(/^[ \t-\r]+/, '')), noScore);
+    : parseDoubleArgument(fromMapKey(text.replace(/^[ \t-\r]+/, '')), invalidScoreError);
 }
 
 function compare<T extends string | number>(a: T, b: T): number {
@@ -177,22 +205,22 @@ function compareWeights(
 }
 
 /** Returns the half-open index range that LIMIT selects from `length` items. */
-function limits({ from, count }: Request, length: number): readonly [number, number] {
+function limitRange({ from, count }: SortRequest, length: number): readonly [number, number] {
   const first = Math.min(Math.max(from, 0), length);
   return [first, count < 0 ? length : Math.min(first + count, length)];
 }
 
-function outputOf(
-  call: Call,
-  { gets }: Request,
+function applyGetPatterns(
+  call: CommandContext,
+  { gets }: SortRequest,
   items: readonly string[],
 ): readonly (string | undefined)[] {
   if (gets.length === 0) return items;
   // Repeated patterns share their values.
   const idOf = ({ text, field }: Pattern): string => JSON.stringify([text, field]);
   const distinct = [...new Map(gets.map((pattern) => [idOf(pattern), pattern])).values()];
-  need(call, distinct, items);
-  const byId = new Map(distinct.map((pattern) => [idOf(pattern), valuesBy(call, pattern)]));
+  preloadKeys(call, distinct, items);
+  const byId = new Map(distinct.map((pattern) => [idOf(pattern), createLookup(call, pattern)]));
   const getters = gets.map((pattern) =>
     pattern.text === '#' ? undefined : byId.get(idOf(pattern)),
   );
@@ -200,58 +228,61 @@ function outputOf(
 }
 
 /** Values of at least this length are cached, so that duplicate items share one copy. */
-const sharedCharsMin = 1000;
+const minSharedChars = 1000;
 
-function valuesBy(call: Call, pattern: Pattern): (item: string) => string | undefined {
+function createLookup(
+  call: CommandContext,
+  pattern: Pattern,
+): (item: string) => string | undefined {
   const long = new Map<string, string>();
   return (item) => {
     const value = long.get(item) ?? valueAt(call, pattern, item);
-    if (value !== undefined && value.length >= sharedCharsMin) long.set(item, value);
+    if (value !== undefined && value.length >= minSharedChars) long.set(item, value);
     return value;
   };
 }
 
 /** Loads all keys that the patterns refer to in a single batch. */
-function need(
-  { unit, session }: Call,
+function preloadKeys(
+  { txn, session }: CommandContext,
   patterns: readonly Pattern[],
   items: readonly string[],
 ): void {
   const names = patterns.flatMap((pattern) => items.flatMap((item) => keyFor(pattern, item) ?? []));
-  unit?.preload(session.db, names.map(fromMapKey));
+  txn?.preload(session.db, names.map(fromMapKey));
 }
 
 /** Returns the string or hash field that the pattern refers to for `element`. */
-function valueAt(call: Call, pattern: Pattern, element: string): string | undefined {
-  const { unit, session } = call;
+function valueAt(call: CommandContext, pattern: Pattern, element: string): string | undefined {
+  const { txn, session } = call;
   const name = keyFor(pattern, element);
-  if (name === undefined || unit === undefined) return undefined;
+  if (name === undefined || txn === undefined) return undefined;
   const key = fromMapKey(name);
-  const shown = unit.once(() => unit.coordinator.read(session.db, key, { borrows: true }));
-  countLook(call, key, shown !== undefined);
-  if (shown === undefined) return undefined;
+  const visible = txn.once(() => txn.coordinator.read(session.db, key, { borrows: true }));
+  countKeyLookup(call, key, visible !== undefined);
+  if (visible === undefined) return undefined;
   if (pattern.field !== undefined) {
-    const fields = unit.anyElements(session.db, key);
+    const fields = txn.anyElements(session.db, key);
     return fields?.kind === 'hash' ? fields.get(pattern.field) : undefined;
   }
-  return elementsIn(shown) !== undefined ? undefined : mapKey(shown.bytes);
+  return collectionKindOf(visible) !== undefined ? undefined : mapKey(visible.bytes);
 }
 
 function store(
-  call: Call,
+  call: CommandContext,
   key: Buffer,
   rows: readonly (string | undefined)[],
 ): MaybePromise<Reply> {
-  const { random } = call.ports.system;
+  const { random } = call.deps.system;
   const values = rows.map((row) => row ?? '');
-  const items = listPaced(
+  const items = collectWithHeartbeats(
     call,
     assignListPositions(values, wallMsOf(call), () => random.u48()),
   );
   return storeElements(call, key, 'list', items, listEvent('sortstore'));
 }
 
-const onKey = { group: 'generic', keys: firstArgument } as const;
+const onKey = { group: 'generic', keys: firstArgumentKey } as const;
 const syntax =
   'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]';
 
@@ -264,7 +295,7 @@ interface Pattern {
 }
 
 /** Patterns and elements are binary strings (see `mapKey`). */
-function patternOf(text: string): Pattern {
+function parsePattern(text: string): Pattern {
   const star = text.indexOf('*');
   const arrow = star < 0 ? -1 : text.indexOf('->', star + 1);
   const hasField = arrow >= 0 && arrow + 2 < text.length;
@@ -288,8 +319,8 @@ export const sortCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Sort the elements in a list, set or sorted set',
     syntax: `${syntax} [STORE destination]`,
-    targetsBehind: [{ word: 'store', from: 2 }],
-    handler: onlyAsUnit(sortBy(true), (args) => [
+    targetsAfter: [{ word: 'store', from: 2 }],
+    handler: atomicOnlyHandler(sortHandler(true), (args) => [
       ...firstKey(args),
       ...targetKeys(args, [{ word: 'store', from: 2 }]),
     ]),
@@ -303,6 +334,6 @@ export const sortCommands: readonly Command[] = [
     summary: 'Sort the elements in a list, set or sorted set, as SORT does without STORE',
     syntax,
     path: 'unit',
-    handler: onlyAsUnit(sortBy(false), firstKey),
+    handler: atomicOnlyHandler(sortHandler(false), firstKey),
   },
 ];

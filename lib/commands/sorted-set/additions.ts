@@ -4,10 +4,10 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import { DoubleReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { changed, elementsToChange } from '../collections/elements.ts';
-import type { Call, Handler } from '../core/command.ts';
+import { elementsToChange, notifyCollectionChanged } from '../collections/elements.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
-import { argument, double, leadingFlags } from '../protocol/arguments.ts';
+import { argument, parseDoubleArgument, parseLeadingFlags } from '../protocol/arguments.ts';
 
 const flagNames = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'] as const;
 type Flags = ReadonlySet<(typeof flagNames)[number]>;
@@ -17,7 +17,7 @@ interface Addition {
   readonly score: number;
 }
 
-interface Request {
+interface ZaddRequest {
   readonly flags: Flags;
   readonly additions: readonly Addition[];
 }
@@ -25,14 +25,17 @@ interface Request {
 const notANumber = 'ERR resulting score is not a number (NaN)';
 
 /** Parses `key [flag ...] score member [score member ...]`. */
-function readRequest(args: readonly Buffer[]): Request {
-  const [flags, first] = leadingFlags(args, 2, flagNames);
+function parseZadd(args: readonly Buffer[]): ZaddRequest {
+  const [flags, first] = parseLeadingFlags(args, 2, flagNames);
   const count = args.length - first;
   if (count === 0 || count % 2 !== 0) throw new RedisError(syntaxError);
   checkFlags(flags, count / 2);
   const additions: Addition[] = [];
   for (let at = first; at < args.length; at += 2) {
-    additions.push({ score: double(argument(args, at)), name: mapKey(argument(args, at + 1)) });
+    additions.push({
+      score: parseDoubleArgument(argument(args, at)),
+      name: mapKey(argument(args, at + 1)),
+    });
   }
   return { flags, additions };
 }
@@ -51,41 +54,40 @@ function checkFlags(flags: Flags, pairs: number): void {
 }
 
 /** Returns the member's new score, or undefined if the flags prevent the update. */
-function scoreAfter(before: number | undefined, given: number, flags: Flags): number | undefined {
-  if (before === undefined) return flags.has('xx') ? undefined : given;
+function newScore(before: number | undefined, operand: number, flags: Flags): number | undefined {
+  if (before === undefined) return flags.has('xx') ? undefined : operand;
   if (flags.has('nx')) return undefined;
-  const score = flags.has('incr') ? before + given : given;
+  const score = flags.has('incr') ? before + operand : operand;
   if (Number.isNaN(score)) throw new RedisError(notANumber);
-  const isRefused = (flags.has('gt') && score <= before) || (flags.has('lt') && score >= before);
-  return isRefused ? undefined : score;
+  const isSkipped = (flags.has('gt') && score <= before) || (flags.has('lt') && score >= before);
+  return isSkipped ? undefined : score;
 }
 
-function add(members: KeyElements, call: Call, key: Buffer, request: Request): Reply {
+function add(members: KeyElements, call: CommandContext, key: Buffer, request: ZaddRequest): Reply {
   const { flags, additions } = request;
   let added = 0;
   let updated = 0;
   let latest: number | undefined;
-  for (const { name, score: given } of additions) {
+  for (const { name, score: operand } of additions) {
     const value = members.get(name);
     const before = value === undefined ? undefined : decodeScore(value);
-    latest = scoreAfter(before, given, flags);
+    latest = newScore(before, operand, flags);
     if (latest === undefined) continue;
     // In a ring, write even an unchanged score, so that this ZADD wins over a concurrent removal.
-    if (latest !== before || call.ports.cluster.severalMembers)
-      members.set(name, encodeScore(latest));
+    if (latest !== before || call.deps.cluster.isMultiNode) members.set(name, encodeScore(latest));
     if (before === undefined) added += 1;
     else if (latest !== before) updated += 1;
   }
   const isIncrement = flags.has('incr');
   if (added + updated > 0) {
-    changed(call, key, sortedSetEvent(isIncrement ? 'zincr' : 'zadd'), members);
+    notifyCollectionChanged(call, key, sortedSetEvent(isIncrement ? 'zincr' : 'zadd'), members);
   }
   if (isIncrement) return latest === undefined ? null : new DoubleReply(latest);
   return flags.has('ch') ? added + updated : added;
 }
 
 export const zadd: Handler = (call, args) => {
-  const request = readRequest(args);
+  const request = parseZadd(args);
   const key = argument(args, 1);
   return add(elementsToChange(call, key, 'sortedSet'), call, key, request);
 };
@@ -94,7 +96,7 @@ const increment: Flags = new Set(['incr'] as const);
 
 /** Shares the ZADD parser, so a ZADD flag in place of the increment causes a syntax error. */
 export const zincrby: Handler = (call, args) => {
-  const { additions } = readRequest(args);
+  const { additions } = parseZadd(args);
   const key = argument(args, 1);
   return add(elementsToChange(call, key, 'sortedSet'), call, key, { flags: increment, additions });
 };

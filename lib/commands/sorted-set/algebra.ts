@@ -9,31 +9,37 @@ import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
 import { elementKinds } from '../../storage/engine/element-keys.ts';
-import { elementsToRead, storeElements, together } from '../collections/elements.ts';
+import { atomicOnKeys, elementsToRead, storeElements } from '../collections/elements.ts';
 import {
-  type Algebra,
-  difference as differenceOfSets,
-  gathered,
-  type Members,
+  setDifference as differenceOfSets,
+  fetchSetSources,
+  type SetOperation,
+  type SetView,
 } from '../collections/gathering.ts';
-import { type Made, storesGathered } from '../collections/key-by-key.ts';
-import { mapPaced, sortedPaced } from '../collections/pacing.ts';
-import type { Call, Handler } from '../core/command.ts';
+import { crossShardStoreHandler, type SetOperationResult } from '../collections/key-by-key.ts';
+import { mapWithHeartbeats, sortWithHeartbeats } from '../collections/pacing.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
 import { isCollection } from '../keyspace/access.ts';
-import { countedKeys } from '../metadata/command-metadata.ts';
+import { keysAfterNumkeys } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
-import { argument, clampedInteger, double, integerWithin, Options } from '../protocol/arguments.ts';
-import { type Member, membersReply } from './replies.ts';
+import {
+  argument,
+  OptionReader,
+  parseClampedInteger,
+  parseDoubleArgument,
+  parseIntegerInRange,
+} from '../protocol/arguments.ts';
+import { membersReply, type SortedSetMember } from './replies.ts';
 
 interface Source {
-  readonly members: Members;
+  readonly members: SetView;
   readonly weight: number;
 }
 
 type Aggregate = (a: number, b: number) => number;
 
 /** Opposite infinities add up to 0. */
-const sum: Aggregate = (a, b) => numberOr0(a + b);
+const sum: Aggregate = (a, b) => nanToZero(a + b);
 const aggregates: ReadonlyMap<string, Aggregate> = new Map([
   ['sum', sum],
   ['min', (a, b) => (b < a ? b : a)],
@@ -86,7 +92,7 @@ function smallestFirst(sources: readonly Source[]): readonly Source[] {
 }
 
 function weighted(value: string, weight: number): number {
-  return numberOr0(product(value, weight));
+  return nanToZero(product(value, weight));
 }
 
 /**
@@ -98,43 +104,47 @@ function product(value: string, weight: number): number {
   return weight * (value === '' ? 1 : decodeScore(value));
 }
 
-function numberOr0(score: number): number {
+function nanToZero(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }
 
 function keysToCombine(args: readonly Buffer[], countAt: number): readonly Buffer[] {
-  const count = clampedInteger(argument(args, countAt));
+  const count = parseClampedInteger(argument(args, countAt));
   if (count < 1) {
     const name = argument(args, 0).toString().toLowerCase();
     throw new RedisError(`ERR at least 1 input key is needed for '${name}' command`);
   }
   if (count > args.length - countAt - 1) throw new RedisError(syntaxError);
-  return countedKeys(args, countAt);
+  return keysAfterNumkeys(args, countAt);
 }
 
 /** Reads the input keys. Throws WRONGTYPE unless each is a set or a sorted set. */
-function sourcesOf(call: Call, args: readonly Buffer[], countAt: number): readonly Members[] {
+function readSources(
+  call: CommandContext,
+  args: readonly Buffer[],
+  countAt: number,
+): readonly SetView[] {
   const keys = keysToCombine(args, countAt);
   return keys.map((key) => elementsToRead(call, key, kindOf(call, key)));
 }
 
 /** Fetches each input from its owners. Used when no single node owns all input keys. */
-function fetched(
-  call: Call,
+function fetchSources(
+  call: CommandContext,
   args: readonly Buffer[],
   countAt: number,
-  name: Algebra,
-): Promise<readonly Members[]> {
-  return gathered(call, keysToCombine(args, countAt), name, 'sets or sorted sets');
+  name: SetOperation,
+): Promise<readonly SetView[]> {
+  return fetchSetSources(call, keysToCombine(args, countAt), name, 'sets or sorted sets');
 }
 
-function kindOf({ coordinator, session }: Call, key: Buffer): 'set' | 'sortedSet' {
+function kindOf({ coordinator, session }: CommandContext, key: Buffer): 'set' | 'sortedSet' {
   // Inside a transaction, reads return synchronously.
-  const shown = coordinator.read(session.db, key, { borrows: true }) as VisibleValue | undefined;
-  return isCollection(shown) && shown?.bytes[0] === elementKinds.set ? 'set' : 'sortedSet';
+  const visible = coordinator.read(session.db, key, { borrows: true }) as VisibleValue | undefined;
+  return isCollection(visible) && visible?.bytes[0] === elementKinds.set ? 'set' : 'sortedSet';
 }
 
-interface Result extends Member {
+interface Result extends SortedSetMember {
   /** The score as computed. Unlike a stored score, it can be -0. */
   readonly score: number;
 }
@@ -146,13 +156,13 @@ interface Combination {
 
 /** `numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX] [WITHSCORES]` */
 function combine(
-  call: Call,
-  sources: readonly Members[],
+  call: CommandContext,
+  sources: readonly SetView[],
   args: readonly Buffer[],
   countAt: number,
-  name: Algebra,
+  name: SetOperation,
 ): Combination {
-  const options = new Options(args, countAt + 1 + sources.length);
+  const options = new OptionReader(args, countAt + 1 + sources.length);
   let weights = sources.map(() => 1);
   let aggregate: Aggregate | undefined = sum;
   let withScores = false;
@@ -160,84 +170,102 @@ function combine(
   while (!options.done) {
     if (name !== 'diff' && options.take('weights')) {
       const given = sources.map(() => options.value());
-      weights = given.map((weight) => double(weight, 'ERR weight value is not a float'));
+      weights = given.map((weight) =>
+        parseDoubleArgument(weight, 'ERR weight value is not a float'),
+      );
     } else if (name !== 'diff' && options.take('aggregate')) {
       aggregate = aggregates.get(options.value().toString('latin1').toLowerCase());
-      if (aggregate === undefined) options.refuse();
+      if (aggregate === undefined) options.reject();
     } else if (!isStored && options.take('withscores')) withScores = true;
-    else options.refuse();
+    else options.reject();
   }
-  const weighed = sources.map((members, at) => ({ members, weight: weights[at] ?? 1 }));
+  const weightedSources = sources.map((members, at) => ({ members, weight: weights[at] ?? 1 }));
   const operation: Operation = operations[name];
-  const found = mapPaced(call, operation(weighed, aggregate as Aggregate), ([member, score]) => ({
-    name: member,
-    value: encodeScore(score),
-    score,
-  }));
+  const found = mapWithHeartbeats(
+    call,
+    operation(weightedSources, aggregate as Aggregate),
+    ([member, score]) => ({
+      name: member,
+      value: encodeScore(score),
+      score,
+    }),
+  );
   return { found, withScores };
 }
 
-function byScore(a: Member, b: Member): number {
+function byScore(a: SortedSetMember, b: SortedSetMember): number {
   if (a.value !== b.value) return a.value < b.value ? -1 : 1;
   return a.name < b.name ? -1 : 1;
 }
 
-export function combined(name: Algebra): Handler {
-  const answer = (call: Call, sources: readonly Members[], args: readonly Buffer[]): Reply => {
+export function createZsetOperationHandler(name: SetOperation): Handler {
+  const toReply = (
+    call: CommandContext,
+    sources: readonly SetView[],
+    args: readonly Buffer[],
+  ): Reply => {
     const { found, withScores } = combine(call, sources, args, 1, name);
-    const sorted = sortedPaced(call, found, byScore);
+    const sorted = sortWithHeartbeats(call, found, byScore);
     if (!withScores) return membersReply(call, sorted, false);
     return new PairsReply(
-      mapPaced(call, sorted, ({ name: member, score }) => [
+      mapWithHeartbeats(call, sorted, ({ name: member, score }) => [
         new Bulk(member),
         new DoubleReply(score),
       ]),
     );
   };
-  return together(
-    (args) => countedKeys(args, 1),
-    (call, args) => answer(call, sourcesOf(call, args, 1), args),
-    async (call, args) => answer(call, await fetched(call, args, 1, name), args),
+  return atomicOnKeys(
+    (args) => keysAfterNumkeys(args, 1),
+    (call, args) => toReply(call, readSources(call, args, 1), args),
+    async (call, args) => toReply(call, await fetchSources(call, args, 1, name), args),
   );
 }
 
-export function combinedStore(name: Algebra): Handler {
+export function createZsetStoreHandler(name: SetOperation): Handler {
   const keysOf = (args: readonly Buffer[]): readonly Buffer[] => [
     argument(args, 1),
-    ...countedKeys(args, 2),
+    ...keysAfterNumkeys(args, 2),
   ];
-  const make = (call: Call, sources: readonly Members[], args: readonly Buffer[]): Made => {
+  const compute = (
+    call: CommandContext,
+    sources: readonly SetView[],
+    args: readonly Buffer[],
+  ): SetOperationResult => {
     const { found } = combine(call, sources, args, 2, name);
-    const elements = mapPaced(call, found, (member) => [member.name, member.value] as const);
+    const elements = mapWithHeartbeats(
+      call,
+      found,
+      (member) => [member.name, member.value] as const,
+    );
     return { kind: 'sortedSet', elements, event: sortedSetEvent(`z${name}store`) };
   };
-  return together(
+  return atomicOnKeys(
     keysOf,
     (call, args) => {
-      const made = make(call, sourcesOf(call, args, 2), args);
-      return storeElements(call, argument(args, 1), made.kind, made.elements, made.event);
+      const result = compute(call, readSources(call, args, 2), args);
+      return storeElements(call, argument(args, 1), result.kind, result.elements, result.event);
     },
-    storesGathered(keysOf, async (call, args) =>
-      make(call, await fetched(call, args, 2, name), args),
+    crossShardStoreHandler(keysOf, async (call, args) =>
+      compute(call, await fetchSources(call, args, 2, name), args),
     ),
   );
 }
 
 /** `ZINTERCARD numkeys key [key ...] [LIMIT limit]`. A limit of 0 means unlimited. */
-export const zintercard: Handler = together(
-  (args) => countedKeys(args, 1),
-  (call, args) => countShared(sourcesOf(call, args, 1), args),
-  async (call, args) => countShared(await fetched(call, args, 1, 'inter'), args),
+export const zintercard: Handler = atomicOnKeys(
+  (args) => keysAfterNumkeys(args, 1),
+  (call, args) => countIntersection(readSources(call, args, 1), args),
+  async (call, args) => countIntersection(await fetchSources(call, args, 1, 'inter'), args),
 );
 
-function countShared(all: readonly Members[], args: readonly Buffer[]): number {
+function countIntersection(all: readonly SetView[], args: readonly Buffer[]): number {
   const sources = all.map((members) => ({ members, weight: 1 }));
-  const options = new Options(args, 2 + sources.length);
+  const options = new OptionReader(args, 2 + sources.length);
   let limit = 0;
   while (!options.done) {
-    if (!options.take('limit')) options.refuse();
-    const most = Number.MAX_SAFE_INTEGER;
-    limit = integerWithin(options.value(), 0, most, "ERR LIMIT can't be negative");
+    if (!options.take('limit')) options.reject();
+    const max = Number.MAX_SAFE_INTEGER;
+    limit = parseIntegerInRange(options.value(), 0, max, "ERR LIMIT can't be negative");
   }
   let count = 0;
   for (const _ of intersection(sources, Math.max)) {

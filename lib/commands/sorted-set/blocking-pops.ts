@@ -1,30 +1,32 @@
 /** Blocking sorted set commands, which wait until a sorted set has a member. */
 import { nullArray } from '../../redis/resp/reply.ts';
-import { popsFromCountedKeys, popsFromKeys } from '../collections/blocking.ts';
-import { checked } from '../collections/elements.ts';
-import { popRequest } from '../collections/pop-request.ts';
+import { blockingMultiPopHandler, blockingPopHandler } from '../collections/blocking.ts';
+import { withArgumentCheck } from '../collections/elements.ts';
+import { parseMultiPopRequest } from '../collections/pop-request.ts';
 import type { Command, Handler } from '../core/command.ts';
-import { allButLast } from '../metadata/command-metadata.ts';
-import { type PopEnd, popEnds, popFirst, popFrom } from './pops.ts';
+import { allButLastArgumentKeys } from '../metadata/command-metadata.ts';
+import { popFromFirstSortedSet, popMembers, type SortedSetEnd, sortedSetEnds } from './pops.ts';
 import { memberWithScore } from './replies.ts';
 
 /** Name of the wait queue. Clients blocked on another data type wait in a separate queue. */
-const line = 'sorted set';
+const waitQueue = 'sorted set';
 
 /** BZPOPMIN and BZPOPMAX. */
-function popAnd(end: PopEnd): Handler {
-  return popsFromKeys(line, (call, keys) => {
+function createPopHandler(end: SortedSetEnd): Handler {
+  return blockingPopHandler(waitQueue, (call, keys) => {
     for (const key of keys) {
-      const [member] = popFrom(call, key, end, 1);
+      const [member] = popMembers(call, key, end, 1);
       if (member !== undefined) return [key, ...memberWithScore(member)];
     }
     return nullArray;
   });
 }
 
-const bzmpop = checked(
-  (args) => void popRequest(args, 2, popEnds),
-  popsFromCountedKeys(line, (call, args) => popFirst(call, popRequest(args, 2, popEnds))),
+const bzmpop = withArgumentCheck(
+  (args) => void parseMultiPopRequest(args, 2, sortedSetEnds),
+  blockingMultiPopHandler(waitQueue, (call, args) =>
+    popFromFirstSortedSet(call, parseMultiPopRequest(args, 2, sortedSetEnds)),
+  ),
 );
 
 const row = { group: 'sorted-set', path: 'unit' } as const;
@@ -36,22 +38,22 @@ export const blockingSortedSetCommands: readonly Command[] = [
     name: 'bzpopmin',
     arity: -3,
     flags,
-    keys: allButLast,
+    keys: allButLastArgumentKeys,
     since: '5.0.0',
     summary: 'Remove and get the member with the lowest score, or block until one is available',
     syntax: 'key [key ...] timeout',
-    handler: popAnd('min'),
+    handler: createPopHandler('min'),
   },
   {
     ...row,
     name: 'bzpopmax',
     arity: -3,
     flags,
-    keys: allButLast,
+    keys: allButLastArgumentKeys,
     since: '5.0.0',
     summary: 'Remove and get the member with the highest score, or block until one is available',
     syntax: 'key [key ...] timeout',
-    handler: popAnd('max'),
+    handler: createPopHandler('max'),
   },
   {
     ...row,

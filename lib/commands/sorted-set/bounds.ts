@@ -8,22 +8,22 @@ import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import type { RankIndex } from '../../model/collections/ranked.ts';
 import { encodeScore } from '../../model/collections/scores.ts';
-import { clampedInteger } from '../protocol/arguments.ts';
+import { parseClampedInteger } from '../protocol/arguments.ts';
 
 /** The half-open range of ranks [from, to). It is empty if `to` <= `from`. */
-export type Span = readonly [from: number, to: number];
-export type Range = (ranked: RankIndex) => Span;
+export type RankSpan = readonly [from: number, to: number];
+export type RangeResolver = (ranked: RankIndex) => RankSpan;
 
 export type RangeKind = 'rank' | 'score' | 'lex';
 
 /** The lower bound is always passed first. With `isReverse`, ranks count from the highest score. */
-export const rangeKinds: {
-  readonly [kind in RangeKind]: (least: Buffer, most: Buffer, isReverse?: boolean) => Range;
+export const rangeParsers: {
+  readonly [kind in RangeKind]: (min: Buffer, max: Buffer, isReverse?: boolean) => RangeResolver;
 } = { rank: rankRange, score: scoreRange, lex: lexRange };
 
-function rankRange(first: Buffer, last: Buffer, isReverse = false): Range {
-  const start = clampedInteger(first);
-  const stop = clampedInteger(last);
+function rankRange(first: Buffer, last: Buffer, isReverse = false): RangeResolver {
+  const start = parseClampedInteger(first);
+  const stop = parseClampedInteger(last);
   return ({ size }) => {
     const from = Math.max(start < 0 ? start + size : start, 0);
     const to = Math.min(stop < 0 ? stop + size : stop, size - 1) + 1;
@@ -31,24 +31,24 @@ function rankRange(first: Buffer, last: Buffer, isReverse = false): Range {
   };
 }
 
-function scoreRange(least: Buffer, most: Buffer): Range {
-  const from = scoreEdge(least, 'behind');
-  const to = scoreEdge(most, 'before');
+function scoreRange(min: Buffer, max: Buffer): RangeResolver {
+  const from = parseScoreBound(min, 'behind');
+  const to = parseScoreBound(max, 'before');
   return (ranked) => [ranked.rankOf(from), ranked.rankOf(to)];
 }
 
 /** Sorts after every member name, because names contain only characters up to 0xff. */
-const behindNames = '\u0100';
+const afterAllNames = '\u0100';
 
 /**
  * Returns a search key just before or after all members with this score, depending on whether the
  * bound is exclusive (`(`).
  */
-function scoreEdge(bound: Buffer, exclusiveSide: 'before' | 'behind'): Element {
+function parseScoreBound(bound: Buffer, exclusiveSide: 'before' | 'behind'): Element {
   const isExclusive = bound[0] === openBracket;
-  const score = boundScore(mapKey(isExclusive ? bound.subarray(1) : bound));
-  const isBehind = isExclusive === (exclusiveSide === 'behind');
-  return { name: isBehind ? behindNames : '', value: encodeScore(score), hash: 0 };
+  const score = parseScore(mapKey(isExclusive ? bound.subarray(1) : bound));
+  const isAfter = isExclusive === (exclusiveSide === 'behind');
+  return { name: isAfter ? afterAllNames : '', value: encodeScore(score), hash: 0 };
 }
 
 const openBracket = 0x28;
@@ -57,7 +57,7 @@ const openBracket = 0x28;
  * Parses like strtod: leading whitespace is skipped, an empty string is 0, and overflow gives
  * infinity.
  */
-function boundScore(text: string): number {
+function parseScore(text: string): number {
   const score = text === '' ? 0 : parseDouble(text.replace(/^[ \t-\r]+/, ''));
   if (score === undefined || Number.isNaN(score)) {
     throw new RedisError('ERR min or max is not a float');
@@ -66,21 +66,21 @@ function boundScore(text: string): number {
 }
 
 /** Redis stores up to this many members in a listpack, which it scans linearly. */
-const walkedMax = 128;
+const maxListpackEntries = 128;
 
 /**
  * Parses a lexicographic range, which assumes that all members have the same score. With mixed
  * scores the result is unspecified, but small sets are scanned linearly to match Redis.
  */
-function lexRange(least: Buffer, most: Buffer, isReverse = false): Range {
-  const from = lexEdge(mapKey(least), '(');
-  const to = lexEdge(mapKey(most), '[');
+function lexRange(min: Buffer, max: Buffer, isReverse = false): RangeResolver {
+  const from = parseLexBound(mapKey(min), '(');
+  const to = parseLexBound(mapKey(max), '[');
   return (ranked) => {
     const { size } = ranked;
     const isOrdered = ranked.at(0)?.value === ranked.at(size - 1)?.value;
-    return isOrdered || size > walkedMax
+    return isOrdered || size > maxListpackEntries
       ? [lexRank(ranked, from), lexRank(ranked, to)]
-      : walkedRange(ranked, from, to, isReverse);
+      : scanLexRange(ranked, from, to, isReverse);
   };
 }
 
@@ -88,10 +88,15 @@ function lexRange(least: Buffer, most: Buffer, isReverse = false): Range {
  * Returns the first contiguous run of names within the bounds. The range is empty if the last name
  * is below the minimum or the first is above the maximum.
  */
-function walkedRange(ranked: RankIndex, from: LexEdge, to: LexEdge, isReverse: boolean): Span {
+function scanLexRange(
+  ranked: RankIndex,
+  from: LexBound,
+  to: LexBound,
+  isReverse: boolean,
+): RankSpan {
   const names = Array.from(ranked.range(), ({ name }) => name);
-  const isAbove = (name = ''): boolean => isBehind(name, from);
-  const isBelow = (name = ''): boolean => !isBehind(name, to);
+  const isAbove = (name = ''): boolean => isAfter(name, from);
+  const isBelow = (name = ''): boolean => !isAfter(name, to);
   if (!isAbove(names.at(-1)) || !isBelow(names[0])) return [0, 0];
   if (isReverse) {
     const end = names.findLastIndex(isBelow) + 1;
@@ -102,9 +107,9 @@ function walkedRange(ranked: RankIndex, from: LexEdge, to: LexEdge, isReverse: b
   return [start, length < 0 ? names.length : start + length];
 }
 
-type LexEdge = { readonly name: string } | '-' | '+';
+type LexBound = { readonly name: string } | '-' | '+';
 
-function isBehind(name: string, edge: LexEdge): boolean {
+function isAfter(name: string, edge: LexBound): boolean {
   return typeof edge === 'string' ? edge === '-' : name >= edge.name;
 }
 
@@ -112,17 +117,17 @@ function isBehind(name: string, edge: LexEdge): boolean {
  * Parses a lexicographic bound into the smallest name after the boundary. If the bound starts with
  * `afterSign`, the boundary lies just after the given name.
  */
-function lexEdge(bound: string, signBehind: '(' | '['): LexEdge {
+function parseLexBound(bound: string, afterSign: '(' | '['): LexBound {
   if (bound === '-' || bound === '+') return bound;
   const sign = bound[0];
   if (sign !== '(' && sign !== '[') {
     throw new RedisError('ERR min or max not valid string range item');
   }
   const name = bound.slice(1);
-  return { name: sign === signBehind ? `${name}\0` : name };
+  return { name: sign === afterSign ? `${name}\0` : name };
 }
 
-function lexRank(ranked: RankIndex, edge: LexEdge): number {
+function lexRank(ranked: RankIndex, edge: LexBound): number {
   if (edge === '-') return 0;
   if (edge === '+') return ranked.size;
   return ranked.rankOf({ name: edge.name, value: ranked.at(0)?.value ?? '', hash: 0 });

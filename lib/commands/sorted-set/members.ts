@@ -3,30 +3,38 @@ import { mapKey } from '../../base/bytes.ts';
 import { formatDouble } from '../../base/double-text.ts';
 import { decodeScore } from '../../model/collections/scores.ts';
 import { Bulk } from '../../redis/resp/reply.ts';
-import { bulkOf, changed, namesFrom, type OnElements, scans } from '../collections/elements.ts';
-import { pick, pickRepeating } from '../collections/picks.ts';
+import {
+  collectionScanHandler,
+  type ElementsHandler,
+  elementNamesFrom,
+  notifyCollectionChanged,
+  toBulkOrNull,
+} from '../collections/elements.ts';
+import { sampleElements, sampleWithReplacement } from '../collections/picks.ts';
 import type { Handler } from '../core/command.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
-import { argument, clampedInteger } from '../protocol/arguments.ts';
+import { argument, parseClampedInteger } from '../protocol/arguments.ts';
 import { membersReply, scoreReply } from './replies.ts';
 
 /** Redis returns a sorted set of up to this size in a single ZSCAN reply. */
-const shortMembersMax = 128;
+const maxListpackEntries = 128;
 
-export const zrem: OnElements = (members, call, args) => {
+export const zrem: ElementsHandler = (members, call, args) => {
   let removed = 0;
-  for (const name of namesFrom(args, 2)) if (members.delete(name) !== undefined) removed += 1;
-  if (removed > 0) changed(call, argument(args, 1), sortedSetEvent('zrem'), members);
+  for (const name of elementNamesFrom(args, 2))
+    if (members.delete(name) !== undefined) removed += 1;
+  if (removed > 0)
+    notifyCollectionChanged(call, argument(args, 1), sortedSetEvent('zrem'), members);
   return removed;
 };
 
-export const zscore: OnElements = (members, _, args) =>
+export const zscore: ElementsHandler = (members, _, args) =>
   scoreReply(members.get(mapKey(argument(args, 2))));
 
-export const zmscore: OnElements = (members, _, args) =>
-  namesFrom(args, 2).map((name) => scoreReply(members.get(name)));
+export const zmscore: ElementsHandler = (members, _, args) =>
+  elementNamesFrom(args, 2).map((name) => scoreReply(members.get(name)));
 
-export function zrank(isReverse: boolean): OnElements {
+export function zrank(isReverse: boolean): ElementsHandler {
   return (members, _, args) => {
     const name = mapKey(argument(args, 2));
     const value = members.get(name);
@@ -37,22 +45,24 @@ export function zrank(isReverse: boolean): OnElements {
 }
 
 /** If the count covers the whole set, members are returned by descending score, as in Redis. */
-export const zrandmember: OnElements = (members, call, args) => {
+export const zrandmember: ElementsHandler = (members, call, args) => {
   const picking = { call, args, elements: members };
-  if (args.length === 2) return bulkOf(pickRepeating(picking, 1)[0]?.name);
-  const isAll = clampedInteger(argument(args, 2)) >= members.size;
-  const picked = isAll ? members.ranked('value').range(0, members.size, true) : pick(picking);
+  if (args.length === 2) return toBulkOrNull(sampleWithReplacement(picking, 1)[0]?.name);
+  const isAll = parseClampedInteger(argument(args, 2)) >= members.size;
+  const picked = isAll
+    ? members.ranked('value').range(0, members.size, true)
+    : sampleElements(picking);
   return membersReply(call, picked, args.length > 3);
 };
 
-export const zscan: Handler = scans(
+export const zscan: Handler = collectionScanHandler(
   'sortedSet',
-  (members) => (members.size <= shortMembersMax ? members.ranked('value').range() : undefined),
-  ({ name, value }) => [new Bulk(name), Buffer.from(scannedScore(decodeScore(value)))],
+  (members) => (members.size <= maxListpackEntries ? members.ranked('value').range() : undefined),
+  ({ name, value }) => [new Bulk(name), Buffer.from(formatScanScore(decodeScore(value)))],
 );
 
 /** Formats a ZSCAN score. Large integers have no exponent, matching small sorted sets in Redis. */
-function scannedScore(score: number): string {
+function formatScanScore(score: number): string {
   const isInteger = Number.isInteger(score) && Math.abs(score) <= 2 ** 62;
   return isInteger ? BigInt(score).toString() : formatDouble(score);
 }

@@ -6,41 +6,54 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import { changed, elementsToChange, onFirstKey } from '../collections/elements.ts';
-import { aloneOfCounted, popsFromFirst } from '../collections/key-by-key.ts';
-import { slicePaced } from '../collections/pacing.ts';
-import { type PopRequest, popRequest } from '../collections/pop-request.ts';
-import type { Call, Handler } from '../core/command.ts';
-import { countedKeys } from '../metadata/command-metadata.ts';
+import {
+  atomicOnFirstKey,
+  elementsToChange,
+  notifyCollectionChanged,
+} from '../collections/elements.ts';
+import { numkeysRewriter, popFirstNonEmptyHandler } from '../collections/key-by-key.ts';
+import { sliceWithHeartbeats } from '../collections/pacing.ts';
+import { type MultiPopRequest, parseMultiPopRequest } from '../collections/pop-request.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
+import { keysAfterNumkeys } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
-import { argument, integerWithin } from '../protocol/arguments.ts';
-import type { Span } from './bounds.ts';
+import { argument, parseIntegerInRange } from '../protocol/arguments.ts';
+import type { RankSpan } from './bounds.ts';
 import { membersReply, memberWithScore } from './replies.ts';
 
 /** The ends of a sorted set from which members can be popped. */
-export const popEnds = ['min', 'max'] as const;
-export type PopEnd = (typeof popEnds)[number];
+export const sortedSetEnds = ['min', 'max'] as const;
+export type SortedSetEnd = (typeof sortedSetEnds)[number];
 
 const popEvents = { min: sortedSetEvent('zpopmin'), max: sortedSetEvent('zpopmax') } as const;
 
 /** Above this many members, deleting them one by one takes seconds. See `KeyElements.deleteAll`. */
-const spareWrites = 50_000;
+const rewriteThreshold = 50_000;
 
 /** Removes and returns the members in a range of ranks. */
-export function takeOut(call: Call, members: KeyElements, span: Span): readonly Element[] {
-  const taken = slicePaced(call, members.ranked('value'), span);
-  members.deleteAll(taken, spareWrites);
-  return taken;
+export function removeRankRange(
+  call: CommandContext,
+  members: KeyElements,
+  span: RankSpan,
+): readonly Element[] {
+  const removed = sliceWithHeartbeats(call, members.ranked('value'), span);
+  members.deleteAll(removed, rewriteThreshold);
+  return removed;
 }
 
 /** Pops up to `count` members from the given end. */
-export function popFrom(call: Call, key: Buffer, end: PopEnd, count: number): readonly Element[] {
+export function popMembers(
+  call: CommandContext,
+  key: Buffer,
+  end: SortedSetEnd,
+  count: number,
+): readonly Element[] {
   const members = elementsToChange(call, key, 'sortedSet');
   const { size } = members;
   const [from, to] = end === 'min' ? [0, count] : [size - count, size];
   const popped = members.ranked('value').slice(from, to, end === 'max');
-  members.pop(popped, () => members.deleteAll(popped, spareWrites));
-  if (popped.length > 0) changed(call, key, popEvents[end], members);
+  members.pop(popped, () => members.deleteAll(popped, rewriteThreshold));
+  if (popped.length > 0) notifyCollectionChanged(call, key, popEvents[end], members);
   return popped;
 }
 
@@ -48,29 +61,33 @@ export function popFrom(call: Call, key: Buffer, end: PopEnd, count: number): re
  * Pops from the first non-empty sorted set. The reply has its key and the members with their
  * scores.
  */
-export function popFirst(call: Call, { keys, end, count }: PopRequest<PopEnd>): Reply {
+export function popFromFirstSortedSet(
+  call: CommandContext,
+  { keys, end, count }: MultiPopRequest<SortedSetEnd>,
+): Reply {
   for (const key of keys) {
-    const popped = popFrom(call, key, end, count);
+    const popped = popMembers(call, key, end, count);
     if (popped.length > 0) return [ownedCopy(key), popped.map(memberWithScore)];
   }
   return nullArray;
 }
 
-const keysOfPop = (args: readonly Buffer[]): readonly Buffer[] => countedKeys(args, 1);
+const zmpopKeys = (args: readonly Buffer[]): readonly Buffer[] => keysAfterNumkeys(args, 1);
 
-export const zmpop: Handler = popsFromFirst(
-  keysOfPop,
-  (call, args) => popFirst(call, popRequest(args, 1, popEnds)),
-  aloneOfCounted(1),
+export const zmpop: Handler = popFirstNonEmptyHandler(
+  zmpopKeys,
+  (call, args) => popFromFirstSortedSet(call, parseMultiPopRequest(args, 1, sortedSetEnds)),
+  numkeysRewriter(1),
 );
 
-export function zpop(end: PopEnd): Handler {
-  return onFirstKey((call, args) => {
+export function zpop(end: SortedSetEnd): Handler {
+  return atomicOnFirstKey((call, args) => {
     if (args.length > 3) throw new RedisError(syntaxError);
-    const [, , given] = args;
+    const [, , countArgument] = args;
     const notPositive = 'ERR value is out of range, must be positive';
-    const count = given && integerWithin(given, 0, Number.MAX_SAFE_INTEGER, notPositive);
-    const popped = popFrom(call, argument(args, 1), end, count ?? 1);
+    const count =
+      countArgument && parseIntegerInRange(countArgument, 0, Number.MAX_SAFE_INTEGER, notPositive);
+    const popped = popMembers(call, argument(args, 1), end, count ?? 1);
     if (count !== undefined) return membersReply(call, popped, true);
     return popped[0] === undefined ? [] : memberWithScore(popped[0]);
   });

@@ -3,19 +3,25 @@
  * value is the score, encoded so that values sort in score order (`model/collections/scores.ts`).
  */
 
-import { byName, checked, reads, readsByName, writes } from '../collections/elements.ts';
-import { checkPick } from '../collections/picks.ts';
+import {
+  collectionReader,
+  collectionWriter,
+  pointAccess,
+  pointReader,
+  withArgumentCheck,
+} from '../collections/elements.ts';
+import { checkSampleArgs } from '../collections/picks.ts';
 import type { Command } from '../core/command.ts';
-import { firstArgument, firstTwoArguments } from '../metadata/command-metadata.ts';
+import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { zadd, zincrby } from './additions.ts';
-import { combined, combinedStore, zintercard } from './algebra.ts';
+import { createZsetOperationHandler, createZsetStoreHandler, zintercard } from './algebra.ts';
 import { blockingSortedSetCommands } from './blocking-pops.ts';
 import { zmscore, zrandmember, zrank, zrem, zscan, zscore } from './members.ts';
 import { zmpop, zpop } from './pops.ts';
 import { zcount, zrange, zrangestore, zremrange } from './ranges.ts';
 
 const group = 'sorted-set';
-const onKey = { group, keys: firstArgument, overlaps: true, path: 'unit' } as const;
+const onKey = { group, keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;
 const onKeys = { group, overlaps: 'when decided' } as const;
 const write = { ...onKey, flags: ['write', 'denyoom', 'fast'] } as const;
 const remove = { ...onKey, flags: ['write', 'fast'] } as const;
@@ -30,7 +36,7 @@ const memberCommands: readonly Command[] = [
     since: '1.2.0',
     summary: 'Add one or more members to a sorted set, or update their scores',
     syntax: 'key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]',
-    ...byName('writes', zadd),
+    ...pointAccess('writes', zadd),
   },
   {
     ...write,
@@ -39,7 +45,7 @@ const memberCommands: readonly Command[] = [
     since: '1.2.0',
     summary: 'Increment the score of a member in a sorted set',
     syntax: 'key increment member',
-    ...byName('writes', zincrby),
+    ...pointAccess('writes', zincrby),
   },
   {
     ...remove,
@@ -48,7 +54,7 @@ const memberCommands: readonly Command[] = [
     since: '1.2.0',
     summary: 'Remove one or more members from a sorted set',
     syntax: 'key member [member ...]',
-    handler: writes('sortedSet', zrem),
+    handler: collectionWriter('sortedSet', zrem),
   },
   {
     ...read,
@@ -57,7 +63,7 @@ const memberCommands: readonly Command[] = [
     since: '1.2.0',
     summary: 'Get the score of a member in a sorted set',
     syntax: 'key member',
-    ...readsByName('sortedSet', zscore),
+    ...pointReader('sortedSet', zscore),
   },
   {
     ...read,
@@ -66,7 +72,7 @@ const memberCommands: readonly Command[] = [
     since: '6.2.0',
     summary: 'Get the scores of the given members in a sorted set',
     syntax: 'key member [member ...]',
-    ...readsByName('sortedSet', zmscore),
+    ...pointReader('sortedSet', zmscore),
   },
   {
     ...read,
@@ -75,7 +81,7 @@ const memberCommands: readonly Command[] = [
     since: '1.2.0',
     summary: 'Get the number of members in a sorted set',
     syntax: 'key',
-    handler: reads('sortedSet', ({ size }) => size),
+    handler: collectionReader('sortedSet', ({ size }) => size),
   },
   {
     ...read,
@@ -84,7 +90,7 @@ const memberCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get the rank of a member in a sorted set, the lowest score being 0',
     syntax: 'key member',
-    handler: reads('sortedSet', zrank(false)),
+    handler: collectionReader('sortedSet', zrank(false)),
   },
   {
     ...read,
@@ -93,7 +99,7 @@ const memberCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Get the rank of a member in a sorted set, the highest score being 0',
     syntax: 'key member',
-    handler: reads('sortedSet', zrank(true)),
+    handler: collectionReader('sortedSet', zrank(true)),
   },
   {
     ...readMany,
@@ -102,7 +108,10 @@ const memberCommands: readonly Command[] = [
     since: '6.2.0',
     summary: 'Get one or multiple random members from a sorted set',
     syntax: 'key [count [WITHSCORES]]',
-    handler: checked((args) => checkPick(args, 'withscores'), reads('sortedSet', zrandmember)),
+    handler: withArgumentCheck(
+      (args) => checkSampleArgs(args, 'withscores'),
+      collectionReader('sortedSet', zrandmember),
+    ),
   },
   {
     ...readMany,
@@ -174,7 +183,7 @@ const rangeCommands: readonly Command[] = [
     ...onKeys,
     name: 'zrangestore',
     arity: -5,
-    keys: firstTwoArguments,
+    keys: firstTwoArgumentKeys,
     flags: ['write', 'denyoom'],
     since: '6.2.0',
     summary: 'Store a range of members from a sorted set in another key',
@@ -263,48 +272,48 @@ const popCommands: readonly Command[] = [
   },
 ];
 
-const combining = {
+const operationDefaults = {
   ...onKeys,
   arity: -3,
   keyCountAt: 1,
   flags: ['readonly', 'movablekeys'],
 } as const;
-const storing = {
+const storeDefaults = {
   ...onKeys,
   arity: -4,
-  keys: firstArgument,
+  keys: firstArgumentKey,
   keyCountAt: 2,
   flags: ['write', 'denyoom', 'movablekeys'],
 } as const;
-const scoring = '[WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]';
+const weightsSyntax = '[WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]';
 
-const algebraCommands: readonly Command[] = [
+const operationCommands: readonly Command[] = [
   {
-    ...combining,
+    ...operationDefaults,
     name: 'zunion',
     since: '6.2.0',
     summary: 'Add multiple sorted sets',
-    syntax: `numkeys key [key ...] ${scoring} [WITHSCORES]`,
-    handler: combined('union'),
+    syntax: `numkeys key [key ...] ${weightsSyntax} [WITHSCORES]`,
+    handler: createZsetOperationHandler('union'),
   },
   {
-    ...combining,
+    ...operationDefaults,
     name: 'zinter',
     since: '6.2.0',
     summary: 'Intersect multiple sorted sets',
-    syntax: `numkeys key [key ...] ${scoring} [WITHSCORES]`,
-    handler: combined('inter'),
+    syntax: `numkeys key [key ...] ${weightsSyntax} [WITHSCORES]`,
+    handler: createZsetOperationHandler('inter'),
   },
   {
-    ...combining,
+    ...operationDefaults,
     name: 'zdiff',
     since: '6.2.0',
     summary: 'Subtract multiple sorted sets',
     syntax: 'numkeys key [key ...] [WITHSCORES]',
-    handler: combined('diff'),
+    handler: createZsetOperationHandler('diff'),
   },
   {
-    ...combining,
+    ...operationDefaults,
     name: 'zintercard',
     since: '7.0.0',
     summary: 'Intersect multiple sorted sets and return the cardinality of the result',
@@ -312,28 +321,28 @@ const algebraCommands: readonly Command[] = [
     handler: zintercard,
   },
   {
-    ...storing,
+    ...storeDefaults,
     name: 'zunionstore',
     since: '2.0.0',
     summary: 'Add multiple sorted sets and store the resulting sorted set in a key',
-    syntax: `destination numkeys key [key ...] ${scoring}`,
-    handler: combinedStore('union'),
+    syntax: `destination numkeys key [key ...] ${weightsSyntax}`,
+    handler: createZsetStoreHandler('union'),
   },
   {
-    ...storing,
+    ...storeDefaults,
     name: 'zinterstore',
     since: '2.0.0',
     summary: 'Intersect multiple sorted sets and store the resulting sorted set in a key',
-    syntax: `destination numkeys key [key ...] ${scoring}`,
-    handler: combinedStore('inter'),
+    syntax: `destination numkeys key [key ...] ${weightsSyntax}`,
+    handler: createZsetStoreHandler('inter'),
   },
   {
-    ...storing,
+    ...storeDefaults,
     name: 'zdiffstore',
     since: '6.2.0',
     summary: 'Subtract multiple sorted sets and store the resulting sorted set in a key',
     syntax: 'destination numkeys key [key ...]',
-    handler: combinedStore('diff'),
+    handler: createZsetStoreHandler('diff'),
   },
 ];
 
@@ -342,5 +351,5 @@ export const sortedSetCommands: readonly Command[] = [
   ...rangeCommands,
   ...popCommands,
   ...blockingSortedSetCommands,
-  ...algebraCommands,
+  ...operationCommands,
 ];

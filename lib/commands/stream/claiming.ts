@@ -1,14 +1,26 @@
 import type { Reply } from '../../redis/resp/reply.ts';
-import { countLook } from '../collections/elements.ts';
+import { countKeyLookup } from '../collections/elements.ts';
 import { type Command, wallMsOf } from '../core/command.ts';
-import { firstArgument } from '../metadata/command-metadata.ts';
-import { argument, clampedInteger, integerWithin, Options } from '../protocol/arguments.ts';
-import { type ConsumerGroup, neededGroup } from './consumer-group.ts';
-import { meet } from './delivery.ts';
-import { asTheyAre, changesStream, entryReply, nameAt } from './on-stream.ts';
+import { firstArgumentKey } from '../metadata/command-metadata.ts';
+import {
+  argument,
+  OptionReader,
+  parseClampedInteger,
+  parseIntegerInRange,
+} from '../protocol/arguments.ts';
+import { type ConsumerGroup, requireConsumerGroup } from './consumer-group.ts';
+import { markConsumerSeen } from './delivery.ts';
+import { nameArgument, rawArguments, streamEntryReply, streamWriteHandler } from './on-stream.ts';
 import type { Stream } from './stream.ts';
-import type { Pending } from './stream-elements.ts';
-import { lowestId, parseId, readId, readStart, type StreamId, shownId } from './stream-id.ts';
+import type { PendingEntry } from './stream-elements.ts';
+import {
+  formatStreamId,
+  minStreamId,
+  parseStartId,
+  parseStreamId,
+  type StreamId,
+  tryParseStreamId,
+} from './stream-id.ts';
 
 interface Claim {
   readonly ids: readonly StreamId[];
@@ -17,151 +29,160 @@ interface Claim {
   readonly deliveries: number | undefined;
   /** FORCE: also claim entries that are not pending for any consumer. */
   readonly isForced: boolean;
-  readonly onlyIds: boolean;
+  readonly justId: boolean;
   readonly lastId: StreamId;
 }
 
-function readClaim(args: readonly Buffer[], nowMs: number): Claim {
+function parseClaim(args: readonly Buffer[], nowMs: number): Claim {
   const ids: StreamId[] = [];
   for (const argument of args.slice(5)) {
-    const id = parseId(argument);
+    const id = tryParseStreamId(argument);
     if (id === undefined) break;
     ids.push(id);
   }
-  const options = new Options(args, 5 + ids.length);
+  const options = new OptionReader(args, 5 + ids.length);
   let deliveredAtMs = nowMs;
   let deliveries: number | undefined;
   let isForced = false;
-  let onlyIds = false;
-  let lastId = lowestId;
+  let justId = false;
+  let lastId = minStreamId;
   while (!options.done) {
     if (options.take('force')) isForced = true;
-    else if (options.take('justid')) onlyIds = true;
-    else if (options.take('idle', 1)) deliveredAtMs = nowMs - numberFor('IDLE', options);
-    else if (options.take('time', 1)) deliveredAtMs = numberFor('TIME', options);
-    else if (options.take('retrycount', 1)) deliveries = numberFor('RETRYCOUNT', options);
-    else if (options.take('lastid', 1)) lastId = readId(options.value());
-    else options.refuse(`ERR Unrecognized XCLAIM option '${options.value()}'`);
+    else if (options.take('justid')) justId = true;
+    else if (options.take('idle', 1)) deliveredAtMs = nowMs - parseIntegerOption('IDLE', options);
+    else if (options.take('time', 1)) deliveredAtMs = parseIntegerOption('TIME', options);
+    else if (options.take('retrycount', 1)) deliveries = parseIntegerOption('RETRYCOUNT', options);
+    else if (options.take('lastid', 1)) lastId = parseStreamId(options.value());
+    else options.reject(`ERR Unrecognized XCLAIM option '${options.value()}'`);
   }
   if (deliveredAtMs < 0 || deliveredAtMs > nowMs) deliveredAtMs = nowMs;
   if (deliveries !== undefined && deliveries < 0) deliveries = undefined;
-  return { ids, deliveredAtMs, deliveries, isForced, onlyIds, lastId };
+  return { ids, deliveredAtMs, deliveries, isForced, justId, lastId };
 }
 
-function numberFor(option: string, options: Options): number {
-  return clampedInteger(options.value(), `ERR Invalid ${option} option argument for XCLAIM`);
+function parseIntegerOption(option: string, options: OptionReader): number {
+  return parseClampedInteger(options.value(), `ERR Invalid ${option} option argument for XCLAIM`);
 }
 
-const xclaim = changesStream(asTheyAre, (stream, args, { call, key, tell }) => {
-  countLook(call, key, stream.isThere);
-  const group = neededGroup(stream, key, nameAt(args, 2));
+const xclaim = streamWriteHandler(rawArguments, (stream, args, { call, key, notify }) => {
+  countKeyLookup(call, key, stream.exists);
+  const group = requireConsumerGroup(stream, key, nameArgument(args, 2));
   const nowMs = wallMsOf(call);
-  const minIdleMs = clampedInteger(
+  const minIdleMs = parseClampedInteger(
     argument(args, 4),
     'ERR Invalid min-idle-time argument for XCLAIM',
   );
-  const claim = readClaim(args, nowMs);
+  const claim = parseClaim(args, nowMs);
   const { state } = group;
   if (claim.lastId > state.lastId) group.state = { ...state, lastId: claim.lastId };
-  const consumer = nameAt(args, 3);
+  const consumer = nameArgument(args, 3);
   const claimed: StreamId[] = [];
   for (const id of claim.ids) {
     const pending = group.pendingAt(id);
     if (!stream.has(id)) group.acknowledge(id);
     else if (pending !== undefined ? isIdle(pending, minIdleMs, nowMs) : claim.isForced) {
       const { deliveries = 1 } = pending ?? {};
-      const next = claim.deliveries ?? deliveries + (claim.onlyIds ? 0 : 1);
+      const next = claim.deliveries ?? deliveries + (claim.justId ? 0 : 1);
       const { deliveredAtMs } = claim;
       group.deliver({ id, consumer, deliveredAtMs, deliveries: next });
       claimed.push(id);
     }
   }
-  if (claimed.length > 0) meet({ stream, group, consumer, nowMs, tell });
-  return claimedReply(stream, claimed, claim.onlyIds);
+  if (claimed.length > 0) markConsumerSeen({ stream, group, consumer, nowMs, notify });
+  return claimedReply(stream, claimed, claim.justId);
 });
 
-function isIdle({ deliveredAtMs }: Pending, minIdleMs: number, nowMs: number): boolean {
+function isIdle({ deliveredAtMs }: PendingEntry, minIdleMs: number, nowMs: number): boolean {
   return minIdleMs <= 0 || nowMs - deliveredAtMs >= minIdleMs;
 }
 
-function claimedReply(stream: Stream, ids: readonly StreamId[], onlyIds: boolean): Reply {
-  if (onlyIds) return ids.map(shownId);
+function claimedReply(stream: Stream, ids: readonly StreamId[], justId: boolean): Reply {
+  if (justId) return ids.map(formatStreamId);
   return ids.flatMap((id) => {
     const entry = stream.get(id);
-    return entry === undefined ? [] : [entryReply(entry)];
+    return entry === undefined ? [] : [streamEntryReply(entry)];
   });
 }
 
-interface Search {
+interface AutoclaimRequest {
   readonly minIdleMs: number;
   readonly from: StreamId;
-  readonly countMax: number;
-  readonly onlyIds: boolean;
+  readonly maxCount: number;
+  readonly justId: boolean;
 }
 
 /** XAUTOCLAIM examines at most COUNT times this many pending entries. */
-const looksPerEntry = 10;
-const claimsMax = 2 ** 40;
+const attemptsFactor = 10;
+const maxClaims = 2 ** 40;
 
-function readSearch(args: readonly Buffer[]): Search {
-  const minIdleMs = clampedInteger(
+function parseAutoclaim(args: readonly Buffer[]): AutoclaimRequest {
+  const minIdleMs = parseClampedInteger(
     argument(args, 4),
     'ERR Invalid min-idle-time argument for XAUTOCLAIM',
   );
-  const from = readStart(argument(args, 5));
-  const options = new Options(args, 6);
-  let countMax = 100;
-  let onlyIds = false;
+  const from = parseStartId(argument(args, 5));
+  const options = new OptionReader(args, 6);
+  let maxCount = 100;
+  let justId = false;
   while (!options.done) {
     if (options.take('count', 1)) {
-      countMax = integerWithin(options.value(), 1, claimsMax, 'ERR COUNT must be > 0');
-    } else if (options.take('justid')) onlyIds = true;
-    else options.refuse();
+      maxCount = parseIntegerInRange(options.value(), 1, maxClaims, 'ERR COUNT must be > 0');
+    } else if (options.take('justid')) justId = true;
+    else options.reject();
   }
-  return { minIdleMs, from, countMax, onlyIds };
+  return { minIdleMs, from, maxCount, justId };
 }
 
-interface Found {
-  readonly idle: readonly Pending[];
+interface AutoclaimResult {
+  readonly idle: readonly PendingEntry[];
   /** IDs that are still pending but have been deleted from the stream. */
-  readonly gone: readonly StreamId[];
+  readonly deleted: readonly StreamId[];
   /** Cursor for the next call, or 0-0 if the scan is complete. */
   readonly next: StreamId;
 }
 
-function search(stream: Stream, group: ConsumerGroup, request: Search, nowMs: number): Found {
-  const { minIdleMs, from, countMax } = request;
-  const idle: Pending[] = [];
-  const gone: StreamId[] = [];
-  let looks = countMax * looksPerEntry;
+function findClaimable(
+  stream: Stream,
+  group: ConsumerGroup,
+  request: AutoclaimRequest,
+  nowMs: number,
+): AutoclaimResult {
+  const { minIdleMs, from, maxCount } = request;
+  const idle: PendingEntry[] = [];
+  const deleted: StreamId[] = [];
+  let attempts = maxCount * attemptsFactor;
   for (const pending of group.pending(from)) {
-    if (looks === 0 || idle.length + gone.length === countMax) {
-      return { idle, gone, next: pending.id };
+    if (attempts === 0 || idle.length + deleted.length === maxCount) {
+      return { idle, deleted, next: pending.id };
     }
-    looks -= 1;
-    if (!stream.has(pending.id)) gone.push(pending.id);
+    attempts -= 1;
+    if (!stream.has(pending.id)) deleted.push(pending.id);
     else if (isIdle(pending, minIdleMs, nowMs)) idle.push(pending);
   }
-  return { idle, gone, next: lowestId };
+  return { idle, deleted, next: minStreamId };
 }
 
-const xautoclaim = changesStream(
-  (args) => ({ args, request: readSearch(args) }),
-  (stream, { args, request }, { call, key, tell }) => {
-    countLook(call, key, stream.isThere);
-    const group = neededGroup(stream, key, nameAt(args, 2));
-    const consumer = nameAt(args, 3);
+const xautoclaim = streamWriteHandler(
+  (args) => ({ args, request: parseAutoclaim(args) }),
+  (stream, { args, request }, { call, key, notify }) => {
+    countKeyLookup(call, key, stream.exists);
+    const group = requireConsumerGroup(stream, key, nameArgument(args, 2));
+    const consumer = nameArgument(args, 3);
     const nowMs = wallMsOf(call);
-    const { onlyIds } = request;
-    const { idle, gone, next } = search(stream, group, request, nowMs);
-    if (idle.length > 0) meet({ stream, group, consumer, nowMs, tell });
-    for (const id of gone) group.acknowledge(id);
+    const { justId } = request;
+    const { idle, deleted, next } = findClaimable(stream, group, request, nowMs);
+    if (idle.length > 0) markConsumerSeen({ stream, group, consumer, nowMs, notify });
+    for (const id of deleted) group.acknowledge(id);
     for (const { id, deliveries } of idle) {
-      const count = deliveries + (onlyIds ? 0 : 1);
+      const count = deliveries + (justId ? 0 : 1);
       group.deliver({ id, consumer, deliveredAtMs: nowMs, deliveries: count });
     }
     const claimed = idle.map(({ id }) => id);
-    return [shownId(next), claimedReply(stream, claimed, onlyIds), gone.map(shownId)];
+    return [
+      formatStreamId(next),
+      claimedReply(stream, claimed, justId),
+      deleted.map(formatStreamId),
+    ];
   },
 );
 
@@ -169,12 +190,12 @@ const row = {
   group: 'stream',
   arity: -6,
   flags: ['write', 'fast'],
-  keys: firstArgument,
+  keys: firstArgumentKey,
   overlaps: true,
   path: 'unit',
 } as const;
 
-export const claimingCommands: readonly Command[] = [
+export const streamClaimCommands: readonly Command[] = [
   {
     ...row,
     name: 'xclaim',

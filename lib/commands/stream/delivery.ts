@@ -1,65 +1,77 @@
 /** Delivers stream entries to the consumers of a group. */
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
-import { entryReply } from './on-stream.ts';
-import { advanced } from './progress.ts';
-import type { Entry, Stream } from './stream.ts';
-import type { Pending } from './stream-elements.ts';
-import { highestId, idAfter, type StreamId, shownId } from './stream-id.ts';
+import { streamEntryReply } from './on-stream.ts';
+import { advanceGroupState } from './progress.ts';
+import type { Stream, StreamEntry } from './stream.ts';
+import type { PendingEntry } from './stream-elements.ts';
+import { formatStreamId, maxStreamId, nextStreamId, type StreamId } from './stream-id.ts';
 
 /** The consumer on whose behalf entries are read or claimed. */
-export interface Asking {
+export interface ConsumerContext {
   readonly stream: Stream;
   readonly group: ConsumerGroup;
   readonly consumer: string;
   readonly nowMs: number;
   /** Emits a keyspace event for the stream. */
-  tell(event: string): void;
+  notify(event: string): void;
 }
 
 /** Updates the consumer's seen time, and emits a keyspace event if that creates the consumer. */
-export function meet({ group, consumer, nowMs, tell }: Asking): void {
-  if (group.see(consumer, nowMs)) tell('xgroup-createconsumer');
+export function markConsumerSeen({ group, consumer, nowMs, notify }: ConsumerContext): void {
+  if (group.touchConsumer(consumer, nowMs)) notify('xgroup-createconsumer');
 }
 
-export function entriesBehind(stream: Stream, id: StreamId, countMax: number): readonly Entry[] {
-  const from = idAfter(id);
-  return from === undefined ? [] : firstOf(stream.range({ from, to: highestId }), countMax);
+export function streamEntriesAfter(
+  stream: Stream,
+  id: StreamId,
+  limit: number,
+): readonly StreamEntry[] {
+  const from = nextStreamId(id);
+  return from === undefined ? [] : takeFirst(stream.range({ from, to: maxStreamId }), limit);
 }
 
 /**
  * Delivers entries that the group has not received yet. They become pending unless `noAck` is set.
  */
-export function deliverNew(asking: Asking, countMax: number, isSettled: boolean): readonly Entry[] {
-  const { stream, group, consumer, nowMs } = asking;
+export function deliverNewEntries(
+  context: ConsumerContext,
+  limit: number,
+  noAck: boolean,
+): readonly StreamEntry[] {
+  const { stream, group, consumer, nowMs } = context;
   const { state } = group;
-  const found = entriesBehind(stream, state.lastId, countMax);
+  const found = streamEntriesAfter(stream, state.lastId, limit);
   if (found.length === 0) return found;
-  meet(asking);
-  const { extent } = stream;
-  group.state = found.reduce((before, { id }) => advanced(extent, before, id), state);
-  if (isSettled) return found;
+  markConsumerSeen(context);
+  const { stats } = stream;
+  group.state = found.reduce((before, { id }) => advanceGroupState(stats, before, id), state);
+  if (noAck) return found;
   for (const { id } of found) group.deliver({ id, consumer, deliveredAtMs: nowMs, deliveries: 1 });
   return found;
 }
 
 /** Redelivers the consumer's pending entries with IDs greater than `afterId`. */
-export function deliverAgain(asking: Asking, behind: StreamId, countMax: number): Reply {
-  const { stream, group, consumer, nowMs } = asking;
-  meet(asking);
-  const from = idAfter(behind);
-  const found = from === undefined ? [] : firstOf(group.pendingWith(consumer, from), countMax);
-  return found.map((pending: Pending) => {
+export function redeliverPending(
+  context: ConsumerContext,
+  afterId: StreamId,
+  limit: number,
+): Reply {
+  const { stream, group, consumer, nowMs } = context;
+  markConsumerSeen(context);
+  const from = nextStreamId(afterId);
+  const found = from === undefined ? [] : takeFirst(group.pendingFor(consumer, from), limit);
+  return found.map((pending: PendingEntry) => {
     const entry = stream.get(pending.id);
-    if (entry === undefined) return [shownId(pending.id), nullArray];
+    if (entry === undefined) return [formatStreamId(pending.id), nullArray];
     group.deliver({ ...pending, deliveredAtMs: nowMs, deliveries: pending.deliveries + 1 });
-    return entryReply(entry);
+    return streamEntryReply(entry);
   });
 }
 
 /** Returns the first `limit` items, or all of them if there are fewer. */
-export function firstOf<T>(all: Iterable<T>, countMax: number): readonly T[] {
+export function takeFirst<T>(all: Iterable<T>, limit: number): readonly T[] {
   const found: T[] = [];
-  if (countMax > 0) for (const one of all) if (found.push(one) >= countMax) break;
+  if (limit > 0) for (const item of all) if (found.push(item) >= limit) break;
   return found;
 }

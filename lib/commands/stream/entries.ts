@@ -1,160 +1,172 @@
 /** Commands on the entries of a stream: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
 import { RedisError } from '../../base/errors.ts';
 import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
-import { type Command, drawn, wallMsOf } from '../core/command.ts';
-import { firstArgument } from '../metadata/command-metadata.ts';
-import { argument, clampedInteger, Options } from '../protocol/arguments.ts';
+import { type Command, stableAcrossRetries, wallMsOf } from '../core/command.ts';
+import { firstArgumentKey } from '../metadata/command-metadata.ts';
+import { argument, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
 import { wrongArgumentCount } from '../protocol/errors.ts';
-import { unitOf } from '../transactions/together.ts';
-import { type ChoosesId, readNewId } from './new-id.ts';
-import { asTheyAre, changesStream, entryReply, onStream, readIds } from './on-stream.ts';
+import { currentTransaction } from '../transactions/together.ts';
+import { parseXaddId, type StreamIdGenerator } from './new-id.ts';
+import {
+  parseStreamIds,
+  rawArguments,
+  streamEntryReply,
+  streamReadHandler,
+  streamWriteHandler,
+} from './on-stream.ts';
 import type { Stream } from './stream.ts';
 import {
-  highestId,
-  type IdRange,
-  lowestId,
-  readEnd,
-  readId,
-  readStart,
+  formatStreamId,
+  maxStreamId,
+  minStreamId,
+  parseEndId,
+  parseStartId,
+  parseStreamId,
   type StreamId,
-  shownId,
+  type StreamIdRange,
 } from './stream-id.ts';
-import { type Trimming, TrimmingOptions, trim } from './trimming.ts';
+import { type TrimOptions, TrimOptionsParser, trimStream } from './trimming.ts';
 
-const notAbove = 'ERR The ID specified in XADD is equal or smaller than the target stream top item';
+const idTooSmallError =
+  'ERR The ID specified in XADD is equal or smaller than the target stream top item';
 
-interface NewEntry {
-  readonly chooseId: ChoosesId;
+interface XaddRequest {
+  readonly generateId: StreamIdGenerator;
   readonly fields: readonly Buffer[];
-  readonly trimming: Trimming | undefined;
-  readonly makesStream: boolean;
+  readonly trimming: TrimOptions | undefined;
+  readonly createsStream: boolean;
 }
 
-function readNewEntry(args: readonly Buffer[]): NewEntry {
-  const options = new Options(args, 2);
-  const trimmingOptions = new TrimmingOptions();
-  let makesStream = true;
+function parseXadd(args: readonly Buffer[]): XaddRequest {
+  const options = new OptionReader(args, 2);
+  const trimmingOptions = new TrimOptionsParser();
+  let createsStream = true;
   for (;;) {
-    if (options.take('nomkstream')) makesStream = false;
+    if (options.take('nomkstream')) createsStream = false;
     else if (!trimmingOptions.take(options)) break;
   }
   if (options.done) throw new RedisError(wrongArgumentCount('xadd'));
-  const chooseId = readNewId(options.value());
-  const trimming = trimmingOptions.done(false);
+  const generateId = parseXaddId(options.value());
+  const trimming = trimmingOptions.finish(false);
   const fields = options.rest();
   if (fields.length === 0 || fields.length % 2 === 1) {
     throw new RedisError(wrongArgumentCount('xadd'));
   }
-  if (chooseId({ last: lowestId, nowMs: 0, place: 0 }) === lowestId) {
+  if (generateId({ last: minStreamId, nowMs: 0, ownerIndex: 0 }) === minStreamId) {
     throw new RedisError('ERR The ID specified in XADD must be greater than 0-0');
   }
-  return { chooseId, fields, trimming, makesStream };
+  return { generateId, fields, trimming, createsStream };
 }
 
-const xadd = changesStream(readNewEntry, (stream, entry, { call, key, tell }) => {
-  const { chooseId, fields, trimming, makesStream } = entry;
-  if (!makesStream && !stream.isThere) return null;
+const xadd = streamWriteHandler(parseXadd, (stream, entry, { call, key, notify }) => {
+  const { generateId, fields, trimming, createsStream } = entry;
+  if (!createsStream && !stream.exists) return null;
   const last = stream.lastId;
-  if (last === highestId) {
+  if (last === maxStreamId) {
     throw new RedisError(
       'ERR The stream has exhausted the last possible ID, unable to add more items',
     );
   }
-  const place = call.coordinator.preferenceIndex(call.session.db, key);
-  const nowMs = drawn(call, 'now', () => wallMsOf(call));
-  const id = chooseId({ last, nowMs, place });
-  if (id <= last) throw new RedisError(notAbove);
+  const ownerIndex = call.coordinator.preferenceIndex(call.session.db, key);
+  const nowMs = stableAcrossRetries(call, 'now', () => wallMsOf(call));
+  const id = generateId({ last, nowMs, ownerIndex });
+  if (id <= last) throw new RedisError(idTooSmallError);
   stream.add(id, fields);
   // A consumer group that has already read a higher ID would never receive this entry.
-  if (call.ports.cluster.severalMembers && stream.hasGroups) unitOf(call).failOnStall();
-  tell('xadd');
-  if (trimming !== undefined && trim(stream, trimming, call.ports.settings) > 0) tell('xtrim');
-  return shownId(id);
+  if (call.deps.cluster.isMultiNode && stream.hasGroups) currentTransaction(call).failOnStall();
+  notify('xadd');
+  if (trimming !== undefined && trimStream(stream, trimming, call.deps.settings) > 0)
+    notify('xtrim');
+  return formatStreamId(id);
 });
 
-function readTrimming(args: readonly Buffer[]): Trimming {
-  const options = new Options(args, 2);
-  const trimmingOptions = new TrimmingOptions();
-  while (!options.done) if (!trimmingOptions.take(options)) options.refuse();
-  return trimmingOptions.done(true) as Trimming;
+function parseXtrim(args: readonly Buffer[]): TrimOptions {
+  const options = new OptionReader(args, 2);
+  const trimmingOptions = new TrimOptionsParser();
+  while (!options.done) if (!trimmingOptions.take(options)) options.reject();
+  return trimmingOptions.finish(true) as TrimOptions;
 }
 
-const xtrim = changesStream(readTrimming, (stream, trimming, { call, tell }) => {
-  const count = trim(stream, trimming, call.ports.settings);
-  if (count > 0) tell('xtrim');
+const xtrim = streamWriteHandler(parseXtrim, (stream, trimming, { call, notify }) => {
+  const count = trimStream(stream, trimming, call.deps.settings);
+  if (count > 0) notify('xtrim');
   return count;
 });
 
-const xdel = changesStream(asTheyAre, (stream, args, { tell }) => {
-  if (!stream.isThere) return 0;
-  const there = [...new Set(readIds(args, 2))].filter((id) => stream.has(id));
-  stream.remove(there, true);
-  if (there.length > 0) tell('xdel');
-  return there.length;
+const xdel = streamWriteHandler(rawArguments, (stream, args, { notify }) => {
+  if (!stream.exists) return 0;
+  const existing = [...new Set(parseStreamIds(args, 2))].filter((id) => stream.has(id));
+  stream.remove(existing, true);
+  if (existing.length > 0) notify('xdel');
+  return existing.length;
 });
 
-interface RangeRequest extends IdRange {
+interface RangeRequest extends StreamIdRange {
   readonly count: number;
 }
 
-function readRange(startAt: number, endAt: number) {
+function rangeParser(startAt: number, endAt: number) {
   return (args: readonly Buffer[]): RangeRequest => {
-    const from = readStart(argument(args, startAt));
-    const to = readEnd(argument(args, endAt));
-    const options = new Options(args, 4);
+    const from = parseStartId(argument(args, startAt));
+    const to = parseEndId(argument(args, endAt));
+    const options = new OptionReader(args, 4);
     let count = Number.POSITIVE_INFINITY;
     while (!options.done) {
-      if (options.take('count')) count = Math.max(0, clampedInteger(options.value()));
-      else options.refuse();
+      if (options.take('count')) count = Math.max(0, parseClampedInteger(options.value()));
+      else options.reject();
     }
     return { from, to, count };
   };
 }
 
-function rangeOf(stream: Stream, { count, ...range }: RangeRequest, reverse: boolean): Reply {
-  if (!stream.isThere) return [];
+function rangeReply(stream: Stream, { count, ...range }: RangeRequest, reverse: boolean): Reply {
+  if (!stream.exists) return [];
   if (count === 0) return nullArray;
   const found: Reply[] = [];
   for (const entry of stream.range(range, reverse)) {
-    if (found.push(entryReply(entry)) >= count) break;
+    if (found.push(streamEntryReply(entry)) >= count) break;
   }
   return found;
 }
 
-const xrange = onStream(readRange(2, 3), (stream, range) => rangeOf(stream, range, false));
-export const xrevrange = onStream(readRange(3, 2), (stream, range) => rangeOf(stream, range, true));
+const xrange = streamReadHandler(rangeParser(2, 3), (stream, range) =>
+  rangeReply(stream, range, false),
+);
+export const xrevrange = streamReadHandler(rangeParser(3, 2), (stream, range) =>
+  rangeReply(stream, range, true),
+);
 
-interface NewFacts {
+interface XsetidRequest {
   readonly lastId: StreamId;
   readonly entriesAdded: number | undefined;
   readonly maxDeletedId: StreamId;
 }
 
-function readNewFacts(args: readonly Buffer[]): NewFacts {
-  const lastId = readId(argument(args, 2));
-  const options = new Options(args, 3);
+function parseXsetid(args: readonly Buffer[]): XsetidRequest {
+  const lastId = parseStreamId(argument(args, 2));
+  const options = new OptionReader(args, 3);
   let entriesAdded: number | undefined;
-  let maxDeletedId = lowestId;
+  let maxDeletedId = minStreamId;
   while (!options.done) {
     if (options.take('entriesadded')) {
-      entriesAdded = clampedInteger(options.value());
-      if (entriesAdded < 0) options.refuse('ERR entries_added must be positive');
+      entriesAdded = parseClampedInteger(options.value());
+      if (entriesAdded < 0) options.reject('ERR entries_added must be positive');
     } else if (options.take('maxdeletedid')) {
-      maxDeletedId = readId(options.value());
+      maxDeletedId = parseStreamId(options.value());
       if (lastId < maxDeletedId) {
-        options.refuse(
+        options.reject(
           'ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id',
         );
       }
-    } else options.refuse();
+    } else options.reject();
   }
   return { lastId, entriesAdded, maxDeletedId };
 }
 
-const xsetid = changesStream(readNewFacts, (stream, request, { tell }) => {
-  if (!stream.isThere) throw new RedisError('ERR no such key');
+const xsetid = streamWriteHandler(parseXsetid, (stream, request, { notify }) => {
+  if (!stream.exists) throw new RedisError('ERR no such key');
   const { lastId, entriesAdded, maxDeletedId } = request;
-  const { length, topId, facts } = stream;
+  const { length, topId, metadata } = stream;
   if (lastId < topId) {
     throw new RedisError(
       'ERR The ID specified in XSETID is smaller than the target stream top item',
@@ -165,18 +177,18 @@ const xsetid = changesStream(readNewFacts, (stream, request, { tell }) => {
       'ERR The entries_added specified in XSETID is smaller than the target stream length',
     );
   }
-  stream.facts = {
+  stream.metadata = {
     lastId,
-    maxDeletedId: maxDeletedId === lowestId ? facts.maxDeletedId : maxDeletedId,
-    removed: entriesAdded === undefined ? facts.removed : entriesAdded - length,
+    maxDeletedId: maxDeletedId === minStreamId ? metadata.maxDeletedId : maxDeletedId,
+    removed: entriesAdded === undefined ? metadata.removed : entriesAdded - length,
   };
-  tell('xsetid');
+  notify('xsetid');
   return ok;
 });
 
-const row = { group: 'stream', keys: firstArgument, overlaps: true, path: 'unit' } as const;
+const row = { group: 'stream', keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;
 
-export const entryCommands: readonly Command[] = [
+export const streamEntryCommands: readonly Command[] = [
   {
     ...row,
     name: 'xadd',
@@ -197,7 +209,7 @@ export const entryCommands: readonly Command[] = [
     since: '5.0.0',
     summary: 'Get the number of entries in a stream',
     syntax: 'key',
-    handler: onStream(asTheyAre, ({ length }) => length),
+    handler: streamReadHandler(rawArguments, ({ length }) => length),
   },
   {
     ...row,

@@ -4,91 +4,97 @@ import { RedisError } from '../../base/errors.ts';
 import { MapReply, type Reply } from '../../redis/resp/reply.ts';
 import { type Command, wallMsOf } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { secondArgument } from '../metadata/command-metadata.ts';
-import { clampedInteger, Options } from '../protocol/arguments.ts';
+import { secondArgumentKey } from '../metadata/command-metadata.ts';
+import { OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
-import { type ConsumerGroup, groupOf, groupsOf, noGroup } from './consumer-group.ts';
-import { firstOf } from './delivery.ts';
-import { asTheyAre, entryReply, nameAt, onStream } from './on-stream.ts';
-import { type Extent, lagOf } from './progress.ts';
+import {
+  type ConsumerGroup,
+  findConsumerGroup,
+  listConsumerGroups,
+  noSuchGroupError,
+} from './consumer-group.ts';
+import { takeFirst } from './delivery.ts';
+import { nameArgument, rawArguments, streamEntryReply, streamReadHandler } from './on-stream.ts';
+import { consumerGroupLag, type StreamStats } from './progress.ts';
 import type { Stream } from './stream.ts';
-import { shownId } from './stream-id.ts';
+import { formatStreamId } from './stream-id.ts';
 
 type Fields = readonly (readonly [string, Reply])[];
 
-const usualCount = 10;
+const defaultCount = 10;
 /** Used to emulate the radix tree statistics: Redis stores 100 small entries per node. */
 const entriesPerNode = 100;
 
 /** Returns the COUNT of XINFO STREAM FULL, or undefined if FULL is not given. */
-function readDetail(args: readonly Buffer[]): number | undefined {
+function parseFullCount(args: readonly Buffer[]): number | undefined {
   if (args.length === 3) return undefined;
-  const options = new Options(args, 3);
-  const refusal = wrongSubcommand('xinfo', args[1]);
-  if (!options.take('full') || (args.length !== 4 && args.length !== 6)) options.refuse(refusal);
-  let count = usualCount;
-  if (options.take('count', 1)) count = clampedInteger(options.value());
-  if (!options.done) options.refuse(refusal);
+  const options = new OptionReader(args, 3);
+  const usageError = wrongSubcommand('xinfo', args[1]);
+  if (!options.take('full') || (args.length !== 4 && args.length !== 6)) options.reject(usageError);
+  let count = defaultCount;
+  if (options.take('count', 1)) count = parseClampedInteger(options.value());
+  if (!options.done) options.reject(usageError);
   if (count === 0) return Number.POSITIVE_INFINITY;
-  return count < 0 ? usualCount : count;
+  return count < 0 ? defaultCount : count;
 }
 
-const streamInfo = onStream(
-  asTheyAre,
+const streamInfo = streamReadHandler(
+  rawArguments,
   (stream, args) => {
-    needed(stream);
-    const countMax = readDetail(args);
-    const { extent } = stream;
-    const nodes = Math.ceil(extent.length / entriesPerNode);
+    requireStream(stream);
+    const maxCount = parseFullCount(args);
+    const { stats } = stream;
+    const nodes = Math.ceil(stats.length / entriesPerNode);
     const common: Fields = [
-      ['length', extent.length],
+      ['length', stats.length],
       ['radix-tree-keys', nodes],
       ['radix-tree-nodes', nodes + 1],
-      ['last-generated-id', shownId(extent.lastId)],
-      ['max-deleted-entry-id', shownId(extent.maxDeletedId)],
-      ['entries-added', extent.entriesAdded],
-      ['recorded-first-entry-id', shownId(extent.firstId)],
+      ['last-generated-id', formatStreamId(stats.lastId)],
+      ['max-deleted-entry-id', formatStreamId(stats.maxDeletedId)],
+      ['entries-added', stats.entriesAdded],
+      ['recorded-first-entry-id', formatStreamId(stats.firstId)],
     ];
-    const more = countMax === undefined ? edges(stream) : details(stream, extent, countMax);
+    const more =
+      maxCount === undefined ? summaryFields(stream) : fullFields(stream, stats, maxCount);
     return new MapReply([...common, ...more]);
   },
   2,
 );
 
-function needed(stream: Stream): void {
-  if (!stream.isThere) throw new RedisError('ERR no such key');
+function requireStream(stream: Stream): void {
+  if (!stream.exists) throw new RedisError('ERR no such key');
 }
 
-function edges(stream: Stream): Fields {
+function summaryFields(stream: Stream): Fields {
   const [first] = stream.range();
   const [last] = stream.range(undefined, true);
   return [
-    ['groups', groupsOf(stream).length],
-    ['first-entry', first === undefined ? null : entryReply(first)],
-    ['last-entry', last === undefined ? null : entryReply(last)],
+    ['groups', listConsumerGroups(stream).length],
+    ['first-entry', first === undefined ? null : streamEntryReply(first)],
+    ['last-entry', last === undefined ? null : streamEntryReply(last)],
   ];
 }
 
-function details(stream: Stream, extent: Extent, countMax: number): Fields {
+function fullFields(stream: Stream, extent: StreamStats, maxCount: number): Fields {
   return [
-    ['entries', firstOf(stream.range(), countMax).map(entryReply)],
-    ['groups', groupsOf(stream).map((group) => groupDetails(group, extent, countMax))],
+    ['entries', takeFirst(stream.range(), maxCount).map(streamEntryReply)],
+    ['groups', listConsumerGroups(stream).map((group) => groupDetails(group, extent, maxCount))],
   ];
 }
 
-function groupDetails(group: ConsumerGroup, extent: Extent, countMax: number): Reply {
+function groupDetails(group: ConsumerGroup, extent: StreamStats, maxCount: number): Reply {
   const { state } = group;
-  const pending = firstOf(group.pending(), countMax);
+  const pending = takeFirst(group.pending(), maxCount);
   return new MapReply([
     ['name', fromMapKey(group.name)],
-    ['last-delivered-id', shownId(state.lastId)],
+    ['last-delivered-id', formatStreamId(state.lastId)],
     ['entries-read', state.entriesRead ?? null],
-    ['lag', lagOf(extent, state) ?? null],
+    ['lag', consumerGroupLag(extent, state) ?? null],
     ['pel-count', group.pendingCount],
     [
       'pending',
       pending.map(({ id, consumer, deliveredAtMs, deliveries }) => [
-        ...[shownId(id), fromMapKey(consumer), deliveredAtMs, deliveries],
+        ...[formatStreamId(id), fromMapKey(consumer), deliveredAtMs, deliveries],
       ]),
     ],
     [
@@ -98,11 +104,15 @@ function groupDetails(group: ConsumerGroup, extent: Extent, countMax: number): R
           new MapReply([
             ['name', fromMapKey(name)],
             ['seen-time', seenAtMs],
-            ['pel-count', group.pendingCountWith(name)],
+            ['pel-count', group.pendingCountFor(name)],
             [
               'pending',
-              firstOf(group.pendingWith(name), countMax).map(
-                ({ id, deliveredAtMs, deliveries }) => [shownId(id), deliveredAtMs, deliveries],
+              takeFirst(group.pendingFor(name), maxCount).map(
+                ({ id, deliveredAtMs, deliveries }) => [
+                  formatStreamId(id),
+                  deliveredAtMs,
+                  deliveries,
+                ],
               ),
             ],
           ]),
@@ -111,39 +121,39 @@ function groupDetails(group: ConsumerGroup, extent: Extent, countMax: number): R
   ]);
 }
 
-const groupsInfo = onStream(
-  asTheyAre,
+const groupsInfo = streamReadHandler(
+  rawArguments,
   (stream) => {
-    needed(stream);
-    const { extent } = stream;
-    return groupsOf(stream).map((group) => {
+    requireStream(stream);
+    const { stats } = stream;
+    return listConsumerGroups(stream).map((group) => {
       const { state } = group;
       return new MapReply([
         ['name', fromMapKey(group.name)],
         ['consumers', group.consumerCount],
         ['pending', group.pendingCount],
-        ['last-delivered-id', shownId(state.lastId)],
+        ['last-delivered-id', formatStreamId(state.lastId)],
         ['entries-read', state.entriesRead ?? null],
-        ['lag', lagOf(extent, state) ?? null],
+        ['lag', consumerGroupLag(stats, state) ?? null],
       ]);
     });
   },
   2,
 );
 
-const consumersInfo = onStream(
-  asTheyAre,
+const consumersInfo = streamReadHandler(
+  rawArguments,
   (stream, args, { call, key }) => {
-    needed(stream);
-    const name = nameAt(args, 3);
-    const group = groupOf(stream, name);
-    if (group === undefined) throw new RedisError(noGroup(name, key));
+    requireStream(stream);
+    const name = nameArgument(args, 3);
+    const group = findConsumerGroup(stream, name);
+    if (group === undefined) throw new RedisError(noSuchGroupError(name, key));
     const nowMs = wallMsOf(call);
     return group.consumers.map(
       (consumer) =>
         new MapReply([
           ['name', fromMapKey(consumer.name)],
-          ['pending', group.pendingCountWith(consumer.name)],
+          ['pending', group.pendingCountFor(consumer.name)],
           ['idle', Math.max(0, nowMs - consumer.seenAtMs)],
         ]),
     );
@@ -155,12 +165,12 @@ const row = {
   group: 'stream',
   since: '5.0.0',
   flags: ['readonly'],
-  keys: secondArgument,
+  keys: secondArgumentKey,
   overlaps: true,
   path: 'unit',
 } as const;
 
-export const infoCommands: readonly Command[] = [
+export const xinfoCommands: readonly Command[] = [
   {
     name: 'xinfo',
     arity: -2,

@@ -6,46 +6,52 @@
  * ID, one entry would overwrite the other. Sequence numbers in a new millisecond therefore start at
  * 0 only on the preferred coordinator, and at widely spaced offsets on the other owners.
  */
-import { idAfter, idOf, partsOf, readId, type StreamId } from './stream-id.ts';
+import {
+  createStreamId,
+  nextStreamId,
+  parseStreamId,
+  type StreamId,
+  splitStreamId,
+} from './stream-id.ts';
 
-export interface IdSource {
+export interface StreamIdInputs {
   /** The last id of the stream. */
   readonly last: StreamId;
   readonly nowMs: number;
   /** This node's index in the key's preference list. */
-  readonly place: number;
+  readonly ownerIndex: number;
 }
 
 /**
  * Generates an entry ID. A result that is not greater than the last ID means that the requested ID
  * is unavailable.
  */
-export type ChoosesId = (source: IdSource) => StreamId;
+export type StreamIdGenerator = (source: StreamIdInputs) => StreamId;
 
-const sequencesOfPlace = 2n ** 40n;
+const sequencesPerOwner = 2n ** 40n;
 
-export function readNewId(argument: Buffer): ChoosesId {
+export function parseXaddId(argument: Buffer): StreamIdGenerator {
   const text = argument.toString('latin1');
   if (text === '*') {
     return (source) => {
       const now = BigInt(source.nowMs);
-      const { ms } = partsOf(source.last);
-      return nextIn(now > ms ? now : ms, source);
+      const { ms } = splitStreamId(source.last);
+      return nextIdAt(now > ms ? now : ms, source);
     };
   }
   if (!text.endsWith('-*')) {
-    const id = readId(argument);
+    const id = parseStreamId(argument);
     return () => id;
   }
-  const first = readId(Buffer.from(text.replace('*', '0'), 'latin1'));
-  const { ms } = partsOf(first);
+  const first = parseStreamId(Buffer.from(text.replace('*', '0'), 'latin1'));
+  const { ms } = splitStreamId(first);
   return (source) => {
-    const next = nextIn(ms, source);
-    return partsOf(next).ms === ms ? next : first;
+    const next = nextIdAt(ms, source);
+    return splitStreamId(next).ms === ms ? next : first;
   };
 }
 
-function nextIn(ms: bigint, { last, place }: IdSource): StreamId {
-  const first = idOf(ms, BigInt(place) * sequencesOfPlace);
-  return first > last ? first : (idAfter(last) ?? last);
+function nextIdAt(ms: bigint, { last, ownerIndex }: StreamIdInputs): StreamId {
+  const first = createStreamId(ms, BigInt(ownerIndex) * sequencesPerOwner);
+  return first > last ? first : (nextStreamId(last) ?? last);
 }

@@ -4,10 +4,10 @@
  * deleted. Otherwise it can be recovered only at either end of the stream.
  */
 import type { GroupState } from './stream-elements.ts';
-import { lowestId, type StreamId } from './stream-id.ts';
+import { minStreamId, type StreamId } from './stream-id.ts';
 
 /** The stream statistics needed to derive an entry's logical position from its ID. */
-export interface Extent {
+export interface StreamStats {
   readonly length: number;
   readonly entriesAdded: number;
   readonly firstId: StreamId;
@@ -16,31 +16,38 @@ export interface Extent {
 }
 
 /** Returns the group's state after its next entry, `id`, has been delivered. */
-export function advanced(stream: Extent, { entriesRead }: GroupState, id: StreamId): GroupState {
-  const counts = entriesRead !== undefined && !hasGapsFrom(stream, id);
-  return { lastId: id, entriesRead: counts ? entriesRead + 1 : entriesUpTo(stream, id) };
+export function advanceGroupState(
+  stream: StreamStats,
+  { entriesRead }: GroupState,
+  id: StreamId,
+): GroupState {
+  const isCounterValid = entriesRead !== undefined && !hasGapsFrom(stream, id);
+  return { lastId: id, entriesRead: isCounterValid ? entriesRead + 1 : entriesUpTo(stream, id) };
 }
 
 /**
  * Returns the number of entries not yet delivered to the group, or undefined if it cannot be
  * determined.
  */
-export function lagOf(stream: Extent, { lastId, entriesRead }: GroupState): number | undefined {
+export function consumerGroupLag(
+  stream: StreamStats,
+  { lastId, entriesRead }: GroupState,
+): number | undefined {
   if (stream.entriesAdded === 0) return 0;
-  const counts = entriesRead !== undefined && !hasGapsFrom(stream, lastId);
-  const read = counts ? entriesRead : entriesUpTo(stream, lastId);
+  const isCounterValid = entriesRead !== undefined && !hasGapsFrom(stream, lastId);
+  const read = isCounterValid ? entriesRead : entriesUpTo(stream, lastId);
   return read === undefined ? undefined : stream.entriesAdded - read;
 }
 
 /**
  * Returns how many entries were ever added up to `id`, or undefined if that cannot be determined.
  */
-function entriesUpTo(stream: Extent, id: StreamId): number | undefined {
+function entriesUpTo(stream: StreamStats, id: StreamId): number | undefined {
   const { length, entriesAdded, firstId, lastId } = stream;
   if (entriesAdded === 0) return 0;
   if (length === 0 && id <= lastId) return entriesAdded;
   if (id >= lastId) return id === lastId ? entriesAdded : undefined;
-  if (hasGapsFrom(stream, lowestId) || id > firstId) return undefined;
+  if (hasGapsFrom(stream, minStreamId) || id > firstId) return undefined;
   return entriesAdded - length + (id === firstId ? 1 : 0);
 }
 
@@ -48,6 +55,8 @@ function entriesUpTo(stream: Extent, id: StreamId): number | undefined {
  * True if an entry at or after `id` was deleted. Deletions before the first remaining entry do not
  * count.
  */
-function hasGapsFrom({ length, firstId, maxDeletedId }: Extent, id: StreamId): boolean {
-  return length > 0 && maxDeletedId !== lowestId && firstId <= maxDeletedId && id <= maxDeletedId;
+function hasGapsFrom({ length, firstId, maxDeletedId }: StreamStats, id: StreamId): boolean {
+  return (
+    length > 0 && maxDeletedId !== minStreamId && firstId <= maxDeletedId && id <= maxDeletedId
+  );
 }

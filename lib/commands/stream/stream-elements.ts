@@ -24,73 +24,73 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
-import { lowestId, type StreamId } from './stream-id.ts';
+import { minStreamId, type StreamId } from './stream-id.ts';
 
-const roles = { facts: 1, group: 2, consumer: 3, pending: 4, entry: 128 } as const;
-type Role = keyof typeof roles;
+const tags = { facts: 1, group: 2, consumer: 3, pending: 4, entry: 128 } as const;
+type ElementType = keyof typeof tags;
 
 const idBytes = 16;
 const numberBytes = 7;
-const letters: { readonly [role in Role]: string } = {
-  facts: String.fromCharCode(roles.facts),
-  group: String.fromCharCode(roles.group),
-  consumer: String.fromCharCode(roles.consumer),
-  pending: String.fromCharCode(roles.pending),
-  entry: String.fromCharCode(roles.entry),
+const tagChars: { readonly [role in ElementType]: string } = {
+  facts: String.fromCharCode(tags.facts),
+  group: String.fromCharCode(tags.group),
+  consumer: String.fromCharCode(tags.consumer),
+  pending: String.fromCharCode(tags.pending),
+  entry: String.fromCharCode(tags.entry),
 };
 
 /** A prefix that selects a contiguous range of element names or values. */
-export type Prefix = string;
+export type ElementPrefix = string;
 
-export const factsName: string = letters.facts;
-export const groups: Prefix = letters.group;
-export const entries: Prefix = letters.entry;
+export const streamMetadataName: string = tagChars.facts;
+export const groupPrefix: ElementPrefix = tagChars.group;
+export const entryPrefix: ElementPrefix = tagChars.entry;
 
 /** Group and consumer names are binary strings, like element names. */
-export function groupName(group: string): string {
-  return letters.group + group;
+export function groupElementName(group: string): string {
+  return tagChars.group + group;
 }
 
-export function consumersOf(group: string): Prefix {
-  return letters.consumer + measured(group);
+export function consumerPrefix(group: string): ElementPrefix {
+  return tagChars.consumer + lengthPrefixed(group);
 }
 
-export function pendingOf(group: string): Prefix {
-  return letters.pending + measured(group);
+export function groupPendingPrefix(group: string): ElementPrefix {
+  return tagChars.pending + lengthPrefixed(group);
 }
 
 /** Unlike the other prefixes, this one matches element values rather than names. */
-export function pendingOfConsumer(group: string, consumer: string): Prefix {
-  return letters.pending + measured(group) + measured(consumer);
+export function consumerPendingPrefix(group: string, consumer: string): ElementPrefix {
+  return tagChars.pending + lengthPrefixed(group) + lengthPrefixed(consumer);
 }
 
 /**
  * True if adding (`exists`) or removing this element should wake clients blocked on the key. For a
  * stream, only a new entry or a deleted group does; consumer group bookkeeping does not.
  */
-export function isAwaited({ kind, name }: Element, isThere: boolean): boolean {
-  if (kind !== 'stream') return isThere;
-  return name[0] === (isThere ? roles.entry : roles.group);
+export function wakesBlockedClients({ kind, name }: Element, exists: boolean): boolean {
+  if (kind !== 'stream') return exists;
+  return name[0] === (exists ? tags.entry : tags.group);
 }
 
-export function entryName(id: StreamId): string {
-  return letters.entry + id;
+export function entryElementName(id: StreamId): string {
+  return tagChars.entry + id;
 }
 
 /** Returns the part of an element name after the prefix: an ID, a group name or a consumer name. */
-export function restOf(name: string, prefix: Prefix): string {
+export function stripPrefix(name: string, prefix: ElementPrefix): string {
   return name.slice(prefix.length);
 }
 
 /** Returns the smallest string that sorts after every string with this prefix. */
-export function behind(prefix: Prefix): string {
+export function prefixUpperBound(prefix: ElementPrefix): string {
   let last = prefix.length - 1;
   while (prefix.charCodeAt(last) === 0xff) last -= 1;
   return prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
 }
 
 /** Prepends the string's length as a varint. */
-function measured(text: string): string {
+function lengthPrefixed(text: string): string {
   let length = '';
   let rest = text.length;
   for (; rest >= 128; rest = Math.floor(rest / 128)) {
@@ -100,25 +100,29 @@ function measured(text: string): string {
 }
 
 /** Stream state that cannot be derived from the entries. */
-export interface Facts {
+export interface StreamMetadata {
   /** New IDs must be greater than this one, even if its entry has been deleted. */
   readonly lastId: StreamId;
   readonly maxDeletedId: StreamId;
   readonly removed: number;
 }
 
-export const noFacts: Facts = { lastId: lowestId, maxDeletedId: lowestId, removed: 0 };
+export const emptyStreamMetadata: StreamMetadata = {
+  lastId: minStreamId,
+  maxDeletedId: minStreamId,
+  removed: 0,
+};
 
-export function factsValue({ lastId, maxDeletedId, removed }: Facts): string {
-  return letters.facts + lastId + maxDeletedId + numberText(removed);
+export function encodeStreamMetadata({ lastId, maxDeletedId, removed }: StreamMetadata): string {
+  return tagChars.facts + lastId + maxDeletedId + encodeU56(removed);
 }
 
-export function readFacts(value: string): Facts {
-  check('facts', value);
+export function decodeStreamMetadata(value: string): StreamMetadata {
+  checkTag('facts', value);
   return {
     lastId: idAt(value, 1),
     maxDeletedId: idAt(value, 1 + idBytes),
-    removed: numberAt(value, 1 + 2 * idBytes),
+    removed: decodeU56(value, 1 + 2 * idBytes),
   };
 }
 
@@ -128,62 +132,62 @@ export interface GroupState {
   readonly entriesRead: number | undefined;
 }
 
-export function groupValue({ lastId, entriesRead }: GroupState): string {
-  return letters.group + lastId + numberText(entriesRead === undefined ? 0 : entriesRead + 1);
+export function encodeGroupState({ lastId, entriesRead }: GroupState): string {
+  return tagChars.group + lastId + encodeU56(entriesRead === undefined ? 0 : entriesRead + 1);
 }
 
-export function readGroup(value: string): GroupState {
-  check('group', value);
-  const read = numberAt(value, 1 + idBytes);
+export function decodeGroupState(value: string): GroupState {
+  checkTag('group', value);
+  const read = decodeU56(value, 1 + idBytes);
   return { lastId: idAt(value, 1), entriesRead: read === 0 ? undefined : read - 1 };
 }
 
-export function consumerValue(seenAtMs: number): string {
-  return letters.consumer + numberText(seenAtMs);
+export function encodeConsumer(seenAtMs: number): string {
+  return tagChars.consumer + encodeU56(seenAtMs);
 }
 
-export function readConsumer(value: string): number {
-  check('consumer', value);
-  return numberAt(value, 1);
+export function decodeConsumer(value: string): number {
+  checkTag('consumer', value);
+  return decodeU56(value, 1);
 }
 
 /** An entry that was delivered to a consumer but not yet acknowledged. */
-export interface Pending {
+export interface PendingEntry {
   readonly id: StreamId;
   readonly consumer: string;
   readonly deliveredAtMs: number;
   readonly deliveries: number;
 }
 
-export function pendingValue(group: string, pending: Pending): string {
+export function encodePendingEntry(group: string, pending: PendingEntry): string {
   const { consumer, id, deliveredAtMs, deliveries } = pending;
-  const times = numberText(deliveredAtMs) + numberText(deliveries);
-  return pendingOfConsumer(group, consumer) + id + times;
+  const times = encodeU56(deliveredAtMs) + encodeU56(deliveries);
+  return consumerPendingPrefix(group, consumer) + id + times;
 }
 
-export function readPending(value: string): Pending {
-  check('pending', value);
-  const [, groupEnd] = measuredAt(value, 1);
-  const [consumer, at] = measuredAt(value, groupEnd);
+export function decodePendingEntry(value: string): PendingEntry {
+  checkTag('pending', value);
+  const [, groupEnd] = decodeLengthPrefixed(value, 1);
+  const [consumer, at] = decodeLengthPrefixed(value, groupEnd);
   return {
     id: idAt(value, at),
     consumer,
-    deliveredAtMs: numberAt(value, at + idBytes),
-    deliveries: numberAt(value, at + idBytes + numberBytes),
+    deliveredAtMs: decodeU56(value, at + idBytes),
+    deliveries: decodeU56(value, at + idBytes + numberBytes),
   };
 }
 
 /** `fields` alternates between field names and values. */
-export function entryValue(id: StreamId, fields: readonly Buffer[]): string {
+export function encodeStreamEntry(id: StreamId, fields: readonly Buffer[]): string {
   let bytes = 0;
   for (const field of fields) bytes += field.length + 2;
   const writer = new ByteWriter(bytes);
   for (const field of fields) writer.lengthPrefixed(field);
-  return letters.entry + id.slice(2, 8) + mapKey(writer.finish());
+  return tagChars.entry + id.slice(2, 8) + mapKey(writer.finish());
 }
 
-export function readEntry(value: string): readonly Buffer[] {
-  check('entry', value);
+export function decodeStreamEntry(value: string): readonly Buffer[] {
+  checkTag('entry', value);
   const bytes = fromMapKey(value);
   const reader = new ByteReader('an entry of a stream', bytes, 7, bytes.length);
   const fields: Buffer[] = [];
@@ -191,8 +195,8 @@ export function readEntry(value: string): readonly Buffer[] {
   return fields;
 }
 
-function check(role: Role, value: string): void {
-  if (value.charCodeAt(0) === roles[role]) return;
+function checkTag(role: ElementType, value: string): void {
+  if (value.charCodeAt(0) === tags[role]) return;
   throw new RedisError(
     `ERR cannot decode the ${role} element of this stream: it uses the format of a later ` +
       'release',
@@ -204,17 +208,17 @@ function idAt(value: string, at: number): StreamId {
 }
 
 /** Encodes a safe integer as seven big-endian bytes. */
-function numberText(value: number): string {
+function encodeU56(value: number): string {
   const high = Math.floor(value / 2 ** 32);
-  return String.fromCharCode(high >>> 16, (high >>> 8) & 255, high & 255) + lowText(value);
+  return String.fromCharCode(high >>> 16, (high >>> 8) & 255, high & 255) + encodeU32(value);
 }
 
-function lowText(value: number): string {
+function encodeU32(value: number): string {
   const low = value >>> 0;
   return String.fromCharCode(low >>> 24, (low >>> 16) & 255, (low >>> 8) & 255, low & 255);
 }
 
-function numberAt(text: string, at: number): number {
+function decodeU56(text: string, at: number): number {
   let value = 0;
   for (let next = at; next < at + numberBytes; next += 1) {
     value = value * 256 + text.charCodeAt(next);
@@ -223,7 +227,7 @@ function numberAt(text: string, at: number): number {
 }
 
 /** Decodes a length-prefixed string and returns it with its end offset. */
-function measuredAt(value: string, at: number): readonly [text: string, end: number] {
+function decodeLengthPrefixed(value: string, at: number): readonly [text: string, end: number] {
   let length = 0;
   let start = at;
   for (let scale = 1; ; scale *= 128) {

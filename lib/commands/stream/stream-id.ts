@@ -8,11 +8,11 @@ import { RedisError } from '../../base/errors.ts';
 
 export type StreamId = string;
 
-const u64Max = 2n ** 64n - 1n;
+const maxU64 = 2n ** 64n - 1n;
 const idBytes = 16;
 
-export const lowestId: StreamId = '\0'.repeat(idBytes);
-export const highestId: StreamId = '\xff'.repeat(idBytes);
+export const minStreamId: StreamId = '\0'.repeat(idBytes);
+export const maxStreamId: StreamId = '\xff'.repeat(idBytes);
 
 const invalidId = 'ERR Invalid stream ID specified as stream command argument';
 
@@ -21,36 +21,36 @@ interface IdParts {
   readonly sequence: bigint;
 }
 
-export function idOf(ms: bigint, sequence: bigint): StreamId {
+export function createStreamId(ms: bigint, sequence: bigint): StreamId {
   const bytes = Buffer.allocUnsafe(idBytes);
   bytes.writeBigUInt64BE(ms, 0);
   bytes.writeBigUInt64BE(sequence, 8);
   return mapKey(bytes);
 }
 
-export function partsOf(id: StreamId): IdParts {
+export function splitStreamId(id: StreamId): IdParts {
   const bytes = fromMapKey(id);
   return { ms: bytes.readBigUInt64BE(0), sequence: bytes.readBigUInt64BE(8) };
 }
 
 /** Formats an ID for clients: `1526919030474-55`. */
-export function shownId(id: StreamId): string {
-  const { ms, sequence } = partsOf(id);
+export function formatStreamId(id: StreamId): string {
+  const { ms, sequence } = splitStreamId(id);
   return `${ms}-${sequence}`;
 }
 
 /** Returns undefined if `id` is the highest possible ID. */
-export function idAfter(id: StreamId): StreamId | undefined {
-  const { ms, sequence } = partsOf(id);
-  if (sequence < u64Max) return idOf(ms, sequence + 1n);
-  return ms < u64Max ? idOf(ms + 1n, 0n) : undefined;
+export function nextStreamId(id: StreamId): StreamId | undefined {
+  const { ms, sequence } = splitStreamId(id);
+  if (sequence < maxU64) return createStreamId(ms, sequence + 1n);
+  return ms < maxU64 ? createStreamId(ms + 1n, 0n) : undefined;
 }
 
 /** Returns undefined if `id` is 0-0. */
-export function idBefore(id: StreamId): StreamId | undefined {
-  const { ms, sequence } = partsOf(id);
-  if (sequence > 0n) return idOf(ms, sequence - 1n);
-  return ms > 0n ? idOf(ms - 1n, u64Max) : undefined;
+export function previousStreamId(id: StreamId): StreamId | undefined {
+  const { ms, sequence } = splitStreamId(id);
+  if (sequence > 0n) return createStreamId(ms, sequence - 1n);
+  return ms > 0n ? createStreamId(ms - 1n, maxU64) : undefined;
 }
 
 /**
@@ -58,59 +58,59 @@ export function idBefore(id: StreamId): StreamId | undefined {
  */
 const number = /^[\t-\r ]*\+?(\d+)$/;
 
-function unsigned(text: string): bigint | undefined {
+function parseU64(text: string): bigint | undefined {
   const [, digits] = number.exec(text) ?? [];
   const value = digits === undefined ? undefined : BigInt(digits);
-  return value !== undefined && value <= u64Max ? value : undefined;
+  return value !== undefined && value <= maxU64 ? value : undefined;
 }
 
-const idTextMax = 127;
+const maxIdText = 127;
 
 /**
  * Parses `ms-sequence`, or a bare `ms` with `sequence` as the default. Returns undefined if the ID
  * is invalid.
  */
-export function parseId(argument: Buffer, sequence = 0n): StreamId | undefined {
-  if (argument.length > idTextMax) return undefined;
+export function tryParseStreamId(argument: Buffer, sequence = 0n): StreamId | undefined {
+  if (argument.length > maxIdText) return undefined;
   const text = argument.toString('latin1');
   const dash = text.indexOf('-');
-  const ms = unsigned(dash < 0 ? text : text.slice(0, dash));
-  const last = dash < 0 ? sequence : unsigned(text.slice(dash + 1));
-  return ms === undefined || last === undefined ? undefined : idOf(ms, last);
+  const ms = parseU64(dash < 0 ? text : text.slice(0, dash));
+  const last = dash < 0 ? sequence : parseU64(text.slice(dash + 1));
+  return ms === undefined || last === undefined ? undefined : createStreamId(ms, last);
 }
 
-export function readId(argument: Buffer, sequence?: bigint): StreamId {
-  const id = parseId(argument, sequence);
+export function parseStreamId(argument: Buffer, sequence?: bigint): StreamId {
+  const id = tryParseStreamId(argument, sequence);
   if (id === undefined) throw new RedisError(invalidId);
   return id;
 }
 
 /** An inclusive range of stream IDs. */
-export interface IdRange {
+export interface StreamIdRange {
   readonly from: StreamId;
   readonly to: StreamId;
 }
 
 /** Parses a range bound: `-`, `+`, an ID, or `(id` for an exclusive bound. */
-export function readStart(argument: Buffer): StreamId {
-  return readBound(argument, 0n, idAfter, 'ERR invalid start ID for the interval');
+export function parseStartId(argument: Buffer): StreamId {
+  return parseBound(argument, 0n, nextStreamId, 'ERR invalid start ID for the interval');
 }
 
-export function readEnd(argument: Buffer): StreamId {
-  return readBound(argument, u64Max, idBefore, 'ERR invalid end ID for the interval');
+export function parseEndId(argument: Buffer): StreamId {
+  return parseBound(argument, maxU64, previousStreamId, 'ERR invalid end ID for the interval');
 }
 
-function readBound(
+function parseBound(
   argument: Buffer,
   sequence: bigint,
-  inside: (id: StreamId) => StreamId | undefined,
-  refusal: string,
+  stepInward: (id: StreamId) => StreamId | undefined,
+  errorText: string,
 ): StreamId {
   const text = argument.toString('latin1');
-  if (text === '-') return lowestId;
-  if (text === '+') return highestId;
-  if (argument.length < 2 || !text.startsWith('(')) return readId(argument, sequence);
-  const id = inside(readId(argument.subarray(1), sequence));
-  if (id === undefined) throw new RedisError(refusal);
+  if (text === '-') return minStreamId;
+  if (text === '+') return maxStreamId;
+  if (argument.length < 2 || !text.startsWith('(')) return parseStreamId(argument, sequence);
+  const id = stepInward(parseStreamId(argument.subarray(1), sequence));
+  if (id === undefined) throw new RedisError(errorText);
   return id;
 }

@@ -1,28 +1,28 @@
 /** Stream operations, implemented on top of the key's collection elements. */
 import type { Element } from '../../model/collections/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import type { Extent } from './progress.ts';
+import type { StreamStats } from './progress.ts';
 import {
-  behind,
-  entries,
-  entryName,
-  entryValue,
-  type Facts,
-  factsName,
-  factsValue,
-  groups,
-  noFacts,
-  type Prefix,
-  readEntry,
-  readFacts,
-  restOf,
+  decodeStreamEntry,
+  decodeStreamMetadata,
+  type ElementPrefix,
+  emptyStreamMetadata,
+  encodeStreamEntry,
+  encodeStreamMetadata,
+  entryElementName,
+  entryPrefix,
+  groupPrefix,
+  prefixUpperBound,
+  type StreamMetadata,
+  streamMetadataName,
+  stripPrefix,
 } from './stream-elements.ts';
-import { highestId, type IdRange, lowestId, type StreamId } from './stream-id.ts';
+import { maxStreamId, minStreamId, type StreamId, type StreamIdRange } from './stream-id.ts';
 
 /** Whether elements are ordered by name or by value. */
 type Order = 'name' | 'value';
 
-export interface Entry {
+export interface StreamEntry {
   readonly id: StreamId;
   /** Alternating field names and values. */
   readonly fields: readonly Buffer[];
@@ -32,9 +32,9 @@ export interface Entry {
  * The stream is rewritten, instead of deleting entries one by one, if that saves more than this
  * many writes. See `KeyElements.deleteAll`.
  */
-const spareWrites = 1000;
+const rewriteThreshold = 1000;
 
-const everything: IdRange = { from: lowestId, to: highestId };
+const fullRange: StreamIdRange = { from: minStreamId, to: maxStreamId };
 
 export class Stream {
   readonly elements: KeyElements;
@@ -44,83 +44,83 @@ export class Stream {
   }
 
   /** True if the key exists, even if the stream has no entries. */
-  get isThere(): boolean {
+  get exists(): boolean {
     return this.elements.size > 0;
   }
 
   get length(): number {
-    return this.elements.size - this.#rankOf(entries);
+    return this.elements.size - this.#rankOf(entryPrefix);
   }
 
   get hasGroups(): boolean {
-    return this.count('name', groups) > 0;
+    return this.count('name', groupPrefix) > 0;
   }
 
   /** Returns the number of entries with a lower ID. */
   countBefore(id: StreamId): number {
-    return this.#rankOf(entryName(id)) - this.#rankOf(entries);
+    return this.#rankOf(entryElementName(id)) - this.#rankOf(entryPrefix);
   }
 
   /** The ID of the first entry, or 0-0 if the stream is empty. */
   get firstId(): StreamId {
-    const first = this.elements.ranked('name').at(this.#rankOf(entries));
-    return first === undefined ? lowestId : restOf(first.name, entries);
+    const first = this.elements.ranked('name').at(this.#rankOf(entryPrefix));
+    return first === undefined ? minStreamId : stripPrefix(first.name, entryPrefix);
   }
 
   /** The ID of the last entry, or 0-0 if the stream is empty. */
   get topId(): StreamId {
     const last = this.elements.outerName('last');
-    return last?.startsWith(entries) ? restOf(last, entries) : lowestId;
+    return last?.startsWith(entryPrefix) ? stripPrefix(last, entryPrefix) : minStreamId;
   }
 
   /** The last generated ID, even if its entry has been deleted. */
   get lastId(): StreamId {
     const { topId } = this;
-    const { lastId } = this.facts;
+    const { lastId } = this.metadata;
     return topId > lastId ? topId : lastId;
   }
 
-  get extent(): Extent {
-    const { length, firstId, topId, facts } = this;
-    const { maxDeletedId, removed } = facts;
-    const lastId = topId > facts.lastId ? topId : facts.lastId;
+  get stats(): StreamStats {
+    const { length, firstId, topId, metadata } = this;
+    const { maxDeletedId, removed } = metadata;
+    const lastId = topId > metadata.lastId ? topId : metadata.lastId;
     return { length, firstId, lastId, maxDeletedId, entriesAdded: length + removed };
   }
 
-  get facts(): Facts {
-    const value = this.elements.get(factsName);
-    return value === undefined ? noFacts : readFacts(value);
+  get metadata(): StreamMetadata {
+    const value = this.elements.get(streamMetadataName);
+    return value === undefined ? emptyStreamMetadata : decodeStreamMetadata(value);
   }
 
-  set facts(facts: Facts) {
-    this.elements.set(factsName, factsValue(facts));
+  set metadata(metadata: StreamMetadata) {
+    this.elements.set(streamMetadataName, encodeStreamMetadata(metadata));
   }
 
   has(id: StreamId): boolean {
-    return this.elements.has(entryName(id));
+    return this.elements.has(entryElementName(id));
   }
 
-  get(id: StreamId): Entry | undefined {
-    const value = this.elements.get(entryName(id));
-    return value === undefined ? undefined : { id, fields: readEntry(value) };
+  get(id: StreamId): StreamEntry | undefined {
+    const value = this.elements.get(entryElementName(id));
+    return value === undefined ? undefined : { id, fields: decodeStreamEntry(value) };
   }
 
   /** Appends an entry. `id` must be greater than `lastId`. */
   add(id: StreamId, fields: readonly Buffer[]): void {
-    this.elements.set(entryName(id), entryValue(id, fields));
+    this.elements.set(entryElementName(id), encodeStreamEntry(id, fields));
   }
 
-  *range({ from, to }: IdRange = everything, reverse = false): Generator<Entry> {
+  *range({ from, to }: StreamIdRange = fullRange, reverse = false): Generator<StreamEntry> {
     for (const { name, value } of this.#walk({ from, to }, reverse)) {
-      yield { id: restOf(name, entries), fields: readEntry(value) };
+      yield { id: stripPrefix(name, entryPrefix), fields: decodeStreamEntry(value) };
     }
   }
 
   /** Returns the IDs of the `count` oldest entries. */
   first(count: number): readonly StreamId[] {
-    const at = this.#rankOf(entries);
+    const at = this.#rankOf(entryPrefix);
     const found = this.elements.range('name', at, at + count);
-    return Array.from(found, ({ name }) => restOf(name, entries));
+    return Array.from(found, ({ name }) => stripPrefix(name, entryPrefix));
   }
 
   /**
@@ -129,37 +129,37 @@ export class Stream {
    */
   remove(ids: readonly StreamId[], leaveGaps: boolean): void {
     if (ids.length === 0) return;
-    const { topId, facts } = this;
-    const { lastId, maxDeletedId, removed } = facts;
+    const { topId, metadata } = this;
+    const { lastId, maxDeletedId, removed } = metadata;
     const highest = (a: StreamId, b: StreamId): StreamId => (a > b ? a : b);
     // Write the metadata first, so that the key survives the removal of its last entry.
-    this.facts = {
+    this.metadata = {
       lastId: topId > lastId ? topId : lastId,
       maxDeletedId: leaveGaps ? ids.reduce(highest, maxDeletedId) : maxDeletedId,
       removed: removed + ids.length,
     };
-    const named = ids.map((id) => ({ name: entryName(id) }));
-    this.elements.deleteAll(named, spareWrites);
+    const named = ids.map((id) => ({ name: entryElementName(id) }));
+    this.elements.deleteAll(named, rewriteThreshold);
   }
 
   /**
    * Yields the elements whose name or value (per `order`) starts with the prefix, in that order.
    */
-  *beginning(order: Order, prefix: Prefix, from = ''): Generator<Element> {
+  *withPrefix(order: Order, prefix: ElementPrefix, from = ''): Generator<Element> {
     const first = this.#rankOf(prefix + from, order);
-    const end = this.#rankOf(behind(prefix), order);
+    const end = this.#rankOf(prefixUpperBound(prefix), order);
     yield* this.elements.range(order, first, end);
   }
 
   /** The last element whose name begins with the prefix. */
-  last(prefix: Prefix): Element | undefined {
-    const element = this.elements.ranked('name').at(this.#rankOf(behind(prefix)) - 1);
+  last(prefix: ElementPrefix): Element | undefined {
+    const element = this.elements.ranked('name').at(this.#rankOf(prefixUpperBound(prefix)) - 1);
     return element?.name.startsWith(prefix) ? element : undefined;
   }
 
   /** Counts the elements whose name or value (per `order`) starts with the prefix. */
-  count(order: Order, prefix: Prefix): number {
-    return this.#rankOf(behind(prefix), order) - this.#rankOf(prefix, order);
+  count(order: Order, prefix: ElementPrefix): number {
+    return this.#rankOf(prefixUpperBound(prefix), order) - this.#rankOf(prefix, order);
   }
 
   #rankOf(text: string, order: Order = 'name'): number {
@@ -167,10 +167,10 @@ export class Stream {
     return this.elements.ranked(order).rankOf({ name: '', value: text, hash: 0 });
   }
 
-  #walk({ from, to }: IdRange, reverse = false): Iterable<Element> {
+  #walk({ from, to }: StreamIdRange, reverse = false): Iterable<Element> {
     const ranked = this.elements.ranked('name');
     // Appending a zero byte gives the next possible name, which makes `to` inclusive.
-    const end = to === highestId ? ranked.size : this.#rankOf(`${entryName(to)}\0`);
-    return this.elements.range('name', this.#rankOf(entryName(from)), end, reverse);
+    const end = to === maxStreamId ? ranked.size : this.#rankOf(`${entryElementName(to)}\0`);
+    return this.elements.range('name', this.#rankOf(entryElementName(from)), end, reverse);
   }
 }

@@ -8,17 +8,29 @@ import { numberIfExact, parseInt64 } from '../../model/strings/integers.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
-import type { Call, Command, Handler } from '../core/command.ts';
-import { lookUp, lookUpToWrite, update } from '../keyspace/access.ts';
-import { firstArgument } from '../metadata/command-metadata.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
+import { lookUpForWrite, lookUpString, updateKey } from '../keyspace/access.ts';
+import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import type { KeyEvent } from '../notifications/notifier.ts';
-import { argument, firstKey, integer64, integerWithin, Options } from '../protocol/arguments.ts';
-import { onlyAsUnit } from '../transactions/together.ts';
-import { type FieldType, fitted, type Overflow, readField, writeField } from './bit-fields.ts';
-import { bitOffset, noOffset } from './bit-offsets.ts';
-import { edits } from './edit-lines.ts';
+import {
+  argument,
+  firstKey,
+  OptionReader,
+  parseInt64Argument,
+  parseIntegerInRange,
+} from '../protocol/arguments.ts';
+import { atomicOnlyHandler } from '../transactions/together.ts';
+import {
+  applyOverflowMode,
+  type BitFieldType,
+  type OverflowMode,
+  readBitField,
+  writeBitField,
+} from './bit-fields.ts';
+import { invalidBitOffsetError, parseBitOffset } from './bit-offsets.ts';
+import { viaEditQueue } from './edit-lines.ts';
 
-const noType =
+const invalidTypeError =
   'ERR Invalid bitfield type. Use something like i16 u8. ' +
   'Note that u64 is not supported but i64 is.';
 const setbitEvent: KeyEvent = { letter: '$', name: 'setbit' };
@@ -26,86 +38,91 @@ const zeroByte = Buffer.of(0);
 
 interface Operation {
   readonly kind: 'get' | 'set' | 'incrby';
-  readonly type: FieldType;
+  readonly type: BitFieldType;
   readonly offset: number;
   /** The new value for SET, or the increment for INCRBY. */
   readonly value: bigint;
-  readonly overflow: Overflow;
+  readonly overflow: OverflowMode;
 }
 
-function operationsOf(call: Call, args: readonly Buffer[]): readonly Operation[] {
-  const options = new Options(args, 2);
+function parseOperations(call: CommandContext, args: readonly Buffer[]): readonly Operation[] {
+  const options = new OptionReader(args, 2);
   const operations: Operation[] = [];
-  let overflow: Overflow = 'wrap';
+  let overflow: OverflowMode = 'wrap';
   while (!options.done) {
     if (options.take('overflow')) {
-      overflow = overflowOf(options);
+      overflow = parseOverflow(options);
       continue;
     }
-    const kind = kindOf(options);
+    const kind = parseKind(options);
     const [typeText, offsetText] = [options.value(), options.value()];
     const valueText = kind === 'get' ? undefined : options.value();
-    const type = typeOf(typeText);
-    const offset = fieldOffset(call, offsetText, type);
-    const value = valueText === undefined ? 0n : integer64(valueText);
+    const type = parseFieldType(typeText);
+    const offset = parseFieldOffset(call, offsetText, type);
+    const value = valueText === undefined ? 0n : parseInt64Argument(valueText);
     operations.push({ kind, type, offset, value, overflow });
   }
   return operations;
 }
 
-function kindOf(options: Options): Operation['kind'] {
+function parseKind(options: OptionReader): Operation['kind'] {
   if (options.take('get')) return 'get';
   if (options.take('set')) return 'set';
-  return options.take('incrby') ? 'incrby' : options.refuse();
+  return options.take('incrby') ? 'incrby' : options.reject();
 }
 
-function overflowOf(options: Options): Overflow {
+function parseOverflow(options: OptionReader): OverflowMode {
   if (options.take('wrap')) return 'wrap';
   if (options.take('sat')) return 'sat';
   if (options.take('fail')) return 'fail';
   options.value();
-  return options.refuse('ERR Invalid OVERFLOW type specified');
+  return options.reject('ERR Invalid OVERFLOW type specified');
 }
 
 /** Parses a field type: `i1` to `i64`, or `u1` to `u63`. */
-function typeOf(text: Buffer): FieldType {
+function parseFieldType(text: Buffer): BitFieldType {
   const isSigned = text[0] === 0x69;
   const isKnown = isSigned || text[0] === 0x75;
   const bits = isKnown ? parseInt64(text.subarray(1)) : undefined;
   if (bits === undefined || bits < 1n || bits > (isSigned ? 64n : 63n))
-    throw new RedisError(noType);
+    throw new RedisError(invalidTypeError);
   return { isSigned, bits: Number(bits) };
 }
 
 /** Parses an offset in bits. `#n` means n times the field width. */
-function fieldOffset(call: Call, text: Buffer, { bits }: FieldType): number {
-  if (text[0] !== 0x23) return bitOffset(call, text);
-  const count = integerWithin(text.subarray(1), 0, 2 ** 48, noOffset);
-  return bitOffset(call, Buffer.from(String(count * bits)));
+function parseFieldOffset(call: CommandContext, text: Buffer, { bits }: BitFieldType): number {
+  if (text[0] !== 0x23) return parseBitOffset(call, text);
+  const count = parseIntegerInRange(text.subarray(1), 0, 2 ** 48, invalidBitOffsetError);
+  return parseBitOffset(call, Buffer.from(String(count * bits)));
 }
 
 const bitfield: Handler = (call, args) => {
-  const operations = operationsOf(call, args);
+  const operations = parseOperations(call, args);
   const onlyReads = operations.every(({ kind }) => kind === 'get');
-  return (onlyReads ? readFields : changeFields)(call, argument(args, 1), operations);
+  return (onlyReads ? readFields : updateFields)(call, argument(args, 1), operations);
 };
 
-const oneBit: FieldType = { isSigned: false, bits: 1 };
+const oneBit: BitFieldType = { isSigned: false, bits: 1 };
 
 /** Runs SETBIT as a one-bit field update, which avoids copying the previous value. */
-export function setBitInUnit(call: Call, key: Buffer, offset: number, bit: 0 | 1): Reply {
+export function setBitInTransaction(
+  call: CommandContext,
+  key: Buffer,
+  offset: number,
+  bit: 0 | 1,
+): Reply {
   const set = { kind: 'set', type: oneBit, offset, value: BigInt(bit), overflow: 'wrap' } as const;
-  return changeFields(call, key, [set])[0] ?? null;
+  return updateFields(call, key, [set])[0] ?? null;
 }
 
 function readFields(
-  call: Call,
+  call: CommandContext,
   key: Buffer,
   operations: readonly Operation[],
 ): MaybePromise<Reply> {
-  return andThen(lookUp(call, key, true), (shown) =>
+  return andThen(lookUpString(call, key, true), (stored) =>
     operations.map(({ offset, type }) =>
-      numberIfExact(readField(shown?.bytes ?? emptyBytes, offset, type)),
+      numberIfExact(readBitField(stored?.bytes ?? emptyBytes, offset, type)),
     ),
   );
 }
@@ -114,32 +131,36 @@ function readFields(
  * Must run inside a transaction, where reads and writes are synchronous. Only the bytes of the
  * fields are written. As in Redis, the string is extended first, even if every write then fails.
  */
-function changeFields(call: Call, key: Buffer, operations: readonly Operation[]): readonly Reply[] {
-  let bytes = (lookUpToWrite(call, key, true) as VisibleValue | undefined)?.bytes ?? emptyBytes;
+function updateFields(
+  call: CommandContext,
+  key: Buffer,
+  operations: readonly Operation[],
+): readonly Reply[] {
+  let bytes = (lookUpForWrite(call, key, true) as VisibleValue | undefined)?.bytes ?? emptyBytes;
   let events: readonly KeyEvent[] = [setbitEvent];
-  const write = (offset: number, part: Buffer, told: readonly KeyEvent[]): void => {
+  const write = (offset: number, part: Buffer, eventsToEmit: readonly KeyEvent[]): void => {
     const change = { kind: 'set-range', offset, bytes: part } as const;
-    const result = update(call, key, change, call.session.db, told) as UpdateResult;
+    const result = updateKey(call, key, change, call.session.db, eventsToEmit) as UpdateResult;
     bytes = result.after?.bytes ?? bytes;
   };
   const length = maxValueOf(operations, ({ kind, offset, type }) =>
     kind === 'get' ? 0 : Math.ceil((offset + type.bits) / 8),
   );
   const grows = length > bytes.length;
-  if (grows && call.ports.cluster.severalMembers && length > maxRingStringBytes) {
-    throw new RedisError(noOffset);
+  if (grows && call.deps.cluster.isMultiNode && length > maxRingStringBytes) {
+    throw new RedisError(invalidBitOffsetError);
   }
   if (grows) write(length - 1, zeroByte, []);
   return operations.map((operation): Reply => {
     const { kind, type, offset } = operation;
-    const old = readField(bytes, offset, type);
+    const old = readBitField(bytes, offset, type);
     if (kind === 'get') return numberIfExact(old);
-    const next = nextOf(operation, old);
+    const next = newFieldValue(operation, old);
     if (next === undefined) return null;
     if (grows || next !== old) {
       const start = Math.floor(offset / 8);
       const part = pooledCopy(bytes, start, Math.ceil((offset + type.bits) / 8));
-      writeField(part, offset % 8, type.bits, next);
+      writeBitField(part, offset % 8, type.bits, next);
       write(start, part, events);
       events = [];
     }
@@ -148,19 +169,22 @@ function changeFields(call: Call, key: Buffer, operations: readonly Operation[])
 }
 
 /** Returns the field's new value, or undefined if it overflows under OVERFLOW FAIL. */
-function nextOf({ kind, type, value, overflow }: Operation, old: bigint): bigint | undefined {
-  const given = type.isSigned ? value : BigInt.asUintN(64, value);
-  return fitted(kind === 'incrby' ? old + value : given, type, overflow);
+function newFieldValue(
+  { kind, type, value, overflow }: Operation,
+  old: bigint,
+): bigint | undefined {
+  const operand = type.isSigned ? value : BigInt.asUintN(64, value);
+  return applyOverflowMode(kind === 'incrby' ? old + value : operand, type, overflow);
 }
 
 const bitfieldRo: Handler = (call, args) => {
-  const operations = operationsOf(call, args);
+  const operations = parseOperations(call, args);
   const isReading = operations.every(({ kind }) => kind === 'get');
   if (!isReading) throw new RedisError('ERR BITFIELD_RO only supports the GET subcommand');
   return readFields(call, argument(args, 1), operations);
 };
 
-const onKey = { group: 'bitmap', keys: firstArgument, overlaps: true } as const;
+const onKey = { group: 'bitmap', keys: firstArgumentKey, overlaps: true } as const;
 
 export const bitFieldCommands: readonly Command[] = [
   {
@@ -174,7 +198,7 @@ export const bitFieldCommands: readonly Command[] = [
       'key [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] <SET encoding offset value | ' +
       'INCRBY encoding offset increment> [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] ' +
       '<SET encoding offset value | INCRBY encoding offset increment> ...]]',
-    ...edits(onlyAsUnit(bitfield, firstKey)),
+    ...viaEditQueue(atomicOnlyHandler(bitfield, firstKey)),
   },
   {
     ...onKey,

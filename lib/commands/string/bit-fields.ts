@@ -2,15 +2,19 @@
  * Reads and writes integers of 1 to 64 bits at any bit offset in a string, for BITFIELD. The most
  * significant bit comes first, and bits past the end of the string read as zero.
  */
-export interface FieldType {
+export interface BitFieldType {
   readonly isSigned: boolean;
   readonly bits: number;
 }
 
 /** Overflow behaviour: wrap around, saturate, or skip the write. */
-export type Overflow = 'wrap' | 'sat' | 'fail';
+export type OverflowMode = 'wrap' | 'sat' | 'fail';
 
-export function readField(bytes: Buffer, offset: number, { isSigned, bits }: FieldType): bigint {
+export function readBitField(
+  bytes: Buffer,
+  offset: number,
+  { isSigned, bits }: BitFieldType,
+): bigint {
   const last = offset + bits - 1;
   const lastByte = Math.floor(last / 8);
   let value = 0n;
@@ -22,13 +26,13 @@ export function readField(bytes: Buffer, offset: number, { isSigned, bits }: Fie
 }
 
 /** The field must lie entirely within `bytes`. */
-export function writeField(bytes: Buffer, offset: number, bits: number, value: bigint): void {
+export function writeBitField(bytes: Buffer, offset: number, bits: number, value: bigint): void {
   let rest = BigInt.asUintN(bits, value);
   for (let at = offset + bits - 1; at >= offset; at -= 1) {
-    const place = Math.floor(at / 8);
+    const byteIndex = Math.floor(at / 8);
     const mask = 128 >> (at % 8);
-    const byte = bytes[place] ?? 0;
-    bytes[place] = (rest & 1n) === 1n ? byte | mask : byte & ~mask;
+    const byte = bytes[byteIndex] ?? 0;
+    bytes[byteIndex] = (rest & 1n) === 1n ? byte | mask : byte & ~mask;
     rest >>= 1n;
   }
 }
@@ -36,10 +40,10 @@ export function writeField(bytes: Buffer, offset: number, bits: number, value: b
 /**
  * Applies the overflow mode and returns the value to store, or undefined if the write is skipped.
  */
-export function fitted(
+export function applyOverflowMode(
   value: bigint,
-  { isSigned, bits }: FieldType,
-  overflow: Overflow,
+  { isSigned, bits }: BitFieldType,
+  overflow: OverflowMode,
 ): bigint | undefined {
   const size = BigInt(bits);
   const highest = isSigned ? 2n ** (size - 1n) - 1n : 2n ** size - 1n;

@@ -1,11 +1,11 @@
 /** Parses the bit offset arguments of bitmap commands. */
 
-import type { Call } from '../core/command.ts';
-import { integerWithin } from '../protocol/arguments.ts';
+import type { CommandContext } from '../core/command.ts';
+import { parseIntegerInRange } from '../protocol/arguments.ts';
 
-export const noOffset = 'ERR bit offset is not an integer or out of range';
+export const invalidBitOffsetError = 'ERR bit offset is not an integer or out of range';
 
-export function bitOffset(call: Call, text: Buffer): number {
-  const bytesMax = call.ports.settings.number('proto-max-bulk-len');
-  return integerWithin(text, 0, bytesMax * 8 - 1, noOffset);
+export function parseBitOffset(call: CommandContext, text: Buffer): number {
+  const maxBytes = call.deps.settings.number('proto-max-bulk-len');
+  return parseIntegerInRange(text, 0, maxBytes * 8 - 1, invalidBitOffsetError);
 }

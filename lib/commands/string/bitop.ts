@@ -4,12 +4,12 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import { andThen } from '../../base/later.ts';
 import { maxValueOf } from '../../base/lists.ts';
 import type { Command, Handler } from '../core/command.ts';
-import { lookUp, update } from '../keyspace/access.ts';
+import { lookUpString, updateKey } from '../keyspace/access.ts';
 import { readEach } from '../keyspace/fan-out.ts';
 import { keyEvents } from '../notifications/notifier.ts';
 import { argument } from '../protocol/arguments.ts';
-import { noOwnerOfAll, refusingApart } from '../transactions/apart.ts';
-import { asUnit } from '../transactions/together.ts';
+import { createCrossShardRejection, noCommonOwnerError } from '../transactions/apart.ts';
+import { atomicHandler } from '../transactions/together.ts';
 
 type Combine = (target: Buffer, source: Buffer) => void;
 
@@ -39,7 +39,7 @@ const operators: ReadonlyMap<string, Combine | 'not'> = new Map<string, Combine 
   ['not', 'not'],
 ]);
 
-function combined(combine: Combine | 'not', sources: readonly Buffer[]): Buffer {
+function applyOperator(combine: Combine | 'not', sources: readonly Buffer[]): Buffer {
   const [first = emptyBytes, ...others] = sources;
   const result = Buffer.alloc(maxValueOf(sources, ({ length }) => length));
   result.set(first);
@@ -56,32 +56,32 @@ const bitop: Handler = (call, args) => {
   }
   const target = argument(args, 2);
   return andThen(
-    readEach(call, args.slice(3), (key) => lookUp(call, key)),
+    readEach(call, args.slice(3), (key) => lookUpString(call, key)),
     (found) => {
-      const bytes = combined(
+      const bytes = applyOperator(
         combine,
-        found.map((shown) => shown?.bytes ?? emptyBytes),
+        found.map((stored) => stored?.bytes ?? emptyBytes),
       );
       const { db } = call.session;
       const done =
         bytes.length === 0
-          ? update(call, target, { kind: 'delete' })
-          : update(call, target, { kind: 'set', bytes, expireAtMs: 0 }, db, [keyEvents.set]);
+          ? updateKey(call, target, { kind: 'delete' })
+          : updateKey(call, target, { kind: 'set', bytes, expireAtMs: 0 }, db, [keyEvents.set]);
       return andThen(done, () => bytes.length);
     },
   );
 };
 
 const keysOf = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2);
-const refuses = refusingApart(keysOf, noOwnerOfAll('command'));
+const reject = createCrossShardRejection(keysOf, noCommonOwnerError('command'));
 
 /**
  * Across shards, BITOP is a read followed by a separate write. It is rejected if the destination is
  * also a source, because a concurrent write to that key would be lost.
  */
-const apart: Handler = (call, args) => {
+const bitopAcrossShards: Handler = (call, args) => {
   const target = argument(args, 2);
-  return (args.slice(3).some((key) => key.equals(target)) ? refuses : bitop)(call, args);
+  return (args.slice(3).some((key) => key.equals(target)) ? reject : bitop)(call, args);
 };
 
 export const bitopCommands: readonly Command[] = [
@@ -94,6 +94,6 @@ export const bitopCommands: readonly Command[] = [
     since: '2.6.0',
     summary: 'Combine strings bit by bit and store the result',
     syntax: '<AND | OR | XOR | NOT> destination key [key ...]',
-    handler: asUnit(bitop, keysOf, apart),
+    handler: atomicHandler(bitop, keysOf, bitopAcrossShards),
   },
 ];

@@ -5,31 +5,36 @@
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { andThen, mapResult } from '../../base/later.ts';
 import type { Command, Handler } from '../core/command.ts';
-import { lookUp, update } from '../keyspace/access.ts';
-import { firstArgument } from '../metadata/command-metadata.ts';
-import { argument, clampedInteger, integerWithin, isWord } from '../protocol/arguments.ts';
-import { bitFieldCommands, setBitInUnit } from './bit-field-commands.ts';
-import { bitOffset } from './bit-offsets.ts';
+import { lookUpString, updateKey } from '../keyspace/access.ts';
+import { firstArgumentKey } from '../metadata/command-metadata.ts';
+import {
+  argument,
+  isKeyword,
+  parseClampedInteger,
+  parseIntegerInRange,
+} from '../protocol/arguments.ts';
+import { bitFieldCommands, setBitInTransaction } from './bit-field-commands.ts';
+import { parseBitOffset } from './bit-offsets.ts';
 import { bitAt, countBits, findBit } from './bit-ranges.ts';
 import { bitopCommands } from './bitop.ts';
-import { edits } from './edit-lines.ts';
+import { viaEditQueue } from './edit-lines.ts';
 
-const noBit = 'ERR bit is not an integer or out of range';
+const invalidBitError = 'ERR bit is not an integer or out of range';
 
 const setbit: Handler = (call, args) => {
-  const offset = bitOffset(call, argument(args, 2));
-  const bit = integerWithin(argument(args, 3), 0, 1, noBit) === 1 ? 1 : 0;
-  if (call.unit !== undefined) return setBitInUnit(call, argument(args, 1), offset, bit);
+  const offset = parseBitOffset(call, argument(args, 2));
+  const bit = parseIntegerInRange(argument(args, 3), 0, 1, invalidBitError) === 1 ? 1 : 0;
+  if (call.txn !== undefined) return setBitInTransaction(call, argument(args, 1), offset, bit);
   const change = { kind: 'set-bit', offset, bit } as const;
-  return mapResult(update(call, argument(args, 1), change), ({ before }) =>
+  return mapResult(updateKey(call, argument(args, 1), change), ({ before }) =>
     before === undefined ? 0 : bitAt(before.bytes, offset),
   );
 };
 
 const getbit: Handler = (call, args) => {
-  const offset = bitOffset(call, argument(args, 2));
-  return andThen(lookUp(call, argument(args, 1), true), (shown) =>
-    shown === undefined ? 0 : bitAt(shown.bytes, offset),
+  const offset = parseBitOffset(call, argument(args, 2));
+  return andThen(lookUpString(call, argument(args, 1), true), (stored) =>
+    stored === undefined ? 0 : bitAt(stored.bytes, offset),
   );
 };
 
@@ -41,56 +46,58 @@ interface Range {
   readonly inBits: boolean;
 }
 
-function placeOf(argument: Buffer | undefined): number | undefined {
-  return argument === undefined ? undefined : clampedInteger(argument);
+function parseIndex(argument: Buffer | undefined): number | undefined {
+  return argument === undefined ? undefined : parseClampedInteger(argument);
 }
 
 function isInBits(unit: Buffer | undefined): boolean {
-  if (unit === undefined || isWord(unit, 'byte')) return false;
-  if (isWord(unit, 'bit')) return true;
+  if (unit === undefined || isKeyword(unit, 'byte')) return false;
+  if (isKeyword(unit, 'bit')) return true;
   throw new RedisError(syntaxError);
 }
 
 /** Resolves a range to its first and last bit offset. The range is empty if last < first. */
-function bitsOf(range: Range, bytes: Buffer): readonly [first: number, last: number] {
+function resolveRange(range: Range, bytes: Buffer): readonly [first: number, last: number] {
   const unitBits = range.inBits ? 1 : 8;
   const total = (bytes.length * 8) / unitBits;
-  const place = (given: number): number => Math.max(given < 0 ? total + given : given, 0);
-  const last = Math.min(place(range.last ?? -1), total - 1);
-  return [place(range.first) * unitBits, (last + 1) * unitBits - 1];
+  const resolveIndex = (index: number): number => Math.max(index < 0 ? total + index : index, 0);
+  const last = Math.min(resolveIndex(range.last ?? -1), total - 1);
+  return [resolveIndex(range.first) * unitBits, (last + 1) * unitBits - 1];
 }
 
 const bitcount: Handler = (call, args) => {
   if (args.length === 3 || args.length > 5) throw new RedisError(syntaxError);
-  const [first = 0, last] = args.slice(2, 4).map(placeOf);
+  const [first = 0, last] = args.slice(2, 4).map(parseIndex);
   const range = { first, last, inBits: isInBits(args[4]) };
   // Compare negative indexes before clamping, which could map both to the start of the string.
   const empty = first < 0 && last !== undefined && last < 0 && first > last;
-  return andThen(lookUp(call, argument(args, 1), true), (shown) =>
-    shown === undefined || empty ? 0 : countBits(shown.bytes, ...bitsOf(range, shown.bytes)),
+  return andThen(lookUpString(call, argument(args, 1), true), (stored) =>
+    stored === undefined || empty
+      ? 0
+      : countBits(stored.bytes, ...resolveRange(range, stored.bytes)),
   );
 };
 
 const bitpos: Handler = (call, args) => {
-  const bit = clampedInteger(argument(args, 2));
+  const bit = parseClampedInteger(argument(args, 2));
   if (bit !== 0 && bit !== 1) throw new RedisError('ERR The bit argument must be 1 or 0.');
   if (args.length > 6) throw new RedisError(syntaxError);
   // Redis validates BYTE or BIT before the end index.
-  const first = placeOf(args[3]) ?? 0;
+  const first = parseIndex(args[3]) ?? 0;
   const inBits = isInBits(args[5]);
-  const range = { first, last: placeOf(args[4]), inBits };
-  return andThen(lookUp(call, argument(args, 1), true), (shown) => {
-    if (shown === undefined) return bit === 0 ? 0 : -1;
-    const [first, last] = bitsOf(range, shown.bytes);
+  const range = { first, last: parseIndex(args[4]), inBits };
+  return andThen(lookUpString(call, argument(args, 1), true), (stored) => {
+    if (stored === undefined) return bit === 0 ? 0 : -1;
+    const [first, last] = resolveRange(range, stored.bytes);
     if (first > last) return -1;
-    const found = findBit(shown.bytes, bit, first, last);
+    const found = findBit(stored.bytes, bit, first, last);
     // Without an explicit end, the string is treated as padded with zeros.
     const padded = found < 0 && bit === 0 && range.last === undefined;
-    return padded ? shown.bytes.length * 8 : found;
+    return padded ? stored.bytes.length * 8 : found;
   });
 };
 
-const onKey = { group: 'bitmap', keys: firstArgument, overlaps: true } as const;
+const onKey = { group: 'bitmap', keys: firstArgumentKey, overlaps: true } as const;
 
 export const bitmapCommands: readonly Command[] = [
   {
@@ -101,7 +108,7 @@ export const bitmapCommands: readonly Command[] = [
     since: '2.2.0',
     summary: 'Sets or clears the bit at offset in the string value stored at key',
     syntax: 'key offset value',
-    ...edits(setbit),
+    ...viaEditQueue(setbit),
   },
   {
     ...onKey,

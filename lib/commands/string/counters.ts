@@ -8,39 +8,42 @@ import { type MaybePromise, mapResult } from '../../base/later.ts';
 import { int64Min, parseInteger } from '../../model/strings/integers.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
-import type { Call, Command } from '../core/command.ts';
-import { update } from '../keyspace/access.ts';
-import { firstArgument } from '../metadata/command-metadata.ts';
-import { argument, integer64 } from '../protocol/arguments.ts';
+import type { Command, CommandContext } from '../core/command.ts';
+import { updateKey } from '../keyspace/access.ts';
+import { firstArgumentKey } from '../metadata/command-metadata.ts';
+import { argument, parseInt64Argument } from '../protocol/arguments.ts';
 
-function increment(call: Call, key: Buffer, by: bigint): MaybePromise<Reply> {
-  return mapResult(update(call, key, { kind: 'increment', by }), sum);
+function increment(call: CommandContext, key: Buffer, by: bigint): MaybePromise<Reply> {
+  return mapResult(updateKey(call, key, { kind: 'increment', by }), integerReply);
 }
 
-function sum(result: UpdateResult): Reply {
+function integerReply(result: UpdateResult): Reply {
   const value = result.after && parseInteger(result.after.bytes);
   assert(value !== undefined, 'an increment must produce an integer');
   return value;
 }
 
-function decrementBy(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
-  const by = integer64(argument(args, 2));
+function decrementBy(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+  const by = parseInt64Argument(argument(args, 2));
   if (by === int64Min) throw new RedisError('ERR decrement would overflow');
   return increment(call, argument(args, 1), -by);
 }
 
-function incrementByFloat(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
+function incrementByFloat(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
   const by = argument(args, 2).toString('latin1');
-  return mapResult(update(call, argument(args, 1), { kind: 'increment-float', by }), (result) => {
-    assert(result.after !== undefined, 'a float increment must produce a value');
-    return result.after.bytes;
-  });
+  return mapResult(
+    updateKey(call, argument(args, 1), { kind: 'increment-float', by }),
+    (result) => {
+      assert(result.after !== undefined, 'a float increment must produce a value');
+      return result.after.bytes;
+    },
+  );
 }
 
 const counter = {
   group: 'string',
   flags: ['write', 'denyoom', 'fast'],
-  keys: firstArgument,
+  keys: firstArgumentKey,
   overlaps: true,
 } as const;
 
@@ -70,7 +73,8 @@ export const counterCommands: readonly Command[] = [
     since: '1.0.0',
     summary: 'Increment the integer value of a key by the given amount',
     syntax: 'key increment',
-    handler: (call, args) => increment(call, argument(args, 1), integer64(argument(args, 2))),
+    handler: (call, args) =>
+      increment(call, argument(args, 1), parseInt64Argument(argument(args, 2))),
   },
   {
     ...counter,

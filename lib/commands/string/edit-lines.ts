@@ -21,33 +21,35 @@ import type { Timer } from '../../base/runtime/ports.ts';
 import { maxReroutes } from '../../cluster/leadership/succession.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { databaseKeyId } from '../../replication/transactions/unit.ts';
-import type { Call, Command, EditScheduler, Handler } from '../core/command.ts';
-import { delegate } from '../forwarding/delegated.ts';
-import { noteWrite } from '../keyspace/key-notes.ts';
-import { argument, copiedAll } from '../protocol/arguments.ts';
-import { replyOf, within } from '../transactions/together.ts';
+import type { Command, CommandContext, EditScheduler, Handler } from '../core/command.ts';
+import { forwardBatch } from '../forwarding/delegated.ts';
+import { recordWriteForWait } from '../keyspace/key-notes.ts';
+import { argument, copyArguments } from '../protocol/arguments.ts';
+import { contextInTransaction, runHandlerCatchingErrors } from '../transactions/together.ts';
 
 /** Maximum request bytes that one client may have queued, and also the maximum size of a batch. */
-export const editBytesMax: number = 1024 * 1024;
+export const maxQueuedEditBytes: number = 1024 * 1024;
 /** Approximate memory overhead of one queued edit. */
 const overheadBytes = 256;
 /**
  * On a single node, records up to this size skip the edit queue: rewriting them is faster than
  * batching.
  */
-const shortBytesMax = 4096;
+const maxUnqueuedBytes = 4096;
 
-const notBegun = 'CLUSTERDOWN timed out waiting for earlier writes to the key; nothing was written';
-const notOver = 'UNCERTAIN the write was not acknowledged in time; it may still take effect';
+const queueTimeoutError =
+  'CLUSTERDOWN timed out waiting for earlier writes to the key; nothing was written';
+const ackTimeoutError =
+  'UNCERTAIN the write was not acknowledged in time; it may still take effect';
 
-interface Waiting {
-  readonly call: Call;
+interface QueuedEdit {
+  readonly call: CommandContext;
   readonly handler: Handler;
   readonly args: readonly Buffer[];
   readonly bytes: number;
   readonly answer: Deferred<Reply>;
   /** Arrival time on the monotonic clock. */
-  readonly sinceMs: number;
+  readonly queuedAtMs: number;
   deadline: Timer | undefined;
 }
 
@@ -55,17 +57,17 @@ interface Waiting {
  * Returns the command table fields that route a command through the edit queue. Its first argument
  * must be the key.
  */
-export function edits(handler: Handler): Pick<Command, 'handler' | 'path'> {
+export function viaEditQueue(handler: Handler): Pick<Command, 'handler' | 'path'> {
   return {
     path: 'edit',
     handler: (call, args) =>
-      call.batched ? handler(call, args) : call.editLines.run(call, args, handler),
+      call.batched ? handler(call, args) : call.editScheduler.run(call, args, handler),
   };
 }
 
-export class EditLines implements EditScheduler {
+export class EditQueues implements EditScheduler {
   /** The queue of each key that has an edit in flight, indexed by `databaseKeyId`. */
-  readonly #lines = new Map<string, Waiting[]>();
+  readonly #queues = new Map<string, QueuedEdit[]>();
   readonly #storedBytes: (db: number, key: Buffer) => number | undefined;
 
   /**
@@ -75,63 +77,68 @@ export class EditLines implements EditScheduler {
     this.#storedBytes = storedBytes;
   }
 
-  run(call: Call, args: readonly Buffer[], handler: Handler): MaybePromise<Reply> {
-    const { session, ports } = call;
+  run(call: CommandContext, args: readonly Buffer[], handler: Handler): MaybePromise<Reply> {
+    const { session, deps } = call;
     const key = argument(args, 1);
-    const needsNone = !ports.cluster.severalMembers && this.#isShort(session.db, key);
-    if (needsNone && this.#lines.size === 0) return handler(call, args);
+    const skipsQueue = !deps.cluster.isMultiNode && this.#isSmall(session.db, key);
+    if (skipsQueue && this.#queues.size === 0) return handler(call, args);
     const name = databaseKeyId(session.db, key);
-    const line = this.#lines.get(name);
-    if (line !== undefined) return join(line, call, args, handler);
+    const queue = this.#queues.get(name);
+    if (queue !== undefined) return enqueue(queue, call, args, handler);
     const reply = handler(call, args);
-    if (needsNone || !isPromise(reply)) return reply;
-    const behind: Waiting[] = [];
-    const goOn = (): void => void this.#serve(name, behind);
-    this.#lines.set(name, behind);
-    reply.then(goOn, goOn);
+    if (skipsQueue || !isPromise(reply)) return reply;
+    const newQueue: QueuedEdit[] = [];
+    const drain = (): void => void this.#drain(name, newQueue);
+    this.#queues.set(name, newQueue);
+    reply.then(drain, drain);
     return reply;
   }
 
-  #isShort(db: number, key: Buffer): boolean {
-    return (this.#storedBytes(db, key) ?? Number.POSITIVE_INFINITY) <= shortBytesMax;
+  #isSmall(db: number, key: Buffer): boolean {
+    return (this.#storedBytes(db, key) ?? Number.POSITIVE_INFINITY) <= maxUnqueuedBytes;
   }
 
-  async #serve(name: string, line: Waiting[]): Promise<void> {
-    for (let [first] = line; first !== undefined; [first] = line) {
-      await answer(first, line.splice(0, countWith(first, line)));
+  async #drain(name: string, queue: QueuedEdit[]): Promise<void> {
+    for (let [first] = queue; first !== undefined; [first] = queue) {
+      await answer(first, queue.splice(0, batchSize(first, queue)));
     }
-    this.#lines.delete(name);
+    this.#queues.delete(name);
   }
 }
 
-function join(line: Waiting[], call: Call, given: readonly Buffer[], handler: Handler) {
-  const args = copiedAll(given);
+function enqueue(
+  queue: QueuedEdit[],
+  call: CommandContext,
+  borrowedArgs: readonly Buffer[],
+  handler: Handler,
+) {
+  const args = copyArguments(borrowedArgs);
   const bytes = args.reduce((sum, { length }) => sum + length, overheadBytes);
-  const { settings, system } = call.ports;
-  const { severalMembers } = call.ports.cluster;
-  const sinceMs = system.clock.monotonicMs();
+  const { settings, system } = call.deps;
+  const { isMultiNode } = call.deps.cluster;
+  const queuedAtMs = system.clock.monotonicMs();
   const answer = new Deferred<Reply>();
-  const waiting: Waiting = { call, handler, args, bytes, sinceMs, answer, deadline: undefined };
-  if (severalMembers) {
+  const edit: QueuedEdit = { call, handler, args, bytes, queuedAtMs, answer, deadline: undefined };
+  if (isMultiNode) {
     const timeoutMs = settings.number('request-timeout-ms');
-    waiting.deadline = system.timers.after(timeoutMs, () => expire(line, waiting));
+    edit.deadline = system.timers.after(timeoutMs, () => expire(queue, edit));
   }
   call.session.editBytes += bytes;
-  line.push(waiting);
+  queue.push(edit);
   return answer;
 }
 
-function expire(line: Waiting[], waiting: Waiting): void {
-  const at = line.indexOf(waiting);
-  if (at >= 0) line.splice(at, 1);
-  release(waiting)?.reject(new RedisError(at >= 0 ? notBegun : notOver));
+function expire(queue: QueuedEdit[], edit: QueuedEdit): void {
+  const at = queue.indexOf(edit);
+  if (at >= 0) queue.splice(at, 1);
+  release(edit)?.reject(new RedisError(at >= 0 ? queueTimeoutError : ackTimeoutError));
 }
 
 /**
  * Releases a queued edit's timer and byte quota. Returns its pending reply, or undefined if it has
  * timed out.
  */
-function release({ call, bytes, answer, deadline }: Waiting): Deferred<Reply> | undefined {
+function release({ call, bytes, answer, deadline }: QueuedEdit): Deferred<Reply> | undefined {
   if (!answer.pending) return undefined;
   deadline?.cancel();
   call.session.editBytes -= bytes;
@@ -142,59 +149,67 @@ function release({ call, bytes, answer, deadline }: Waiting): Deferred<Reply> | 
  * Returns how many edits at the head of the queue can run as one batch. They must use the same
  * quorums and must not track contexts.
  */
-function countWith({ call, args, sinceMs }: Waiting, line: readonly Waiting[]): number {
-  const { session, ports } = call;
-  const hasNoUnits = ports.keyspace.units.nodeFor(session.db, [argument(args, 1)]) === 'several';
-  if (hasNoUnits || ports.health.stoodStillSince(sinceMs)) return 1;
+function batchSize({ call, args, queuedAtMs }: QueuedEdit, queue: readonly QueuedEdit[]): number {
+  const { session, deps } = call;
+  const cannotBatch =
+    deps.keyspace.transactions.nodeFor(session.db, [argument(args, 1)]) === 'several';
+  if (cannotBatch || deps.health.stalledSince(queuedAtMs)) return 1;
   let bytes = 0;
-  const other = line.findIndex((one) => {
-    const { r, w, contexts } = one.call.session;
-    bytes += one.bytes;
-    return r !== session.r || w !== session.w || contexts !== undefined || bytes > editBytesMax;
+  const other = queue.findIndex((edit) => {
+    const { r, w, contexts } = edit.call.session;
+    bytes += edit.bytes;
+    return (
+      r !== session.r || w !== session.w || contexts !== undefined || bytes > maxQueuedEditBytes
+    );
   });
-  return other < 0 ? line.length : Math.max(other, 1);
+  return other < 0 ? queue.length : Math.max(other, 1);
 }
 
 /** Runs a batch of edits and resolves once all of them have their replies. */
-function answer(first: Waiting, all: readonly Waiting[]): Deferred<void> {
+function answer(first: QueuedEdit, queued: readonly QueuedEdit[]): Deferred<void> {
   const done = new Deferred<void>();
-  const end = (tell: (answer: Deferred<Reply> | undefined, at: number) => void): void => {
-    for (const [at, waiting] of all.entries()) tell(release(waiting), at);
+  const end = (complete: (answer: Deferred<Reply> | undefined, at: number) => void): void => {
+    for (const [at, edit] of queued.entries()) complete(release(edit), at);
     done.resolve();
   };
   runWithCallbacks(
-    () => runTogether(first, all),
+    () => executeBatch(first, queued),
     (replies) => end((answer, at) => answer?.resolve(replies[at] ?? null)),
     (error) => end((answer) => answer?.reject(error)),
   );
   return done;
 }
 
-function runTogether(first: Waiting, all: readonly Waiting[]): MaybePromise<readonly Reply[]> {
-  const { call, handler, args, sinceMs } = first;
-  const { session, ports } = call;
+function executeBatch(
+  first: QueuedEdit,
+  queued: readonly QueuedEdit[],
+): MaybePromise<readonly Reply[]> {
+  const { call, handler, args, queuedAtMs } = first;
+  const { session, deps } = call;
   const { db, r, w } = session;
-  if (ports.health.stoodStillSince(sinceMs)) throw new NotCoordinator();
-  if (all.length === 1) return andThen(handler(call, args), (reply) => [reply]);
+  if (deps.health.stalledSince(queuedAtMs)) throw new NotCoordinator();
+  if (queued.length === 1) return andThen(handler(call, args), (reply) => [reply]);
   const key = argument(args, 1);
-  const attempt = (movesLeft: number): MaybePromise<readonly Reply[]> => {
-    const node = ports.keyspace.units.nodeFor(db, [key]);
+  const attempt = (reroutesLeft: number): MaybePromise<readonly Reply[]> => {
+    const node = deps.keyspace.transactions.nodeFor(db, [key]);
     if (node === 'several') throw new NotCoordinator();
     if (node !== 'here') {
-      for (const one of all) noteWrite(one.call, db, key);
-      const batch = { watched: [], commands: all.map((one) => one.args), isCounted: true };
-      return andThen(delegate(call, node, batch), (reply) =>
-        Array.isArray(reply) ? reply : all.map(() => reply),
+      for (const edit of queued) recordWriteForWait(edit.call, db, key);
+      const batch = { watched: [], commands: queued.map((edit) => edit.args), isCounted: true };
+      return andThen(forwardBatch(call, node, batch), (reply) =>
+        Array.isArray(reply) ? reply : queued.map(() => reply),
       );
     }
-    return ports.keyspace.units.run(
+    return deps.keyspace.transactions.run(
       { keys: [{ db, key }], r, w },
-      (unit) =>
-        all.map((one) => {
-          unit.nextCommand();
-          return unit.once(() => replyOf(one.handler, within(one.call, unit), one.args));
+      (txn) =>
+        queued.map((edit) => {
+          txn.nextCommand();
+          return txn.once(() =>
+            runHandlerCatchingErrors(edit.handler, contextInTransaction(edit.call, txn), edit.args),
+          );
         }),
-      movesLeft > 0 ? () => attempt(movesLeft - 1) : undefined,
+      reroutesLeft > 0 ? () => attempt(reroutesLeft - 1) : undefined,
     );
   };
   return attempt(maxReroutes);

@@ -11,7 +11,7 @@ import { andThen, type MaybePromise } from '../../base/later.ts';
 import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
 import { AggregateHeader, noReply, type Reply, ReplySequence } from '../../redis/resp/reply.ts';
 import { replyBytes } from '../../redis/resp/reply-size.ts';
-import type { Call, Handler } from '../core/command.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
 import { ReplyBudget } from '../core/reply-budget.ts';
 import { bytesOrNull, lookUpAny, readString } from '../keyspace/access.ts';
 import { readEach } from '../keyspace/fan-out.ts';
@@ -31,18 +31,18 @@ export const mget: Handler = (call, args) => {
   return mayStream && stream ? streamValues(call, keys, stream) : readValues(call, keys);
 };
 
-function readValues(call: Call, keys: readonly Buffer[]): MaybePromise<Reply> {
+function readValues(call: CommandContext, keys: readonly Buffer[]): MaybePromise<Reply> {
   const budget = new ReplyBudget(call);
   const values = readEach(call, keys, (key) =>
     budget.isExceeded
       ? null
-      : andThen(readString(call, key), (shown) => budget.admit(bytesOrNull(shown))),
+      : andThen(readString(call, key), (stored) => budget.admit(bytesOrNull(stored))),
   );
   return andThen(values, (all) => budget.finish(all));
 }
 
 /** Like `readValues`, but holds the value of a repeated key only once. */
-async function readSlice(call: Call, keys: readonly Buffer[]): Promise<Reply> {
+async function readSlice(call: CommandContext, keys: readonly Buffer[]): Promise<Reply> {
   const budget = new ReplyBudget(call);
   const firstIndexes = new Map<string, number>();
   const sources = keys.map((key, index) => {
@@ -54,22 +54,22 @@ async function readSlice(call: Call, keys: readonly Buffer[]): Promise<Reply> {
     if (budget.isExceeded) return null;
     // A repeated key still counts as a keyspace hit or miss.
     if (sources[index] !== index) return andThen(lookUpAny(call, key, true), () => null);
-    return andThen(readString(call, key), (shown) => budget.admit(bytesOrNull(shown)));
+    return andThen(readString(call, key), (stored) => budget.admit(bytesOrNull(stored)));
   });
   return budget.finish(sources.map((index) => values[index] ?? null));
 }
 
 async function streamValues(
-  call: Call,
+  call: CommandContext,
   keys: readonly Buffer[],
   stream: ReplyStream,
 ): Promise<Reply> {
-  const { severalMembers } = call.ports.cluster;
+  const { isMultiNode } = call.deps.cluster;
   let part: Reply[] = [new AggregateHeader('array', keys.length)];
   let bytes = 0;
-  let sliceKeys = severalMembers ? firstSliceKeys : largeRequestArguments;
+  let sliceKeys = isMultiNode ? firstSliceKeys : largeRequestArguments;
   let at = 0;
-  while (!call.session.isGone) {
+  while (!call.session.isDisconnected) {
     const values = await readSlice(call, keys.slice(at, at + sliceKeys));
     if (!Array.isArray(values)) return values;
     for (const value of values) {
@@ -83,8 +83,8 @@ async function streamValues(
     }
     at += values.length;
     if (at === keys.length) return new ReplySequence(part);
-    if (severalMembers) sliceKeys = nextSliceKeys(values);
-    await yieldToEventLoop(call.ports.system.timers);
+    if (isMultiNode) sliceKeys = nextSliceKeys(values);
+    await yieldToEventLoop(call.deps.system.timers);
   }
   return noReply;
 }

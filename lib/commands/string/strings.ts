@@ -8,35 +8,35 @@ import type { Update } from '../../model/strings/update.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
-import { type Call, type Command, type Handler, wallMsOf } from '../core/command.ts';
+import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
 import {
   bytesOrNull,
-  counted,
-  orTellMiss,
+  countHitOrMiss,
+  deleteKey,
+  notifyIfMissing,
   readValue,
-  remove,
   stringsOnly,
-  update,
+  updateKey,
 } from '../keyspace/access.ts';
 import type { AccessPath } from '../metadata/command-metadata.ts';
-import { firstArgument } from '../metadata/command-metadata.ts';
+import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import {
   argument,
   type ExpiryForm,
   type ExpiryOption,
   expiryForms,
-  expiryInstant,
-  isWord,
-  Options,
+  isKeyword,
+  OptionReader,
+  parseExpiry,
 } from '../protocol/arguments.ts';
 import { counterCommands } from './counters.ts';
-import { manyValueCommands } from './many-values.ts';
+import { multiKeyStringCommands } from './many-values.ts';
 import { substringCommands } from './substrings.ts';
 
 type SetUpdate = Extract<Update, { kind: 'set' }>;
 
 /** Replies with the key's previous value, and counts the access as a keyspace hit or miss. */
-function bytesBefore({ statistics }: Call): (result: UpdateResult) => Reply {
+function oldValueReply({ statistics }: CommandContext): (result: UpdateResult) => Reply {
   return ({ before }) => {
     if (before === undefined) statistics.miss();
     else statistics.hit();
@@ -63,18 +63,21 @@ const set: Handler = (call, args) => {
   const key = argument(args, 1);
   const bytes = argument(args, 2);
   if (args.length === 3) {
-    return mapResult(update(call, key, { kind: 'set', bytes, expireAtMs: 0 }), okIfApplied);
+    return mapResult(updateKey(call, key, { kind: 'set', bytes, expireAtMs: 0 }), okIfApplied);
   }
-  const change = setUpdate(call, args);
-  return mapResult(update(call, key, change), change.readsOld ? bytesBefore(call) : okIfApplied);
+  const change = parseSetUpdate(call, args);
+  return mapResult(
+    updateKey(call, key, change),
+    change.readsOld ? oldValueReply(call) : okIfApplied,
+  );
 };
 
 /**
  * Parses the options of SET in any order. As in Redis, an expiry option may be repeated but not
  * mixed with another.
  */
-function setUpdate(call: Call, args: readonly Buffer[]): SetUpdate {
-  const options = new Options(args, 3);
+function parseSetUpdate(call: CommandContext, args: readonly Buffer[]): SetUpdate {
+  const options = new OptionReader(args, 3);
   let condition: 'nx' | 'xx' | undefined;
   let expiry: ExpiryOption | 'keep' | undefined;
   let readsOld = false;
@@ -82,12 +85,12 @@ function setUpdate(call: Call, args: readonly Buffer[]): SetUpdate {
     if (condition !== 'xx' && options.take('nx')) condition = 'nx';
     else if (condition !== 'nx' && options.take('xx')) condition = 'xx';
     else if (options.take('get')) readsOld = true;
-    else expiry = nextExpiry(options, expiry, 'keepttl', 'keep');
+    else expiry = parseExpiryOption(options, expiry, 'keepttl', 'keep');
   }
   return {
     kind: 'set',
     bytes: argument(args, 2),
-    expireAtMs: expiry === 'keep' ? 'keep' : instantOf(call, expiry, 'set'),
+    expireAtMs: expiry === 'keep' ? 'keep' : resolveExpiry(call, expiry, 'set'),
     condition,
     readsOld,
   };
@@ -98,7 +101,7 @@ const readingOptions = ['nx', 'xx', 'get', 'keepttl'];
 /** A SET with an option that depends on the old value is a read-modify-write, not a blind write. */
 function pathOfSet(args: readonly Buffer[]): AccessPath {
   for (let at = 3; at < args.length; at += 1) {
-    if (readingOptions.some((word) => isWord(args[at], word))) return 'change';
+    if (readingOptions.some((word) => isKeyword(args[at], word))) return 'change';
   }
   return 'overwrite';
 }
@@ -107,15 +110,15 @@ function pathOfSet(args: readonly Buffer[]): AccessPath {
  * Parses one expiry option or `word` (KEEPTTL, PERSIST). Throws if it conflicts with an earlier
  * one.
  */
-function nextExpiry<T extends string>(
-  options: Options,
+function parseExpiryOption<T extends string>(
+  options: OptionReader,
   earlier: ExpiryOption | T | undefined,
   word: string,
   meaning: T,
 ): ExpiryOption | T {
   const found = options.take(word) ? meaning : options.expiry();
   if (found === undefined || (earlier !== undefined && formOf(earlier) !== formOf(found))) {
-    return options.refuse();
+    return options.reject();
   }
   return found;
 }
@@ -124,14 +127,18 @@ function formOf(expiry: ExpiryOption | string): ExpiryForm | string {
   return typeof expiry === 'string' ? expiry : expiry.form;
 }
 
-function instantOf(call: Call, expiry: ExpiryOption | undefined, command: string): number {
+function resolveExpiry(
+  call: CommandContext,
+  expiry: ExpiryOption | undefined,
+  command: string,
+): number {
   if (expiry === undefined) return 0;
-  return expiryInstant(expiry, wallMsOf(call), command);
+  return parseExpiry(expiry, wallMsOf(call), command);
 }
 
 const setnx: Handler = (call, args) =>
   mapResult(
-    update(call, argument(args, 1), {
+    updateKey(call, argument(args, 1), {
       kind: 'set',
       bytes: argument(args, 2),
       expireAtMs: 0,
@@ -143,35 +150,35 @@ const setnx: Handler = (call, args) =>
 /** SETEX and PSETEX. */
 function setWithExpiry(form: ExpiryForm, command: string): Handler {
   return (call, args) => {
-    const expireAtMs = instantOf(call, { form, text: argument(args, 2) }, command);
+    const expireAtMs = resolveExpiry(call, { form, text: argument(args, 2) }, command);
     const change: Update = { kind: 'set', bytes: argument(args, 3), expireAtMs };
-    return mapResult(update(call, argument(args, 1), change), okIfApplied);
+    return mapResult(updateKey(call, argument(args, 1), change), okIfApplied);
   };
 }
 
 const getset: Handler = (call, args) =>
   mapResult(
-    update(call, argument(args, 1), {
+    updateKey(call, argument(args, 1), {
       kind: 'set',
       bytes: argument(args, 2),
       expireAtMs: 0,
       readsOld: true,
     }),
-    bytesBefore(call),
+    oldValueReply(call),
   );
 
 const getdel: Handler = (call, args) => {
   const deletion = { kind: 'delete', ...stringsOnly(call) } as const;
   const key = argument(args, 1);
-  const removed = counted(call.statistics, remove(call, key, deletion));
-  return andThen(orTellMiss(call, key, removed), bytesOrNull);
+  const removed = countHitOrMiss(call.statistics, deleteKey(call, key, deletion));
+  return andThen(notifyIfMissing(call, key, removed), bytesOrNull);
 };
 
 const getex: Handler = (call, args) => {
   const key = argument(args, 1);
-  const options = new Options(args, 2);
+  const options = new OptionReader(args, 2);
   let expiry: ExpiryOption | 'persist' | undefined;
-  while (!options.done) expiry = nextExpiry(options, expiry, 'persist', 'persist');
+  while (!options.done) expiry = parseExpiryOption(options, expiry, 'persist', 'persist');
   if (expiry === undefined) return andThen(readValue(call, key), bytesOrNull);
   const only = stringsOnly(call);
   const change: Update =
@@ -179,24 +186,24 @@ const getex: Handler = (call, args) => {
       ? { kind: 'persist', ...only }
       : {
           kind: 'expire',
-          expireAtMs: instantOf(call, expiry, 'getex'),
+          expireAtMs: resolveExpiry(call, expiry, 'getex'),
           condition: noExpireCondition,
           ...only,
         };
-  const done = update(call, key, change);
-  if (!call.notifier.isOn) return mapResult(done, bytesBefore(call));
-  const found = counted(
+  const done = updateKey(call, key, change);
+  if (!call.notifier.isActive) return mapResult(done, oldValueReply(call));
+  const found = countHitOrMiss(
     call.statistics,
     andThen(done, ({ before }) => before),
   );
-  return andThen(orTellMiss(call, key, found), bytesOrNull);
+  return andThen(notifyIfMissing(call, key, found), bytesOrNull);
 };
 
 function pathOfGetex(args: readonly Buffer[]): AccessPath {
   return args.length === 2 ? 'read' : 'change';
 }
 
-const onKey = { group: 'string', keys: firstArgument, overlaps: true } as const;
+const onKey = { group: 'string', keys: firstArgumentKey, overlaps: true } as const;
 const fastRead = ['readonly', 'fast'] as const;
 const write = ['write', 'denyoom'] as const;
 const fastWrite = ['write', 'denyoom', 'fast'] as const;
@@ -294,7 +301,7 @@ const valueCommands: readonly Command[] = [
 
 export const stringCommands: readonly Command[] = [
   ...valueCommands,
-  ...manyValueCommands,
+  ...multiKeyStringCommands,
   ...counterCommands,
   ...substringCommands,
 ];

@@ -6,42 +6,43 @@ import type { VisibleValue } from '../../model/strings/update.ts';
 import { MapReply, type Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import type { Command, Handler } from '../core/command.ts';
-import { isCollection, lookUp, lookUpAny, update } from '../keyspace/access.ts';
+import { isCollection, lookUpAny, lookUpString, updateKey } from '../keyspace/access.ts';
 import { readEach } from '../keyspace/fan-out.ts';
-import { firstArgument, firstTwoArguments } from '../metadata/command-metadata.ts';
-import { argument, clampedInteger, Options } from '../protocol/arguments.ts';
-import { edits } from './edit-lines.ts';
+import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
+import { argument, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
+import { viaEditQueue } from './edit-lines.ts';
 import { lcsTableBytes, longestCommonSubsequence } from './lcs.ts';
 
 const append: Handler = (call, args) =>
   mapResult(
-    update(call, argument(args, 1), { kind: 'append', bytes: argument(args, 2) }),
+    updateKey(call, argument(args, 1), { kind: 'append', bytes: argument(args, 2) }),
     lengthAfter,
   );
 
 const setrange: Handler = (call, args) => {
-  const offset = clampedInteger(argument(args, 2));
+  const offset = parseClampedInteger(argument(args, 2));
   if (offset < 0) throw new RedisError('ERR offset is out of range');
   const change = { kind: 'set-range', offset, bytes: argument(args, 3) } as const;
-  return mapResult(update(call, argument(args, 1), change), lengthAfter);
+  return mapResult(updateKey(call, argument(args, 1), change), lengthAfter);
 };
 
 function lengthAfter(result: UpdateResult): Reply {
   return lengthOf(result.after);
 }
 
-function lengthOf(shown: VisibleValue | undefined): number {
-  return shown === undefined ? 0 : shown.bytes.length;
+function lengthOf(stored: VisibleValue | undefined): number {
+  return stored === undefined ? 0 : stored.bytes.length;
 }
 
-const strlen: Handler = (call, args) => andThen(lookUp(call, argument(args, 1), true), lengthOf);
+const strlen: Handler = (call, args) =>
+  andThen(lookUpString(call, argument(args, 1), true), lengthOf);
 
 /** GETRANGE and SUBSTR. Both indexes are inclusive, and negative indexes count from the end. */
 const getrange: Handler = (call, args) => {
-  const first = clampedInteger(argument(args, 2));
-  const last = clampedInteger(argument(args, 3));
-  return andThen(lookUp(call, argument(args, 1), true), (shown) =>
-    shown === undefined ? emptyBytes : pooledCopy(slice(shown.bytes, first, last)),
+  const first = parseClampedInteger(argument(args, 2));
+  const last = parseClampedInteger(argument(args, 3));
+  return andThen(lookUpString(call, argument(args, 1), true), (stored) =>
+    stored === undefined ? emptyBytes : pooledCopy(slice(stored.bytes, first, last)),
   );
 };
 
@@ -55,45 +56,45 @@ function slice(bytes: Buffer, first: number, last: number): Buffer {
 interface LcsOptions {
   readonly lengthOnly: boolean;
   readonly indexes: boolean;
-  readonly rangeBytesMin: number;
+  readonly minMatchLength: number;
   readonly withLengths: boolean;
 }
 
 const lcs: Handler = (call, args) => {
-  const options = lcsOptions(args);
-  const tableBytesMax = call.ports.settings.number('proto-max-bulk-len');
+  const options = parseLcsOptions(args);
+  const maxTableBytes = call.deps.settings.number('proto-max-bulk-len');
   return andThen(
     readEach(call, args.slice(1, 3), (key) => lookUpAny(call, key)),
     ([a, b]) => {
       if (isCollection(a) || isCollection(b)) {
         throw new RedisError('ERR The specified keys must contain string values');
       }
-      return lcsReply(a?.bytes ?? emptyBytes, b?.bytes ?? emptyBytes, options, tableBytesMax);
+      return lcsReply(a?.bytes ?? emptyBytes, b?.bytes ?? emptyBytes, options, maxTableBytes);
     },
   );
 };
 
-function lcsOptions(args: readonly Buffer[]): LcsOptions {
-  const options = new Options(args, 3);
+function parseLcsOptions(args: readonly Buffer[]): LcsOptions {
+  const options = new OptionReader(args, 3);
   let lengthOnly = false;
   let indexes = false;
-  let rangeBytesMin = 0;
+  let minMatchLength = 0;
   let withLengths = false;
   while (!options.done) {
     if (options.take('len')) lengthOnly = true;
     else if (options.take('idx')) indexes = true;
-    else if (options.take('minmatchlen')) rangeBytesMin = clampedInteger(options.value());
+    else if (options.take('minmatchlen')) minMatchLength = parseClampedInteger(options.value());
     else if (options.take('withmatchlen')) withLengths = true;
-    else options.refuse();
+    else options.reject();
   }
   if (lengthOnly && indexes) {
-    options.refuse('ERR If you want both the length and indexes, please just use IDX.');
+    options.reject('ERR If you want both the length and indexes, please just use IDX.');
   }
-  return { lengthOnly, indexes, rangeBytesMin, withLengths };
+  return { lengthOnly, indexes, minMatchLength, withLengths };
 }
 
-function lcsReply(a: Buffer, b: Buffer, options: LcsOptions, tableBytesMax: number): Reply {
-  if (lcsTableBytes(a, b) > tableBytesMax) {
+function lcsReply(a: Buffer, b: Buffer, options: LcsOptions, maxTableBytes: number): Reply {
+  if (lcsTableBytes(a, b) > maxTableBytes) {
     throw new RedisError(
       'ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len',
     );
@@ -102,13 +103,13 @@ function lcsReply(a: Buffer, b: Buffer, options: LcsOptions, tableBytesMax: numb
   if (options.lengthOnly) return bytes.length;
   if (!options.indexes) return bytes;
   const matches = ranges
-    .filter(({ length }) => length >= options.rangeBytesMin)
+    .filter(({ length }) => length >= options.minMatchLength)
     .map(({ aFirst, aLast, bFirst, bLast, length }) => {
-      const places = [
+      const positions = [
         [aFirst, aLast],
         [bFirst, bLast],
       ];
-      return options.withLengths ? [...places, length] : places;
+      return options.withLengths ? [...positions, length] : positions;
     });
   return new MapReply([
     ['matches', matches],
@@ -116,7 +117,7 @@ function lcsReply(a: Buffer, b: Buffer, options: LcsOptions, tableBytesMax: numb
   ]);
 }
 
-const onKey = { group: 'string', keys: firstArgument, overlaps: true } as const;
+const onKey = { group: 'string', keys: firstArgumentKey, overlaps: true } as const;
 
 export const substringCommands: readonly Command[] = [
   {
@@ -127,7 +128,7 @@ export const substringCommands: readonly Command[] = [
     since: '2.0.0',
     summary: 'Append a value to a key',
     syntax: 'key value',
-    ...edits(append),
+    ...viaEditQueue(append),
   },
   {
     ...onKey,
@@ -167,14 +168,14 @@ export const substringCommands: readonly Command[] = [
     since: '2.2.0',
     summary: 'Overwrite part of a string at key starting at the specified offset',
     syntax: 'key offset value',
-    ...edits(setrange),
+    ...viaEditQueue(setrange),
   },
   {
     ...onKey,
     name: 'lcs',
     arity: -3,
     flags: ['readonly'],
-    keys: firstTwoArguments,
+    keys: firstTwoArgumentKeys,
     since: '7.0.0',
     summary: 'Find longest common substring',
     syntax: 'key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]',

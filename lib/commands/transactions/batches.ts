@@ -7,86 +7,103 @@ import { ErrorReply, NoReply, nullArray, ok, type Reply } from '../../redis/resp
 import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
 import type { Transaction } from '../../replication/transactions/unit.ts';
 import { combineLookupModes, type PointLookupMode } from '../../storage/replica/look-up.ts';
-import type { Call, QueuedCommand } from '../core/command.ts';
+import type { CommandContext, QueuedCommand } from '../core/command.ts';
 import { ReplyBudget } from '../core/reply-budget.ts';
-import { delegate, isOfRing, mayTravel } from '../forwarding/delegated.ts';
-import { noteWrite } from '../keyspace/key-notes.ts';
-import type { Watched } from '../session/session.ts';
-import { lackOwners, refuseWithoutOwners } from './apart.ts';
-import { answerOf, runBatch } from './in-order.ts';
-import { Overwrites } from './overwrites.ts';
-import { runInside, untilTurnEnds, withFork, within } from './together.ts';
-import { haveChanged } from './versions.ts';
+import { forwardBatch, isForwardable, isNodeIndependent } from '../forwarding/delegated.ts';
+import { recordWriteForWait } from '../keyspace/key-notes.ts';
+import type { WatchedKey } from '../session/session.ts';
+import { anyKeyLacksLiveOwner, requireLiveOwners } from './apart.ts';
+import { collectExecReply, startSequentialExec } from './in-order.ts';
+import { BlindWrites } from './overwrites.ts';
+import {
+  contextInTransaction,
+  createTimeSlicedRunner,
+  runInTransaction,
+  withForkedContexts,
+} from './together.ts';
+import { watchedKeysChanged } from './versions.ts';
 
 /**
  * `reroutesLeft` limits how often the batch may be rerouted to a new coordinator before it starts.
  */
-export function execWhere(call: Call, batch: Batch, movesLeft: number): MaybePromise<Reply> {
-  const { session, ports } = call;
+export function routeExec(
+  call: CommandContext,
+  batch: Batch,
+  reroutesLeft: number,
+): MaybePromise<Reply> {
+  const { session, deps } = call;
   const { db, watched, queue, used } = batch;
   const keys = watched.length === 0 ? used : [...watched.map(({ key }) => key), ...used];
-  const node = ports.keyspace.units.nodeFor(db, keys);
-  const elsewhere = movesLeft > 0 ? () => execWhere(call, batch, movesLeft - 1) : undefined;
-  if (node === 'several') return execApart(call, watched, queue, keys);
-  if (call.settledHere || node === 'here') return execTogether(call, batch, elsewhere);
+  const node = deps.keyspace.transactions.nodeFor(db, keys);
+  const reroute = reroutesLeft > 0 ? () => routeExec(call, batch, reroutesLeft - 1) : undefined;
+  if (node === 'several') return execAcrossShards(call, watched, queue, keys);
+  if (call.mustRunLocally || node === 'here') return execAtomically(call, batch, reroute);
   // Commands that refer to this node or connection cannot be forwarded.
-  if (session.contexts === undefined && queue.every(mayTravel)) {
-    return delegateAll(call, node, watched, queue);
+  if (session.contexts === undefined && queue.every(isForwardable)) {
+    return forwardAll(call, node, watched, queue);
   }
-  if (ports.keyspace.units.mayRunHere(db, keys)) return execTogether(call, batch, elsewhere);
-  const maySplit = session.contexts === undefined && !setsTermsForRing(queue);
-  return maySplit && ports.cluster.members.allSupport('keyless-batches')
-    ? delegateSome(call, node, batch)
-    : execApart(call, watched, queue, keys);
+  if (deps.keyspace.transactions.mayRunHere(db, keys)) return execAtomically(call, batch, reroute);
+  const maySplit = session.contexts === undefined && !changesSessionBeforeForwarding(queue);
+  return maySplit && deps.cluster.members.allSupport('keyless-batches')
+    ? forwardDataCommands(call, node, batch)
+    : execAcrossShards(call, watched, queue, keys);
 }
 
 /** Commands that change the user or the client tracking state for later commands. */
-const termSetters = new Set(['auth', 'hello', 'client|tracking', 'client|caching']);
+const sessionCommands = new Set(['auth', 'hello', 'client|tracking', 'client|caching']);
 
 /** True if a local session command must take effect before a command that would be forwarded. */
-function setsTermsForRing(queue: readonly QueuedCommand[]): boolean {
-  const at = queue.findIndex(({ entry }) => termSetters.has(entry.fullName));
-  return at >= 0 && queue.slice(at).some(isOfRing);
+function changesSessionBeforeForwarding(queue: readonly QueuedCommand[]): boolean {
+  const at = queue.findIndex(({ entry }) => sessionCommands.has(entry.fullName));
+  return at >= 0 && queue.slice(at).some(isNodeIndependent);
 }
 
 /**
  * Forwards the data commands to the peer, then runs the node- and connection-specific commands
  * locally.
  */
-async function delegateSome(call: Call, peer: PeerRef, { watched, queue }: Batch): Promise<Reply> {
-  const reply = await send(call, peer, watched, queue.filter(isOfRing));
+async function forwardDataCommands(
+  call: CommandContext,
+  peer: PeerRef,
+  { watched, queue }: Batch,
+): Promise<Reply> {
+  const reply = await send(call, peer, watched, queue.filter(isNodeIndependent));
   if (!Array.isArray(reply)) return reply;
-  const theirs: IterableIterator<Reply> = reply.values();
-  const here = { ...call, batched: true };
+  const peerReplies: IterableIterator<Reply> = reply.values();
+  const localCall = { ...call, batched: true };
   const replies: Reply[] = [];
   for (const command of queue) {
     const { entry, args } = command;
-    const answer = isOfRing(command) ? (theirs.next().value ?? null) : await entry.run(here, args);
-    if (entry.fullName === 'select') await entry.runUncounted(here, args);
-    if (call.diagnostics.isMonitored && isOfRing(command)) call.diagnostics.show(entry, call, args);
-    replies.push(answer instanceof NoReply ? ok : answer);
+    const result = isNodeIndependent(command)
+      ? (peerReplies.next().value ?? null)
+      : await entry.run(localCall, args);
+    if (entry.fullName === 'select') await entry.runUncounted(localCall, args);
+    if (call.diagnostics.isMonitored && isNodeIndependent(command))
+      call.diagnostics.feedMonitors(entry, call, args);
+    replies.push(result instanceof NoReply ? ok : result);
   }
   return replies;
 }
 
-function delegateAll(
-  call: Call,
+function forwardAll(
+  call: CommandContext,
   peer: PeerRef,
-  watched: readonly Watched[],
+  watched: readonly WatchedKey[],
   queue: readonly QueuedCommand[],
 ): MaybePromise<Reply> {
   const reply = send(call, peer, watched, queue);
   if (!call.diagnostics.isMonitored) return reply;
-  return andThen(reply, (answers) => {
-    const hasRun = Array.isArray(answers);
-    if (hasRun) for (const { entry, args } of queue) call.diagnostics.show(entry, call, args);
-    return answers;
+  return andThen(reply, (results) => {
+    const hasRun = Array.isArray(results);
+    if (hasRun)
+      for (const { entry, args } of queue) call.diagnostics.feedMonitors(entry, call, args);
+    return results;
   });
 }
 
 interface Batch {
   readonly db: number;
-  readonly watched: readonly Watched[];
+  readonly watched: readonly WatchedKey[];
   readonly queue: readonly QueuedCommand[];
   /** The keys of the queued commands. */
   readonly used: readonly Buffer[];
@@ -97,37 +114,39 @@ function lookUpOf({ entry }: QueuedCommand): PointLookupMode | undefined {
 }
 
 /** Runs all commands as one transaction, unless a watched key has changed. */
-function execTogether(
-  call: Call,
+function execAtomically(
+  call: CommandContext,
   { db, watched, queue, used }: Batch,
-  elsewhere: (() => MaybePromise<Reply>) | undefined,
+  reroute: (() => MaybePromise<Reply>) | undefined,
 ): MaybePromise<Reply> {
-  const { session, ports } = call;
+  const { session, deps } = call;
   const { r, w, user } = session;
   const keys = used.map((key) => ({ db, key }));
-  const inTurn = session.queueMayStop ? untilTurnEnds(ports.system, queue) : undefined;
+  const withinTimeSlice = session.allowPartialExec
+    ? createTimeSlicedRunner(deps.system, queue)
+    : undefined;
   const looksUp = watched.length === 0 ? combineLookupModes(queue, lookUpOf) : undefined;
-  const overwrites = new Overwrites(db, () => queue, watched);
-  const { ignores: ignoresValue } = overwrites;
+  const blindWrites = new BlindWrites(db, () => queue, watched);
+  const { ignores: ignoresValue } = blindWrites;
   const needs = { keys: [...watched, ...keys], r, w, looksUp, ignoresValue, recipient: session };
-  const run = (unit: Transaction): Reply => {
+  const run = (txn: Transaction): Reply => {
     session.db = db;
     session.user = user;
-    return withFork(session, unit, () => {
-      const inside = within(call, unit);
-      if (unit.once(() => haveChanged(inside, watched))) return nullArray;
+    return withForkedContexts(session, txn, () => {
+      const inside = contextInTransaction(call, txn);
+      if (txn.once(() => watchedKeysChanged(inside, watched))) return nullArray;
       const budget = new ReplyBudget(call);
       const runOne = (command: QueuedCommand): Reply => {
-        unit.nextCommand();
+        txn.nextCommand();
         if (budget.skips(command.entry)) return null;
-        const reply = runInside(inside, command.entry, command.args);
-        if (reply instanceof ErrorReply) overwrites.failed(command, reply);
+        const reply = runInTransaction(inside, command.entry, command.args);
+        if (reply instanceof ErrorReply) blindWrites.onCommandFailed(command, reply);
         return reply instanceof NoReply ? ok : budget.admitReplyOf(command.entry, reply);
       };
-      return budget.finish(inTurn?.(runOne) ?? queue.map(runOne));
+      return budget.finish(withinTimeSlice?.(runOne) ?? queue.map(runOne));
     });
   };
-  return ports.keyspace.units.run(needs, run, elsewhere);
+  return deps.keyspace.transactions.run(needs, run, reroute);
 }
 
 /**
@@ -136,43 +155,44 @@ function execTogether(
  * interleave, because holding locks while waiting for nodes that do the same could deadlock. Slots
  * are independent of the database, so keys watched in another database are locked too.
  */
-function execApart(
-  call: Call,
-  watched: readonly Watched[],
+function execAcrossShards(
+  call: CommandContext,
+  watched: readonly WatchedKey[],
   queue: readonly QueuedCommand[],
   keys: readonly Buffer[],
 ): MaybePromise<Reply> {
   const { session, coordinator } = call;
   const { db } = session;
-  if (keys.length === 0) return answerOf(runBatch(call, watched, queue));
-  refuseWithoutOwners(call, queue);
+  if (keys.length === 0) return collectExecReply(startSequentialExec(call, watched, queue));
+  requireLiveOwners(call, queue);
   // Take no locks if a key has no live owner. It would be treated as local, and transactions in the
   // queue would then wait for the locked slots.
-  if (lackOwners(call, keys)) return answerOf(runBatch(call, watched, queue));
-  const place = call.settledHere ? 'here' : coordinator.coordinatorOf(db, keys);
-  if (place === 'here') {
-    const settled = { ...call, settledHere: true };
-    return answerOf(
+  if (anyKeyLacksLiveOwner(call, keys))
+    return collectExecReply(startSequentialExec(call, watched, queue));
+  const target = call.mustRunLocally ? 'here' : coordinator.coordinatorOf(db, keys);
+  if (target === 'here') {
+    const settled = { ...call, mustRunLocally: true };
+    return collectExecReply(
       coordinator.exclusive(db, keys, (inside) =>
-        runBatch({ ...settled, coordinator: inside }, watched, queue),
+        startSequentialExec({ ...settled, coordinator: inside }, watched, queue),
       ),
     );
   }
-  const travels = session.contexts === undefined && queue.every(mayTravel);
-  return place === 'several' || !travels
-    ? answerOf(runBatch(call, watched, queue))
-    : delegateAll(call, place, watched, queue);
+  const travels = session.contexts === undefined && queue.every(isForwardable);
+  return target === 'several' || !travels
+    ? collectExecReply(startSequentialExec(call, watched, queue))
+    : forwardAll(call, target, watched, queue);
 }
 
 function send(
-  call: Call,
+  call: CommandContext,
   peer: PeerRef,
-  watched: readonly Watched[],
+  watched: readonly WatchedKey[],
   queue: readonly QueuedCommand[],
 ): MaybePromise<Reply> {
   for (const { entry, args } of queue) {
     if (!entry.mayWrite) continue;
-    for (const key of entry.keysOf(args)) noteWrite(call, call.session.db, key);
+    for (const key of entry.keysOf(args)) recordWriteForWait(call, call.session.db, key);
   }
-  return delegate(call, peer, { watched, commands: queue.map(({ args }) => args) });
+  return forwardBatch(call, peer, { watched, commands: queue.map(({ args }) => args) });
 }

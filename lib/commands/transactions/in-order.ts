@@ -12,11 +12,11 @@ import {
   oversizedReply,
   type Reply,
 } from '../../redis/resp/reply.ts';
-import type { Call, QueuedCommand } from '../core/command.ts';
+import type { CommandContext, QueuedCommand } from '../core/command.ts';
 import { ReplyBudget } from '../core/reply-budget.ts';
 import { KeysInFlight } from '../session/in-flight.ts';
-import type { Watched } from '../session/session.ts';
-import { haveChanged } from './versions.ts';
+import type { WatchedKey } from '../session/session.ts';
+import { watchedKeysChanged } from './versions.ts';
 
 /** Number of commands that one EXEC starts before yielding to other clients. */
 const commandsPerSlice = 1000;
@@ -24,14 +24,14 @@ const commandsPerSlice = 1000;
 /**
  * Starts all commands and returns their pending replies, or undefined if a watched key has changed.
  */
-export function runBatch(
-  call: Call,
-  watched: readonly Watched[],
+export function startSequentialExec(
+  call: CommandContext,
+  watched: readonly WatchedKey[],
   queue: readonly QueuedCommand[],
 ): MaybePromise<MaybePromise<Reply>[] | undefined> {
   const batch = { ...call, batched: true };
-  return andThen(haveChanged(batch, watched), (differs) =>
-    differs ? undefined : start(batch, queue),
+  return andThen(watchedKeysChanged(batch, watched), (hasChanged) =>
+    hasChanged ? undefined : start(batch, queue),
   );
 }
 
@@ -39,34 +39,37 @@ export function runBatch(
  * Starts the commands with the same ordering rules as a pipeline. Replies that only await the disk
  * are returned unresolved, so that other clients need not wait for them.
  */
-async function start(call: Call, queue: readonly QueuedCommand[]): Promise<MaybePromise<Reply>[]> {
-  const { ports } = call;
-  const { timers } = ports.system;
-  const inFlight = ports.cluster.severalMembers ? new KeysInFlight() : undefined;
+async function start(
+  call: CommandContext,
+  queue: readonly QueuedCommand[],
+): Promise<MaybePromise<Reply>[]> {
+  const { deps } = call;
+  const { timers } = deps.system;
+  const inFlight = deps.cluster.isMultiNode ? new KeysInFlight() : undefined;
   const replies: MaybePromise<Reply>[] = [];
   const budget = new ReplyBudget(call);
-  let open: PromiseLike<Reply>[] = [];
+  let pending: PromiseLike<Reply>[] = [];
   for (const { entry, args } of queue) {
     if (replies.length > 0 && replies.length % commandsPerSlice === 0)
       await yieldToEventLoop(timers);
     if (budget.skips(entry)) continue;
     const overlaps = entry.overlaps(args);
-    if (open.length > 0 && (!overlaps || inFlight?.isCrowded === true)) {
-      await Promise.all(open);
-      open = [];
+    if (pending.length > 0 && (!overlaps || inFlight?.isSaturated === true)) {
+      await Promise.all(pending);
+      pending = [];
     }
-    const way = { path: entry.pathOf(args), changes: ports.cluster.wayChanges() };
+    const route = { path: entry.pathOf(args), routingVersion: deps.cluster.routingVersion() };
     const keys = entry.keysOf(args);
-    const turn = overlaps ? inFlight?.turnOf(way, keys) : undefined;
+    const barrier = overlaps ? inFlight?.barrierFor(route, keys) : undefined;
     // Wait here, so that nothing after the batch starts until all of its commands have started.
-    if (turn !== undefined) await turn;
-    const reply = andThen(entry.run(call, args), (answer) =>
-      budget.finish(budget.admitReplyOf(entry, answer)),
+    if (barrier !== undefined) await barrier;
+    const reply = andThen(entry.run(call, args), (result) =>
+      budget.finish(budget.admitReplyOf(entry, result)),
     );
     if (overlaps && isPromise(reply)) {
-      open.push(reply);
-      inFlight?.add(way, keys, reply, undefined);
-      inFlight?.weigh(way.path, args.length, reply);
+      pending.push(reply);
+      inFlight?.add(route, keys, reply, undefined);
+      inFlight?.addWeight(route.path, args.length, reply);
     }
     replies.push(overlaps ? reply : await reply);
   }
@@ -74,19 +77,19 @@ async function start(call: Call, queue: readonly QueuedCommand[]): Promise<Maybe
 }
 
 /** Waits for the commands' replies and combines them into the reply to EXEC. */
-export async function answerOf(
+export async function collectExecReply(
   batch: MaybePromise<MaybePromise<Reply>[] | undefined>,
 ): Promise<Reply> {
   const replies = await batch;
   if (replies === undefined) return nullArray;
-  const answers = await Promise.all(replies);
-  if (answers.includes(oversizedReply)) return oversizedReply;
-  return uncertainAmong(answers) ?? answers.map((reply) => (reply instanceof NoReply ? ok : reply));
+  const results = await Promise.all(replies);
+  if (results.includes(oversizedReply)) return oversizedReply;
+  return findUncertain(results) ?? results.map((reply) => (reply instanceof NoReply ? ok : reply));
 }
 
 /** If the outcome of any write is uncertain, so is the outcome of the whole batch. */
-function uncertainAmong(answers: readonly Reply[]): ErrorReply | undefined {
-  return answers.find(
+function findUncertain(results: readonly Reply[]): ErrorReply | undefined {
+  return results.find(
     (reply): reply is ErrorReply => reply instanceof ErrorReply && reply.code === 'uncertain',
   );
 }

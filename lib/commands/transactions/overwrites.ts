@@ -10,16 +10,16 @@ import type { ErrorReply } from '../../redis/resp/reply.ts';
 import type { DatabaseKey } from '../../replication/transactions/unit.ts';
 import type { RecordKey } from '../../storage/records/place.ts';
 import type { QueuedCommand } from '../core/command.ts';
-import { isWord } from '../protocol/arguments.ts';
+import { isKeyword } from '../protocol/arguments.ts';
 
 /** By command name, tests whether a request overwrites its second key unconditionally. */
 const replacesTarget = new Map<string, (args: readonly Buffer[]) => boolean>([
   ['rename', () => true],
-  ['copy', (args) => args.slice(3).some((word) => isWord(word, 'replace'))],
+  ['copy', (args) => args.slice(3).some((word) => isKeyword(word, 'replace'))],
 ]);
 
 /** True if the command may read undeclared keys, or cause later commands to do so. */
-function readsOthers({ entry }: QueuedCommand): boolean {
+function mayReadUndeclaredKeys({ entry }: QueuedCommand): boolean {
   return entry.isScript || ['select', 'sort', 'sort_ro'].includes(entry.fullName);
 }
 
@@ -31,7 +31,7 @@ function keysReadBy(
   commands: readonly QueuedCommand[],
   watched: readonly DatabaseKey[],
 ): ReadonlySet<string> | undefined {
-  if (commands.some(readsOthers)) return undefined;
+  if (commands.some(mayReadUndeclaredKeys)) return undefined;
   const read = new Set(watched.map(({ key }) => hashableKey(key)));
   const overwritten = new Set<string>();
   for (const { entry, args } of commands) {
@@ -43,7 +43,7 @@ function keysReadBy(
   return read;
 }
 
-export class Overwrites {
+export class BlindWrites {
   readonly #db: number;
   readonly #commands: () => readonly QueuedCommand[];
   readonly #watched: readonly DatabaseKey[];
@@ -51,7 +51,7 @@ export class Overwrites {
    * Undefined until `ignores` is first called, which means that every key so far was read from R
    * owners.
    */
-  #found: { readonly read: ReadonlySet<string> | undefined } | undefined;
+  #analysis: { readonly read: ReadonlySet<string> | undefined } | undefined;
 
   constructor(
     db: number,
@@ -64,16 +64,16 @@ export class Overwrites {
   }
 
   readonly ignores = ({ db, key }: RecordKey): boolean => {
-    this.#found ??= { read: keysReadBy(this.#commands(), this.#watched) };
-    return db === this.#db && this.#found.read?.has(hashableKey(key)) === false;
+    this.#analysis ??= { read: keysReadBy(this.#commands(), this.#watched) };
+    return db === this.#db && this.#analysis.read?.has(hashableKey(key)) === false;
   };
 
   /**
    * Aborts the transaction if a blind write failed, because later commands would see a value that
    * may not come from a quorum.
    */
-  failed({ entry, args }: QueuedCommand, { text }: ErrorReply): void {
-    if (this.#found === undefined || entry.pathOf(args) !== 'overwrite') return;
+  onCommandFailed({ entry, args }: QueuedCommand, { text }: ErrorReply): void {
+    if (this.#analysis === undefined || entry.pathOf(args) !== 'overwrite') return;
     throw new RedisError(
       'CLUSTERDOWN the transaction was aborted because a write failed while owners are ' +
         `down: ${text}`,

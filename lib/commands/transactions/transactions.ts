@@ -12,35 +12,35 @@ import { fastFlatMap } from '../../base/lists.ts';
 import { maxReroutes } from '../../cluster/leadership/succession.ts';
 import { ErrorReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import { databaseKeyId } from '../../replication/transactions/unit.ts';
-import { noteDenial } from '../acl/denials.ts';
-import { denialsInExec, refusalInExec } from '../acl/permissions.ts';
-import type { Call, Command, QueuedCommand } from '../core/command.ts';
+import { logAclDenial } from '../acl/denials.ts';
+import { checkExecPermissions, execDenialMessage } from '../acl/permissions.ts';
+import type { Command, CommandContext, QueuedCommand } from '../core/command.ts';
 import { isExecutable } from '../core/command.ts';
-import { refuseUnknownToMembers } from '../forwarding/first-release.ts';
+import { requireMembersSupport } from '../forwarding/first-release.ts';
 import { readEach } from '../keyspace/fan-out.ts';
-import { abortedByErrors } from '../protocol/errors.ts';
-import { beforeMessages } from '../pubsub/subscribed.ts';
+import { execAbortError } from '../protocol/errors.ts';
+import { withMessagesDeferred } from '../pubsub/subscribed.ts';
 import type { Session } from '../session/session.ts';
-import { execWhere } from './batches.ts';
-import { versionNow } from './versions.ts';
+import { routeExec } from './batches.ts';
+import { currentKeyVersion } from './versions.ts';
 
 /** Maximum number of keys that one connection may watch. */
-export const watchedKeysMax = 10_000;
+export const maxWatchedKeys = 10_000;
 
-function multi({ session }: Call): Reply {
+function multi({ session }: CommandContext): Reply {
   if (session.queue !== undefined) throw new RedisError('ERR MULTI calls can not be nested');
   session.queue = [];
   return ok;
 }
 
-function discard({ session }: Call): Reply {
+function discard({ session }: CommandContext): Reply {
   if (session.queue === undefined) throw new RedisError('ERR DISCARD without MULTI');
-  leaveTransaction(session);
+  resetMultiState(session);
   return ok;
 }
 
 /** Discards the MULTI queue and unwatches all keys. */
-export function leaveTransaction(session: Session): void {
+export function resetMultiState(session: Session): void {
   session.queue = undefined;
   session.queueFailed = false;
   session.queuedBytes = 0;
@@ -48,20 +48,20 @@ export function leaveTransaction(session: Session): void {
   if (session.watched.size > 0) session.watched.clear();
 }
 
-function watch(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
+function watch(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
   const { session } = call;
   const { db } = session;
   if (session.queue !== undefined) throw new RedisError('ERR WATCH inside MULTI is not allowed');
   const keys = args.slice(1).filter((key) => !session.watched.has(databaseKeyId(db, key)));
   if (keys.length === 0) return ok;
-  if (session.watched.size + keys.length > watchedKeysMax) {
+  if (session.watched.size + keys.length > maxWatchedKeys) {
     throw new RedisError(
-      `ERR a connection may watch at most ${watchedKeysMax} keys; use UNWATCH to release them`,
+      `ERR a connection may watch at most ${maxWatchedKeys} keys; use UNWATCH to release them`,
     );
   }
   const owned = keys.map(ownedCopy);
   return andThen(
-    readEach(call, owned, (key) => versionNow(call, db, key)),
+    readEach(call, owned, (key) => currentKeyVersion(call, db, key)),
     (versions) => {
       for (const [index, key] of owned.entries()) {
         session.watched.set(databaseKeyId(db, key), { db, key, version: versions[index] ?? '' });
@@ -71,31 +71,31 @@ function watch(call: Call, args: readonly Buffer[]): MaybePromise<Reply> {
   );
 }
 
-function unwatch({ session }: Call): Reply {
+function unwatch({ session }: CommandContext): Reply {
   session.watched.clear();
   return ok;
 }
 
-function exec(call: Call): MaybePromise<Reply> {
+function exec(call: CommandContext): MaybePromise<Reply> {
   const { session } = call;
   const { db, queue, queueFailed } = session;
   if (queue === undefined) throw new RedisError('ERR EXEC without MULTI');
   const watched = session.watched.size === 0 ? [] : [...session.watched.values()];
-  leaveTransaction(session);
-  if (queueFailed) throw new RedisError(abortedByErrors);
+  resetMultiState(session);
+  if (queueFailed) throw new RedisError(execAbortError);
   assert(queue.every(isExecutable), 'queued commands must come from a command index');
   // Skip the capability check for a single forwarded command, because no other command depends on
   // it.
-  if (!call.settledHere || queue.length > 1) refuseUnknownToMembers(call.ports.cluster, queue);
+  if (!call.mustRunLocally || queue.length > 1) requireMembersSupport(call.deps.cluster, queue);
   const run = (allowed: readonly QueuedCommand[]): MaybePromise<Reply> => {
     const used = fastFlatMap(allowed, ({ entry, args }) => entry.keysOf(args));
     const batch = { db, watched, queue: allowed, used };
-    const moves = call.settledHere ? 0 : maxReroutes;
-    if (!allowed.some(changesSubscriptions)) return execWhere(call, batch, moves);
-    return beforeMessages(call, () => execWhere(call, batch, moves));
+    const reroutes = call.mustRunLocally ? 0 : maxReroutes;
+    if (!allowed.some(changesSubscriptions)) return routeExec(call, batch, reroutes);
+    return withMessagesDeferred(call, () => routeExec(call, batch, reroutes));
   };
-  const isFree = call.settledHere || session.user?.limits === undefined;
-  return isFree ? run(queue) : runAllowed(call, queue, run);
+  const skipsAclCheck = call.mustRunLocally || session.user?.restrictions === undefined;
+  return skipsAclCheck ? run(queue) : runAllowed(call, queue, run);
 }
 
 function changesSubscriptions({ entry }: QueuedCommand): boolean {
@@ -107,21 +107,21 @@ function changesSubscriptions({ entry }: QueuedCommand): boolean {
  * gets an error at its position in the reply.
  */
 function runAllowed(
-  call: Call,
+  call: CommandContext,
   queue: readonly QueuedCommand[],
   run: (allowed: readonly QueuedCommand[]) => MaybePromise<Reply>,
 ): MaybePromise<Reply> {
-  const denials = denialsInExec(call, queue);
-  const refusals = queue.map(({ entry }, at) => {
+  const denials = checkExecPermissions(call, queue);
+  const errors = queue.map(({ entry }, at) => {
     const denial = denials[at];
     if (denial === undefined) return undefined;
-    noteDenial(call, entry, denial, 'multi');
-    return new ErrorReply(refusalInExec(denial));
+    logAclDenial(call, entry, denial, 'multi');
+    return new ErrorReply(execDenialMessage(denial));
   });
-  return andThen(run(queue.filter((_, at) => refusals[at] === undefined)), (reply) => {
+  return andThen(run(queue.filter((_, at) => errors[at] === undefined)), (reply) => {
     if (!Array.isArray(reply)) return reply;
     const replies: IterableIterator<Reply> = reply.values();
-    return refusals.map((refusal) => refusal ?? replies.next().value ?? null);
+    return errors.map((error) => error ?? replies.next().value ?? null);
   });
 }
 

@@ -10,32 +10,38 @@ import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { coversDot, type VersionVector } from '../../model/causal/version-vector.ts';
 import { holdsCollection, liveSiblings, visibleSibling } from '../../model/causal/visible.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
-import { type Call, type Handler, wallMsOf } from '../core/command.ts';
+import { type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
 import { readEach } from '../keyspace/fan-out.ts';
 import { argument, firstKey } from '../protocol/arguments.ts';
-import { Session, type Watched } from '../session/session.ts';
-import { asUnit } from './together.ts';
+import { Session, type WatchedKey } from '../session/session.ts';
+import { atomicHandler } from './together.ts';
 
-const nothingLives = 'nothing ';
-const isGone = `${nothingLives}:`;
+const missingPrefix = 'nothing ';
+const purgedPrefix = `${missingPrefix}:`;
 const commandName = Buffer.from('DYN.VERSION');
 
-export function versionNow(call: Call, db: number, key: Buffer): MaybePromise<string> {
+export function currentKeyVersion(
+  call: CommandContext,
+  db: number,
+  key: Buffer,
+): MaybePromise<string> {
   const owned = ownedCopy(key);
   return andThen(call.coordinator.readRecord(db, owned), (record) => {
     if (record === undefined) return '';
-    const lastLife = record.vv.length === 0 ? call.ports.keyspace.lastLife(db, owned) : 0;
-    if (lastLife > 0) return isGone + lastLife;
+    const lastGeneration =
+      record.vv.length === 0 ? call.deps.keyspace.lastPurgedTimestamp(db, owned) : 0;
+    if (lastGeneration > 0) return purgedPrefix + lastGeneration;
     const nowMs = wallMsOf(call);
     if (!holdsCollection(record) || visibleSibling(record, nowMs) === undefined) {
-      return versionText(record, nowMs);
+      return encodeVersion(record, nowMs);
     }
-    const { unit } = call;
-    if (unit === undefined) return andThen(version(apart(call, db), [commandName, owned]), String);
-    const elements = unit.anyElements(db, owned);
+    const { txn } = call;
+    if (txn === undefined)
+      return andThen(version(contextForDb(call, db), [commandName, owned]), String);
+    const elements = txn.anyElements(db, owned);
     // Ignore writes to earlier generations of the key, which only some owners may still remember.
     const writes = elements?.seen.filter((dot) => !coversDot(record.vv, dot)) ?? [];
-    return `${versionText(record, nowMs)} ${elements?.size ?? 0}|${textOf(writes)}`;
+    return `${encodeVersion(record, nowMs)} ${elements?.size ?? 0}|${formatDots(writes)}`;
   });
 }
 
@@ -45,10 +51,10 @@ export function versionNow(call: Call, db: number, key: Buffer): MaybePromise<st
  * is used only if the key is missing in both versions, to detect that it existed in between.
  * Element tombstones are purged too, so removals are detected by the element count.
  */
-function differ(before: string, now = ''): boolean {
-  const isMissing = before.startsWith(nothingLives) && now.startsWith(nothingLives);
-  if (isMissing) return newestIn(now) > newestIn(before);
-  const [was, is] = [partsOf(before), partsOf(now)];
+function versionsDiffer(before: string, now = ''): boolean {
+  const isMissing = before.startsWith(missingPrefix) && now.startsWith(missingPrefix);
+  if (isMissing) return newestTimestamp(now) > newestTimestamp(before);
+  const [was, is] = [parseVersion(before), parseVersion(now)];
   return was.state !== is.state || !is.writes.every((dot) => coversDot(was.writes, dot));
 }
 
@@ -56,7 +62,7 @@ function differ(before: string, now = ''): boolean {
  * Splits a version into the key's state and the dots of its element writes, dropping the leading
  * version vector.
  */
-function partsOf(version: string): { readonly state: string; readonly writes: VersionVector } {
+function parseVersion(version: string): { readonly state: string; readonly writes: VersionVector } {
   const [state = '', dots = ''] = version.slice(version.indexOf(' ') + 1).split('|');
   const writes = [...dots.matchAll(/(\d+):(\d+)/g)].map(([, actor, stamp]) => ({
     actor: Number(actor),
@@ -65,22 +71,22 @@ function partsOf(version: string): { readonly state: string; readonly writes: Ve
   return { state, writes };
 }
 
-function newestIn(version: string): Timestamp {
+function newestTimestamp(version: string): Timestamp {
   return Math.max(0, ...[...version.matchAll(/:(\d+)/g)].map(([, stamp]) => Number(stamp)));
 }
 
 /** DYN.VERSION. It runs as a transaction, on a node that has the key's elements. */
-export const version: Handler = asUnit(
-  (call, args): MaybePromise<Reply> => versionNow(call, call.session.db, argument(args, 1)),
+export const version: Handler = atomicHandler(
+  (call, args): MaybePromise<Reply> => currentKeyVersion(call, call.session.db, argument(args, 1)),
   firstKey,
   () => {
     throw new RedisError('CLUSTERDOWN no node is available to read the elements of this key');
   },
-  { travels: true },
+  { isForwardable: true },
 );
 
 /** Creates a context for database `db` without changing the connection's selected database. */
-function apart(call: Call, db: number): Call {
+function contextForDb(call: CommandContext, db: number): CommandContext {
   const { r, w, address, localAddress } = call.session;
   const session = new Session(0, address, localAddress, 0);
   return { ...call, session: Object.assign(session, { db, r, w }) };
@@ -90,25 +96,28 @@ function apart(call: Call, db: number): Call {
  * Encodes a record's state. Equal strings imply equal states, and the string changes when the value
  * expires.
  */
-function versionText(record: Record, nowMs: number): string {
-  const seen = textOf(record.vv);
-  if (liveSiblings(record, nowMs).length === 0) return nothingLives + seen;
-  const held = textOf(record.siblings.map(({ dot }) => dot));
-  return `${seen} ${held} ${visibleSibling(record, nowMs) !== undefined}`;
+function encodeVersion(record: Record, nowMs: number): string {
+  const seen = formatDots(record.vv);
+  if (liveSiblings(record, nowMs).length === 0) return missingPrefix + seen;
+  const siblingDots = formatDots(record.siblings.map(({ dot }) => dot));
+  return `${seen} ${siblingDots} ${visibleSibling(record, nowMs) !== undefined}`;
 }
 
-function textOf(dots: VersionVector): string {
+function formatDots(dots: VersionVector): string {
   return dots.map(({ actor, stamp }) => `${actor}:${stamp}`).join(',');
 }
 
 /** True if any of the keys has changed since WATCH. */
-export function haveChanged(call: Call, watched: readonly Watched[]): MaybePromise<boolean> {
+export function watchedKeysChanged(
+  call: CommandContext,
+  watched: readonly WatchedKey[],
+): MaybePromise<boolean> {
   if (watched.length === 0) return false;
   const keys = watched.map(({ key }) => key);
   const versions = readEach(call, keys, (key, index) =>
-    versionNow(call, watched[index]?.db ?? 0, key),
+    currentKeyVersion(call, watched[index]?.db ?? 0, key),
   );
   return andThen(versions, (now) =>
-    watched.some(({ version }, index) => differ(version, now[index])),
+    watched.some(({ version }, index) => versionsDiffer(version, now[index])),
   );
 }

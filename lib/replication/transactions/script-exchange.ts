@@ -26,7 +26,7 @@ interface FunctionNames {
   /** Returns the names of the libraries known to this node. */
   names(): Iterable<string>;
   /** Called when libraries were stored or deleted. The list of names may be incomplete. */
-  changed(names: readonly string[]): void;
+  invalidate(names: readonly string[]): void;
 }
 
 export interface ScriptExchangeDeps {
@@ -78,7 +78,7 @@ export class ScriptExchange {
     });
     this.#transport.handle(transactionKinds.functions, ({ from, body }) => {
       requireMember(from);
-      functions.changed(body.length === 0 ? [] : body.toString('latin1').split(' '));
+      functions.invalidate(body.length === 0 ? [] : body.toString('latin1').split(' '));
       return emptyBytes;
     });
   }

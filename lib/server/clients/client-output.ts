@@ -96,23 +96,23 @@ export class ClientOutput {
    * Records which unacknowledged pops already have a reply. Call this before starting a request:
    * the request may block indefinitely and must not delay their acknowledgement.
    */
-  noteAnswered({ parcels }: Session): void {
-    if (parcels === undefined || parcels.length === 0) return;
+  noteAnswered({ unackedPops }: Session): void {
+    if (unackedPops === undefined || unackedPops.length === 0) return;
     const { placesCount, reserved } = this.replies;
-    if (placesCount === 0) this.#delivering = { count: parcels.length, places: reserved };
+    if (placesCount === 0) this.#delivering = { count: unackedPops.length, places: reserved };
   }
 
   /**
    * Acknowledges the pops whose replies have been written to the socket. Call this after `flush`.
    */
   confirmDelivered(session: Session): void {
-    const { parcels } = session;
-    if (parcels === undefined || parcels.length === 0) return;
+    const { unackedPops } = session;
+    if (unackedPops === undefined || unackedPops.length === 0) return;
     const { placesCount, reserved } = this.replies;
     if (reserved - placesCount < this.#delivering.places) return;
-    session.confirmParcels(placesCount === 0 ? parcels.length : this.#delivering.count);
+    session.acknowledgePops(placesCount === 0 ? unackedPops.length : this.#delivering.count);
     // The replies of the remaining pops may still be queued behind earlier pending replies.
-    this.#delivering = { count: parcels.length, places: reserved };
+    this.#delivering = { count: unackedPops.length, places: reserved };
   }
 
   /** True if the unsent output exceeds the hard limit, so the client must be disconnected. */

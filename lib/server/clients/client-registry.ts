@@ -1,7 +1,7 @@
 /** The connections of this node and their counters, for commands such as CLIENT LIST and INFO. */
-import type { Client, Clients, Traffic } from '../../commands/session/clients.ts';
+import type { Client, Clients, TrafficCounters } from '../../commands/session/clients.ts';
 
-export class ClientRegistry implements Clients, Traffic {
+export class ClientRegistry implements Clients, TrafficCounters {
   connectionsReceived = 0;
   connectionsRejected = 0;
   bytesRead = 0;
@@ -26,7 +26,7 @@ export class ClientRegistry implements Clients, Traffic {
     return this.#clients.get(id);
   }
 
-  numberAbove(id: number): void {
+  startIdsAfter(id: number): void {
     this.#idsAbove = id;
   }
 

@@ -21,8 +21,8 @@ import { addListener, isExpected, isPromise, type MaybePromise } from '../../bas
 import type { System } from '../../base/runtime/ports.ts';
 import type { CommandEntry } from '../../commands/core/command.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
-import { isWord, ownAll } from '../../commands/protocol/arguments.ts';
-import type { Client, ClientUse } from '../../commands/session/clients.ts';
+import { isKeyword, retainArguments } from '../../commands/protocol/arguments.ts';
+import type { Client, ClientUsage } from '../../commands/session/clients.ts';
 import type { ReplyStream, Session } from '../../commands/session/session.ts';
 import { isSubscribed } from '../../commands/session/session.ts';
 import type { OutputLimit } from '../../commands/settings/settings.ts';
@@ -107,7 +107,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     this.#around = around;
     this.#socket = socket;
     this.session = session;
-    session.parcels = [];
+    session.unackedPops = [];
     session.stream = this;
     this.#reader = new RequestReader(around.limits.bulkBytesMax);
     this.#output = new ClientOutput(socket, around.registry, around.pages);
@@ -127,7 +127,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
       .on('close', () => this.#close());
   }
 
-  use(): ClientUse {
+  use(): ClientUsage {
     return {
       fd: descriptor(this.#socket),
       queryBytes: this.#reader.bufferedBytes,
@@ -144,14 +144,14 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   push(message: Reply): void {
     if (this.#state !== 'open') return;
     if (this.#isStreaming || this.session.subscriptions?.isSubscribePending === true) {
-      this.pushBehind(message);
+      this.pushAfterReplies(message);
       return;
     }
     this.#replies.push(message, this.session.protocol);
     this.#around.wake(this);
   }
 
-  pushBehind(message: Reply): void {
+  pushAfterReplies(message: Reply): void {
     if (this.#state !== 'open') return;
     if (this.#isStarting) this.#behind.push(message);
     else this.#replies.add(message, this.session.protocol);
@@ -194,7 +194,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     this.#queued = false;
     if (this.#inputEnded && this.#around.turns.areLate) this.#close();
     if (this.#state === 'closed') return nowMs;
-    this.session.turnAtMs = nowMs;
+    this.session.lastClockMs = nowMs;
     for (let started = 0; this.#hasRoom() && this.#startNext(); ) {
       started += 1;
       if (this.#turnIsOver(started, nowMs)) {
@@ -203,8 +203,8 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
         break;
       }
     }
-    const endedAtMs = this.session.turnAtMs;
-    this.session.turnAtMs = 0;
+    const endedAtMs = this.session.lastClockMs;
+    this.session.lastClockMs = 0;
     const hasOutput = this.#replies.readyBytes > 0 || this.#replies.hasOverflowed;
     if (hasOutput || this.#state === 'ending') this.#around.wake(this);
     else if (this.#replies.placesCount > 0) this.#around.expectReplies();
@@ -291,13 +291,13 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
       this.#close();
       return;
     }
-    this.session.mayWait = false;
+    this.session.mayBlock = false;
     this.turn();
   }
 
   /** Ends a blocked command with a null reply and prevents later commands from blocking. */
   #endWait(): void {
-    this.session.mayWait = false;
+    this.session.mayBlock = false;
     if (this.session.isBlocked) this.session.wait?.end(nullArray);
   }
 
@@ -312,7 +312,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
   }
 
   #turnIsOver(started: number, sinceMs: number): boolean {
-    return started >= requestsPerTurnMax || this.session.turnAtMs - sinceMs > turnMs;
+    return started >= requestsPerTurnMax || this.session.lastClockMs - sinceMs > turnMs;
   }
 
   #hasRoom(): boolean {
@@ -342,7 +342,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
       return false;
     }
     if (this.#replies.placesCount > 0 && !this.#mayOverlap(request, command)) {
-      this.#held ??= ownAll(request);
+      this.#held ??= retainArguments(request);
       return false;
     }
     this.#held = undefined;
@@ -354,7 +354,8 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
       const mayOverlap = isExpected(reply) || dispatch.overlaps(this.session, request, command);
       this.#expect(reply, mayOverlap !== true, request, command);
     } else this.#replies.add(reply, this.session.protocol);
-    if (this.#behind.length > 0) for (const one of this.#behind.splice(0)) this.pushBehind(one);
+    if (this.#behind.length > 0)
+      for (const one of this.#behind.splice(0)) this.pushAfterReplies(one);
     if (this.session.closing) this.#finish();
     return true;
   }
@@ -389,7 +390,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     command: CommandEntry | undefined,
   ): void {
     const place = this.#replies.reserve(this);
-    this.#window.began(place, this.#replies.placesCount, this.session.turnAtMs);
+    this.#window.began(place, this.#replies.placesCount, this.session.lastClockMs);
     this.#byteWindow.reserve(place, command, request);
     this.#alone = alone;
     addListener(later, place);
@@ -482,7 +483,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     this.#state = 'closed';
     this.#held = undefined;
     this.#socket.destroy();
-    this.session.leave();
+    this.session.disconnect();
     this.session.stream = undefined;
     this.#output.resumeStream();
     this.#around.closed(this);
@@ -498,7 +499,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
  * neither `POST` nor `Host:` is a command.
  */
 function speaksHttp([word]: Request): boolean {
-  return isWord(word, 'post') || isWord(word, 'host:');
+  return isKeyword(word, 'post') || isKeyword(word, 'host:');
 }
 
 function isUncertain(reply: Reply): boolean {

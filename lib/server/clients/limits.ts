@@ -4,7 +4,7 @@
  */
 
 import type { Settings } from '../../commands/settings/settings.ts';
-import { noLimit, type OutputLimit, outputLimit } from '../../commands/settings/settings.ts';
+import { noOutputLimit, type OutputLimit, outputLimit } from '../../commands/settings/settings.ts';
 
 /** Maximum number of requests that a connection may start in one time slice. */
 export const requestsPerTurnMax = 128;
@@ -68,8 +68,8 @@ export class ClientLimits {
   bulkBytesMax = 0;
   queryBytesMax = 0;
   /** Output buffer limits for normal clients and for subscribers. */
-  normalOutput: OutputLimit = noLimit;
-  subscriberOutput: OutputLimit = noLimit;
+  normalOutput: OutputLimit = noOutputLimit;
+  subscriberOutput: OutputLimit = noOutputLimit;
   idleMs = 0;
   closesOnUncertain = false;
 

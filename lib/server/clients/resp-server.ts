@@ -13,7 +13,7 @@ import { listenOnAll } from '../../base/runtime/listening.ts';
 import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
 import { Session } from '../../commands/session/session.ts';
-import type { Users } from '../../commands/session/users.ts';
+import type { UserRegistry } from '../../commands/session/users.ts';
 import type { Settings } from '../../commands/settings/settings.ts';
 import { OutputPages } from '../../redis/resp/resp-writer.ts';
 import { isLoopback, refusal } from './admission.ts';
@@ -50,7 +50,7 @@ export interface RespServerOptions {
 export interface RespServerPorts {
   readonly registry: ClientRegistry;
   readonly settings: Settings;
-  readonly users: Users;
+  readonly users: UserRegistry;
   readonly system: System;
 }
 
@@ -64,7 +64,7 @@ const attackWarning =
 
 export class RespServer {
   readonly #settings: Settings;
-  readonly #users: Users;
+  readonly #users: UserRegistry;
   readonly #registry: ClientRegistry;
   readonly #system: System;
   readonly #options: RespServerOptions;
@@ -92,7 +92,7 @@ export class RespServer {
       registry: ports.registry,
       system: ports.system,
       limits: new ClientLimits(ports.settings),
-      pages: new OutputPages(() => dispatch.goesOn()),
+      pages: new OutputPages(() => dispatch.heartbeat()),
       turns: new Turns(ports.system),
       wake: (connection) => this.#wake(connection),
       expectReplies: () => this.#turnSoon(),
@@ -100,7 +100,7 @@ export class RespServer {
       attacked: (session) => this.#attacked(session),
       broken: (error) => ports.system.timers.soon(() => raise(error)),
     };
-    ports.users.onOpen = () => this.#letAllIn();
+    ports.users.onDefaultPasswordless = () => this.#letAllIn();
   }
 
   /** The bound client port. Valid once `listen` has resolved. */
@@ -212,7 +212,7 @@ export class RespServer {
       endpoint(path ?? socket.localAddress, socket.localPort),
       this.#system.clock.monotonicMs(),
     );
-    this.#users.welcome(session);
+    this.#users.resetSession(session);
     if (this.#options.tls !== undefined) {
       const field = this.#settings.text('tls-auth-clients-user');
       this.#users.authenticateByCertificate(session, certificateIdentities(socket, field));

@@ -1,7 +1,7 @@
 /** Parses `rename-command`. The new name must not collide with another command. */
 import { lowerAscii } from '../../base/ascii.ts';
 import { commandTable } from '../../commands/dispatch/table.ts';
-import { noName } from '../../commands/settings/renames.ts';
+import { disabledCommandName } from '../../commands/settings/renames.ts';
 import { hasSpaces } from '../../redis/acl/selector.ts';
 import type { Kind } from './values.ts';
 
@@ -15,7 +15,9 @@ export const renaming: Kind = {
   parse: (words) => {
     const [from = '', to = ''] = words.map(lowerAscii);
     const isOne = words.length === 2 && from !== '' && !hasSpaces(from + to);
-    return isOne && (from === to || !names.has(to)) ? `${from} ${to || noName}` : undefined;
+    return isOne && (from === to || !names.has(to))
+      ? `${from} ${to || disabledCommandName}`
+      : undefined;
   },
   expects: ([, to = '']) =>
     names.has(lowerAscii(to))

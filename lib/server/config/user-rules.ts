@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { encodeLossless } from '../../base/byte-text.ts';
-import { catalogue } from '../../commands/dispatch/catalogue.ts';
+import { aclCatalogue } from '../../commands/dispatch/catalogue.ts';
 import {
   type AclRuleContext,
   applyAclRules,
@@ -16,7 +16,7 @@ import type { Kind } from './values.ts';
 
 const sha256 = (text: string): string => createHash('sha256').update(text, 'latin1').digest('hex');
 
-const terms: AclRuleContext = { catalogue, sha256, allChannels: false };
+const terms: AclRuleContext = { catalogue: aclCatalogue, sha256, allChannels: false };
 
 const latin1 = (word: string): string => encodeLossless(word).toString('latin1');
 

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { encodeLossless } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { UsersFile } from '../../commands/session/users.ts';
+import type { AclFile } from '../../commands/session/users.ts';
 import { inBytes } from './conf-text.ts';
 import { type Config, ConfigError } from './config.ts';
 import { fileOf } from './data-directory.ts';
@@ -12,7 +12,7 @@ import { replaceFile } from './replace-file.ts';
  * Returns undefined if `aclfile` is not set. Throws a `ConfigError` if the configuration has both
  * `aclfile` and `user` lines.
  */
-export function usersFile(config: Config): UsersFile | undefined {
+export function usersFile(config: Config): AclFile | undefined {
   const name = config.text('aclfile');
   if (name === '') return undefined;
   if (config.text('user') !== '') {

@@ -4,7 +4,7 @@
  */
 import { isKnownLocale } from '../../base/collation.ts';
 import { parseInteger, parseSize } from '../../base/units.ts';
-import { usualEventClasses } from '../../commands/notifications/notifier.ts';
+import { standardEventClasses } from '../../commands/notifications/notifier.ts';
 
 export interface Kind {
   /** Returns the canonical form of the value, or undefined if it is invalid. */
@@ -181,14 +181,14 @@ function outputLimitFault(items: readonly string[]): string | undefined {
 }
 
 /** Keyspace event classes, in the order in which Redis prints them. */
-const eventLetters = `${usualEventClasses}nKEm`;
+const eventLetters = `${standardEventClasses}nKEm`;
 
 export const eventClasses: Kind = {
   parse: one((text) => {
-    const given = text.replaceAll('A', usualEventClasses);
+    const given = text.replaceAll('A', standardEventClasses);
     if ([...given].some((letter) => !eventLetters.includes(letter))) return undefined;
     const found = [...eventLetters].filter((letter) => given.includes(letter)).join('');
-    return found.replace(usualEventClasses, 'A');
+    return found.replace(standardEventClasses, 'A');
   }),
   expects: "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.",
 };

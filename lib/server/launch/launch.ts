@@ -14,9 +14,9 @@ import { createRealSystem } from '../../base/runtime/system.ts';
 import { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { PeerTransport } from '../../cluster/transport/peer-transport.ts';
 import { TcpSockets } from '../../cluster/transport/tcp-sockets.ts';
-import { catalogue } from '../../commands/dispatch/catalogue.ts';
+import { aclCatalogue } from '../../commands/dispatch/catalogue.ts';
 import { releaseClients, SwitchingDispatch } from '../../commands/dispatch/switching-dispatch.ts';
-import { Users } from '../../commands/session/users.ts';
+import { UserRegistry } from '../../commands/session/users.ts';
 import { LevelStorage } from '../../storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../storage/engine/log/buffered-storage.ts';
 import { ClientRegistry } from '../clients/client-registry.ts';
@@ -149,11 +149,11 @@ export async function launch(
 }
 
 /** Loads the ACL users. Throws a `ConfigError` if their definitions are invalid. */
-function usersOf(config: Config, { hashes, log }: System): Users {
+function usersOf(config: Config, { hashes, log }: System): UserRegistry {
   const file = usersFile(config);
   try {
-    const users = new Users(config, { hashes, log }, catalogue, file);
-    if (config.text('requirepass') !== '' && users.default.isOpen) {
+    const users = new UserRegistry(config, { hashes, log }, aclCatalogue, file);
+    if (config.text('requirepass') !== '' && users.default.isPasswordless) {
       log.warning(
         'requirepass has no effect because the ACL rules set nopass for the default user',
       );

@@ -6,7 +6,7 @@ import { X509Certificate } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 import type { Log } from '../../base/runtime/ports.ts';
-import type { Users } from '../../commands/session/users.ts';
+import type { UserRegistry } from '../../commands/session/users.ts';
 import { isDenied } from '../clients/admission.ts';
 import type { TlsOptions } from '../clients/listeners.ts';
 import type { Config } from '../config/config.ts';
@@ -17,7 +17,7 @@ import type { Node } from '../node/node.ts';
 
 interface Dependencies {
   readonly config: Config;
-  readonly users: Users;
+  readonly users: UserRegistry;
   readonly log: Log;
   readonly version: string;
 }

@@ -9,13 +9,13 @@ import { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { PeerTransport } from '../../cluster/transport/peer-transport.ts';
 import type { Sockets } from '../../cluster/transport/sockets.ts';
 import type { Command } from '../../commands/core/command.ts';
-import { catalogue } from '../../commands/dispatch/catalogue.ts';
+import { aclCatalogue } from '../../commands/dispatch/catalogue.ts';
 import {
   type AofSupport,
   type ScratchNode,
   scratchDirectory,
 } from '../../commands/dump/aof-support.ts';
-import { Users } from '../../commands/session/users.ts';
+import { UserRegistry } from '../../commands/session/users.ts';
 import {
   type DirectoryEntry,
   listDirectory,
@@ -132,7 +132,7 @@ export class ScratchNodes implements AofSupport {
       clients,
       traffic: clients,
       pubsub: new PubSub(),
-      users: new Users(config, system, catalogue, undefined),
+      users: new UserRegistry(config, system, aclCatalogue, undefined),
       version,
       clientPort: config.number('port'),
       process: () => ({ ...facts(), configFile: '' }),

@@ -1,11 +1,11 @@
 /** The row type of the metric table, and constructors for its common shapes. */
-import type { Durations } from '../../commands/diagnostics/durations.ts';
+import type { DurationHistogram } from '../../commands/diagnostics/durations.ts';
 import type { Snapshot } from './snapshot.ts';
 
 export const metricPrefix = 'redynamo_';
 
 /** A value, followed by one label value for each of the metric's labels. */
-export type Series = readonly [value: number | Durations, ...labelValues: string[]];
+export type Series = readonly [value: number | DurationHistogram, ...labelValues: string[]];
 
 export interface Metric {
   /** The metric name, without `metricPrefix`. */

@@ -1,13 +1,13 @@
 /** The data from which one response to `/metrics` is rendered. */
 import type { MemberView } from '../../commands/core/ports.ts';
 import type { KeyCounts } from '../../commands/server/info.ts';
-import type { Measures } from '../../commands/server/measures.ts';
+import type { CommandMetrics } from '../../commands/server/measures.ts';
 
 /** A running process returns to `starting` when DYN.RING JOIN restarts its node. */
 export const phases = ['starting', 'running', 'stopping'] as const;
 export type Phase = (typeof phases)[number];
 
-export interface NodeSnapshot extends Omit<Measures, 'countKeys'> {
+export interface NodeSnapshot extends Omit<CommandMetrics, 'countKeys'> {
   readonly members: readonly Pick<MemberView, 'id' | 'name' | 'state'>[];
   /** Non-empty databases, as in INFO keyspace. */
   readonly keyspace: readonly KeyCounts[];

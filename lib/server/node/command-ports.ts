@@ -12,17 +12,17 @@ import type { Topology } from '../../cluster/membership/topology.ts';
 import type { Command } from '../../commands/core/command.ts';
 import type {
   RingChanges as Changes,
-  ConnectionsPort,
-  Ports,
-  ServerPort,
+  CommandDeps,
+  ConnectionsDeps,
+  ServerDeps,
 } from '../../commands/core/ports.ts';
 import { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import { commandTable } from '../../commands/dispatch/table.ts';
 import type { AofSupport } from '../../commands/dump/aof-support.ts';
 import { withAofSupport } from '../../commands/dump/loading.ts';
-import type { Saves } from '../../commands/dump-files/saves.ts';
+import type { SaveManager } from '../../commands/dump-files/saves.ts';
 import { keyEvents } from '../../commands/notifications/notifier.ts';
-import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
+import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
 import { createContextCodec } from '../../model/causal/context.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { Transaction } from '../../replication/transactions/unit.ts';
@@ -53,7 +53,7 @@ type Components = InfoSources & {
   readonly config: Config;
   readonly store: Store;
   readonly losses: Losses;
-  readonly libraryNames: KeptNames;
+  readonly libraryNames: LibraryNameStore;
   readonly longWaits: WaitTracker;
   readonly replica: Replica;
   readonly sweeper: Sweeper;
@@ -65,7 +65,7 @@ type Components = InfoSources & {
 };
 
 /** Services that the hosting process provides to commands. */
-interface Host extends ConnectionsPort, Omit<ServerPort, 'runId' | 'timeUs'> {
+interface Host extends ConnectionsDeps, Omit<ServerDeps, 'runId' | 'timeUs'> {
   readonly aof?: AofSupport;
   readonly storage: Pick<Storage, 'files'>;
   /** Replaces the standard command table. */
@@ -77,17 +77,17 @@ interface Host extends ConnectionsPort, Omit<ServerPort, 'runId' | 'timeUs'> {
  * Creates the dispatcher and connects it to the sweeper. Every owner detects that a key has
  * expired, but only its coordinator publishes the keyspace event.
  */
-export function dispatcherOf(components: Components, ports: Host, saves: Saves): Dispatcher {
+export function dispatcherOf(components: Components, ports: Host, saves: SaveManager): Dispatcher {
   const { coordination, replica, sweeper } = components;
   const { coordinator } = coordination.operations;
   const rows = withAofSupport(ports.commands ?? commandTable, ports.aof);
   const dispatch = new Dispatcher(coordinator, portsOf(components, ports, saves), rows);
   sweeper.onExpired = ({ storageKey }) => {
-    if (!dispatch.notifier.isOn) return;
+    if (!dispatch.notifier.isActive) return;
     const { db, key } = parseDataKey(storageKey);
     if (coordinator.coordinatorOf(db, [key]) === 'here') {
       dispatch.notifier.changed(db, key, [keyEvents.expired], undefined);
-    } else dispatch.notifier.mayMiss('expiryLeftToOthers');
+    } else dispatch.notifier.reportPossibleMiss('expiryLeftToOthers');
   };
   const revivals = new WeightedSemaphore(revivalsMax);
   sweeper.onInconsistent = ({ storageKey }) => {
@@ -106,7 +106,7 @@ export function dispatcherOf(components: Components, ports: Host, saves: Saves):
   return dispatch;
 }
 
-function portsOf(components: Components, ports: Host, saves: Saves): Ports {
+function portsOf(components: Components, ports: Host, saves: SaveManager): CommandDeps {
   const { system, config, longWaits, topology, coordination, readiness, sweeper } = components;
   const { counts, losses, ringClock, founding } = components;
   const { operations, delegation, refusals } = coordination;
@@ -115,36 +115,36 @@ function portsOf(components: Components, ports: Host, saves: Saves): Ports {
     settings: config,
     keyspace: {
       storedBytes: (db, key) => coordination.storedBytes(db, key),
-      get units() {
+      get transactions() {
         return operations.units;
       },
       waits: operations.waits,
-      parcels: operations.parcels,
+      unackedPops: operations.parcels,
       coordinator: operations.coordinator,
       contexts: createContextCodec(topology.identity.ringKey, system.hashes),
       keysInSlot: (slot) => coordination.keysInSlot(slot),
-      lastLife: (db, key) => coordination.lastLife(db, key),
+      lastPurgedTimestamp: (db, key) => coordination.lastLife(db, key),
       prefetch: (keys) => coordination.prefetch(keys),
     },
     cluster: {
-      otherScripts: coordination.scripts,
+      scriptExchange: coordination.scripts,
       ring: () => coordination.ring(),
       members: coordination.members,
       slotMap: () => coordination.slotMaps.current(),
       changes: changesOf(components, ports),
-      get severalMembers() {
+      get isMultiNode() {
         return !operations.isAlone;
       },
-      wayChanges: () => coordination.wayChanges,
-      holdBack: coordination.holdBack,
-      delegate: (peer, body) => delegation.send(peer, body),
+      routingVersion: () => coordination.wayChanges,
+      rerouteQueue: coordination.holdBack,
+      forward: (peer, body) => delegation.send(peer, body),
     },
     health: {
-      goesOn: () => coordination.goesOn(),
+      heartbeat: () => coordination.goesOn(),
       refusal: () => founding.refusal ?? refusals.current,
-      diskRefusal: coordination.fullDisks.refusal.bind(coordination.fullDisks),
+      diskFullError: coordination.fullDisks.refusal.bind(coordination.fullDisks),
       outage: () => readiness.outage,
-      stoodStillSince: (sinceMs) => coordination.stoodStillSince(sinceMs),
+      stalledSince: (sinceMs) => coordination.stoodStillSince(sinceMs),
     },
     connections: {
       clients: ports.clients,

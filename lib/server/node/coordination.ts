@@ -187,7 +187,7 @@ export class Coordination {
     return this.#parts.rerouteQueue;
   }
 
-  /** A counter that increases whenever routing may have changed. See `ClusterPort.wayChanges`. */
+  /** A counter that increases whenever routing may have changed. See `ClusterDeps.routingVersion`. */
   get wayChanges(): number {
     const { ring, leadership, terms } = this.#parts;
     return ring.changes + leadership.changes + terms.changes;

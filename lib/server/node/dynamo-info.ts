@@ -6,7 +6,7 @@ import type { AdmissionController } from '../../base/runtime/admission-controlle
 import type { System } from '../../base/runtime/ports.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { InfoFields } from '../../commands/core/ports.ts';
-import type { Saves } from '../../commands/dump-files/saves.ts';
+import type { SaveManager } from '../../commands/dump-files/saves.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { Store, StoreState } from '../../storage/engine/store.ts';
 import { deletedRecordsCounter, expiredRecordsCounter } from '../../storage/records/tallies.ts';
@@ -144,7 +144,7 @@ function stateOf({ store, losses }: Pick<DynamoInfoDeps, 'store' | 'losses'>): S
  */
 export function persistenceFields(
   { config, store, losses }: Pick<DynamoInfoDeps, 'config' | 'store' | 'losses'>,
-  saves: Saves,
+  saves: SaveManager,
 ): InfoFields {
   const writable = store.state !== 'fenced' && !store.space.isFull;
   return [

@@ -8,18 +8,21 @@
 import { StoreError } from '../../base/errors.ts';
 import { noop } from '../../base/later.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
+import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
 import { encodeNodeMetadata, readNodeMetadata } from '../../storage/engine/meta.ts';
 import type { Store } from '../../storage/engine/store.ts';
 
 const rowName = 'libraries';
 const version = '\x01';
 
-export async function keptLibraryNames(store: Store, { hashes }: System): Promise<KeptNames> {
+export async function keptLibraryNames(
+  store: Store,
+  { hashes }: System,
+): Promise<LibraryNameStore> {
   let kept = await readText(store);
   return {
     atStart: kept.slice(version.length).match(/[^ ]+/g) ?? [],
-    keep: (names) => {
+    save: (names) => {
       const text = version + [...names].sort().join(' ');
       if (text === kept) return;
       kept = text;

@@ -23,10 +23,10 @@ import type { Dispatch } from '../../commands/core/dispatch.ts';
 import type { ProcessView } from '../../commands/core/ports.ts';
 import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import type { AofSupport } from '../../commands/dump/aof-support.ts';
-import { Saves } from '../../commands/dump-files/saves.ts';
-import type { KeptNames } from '../../commands/script-cache/function-cache.ts';
-import type { Clients, Traffic } from '../../commands/session/clients.ts';
-import type { Users } from '../../commands/session/users.ts';
+import { SaveManager } from '../../commands/dump-files/saves.ts';
+import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
+import type { Clients, TrafficCounters } from '../../commands/session/clients.ts';
+import type { UserRegistry } from '../../commands/session/users.ts';
 import { HybridClock } from '../../model/causal/stamp-clock.ts';
 import { MerkleTrees } from '../../replication/antientropy/hash-trees.ts';
 import {
@@ -72,7 +72,7 @@ interface Anatomy {
   readonly transport: Transport;
   readonly store: Store;
   readonly losses: Losses;
-  readonly libraryNames: KeptNames;
+  readonly libraryNames: LibraryNameStore;
   /** Issues the timestamps of writes. */
   readonly clock: HybridClock;
   readonly background: AdmissionController;
@@ -99,9 +99,9 @@ export interface NodePorts {
   readonly storage: Storage;
   readonly transport: Transport;
   readonly clients: Clients;
-  readonly traffic: Traffic;
+  readonly traffic: TrafficCounters;
   readonly pubsub: PubSub;
-  readonly users: Users;
+  readonly users: UserRegistry;
   readonly aof?: AofSupport;
   /** Replaces the standard command table. */
   readonly commands?: readonly Command[];
@@ -189,7 +189,7 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const sweeper = new Sweeper(replica, store, system, { databases, isSingleNode });
   const losses = await Losses.remembered(store, system, () => topology.isOnlyDataHolder);
   const libraryNames = await keptLibraryNames(store, system);
-  const saves = await Saves.open(storage.files, system, config.text('dbfilename'));
+  const saves = await SaveManager.open(storage.files, system, config.text('dbfilename'));
 
   const made = { config, clock, background, store, trees, replica, hints, scanner, sweeper };
   const counts = new OperationCounts();
@@ -221,7 +221,7 @@ async function start(anatomy: Anatomy, dispatch: Dispatcher, report: OpenReport)
   background.start();
   sweeper.start(await reclaimedStamps(store, databases));
   hints.start();
-  await coordination.start((batch) => dispatch.runDelegated(batch), dispatch);
+  await coordination.start((batch) => dispatch.runForwarded(batch), dispatch);
 }
 
 /**
@@ -231,7 +231,7 @@ async function start(anatomy: Anatomy, dispatch: Dispatcher, report: OpenReport)
 function numberClients(clients: Clients, topology: Topology): void {
   const hexDigits = 5;
   const number = 1 + Number.parseInt(topology.selfId.slice(0, hexDigits), 16);
-  const begin = (): void => clients.numberAbove(topology.isOnlyDataHolder ? 0 : number * 2 ** 32);
+  const begin = (): void => clients.startIdsAfter(topology.isOnlyDataHolder ? 0 : number * 2 ** 32);
   begin();
   topology.onChange(begin);
 }

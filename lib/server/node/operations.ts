@@ -6,7 +6,7 @@
 import { noop } from '../../base/later.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
-import { isAwaited } from '../../commands/stream/stream-elements.ts';
+import { wakesBlockedClients } from '../../commands/stream/stream-elements.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
 import { SlotLocks } from '../../replication/coordinator/common/gates.ts';
 import {
@@ -85,7 +85,8 @@ export class Operations {
     this.waits = new KeyWaits(parts, waitQueues);
     const { elements: watched } = parts.replica;
     watched.onElement = (element, isThere) => {
-      if (waitQueues.isEmpty || !isAwaited(parseElementKey(element.storageKey), isThere)) return;
+      if (waitQueues.isEmpty || !wakesBlockedClients(parseElementKey(element.storageKey), isThere))
+        return;
       waitQueues.signalReady(parentRecordKey(element).id);
     };
     watched.onSnapshot = (head) => waitQueues.signalReady(head.id, Number.POSITIVE_INFINITY);

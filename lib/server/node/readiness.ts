@@ -4,7 +4,7 @@
  */
 import { StoreError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/ports.ts';
-import { errorReply } from '../../commands/protocol/errors.ts';
+import { toErrorReply } from '../../commands/protocol/errors.ts';
 import { tooFewReplicasError } from '../../replication/coordinator/common/unanswered.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Coordination } from './coordination.ts';
@@ -39,7 +39,9 @@ export class Readiness {
     const refusal = refusals.current;
     if (refusal !== undefined) return refusal.text;
     if (!severalMembers) {
-      return this.#store.state === 'fenced' ? errorReply(new StoreError('fenced')).text : undefined;
+      return this.#store.state === 'fenced'
+        ? toErrorReply(new StoreError('fenced')).text
+        : undefined;
     }
     const { r, w } = operations.coordinator.quorum(0);
     const needed = Math.max(r, w);

@@ -65,10 +65,10 @@ describe('SLOWLOG wait tracking', () => {
       since: '0.2.0',
       summary: 'Wait for other nodes',
       syntax: 'key',
-      handler: async ({ ports }, [, key = Buffer.of()]) => {
-        const sinceMs = ports.metrics.longWaits.nowMs;
+      handler: async ({ deps }, [, key = Buffer.of()]) => {
+        const sinceMs = deps.metrics.longWaits.nowMs;
         await frame.time.advance(50);
-        ports.metrics.longWaits.record('quorum', slotOf(key), sinceMs);
+        deps.metrics.longWaits.record('quorum', slotOf(key), sinceMs);
         return 1;
       },
     };

@@ -1,19 +1,19 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { Deferred, noop } from '../../../lib/base/later.ts';
-import { blocking } from '../../../lib/commands/collections/blocking.ts';
-import type { Call } from '../../../lib/commands/core/command.ts';
+import { blockingHandler } from '../../../lib/commands/collections/blocking.ts';
+import type { CommandContext } from '../../../lib/commands/core/command.ts';
 import { Statistics } from '../../../lib/commands/diagnostics/statistics.ts';
 import { Session } from '../../../lib/commands/session/session.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
 const ways: readonly (readonly [string, (client: Session) => void])[] = [
-  ['has disconnected', (client) => client.leave()],
+  ['has disconnected', (client) => client.disconnect()],
   [
     'has half-closed its connection',
     (client) => {
-      client.mayWait = false;
+      client.mayBlock = false;
     },
   ],
 ];
@@ -29,16 +29,16 @@ describe('a blocking command', () => {
         const session = new Session(1, 'client', 'server', 0);
         const statistics = new Statistics();
         const waits = { begin: () => ({ resume: noop, suspend: noop, end: noop }) };
-        const ports = { keyspace: { waits }, system: new ManualTime().system() };
+        const deps = { keyspace: { waits }, system: new ManualTime().system() };
         const tried = new Deferred<Reply>();
-        const run = blocking({
+        const run = blockingHandler({
           attempt: () => tried,
           keysOf: () => [],
-          alone: (args) => args,
+          forSingleKey: (args) => args,
           timeoutOf: () => 0,
-          nothing: null,
+          timeoutReply: null,
         });
-        const answer = run({ session, statistics, ports } as unknown as Call, []);
+        const answer = run({ session, statistics, deps } as unknown as CommandContext, []);
         goes(session);
         ends(tried);
         await answer;

@@ -1,8 +1,12 @@
 import { expect } from 'chai';
 import { ByteReader } from '../../../lib/base/byte-reader.ts';
 import { heartbeatMinItems } from '../../../lib/base/long-turns.ts';
-import { copiedMax, cratedMax, storeElements } from '../../../lib/commands/collections/elements.ts';
-import type { Call } from '../../../lib/commands/core/command.ts';
+import {
+  maxChunkedElements,
+  maxCopiedElements,
+  storeElements,
+} from '../../../lib/commands/collections/elements.ts';
+import type { CommandContext } from '../../../lib/commands/core/command.ts';
 import { setEvent } from '../../../lib/commands/notifications/notifier.ts';
 import { encodeDump } from '../../../lib/redis/rdb/dump.ts';
 import { PairsReply, type Reply } from '../../../lib/redis/resp/reply.ts';
@@ -16,29 +20,38 @@ const names = (count: number): string[] => Array.from({ length: count }, (_, at)
 describe('storing a very large result', () => {
   function storing(count: number, name: string, allCan: boolean): () => unknown {
     const call = {
-      ports: { cluster: { severalMembers: true, members: { allSupport: () => allCan } } },
+      deps: { cluster: { isMultiNode: true, members: { allSupport: () => allCan } } },
     };
     const elements = new Array(count).fill([name, '']);
     const event = setEvent('sunionstore');
-    return () => storeElements(call as unknown as Call, Buffer.from('k'), 'set', elements, event);
+    return () =>
+      storeElements(call as unknown as CommandContext, Buffer.from('k'), 'set', elements, event);
   }
 
   it('rejects a result over the element limit before writing anything', () => {
-    expect(storing(cratedMax + 1, '', true)).to.throw(/^ERR at most 2000000 elements can be/);
-    expect(storing(copiedMax + 1, 'x'.repeat(3000), true)).to.throw(/^ERR at most 100000 /);
-    expect(storing(copiedMax + 1, '', false)).to.throw(/^ERR at most 100000 /);
+    expect(storing(maxChunkedElements + 1, '', true)).to.throw(
+      /^ERR at most 2000000 elements can be/,
+    );
+    expect(storing(maxCopiedElements + 1, 'x'.repeat(3000), true)).to.throw(/^ERR at most 100000 /);
+    expect(storing(maxCopiedElements + 1, '', false)).to.throw(/^ERR at most 100000 /);
   });
 
   it('replicates a large SUNIONSTORE result so that it survives a coordinator crash', async () => {
     const ring = await new SimRing(7, { nodes: 3 }).found();
-    await ring.run(0, 'RESTORE', 'many', 0, encodeDump({ type: 'set', members: names(copiedMax) }));
+    await ring.run(
+      0,
+      'RESTORE',
+      'many',
+      0,
+      encodeDump({ type: 'set', members: names(maxCopiedElements) }),
+    );
     await ring.run(0, 'SADD', 'few', 'm1', 'more');
-    expect(await ring.run(1, 'SUNIONSTORE', 'all', 'many', 'few')).to.equal(copiedMax + 1);
+    expect(await ring.run(1, 'SUNIONSTORE', 'all', 'many', 'few')).to.equal(maxCopiedElements + 1);
     const [first = ''] = (await ring.run(0, 'DYN.RING', 'OWNERS', 'all')) as readonly string[];
     const dead = Number(first.slice(1)) - 1;
     ring.crash(dead, 'process');
     await ring.time.advance(1500);
-    expect(await ring.run((dead + 1) % 3, 'SCARD', 'all')).to.equal(copiedMax + 1);
+    expect(await ring.run((dead + 1) % 3, 'SCARD', 'all')).to.equal(maxCopiedElements + 1);
   });
 });
 

@@ -23,7 +23,7 @@ function twoNodes(...directives: readonly (readonly [string, string])[]) {
   home.ring = { ...home.ring, members: [member(selfId), member('n2'), member('n3', 'down')] };
   home.delegate = async (peer, body) => {
     if (peer !== 'n2') throw new RedisError('CLUSTERDOWN it is away');
-    return await there.dispatcher.runDelegated(Buffer.from(body));
+    return await there.dispatcher.runForwarded(Buffer.from(body));
   };
   there.connect();
   there.connect();

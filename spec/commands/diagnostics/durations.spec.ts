@@ -1,17 +1,17 @@
 import { expect } from 'chai';
-import { Durations } from '../../../lib/commands/diagnostics/durations.ts';
+import { DurationHistogram } from '../../../lib/commands/diagnostics/durations.ts';
 
 describe('the command duration histogram', () => {
   it('overestimates a percentile by at most 1/32', () => {
     for (let us = 1; us < 2 ** 31; us = Math.ceil(us * 1.02)) {
-      const durations = new Durations();
+      const durations = new DurationHistogram();
       durations.add((us - 0.5) / 1000);
       expect(durations.percentileUs(0)).to.be.within(us, (us * 33) / 32);
     }
   });
 
   it('reports the percentiles of a skewed distribution', () => {
-    const durations = new Durations();
+    const durations = new DurationHistogram();
     for (let call = 0; call < 98; call += 1) durations.add(0.1);
     durations.add(3);
     durations.add(50);
@@ -20,6 +20,6 @@ describe('the command duration histogram', () => {
   });
 
   it('reports a percentile of 0 when there are no samples', () => {
-    expect(new Durations().percentileUs(50)).to.equal(0);
+    expect(new DurationHistogram().percentileUs(50)).to.equal(0);
   });
 });

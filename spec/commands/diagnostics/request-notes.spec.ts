@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { RequestNotes } from '../../../lib/commands/diagnostics/request-notes.ts';
+import { RequestCapture } from '../../../lib/commands/diagnostics/request-notes.ts';
 
 const argument = fc.uint8Array({ maxLength: 140 }).map((bytes) => Buffer.from(bytes));
 const request = fc.array(argument, { minLength: 1, maxLength: 40 });
@@ -24,7 +24,7 @@ describe('request capture for SLOWLOG', () => {
     const requests = fc.array(fc.tuple(request, fc.nat(400)), { maxLength: 600 });
     fc.assert(
       fc.property(requests, (given) => {
-        const notes = new RequestNotes();
+        const notes = new RequestCapture();
         const open = given.map(([args, delay], index) => {
           const { page } = notes;
           const at = page.add(args);
@@ -34,7 +34,7 @@ describe('request capture for SLOWLOG', () => {
         });
         for (const { page, at, expected } of open.sort((a, b) => a.until - b.until)) {
           expect(texts(page.read(at))).to.deep.equal(expected);
-          page.drop();
+          page.release();
         }
       }),
       { numRuns: 20 },
@@ -42,14 +42,14 @@ describe('request capture for SLOWLOG', () => {
   });
 
   it('reuses a page only after all its captures are released', () => {
-    const notes = new RequestNotes();
+    const notes = new RequestCapture();
     const long = Array.from({ length: 31 }, () => Buffer.alloc(128, 'x'));
     const { page: first } = notes;
     const kept = first.add([Buffer.from('kept')]);
     for (let count = 0; count < 100; count += 1) {
       const { page } = notes;
       page.add(long);
-      page.drop();
+      page.release();
     }
     expect(texts(first.read(kept))).to.deep.equal(['kept']);
     expect(notes.page).not.to.equal(first);
@@ -57,7 +57,7 @@ describe('request capture for SLOWLOG', () => {
 
   it('copies the arguments instead of retaining the request buffers', () => {
     const args = [Buffer.from('SET'), Buffer.from('key')];
-    const shown = new RequestNotes().shown(args);
+    const shown = new RequestCapture().truncated(args);
     args[1]?.fill('x');
     expect(texts(shown)).to.deep.equal(['SET', 'key']);
   });

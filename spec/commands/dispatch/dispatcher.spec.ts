@@ -5,7 +5,7 @@ import { RedisError, StoreError } from '../../../lib/base/errors.ts';
 import { Deferred, isPromise } from '../../../lib/base/later.ts';
 import type { Command, Handler } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
-import type { Overlap } from '../../../lib/commands/metadata/command-metadata.ts';
+import type { PipelineOverlap } from '../../../lib/commands/metadata/command-metadata.ts';
 import { errorPrefixes } from '../../../lib/commands/protocol/error-prefixes.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { Frame, plain } from '../../support/fake-ports.ts';
@@ -176,7 +176,7 @@ describe('dispatcher', () => {
   it('reports which pipelined commands may start before earlier ones have replied', () => {
     const frame = new Frame();
     const session = frame.connect();
-    const overlaps = (line: string): Overlap =>
+    const overlaps = (line: string): PipelineOverlap =>
       frame.dispatcher.overlaps(
         session,
         line.split(' ').map((word) => Buffer.from(word)),
@@ -299,7 +299,7 @@ describe('CLIENT PAUSE', () => {
     const [one, two] = [frame.connect(), frame.connect()];
     frame.now(two, 'client pause 100 write');
     const write = frame.run(one, 'SET k v');
-    one.leave();
+    one.disconnect();
     frame.now(two, 'client unpause');
     await write;
     expect(await frame.run(two, 'GET k')).to.equal(null);
@@ -309,7 +309,7 @@ describe('CLIENT PAUSE', () => {
     const frame = new Frame();
     const [one, two] = [frame.connect(), frame.connect()];
     frame.now(two, 'client pause 100 write');
-    one.mayWait = false;
+    one.mayBlock = false;
     const write = frame.start(one, 'SET k v');
     frame.now(two, 'client unpause');
     await write;

@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { noop } from '../../../lib/base/later.ts';
 import { decodeSaveRecord } from '../../../lib/commands/dump-files/save-record.ts';
-import { Saves } from '../../../lib/commands/dump-files/saves.ts';
+import { SaveManager } from '../../../lib/commands/dump-files/saves.ts';
 import { DumpFileWriter } from '../../../lib/redis/rdb/dump-file.ts';
 import { SimFiles } from '../../sim/sim-files.ts';
 import { Frame } from '../../support/fake-ports.ts';
@@ -24,11 +24,11 @@ describe('Saves', () => {
     files = new SimFiles(time.system().random, disk);
   });
 
-  const open = () => Saves.open(files, time.system(), 'dump.rdb');
+  const open = () => SaveManager.open(files, time.system(), 'dump.rdb');
   const put = (name: string, text: string | Buffer) => files.write(name, Buffer.from(text), true);
-  const info = (saves: Saves) => Object.fromEntries(saves.fields);
+  const info = (saves: SaveManager) => Object.fromEntries(saves.fields);
 
-  function save(saves: Saves, meanwhile = async () => {}): Promise<void> {
+  function save(saves: SaveManager, meanwhile = async () => {}): Promise<void> {
     return saves.run('dump.rdb', {
       async *chunks(id) {
         yield Buffer.from(`REDIS0010${id}`);

@@ -25,7 +25,7 @@ class Pair {
       this.peers.push(peer);
       const borrowed = Buffer.from(body);
       this.bodies.push(Buffer.from(body));
-      const answer = this.peer.dispatcher.runDelegated(borrowed);
+      const answer = this.peer.dispatcher.runForwarded(borrowed);
       borrowed.fill('#');
       return await answer;
     };
@@ -315,7 +315,7 @@ describe('receiving a forwarded batch', () => {
         async (at, flip, cut) => {
           const damaged = Buffer.from(cut ? body.subarray(0, at) : body);
           if (!cut) damaged[at] = (damaged[at] ?? 0) ^ flip;
-          const run = async () => await new Frame({ n: 3 }).dispatcher.runDelegated(damaged);
+          const run = async () => await new Frame({ n: 3 }).dispatcher.runForwarded(damaged);
           const outcome = await run().catch((error: unknown) => error);
           if (!Buffer.isBuffer(outcome)) expect(outcome).to.be.instanceOf(RedisError);
         },
@@ -329,7 +329,7 @@ describe('receiving a forwarded batch', () => {
       const parts = args.flatMap((word) => [Buffer.of(word.length), word]);
       const body = Buffer.concat([Buffer.of(0, 0, 0, 0, 1, args.length), ...parts]);
       const { dispatcher } = new Frame({ n: 3 });
-      expect(() => dispatcher.runDelegated(body)).to.throw(RedisError, /unknown command/);
+      expect(() => dispatcher.runForwarded(body)).to.throw(RedisError, /unknown command/);
     });
   }
 });

@@ -1,18 +1,18 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
-  areaOf,
   cellAt,
-  limits,
+  cellBounds,
+  mercatorBounds,
   positionOfScore,
   scoreOfPosition,
-  scoresIn,
+  scoreRangeOfCell,
 } from '../../../lib/commands/geo/cells.ts';
-import { cellsOver, distanceWithin } from '../../../lib/commands/geo/shapes.ts';
+import { coveringCells, distanceWithin } from '../../../lib/commands/geo/shapes.ts';
 
 const position = fc.record({
-  longitude: fc.double({ min: limits.west, max: limits.east - 1e-6, noNaN: true }),
-  latitude: fc.double({ min: limits.south, max: limits.north - 1e-6, noNaN: true }),
+  longitude: fc.double({ min: mercatorBounds.west, max: mercatorBounds.east - 1e-6, noNaN: true }),
+  latitude: fc.double({ min: mercatorBounds.south, max: mercatorBounds.north - 1e-6, noNaN: true }),
 });
 
 describe('the geohash grid', () => {
@@ -30,11 +30,11 @@ describe('the geohash grid', () => {
     fc.assert(
       fc.property(position, position, fc.integer({ min: 1, max: 26 }), (centre, other, step) => {
         const cell = cellAt(centre, step);
-        const { west, south, east, north } = areaOf(cell);
+        const { west, south, east, north } = cellBounds(cell);
         const { longitude, latitude } = positionOfScore(scoreOfPosition(other));
         const isInside =
           longitude >= west && longitude < east && latitude >= south && latitude < north;
-        const [from, to] = scoresIn(cell);
+        const [from, to] = scoreRangeOfCell(cell);
         const score = scoreOfPosition(other);
         expect(score >= from && score < to).to.equal(isInside);
         const own = scoreOfPosition(centre);
@@ -65,8 +65,8 @@ describe('the geohash grid', () => {
           const inside = { longitude: centre.longitude + (x * shape.width) / wide, latitude };
           fc.pre(distanceWithin(shape, inside) !== undefined);
           const score = scoreOfPosition(inside);
-          const found = cellsOver(shape).some((cell) => {
-            const [from, to] = scoresIn(cell);
+          const found = coveringCells(shape).some((cell) => {
+            const [from, to] = scoreRangeOfCell(cell);
             return score >= from && score < to;
           });
           expect(found).to.equal(true);

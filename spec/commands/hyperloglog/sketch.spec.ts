@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { Sketch } from '../../../lib/commands/hyperloglog/sketch.ts';
+import { HllSketch } from '../../../lib/commands/hyperloglog/sketch.ts';
 
 const sparseBytesMax = 3000;
 
-function sketchOf(elements: readonly (string | number)[], bytesMax = sparseBytesMax): Sketch {
-  const sketch = new Sketch(undefined, bytesMax);
+function sketchOf(elements: readonly (string | number)[], bytesMax = sparseBytesMax): HllSketch {
+  const sketch = new HllSketch(undefined, bytesMax);
   for (const element of elements) sketch.add(Buffer.from(String(element)));
-  sketch.forgetCount();
+  sketch.invalidateCachedCount();
   return sketch;
 }
 

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
 import type { Topic } from '../../../lib/cluster/pubsub/topics.ts';
-import type { Caching } from '../../../lib/commands/session/session.ts';
+import type { TrackingState } from '../../../lib/commands/session/session.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
-const caching: Caching = {
+const caching: TrackingState = {
   mode: 'default',
   prefixes: [],
   noLoop: false,
@@ -39,7 +39,7 @@ describe('client-side caching', () => {
 
   it('enables tracking for concurrent clients only after the peer confirms the subscription', async () => {
     const { told, client, caches } = nodeWithPeer();
-    const answers = [caches.begin(client(), caching), caches.begin(client(), caching)];
+    const answers = [caches.enable(client(), caching), caches.enable(client(), caching)];
     let count = 0;
     for (const answer of answers) void Promise.resolve(answer).then(() => (count += 1));
     await new Promise(setImmediate);
@@ -82,17 +82,17 @@ describe('client-side caching', () => {
   it('unsubscribes from peers even if a client disconnects before the subscription is confirmed', async () => {
     const { frame, told, client, caches } = nodeWithPeer();
     const [first, second] = [client(), client()];
-    void caches.begin(first, caching);
-    first.session.leave();
-    void caches.begin(second, caching);
+    void caches.enable(first, caching);
+    first.session.disconnect();
+    void caches.enable(second, caching);
     told[0]?.taken.resolve();
     await new Promise(setImmediate);
-    expect(caches.isOn).to.equal(true);
-    second.session.leave();
+    expect(caches.isActive).to.equal(true);
+    second.session.disconnect();
     await new Promise(setImmediate);
     expect(told.map(({ clients }) => clients)).to.deep.equal([1, 0]);
     expect(frame.pubsub.topics.has('changes')).to.equal(false);
-    expect(caches.isOn).to.equal(false);
+    expect(caches.isActive).to.equal(false);
   });
 
   it('keeps tracking a key that a NOLOOP client wrote and read in one transaction', async () => {
@@ -116,9 +116,9 @@ describe('client-side caching', () => {
       return reader;
     };
     await read();
-    for (let visit = 0; visit < 20; visit += 1) (await read()).leave();
+    for (let visit = 0; visit < 20; visit += 1) (await read()).disconnect();
     const { caches } = frame.dispatcher.notifier;
-    expect(caches.readersOf(Buffer.from('settings'))).to.be.at.most(4);
+    expect(caches.readerCount(Buffer.from('settings'))).to.be.at.most(4);
   });
 
   for (const [protocol, told] of [

@@ -18,7 +18,7 @@ describe('FunctionCache', () => {
   let functions: FunctionCache;
   beforeEach(() => {
     ring = new CountedSearches({ wallMs: () => time.monotonicMs() });
-    functions = new FunctionCache({ atStart: [], keep: () => {} });
+    functions = new FunctionCache({ atStart: [], save: () => {} });
   });
 
   async function store(name: string, answer: string): Promise<void> {
@@ -36,7 +36,7 @@ describe('FunctionCache', () => {
   it('scans for libraries only when the key count differs from the number of known libraries', async () => {
     expect([await names(), ring.searches]).to.deep.equal([[], 0]);
     await store('a', '1');
-    functions.changed(['a']);
+    functions.invalidate(['a']);
     expect([await names(), ring.searches]).to.deep.equal([['a'], 0]);
     await store('b', '1');
     expect([await names(), ring.searches]).to.deep.equal([['a', 'b'], 1]);
@@ -60,11 +60,14 @@ describe('FunctionCache', () => {
   it('does not scan for libraries when a known function is called, even if the key count differs', async () => {
     await store('a', '1');
     await store('b', '1');
-    functions.changed(['a']);
+    functions.invalidate(['a']);
     expect([...(await functions.read(ring, time, 'a')).keys()]).to.deep.equal(['a']);
     expect(ring.searches).to.equal(0);
-    expect(functions.current(time, 'a')).not.to.equal(undefined);
-    expect([functions.current(time, 'b'), functions.current(time)]).to.eql([undefined, undefined]);
+    expect(functions.getCached(time, 'a')).not.to.equal(undefined);
+    expect([functions.getCached(time, 'b'), functions.getCached(time)]).to.eql([
+      undefined,
+      undefined,
+    ]);
     expect((await functions.read(ring, time, 'b')).has('b')).to.equal(true);
     expect(ring.searches).to.equal(1);
   });
@@ -81,12 +84,12 @@ describe('FunctionCache', () => {
     ring.late = true;
     const reading = functions.read(ring, time);
     expect(functions.read(ring, time)).to.equal(reading);
-    functions.changed(['a']);
+    functions.invalidate(['a']);
     expect(functions.read(ring, time)).not.to.equal(reading);
     await reading;
-    functions.changed([]);
-    expect(functions.current(time)).to.equal(undefined);
+    functions.invalidate([]);
+    expect(functions.getCached(time)).to.equal(undefined);
     await functions.read(ring, time);
-    expect(functions.current(time)).not.to.equal(undefined);
+    expect(functions.getCached(time)).not.to.equal(undefined);
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { evaluatedMax, ScriptCache } from '../../../lib/commands/script-cache/script-cache.ts';
+import { maxEvalScripts, ScriptCache } from '../../../lib/commands/script-cache/script-cache.ts';
 import { sha1 } from '../../../lib/redis/lua/sha1.ts';
 
 describe('ScriptCache', () => {
@@ -7,9 +7,9 @@ describe('ScriptCache', () => {
 
   it('compiles a script once, whether it comes from EVAL, SCRIPT LOAD or a peer', () => {
     const scripts = new ScriptCache();
-    const script = scripts.take(source, 'evaluated');
+    const script = scripts.add(source, 'evaluated');
     for (const how of ['evaluated', 'loaded', 'evaluated', 'loaded'] as const) {
-      expect(scripts.take(Buffer.from(source), how)).to.equal(script);
+      expect(scripts.add(Buffer.from(source), how)).to.equal(script);
     }
     scripts.learn(Buffer.from(source));
     expect(scripts.find(script.sha1)?.script).to.equal(script);
@@ -18,12 +18,12 @@ describe('ScriptCache', () => {
 
   it('keeps SCRIPT LOAD scripts and evicts the least recently used EVAL scripts', () => {
     const scripts = new ScriptCache();
-    const loaded = scripts.take(source, 'loaded');
-    const used = scripts.take(Buffer.from('return 2'), 'evaluated');
-    const unused = scripts.take(Buffer.from('return 3'), 'evaluated');
-    for (let n = 0; n < evaluatedMax; n += 1) {
-      scripts.take(Buffer.from(`return 4 -- ${n}`), 'evaluated');
-      scripts.take(Buffer.from('return 2'), 'evaluated');
+    const loaded = scripts.add(source, 'loaded');
+    const used = scripts.add(Buffer.from('return 2'), 'evaluated');
+    const unused = scripts.add(Buffer.from('return 3'), 'evaluated');
+    for (let n = 0; n < maxEvalScripts; n += 1) {
+      scripts.add(Buffer.from(`return 4 -- ${n}`), 'evaluated');
+      scripts.add(Buffer.from('return 2'), 'evaluated');
     }
     const known = [loaded, used, unused].map(({ sha1 }) => scripts.find(sha1)?.script);
     expect(known).to.deep.equal([loaded, used, undefined]);
@@ -31,16 +31,16 @@ describe('ScriptCache', () => {
 
   it('finds a script that was forwarded to another member, provided that it compiles', () => {
     const scripts = new ScriptCache();
-    scripts.keepSource(source);
+    scripts.addForwarded(source);
     const name = sha1(source);
     expect([scripts.count, scripts.sourceOf(name)]).to.deep.equal([0, source]);
-    expect(scripts.find(name)?.script).to.equal(scripts.take(source, 'evaluated'));
+    expect(scripts.find(name)?.script).to.equal(scripts.add(source, 'evaluated'));
     expect(scripts.sourceOf(name)).to.deep.equal(source);
     const faulty = Buffer.from('return return');
-    scripts.keepSource(faulty);
+    scripts.addForwarded(faulty);
     expect(scripts.find(sha1(faulty))).to.equal(undefined);
     const flushed = Buffer.from('return 2');
-    scripts.keepSource(flushed);
+    scripts.addForwarded(flushed);
     scripts.flush();
     expect(scripts.sourceOf(sha1(flushed))).to.equal(undefined);
   });

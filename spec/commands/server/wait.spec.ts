@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import { Deferred, isPromise } from '../../../lib/base/later.ts';
-import { writtenKeysMax } from '../../../lib/commands/session/written-keys.ts';
+import { maxWrittenKeys } from '../../../lib/commands/session/written-keys.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
 describe('WAIT', () => {
@@ -65,7 +65,7 @@ describe('WAIT', () => {
         if (mode === 'at a peer') {
           for (const key of ['k', 'x']) frame.coordinator.coordinators.set(key, 'n2');
           const peer = new Frame({ n: 3, coordinator: frame.coordinator });
-          frame.delegate = (_, body) => peer.dispatcher.runDelegated(body);
+          frame.delegate = (_, body) => peer.dispatcher.runForwarded(body);
         }
         const batched = mode === 'batched' || mode === 'at a peer';
         for (const step of batched ? ['multi', line, 'exec'] : [line]) {
@@ -144,8 +144,8 @@ describe('WAIT', () => {
       await frame.time.advance(100);
       return reply;
     };
-    for (let at = 0; at <= writtenKeysMax; at += 1) await frame.run(session, `SET k${at} v`);
-    frame.coordinator.held.set(`k${writtenKeysMax}`, 2);
+    for (let at = 0; at <= maxWrittenKeys; at += 1) await frame.run(session, `SET k${at} v`);
+    frame.coordinator.held.set(`k${maxWrittenKeys}`, 2);
     expect(await waited()).to.equal(1);
     // The slot was confirmed on all members, but before this write.
     await frame.run(session, 'SET late v');
@@ -188,7 +188,7 @@ describe('WAIT', () => {
     const reply = frame.start(session, 'wait 2 0');
     await new Promise(setImmediate);
     await frame.time.advance(100);
-    session.leave();
+    session.disconnect();
     await frame.time.advance(100);
     expect(await reply).to.equal(0);
     expect(frame.time.pendingTimers).to.equal(0);
@@ -199,7 +199,7 @@ describe('WAIT', () => {
     const session = frame.connect();
     await frame.run(session, 'SET k v');
     frame.coordinator.held.set('k', 1);
-    session.mayWait = false;
+    session.mayBlock = false;
     const reply = frame.start(session, 'wait 2 50');
     await new Promise(setImmediate);
     await frame.time.advance(100);

@@ -260,11 +260,11 @@ describe('KeysInFlight', () => {
     const inFlight = new KeysInFlight();
     const keys = words('key');
     const earlier = new Deferred<void>();
-    inFlight.add({ path: 'read', changes: 0 }, keys, earlier, undefined);
-    const way = { path: 'unit', changes: 0 } as const;
+    inFlight.add({ path: 'read', routingVersion: 0 }, keys, earlier, undefined);
+    const way = { path: 'unit', routingVersion: 0 } as const;
     const happened: unknown[] = [];
     for (const number of [1, 2, 3]) {
-      const turn = inFlight.turnOf(way, keys);
+      const turn = inFlight.barrierFor(way, keys);
       turn?.then(() => {
         happened.push(number);
         queueMicrotask(() => happened.push('other'));

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { trackedKeysMax } from '../../../lib/commands/session/seen-contexts.ts';
+import { maxTrackedKeys } from '../../../lib/commands/session/seen-contexts.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
 import { CommandBench } from '../../support/command-bench.ts';
 
@@ -123,7 +123,7 @@ for (const late of [false, true]) {
     });
 
     it('rejects a key beyond the tracking limit without writing it, and suggests TRACK OFF', async () => {
-      for (let at = 0; at < trackedKeysMax; at += 1) void bench.run('get', `key:${at}`);
+      for (let at = 0; at < maxTrackedKeys; at += 1) void bench.run('get', `key:${at}`);
       expect(await bench.run('set', 'one more', 1)).to.match(/^-ERR .*TRACK OFF/);
       expect(await bench.run('get', 'one more')).to.match(/^-ERR .*TRACK OFF/);
       expect(await bench.run('set', 'key:0', 1)).to.equal('+OK');

@@ -37,7 +37,7 @@ describe('rename-command', () => {
     const { coordinator } = home;
     const peer = new Frame({ n: 3, coordinator, directives: [['rename-command', 'incr', '']] });
     coordinator.coordinators.set('k', 'n2');
-    home.delegate = async (_, body) => await peer.dispatcher.runDelegated(body);
+    home.delegate = async (_, body) => await peer.dispatcher.runForwarded(body);
     const session = home.connect();
     home.now(session, 'multi');
     home.now(session, 'add k');
@@ -62,7 +62,7 @@ describe('rename-command', () => {
     const { coordinator } = home;
     const peer = new Frame({ n: 3, coordinator, directives });
     coordinator.coordinators.set('far', 'n2');
-    home.delegate = async (_, body) => await peer.dispatcher.runDelegated(body);
+    home.delegate = async (_, body) => await peer.dispatcher.runForwarded(body);
     const session = home.connect();
     const call = (words: string, key: string): Promise<unknown> =>
       home.run(session, `run return{redis.pcall(${words})} 1 ${key}`);

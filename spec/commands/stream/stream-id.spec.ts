@@ -1,14 +1,14 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
-  highestId,
-  idAfter,
-  idBefore,
-  idOf,
-  lowestId,
-  parseId,
-  partsOf,
-  shownId,
+  createStreamId,
+  formatStreamId,
+  maxStreamId,
+  minStreamId,
+  nextStreamId,
+  previousStreamId,
+  splitStreamId,
+  tryParseStreamId,
 } from '../../../lib/commands/stream/stream-id.ts';
 
 const u64 = fc.oneof(
@@ -23,11 +23,11 @@ describe('stream IDs', () => {
   it('round-trips an ID through formatting and parsing', () => {
     fc.assert(
       fc.property(parts, ({ ms, sequence }) => {
-        const id = idOf(ms, sequence);
-        expect(partsOf(id)).to.deep.equal({ ms, sequence });
-        expect(shownId(id)).to.equal(`${ms}-${sequence}`);
-        expect(parseId(Buffer.from(shownId(id)))).to.equal(id);
-        expect(parseId(Buffer.from(String(ms)), sequence)).to.equal(id);
+        const id = createStreamId(ms, sequence);
+        expect(splitStreamId(id)).to.deep.equal({ ms, sequence });
+        expect(formatStreamId(id)).to.equal(`${ms}-${sequence}`);
+        expect(tryParseStreamId(Buffer.from(formatStreamId(id)))).to.equal(id);
+        expect(tryParseStreamId(Buffer.from(String(ms)), sequence)).to.equal(id);
       }),
     );
   });
@@ -35,7 +35,9 @@ describe('stream IDs', () => {
   it('orders encoded IDs numerically when they are compared as strings', () => {
     fc.assert(
       fc.property(parts, parts, (a, b) => {
-        expect(idOf(a.ms, a.sequence) < idOf(b.ms, b.sequence)).to.equal(numberOf(a) < numberOf(b));
+        expect(createStreamId(a.ms, a.sequence) < createStreamId(b.ms, b.sequence)).to.equal(
+          numberOf(a) < numberOf(b),
+        );
       }),
     );
   });
@@ -43,20 +45,20 @@ describe('stream IDs', () => {
   it('computes the next and previous ID, including at the 64-bit boundaries', () => {
     fc.assert(
       fc.property(parts, (given) => {
-        const id = idOf(given.ms, given.sequence);
-        const next = idAfter(id);
-        expect(next === undefined).to.equal(id === highestId);
+        const id = createStreamId(given.ms, given.sequence);
+        const next = nextStreamId(id);
+        expect(next === undefined).to.equal(id === maxStreamId);
         if (next === undefined) return;
-        expect(numberOf(partsOf(next))).to.equal(numberOf(given) + 1n);
-        expect(idBefore(next)).to.equal(id);
+        expect(numberOf(splitStreamId(next))).to.equal(numberOf(given) + 1n);
+        expect(previousStreamId(next)).to.equal(id);
       }),
     );
-    expect(idBefore(lowestId)).to.equal(undefined);
+    expect(previousStreamId(minStreamId)).to.equal(undefined);
   });
 
   it('rejects an ID that does not consist of unsigned 64-bit integers', () => {
     for (const text of ['', '-', '+', '-1', '1-', '1-2-3', 'x', '1.5', '18446744073709551616']) {
-      expect(parseId(Buffer.from(text)), text).to.equal(undefined);
+      expect(tryParseStreamId(Buffer.from(text)), text).to.equal(undefined);
     }
   });
 });

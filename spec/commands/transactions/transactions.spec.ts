@@ -3,7 +3,7 @@ import { RedisError } from '../../../lib/base/errors.ts';
 import { Deferred } from '../../../lib/base/later.ts';
 import type { Command } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
-import { watchedKeysMax } from '../../../lib/commands/transactions/transactions.ts';
+import { maxWatchedKeys } from '../../../lib/commands/transactions/transactions.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { Frame } from '../../support/fake-ports.ts';
 
@@ -351,7 +351,7 @@ describe('WATCH', () => {
   it('limits the number of watched keys per connection', async () => {
     const frame = new Frame();
     const session = frame.connect();
-    const keys = Array.from({ length: watchedKeysMax }, (_, index) => `k${index}`);
+    const keys = Array.from({ length: maxWatchedKeys }, (_, index) => `k${index}`);
     expect(await frame.run(session, 'watch', ...keys)).to.equal('+OK');
     expect(await frame.run(session, 'watch k1')).to.equal('+OK');
     expect(await frame.run(session, 'watch one-more')).to.match(/^-ERR a connection may watch/);

@@ -2,13 +2,13 @@
 import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { catalogue } from '../../../lib/commands/dispatch/catalogue.ts';
+import { aclCatalogue } from '../../../lib/commands/dispatch/catalogue.ts';
 import { describePermissions as describeRights } from '../../../lib/redis/acl/description.ts';
 import { applyAclRules, defaultPermissions } from '../../../lib/redis/acl/rights.ts';
 import { parseAclFile } from '../../../lib/redis/acl/user-lines.ts';
 
 const sha256 = (text: string) => createHash('sha256').update(text, 'latin1').digest('hex');
-const terms = { catalogue, sha256, allChannels: false };
+const terms = { catalogue: aclCatalogue, sha256, allChannels: false };
 
 const text = fc
   .array(fc.constantFrom(...'aZ01,()|"#\\ \t\r\n\v\0\x85\xa0\xc3\xff'), { maxLength: 3 })
@@ -27,7 +27,7 @@ describe('the ACL file format', () => {
     const property = fc.property(rules, (list) => {
       const rights = applyAclRules(defaultPermissions(terms), list, terms, () => {});
       const { users, errors } = parseAclFile(
-        `user u ${describeRights(rights, catalogue)}\n`,
+        `user u ${describeRights(rights, aclCatalogue)}\n`,
         'f',
         terms,
       );

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { catalogue } from '../../../lib/commands/dispatch/catalogue.ts';
+import { aclCatalogue } from '../../../lib/commands/dispatch/catalogue.ts';
 import { type AccessRequest, findAclDenial } from '../../../lib/redis/acl/decision.ts';
 import { describePermissions as describeRights } from '../../../lib/redis/acl/description.ts';
 import {
@@ -14,7 +14,7 @@ import {
 } from '../../../lib/redis/acl/rights.ts';
 
 const terms = {
-  catalogue,
+  catalogue: aclCatalogue,
   sha256: (text: string) => createHash('sha256').update(text, 'latin1').digest('hex'),
   allChannels: false,
 };
@@ -35,7 +35,7 @@ const rules = fc.array(
     fc.constantFrom('db=2,1', 'alldbs', 'resetdbs', '(db=0 +get)', '-@blocking', '+@blocking'),
     fc.constantFrom('+hexpire', '-hexpire', '-client|capa', '+@json', '-json.set'),
     fc
-      .tuple(fc.constantFrom('+', '-'), fc.constantFrom(...catalogue.names))
+      .tuple(fc.constantFrom('+', '-'), fc.constantFrom(...aclCatalogue.names))
       .map((parts) => parts.join('')),
     fc
       .tuple(fc.constantFrom('+@', '-@'), fc.constantFrom('read', 'write', 'slow', 'admin', 'list'))
@@ -62,7 +62,7 @@ describe('ACL user permissions', () => {
     fc.assert(
       fc.property(rules, (words) => {
         const rights = ruled(words.join(' '));
-        const again = ruled(describeRights(rights, catalogue));
+        const again = ruled(describeRights(rights, aclCatalogue));
         expect(again).to.deep.equal(rights);
       }),
     );
@@ -78,7 +78,7 @@ describe('ACL user permissions', () => {
   });
 
   it('reports full access only if one selector allows all commands, keys and channels', () => {
-    const unlimited = (text: string): boolean => hasFullAccess(ruled(text), catalogue);
+    const unlimited = (text: string): boolean => hasFullAccess(ruled(text), aclCatalogue);
     expect(unlimited('+@all ~* &*')).to.equal(true);
     expect(unlimited('(+@all ~* &*)')).to.equal(true);
     expect(unlimited('+@all ~* (&*)')).to.equal(false);

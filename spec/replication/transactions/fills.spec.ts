@@ -4,7 +4,7 @@
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { fillNow } from '../../../lib/commands/collections/filling.ts';
+import { writeSnapshotSync } from '../../../lib/commands/collections/filling.ts';
 import { ChunkWriter } from '../../../lib/model/collections/crates.ts';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import type { Transaction } from '../../../lib/replication/transactions/unit.ts';
@@ -135,7 +135,12 @@ describe('a collection snapshot', () => {
     await carts.set('old', '1');
     await carts.delete();
     const stored = carts.unit(['cart'], (unit) =>
-      fillNow(unit, { db: 0, key }, unit.elements(0, key, 'hash'), Object.entries(many(3))),
+      writeSnapshotSync(
+        unit,
+        { db: 0, key },
+        unit.elements(0, key, 'hash'),
+        Object.entries(many(3)),
+      ),
     );
     carts.rig.replica.elements.collections.invalidateAll();
     expect(await carts.shown()).to.deep.equal(many(3));

@@ -30,7 +30,7 @@ class Members {
     );
     exchange.start({
       scripts: { sourceOf: () => undefined, loaded: () => [], learn: noop, flush: noop },
-      functions: { names: () => libraries, changed: (names) => told.push(names.join('+')) },
+      functions: { names: () => libraries, invalidate: (names) => told.push(names.join('+')) },
     });
     return exchange;
   }

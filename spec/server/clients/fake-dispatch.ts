@@ -4,7 +4,7 @@
  */
 import { andThen, Deferred, type MaybePromise } from '../../../lib/base/later.ts';
 import type { Dispatch } from '../../../lib/commands/core/dispatch.ts';
-import type { Overlap } from '../../../lib/commands/metadata/command-metadata.ts';
+import type { PipelineOverlap } from '../../../lib/commands/metadata/command-metadata.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
 import { ErrorReply, noReply, ok, pong, type Reply } from '../../../lib/redis/resp/reply.ts';
 import { ClientRegistry } from '../../../lib/server/clients/client-registry.ts';
@@ -79,11 +79,11 @@ class FakeDispatch implements Dispatch {
 
   prefetch(): void {}
 
-  goesOn(): void {}
+  heartbeat(): void {}
 
   find(): undefined {}
 
-  overlaps(_session: Session, args: readonly Buffer[]): Overlap {
+  overlaps(_session: Session, args: readonly Buffer[]): PipelineOverlap {
     if (`${args[0]}`.endsWith('DECIDED')) return 'when decided';
     return !['ALONE', 'SLOWLY', 'QUITLATER'].includes(`${args[0]}`);
   }

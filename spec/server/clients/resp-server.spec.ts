@@ -81,16 +81,16 @@ describe('RESP server', () => {
       const client = await connect();
       client.send('ALONE pop\r\n');
       await until(() => server.dispatch.isOpen('pop'));
-      onlyClient().pushBehind('came before the client began to wait');
+      onlyClient().pushAfterReplies('came before the client began to wait');
       await settled();
       expect(client.received.length).to.equal(0);
       onlyClient().session.wait = { on: 'key', end: () => {} };
       await server.time.advance(sweepPeriodMs);
       expect(await client.nextReplies(1)).to.deep.equal(['came before the client began to wait']);
-      onlyClient().pushBehind('came after');
+      onlyClient().pushAfterReplies('came after');
       expect(await client.nextReplies(1)).to.deep.equal(['came after']);
       onlyClient().session.wait = undefined;
-      onlyClient().pushBehind('last');
+      onlyClient().pushAfterReplies('last');
       server.dispatch.answer('pop');
       expect(await client.nextReplies(2)).to.deep.equal(['pop', 'last']);
     });
@@ -543,7 +543,7 @@ describe('RESP server', () => {
       for (let sent = 0; sent < 25; sent += 1) subscriber.push(message);
       await until(() => server.registry.count === 0);
       expect(server.registry.outputLimitDisconnections).to.equal(1);
-      expect(subscriber.session.isGone).to.equal(true);
+      expect(subscriber.session.isDisconnected).to.equal(true);
     });
 
     it('disconnects a client whose request exceeds client-query-buffer-limit', async () => {

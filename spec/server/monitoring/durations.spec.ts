@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { Durations } from '../../../lib/commands/diagnostics/durations.ts';
+import { DurationHistogram } from '../../../lib/commands/diagnostics/durations.ts';
 
 describe('latency histogram buckets', () => {
   it('counts durations up to and including each bucket bound, even beyond 32 bits', () => {
     const samplesUs = [0, 1, 2, 3, 1024, 1025, 48_000, 2 ** 30 + 1000, 2 ** 32 + 1000];
-    const durations = new Durations();
+    const durations = new DurationHistogram();
     for (const us of samplesUs) durations.add(us / 1000);
     const buckets = durations.allBuckets();
     expect(buckets.at(-1)).to.deep.equal([Number.POSITIVE_INFINITY, samplesUs.length]);

@@ -6,9 +6,9 @@ describe('error statistics', () => {
   it('counts outage errors separately after scripts have filled the error code table', () => {
     const statistics = new Statistics();
     for (let index = 0; index < 200; index += 1) {
-      statistics.answeredError(new ErrorReply(`CUSTOM${index} from a script`));
+      statistics.countError(new ErrorReply(`CUSTOM${index} from a script`));
     }
-    statistics.answeredError(new ErrorReply('UNAVAILABLE need 2 replicas, 1 reachable'));
+    statistics.countError(new ErrorReply('UNAVAILABLE need 2 replicas, 1 reachable'));
     expect(Object.fromEntries(statistics.errorsByCode())).to.include({ UNAVAILABLE: 1, ERR: 72 });
   });
 });
