@@ -4,7 +4,7 @@
  * nothing and never exits.
  */
 import { ConfReader } from './server/config/conf-reader.ts';
-import { Config, ConfigError, directiveOf } from './server/config/config.ts';
+import { Config, ConfigError, findDirective } from './server/config/config.ts';
 import { launch } from './server/launch/launch.ts';
 import { openLog } from './server/launch/log.ts';
 
@@ -49,21 +49,21 @@ export async function start(directives: Directives = {}): Promise<RedynamoNode> 
   }
   for (const [name, value] of Object.entries(directives)) {
     if (value === undefined) continue;
-    for (const words of linesOf(name, wordsOf(name, value))) reader.directive(name, words);
+    for (const words of toLines(name, toArguments(name, value))) reader.directive(name, words);
   }
   reader.apply(config);
   const log = openLog(config, '');
   try {
     const node = await launch(config, log, {
-      shutdown: () => end('SHUTDOWN'),
-      failed: (error) => end(String(error)),
+      shutdown: () => stopInBackground('SHUTDOWN'),
+      failed: (error) => stopInBackground(String(error)),
     });
     const stop = async (): Promise<void> => {
       await node.stop();
       log.close();
     };
     /** Stops the node when there is no caller to await it, and logs any failure. */
-    const end = (reason: string): void => {
+    const stopInBackground = (reason: string): void => {
       log.notice('stopping', { reason });
       stop().catch((error: unknown) =>
         log.warning('failed to stop cleanly', { error: String(error) }),
@@ -83,19 +83,19 @@ export async function start(directives: Directives = {}): Promise<RedynamoNode> 
 }
 
 /** Splits an array into separate lines for a repeatable directive such as `user`. */
-function linesOf(name: string, words: readonly string[]): readonly (readonly string[])[] {
-  const isOfLines = directiveOf(name)?.lines === true && words[0]?.includes(' ') === true;
-  return isOfLines ? words.map((line) => [line]) : [words];
+function toLines(name: string, words: readonly string[]): readonly (readonly string[])[] {
+  const isMultiLine = findDirective(name)?.lines === true && words[0]?.includes(' ') === true;
+  return isMultiLine ? words.map((line) => [line]) : [words];
 }
 
 /**
  * Converts a value to arguments. Checks its type, since JavaScript callers may pass null, a URL or
  * a Buffer.
  */
-function wordsOf(name: string, value: DirectiveValue): readonly string[] {
+function toArguments(name: string, value: DirectiveValue): readonly string[] {
   const words = [value].flat();
-  const isText = words.every((word) => /string|number|boolean/.test(typeof word));
-  if (!isText) {
+  const arePrimitives = words.every((word) => /string|number|boolean/.test(typeof word));
+  if (!arePrimitives) {
     const expected = 'must be a string, a number, a boolean, or an array of strings and numbers';
     throw new ConfigError(`bad value for '${name}': ${expected}`);
   }

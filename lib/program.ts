@@ -14,15 +14,15 @@ import { rewriteConfFile } from './server/config/conf-writer.ts';
 import { Config, ConfigError } from './server/config/config.ts';
 import { directives } from './server/config/directives.ts';
 import {
-  belongsInBackground,
-  report,
-  serveInBackground,
+  reportStartupResult,
+  shouldDaemonize,
+  spawnDaemon,
   writePidFile,
 } from './server/launch/background.ts';
 import { type LaunchedNode, launch, version } from './server/launch/launch.ts';
 import { openLog } from './server/launch/log.ts';
-import { tellServiceManager } from './server/launch/service-manager.ts';
-import type { Answers } from './server/launch/signals.ts';
+import { notifyServiceManager } from './server/launch/service-manager.ts';
+import type { SignalHandlers } from './server/launch/signals.ts';
 
 // Few objects survive a scavenge, so parallel scavenging costs more than it saves. Disabling it
 // reduces the CPU use of a ring on one machine by about 10%.
@@ -50,8 +50,8 @@ let fileLog: Log | undefined;
 function help(): string {
   const width = 2 + Math.max(...directives.map(({ name }) => name.length));
   const rows = directives.map(({ name, default: value, summary }) => {
-    const shown = value === '' ? '' : ` (${value})`;
-    return `  --${name.padEnd(width)}${summary}${shown}`;
+    const defaultText = value === '' ? '' : ` (${value})`;
+    return `  --${name.padEnd(width)}${summary}${defaultText}`;
   });
   return `redynamo ${version}: Amazon's Dynamo behind the Redis protocol
 
@@ -78,7 +78,7 @@ function readConfig(args: readonly string[]): Config {
     reader.file(line.file);
   }
   if (line.standardInput) reader.standardInput();
-  for (const [name, values] of line.given) reader.directive(name, values);
+  for (const [name, values] of line.directives) reader.directive(name, values);
   reader.apply(config);
   if (line.standardInput && config.flag('daemonize')) {
     throw new ConfigError("'daemonize yes' needs its directives in a file, not on standard input");
@@ -88,11 +88,11 @@ function readConfig(args: readonly string[]): Config {
 
 async function serve(
   args: readonly string[],
-  answerSignals: (answers: Answers) => void,
+  handleSignals: (handlers: SignalHandlers) => void,
 ): Promise<void> {
   const config = readConfig(args);
-  if (belongsInBackground(config)) {
-    serveInBackground(args, complain);
+  if (shouldDaemonize(config)) {
+    spawnDaemon(args, printError);
     return;
   }
   const log = openLog(config, '/dev/stdout');
@@ -105,7 +105,7 @@ async function serve(
     if (isStopping) return;
     isStopping = true;
     log.notice('stopping', { reason });
-    tellServiceManager('STOPPING=1', log);
+    notifyServiceManager('STOPPING=1', log);
     setTimeout(() => {
       log.warning('clean shutdown timed out; exiting');
       process.exit(1);
@@ -116,19 +116,19 @@ async function serve(
       process.exit(0);
     }, fail);
   };
-  answerSignals({
+  handleSignals({
     stop,
     log: (signal) => log.notice('reopening the log file', { signal }),
     ignore: () => {},
   });
 
-  const ends = { shutdown: () => stop('SHUTDOWN'), failed: fail };
-  node = await launch(config, log, ends, process.env['REDYNAMO_HEALTH_SOCKET']);
+  const callbacks = { shutdown: () => stop('SHUTDOWN'), failed: fail };
+  node = await launch(config, log, callbacks, process.env['REDYNAMO_HEALTH_SOCKET']);
   log.notice('ready to accept connections', { port: node.port, version });
-  if (log.fault !== undefined)
-    complain(`cannot write to the log; buffering log lines: ${log.fault.message}`);
-  tellServiceManager('READY=1', log);
-  report({});
+  if (log.error !== undefined)
+    printError(`cannot write to the log; buffering log lines: ${log.error.message}`);
+  notifyServiceManager('READY=1', log);
+  reportStartupResult({});
 }
 
 /**
@@ -142,20 +142,23 @@ function fail(error: unknown): never {
     error instanceof StoreError ||
     (error instanceof Error && 'syscall' in error);
   const text = error instanceof Error ? (expected ? error.message : error.stack) : String(error);
-  complain(text ?? '');
+  printError(text ?? '');
   fileLog?.warning('exiting after a fatal error', { reason: text });
-  report({ fault: text ?? '' });
+  reportStartupResult({ fault: text ?? '' });
   process.exit(1);
 }
 
-function complain(text: string): void {
+function printError(text: string): void {
   process.stderr.write(`redynamo: ${text}\n`);
 }
 
-export function run(args: readonly string[], answerSignals: (answers: Answers) => void): void {
+export function run(
+  args: readonly string[],
+  handleSignals: (handlers: SignalHandlers) => void,
+): void {
   // Ignore write errors: stderr may be closed or on a full disk.
   process.stderr.on('error', () => {});
   process.on('uncaughtException', fail);
   process.on('unhandledRejection', fail);
-  serve(args, answerSignals).catch(fail);
+  serve(args, handleSignals).catch(fail);
 }

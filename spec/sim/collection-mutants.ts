@@ -47,8 +47,8 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/server/node/command-ports.ts',
-        find: 'const unit = (one: Transaction): void => one.reconcile(db, key);',
-        replace: 'const unit = (_one: Transaction): void => undefined;',
+        find: 'const body = (txn: Transaction): void => txn.reconcile(db, key);',
+        replace: 'const body = (_one: Transaction): void => undefined;',
       },
     ],
   },

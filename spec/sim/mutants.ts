@@ -103,7 +103,7 @@ export const mutants: readonly Mutant[] = [
       },
       {
         file: 'lib/server/node/node.ts',
-        find: '() => coordination.vouchFor(marker.bootNonce)',
+        find: '() => coordination.confirmPreviousBoot(marker.bootNonce)',
         replace: '() => undefined',
       },
     ],

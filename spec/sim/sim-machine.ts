@@ -128,7 +128,8 @@ export class SimMachine {
       return this.#program.create(given, { ...ports, sockets: sockets() });
     }
     const config = new Config();
-    for (const [name, value] of Object.entries(given)) config.give(name, value.split(' '));
+    for (const [name, value] of Object.entries(given))
+      config.applyDirective(name, value.split(' '));
     this.pubsub = new PubSub();
     return createNode(config, {
       ...ports,

@@ -36,7 +36,7 @@ export class SimNode {
     this.#network = new SimNetwork(this.time.timers(), this.time.stream('network'));
     this.disk = new SimStorage(this.time.timers(), this.time.random);
     for (const [name, value] of Object.entries({ 'cache-bytes': '1mb', ...directives })) {
-      this.config.give(name, value.split(' '));
+      this.config.applyDirective(name, value.split(' '));
     }
   }
 

@@ -177,8 +177,10 @@ export class Frame {
       readonly coordinator?: MemoryCoordinator;
     } = {},
   ) {
-    if (options.password !== undefined) this.settings.give('requirepass', [options.password]);
-    for (const [name, ...words] of options.directives ?? []) this.settings.give(name, words);
+    if (options.password !== undefined)
+      this.settings.applyDirective('requirepass', [options.password]);
+    for (const [name, ...words] of options.directives ?? [])
+      this.settings.applyDirective(name, words);
     const wallMs = () => this.time.wallMs();
     this.coordinator = options.coordinator ?? new MemoryCoordinator({ wallMs, n: options.n ?? 1 });
     this.units = new MemoryUnits(this.coordinator, wallMs);

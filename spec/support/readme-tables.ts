@@ -4,7 +4,7 @@ import { commandTable } from '../../lib/commands/dispatch/table.ts';
 import type { CommandGroup } from '../../lib/commands/metadata/command-metadata.ts';
 import { errorPrefixes } from '../../lib/commands/protocol/error-prefixes.ts';
 import { directives } from '../../lib/server/config/directives.ts';
-import { unkeptDirectives } from '../../lib/server/config/redis-directives.ts';
+import { unsupportedDirectives } from '../../lib/server/config/redis-directives.ts';
 import {
   commandSpeedSection,
   faultSection,
@@ -108,8 +108,8 @@ function directiveSection(): string {
 /** Lists the rejected Redis directives. Directives with the same advice share a row. */
 function redisDirectiveSection(): string {
   const names = new Map<string, string[]>();
-  for (const { name, aliases = [], instead } of unkeptDirectives) {
-    names.set(instead, [...(names.get(instead) ?? []), ...[name, ...aliases]]);
+  for (const { name, aliases = [], advice } of unsupportedDirectives) {
+    names.set(advice, [...(names.get(advice) ?? []), ...[name, ...aliases]]);
   }
   const rows = [...names].map(
     ([instead, group]) => `| ${group.map((name) => `\`${name}\``).join(', ')} | ${instead} |`,

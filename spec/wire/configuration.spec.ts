@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { Config, directiveOf } from '../../lib/server/config/config.ts';
+import { Config, findDirective } from '../../lib/server/config/config.ts';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
 import {
   describeWith,
@@ -121,8 +121,8 @@ describeWith('redis-server', 'the directives of redis-server', () => {
     expect(words.length).to.be.above(300);
     for (let at = 0; at < words.length; at += 2) {
       const [name = '', value = ''] = words.slice(at, at + 2);
-      const values = directiveOf(name)?.group === undefined ? [value] : value.split(' ');
-      expect(() => new Config().give(name, values), name).to.not.throw();
+      const values = findDirective(name)?.group === undefined ? [value] : value.split(' ');
+      expect(() => new Config().applyDirective(name, values), name).to.not.throw();
     }
   });
 });

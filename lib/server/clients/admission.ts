@@ -4,9 +4,9 @@
 import { isIP } from 'node:net';
 import type { Settings } from '../../commands/settings/settings.ts';
 
-export const tooManyClients = 'ERR max number of clients reached';
+export const tooManyClientsMessage = 'ERR max number of clients reached';
 
-export const protectedMode =
+export const protectedModeMessage =
   'DENIED Redis is running in protected mode because protected mode is enabled and no ' +
   'password is set for the default user. In this mode connections are only accepted ' +
   'from the loopback interface. To connect from other computers do one of these: 1) ' +
@@ -19,17 +19,17 @@ export const protectedMode =
  * Returns the error with which to reject a new connection, or undefined to accept it. `isTrusted`
  * is true if the connection is local or must authenticate.
  */
-export function refusal(
+export function admissionError(
   settings: Settings,
   clientsCount: number,
   isTrusted: boolean,
 ): string | undefined {
-  if (clientsCount >= settings.number('maxclients')) return tooManyClients;
-  return isDenied(settings, isTrusted) ? protectedMode : undefined;
+  if (clientsCount >= settings.number('maxclients')) return tooManyClientsMessage;
+  return isDeniedByProtectedMode(settings, isTrusted) ? protectedModeMessage : undefined;
 }
 
 /** True if protected mode rejects the connection. See `admissionError` for `isTrusted`. */
-export function isDenied(settings: Settings, isTrusted: boolean): boolean {
+export function isDeniedByProtectedMode(settings: Settings, isTrusted: boolean): boolean {
   return settings.number('protected-mode') === 1 && !isTrusted;
 }
 

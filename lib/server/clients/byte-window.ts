@@ -3,7 +3,7 @@
  * the size of its arguments plus the expected size of its reply, which is predicted from recent
  * replies to the same command. One request can always start, however large it is.
  */
-import { firstReplyEstimateBytes, inFlightBytesMax } from './limits.ts';
+import { firstReplyEstimateBytes, maxInFlightBytes } from './limits.ts';
 
 /** An estimate rises at once with a large reply, and falls by this factor with a smaller one. */
 const decay = 15 / 16;
@@ -25,7 +25,7 @@ export class ByteWindow {
   readonly #estimates = new Map<Command, ReplyEstimate>();
 
   hasRoom(): boolean {
-    return this.#bytes < inFlightBytesMax;
+    return this.#bytes < maxInFlightBytes;
   }
 
   reserve(reservation: Reservation, command: Command, args: readonly Buffer[]): void {

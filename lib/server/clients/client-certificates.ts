@@ -6,7 +6,7 @@ import { TLSSocket } from 'node:tls';
  * Why the client must be refused, or undefined. With `tls-auth-clients optional` a client may omit
  * its certificate, but one that it presents must be valid; Node.js would accept any.
  */
-export function certificateFault(socket: TLSSocket, isRequired: boolean): string | undefined {
+export function certificateError(socket: TLSSocket, isRequired: boolean): string | undefined {
   // Node.js reports a resumed TLS 1.3 session as authorized even if it has no certificate.
   if (socket.getPeerCertificate()?.raw === undefined) {
     return isRequired ? 'no client certificate' : undefined;

@@ -8,7 +8,7 @@ import type { Session } from '../../commands/session/session.ts';
 import type { OutputLimit } from '../../commands/settings/settings.ts';
 import type { OutputPages } from '../../redis/resp/resp-writer.ts';
 import type { ClientRegistry } from './client-registry.ts';
-import { outputPauseBytes, strangerOutputPauseBytes, stuckMs } from './limits.ts';
+import { outputPauseBytes, stuckMs, unauthenticatedOutputPauseBytes } from './limits.ts';
 import { ReplyQueue } from './reply-queue.ts';
 
 export class ClientOutput {
@@ -22,7 +22,7 @@ export class ClientOutput {
    * The first `count` unacknowledged pops are delivered once the first `replies` pending replies
    * have been sent.
    */
-  #delivering = { count: 0, places: 0 };
+  #delivering = { count: 0, replies: 0 };
   #drained: Deferred<void> | undefined;
 
   constructor(socket: Socket, registry: ClientRegistry, pages: OutputPages) {
@@ -41,8 +41,8 @@ export class ClientOutput {
    * True if the unsent output exceeds the backpressure threshold. New requests then start only
    * while the output is no larger than the buffered input.
    */
-  isUntaken(authenticated: boolean): boolean {
-    return this.bytes > (authenticated ? outputPauseBytes : strangerOutputPauseBytes);
+  hasBackpressure(authenticated: boolean): boolean {
+    return this.bytes > (authenticated ? outputPauseBytes : unauthenticatedOutputPauseBytes);
   }
 
   /** True while a streamed reply waits for the client to read. */
@@ -96,10 +96,10 @@ export class ClientOutput {
    * Records which unacknowledged pops already have a reply. Call this before starting a request:
    * the request may block indefinitely and must not delay their acknowledgement.
    */
-  noteAnswered({ unackedPops }: Session): void {
+  markRepliedPops({ unackedPops }: Session): void {
     if (unackedPops === undefined || unackedPops.length === 0) return;
-    const { placesCount, reserved } = this.replies;
-    if (placesCount === 0) this.#delivering = { count: unackedPops.length, places: reserved };
+    const { pendingCount, reserved } = this.replies;
+    if (pendingCount === 0) this.#delivering = { count: unackedPops.length, replies: reserved };
   }
 
   /**
@@ -108,15 +108,15 @@ export class ClientOutput {
   confirmDelivered(session: Session): void {
     const { unackedPops } = session;
     if (unackedPops === undefined || unackedPops.length === 0) return;
-    const { placesCount, reserved } = this.replies;
-    if (reserved - placesCount < this.#delivering.places) return;
-    session.acknowledgePops(placesCount === 0 ? unackedPops.length : this.#delivering.count);
+    const { pendingCount, reserved } = this.replies;
+    if (reserved - pendingCount < this.#delivering.replies) return;
+    session.acknowledgePops(pendingCount === 0 ? unackedPops.length : this.#delivering.count);
     // The replies of the remaining pops may still be queued behind earlier pending replies.
-    this.#delivering = { count: unackedPops.length, places: reserved };
+    this.#delivering = { count: unackedPops.length, replies: reserved };
   }
 
   /** True if the unsent output exceeds the hard limit, so the client must be disconnected. */
-  isAboveHard({ hardBytes }: OutputLimit): boolean {
+  exceedsHardLimit({ hardBytes }: OutputLimit): boolean {
     return this.bytes > hardBytes || this.replies.hasOverflowed;
   }
 
@@ -124,7 +124,7 @@ export class ClientOutput {
    * True if the unsent output has exceeded the soft limit for longer than `softMs`. Must be called
    * periodically.
    */
-  isAboveSoft({ softBytes, softMs }: OutputLimit, nowMs: number): boolean {
+  exceedsSoftLimit({ softBytes, softMs }: OutputLimit, nowMs: number): boolean {
     if (this.bytes <= softBytes) this.#aboveSoftSinceMs = Number.POSITIVE_INFINITY;
     else this.#aboveSoftSinceMs = Math.min(this.#aboveSoftSinceMs, nowMs);
     return nowMs - this.#aboveSoftSinceMs > softMs;
@@ -136,7 +136,7 @@ export class ClientOutput {
    */
   isStuck(nowMs: number): boolean {
     const { bytes } = this;
-    if (bytes === this.#stuckBytes && (this.replies.placesCount === 0 || this.isAwaitingClient)) {
+    if (bytes === this.#stuckBytes && (this.replies.pendingCount === 0 || this.isAwaitingClient)) {
       return nowMs - this.#stuckSinceMs > stuckMs;
     }
     this.#stuckBytes = bytes;

@@ -33,25 +33,25 @@ import { ByteWindow } from './byte-window.ts';
 import { ClientOutput } from './client-output.ts';
 import type { ClientRegistry } from './client-registry.ts';
 import {
-  authenticationMs,
+  authenticationTimeoutMs,
   type ClientLimits,
+  connectionTimeSliceMs,
   inputPauseBytes,
-  requestsAheadMax,
-  requestsPerTurnMax,
-  turnMs,
+  maxReadAheadRequests,
+  maxRequestsPerTimeSlice,
 } from './limits.ts';
 import { PipelineWindow } from './pipeline-window.ts';
-import type { Awaiting, Place, ReplyQueue } from './reply-queue.ts';
-import type { Turns, TurnTaker } from './turns.ts';
+import type { PendingReply, ReplyQueue, ReplyReceiver } from './reply-queue.ts';
+import type { ConnectionScheduler, SchedulableConnection } from './turns.ts';
 
 /** Dependencies shared by all connections of a server. */
-export interface Surroundings {
+export interface ConnectionDeps {
   readonly dispatch: Dispatch;
   readonly registry: ClientRegistry;
   readonly limits: ClientLimits;
   readonly system: System;
   readonly pages: OutputPages;
-  readonly turns: Turns;
+  readonly scheduler: ConnectionScheduler;
   /**
    * Schedules one call to the connection's `service` method, after the current callback has
    * returned.
@@ -62,78 +62,80 @@ export interface Surroundings {
    * may complete replies.
    */
   expectReplies(): void;
-  closed(connection: Connection): void;
+  onClosed(connection: Connection): void;
   /** Called when a client appears to be sending an HTTP request. */
-  attacked(session: Session): void;
+  onHttpRequest(session: Session): void;
   /** Reports an internal error (a bug), which stops the node. */
-  broken(error: unknown): void;
+  onInternalError(error: unknown): void;
 }
 
-export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
+export class Connection implements Client, SchedulableConnection, ReplyReceiver, ReplyStream {
   readonly session: Session;
   /** True while a call to `service` is scheduled. Set by `wake`. */
   isWoken = false;
-  readonly #around: Surroundings;
+  readonly #deps: ConnectionDeps;
   readonly #socket: Socket;
   readonly #reader: RequestReader;
   readonly #output: ClientOutput;
   readonly #replies: ReplyQueue;
-  readonly #window = new PipelineWindow<Place>();
+  readonly #window = new PipelineWindow<PendingReply>();
   readonly #byteWindow = new ByteWindow();
   /** Part of a reply has been sent. Nothing else may be written until it is complete. */
   #isStreaming = false;
   #state: 'open' | 'ending' | 'closed' = 'open';
   /** A copy of a parsed request that cannot start until earlier requests have completed. */
-  #held: Request | undefined;
+  #heldRequest: Request | undefined;
   /**
    * True while a request is being dispatched. Messages pushed in that time are collected in
    * `#deferredPushes` and sent after its reply.
    */
   #isStarting = false;
-  readonly #behind: Reply[] = [];
+  readonly #deferredPushes: Reply[] = [];
   /** True if the request in flight must not overlap with later requests. */
-  #alone = false;
+  #isExclusive = false;
   /** True while the connection is waiting for a time slice from the scheduler. */
   #queued = false;
   /** True if the input buffer holds no further complete request. */
   #drained = true;
   #inputEnded = false;
   /** True if data has been received or sent since the last `sweep`. */
-  #isUsed = false;
+  #hadActivity = false;
   #idleSinceMs: number;
-  #strangerSinceMs = Number.POSITIVE_INFINITY;
+  #unauthenticatedSinceMs = Number.POSITIVE_INFINITY;
 
-  constructor(around: Surroundings, socket: Socket, session: Session) {
-    this.#around = around;
+  constructor(deps: ConnectionDeps, socket: Socket, session: Session) {
+    this.#deps = deps;
     this.#socket = socket;
     this.session = session;
     session.unackedPops = [];
     session.stream = this;
-    this.#reader = new RequestReader(around.limits.bulkBytesMax);
-    this.#output = new ClientOutput(socket, around.registry, around.pages);
+    this.#reader = new RequestReader(deps.limits.maxBulkBytes);
+    this.#output = new ClientOutput(socket, deps.registry, deps.pages);
     this.#replies = this.#output.replies;
     this.#idleSinceMs = session.createdAtMs;
   }
 
   start(): void {
-    const { log } = this.#around.system;
-    this.#around.registry.add(this);
+    const { log } = this.#deps.system;
+    this.#deps.registry.add(this);
     this.#socket
       .on('data', (chunk: Buffer) => this.#receive(chunk))
       .on('end', () => this.#receiveEnd())
       // Yield between portions of a large reply, so that a fast reader cannot starve other clients.
-      .on('drain', () => (this.#replies.hasBacklog ? this.#around.wake(this) : this.turn()))
-      .on('error', ({ message }) => log.verbose('client connection failed', this.#facts(message)))
+      .on('drain', () => (this.#replies.hasBacklog ? this.#deps.wake(this) : this.service()))
+      .on('error', ({ message }) =>
+        log.verbose('client connection failed', this.#logFields(message)),
+      )
       .on('close', () => this.#close());
   }
 
   use(): ClientUsage {
     return {
-      fd: descriptor(this.#socket),
+      fd: getFileDescriptor(this.#socket),
       queryBytes: this.#reader.bufferedBytes,
       outputBytes: this.#output.bytes,
-      pendingReplies: this.#replies.placesCount,
-      idleMs: this.#isUsed ? 0 : this.#around.system.clock.monotonicMs() - this.#idleSinceMs,
+      pendingReplies: this.#replies.pendingCount,
+      idleMs: this.#hadActivity ? 0 : this.#deps.system.clock.monotonicMs() - this.#idleSinceMs,
     };
   }
 
@@ -148,30 +150,30 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
       return;
     }
     this.#replies.push(message, this.session.protocol);
-    this.#around.wake(this);
+    this.#deps.wake(this);
   }
 
   pushAfterReplies(message: Reply): void {
     if (this.#state !== 'open') return;
-    if (this.#isStarting) this.#behind.push(message);
+    if (this.#isStarting) this.#deferredPushes.push(message);
     else this.#replies.add(message, this.session.protocol);
-    this.#around.wake(this);
+    this.#deps.wake(this);
   }
 
   sendPart(part: Reply): MaybePromise<void> {
     if (this.#state === 'closed') return undefined;
     this.#isStreaming = true;
     this.#replies.push(part, this.session.protocol);
-    this.#around.wake(this);
+    this.#deps.wake(this);
     return this.#output.drained();
   }
 
   kill(when: 'now' | 'after-replies'): void {
     if (when === 'now') this.#close();
     else {
-      this.#endWait();
+      this.#unblock();
       this.#finish();
-      this.#around.wake(this);
+      this.#deps.wake(this);
     }
   }
 
@@ -179,56 +181,58 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
    * Schedules waiting requests and flushes output. Called when a reply is ready, the socket has
    * drained or the input has ended.
    */
-  turn(): void {
+  service(): void {
     if (this.#state === 'closed') return;
-    if (!this.#queued && this.#mayStart()) this.#askForTurn();
+    if (!this.#queued && this.#hasPendingInput()) this.#requestTimeSlice();
     this.#flush();
-    this.#steerReading();
+    this.#updateFlowControl();
   }
 
   /**
    * Starts requests until the input is exhausted, the time slice ends or a limit is reached. Then
    * schedules a flush of the ready replies.
    */
-  takeTurn(nowMs: number): number {
+  runTimeSlice(nowMs: number): number {
     this.#queued = false;
-    if (this.#inputEnded && this.#around.turns.areLate) this.#close();
+    if (this.#inputEnded && this.#deps.scheduler.recentlyStalled) this.#close();
     if (this.#state === 'closed') return nowMs;
     this.session.lastClockMs = nowMs;
-    for (let started = 0; this.#hasRoom() && this.#startNext(); ) {
+    for (let started = 0; this.#hasCapacity() && this.#startNext(); ) {
       started += 1;
-      if (this.#turnIsOver(started, nowMs)) {
+      if (this.#isTimeSliceSpent(started, nowMs)) {
         this.#queued = true;
-        this.#around.turns.askAgain(this);
+        this.#deps.scheduler.requeue(this);
         break;
       }
     }
     const endedAtMs = this.session.lastClockMs;
     this.session.lastClockMs = 0;
     const hasOutput = this.#replies.readyBytes > 0 || this.#replies.hasOverflowed;
-    if (hasOutput || this.#state === 'ending') this.#around.wake(this);
-    else if (this.#replies.placesCount > 0) this.#around.expectReplies();
-    this.#steerReading();
+    if (hasOutput || this.#state === 'ending') this.#deps.wake(this);
+    else if (this.#replies.pendingCount > 0) this.#deps.expectReplies();
+    this.#updateFlowControl();
     return endedAtMs;
   }
 
   /** Enforces the timeouts and the soft output limit. Called every `sweepPeriodMs`. */
   sweep(nowMs: number): void {
-    const { limits } = this.#around;
+    const { limits } = this.#deps;
     // Flush any push message that was queued before the client blocked.
-    if (this.#isBlocked()) this.turn();
-    if (this.session.authenticated) this.#strangerSinceMs = Number.POSITIVE_INFINITY;
-    else this.#strangerSinceMs = Math.min(this.#strangerSinceMs, nowMs);
-    if (this.#isUsed) this.#idleSinceMs = nowMs;
-    this.#isUsed = false;
-    if (this.#output.isAboveSoft(this.#outputLimit(), nowMs)) {
-      this.#cutForOutput('output buffer stayed above the soft limit of client-output-buffer-limit');
-    } else if (nowMs - this.#strangerSinceMs > authenticationMs) {
-      this.#cut('authentication timed out');
+    if (this.#isBlocked()) this.service();
+    if (this.session.authenticated) this.#unauthenticatedSinceMs = Number.POSITIVE_INFINITY;
+    else this.#unauthenticatedSinceMs = Math.min(this.#unauthenticatedSinceMs, nowMs);
+    if (this.#hadActivity) this.#idleSinceMs = nowMs;
+    this.#hadActivity = false;
+    if (this.#output.exceedsSoftLimit(this.#outputLimit(), nowMs)) {
+      this.#disconnectForOutputLimit(
+        'output buffer stayed above the soft limit of client-output-buffer-limit',
+      );
+    } else if (nowMs - this.#unauthenticatedSinceMs > authenticationTimeoutMs) {
+      this.#disconnect('authentication timed out');
     } else if (nowMs - this.#idleSinceMs > limits.idleMs && !this.#isWaiting()) {
-      this.#cut('idle timeout');
+      this.#disconnect('idle timeout');
     } else if (this.#state === 'ending' && this.#output.isStuck(nowMs)) {
-      this.#cut('timed out waiting for the client to read its remaining replies');
+      this.#disconnect('timed out waiting for the client to read its remaining replies');
     }
   }
 
@@ -246,26 +250,26 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
    */
   #isWaiting(): boolean {
     const { session } = this;
-    const awaitsReply = this.#replies.placesCount > 0 && !this.#output.isAwaitingClient;
+    const awaitsReply = this.#replies.pendingCount > 0 && !this.#output.isAwaitingClient;
     return awaitsReply || isSubscribed(session) || session.isMonitor;
   }
 
   #outputLimit(): OutputLimit {
-    const { normalOutput, subscriberOutput } = this.#around.limits;
+    const { normalOutput, subscriberOutput } = this.#deps.limits;
     return isSubscribed(this.session) ? subscriberOutput : normalOutput;
   }
 
   /** Handles incoming bytes. `chunk` is borrowed: it is valid only during the current tick. */
   #receive(chunk: Buffer): void {
-    this.#around.registry.bytesRead += chunk.length;
+    this.#deps.registry.bytesRead += chunk.length;
     if (this.#state !== 'open') return;
-    this.#isUsed = true;
+    this.#hadActivity = true;
     this.#reader.push(chunk);
     this.#drained = false;
-    if (!this.#queued) this.#askForTurn();
+    if (!this.#queued) this.#requestTimeSlice();
     this.#reader.retain();
     this.#checkInput();
-    this.#steerReading();
+    this.#updateFlowControl();
   }
 
   /**
@@ -273,10 +277,10 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
    * large or because the client keeps pipelining without reading replies.
    */
   #checkInput(): void {
-    const { limits, registry } = this.#around;
-    if (this.#state !== 'open' || this.#reader.bufferedBytes <= limits.queryBytesMax) return;
+    const { limits, registry } = this.#deps;
+    if (this.#state !== 'open' || this.#reader.bufferedBytes <= limits.maxQueryBytes) return;
     registry.queryLimitDisconnections += 1;
-    this.#cut('input buffer exceeded client-query-buffer-limit');
+    this.#disconnect('input buffer exceeded client-query-buffer-limit');
   }
 
   /**
@@ -292,34 +296,40 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
       return;
     }
     this.session.mayBlock = false;
-    this.turn();
+    this.service();
   }
 
   /** Ends a blocked command with a null reply and prevents later commands from blocking. */
-  #endWait(): void {
+  #unblock(): void {
     this.session.mayBlock = false;
     if (this.session.isBlocked) this.session.wait?.end(nullArray);
   }
 
   /** True if there is input left to process. Most woken connections only have replies to send. */
-  #mayStart(): boolean {
-    return this.#held !== undefined || !this.#drained || this.#inputEnded;
+  #hasPendingInput(): boolean {
+    return this.#heldRequest !== undefined || !this.#drained || this.#inputEnded;
   }
 
-  #askForTurn(): void {
+  #requestTimeSlice(): void {
     this.#queued = true;
-    this.#around.turns.ask(this);
+    this.#deps.scheduler.schedule(this);
   }
 
-  #turnIsOver(started: number, sinceMs: number): boolean {
-    return started >= requestsPerTurnMax || this.session.lastClockMs - sinceMs > turnMs;
+  #isTimeSliceSpent(started: number, sinceMs: number): boolean {
+    return (
+      started >= maxRequestsPerTimeSlice ||
+      this.session.lastClockMs - sinceMs > connectionTimeSliceMs
+    );
   }
 
-  #hasRoom(): boolean {
-    if (this.#state !== 'open' || !this.#window.hasRoom(this.#replies.placesCount)) return false;
+  #hasCapacity(): boolean {
+    if (this.#state !== 'open' || !this.#window.hasCapacity(this.#replies.pendingCount))
+      return false;
     if (!this.#byteWindow.hasRoom() || this.#replies.hasOverflowed) return false;
     const output = this.#output;
-    return !output.isUntaken(this.session.authenticated) || output.bytes <= this.#pipelineBytes();
+    return (
+      !output.hasBackpressure(this.session.authenticated) || output.bytes <= this.#pipelineBytes()
+    );
   }
 
   /**
@@ -332,45 +342,45 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
 
   /** Starts the next request. Returns false if there is none or it must wait. */
   #startNext(): boolean {
-    const request = this.#held ?? this.#readRequest();
+    const request = this.#heldRequest ?? this.#readRequest();
     if (request === undefined) return false;
-    const { dispatch } = this.#around;
+    const { dispatch } = this.#deps;
     const command = dispatch.find(request);
-    if (command === undefined && speaksHttp(request)) {
-      this.#around.attacked(this.session);
+    if (command === undefined && looksLikeHttp(request)) {
+      this.#deps.onHttpRequest(this.session);
       this.#finish();
       return false;
     }
-    if (this.#replies.placesCount > 0 && !this.#mayOverlap(request, command)) {
-      this.#held ??= retainArguments(request);
+    if (this.#replies.pendingCount > 0 && !this.#mayOverlap(request, command)) {
+      this.#heldRequest ??= retainArguments(request);
       return false;
     }
-    this.#held = undefined;
-    this.#output.noteAnswered(this.session);
+    this.#heldRequest = undefined;
+    this.#output.markRepliedPops(this.session);
     this.#isStarting = true;
     const reply = dispatch.execute(this.session, request, command);
     this.#isStarting = false;
     if (!isBytes(reply) && isPromise(reply)) {
       const mayOverlap = isExpected(reply) || dispatch.overlaps(this.session, request, command);
-      this.#expect(reply, mayOverlap !== true, request, command);
+      this.#awaitReply(reply, mayOverlap !== true, request, command);
     } else this.#replies.add(reply, this.session.protocol);
-    if (this.#behind.length > 0)
-      for (const one of this.#behind.splice(0)) this.pushAfterReplies(one);
+    if (this.#deferredPushes.length > 0)
+      for (const message of this.#deferredPushes.splice(0)) this.pushAfterReplies(message);
     if (this.session.closing) this.#finish();
     return true;
   }
 
   #mayOverlap(request: Request, command: CommandEntry | undefined): boolean {
-    const overlap = this.#around.dispatch.overlaps(this.session, request, command);
-    return overlap === 'in line' || (!this.#alone && overlap !== false);
+    const overlap = this.#deps.dispatch.overlaps(this.session, request, command);
+    return overlap === 'in line' || (!this.#isExclusive && overlap !== false);
   }
 
   #readRequest(): Request | undefined {
     const reader = this.#reader;
     reader.authenticated = this.session.authenticated;
-    reader.maxBulkBytes = this.#around.limits.bulkBytesMax;
+    reader.maxBulkBytes = this.#deps.limits.maxBulkBytes;
     if (reader.authenticated && !reader.hasReadAhead && reader.bufferedBytes > 0) {
-      this.#around.dispatch.prefetch(reader.readAhead(requestsAheadMax));
+      this.#deps.dispatch.prefetch(reader.readAhead(maxReadAheadRequests));
     }
     const request = reader.next();
     this.#drained = request === undefined;
@@ -383,52 +393,55 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
     return undefined;
   }
 
-  #expect(
-    later: PromiseLike<Reply>,
-    alone: boolean,
+  #awaitReply(
+    promise: PromiseLike<Reply>,
+    isExclusive: boolean,
     request: Request,
     command: CommandEntry | undefined,
   ): void {
-    const place = this.#replies.reserve(this);
-    this.#window.began(place, this.#replies.placesCount, this.session.lastClockMs);
-    this.#byteWindow.reserve(place, command, request);
-    this.#alone = alone;
-    addListener(later, place);
+    const pending = this.#replies.reserve(this);
+    this.#window.onStart(pending, this.#replies.pendingCount, this.session.lastClockMs);
+    this.#byteWindow.reserve(pending, command, request);
+    this.#isExclusive = isExclusive;
+    addListener(promise, pending);
   }
 
-  fill(place: Place, reply: Reply): void {
+  complete(pending: PendingReply, reply: Reply): void {
     if (this.#state === 'closed') return;
-    this.#window.answered(place, this.#around.system.clock);
-    if (this.#around.limits.closesOnUncertain && isUncertain(reply)) {
-      this.#cut('the outcome of a request is unknown and close-on-uncertain is enabled');
+    this.#window.onReply(pending, this.#deps.system.clock);
+    if (this.#deps.limits.closesOnUncertain && isUncertain(reply)) {
+      this.#disconnect('the outcome of a request is unknown and close-on-uncertain is enabled');
       return;
     }
     if (this.#isStreaming && reply instanceof ErrorReply) {
-      this.#cut(`command failed after part of the reply was sent: ${reply.text}`);
+      this.#disconnect(`command failed after part of the reply was sent: ${reply.text}`);
       return;
     }
     this.#isStreaming = false;
     try {
-      this.#byteWindow.release(place, this.#replies.fill(place, reply, this.session.protocol));
+      this.#byteWindow.release(
+        pending,
+        this.#replies.complete(pending, reply, this.session.protocol),
+      );
     } catch (error) {
-      this.broken(error);
+      this.onInternalError(error);
     }
     if (this.session.closing) this.#finish();
-    this.#around.wake(this);
+    this.#deps.wake(this);
   }
 
-  broken(error: unknown): void {
-    this.#around.broken(error);
+  onInternalError(error: unknown): void {
+    this.#deps.onInternalError(error);
   }
 
   #flush(): void {
-    if (this.#isBlocked()) this.#replies.letPass();
-    this.#isUsed ||= this.#replies.readyBytes > 0;
-    if (this.#output.flush()) this.#around.wake(this);
+    if (this.#isBlocked()) this.#replies.releasePushMessages();
+    this.#hadActivity ||= this.#replies.readyBytes > 0;
+    if (this.#output.flush()) this.#deps.wake(this);
     this.#output.confirmDelivered(this.session);
-    if (this.#output.isAboveHard(this.#outputLimit())) {
-      this.#cutForOutput('output buffer exceeded client-output-buffer-limit');
-    } else if (this.#state === 'ending' && this.#replies.placesCount === 0) {
+    if (this.#output.exceedsHardLimit(this.#outputLimit())) {
+      this.#disconnectForOutputLimit('output buffer exceeded client-output-buffer-limit');
+    } else if (this.#state === 'ending' && this.#replies.pendingCount === 0) {
       const isSent = this.#replies.readyBytes === 0;
       if (isSent && !this.#socket.writableEnded) this.#socket.end(() => this.#close());
     }
@@ -438,8 +451,8 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
    * Pauses or resumes the socket. An ending connection keeps reading and discards the data, because
    * closing a socket with unread input sends a TCP reset.
    */
-  #steerReading(): void {
-    const mayRead = this.#state !== 'open' || this.#mayPile();
+  #updateFlowControl(): void {
+    const mayRead = this.#state !== 'open' || this.#canBufferInput();
     if (mayRead !== this.#socket.isPaused()) return;
     if (mayRead) this.#socket.resume();
     else this.#socket.pause();
@@ -450,46 +463,45 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
    * replies may need to finish sending its pipeline first, and the disconnect of a blocked or
    * paused client is only seen after all of its input has been read.
    */
-  #mayPile(): boolean {
+  #canBufferInput(): boolean {
     const { authenticated, isPaused, wait } = this.session;
-    if (this.#output.isUntaken(authenticated)) return authenticated;
+    if (this.#output.hasBackpressure(authenticated)) return authenticated;
     const { bufferedBytes } = this.#reader;
     const waits = isPaused || wait?.on === 'key';
     // Stop well below the query buffer limit, so that waiting cannot get the client disconnected.
-    if (waits && authenticated && bufferedBytes < this.#around.limits.queryBytesMax / 2)
-      return true;
-    return this.#hasRoom() && (this.#drained || bufferedBytes <= inputPauseBytes);
+    if (waits && authenticated && bufferedBytes < this.#deps.limits.maxQueryBytes / 2) return true;
+    return this.#hasCapacity() && (this.#drained || bufferedBytes <= inputPauseBytes);
   }
 
   /** Stops starting requests. The connection closes once the outstanding replies have been sent. */
   #finish(): void {
     if (this.#state !== 'open') return;
     this.#state = 'ending';
-    this.#held = undefined;
+    this.#heldRequest = undefined;
   }
 
-  #cutForOutput(reason: string): void {
-    this.#around.registry.outputLimitDisconnections += 1;
-    this.#cut(reason);
+  #disconnectForOutputLimit(reason: string): void {
+    this.#deps.registry.outputLimitDisconnections += 1;
+    this.#disconnect(reason);
   }
 
-  #cut(reason: string): void {
-    this.#around.system.log.notice('client disconnected', this.#facts(reason));
+  #disconnect(reason: string): void {
+    this.#deps.system.log.notice('client disconnected', this.#logFields(reason));
     this.#close();
   }
 
   #close(): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
-    this.#held = undefined;
+    this.#heldRequest = undefined;
     this.#socket.destroy();
     this.session.disconnect();
     this.session.stream = undefined;
     this.#output.resumeStream();
-    this.#around.closed(this);
+    this.#deps.onClosed(this);
   }
 
-  #facts(reason: string): object {
+  #logFields(reason: string): object {
     return { client: this.session.id, address: this.session.address, reason };
   }
 }
@@ -498,7 +510,7 @@ export class Connection implements Client, TurnTaker, Awaiting, ReplyStream {
  * Detects cross-protocol scripting: a browser can be tricked into sending HTTP to any port, and
  * neither `POST` nor `Host:` is a command.
  */
-function speaksHttp([word]: Request): boolean {
+function looksLikeHttp([word]: Request): boolean {
   return isKeyword(word, 'post') || isKeyword(word, 'host:');
 }
 
@@ -509,8 +521,8 @@ function isUncertain(reply: Reply): boolean {
 /**
  * Returns the socket's file descriptor for CLIENT LIST, or -1. Node.js has no public API for it.
  */
-function descriptor(socket: Socket): number {
+function getFileDescriptor(socket: Socket): number {
   const handle: unknown = Reflect.get(socket, '_handle');
-  const hasOne = typeof handle === 'object' && handle !== null && 'fd' in handle;
-  return hasOne && typeof handle.fd === 'number' ? handle.fd : -1;
+  const hasFd = typeof handle === 'object' && handle !== null && 'fd' in handle;
+  return hasFd && typeof handle.fd === 'number' ? handle.fd : -1;
 }

@@ -7,7 +7,7 @@ import { createServer, type ListenOptions, type Server, type Socket } from 'node
 import { createServer as createTlsServer, type TlsOptions as NodeTlsOptions } from 'node:tls';
 import { exclusiveListenOptions, ListenError } from '../../base/runtime/listening.ts';
 import { withSharedReads } from '../../base/runtime/shared-reads.ts';
-import { certificateFault } from './client-certificates.ts';
+import { certificateError } from './client-certificates.ts';
 
 export interface TlsOptions extends NodeTlsOptions {
   /** Returns the options for the next handshake: a new object once the CA directory has changed. */
@@ -36,12 +36,12 @@ export interface ListenerEvents {
   onConnection(socket: Socket, path?: string): void;
   onError(error: Error): void;
   /** Called when a client fails the TLS handshake. */
-  onRefused(reason: string, socket: Socket): void;
+  onHandshakeFailed(reason: string, socket: Socket): void;
 }
 
 const socketOptions = { allowHalfOpen: true, noDelay: true } as const;
 /** Limits how long an unfinished TLS handshake can hold a file descriptor. */
-const handshakeMs = 10_000;
+const handshakeTimeoutMs = 10_000;
 
 /** Listens for plain TCP connections. Rejects with a `ListenError`. */
 export function listenForClients(
@@ -50,7 +50,7 @@ export function listenForClients(
   events: ListenerEvents,
 ): Promise<ClientListener> {
   return listen(
-    plainServer(events.onConnection),
+    createPlainServer(events.onConnection),
     { host, port, ...exclusiveListenOptions },
     events,
   );
@@ -66,14 +66,14 @@ export async function listenWithTls(
   events: ListenerEvents,
   options: TlsOptions,
 ): Promise<TlsListener> {
-  const greeted = new Map<string, Socket>();
+  const handshaking = new Map<string, Socket>();
   let current = options;
-  const all = { ...options, noDelay: true, handshakeTimeout: handshakeMs };
-  const server = createTlsServer(all, (socket) => {
-    greeted.delete(peerOf(socket));
-    const fault = certificateFault(socket, current.rejectUnauthorized === true);
-    if (fault !== undefined) {
-      events.onRefused(fault, socket);
+  const serverOptions = { ...options, noDelay: true, handshakeTimeout: handshakeTimeoutMs };
+  const server = createTlsServer(serverOptions, (socket) => {
+    handshaking.delete(peerOf(socket));
+    const error = certificateError(socket, current.rejectUnauthorized === true);
+    if (error !== undefined) {
+      events.onHandshakeFailed(error, socket);
       socket.destroy();
       return;
     }
@@ -82,14 +82,14 @@ export async function listenWithTls(
   });
   server.on('connection', (socket: Socket) => {
     const peer = peerOf(socket);
-    greeted.set(peer, socket);
-    socket.once('close', () => greeted.delete(peer));
+    handshaking.set(peer, socket);
+    socket.once('close', () => handshaking.delete(peer));
   });
   server.on('tlsClientError', (error: Error & { reason?: string }, socket) => {
     // An error without a reason is a disconnect or a timeout, typically a port probe, and is not
     // reported.
     const reason = socket.authorizationError ?? error.reason;
-    if (reason) events.onRefused(String(reason), socket);
+    if (reason) events.onHandshakeFailed(String(reason), socket);
     socket.destroy();
   });
   const listener = await listen(server, { host, port, ...exclusiveListenOptions }, events);
@@ -110,7 +110,7 @@ export async function listenWithTls(
   });
   const close = (): Promise<void> => {
     const closed = listener.close();
-    for (const socket of greeted.values()) socket.destroy();
+    for (const socket of handshaking.values()) socket.destroy();
     return closed;
   };
   return { port: listener.port, close, renew };
@@ -124,36 +124,36 @@ function peerOf({ remoteAddress, remotePort }: Socket): string {
  * Listens on a Unix socket, replacing a stale socket or an empty file at `path`. If `mode` is 0,
  * the umask determines the permissions.
  */
-export async function listenAtPath(
+export async function listenOnUnixSocket(
   path: string,
   mode: number,
   events: ListenerEvents,
 ): Promise<ClientListener> {
-  const there = lstatSync(path, { throwIfNoEntry: false });
-  if (there?.isDirectory() || there?.size) throw new ListenError(path, 'EEXIST');
-  if (there !== undefined) unlinkSync(path);
-  const server = plainServer((socket) => events.onConnection(socket, path));
+  const existing = lstatSync(path, { throwIfNoEntry: false });
+  if (existing?.isDirectory() || existing?.size) throw new ListenError(path, 'EEXIST');
+  if (existing !== undefined) unlinkSync(path);
+  const server = createPlainServer((socket) => events.onConnection(socket, path));
   const listener = await listen(server, { path, exclusive: true }, events);
   if (mode !== 0) chmodSync(path, mode);
   return listener;
 }
 
-function plainServer(onConnection: (socket: Socket) => void): Server {
+function createPlainServer(onConnection: (socket: Socket) => void): Server {
   const server = createServer({ ...socketOptions, pauseOnConnect: true });
   return server.on('connection', (socket) => onConnection(withSharedReads(socket)));
 }
 
 function listen(
   server: Server,
-  at: ListenOptions,
+  address: ListenOptions,
   events: ListenerEvents,
 ): Promise<ClientListener> {
   return new Promise((resolve, reject) => {
-    const failed = ({ code = '', message }: NodeJS.ErrnoException): void =>
-      reject(new ListenError(at.path ?? `${at.host}:${at.port}`, code, message));
-    server.once('error', failed);
-    server.listen({ ...at, backlog: events.backlog }, () => {
-      server.off('error', failed);
+    const onListenError = ({ code = '', message }: NodeJS.ErrnoException): void =>
+      reject(new ListenError(address.path ?? `${address.host}:${address.port}`, code, message));
+    server.once('error', onListenError);
+    server.listen({ ...address, backlog: events.backlog }, () => {
+      server.off('error', onListenError);
       server.on('error', (error) => events.onError(error));
       const bound = server.address();
       resolve({

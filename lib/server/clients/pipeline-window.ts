@@ -4,30 +4,35 @@
  * well within the timeout. The window is resized according to the latency of the request that
  * filled it, which queues behind all the others.
  */
-import { firstPlaces, leisurelyMs, placesMax, promptMs } from './limits.ts';
+import {
+  initialPipelineWindow,
+  maxPipelineWindow,
+  windowGrowThresholdMs,
+  windowShrinkThresholdMs,
+} from './limits.ts';
 
 export class PipelineWindow<Request> {
-  #size = firstPlaces;
+  #size = initialPipelineWindow;
   /** The request that filled the window and is being timed. */
-  #last: Request | undefined;
+  #timedRequest: Request | undefined;
   #sinceMs = 0;
 
-  hasRoom(underWay: number): boolean {
-    return underWay < this.#size;
+  hasCapacity(inFlight: number): boolean {
+    return inFlight < this.#size;
   }
 
   /** Records the start of a request. `inFlight` includes this request. */
-  began(request: Request, underWay: number, nowMs: number): void {
-    if (this.#last !== undefined || this.hasRoom(underWay)) return;
-    this.#last = request;
+  onStart(request: Request, inFlight: number, nowMs: number): void {
+    if (this.#timedRequest !== undefined || this.hasCapacity(inFlight)) return;
+    this.#timedRequest = request;
     this.#sinceMs = nowMs;
   }
 
-  answered(request: Request, clock: { monotonicMs(): number }): void {
-    if (request !== this.#last) return;
-    this.#last = undefined;
-    const tookMs = clock.monotonicMs() - this.#sinceMs;
-    if (tookMs < promptMs) this.#size = Math.min(placesMax, 2 * this.#size);
-    else if (tookMs > leisurelyMs) this.#size = Math.ceil(this.#size / 2);
+  onReply(request: Request, clock: { monotonicMs(): number }): void {
+    if (request !== this.#timedRequest) return;
+    this.#timedRequest = undefined;
+    const elapsedMs = clock.monotonicMs() - this.#sinceMs;
+    if (elapsedMs < windowGrowThresholdMs) this.#size = Math.min(maxPipelineWindow, 2 * this.#size);
+    else if (elapsedMs > windowShrinkThresholdMs) this.#size = Math.ceil(this.#size / 2);
   }
 }

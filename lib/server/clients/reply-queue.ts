@@ -12,43 +12,43 @@ import { type OutputPages, type Protocol, ReplyWriter } from '../../redis/resp/r
 import type { ReplyEstimate } from './byte-window.ts';
 
 /** The connection that the replies belong to. */
-export interface Awaiting {
+export interface ReplyReceiver {
   /** Called when the value of a pending reply is available. */
-  fill(place: Place, reply: Reply): void;
+  complete(pending: PendingReply, reply: Reply): void;
   /** Called when an internal error (a bug) prevents the reply. */
-  broken(error: unknown): void;
+  onInternalError(error: unknown): void;
 }
 
 /**
  * A placeholder for the reply to an in-flight request, plus the encoded replies queued directly
  * behind it.
  */
-export class Place implements Listener<Reply> {
+export class PendingReply implements Listener<Reply> {
   ready = false;
   /** See `ByteWindow`. */
   reservedBytes = 0;
   estimate: ReplyEstimate | undefined;
-  own: ReplyWriter | undefined;
-  behind: ReplyWriter | undefined;
-  readonly #whose: Awaiting;
+  encoded: ReplyWriter | undefined;
+  following: ReplyWriter | undefined;
+  readonly #receiver: ReplyReceiver;
 
-  constructor(whose: Awaiting) {
-    this.#whose = whose;
+  constructor(receiver: ReplyReceiver) {
+    this.#receiver = receiver;
   }
 
   onValue(reply: Reply): void {
-    this.#whose.fill(this, reply);
+    this.#receiver.complete(this, reply);
   }
 
   onError(error: unknown): void {
-    this.#whose.broken(error);
+    this.#receiver.onInternalError(error);
   }
 }
 
 export class ReplyQueue {
   readonly #pages: OutputPages;
   readonly #output: ReplyWriter;
-  readonly #places = new Denque<Place>();
+  readonly #pending = new Denque<PendingReply>();
   #waitingBytes = 0;
   #reserved = 0;
 
@@ -60,8 +60,8 @@ export class ReplyQueue {
   /**
    * Number of pending replies, including completed ones that are queued behind an incomplete one.
    */
-  get placesCount(): number {
-    return this.#places.length;
+  get pendingCount(): number {
+    return this.#pending.length;
   }
 
   /** Total number of pending replies reserved since the connection was opened. */
@@ -89,13 +89,13 @@ export class ReplyQueue {
 
   /** Appends a reply that is available immediately. */
   add(reply: Reply, protocol: Protocol): void {
-    const last = this.#places.peekBack();
+    const last = this.#pending.peekBack();
     if (last === undefined) {
       this.#output.write(reply, protocol);
       return;
     }
-    last.behind ??= new ReplyWriter(this.#pages);
-    this.#writeWaiting(last.behind, reply, protocol);
+    last.following ??= new ReplyWriter(this.#pages);
+    this.#writeWaiting(last.following, reply, protocol);
   }
 
   /** Writes an out-of-band message ahead of all pending replies. */
@@ -107,28 +107,28 @@ export class ReplyQueue {
    * Moves the messages queued behind the first pending reply to the output. Used for a blocked
    * command, which may wait indefinitely and is the only request in flight.
    */
-  letPass(): void {
-    const first = this.#places.peekFront();
-    this.#release(first?.behind);
+  releasePushMessages(): void {
+    const first = this.#pending.peekFront();
+    this.#release(first?.following);
   }
 
-  reserve(whose: Awaiting): Place {
-    const place = new Place(whose);
-    this.#places.push(place);
+  reserve(receiver: ReplyReceiver): PendingReply {
+    const pending = new PendingReply(receiver);
+    this.#pending.push(pending);
     this.#reserved += 1;
-    return place;
+    return pending;
   }
 
   /** Completes a pending reply and returns its encoded size. Must be called only once per reply. */
-  fill(place: Place, reply: Reply, protocol: Protocol): number {
+  complete(pending: PendingReply, reply: Reply, protocol: Protocol): number {
     const before = this.readyBytes + this.#waitingBytes;
-    place.ready = true;
-    if (this.#places.peekFront() === place) {
+    pending.ready = true;
+    if (this.#pending.peekFront() === pending) {
       this.#output.write(reply, protocol);
       this.#advance();
     } else {
-      place.own = new ReplyWriter(this.#pages);
-      this.#writeWaiting(place.own, reply, protocol);
+      pending.encoded = new ReplyWriter(this.#pages);
+      this.#writeWaiting(pending.encoded, reply, protocol);
     }
     return this.readyBytes + this.#waitingBytes - before;
   }
@@ -139,10 +139,14 @@ export class ReplyQueue {
   }
 
   #advance(): void {
-    for (let place = this.#places.peekFront(); place?.ready; place = this.#places.peekFront()) {
-      this.#places.shift();
-      this.#release(place.own);
-      this.#release(place.behind);
+    for (
+      let pending = this.#pending.peekFront();
+      pending?.ready;
+      pending = this.#pending.peekFront()
+    ) {
+      this.#pending.shift();
+      this.#release(pending.encoded);
+      this.#release(pending.following);
     }
   }
 

@@ -16,21 +16,21 @@ import { Session } from '../../commands/session/session.ts';
 import type { UserRegistry } from '../../commands/session/users.ts';
 import type { Settings } from '../../commands/settings/settings.ts';
 import { OutputPages } from '../../redis/resp/resp-writer.ts';
-import { isLoopback, refusal } from './admission.ts';
+import { admissionError, isLoopback } from './admission.ts';
 import { certificateIdentities } from './client-certificates.ts';
 import type { ClientRegistry } from './client-registry.ts';
-import { Connection, type Surroundings } from './connection.ts';
+import { Connection, type ConnectionDeps } from './connection.ts';
 import { ClientLimits, sweepPeriodMs } from './limits.ts';
 import {
   type ClientListener,
   type ListenerEvents,
-  listenAtPath,
   listenForClients,
+  listenOnUnixSocket,
   listenWithTls,
   type TlsListener,
   type TlsOptions,
 } from './listeners.ts';
-import { Turns } from './turns.ts';
+import { ConnectionScheduler } from './turns.ts';
 
 export interface RespServerOptions {
   /** Addresses in the syntax of the `bind` directive, such as `*`, `-::*` or `127.0.0.1`. */
@@ -47,14 +47,14 @@ export interface RespServerOptions {
   readonly closeMs?: number;
 }
 
-export interface RespServerPorts {
+export interface RespServerDeps {
   readonly registry: ClientRegistry;
   readonly settings: Settings;
   readonly users: UserRegistry;
   readonly system: System;
 }
 
-const closeMsDefault = 2000;
+const defaultCloseMs = 2000;
 /** Minimum interval between attack warnings, so that they cannot flood the log (as in Redis). */
 const attackLogPeriodMs = 60_000;
 const attackWarning =
@@ -68,39 +68,39 @@ export class RespServer {
   readonly #registry: ClientRegistry;
   readonly #system: System;
   readonly #options: RespServerOptions;
-  readonly #around: Surroundings;
+  readonly #connectionDeps: ConnectionDeps;
   readonly #connections = new Set<Connection>();
   /** Connections to service at the end of this event-loop iteration. */
   #woken: Connection[] = [];
-  #isTurnDue = false;
+  #isServiceScheduled = false;
   readonly #listeners: ClientListener[] = [];
   #tlsListeners: readonly TlsListener[] = [];
   #port = 0;
   #sweepTimer: Timer | undefined;
   #attackLoggedAtMs = Number.NEGATIVE_INFINITY;
   #closing: Promise<void> | undefined;
-  #lastClosed: (() => void) | undefined;
+  #onLastClosed: (() => void) | undefined;
 
-  constructor(dispatch: Dispatch, ports: RespServerPorts, options: RespServerOptions) {
-    this.#settings = ports.settings;
-    this.#users = ports.users;
-    this.#registry = ports.registry;
-    this.#system = ports.system;
+  constructor(dispatch: Dispatch, deps: RespServerDeps, options: RespServerOptions) {
+    this.#settings = deps.settings;
+    this.#users = deps.users;
+    this.#registry = deps.registry;
+    this.#system = deps.system;
     this.#options = options;
-    this.#around = {
+    this.#connectionDeps = {
       dispatch,
-      registry: ports.registry,
-      system: ports.system,
-      limits: new ClientLimits(ports.settings),
+      registry: deps.registry,
+      system: deps.system,
+      limits: new ClientLimits(deps.settings),
       pages: new OutputPages(() => dispatch.heartbeat()),
-      turns: new Turns(ports.system),
+      scheduler: new ConnectionScheduler(deps.system),
       wake: (connection) => this.#wake(connection),
-      expectReplies: () => this.#turnSoon(),
-      closed: (connection) => this.#closed(connection),
-      attacked: (session) => this.#attacked(session),
-      broken: (error) => ports.system.timers.soon(() => raise(error)),
+      expectReplies: () => this.#scheduleService(),
+      onClosed: (connection) => this.#onClosed(connection),
+      onHttpRequest: (session) => this.#logAttack(session),
+      onInternalError: (error) => deps.system.timers.soon(() => raise(error)),
     };
-    ports.users.onDefaultPasswordless = () => this.#letAllIn();
+    deps.users.onDefaultPasswordless = () => this.#authenticateAll();
   }
 
   /** The bound client port. Valid once `listen` has resolved. */
@@ -114,34 +114,34 @@ export class RespServer {
     const events: ListenerEvents = {
       // Node.js would replace 0 with its default.
       backlog: Math.max(1, this.#settings.number('tcp-backlog')),
-      onConnection: (socket, path) => this.#welcome(socket, path),
+      onConnection: (socket, path) => this.#accept(socket, path),
       onError: ({ message }) =>
         this.#system.log.warning(`failed to accept a client connection: ${message}`),
-      onRefused: (reason, { remoteAddress, remotePort }) => {
-        const client = endpoint(remoteAddress, remotePort);
+      onHandshakeFailed: (reason, { remoteAddress, remotePort }) => {
+        const client = formatEndpoint(remoteAddress, remotePort);
         this.#system.log.notice('client TLS handshake failed', { client, reason });
       },
     };
     if (tls !== undefined) {
       const options = tls.options();
-      const bound = await listenOnAll(binds, tls.port, (host, at) =>
-        listenWithTls(host, at, events, options),
+      const bound = await listenOnAll(binds, tls.port, (host, listenPort) =>
+        listenWithTls(host, listenPort, events, options),
       );
       this.#tlsListeners = bound.listeners;
       this.#listeners.push(...bound.listeners);
       this.#port = bound.port;
     }
     if (port !== undefined) {
-      const bound = await listenOnAll(binds, port, (host, at) =>
-        listenForClients(host, at, events),
+      const bound = await listenOnAll(binds, port, (host, listenPort) =>
+        listenForClients(host, listenPort, events),
       );
       this.#listeners.push(...bound.listeners);
       this.#port = bound.port;
     }
     if (unixSocket !== undefined) {
-      this.#listeners.push(await listenAtPath(unixSocket.path, unixSocket.mode, events));
+      this.#listeners.push(await listenOnUnixSocket(unixSocket.path, unixSocket.mode, events));
     }
-    this.#around.turns.look();
+    this.#connectionDeps.scheduler.heartbeat();
     this.#sweepTimer = this.#system.timers.every(sweepPeriodMs, () => this.#sweep());
   }
 
@@ -155,19 +155,19 @@ export class RespServer {
   }
 
   async #close(): Promise<void> {
-    const listenersGone = this.#listeners.map((listener) => listener.close());
+    const listenersClosed = this.#listeners.map((listener) => listener.close());
     for (const connection of this.#connections) connection.kill('after-replies');
-    if (this.#connections.size > 0) await this.#drain(this.#options.closeMs ?? closeMsDefault);
+    if (this.#connections.size > 0) await this.#drain(this.#options.closeMs ?? defaultCloseMs);
     for (const connection of this.#connections) connection.kill('now');
     this.#sweepTimer?.cancel();
-    await Promise.all(listenersGone);
+    await Promise.all(listenersClosed);
   }
 
   /** Resolves when the last connection has closed, or after `limitMs`. */
   #drain(limitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#system.timers.after(limitMs, resolve);
-      this.#lastClosed = () => {
+      this.#onLastClosed = () => {
         timer.cancel();
         resolve();
       };
@@ -180,7 +180,7 @@ export class RespServer {
     if (options !== undefined) for (const listener of this.#tlsListeners) listener.renew(options);
   }
 
-  #welcome(socket: Socket, path: string | undefined): void {
+  #accept(socket: Socket, path: string | undefined): void {
     this.#registry.connectionsReceived += 1;
     const { remoteAddress } = socket;
     if (path === undefined && remoteAddress === undefined) {
@@ -188,28 +188,32 @@ export class RespServer {
       return;
     }
     const isLocal = path !== undefined || isLoopback(remoteAddress ?? '');
-    const text = refusal(
+    const text = admissionError(
       this.#settings,
       this.#registry.count,
       isLocal || !this.#users.default.rights.nopass,
     );
     if (text !== undefined) {
       this.#registry.connectionsRejected += 1;
-      turnAway(socket, text);
+      rejectConnection(socket, text);
       return;
     }
     const keepAliveMs = this.#settings.number('tcp-keepalive') * 1000;
     if (keepAliveMs > 0) socket.setKeepAlive(true, keepAliveMs);
-    const connection = new Connection(this.#around, socket, this.#session(socket, path));
+    const connection = new Connection(
+      this.#connectionDeps,
+      socket,
+      this.#createSession(socket, path),
+    );
     this.#connections.add(connection);
     connection.start();
   }
 
-  #session(socket: Socket, path: string | undefined): Session {
+  #createSession(socket: Socket, path: string | undefined): Session {
     const session = new Session(
       this.#registry.nextId(),
-      endpoint(path ?? socket.remoteAddress, socket.remotePort),
-      endpoint(path ?? socket.localAddress, socket.localPort),
+      formatEndpoint(path ?? socket.remoteAddress, socket.remotePort),
+      formatEndpoint(path ?? socket.localAddress, socket.localPort),
       this.#system.clock.monotonicMs(),
     );
     this.#users.resetSession(session);
@@ -224,50 +228,50 @@ export class RespServer {
    * Marks all sessions as authenticated. Called when the default user no longer requires a
    * password.
    */
-  #letAllIn(): void {
+  #authenticateAll(): void {
     for (const { session } of this.#connections) session.authenticated = true;
   }
 
-  #closed(connection: Connection): void {
+  #onClosed(connection: Connection): void {
     this.#registry.remove(connection);
     this.#connections.delete(connection);
-    if (this.#connections.size === 0) this.#lastClosed?.();
+    if (this.#connections.size === 0) this.#onLastClosed?.();
   }
 
   #wake(connection: Connection): void {
     if (connection.isWoken) return;
     connection.isWoken = true;
     this.#woken.push(connection);
-    this.#turnSoon();
+    this.#scheduleService();
   }
 
-  #turnSoon(): void {
-    if (this.#isTurnDue) return;
-    this.#isTurnDue = true;
-    this.#system.timers.soon(() => this.#turn());
+  #scheduleService(): void {
+    if (this.#isServiceScheduled) return;
+    this.#isServiceScheduled = true;
+    this.#system.timers.soon(() => this.#serviceWoken());
   }
 
   /**
    * Services the woken connections. A connection that is woken during this call is serviced in the
    * next iteration.
    */
-  #turn(): void {
-    this.#isTurnDue = false;
+  #serviceWoken(): void {
+    this.#isServiceScheduled = false;
     const woken = this.#woken;
     this.#woken = [];
     for (const connection of woken) {
       connection.isWoken = false;
-      connection.turn();
+      connection.service();
     }
   }
 
   #sweep(): void {
-    this.#around.turns.look();
+    this.#connectionDeps.scheduler.heartbeat();
     const nowMs = this.#system.clock.monotonicMs();
     for (const connection of this.#connections) connection.sweep(nowMs);
   }
 
-  #attacked(session: Session): void {
+  #logAttack(session: Session): void {
     const nowMs = this.#system.clock.monotonicMs();
     if (nowMs - this.#attackLoggedAtMs < attackLogPeriodMs) return;
     this.#attackLoggedAtMs = nowMs;
@@ -275,13 +279,13 @@ export class RespServer {
   }
 }
 
-function turnAway(socket: Socket, text: string): void {
+function rejectConnection(socket: Socket, text: string): void {
   socket.on('error', () => socket.destroy());
   socket.end(`-${text}\r\n`, () => socket.destroy());
 }
 
 /** Formats an address as `127.0.0.1:6379`, `[::1]:6379` or `/run/redis.sock:0`. */
-function endpoint(address: string | undefined, port: number | undefined): string {
+function formatEndpoint(address: string | undefined, port: number | undefined): string {
   const host = address ?? '?';
   return `${host.includes(':') ? `[${host}]` : host}:${port ?? 0}`;
 }

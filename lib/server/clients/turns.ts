@@ -16,81 +16,85 @@
  */
 import { Fifo } from '../../base/fifo.ts';
 import type { System } from '../../base/runtime/ports.ts';
-import { iterationMs, standstillMs } from './limits.ts';
+import { iterationBudgetMs, stallThresholdMs } from './limits.ts';
 
-export interface TurnTaker {
+export interface SchedulableConnection {
   /** Called once per requested time slice. Returns the time at which the last command finished. */
-  takeTurn(nowMs: number): number;
+  runTimeSlice(nowMs: number): number;
 }
 
-export class Turns {
+export class ConnectionScheduler {
   readonly #system: System;
-  readonly #waiting = new Fifo<TurnTaker>();
+  readonly #waiting = new Fifo<SchedulableConnection>();
   /** Time used in the current iteration. Reset each time the queue is processed. */
   #spentMs = 0;
-  #awaitsNext = false;
-  #lookedAtMs = Number.POSITIVE_INFINITY;
-  #wentOnAtMs = Number.NEGATIVE_INFINITY;
+  #isScheduled = false;
+  #lastHeartbeatMs = Number.POSITIVE_INFINITY;
+  #resumedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(system: System) {
     this.#system = system;
   }
 
   /** Records that the process is running, for stall detection. Called every `sweepPeriodMs`. */
-  look(): void {
-    this.#lookedAtMs = this.#noteStandstill();
+  heartbeat(): void {
+    this.#lastHeartbeatMs = this.#detectStall();
   }
 
   /** True if the process has just resumed from a stall. */
-  get areLate(): boolean {
-    return this.#noteStandstill() - this.#wentOnAtMs < standstillMs;
+  get recentlyStalled(): boolean {
+    return this.#detectStall() - this.#resumedAtMs < stallThresholdMs;
   }
 
-  #noteStandstill(): number {
+  #detectStall(): number {
     const nowMs = this.#system.clock.monotonicMs();
-    if (nowMs - this.#lookedAtMs > standstillMs) this.#wentOnAtMs = nowMs;
+    if (nowMs - this.#lastHeartbeatMs > stallThresholdMs) this.#resumedAtMs = nowMs;
     return nowMs;
   }
 
   /** Runs the connection immediately if possible, and otherwise queues it for a later iteration. */
-  ask(taker: TurnTaker): void {
-    if (this.areLate) {
-      this.#system.timers.soon(() => this.askAgain(taker));
+  schedule(connection: SchedulableConnection): void {
+    if (this.recentlyStalled) {
+      this.#system.timers.soon(() => this.requeue(connection));
       return;
     }
-    if (this.#waiting.length === 0 && this.#spentMs < iterationMs) this.#give(taker);
-    else this.#waiting.push(taker);
-    this.#awaitNext();
+    if (this.#waiting.length === 0 && this.#spentMs < iterationBudgetMs) this.#run(connection);
+    else this.#waiting.push(connection);
+    this.#scheduleNextIteration();
   }
 
   /** Queues a connection that has more work for a later iteration. */
-  askAgain(taker: TurnTaker): void {
-    this.#waiting.push(taker);
-    this.#awaitNext();
+  requeue(connection: SchedulableConnection): void {
+    this.#waiting.push(connection);
+    this.#scheduleNextIteration();
   }
 
-  #awaitNext(): void {
-    if (this.#awaitsNext) return;
-    this.#awaitsNext = true;
-    this.#system.timers.soon(this.#next);
+  #scheduleNextIteration(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#system.timers.soon(this.#runQueue);
   }
 
   /**
    * Runs queued connections until the budget is spent. Connections queued during this call wait for
    * the next iteration.
    */
-  readonly #next = (): void => {
-    this.#awaitsNext = false;
+  readonly #runQueue = (): void => {
+    this.#isScheduled = false;
     this.#spentMs = 0;
-    for (let left = this.#waiting.length; left > 0 && this.#spentMs < iterationMs; left -= 1) {
-      const taker = this.#waiting.shift();
-      if (taker !== undefined) this.#give(taker);
+    for (
+      let left = this.#waiting.length;
+      left > 0 && this.#spentMs < iterationBudgetMs;
+      left -= 1
+    ) {
+      const connection = this.#waiting.shift();
+      if (connection !== undefined) this.#run(connection);
     }
-    if (this.#waiting.length > 0) this.#awaitNext();
+    if (this.#waiting.length > 0) this.#scheduleNextIteration();
   };
 
-  #give(taker: TurnTaker): void {
-    const beganAtMs = this.#system.clock.monotonicMs();
-    this.#spentMs += taker.takeTurn(beganAtMs) - beganAtMs;
+  #run(connection: SchedulableConnection): void {
+    const startedAtMs = this.#system.clock.monotonicMs();
+    this.#spentMs += connection.runTimeSlice(startedAtMs) - startedAtMs;
   }
 }

@@ -1,7 +1,14 @@
 /** Directives for the addresses that a node announces, and for how it treats cluster clients. */
-import { choice, hostAddress, hostname, integer, type OwnDirective, yesNo } from './values.ts';
+import {
+  choice,
+  hostAddress,
+  hostname,
+  integer,
+  type SupportedDirective,
+  yesNo,
+} from './values.ts';
 
-export const announceDirectives: readonly OwnDirective[] = [
+export const announceDirectives: readonly SupportedDirective[] = [
   {
     name: 'announce-host',
     aliases: ['cluster-announce-ip'],
@@ -74,7 +81,7 @@ export const announceDirectives: readonly OwnDirective[] = [
   },
 ];
 
-export const clusterDirectives: readonly OwnDirective[] = [
+export const clusterDirectives: readonly SupportedDirective[] = [
   ...announceDirectives,
   {
     name: 'cluster-preferred-endpoint-type',

@@ -4,7 +4,7 @@
  */
 import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
 import { splitInline } from '../../redis/resp/inline.ts';
-import { ConfigError, directiveOf } from './config.ts';
+import { ConfigError, findDirective } from './config.ts';
 
 export interface CommandLine {
   readonly help: boolean;
@@ -15,7 +15,7 @@ export interface CommandLine {
    */
   readonly standardInput: boolean;
   /** The directives, in command-line order. */
-  readonly given: readonly (readonly [name: string, args: readonly string[]])[];
+  readonly directives: readonly (readonly [name: string, args: readonly string[]])[];
 }
 
 /**
@@ -26,31 +26,31 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   // Short flags count only as the first argument. Anywhere else, `-v` could be a password.
   const help = args.includes('--help') || args[0] === '-h';
   const version = args.includes('--version') || args[0] === '-v';
-  const given: [string, string[]][] = [];
+  const directives: [string, string[]][] = [];
   let file: string | undefined;
   let standardInput = false;
   for (const [at, arg] of (help || version ? [] : args).entries()) {
-    const last = given.at(-1);
-    const directive = directiveIn(arg);
+    const last = directives.at(-1);
+    const directive = parseDirectiveArgument(arg);
     if (arg === '-' && (at === 0 || at === args.length - 1)) standardInput = true;
-    else if (directive !== undefined) given.push(directive);
-    else if (arg.startsWith('--') && last?.[1].length !== 0) given.push([arg, []]);
+    else if (directive !== undefined) directives.push(directive);
+    else if (arg.startsWith('--') && last?.[1].length !== 0) directives.push([arg, []]);
     else if (last !== undefined) last[1].push(arg);
     else if (file === undefined) file = arg;
     else throw new ConfigError(`unexpected argument '${arg}'; try --help`);
   }
-  return { help, version, file, standardInput, given };
+  return { help, version, file, standardInput, directives };
 }
 
 /**
  * Parses `--port`, `--port=7000`, or a directive and its values in one argument, as is common in
  * Compose files. Returns undefined if `arg` names no known directive.
  */
-function directiveIn(arg: string): [string, string[]] | undefined {
-  const [, name = '', sign, value = ''] = /^--([\w-]+)(?:([=\t-\r ])(.*))?$/s.exec(arg) ?? [];
-  const isKnown = name.toLowerCase() === 'include' || directiveOf(name) !== undefined;
+function parseDirectiveArgument(arg: string): [string, string[]] | undefined {
+  const [, name = '', separator, value = ''] = /^--([\w-]+)(?:([=\t-\r ])(.*))?$/s.exec(arg) ?? [];
+  const isKnown = name.toLowerCase() === 'include' || findDirective(name) !== undefined;
   if (!isKnown) return undefined;
-  if (sign === '=') return [name, value === '' ? [] : [value]];
+  if (separator === '=') return [name, value === '' ? [] : [value]];
   const words = splitInline(encodeLossless(value))?.map(decodeLossless);
   if (words === undefined) throw new ConfigError(`unbalanced quotes after --${name}`);
   return [name, words];

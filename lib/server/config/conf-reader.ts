@@ -7,11 +7,11 @@ import { resolve } from 'node:path';
 import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
 import { isError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
-import { confLines } from './conf-text.ts';
-import { type Config, ConfigError, directiveOf } from './config.ts';
+import { parseConfLines } from './conf-text.ts';
+import { type Config, ConfigError, findDirective } from './config.ts';
 
 /** Maximum number of errors listed. A file with more is probably not a configuration file. */
-const faultsMax = 50;
+const maxReportedErrors = 50;
 const wildcard = /[*?[]/;
 const standardInput = 0;
 
@@ -19,39 +19,39 @@ interface Line {
   readonly name: string;
   readonly args: readonly string[];
   /** File and line, such as `x.conf:3`, or empty for the command line. */
-  readonly place: string;
+  readonly location: string;
 }
 
 export class ConfReader {
   readonly #lines: Line[] = [];
-  readonly #faults: string[] = [];
+  readonly #errors: string[] = [];
   /** The chain of files currently being read, used to detect include cycles. */
-  readonly #open: string[] = [];
+  readonly #includeStack: string[] = [];
   /** The base of relative paths. As in Redis, `dir` changes it for all subsequent lines. */
   #directory = '.';
 
   /**
    * Reads a configuration file. `location` identifies the `include` line that refers to it, if any.
    */
-  file(path: string, place = ''): void {
+  file(path: string, location = ''): void {
     const full = resolve(this.#directory, path);
-    if (this.#open.includes(full)) this.#fault(place, `${path} includes itself`);
-    else this.#read(full, path, place);
+    if (this.#includeStack.includes(full)) this.#addError(location, `${path} includes itself`);
+    else this.#read(full, path, location);
   }
 
   standardInput(): void {
     this.#read(standardInput, 'standard input', '');
   }
 
-  directive(name: string, args: readonly string[], place = ''): void {
+  directive(name: string, args: readonly string[], location = ''): void {
     const [first = ''] = args;
     if (name.toLowerCase() === 'include') {
-      if (args.length === 0) this.#fault(place, 'include requires a file name');
-      for (const path of args) this.#include(path, place);
+      if (args.length === 0) this.#addError(location, 'include requires a file name');
+      for (const path of args) this.#include(path, location);
       return;
     }
     if (name.toLowerCase() === 'dir') this.#directory = resolve(this.#directory, first);
-    this.#lines.push({ name, args, place });
+    this.#lines.push({ name, args, location });
   }
 
   /**
@@ -59,73 +59,73 @@ export class ConfReader {
    * `config` is only partly updated.
    */
   apply(config: Config): void {
-    this.give(config);
-    const faults = this.#faults;
-    if (faults.length === 0) return;
-    if (faults.length === 1) throw new ConfigError(faults[0] ?? '');
-    const shown = faults.slice(0, faultsMax);
-    if (faults.length > shown.length) shown.push(`and ${faults.length - shown.length} more`);
-    throw new ConfigError(`the configuration has ${faults.length} errors\n  ${shown.join('\n  ')}`);
+    this.applyValid(config);
+    const errors = this.#errors;
+    if (errors.length === 0) return;
+    if (errors.length === 1) throw new ConfigError(errors[0] ?? '');
+    const shown = errors.slice(0, maxReportedErrors);
+    if (errors.length > shown.length) shown.push(`and ${errors.length - shown.length} more`);
+    throw new ConfigError(`the configuration has ${errors.length} errors\n  ${shown.join('\n  ')}`);
   }
 
   /** Applies the valid directives and records an error for each invalid one. */
-  give(config: Config): void {
-    for (const { name, args, place } of this.#effective()) {
+  applyValid(config: Config): void {
+    for (const { name, args, location } of this.#effectiveLines()) {
       try {
-        config.give(name, args);
+        config.applyDirective(name, args);
       } catch (error) {
         if (!(error instanceof ConfigError)) throw error;
-        this.#fault(place, error.message);
+        this.#addError(location, error.message);
       }
     }
     // Make `dir` absolute, which is how Redis reports it in CONFIG GET.
-    config.give('dir', [resolve(config.text('dir'))]);
-    config.home = this.#directory;
+    config.applyDirective('dir', [resolve(config.text('dir'))]);
+    config.baseDirectory = this.#directory;
   }
 
   /** Returns the lines that are not overridden by a later line. */
-  #effective(): readonly Line[] {
+  #effectiveLines(): readonly Line[] {
     const last = new Map<unknown, Line>();
     for (const line of this.#lines) {
-      const row = directiveOf(line.name);
+      const row = findDirective(line.name);
       last.set(row === undefined || row.startOnly || row.group !== undefined ? line : row, line);
     }
     return [...last.values()];
   }
 
-  #read(file: string | typeof standardInput, name: string, place: string): void {
+  #read(file: string | typeof standardInput, name: string, location: string): void {
     let bytes: Buffer;
     try {
       bytes = readFileSync(typeof file === 'string' ? encodeLossless(file) : file);
     } catch (error) {
       if (!isError(error)) throw error;
-      this.#fault(place, `cannot read ${file || name}: ${error.message.replace(/,.*/s, '')}`);
+      this.#addError(location, `cannot read ${file || name}: ${error.message.replace(/,.*/s, '')}`);
       return;
     }
-    this.#open.push(String(file));
-    for (const { number, words } of confLines(bytes)) {
-      const at = `${name}:${number}`;
+    this.#includeStack.push(String(file));
+    for (const { number, words } of parseConfLines(bytes)) {
+      const lineLocation = `${name}:${number}`;
       const [directive = '', ...args] = words ?? [];
-      if (words === undefined) this.#fault(at, 'unbalanced quotes');
-      else this.directive(directive, args, at);
+      if (words === undefined) this.#addError(lineLocation, 'unbalanced quotes');
+      else this.directive(directive, args, lineLocation);
     }
-    this.#open.pop();
+    this.#includeStack.pop();
   }
 
   /**
    * Includes a file or a glob pattern. A pattern may match nothing, which allows an empty drop-in
    * directory.
    */
-  #include(path: string, place: string): void {
-    if (!wildcard.test(path)) this.file(path, place);
+  #include(path: string, location: string): void {
+    if (!wildcard.test(path)) this.file(path, location);
     else {
       const [, ...segments] = resolve(this.#directory, path).split('/');
-      for (const match of matches('', segments)) this.file(match, place);
+      for (const match of expandGlob('', segments)) this.file(match, location);
     }
   }
 
-  #fault(place: string, text: string): void {
-    this.#faults.push(place === '' ? text : `${place}: ${text}`);
+  #addError(location: string, text: string): void {
+    this.#errors.push(location === '' ? text : `${location}: ${text}`);
   }
 }
 
@@ -133,18 +133,18 @@ export class ConfReader {
  * Returns the paths under `parent` that match the glob segments, in byte order. Hidden files match
  * only if the segment starts with a dot.
  */
-function matches(parent: string, [segment, ...rest]: readonly string[]): readonly string[] {
+function expandGlob(parent: string, [segment, ...rest]: readonly string[]): readonly string[] {
   if (segment === undefined) return existsSync(encodeLossless(parent)) ? [parent] : [];
-  if (!wildcard.test(segment)) return matches(`${parent}/${segment}`, rest);
+  if (!wildcard.test(segment)) return expandGlob(`${parent}/${segment}`, rest);
   const pattern = encodeLossless(segment);
-  return entries(parent)
+  return listEntries(parent)
     .filter((name) => globMatches(pattern, name) && (name[0] !== dot || pattern[0] === dot))
-    .flatMap((name) => matches(`${parent}/${decodeLossless(name)}`, rest));
+    .flatMap((name) => expandGlob(`${parent}/${decodeLossless(name)}`, rest));
 }
 
 const dot = 0x2e;
 
-function entries(directory: string): readonly Buffer[] {
+function listEntries(directory: string): readonly Buffer[] {
   try {
     return readdirSync(encodeLossless(`${directory}/`), 'buffer').sort(Buffer.compare);
   } catch {

@@ -9,27 +9,27 @@ import { splitAscii } from '../../base/ascii.ts';
 import { RedisError } from '../../base/errors.ts';
 import { directives } from './directives.ts';
 import {
-  directivesWithoutEffect,
   encodingDirectives,
-  type UnkeptDirective,
-  unkeptDirectives,
+  ignoredDirectives,
+  type UnsupportedDirective,
+  unsupportedDirectives,
 } from './redis-directives.ts';
 import type { Directive } from './values.ts';
 
 export const allDirectives: readonly Directive[] = [
   ...directives,
   ...encodingDirectives,
-  ...directivesWithoutEffect,
-  ...unkeptDirectives,
+  ...ignoredDirectives,
+  ...unsupportedDirectives,
 ];
 
 const byName: ReadonlyMap<string, Directive> = new Map(
   allDirectives.flatMap((row) => [row.name, ...(row.aliases ?? [])].map((name) => [name, row])),
 );
-const withoutEffect: ReadonlySet<Directive> = new Set(directivesWithoutEffect);
+const ignored: ReadonlySet<Directive> = new Set(ignoredDirectives);
 
 /** Looks up a directive by name or alias, ignoring case. */
-export function directiveOf(name: string): Directive | undefined {
+export function findDirective(name: string): Directive | undefined {
   return byName.get(name.toLowerCase());
 }
 
@@ -48,24 +48,24 @@ export class ConfigError extends Error {
  * Validates a proposed configuration, whose values `text` returns. Returns the reason for rejecting
  * it, or undefined if it is valid.
  */
-export type Guard = (text: (name: string) => string) => string | undefined;
+export type ConfigValidator = (text: (name: string) => string) => string | undefined;
 
 /** Holds the value of every directive and notifies listeners when CONFIG SET changes one. */
 export class Config {
   readonly #values = new Map<string, string>(allDirectives.map((row) => [row.name, row.default]));
   /** Cache of parsed numeric values, some of which are read on every request. */
   readonly #numbers = new Map<string, { readonly text: string; readonly number: number }>();
-  readonly #given = new Set<string>();
+  readonly #explicitlySet = new Set<string>();
   /** The configured values of the directives that `override` has replaced. */
   readonly #overridden = new Map<string, string>();
   readonly #listeners = new Map<string, (() => void)[]>();
-  readonly #guards = new Map<string, Guard>();
+  readonly #validators = new Map<string, ConfigValidator>();
   /** Absolute path of the configuration file, or empty if there is none. */
   file = '';
   /**
    * The base of relative paths. As in Redis, this is `dir` if a file or the command line sets it.
    */
-  home = '.';
+  baseDirectory = '.';
   /** Writes the running configuration to `file`, for CONFIG REWRITE. */
   rewriter: ((config: Config, defaultUser: string) => void) | undefined;
 
@@ -77,8 +77,8 @@ export class Config {
 
   number(name: string): number {
     const text = this.text(name);
-    const known = this.#numbers.get(name);
-    if (known?.text === text) return known.number;
+    const cached = this.#numbers.get(name);
+    if (cached?.text === text) return cached.number;
     const number = text === 'yes' ? 1 : text === 'no' ? 0 : Number(text);
     this.#numbers.set(name, { text, number });
     return number;
@@ -99,13 +99,13 @@ export class Config {
     this.#values.set(name, value);
   }
 
-  isGiven(name: string): boolean {
-    return this.#given.has(name);
+  isExplicitlySet(name: string): boolean {
+    return this.#explicitlySet.has(name);
   }
 
   /** Names of the Redis directives that were set but have no effect in Redynamo. */
-  get givenWithoutEffect(): readonly string[] {
-    return directivesWithoutEffect.map(({ name }) => name).filter((name) => this.isGiven(name));
+  get ignoredDirectiveNames(): readonly string[] {
+    return ignoredDirectives.map(({ name }) => name).filter((name) => this.isExplicitlySet(name));
   }
 
   /** Returns all name-value pairs for CONFIG GET, including aliases. */
@@ -120,34 +120,34 @@ export class Config {
   }
 
   /** Registers a validator that CONFIG SET runs before changing this directive. */
-  guard(name: string, guard: Guard): void {
-    this.#guards.set(name, guard);
+  addValidator(name: string, addValidator: ConfigValidator): void {
+    this.#validators.set(name, addValidator);
   }
 
   /**
    * Applies one directive at startup. Throws a `ConfigError`, to which the caller adds the file and
    * line.
    */
-  give(name: string, args: readonly string[]): void {
-    const row = directiveOf(name);
+  applyDirective(name: string, args: readonly string[]): void {
+    const row = findDirective(name);
     if (row === undefined) throw new ConfigError(`unknown directive '${name}'`);
     // The shell passes the value of `--quorum "2 1 1"` as a single argument.
     const value = row.parse(args) ?? row.parse(args.flatMap((text) => text && splitAscii(text)));
     if (value === undefined) {
-      const reason = expected(row, args);
+      const reason = describeExpectedValue(row, args);
       // Do not echo values that may contain passwords, including `user` lines.
       const isSecret = row.lines || /(pass|auth|secret)$/.test(row.name);
       const got = isSecret ? '' : `, got '${args.join(' ')}'`;
       throw new ConfigError(`bad value for '${row.name}': ${reason}${got}`);
     }
-    const refusal = this.#unkept(row, value);
-    if (refusal !== undefined) {
+    const rejection = this.#unsupportedReason(row, value);
+    if (rejection !== undefined) {
       throw new ConfigError(
-        `'${[name, ...args.slice(0, 1)].join(' ')}' is not supported: ${refusal}`,
+        `'${[name, ...args.slice(0, 1)].join(' ')}' is not supported: ${rejection}`,
       );
     }
-    this.#values.set(row.name, merged(row, this.text(row.name), value));
-    this.#given.add(row.name);
+    this.#values.set(row.name, mergeValue(row, this.text(row.name), value));
+    this.#explicitlySet.add(row.name);
     this.#overridden.delete(row.name);
   }
 
@@ -155,7 +155,7 @@ export class Config {
   set(pairs: readonly (readonly [string, string])[]): void {
     const next = new Map<string, string>();
     for (const [given, text] of pairs) {
-      const row = directiveOf(given);
+      const row = findDirective(given);
       if (row === undefined || row.startOnly) {
         throw new RedisError(
           `ERR Unknown option or number of arguments for CONFIG SET - '${given}'`,
@@ -165,18 +165,21 @@ export class Config {
       if (!row.mutable) throw setFailure(row.name, "can't set immutable config");
       const words = row.group === undefined ? [text] : text.split(/\s+/);
       const value = row.parse(words.filter((item) => item !== '' || words.length === 1));
-      if (value === undefined) throw setFailure(row.name, expected(row, words));
-      const refusal = this.#unkept(row, value);
-      if (refusal !== undefined) throw setFailure(row.name, refusal);
-      const isWhole = withoutEffect.has(row);
-      next.set(row.name, isWhole ? value : merged(row, this.text(row.name), value));
+      if (value === undefined) throw setFailure(row.name, describeExpectedValue(row, words));
+      const rejection = this.#unsupportedReason(row, value);
+      if (rejection !== undefined) throw setFailure(row.name, rejection);
+      const replacesAll = ignored.has(row);
+      next.set(row.name, replacesAll ? value : mergeValue(row, this.text(row.name), value));
     }
     for (const name of next.keys()) {
-      const refusal = this.#guards.get(name)?.((one) => next.get(one) ?? this.text(one));
-      if (refusal !== undefined) throw setFailure(name, refusal);
+      const rejection = this.#validators.get(name)?.(
+        (directive) => next.get(directive) ?? this.text(directive),
+      );
+      if (rejection !== undefined) throw setFailure(name, rejection);
     }
     for (const [name, value] of next) this.#values.set(name, value);
-    for (const name of next.keys()) for (const tell of this.#listeners.get(name) ?? []) tell();
+    for (const name of next.keys())
+      for (const listener of this.#listeners.get(name) ?? []) listener();
   }
 
   /**
@@ -195,12 +198,15 @@ export class Config {
    * Returns advice for the operator if the value enables an unsupported feature, and otherwise
    * undefined.
    */
-  #unkept(row: Directive & Partial<UnkeptDirective>, value: string): string | undefined {
-    return value === row.default ? undefined : row.instead;
+  #unsupportedReason(
+    row: Directive & Partial<UnsupportedDirective>,
+    value: string,
+  ): string | undefined {
+    return value === row.default ? undefined : row.advice;
   }
 }
 
-function expected({ expects }: Directive, args: readonly string[]): string {
+function describeExpectedValue({ expects }: Directive, args: readonly string[]): string {
   return typeof expects === 'string' ? expects : expects(args);
 }
 
@@ -223,7 +229,7 @@ function withLine(current: string, added: string): string {
  * Combines a directive's current value with a new one. Grouped values are keyed by their first
  * word: `a 1 1 1 b 2 2 2` plus `b 3 3 3` gives `a 1 1 1 b 3 3 3`. An empty value clears all groups.
  */
-function merged({ group, lines }: Directive, current: string, added: string): string {
+function mergeValue({ group, lines }: Directive, current: string, added: string): string {
   if (lines) return withLine(current, added);
   if (group === undefined || added === '') return added;
   const groups = new Map<string, string>();

@@ -14,7 +14,7 @@ import type { Config } from './config.ts';
  * directory with any other name, which is possible only on Linux, is created here and accessed
  * through a descriptor that stays open until the process exits.
  */
-export function dataDirectory(config: Config): string {
+export function resolveDataDirectory(config: Config): string {
   const path = resolve(config.text('dir'));
   if (isValidUtf8Text(path)) return path;
   makeDirectories(path, 0o700);
@@ -28,26 +28,26 @@ export function dataDirectory(config: Config): string {
  * Resolves the file path that a directive specifies. For a relative path, creates `dir` first with
  * mode 0700, so that creating the file cannot leave `dir` world-readable.
  */
-export function fileOf(
+export function resolveDirectivePath(
   config: Config,
   directive: 'aclfile' | 'logfile' | 'pidfile' | 'unixsocket',
 ): string {
   const name = config.text(directive);
-  if (!isAbsolute(name) && config.home !== '.') {
+  if (!isAbsolute(name) && config.baseDirectory !== '.') {
     try {
-      makeDirectories(config.home, 0o700);
+      makeDirectories(config.baseDirectory, 0o700);
     } catch {
       // Opening the file will also fail and report the cause.
     }
   }
-  return resolve(config.home, name);
+  return resolve(config.baseDirectory, name);
 }
 
 /** The directives that name Redis' data files. */
 const redisFiles = ['dbfilename', 'appenddirname', 'appendfilename'] as const;
 
 /** Returns the names of the RDB and AOF files in `dir` that were written by Redis. */
-export function redisDataIn(config: Config): readonly string[] {
+export function findRedisDataFiles(config: Config): readonly string[] {
   const dir = config.text('dir');
   let names: readonly string[];
   try {
@@ -57,19 +57,19 @@ export function redisDataIn(config: Config): readonly string[] {
   }
   return redisFiles
     .map((name) => config.text(name))
-    .filter((name) => names.includes(name) && !isOwnDumpFile(headOf(`${dir}/${name}`)));
+    .filter((name) => names.includes(name) && !isOwnDumpFile(readFileHeader(`${dir}/${name}`)));
 }
 
 /**
  * Reads enough of a file to identify the program that wrote it. Returns an empty buffer if the file
  * is unreadable.
  */
-function headOf(path: string): Buffer {
-  const head = Buffer.alloc(100);
+function readFileHeader(path: string): Buffer {
+  const header = Buffer.alloc(100);
   try {
     const file = openSync(encodeLossless(path), 'r');
     try {
-      return head.subarray(0, readSync(file, head, 0, head.length, 0));
+      return header.subarray(0, readSync(file, header, 0, header.length, 0));
     } finally {
       closeSync(file);
     }

@@ -5,7 +5,7 @@
  * `redis-directives.ts`.
  */
 import { clusterDirectives } from './cluster-directives.ts';
-import { renaming } from './renaming.ts';
+import { renameCommandValue } from './renaming.ts';
 import { tlsDirectives } from './tls-directives.ts';
 import { userRules } from './user-rules.ts';
 import {
@@ -16,19 +16,19 @@ import {
   fileName,
   integer,
   locale,
-  type OwnDirective,
   outputLimit,
   percentiles,
   permissions,
   powerOfTwo,
   quorum,
+  type SupportedDirective,
   size,
   word,
   words,
   yesNo,
 } from './values.ts';
 
-export const directives: readonly OwnDirective[] = [
+export const directives: readonly SupportedDirective[] = [
   {
     name: 'bind',
     default: '* -::*',
@@ -359,7 +359,7 @@ export const directives: readonly OwnDirective[] = [
   {
     name: 'rename-command',
     default: '',
-    ...renaming,
+    ...renameCommandValue,
     group: 2,
     startOnly: true,
     summary: 'COMMAND NAME: rename a command; the name "" disables it.',

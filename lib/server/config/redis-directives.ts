@@ -7,11 +7,20 @@
  * `~`. Unsupported directives enable behaviour that Redynamo cannot provide, so they accept only
  * their default, which disables the feature.
  */
-import { choice, type Directive, integer, type Kind, size, word, words, yesNo } from './values.ts';
+import {
+  choice,
+  type Directive,
+  type DirectiveValueType,
+  integer,
+  size,
+  word,
+  words,
+  yesNo,
+} from './values.ts';
 
-export interface UnkeptDirective extends Directive {
+export interface UnsupportedDirective extends Directive {
   /** Advice that is shown when the operator sets a value other than the default. */
-  readonly instead: string;
+  readonly advice: string;
 }
 
 const count = integer(-1, Number.MAX_SAFE_INTEGER);
@@ -21,7 +30,10 @@ const bytes = size(0, Number.MAX_SAFE_INTEGER);
  * Defines several directives of the same value type. Each key of `defaults` is a name followed by
  * its aliases, separated by spaces.
  */
-function alike(kind: Kind, defaults: Readonly<Record<string, string>>): readonly Directive[] {
+function defineDirectives(
+  kind: DirectiveValueType,
+  defaults: Readonly<Record<string, string>>,
+): readonly Directive[] {
   return Object.entries(defaults).map(([names, value]) => {
     const [name = '', ...aliases] = names.split(' ');
     return { name, aliases, default: value, mutable: true, ...kind };
@@ -32,26 +44,26 @@ function alike(kind: Kind, defaults: Readonly<Record<string, string>>): readonly
  * `appendonly` always reads as `yes`, because every write goes to the commit log. `appendfsync`
  * still applies.
  */
-const always: Kind = { ...yesNo, parse: (list) => yesNo.parse(list) && 'yes' };
+const alwaysYes: DirectiveValueType = { ...yesNo, parse: (list) => yesNo.parse(list) && 'yes' };
 
 /** These affect OBJECT ENCODING, the form of HyperLogLogs and approximate stream trimming. */
 export const encodingDirectives: readonly Directive[] = [
-  ...alike(count, {
+  ...defineDirectives(count, {
     'hash-max-listpack-entries hash-max-ziplist-entries': '512',
     'set-max-intset-entries': '512',
     'stream-node-max-entries': '100',
     'zset-max-listpack-entries zset-max-ziplist-entries': '128',
   }),
-  ...alike(bytes, {
+  ...defineDirectives(bytes, {
     'hash-max-listpack-value hash-max-ziplist-value': '64',
     'hll-sparse-max-bytes': '3000',
     'zset-max-listpack-value zset-max-ziplist-value': '64',
   }),
 ];
 
-export const directivesWithoutEffect: readonly Directive[] = [
-  ...alike(always, { appendonly: 'yes' }),
-  ...alike(yesNo, {
+export const ignoredDirectives: readonly Directive[] = [
+  ...defineDirectives(alwaysYes, { appendonly: 'yes' }),
+  ...defineDirectives(yesNo, {
     activedefrag: 'no',
     activerehashing: 'yes',
     'always-show-logo': 'no',
@@ -98,7 +110,7 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'stop-writes-on-bgsave-error': 'yes',
     'vset-force-single-threaded-execution': 'no',
   }),
-  ...alike(count, {
+  ...defineDirectives(count, {
     'active-defrag-cycle-max': '25',
     'active-defrag-cycle-min': '1',
     'active-defrag-cycle-us': '500',
@@ -158,10 +170,10 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'tombstone-grace-s': '86400',
     'watchdog-period': '0',
   }),
-  ...alike(integer(-5, Number.MAX_SAFE_INTEGER), {
+  ...defineDirectives(integer(-5, Number.MAX_SAFE_INTEGER), {
     'list-max-listpack-size list-max-ziplist-size': '-2',
   }),
-  ...alike(bytes, {
+  ...defineDirectives(bytes, {
     'active-defrag-ignore-bytes': '104857600',
     'aof-load-corrupt-tail-max-size': '0',
     'auto-aof-rewrite-min-size': '67108864',
@@ -173,7 +185,7 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'set-max-listpack-value': '64',
     'stream-node-max-bytes': '4096',
   }),
-  ...alike(word, {
+  ...defineDirectives(word, {
     'aof-rewrite-cpulist aof_rewrite_cpulist': '',
     'bgsave-cpulist bgsave_cpulist': '',
     'bio-cpulist bio_cpulist': '',
@@ -202,12 +214,12 @@ export const directivesWithoutEffect: readonly Directive[] = [
     'tls-client-key-file': '',
     'tls-client-key-file-pass': '',
   }),
-  ...alike(words, {
+  ...defineDirectives(words, {
     'oom-score-adj-values': '0 200 800',
     'shutdown-on-sigint': 'default',
     'shutdown-on-sigterm': 'default',
   }),
-  ...alike(
+  ...defineDirectives(
     choice(
       'noeviction',
       'allkeys-lru',
@@ -224,111 +236,112 @@ export const directivesWithoutEffect: readonly Directive[] = [
 ];
 
 /** `replicaof no one` undoes an earlier line. */
-const master: Kind = {
+const master: DirectiveValueType = {
   ...words,
   parse: (list) => (list.join(' ').toLowerCase() === 'no one' ? '' : list.join(' ')),
 };
 /**
  * A size or a percentage of `maxmemory`. Zero in any unit (`0`, `0mb`, `0%`) is normalized to `0`.
  */
-const bytesOrShare: Kind = {
+const bytesOrPercent: DirectiveValueType = {
   ...word,
   parse: (list) => (/^0+(%|b|[kmg]b?)?$/i.test(list.join(' ')) ? '0' : word.parse(list)),
 };
 /** For directives that enable a feature just by being present, even without arguments. */
-const present: Kind = { ...words, parse: (list) => list.join(' ') || 'yes' };
+const present: DirectiveValueType = { ...words, parse: (list) => list.join(' ') || 'yes' };
 
-const allTakeWrites = 'every node of a ring accepts writes; join a ring with seeds HOST:PEERPORT';
+const multiMasterAdvice =
+  'every node of a ring accepts writes; join a ring with seeds HOST:PEERPORT';
 const noPeerTls = 'connections between nodes are not encrypted: use a private network';
-const unkept = { mutable: true } as const;
+const settable = { mutable: true } as const;
 
-export const unkeptDirectives: readonly UnkeptDirective[] = [
+export const unsupportedDirectives: readonly UnsupportedDirective[] = [
   {
     name: 'maxmemory',
     default: '0',
-    ...unkept,
+    ...settable,
     ...bytes,
-    instead:
+    advice:
       'data is stored on disk and never evicted; remove this directive and limit memory ' +
       'with cache-bytes',
   },
   {
     name: 'maxmemory-clients',
     default: '0',
-    ...unkept,
-    ...bytesOrShare,
-    instead: 'use client-query-buffer-limit, client-output-buffer-limit and maxclients',
+    ...settable,
+    ...bytesOrPercent,
+    advice: 'use client-query-buffer-limit, client-output-buffer-limit and maxclients',
   },
   {
     name: 'replicaof',
     aliases: ['slaveof'],
     default: '',
     ...master,
-    instead: 'there are no masters and replicas: join a ring with seeds HOST:PEERPORT',
+    advice: 'there are no masters and replicas: join a ring with seeds HOST:PEERPORT',
   },
-  { name: 'active-replica', default: 'no', ...yesNo, instead: allTakeWrites },
-  { name: 'multi-master', default: 'no', ...yesNo, instead: allTakeWrites },
+  { name: 'active-replica', default: 'no', ...yesNo, advice: multiMasterAdvice },
+  { name: 'multi-master', default: 'no', ...yesNo, advice: multiMasterAdvice },
   {
     name: 'storage-provider',
     default: '',
     ...words,
-    instead: 'data is always stored on disk; remove this directive',
+    advice: 'data is always stored on disk; remove this directive',
   },
   {
     name: 'min-replicas-to-write',
     aliases: ['min-slaves-to-write'],
     default: '0',
-    ...unkept,
+    ...settable,
     ...count,
-    instead: 'use W in the quorum directive to set how many nodes must store a write',
+    advice: 'use W in the quorum directive to set how many nodes must store a write',
   },
   {
     name: 'syslog-enabled',
     default: 'no',
     ...yesNo,
-    instead: 'log to standard output, which systemd captures, or set logfile',
+    advice: 'log to standard output, which systemd captures, or set logfile',
   },
-  { name: 'tls-cluster', default: 'no', ...unkept, ...yesNo, instead: noPeerTls },
-  { name: 'tls-replication', default: 'no', ...unkept, ...yesNo, instead: noPeerTls },
+  { name: 'tls-cluster', default: 'no', ...settable, ...yesNo, advice: noPeerTls },
+  { name: 'tls-replication', default: 'no', ...settable, ...yesNo, advice: noPeerTls },
   {
     name: 'unixsocketgroup',
     default: '',
     ...word,
-    instead: 'the socket uses the group of the process; grant access with unixsocketperm',
+    advice: 'the socket uses the group of the process; grant access with unixsocketperm',
   },
   {
     name: 'cluster-databases',
     default: '1',
     ...count,
-    instead: 'cluster clients have only database 0, as in Redis',
+    advice: 'cluster clients have only database 0, as in Redis',
   },
   {
     name: 'import-mode',
     default: 'no',
-    ...unkept,
+    ...settable,
     ...yesNo,
-    instead: 'key expiry cannot be suspended; remove this directive',
+    advice: 'key expiry cannot be suspended; remove this directive',
   },
   {
     name: 'rdma-port',
     default: '0',
-    ...unkept,
+    ...settable,
     ...integer(0, 65_535),
-    instead: 'clients cannot connect over RDMA; remove this directive',
+    advice: 'clients cannot connect over RDMA; remove this directive',
   },
   {
     name: 'rdma-bind',
     default: '',
-    ...unkept,
+    ...settable,
     ...words,
-    instead: 'clients cannot connect over RDMA; remove this directive',
+    advice: 'clients cannot connect over RDMA; remove this directive',
   },
   {
     name: 'bind-source-addr',
     default: '',
-    ...unkept,
+    ...settable,
     ...word,
-    instead:
+    advice:
       'the operating system chooses the source address of outgoing connections; remove ' +
       'this directive',
   },
@@ -336,20 +349,20 @@ export const unkeptDirectives: readonly UnkeptDirective[] = [
     name: 'socket-mark-id',
     default: '0',
     ...count,
-    instead: 'sockets cannot be marked; remove this directive',
+    advice: 'sockets cannot be marked; remove this directive',
   },
   {
     name: 'gopher-enabled',
     default: 'no',
     ...yesNo,
-    instead: 'there is no Gopher server; remove this directive',
+    advice: 'there is no Gopher server; remove this directive',
   },
   {
     name: 'loadmodule',
     default: '',
     startOnly: true,
     ...present,
-    instead:
+    advice:
       'modules cannot be loaded; remove this directive if no client needs the module commands',
   },
   {
@@ -357,6 +370,6 @@ export const unkeptDirectives: readonly UnkeptDirective[] = [
     default: '',
     startOnly: true,
     ...present,
-    instead: 'Sentinel is not needed, because clients can reconnect to any other node of the ring',
+    advice: 'Sentinel is not needed, because clients can reconnect to any other node of the ring',
   },
 ];

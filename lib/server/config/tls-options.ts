@@ -7,71 +7,73 @@ import { encodeLossless } from '../../base/byte-text.ts';
 import type { TlsOptions } from '../clients/listeners.ts';
 import { type Config, ConfigError } from './config.ts';
 import { CaDirectory, isCertificate, parseBundle } from './tls-authorities.ts';
-import { greetings } from './tls-directives.ts';
+import { tlsHandshakeDirectives } from './tls-directives.ts';
 
 /**
  * Makes CONFIG SET validate changes to the TLS handshake directives, and calls `onChange` after
  * each change.
  */
-export function followTls(config: Config, changed: () => void): void {
-  for (const { name } of greetings) {
-    config.guard(name, (text) => {
+export function watchTlsConfig(config: Config, onChange: () => void): void {
+  for (const { name } of tlsHandshakeDirectives) {
+    config.addValidator(name, (text) => {
       try {
-        tlsOptions({ text, home: config.home });
+        loadTlsOptions({ text, baseDirectory: config.baseDirectory });
         return undefined;
       } catch (error) {
         return error instanceof Error ? error.message : String(error);
       }
     });
-    config.onChange(name, changed);
+    config.onChange(name, onChange);
   }
 }
 
 /**
  * Reads the certificate, key and CA files. Throws a `ConfigError` if they are missing or invalid.
  */
-export function tlsOptions(config: Pick<Config, 'home' | 'text'>): TlsOptions {
+export function loadTlsOptions(config: Pick<Config, 'baseDirectory' | 'text'>): TlsOptions {
   const text = (name: string): string => config.text(name);
-  const at = (path: string): string => resolve(config.home, path);
+  const resolvePath = (path: string): string => resolve(config.baseDirectory, path);
   const read = (name: string): Buffer | undefined => {
     const path = text(name);
     return path === ''
       ? undefined
-      : orConfigError(name, () => readFileSync(encodeLossless(at(path))));
+      : orConfigError(name, () => readFileSync(encodeLossless(resolvePath(path))));
   };
-  const needed = (name: string): Buffer => {
+  const readRequired = (name: string): Buffer => {
     const bytes = read(name);
     if (bytes === undefined) throw new ConfigError(`tls-port requires ${name}`);
     return bytes;
   };
-  const isAsked = text('tls-auth-clients') !== 'no';
+  const requestsClientCert = text('tls-auth-clients') !== 'no';
   const caPath = text('tls-ca-cert-dir');
   const directory =
-    caPath === '' ? undefined : orConfigError('tls-ca-cert-dir', () => new CaDirectory(at(caPath)));
+    caPath === ''
+      ? undefined
+      : orConfigError('tls-ca-cert-dir', () => new CaDirectory(resolvePath(caPath)));
   const bundle = read('tls-ca-cert-file');
   const bundled = bundle ? orConfigError('tls-ca-cert-file', () => parseBundle(bundle)) : [];
   const roots = (): Buffer[] => [...bundled, ...(directory?.certificates ?? [])];
-  if (isAsked && bundle === undefined && directory === undefined) {
+  if (requestsClientCert && bundle === undefined && directory === undefined) {
     throw new ConfigError(
       'tls-port requires tls-ca-cert-file or tls-ca-cert-dir to verify client ' +
         'certificates; set one of them, or set tls-auth-clients no',
     );
   }
   const accepted = text('tls-protocols').split(' ') as SecureVersion[];
-  const [cert, key] = [needed('tls-cert-file'), needed('tls-key-file')];
+  const [cert, key] = [readRequired('tls-cert-file'), readRequired('tls-key-file')];
   const options: TlsOptions = {
     cert,
     // Decrypted here because a TLS context accepts only passphrases in UTF-8.
-    key: privateKeyFor(cert, key, text('tls-key-file-pass')).export({
+    key: loadPrivateKey(cert, key, text('tls-key-file-pass')).export({
       type: 'pkcs8',
       format: 'pem',
     }),
     secureOptions: secureOptions(accepted, text('tls-session-caching') === 'yes'),
     sessionTimeout: Number(text('tls-session-cache-timeout')),
-    ciphers: ciphersOf(text('tls-ciphersuites'), text('tls-ciphers')),
+    ciphers: buildCipherList(text('tls-ciphersuites'), text('tls-ciphers')),
     honorCipherOrder: text('tls-prefer-server-ciphers') === 'yes',
     dhparam: read('tls-dh-params-file') ?? 'auto',
-    requestCert: isAsked,
+    requestCert: requestsClientCert,
     rejectUnauthorized: text('tls-auth-clients') === 'yes',
     // Set even when empty, or Node.js would trust its built-in public CAs.
     ca: roots(),
@@ -93,7 +95,7 @@ export function tlsOptions(config: Pick<Config, 'home' | 'text'>): TlsOptions {
  * the file, and it accepts an RSA certificate with a key of another type, after which every
  * handshake fails.
  */
-function privateKeyFor(cert: Buffer, key: Buffer, passphrase: string): KeyObject {
+function loadPrivateKey(cert: Buffer, key: Buffer, passphrase: string): KeyObject {
   if (!isCertificate(cert)) throw new ConfigError('tls-cert-file: no PEM certificate found');
   let privateKey: KeyObject;
   try {
@@ -125,12 +127,12 @@ function secureOptions(accepted: readonly SecureVersion[], allowsResumption: boo
  * Combines the TLS 1.3 suites and the older ciphers, because Node.js takes a single list for all
  * versions.
  */
-function ciphersOf(suites: string, older: string): string {
-  const usual = DEFAULT_CIPHERS.split(':');
+function buildCipherList(suites: string, older: string): string {
+  const defaults = DEFAULT_CIPHERS.split(':');
   const isSuite = (name: string): boolean => name.startsWith('TLS_');
   return [
-    suites || usual.filter(isSuite).join(':'),
-    older || usual.filter((name) => !isSuite(name)).join(':'),
+    suites || defaults.filter(isSuite).join(':'),
+    older || defaults.filter((name) => !isSuite(name)).join(':'),
   ].join(':');
 }
 

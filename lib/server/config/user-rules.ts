@@ -12,7 +12,7 @@ import {
   joinSelectors,
 } from '../../redis/acl/rights.ts';
 import { hasSpaces } from '../../redis/acl/selector.ts';
-import type { Kind } from './values.ts';
+import type { DirectiveValueType } from './values.ts';
 
 const sha256 = (text: string): string => createHash('sha256').update(text, 'latin1').digest('hex');
 
@@ -21,34 +21,34 @@ const terms: AclRuleContext = { catalogue: aclCatalogue, sha256, allChannels: fa
 const latin1 = (word: string): string => encodeLossless(word).toString('latin1');
 
 /** Returns an error message if the line is invalid. The message never contains a password. */
-function faultOf(line: readonly string[]): string | undefined {
+function validateUserLine(line: readonly string[]): string | undefined {
   const [name = '', ...words] = line.map(latin1);
   if (line.length === 0 || hasSpaces(name)) return 'a user needs a name without spaces';
   const { rules, unclosed } = joinSelectors(words);
   if (unclosed !== undefined) return `unmatched parenthesis in the rules of user ${name}`;
-  let fault: string | undefined;
-  applyAclRules(defaultPermissions(terms), rules, terms, (refused, reason) => {
-    const shown = /^[-+]/.test(refused) ? ` '${refused}'` : '';
-    fault ??= `invalid rule${shown} for user ${name}: ${reason}`;
+  let error: string | undefined;
+  applyAclRules(defaultPermissions(terms), rules, terms, (invalidRule, reason) => {
+    const shown = /^[-+]/.test(invalidRule) ? ` '${invalidRule}'` : '';
+    error ??= `invalid rule${shown} for user ${name}: ${reason}`;
   });
-  return fault;
+  return error;
 }
 
 /**
  * Converts a `>password` or `<password` rule to its hashed form. Unlike a password, a hash cannot
  * contain spaces.
  */
-function withoutPassword(word: string): string {
+function hashPasswordRule(word: string): string {
   const sign = { '>': '#', '<': '!' }[word[0] ?? ''];
   return sign === undefined ? word : sign + sha256(latin1(word.slice(1)));
 }
 
 /** Users are stored one to a line, so a line feed inside a selector becomes a tab. */
 function storedLine([name, ...rules]: readonly string[]): string {
-  return [name, ...rules.map(withoutPassword)].join(' ').replaceAll('\n', '\t');
+  return [name, ...rules.map(hashPasswordRule)].join(' ').replaceAll('\n', '\t');
 }
 
-export const userRules: Kind = {
-  parse: (line) => (faultOf(line) === undefined ? storedLine(line) : undefined),
-  expects: (line) => Buffer.from(faultOf(line) ?? '', 'latin1').toString(),
+export const userRules: DirectiveValueType = {
+  parse: (line) => (validateUserLine(line) === undefined ? storedLine(line) : undefined),
+  expects: (line) => Buffer.from(validateUserLine(line) ?? '', 'latin1').toString(),
 };

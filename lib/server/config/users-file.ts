@@ -3,16 +3,16 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { encodeLossless } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { AclFile } from '../../commands/session/users.ts';
-import { inBytes } from './conf-text.ts';
+import { normalizeFileEncoding } from './conf-text.ts';
 import { type Config, ConfigError } from './config.ts';
-import { fileOf } from './data-directory.ts';
+import { resolveDirectivePath } from './data-directory.ts';
 import { replaceFile } from './replace-file.ts';
 
 /**
  * Returns undefined if `aclfile` is not set. Throws a `ConfigError` if the configuration has both
  * `aclfile` and `user` lines.
  */
-export function usersFile(config: Config): AclFile | undefined {
+export function openAclFile(config: Config): AclFile | undefined {
   const name = config.text('aclfile');
   if (name === '') return undefined;
   if (config.text('user') !== '') {
@@ -20,12 +20,12 @@ export function usersFile(config: Config): AclFile | undefined {
       'aclfile and user directives cannot be combined; define all users in one place',
     );
   }
-  const path = fileOf(config, 'aclfile');
+  const path = resolveDirectivePath(config, 'aclfile');
   return {
     path: name,
     read: () =>
       orRedisError(`Error loading ACLs, opening file '${name}'`, () =>
-        inBytes(readFileSync(encodeLossless(path))),
+        normalizeFileEncoding(readFileSync(encodeLossless(path))),
       ),
     write: (bytes) =>
       orRedisError('Error saving ACLs', () =>
@@ -34,11 +34,11 @@ export function usersFile(config: Config): AclFile | undefined {
   };
 }
 
-function orRedisError<T>(what: string, run: () => T): T {
+function orRedisError<T>(context: string, run: () => T): T {
   try {
     return run();
   } catch (error) {
     if (!(error instanceof Error && 'syscall' in error)) throw error;
-    throw new RedisError(`ERR ${what}: ${error.message.replace(/^\w+: |,.*$/gs, '')}`);
+    throw new RedisError(`ERR ${context}: ${error.message.replace(/^\w+: |,.*$/gs, '')}`);
   }
 }

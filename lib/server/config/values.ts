@@ -6,21 +6,21 @@ import { isKnownLocale } from '../../base/collation.ts';
 import { parseInteger, parseSize } from '../../base/units.ts';
 import { standardEventClasses } from '../../commands/notifications/notifier.ts';
 
-export interface Kind {
+export interface DirectiveValueType {
   /** Returns the canonical form of the value, or undefined if it is invalid. */
   readonly parse: (words: readonly string[]) => string | undefined;
   /** The error message for an invalid value, or a function that derives it from the arguments. */
   readonly expects: string | ((words: readonly string[]) => string);
 }
 
-const one =
-  (read: (word: string) => string | undefined): Kind['parse'] =>
+const singleArgument =
+  (read: (word: string) => string | undefined): DirectiveValueType['parse'] =>
   (words) =>
     words.length === 1 ? read(words[0] ?? '') : undefined;
 
-export function integer(low: number, high: number): Kind {
+export function integer(low: number, high: number): DirectiveValueType {
   return {
-    parse: one((word) => {
+    parse: singleArgument((word) => {
       const value = parseInteger(word);
       return value !== undefined && value >= low && value <= high ? String(value) : undefined;
     }),
@@ -28,9 +28,9 @@ export function integer(low: number, high: number): Kind {
   };
 }
 
-export function size(low: number, high: number): Kind {
+export function size(low: number, high: number): DirectiveValueType {
   return {
-    parse: one((word) => {
+    parse: singleArgument((word) => {
       const bytes = parseSize(word);
       return bytes !== undefined && bytes >= low && bytes <= high ? String(bytes) : undefined;
     }),
@@ -38,9 +38,9 @@ export function size(low: number, high: number): Kind {
   };
 }
 
-export function choice(...options: readonly string[]): Kind {
+export function choice(...options: readonly string[]): DirectiveValueType {
   return {
-    parse: one((word) => options.find((option) => option === word.toLowerCase())),
+    parse: singleArgument((word) => options.find((option) => option === word.toLowerCase())),
     expects:
       options.length === 2 && options[0] === 'yes'
         ? "argument must be 'yes' or 'no'"
@@ -48,71 +48,74 @@ export function choice(...options: readonly string[]): Kind {
   };
 }
 
-export const yesNo: Kind = choice('yes', 'no');
+export const yesNo: DirectiveValueType = choice('yes', 'no');
 
-export const word: Kind = { parse: one((text) => text), expects: 'argument must be one word' };
+export const word: DirectiveValueType = {
+  parse: singleArgument((text) => text),
+  expects: 'argument must be one word',
+};
 
-export const fileName: Kind = {
-  parse: one((text) => (text === '' || /[/\\]/.test(text) ? undefined : text)),
+export const fileName: DirectiveValueType = {
+  parse: singleArgument((text) => (text === '' || /[/\\]/.test(text) ? undefined : text)),
   expects: "can't be a path, just a filename",
 };
 
-const hostLengthMax = 255;
+const maxHostLength = 255;
 
-export const hostname: Kind = {
-  parse: one((text) =>
-    text.length <= hostLengthMax && /^[a-z\d.-]*$/i.test(text) ? text : undefined,
+export const hostname: DirectiveValueType = {
+  parse: singleArgument((text) =>
+    text.length <= maxHostLength && /^[a-z\d.-]*$/i.test(text) ? text : undefined,
   ),
   expects: ([text = '']) =>
-    text.length > hostLengthMax
-      ? `Hostnames must be less than ${hostLengthMax + 1} characters`
+    text.length > maxHostLength
+      ? `Hostnames must be less than ${maxHostLength + 1} characters`
       : 'Hostnames may only contain alphanumeric characters, hyphens or dots',
 };
 
 /** An IP address or a name. Excludes the characters that delimit fields in CLUSTER NODES. */
-export const hostAddress: Kind = {
-  parse: one((text) =>
-    text.length > hostLengthMax || /[\s\p{Cc},@]/u.test(text) ? undefined : text,
+export const hostAddress: DirectiveValueType = {
+  parse: singleArgument((text) =>
+    text.length > maxHostLength || /[\s\p{Cc},@]/u.test(text) ? undefined : text,
   ),
-  expects: `argument must be an IP address or a hostname of at most ${hostLengthMax} characters`,
+  expects: `argument must be an IP address or a hostname of at most ${maxHostLength} characters`,
 };
 
-export const locale: Kind = {
-  parse: one((text) => (isKnownLocale(text) ? text : undefined)),
+export const locale: DirectiveValueType = {
+  parse: singleArgument((text) => (isKnownLocale(text) ? text : undefined)),
   expects: 'Invalid locale name',
 };
 
 /** Any number of percentiles. Like Redis, prints them with at most six decimals. */
-export const percentiles: Kind = {
+export const percentiles: DirectiveValueType = {
   parse: (items) => {
-    const values = decimalsIn(items);
+    const values = parseDecimals(items);
     if (!values.every((value) => value >= 0 && value <= 100)) return undefined;
     return values.map((value) => Number(value.toFixed(6))).join(' ');
   },
   expects: (items) =>
-    decimalsIn(items).some(Number.isNaN)
+    parseDecimals(items).some(Number.isNaN)
       ? 'Invalid latency-tracking-info-percentiles parameters'
       : 'latency-tracking-info-percentiles parameters should sit between [0.0,100.0]',
 };
 
 /** Returns NaN for each word that is not a decimal number. */
-function decimalsIn(items: readonly string[]): readonly number[] {
+function parseDecimals(items: readonly string[]): readonly number[] {
   const texts = items.join(' ').match(/\S+/g) ?? [];
   return texts.map((text) => (/^[\d.e+-]+$/i.test(text) ? Number(text) : Number.NaN));
 }
 
 /** File permissions in octal. */
-export const permissions: Kind = {
-  parse: one((text) => (/^0*[0-7]{1,3}$/.test(text) ? text : undefined)),
+export const permissions: DirectiveValueType = {
+  parse: singleArgument((text) => (/^0*[0-7]{1,3}$/.test(text) ? text : undefined)),
   expects: 'argument must be three octal digits',
 };
 
-export const words: Kind = {
+export const words: DirectiveValueType = {
   parse: (list) => list.join(' '),
   expects: 'arguments must be a list of words',
 };
 
-export const addresses: Kind = {
+export const addresses: DirectiveValueType = {
   parse: (items) =>
     items
       .join(',')
@@ -123,16 +126,16 @@ export const addresses: Kind = {
 };
 
 /** N, R and W, such as `3 2 2`. R and W must be between 1 and N. */
-export const quorum: Kind = {
+export const quorum: DirectiveValueType = {
   parse: (items) => {
     const [n = 0, r = 0, w = 0] = items.map((item) => parseInteger(item) ?? 0);
-    const legal = items.length === 3 && n <= 15 && r >= 1 && w >= 1 && r <= n && w <= n;
-    return legal ? `${n} ${r} ${w}` : undefined;
+    const isValid = items.length === 3 && n <= 15 && r >= 1 && w >= 1 && r <= n && w <= n;
+    return isValid ? `${n} ${r} ${w}` : undefined;
   },
   expects: 'arguments must be N R W, with R and W between 1 and N, and N at most 15',
 };
 
-export const databaseQuorum: Kind = {
+export const databaseQuorum: DirectiveValueType = {
   parse: (items) => {
     const numbers = items.map((item) => parseInteger(item) ?? -1);
     if (items.join('') === '') return '';
@@ -142,8 +145,8 @@ export const databaseQuorum: Kind = {
   expects: 'arguments must be DB R W',
 };
 
-export const powerOfTwo: Kind = {
-  parse: one((text) => {
+export const powerOfTwo: DirectiveValueType = {
+  parse: singleArgument((text) => {
     const value = parseInteger(text) ?? 0;
     return value >= 1 && value <= 16384 && Number.isInteger(Math.log2(value)) ? text : undefined;
   }),
@@ -154,16 +157,16 @@ export const powerOfTwo: Kind = {
  * One or more groups of client class, hard limit, soft limit and seconds allowed above the soft
  * limit, such as `normal 1gb 64mb 60`.
  */
-export const outputLimit: Kind = {
+export const outputLimit: DirectiveValueType = {
   parse: (items) => {
-    if (outputLimitFault(items) !== undefined) return undefined;
+    if (validateOutputLimit(items) !== undefined) return undefined;
     return items.map((item, at) => (at % 4 === 0 ? clientClass(item) : parseSize(item))).join(' ');
   },
-  expects: (items) => outputLimitFault(items) ?? '',
+  expects: (items) => validateOutputLimit(items) ?? '',
 };
 
 /** Returns Redis' error message if the limits are invalid, and otherwise undefined. */
-function outputLimitFault(items: readonly string[]): string | undefined {
+function validateOutputLimit(items: readonly string[]): string | undefined {
   if (items.length === 0 || items.length % 4 !== 0) {
     return 'Wrong number of arguments in buffer limit configuration.';
   }
@@ -183,8 +186,8 @@ function outputLimitFault(items: readonly string[]): string | undefined {
 /** Keyspace event classes, in the order in which Redis prints them. */
 const eventLetters = `${standardEventClasses}nKEm`;
 
-export const eventClasses: Kind = {
-  parse: one((text) => {
+export const eventClasses: DirectiveValueType = {
+  parse: singleArgument((text) => {
     const given = text.replaceAll('A', standardEventClasses);
     if ([...given].some((letter) => !eventLetters.includes(letter))) return undefined;
     const found = [...eventLetters].filter((letter) => given.includes(letter)).join('');
@@ -204,7 +207,7 @@ function clientClass(name: string): string | undefined {
   return clientClasses.get(name.toLowerCase());
 }
 
-export interface Directive extends Kind {
+export interface Directive extends DirectiveValueType {
   readonly name: string;
   /** Alternative or former names of the directive in Redis and Valkey. */
   readonly aliases?: readonly string[];
@@ -221,6 +224,6 @@ export interface Directive extends Kind {
   readonly startOnly?: true;
 }
 
-export interface OwnDirective extends Directive {
+export interface SupportedDirective extends Directive {
   readonly summary: string;
 }

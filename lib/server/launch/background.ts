@@ -8,46 +8,46 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { encodeLossless } from '../../base/byte-text.ts';
 import type { Log } from '../../base/runtime/ports.ts';
 import type { Config } from '../config/config.ts';
-import { fileOf } from '../config/data-directory.ts';
+import { resolveDirectivePath } from '../config/data-directory.ts';
 import { spawnWithArguments } from './arguments.ts';
 
-type News = { readonly fault?: string };
+type StartupResult = { readonly fault?: string };
 
 /**
  * Environment variable that marks the daemon process, which reports its startup result over IPC.
  */
 const marker = 'REDYNAMO_IN_BACKGROUND';
-const isInBackground = process.env[marker] !== undefined;
+const isDaemon = process.env[marker] !== undefined;
 
 /** True if `daemonize` is set and this process is not the daemon itself. */
-export function belongsInBackground(config: Config): boolean {
-  return config.flag('daemonize') && !isInBackground;
+export function shouldDaemonize(config: Config): boolean {
+  return config.flag('daemonize') && !isDaemon;
 }
 
-export function serveInBackground(args: readonly string[], complain: (text: string) => void): void {
+export function spawnDaemon(args: readonly string[], printError: (text: string) => void): void {
   const child = spawnWithArguments([...process.execArgv, ...process.argv.slice(1, 2)], args, {
     detached: true,
     env: { [marker]: 'yes' },
     outputs: ['ignore', 'ignore', 'ipc'],
   });
-  child.on('message', ({ fault }: News) => {
+  child.on('message', ({ fault }: StartupResult) => {
     if (fault === undefined) process.exit(0);
-    complain(fault);
+    printError(fault);
   });
   child.on('exit', (code) => process.exit(code ?? 1));
 }
 
 /** Sends the startup result to the waiting parent process, if there is one. */
-export function report(news: News): void {
-  if (!isInBackground || !process.connected) return;
-  process.send?.(news);
-  if (news.fault === undefined) process.disconnect();
+export function reportStartupResult(result: StartupResult): void {
+  if (!isDaemon || !process.connected) return;
+  process.send?.(result);
+  if (result.fault === undefined) process.disconnect();
 }
 
 /** Writes `pidfile` and removes it on exit. A failure is logged but does not prevent startup. */
 export function writePidFile(config: Config, log: Log): void {
   if (config.text('pidfile') === '') return;
-  const name = fileOf(config, 'pidfile');
+  const name = resolveDirectivePath(config, 'pidfile');
   try {
     writeFileSync(encodeLossless(name), `${process.pid}\n`);
     process.on('exit', () => rmSync(encodeLossless(name), { force: true }));

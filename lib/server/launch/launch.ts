@@ -23,14 +23,18 @@ import { ClientRegistry } from '../clients/client-registry.ts';
 import type { TlsOptions } from '../clients/listeners.ts';
 import { RespServer, type RespServerOptions } from '../clients/resp-server.ts';
 import { type Config, ConfigError } from '../config/config.ts';
-import { dataDirectory, fileOf, redisDataIn } from '../config/data-directory.ts';
-import { followTls, tlsOptions } from '../config/tls-options.ts';
-import { usersFile } from '../config/users-file.ts';
+import {
+  findRedisDataFiles,
+  resolveDataDirectory,
+  resolveDirectivePath,
+} from '../config/data-directory.ts';
+import { loadTlsOptions, watchTlsConfig } from '../config/tls-options.ts';
+import { openAclFile } from '../config/users-file.ts';
 import type { Node } from '../node/node.ts';
 import { peerTransportOptions } from '../node/peer-options.ts';
 import { Monitoring } from './monitoring.ts';
 import { ScratchNodes } from './scratch-nodes.ts';
-import { fitCache, fitMaxclients } from './system-limits.ts';
+import { capCacheBytes, capMaxclients } from './system-limits.ts';
 
 /**
  * Injected at build time, so that the version is also available when an application bundles this
@@ -42,7 +46,7 @@ export const version = typeof packageVersion === 'string' ? packageVersion : 'no
 /**
  * Events that the caller must handle: the executable exits, whereas an embedded server must not.
  */
-export interface Ends {
+export interface LifecycleHandlers {
   /** Called when a client sends SHUTDOWN. */
   shutdown(): void;
   /** Called when the node stopped in order to join another ring and then failed to restart. */
@@ -65,35 +69,41 @@ export interface LaunchedNode {
 export async function launch(
   config: Config,
   log: Log,
-  ends: Ends,
+  handlers: LifecycleHandlers,
   healthSocket?: string,
 ): Promise<LaunchedNode> {
-  logOddities(config, log);
-  const directory = dataDirectory(config);
-  fitMaxclients(config, maxOpenFiles(), log);
-  fitCache(config, systemMemoryLimit(), log);
+  logConfigWarnings(config, log);
+  const directory = resolveDataDirectory(config);
+  capMaxclients(config, maxOpenFiles(), log);
+  capCacheBytes(config, systemMemoryLimit(), log);
   const system = createRealSystem(log);
   const clients = new ClientRegistry();
   const pubsub = new PubSub();
-  const users = usersOf(config, system);
-  const facts = createProcessSampler();
+  const users = loadUsers(config, system);
+  const processInfo = createProcessSampler();
   let node: Node | undefined;
   let peerPort = 0;
   const monitoring = new Monitoring({ config, users, log, version });
 
   const dispatch = new SwitchingDispatch();
-  const ways = waysIn(config, monitoring);
-  const port = ways.port || ways.tls?.port || 0;
-  const around = { registry: clients, settings: config, users, system };
-  const server = new RespServer(dispatch, around, ways);
-  if (ways.tls !== undefined) followTls(config, () => server.renewTls());
+  const listenOptions = buildListenOptions(config, monitoring);
+  const port = listenOptions.port || listenOptions.tls?.port || 0;
+  const deps = { registry: clients, settings: config, users, system };
+  const server = new RespServer(dispatch, deps, listenOptions);
+  if (listenOptions.tls !== undefined) watchTlsConfig(config, () => server.renewTls());
   const startNode = async (): Promise<Node> => {
     const transport = new PeerTransport(new TcpSockets(log), system, peerTransportOptions(config));
 
-    const aof = new ScratchNodes(config, { directory, system, version, facts, storageAt });
+    const aof = new ScratchNodes(config, {
+      directory,
+      system,
+      version,
+      processInfo,
+      createStorage,
+    });
     const started = await aof.createOwner({
       system,
-      storage: storageAt(directory, system, config.flag('salvage')),
+      storage: createStorage(directory, system, config.flag('salvage')),
       transport,
       clients,
       traffic: clients,
@@ -101,12 +111,12 @@ export async function launch(
       users,
       version,
       clientPort: port || server.port,
-      process: () => ({ ...facts(), configFile: config.file }),
-      shutdown: () => ends.shutdown(),
+      process: () => ({ ...processInfo(), configFile: config.file }),
+      shutdown: () => handlers.shutdown(),
       restart: () =>
         switchToNextNode().then(
           () => monitoring.setNode(node),
-          (error: unknown) => ends.failed(error),
+          (error: unknown) => handlers.failed(error),
         ),
     });
     peerPort = transport.port;
@@ -131,9 +141,9 @@ export async function launch(
     await monitoring.listen(healthSocket);
     // With `port 0`, listen first, because the node announces its port to the ring at startup. No
     // client can know the port yet.
-    if (ways.port === 0) await server.listen();
+    if (listenOptions.port === 0) await server.listen();
     await switchToNextNode();
-    if (ways.port !== 0) await server.listen();
+    if (listenOptions.port !== 0) await server.listen();
     monitoring.setNode(node);
   } catch (error) {
     await stop();
@@ -149,8 +159,8 @@ export async function launch(
 }
 
 /** Loads the ACL users. Throws a `ConfigError` if their definitions are invalid. */
-function usersOf(config: Config, { hashes, log }: System): UserRegistry {
-  const file = usersFile(config);
+function loadUsers(config: Config, { hashes, log }: System): UserRegistry {
+  const file = openAclFile(config);
   try {
     const users = new UserRegistry(config, { hashes, log }, aclCatalogue, file);
     if (config.text('requirepass') !== '' && users.default.isPasswordless) {
@@ -169,12 +179,12 @@ function usersOf(config: Config, { hashes, log }: System): UserRegistry {
  * Returns the client listeners to open. As in Redis, `port 0` disables plain TCP if a TLS port or
  * Unix socket is configured.
  */
-function waysIn(config: Config, monitoring: Monitoring): RespServerOptions {
+function buildListenOptions(config: Config, monitoring: Monitoring): RespServerOptions {
   const port = config.number('port');
   const tlsPort = config.number('tls-port');
   const hasSocket = config.text('unixsocket') !== '';
   const loadTls = (): TlsOptions => {
-    const options = tlsOptions(config);
+    const options = loadTlsOptions(config);
     monitoring.tlsLoaded(options);
     return options;
   };
@@ -186,14 +196,14 @@ function waysIn(config: Config, monitoring: Monitoring): RespServerOptions {
     }),
     ...(hasSocket && {
       unixSocket: {
-        path: fileOf(config, 'unixsocket'),
+        path: resolveDirectivePath(config, 'unixsocket'),
         mode: Number.parseInt(config.text('unixsocketperm'), 8),
       },
     }),
   };
 }
 
-function storageAt(directory: string, system: System, salvages = false): BufferedStorage {
+function createStorage(directory: string, system: System, salvages = false): BufferedStorage {
   return new BufferedStorage(new LevelStorage(directory, system, { salvages }), system);
 }
 
@@ -201,11 +211,11 @@ function storageAt(directory: string, system: System, salvages = false): Buffere
  * Logs likely configuration mistakes: ignored directives, and Redis data files that will not be
  * loaded.
  */
-function logOddities(config: Config, log: Log): void {
-  const directives = config.givenWithoutEffect;
+function logConfigWarnings(config: Config, log: Log): void {
+  const directives = config.ignoredDirectiveNames;
   if (directives.length > 0)
     log.notice('ignoring directives that have no effect in Redynamo', { directives });
-  const files = redisDataIn(config);
+  const files = findRedisDataFiles(config);
   if (files.length === 0) return;
   log.warning(
     'dir contains Redis data files, which are not loaded automatically; run DYN.LOAD to ' +

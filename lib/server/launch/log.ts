@@ -4,11 +4,11 @@ import { LogFile } from '../../base/runtime/log-file.ts';
 import type { Log, LogLevel } from '../../base/runtime/ports.ts';
 import { LogRateLimiter } from '../../base/runtime/repetitions.ts';
 import { type Config, ConfigError } from '../config/config.ts';
-import { fileOf } from '../config/data-directory.ts';
+import { resolveDirectivePath } from '../config/data-directory.ts';
 
 export interface NodeLog extends Log {
   /** The error that currently prevents writing to the log, if any. */
-  readonly fault: Error | undefined;
+  readonly error: Error | undefined;
   close(): void;
 }
 
@@ -26,22 +26,22 @@ const descriptors = new Map<string, () => number>([
  * Error codes which mean that the `logfile` path is misconfigured. Other errors may be transient
  * and do not prevent startup.
  */
-const mistakes = new Set(['EACCES', 'EPERM', 'EISDIR', 'ENOTDIR', 'ENAMETOOLONG', 'ELOOP']);
+const invalidPathCodes = new Set(['EACCES', 'EPERM', 'EISDIR', 'ENOTDIR', 'ENAMETOOLONG', 'ELOOP']);
 
 /**
  * Opens `logfile`, or `defaultPath` if it is not set. Logging is disabled if both are empty. Throws
  * a `ConfigError` for an invalid path.
  */
-export function openLog(config: Config, otherwise: '/dev/stdout' | ''): NodeLog {
-  const name = config.text('logfile') || otherwise;
-  if (name === '') return { ...silentLog, fault: undefined, close: nothing };
+export function openLog(config: Config, defaultPath: '/dev/stdout' | ''): NodeLog {
+  const name = config.text('logfile') || defaultPath;
+  if (name === '') return { ...silentLog, error: undefined, close: noop };
 
-  const target = descriptors.get(name)?.() ?? fileOf(config, 'logfile');
+  const target = descriptors.get(name)?.() ?? resolveDirectivePath(config, 'logfile');
   const file = new LogFile(target, (lines) => log.warning('log lines were lost', { lines }));
   if (
     file.writeError !== undefined &&
     'code' in file.writeError &&
-    mistakes.has(String(file.writeError.code))
+    invalidPathCodes.has(String(file.writeError.code))
   ) {
     throw new ConfigError(`bad value for 'logfile': ${file.writeError.message}`);
   }
@@ -59,10 +59,10 @@ export function openLog(config: Config, otherwise: '/dev/stdout' | ''): NodeLog 
   config.onChange('loglevel', () => {
     logger.level = levelOf(config);
   });
-  const log = boundedLog(logger);
+  const log = createRateLimitedLog(logger);
   return {
     ...log,
-    get fault() {
+    get error() {
       return file.writeError;
     },
     close: () => file.close(),
@@ -74,22 +74,22 @@ function levelOf(config: Config): string {
   return level === 'nothing' ? 'silent' : level;
 }
 
-function nothing(): void {}
+function noop(): void {}
 
-const silentLog: Log = { debug: nothing, verbose: nothing, notice: nothing, warning: nothing };
+const silentLog: Log = { debug: noop, verbose: noop, notice: noop, warning: noop };
 
 /**
  * Rate-limits repeated notices and warnings. `debug` and `verbose` are not limited, because they
  * are enabled only on request.
  */
-function boundedLog(logger: Logger<LogLevel, true>): Log {
+function createRateLimitedLog(logger: Logger<LogLevel, true>): Log {
   const repetitions = new LogRateLimiter();
-  const at =
+  const logAt =
     (level: LogLevel) =>
     (message: string, fields: object = {}): void =>
       logger[level](fields, message);
-  const boundedAt = (level: 'notice' | 'warning') => {
-    const write = at(level);
+  const rateLimitedAt = (level: 'notice' | 'warning') => {
+    const write = logAt(level);
     return (message: string, fields?: object): void => {
       for (const { text, lines } of repetitions.rollPeriod(performance.now())) {
         logger.warning({ line: text, lines }, 'suppressed repeated log messages');
@@ -98,9 +98,9 @@ function boundedLog(logger: Logger<LogLevel, true>): Log {
     };
   };
   return {
-    debug: at('debug'),
-    verbose: at('verbose'),
-    notice: boundedAt('notice'),
-    warning: boundedAt('warning'),
+    debug: logAt('debug'),
+    verbose: logAt('verbose'),
+    notice: rateLimitedAt('notice'),
+    warning: rateLimitedAt('warning'),
   };
 }

@@ -7,7 +7,7 @@ import { performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 import type { Log } from '../../base/runtime/ports.ts';
 import type { UserRegistry } from '../../commands/session/users.ts';
-import { isDenied } from '../clients/admission.ts';
+import { isDeniedByProtectedMode } from '../clients/admission.ts';
 import type { TlsOptions } from '../clients/listeners.ts';
 import type { Config } from '../config/config.ts';
 import type { HttpListener } from '../monitoring/http-server.ts';
@@ -79,7 +79,7 @@ export class Monitoring implements Monitored {
 
   isProtected(): boolean {
     const { config, users } = this.#dependencies;
-    return isDenied(config, !users.default.rights.nopass);
+    return isDeniedByProtectedMode(config, !users.default.rights.nopass);
   }
 
   async snapshot(): Promise<Snapshot> {

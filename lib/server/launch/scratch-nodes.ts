@@ -24,13 +24,13 @@ import {
 import type { Storage } from '../../storage/engine/storage.ts';
 import { ClientRegistry } from '../clients/client-registry.ts';
 import { Config } from '../config/config.ts';
-import { createNode, type Node, type NodePorts } from '../node/node.ts';
+import { createNode, type Node, type NodeDeps } from '../node/node.ts';
 import { peerTransportOptions } from '../node/peer-options.ts';
 
-export interface ScratchHost extends Pick<NodePorts, 'system' | 'version'> {
+export interface ScratchHost extends Pick<NodeDeps, 'system' | 'version'> {
   readonly directory: string;
-  facts(): ProcessStats;
-  storageAt(directory: string, system: System): Storage;
+  processInfo(): ProcessStats;
+  createStorage(directory: string, system: System): Storage;
 }
 
 const inheritedDirectives = [
@@ -68,8 +68,8 @@ export class ScratchNodes implements AofSupport {
   }
 
   /** Creates the real node. Stopping it also aborts a replay in progress. */
-  async createOwner(ports: NodePorts): Promise<Node> {
-    const node = await createNode(this.#config, { ...ports, aof: this });
+  async createOwner(deps: NodeDeps): Promise<Node> {
+    const node = await createNode(this.#config, { ...deps, aof: this });
     // Only now that the node holds the lock on `dir` is it safe to clean up after a crash.
     await removeDirectory(this.#path).catch(noop);
     return { ...node, stop: () => this.#close().then(() => node.stop()) };
@@ -87,8 +87,8 @@ export class ScratchNodes implements AofSupport {
     if (this.#node !== undefined)
       throw new RedisError('ERR an append-only file is already being loaded');
     const config = new Config();
-    for (const name of inheritedDirectives) config.give(name, [this.#config.text(name)]);
-    config.give('appendfsync', ['no']);
+    for (const name of inheritedDirectives) config.applyDirective(name, [this.#config.text(name)]);
+    config.applyDirective('appendfsync', ['no']);
     this.#stopped = undefined;
     this.#node = removeDirectory(this.#path).then(() => this.#start(config, commands));
     try {
@@ -121,13 +121,13 @@ export class ScratchNodes implements AofSupport {
   }
 
   #start(config: Config, commands: readonly Command[]): Promise<Node> {
-    const { version, facts, storageAt } = this.#host;
+    const { version, processInfo, createStorage } = this.#host;
     const system = { ...this.#host.system, log: scratchLog(this.#host.system.log) };
     const clients = new ClientRegistry();
     return createNode(config, {
       system,
       commands,
-      storage: storageAt(this.#path, system),
+      storage: createStorage(this.#path, system),
       transport: new PeerTransport(noSockets, system, peerTransportOptions(config)),
       clients,
       traffic: clients,
@@ -135,7 +135,7 @@ export class ScratchNodes implements AofSupport {
       users: new UserRegistry(config, system, aclCatalogue, undefined),
       version,
       clientPort: config.number('port'),
-      process: () => ({ ...facts(), configFile: '' }),
+      process: () => ({ ...processInfo(), configFile: '' }),
       shutdown: noop,
       restart: async () => {},
     });

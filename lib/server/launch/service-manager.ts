@@ -5,13 +5,13 @@
 import { spawn } from 'node:child_process';
 import type { Log } from '../../base/runtime/ports.ts';
 
-export function tellServiceManager(state: 'READY=1' | 'STOPPING=1', log: Log): void {
+export function notifyServiceManager(state: 'READY=1' | 'STOPPING=1', log: Log): void {
   if (process.env['NOTIFY_SOCKET'] === undefined) return;
-  const complain = (reason: string): void =>
+  const warn = (reason: string): void =>
     log.warning('failed to notify the service manager', { state, reason });
   const child = spawn('systemd-notify', [state], { stdio: 'ignore' });
-  child.on('error', ({ message }) => complain(message));
+  child.on('error', ({ message }) => warn(message));
   child.on('exit', (code) => {
-    if (code !== 0) complain(`systemd-notify exited with code ${code}`);
+    if (code !== 0) warn(`systemd-notify exited with code ${code}`);
   });
 }

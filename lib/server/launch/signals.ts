@@ -6,7 +6,7 @@
 import { close as closeDebugger, url as debuggerUrl } from 'node:inspector';
 import { isatty } from 'node:tty';
 
-export interface Answers {
+export interface SignalHandlers {
   /** Shuts down gracefully. */
   stop(signal: NodeJS.Signals): void;
   /** Logs the signal. Writing a line also reopens the log file if it has been rotated. */
@@ -14,7 +14,7 @@ export interface Answers {
   ignore(): void;
 }
 
-const kinds: { readonly [signal in NodeJS.Signals]?: keyof Answers } = {
+const signalActions: { readonly [signal in NodeJS.Signals]?: keyof SignalHandlers } = {
   SIGTERM: 'stop',
   SIGINT: 'stop',
   SIGQUIT: 'stop',
@@ -33,19 +33,22 @@ const kinds: { readonly [signal in NodeJS.Signals]?: keyof Answers } = {
 };
 
 /** The active handlers. Until the server installs its own, a stop signal exits immediately. */
-let current: Answers = { stop: () => process.exit(0), log: () => {}, ignore: () => {} };
+let current: SignalHandlers = { stop: () => process.exit(0), log: () => {}, ignore: () => {} };
 
-export function awaitSignals(): void {
-  for (const [signal, kind] of Object.entries(kinds) as [NodeJS.Signals, keyof Answers][]) {
+export function listenForSignals(): void {
+  for (const [signal, action] of Object.entries(signalActions) as [
+    NodeJS.Signals,
+    keyof SignalHandlers,
+  ][]) {
     // With a TTOU handler, a background write to a terminal in `tostop` mode would be retried
     // forever.
     if (signal === 'SIGTTOU' && (isatty(1) || isatty(2))) continue;
-    process.on(signal, () => current[kind](signal));
+    process.on(signal, () => current[action](signal));
   }
 }
 
-export function answerSignals(answers: Answers): void {
-  current = answers;
+export function setSignalHandlers(handlers: SignalHandlers): void {
+  current = handlers;
   // Node.js starts its inspector if USR1 arrives before our handler is installed. Close it, because
   // other local users could run code through it.
   const options = `${process.execArgv} ${process.env['NODE_OPTIONS']}`;

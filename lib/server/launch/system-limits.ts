@@ -14,10 +14,10 @@ import type { Config } from '../config/config.ts';
  * Descriptors reserved for Node.js, the storage engine and its compactions, and connections to
  * about fifty peers.
  */
-const ownFiles = 128;
+const reservedDescriptors = 128;
 
 /** Memory reserved for Node.js, the storage engine and in-flight requests. */
-const ownMemoryBytes = 192 * 1024 * 1024;
+const reservedMemoryBytes = 192 * 1024 * 1024;
 
 /**
  * Bytes of memory needed per byte of `cache-bytes`, allowing for records, collections, collection
@@ -29,40 +29,40 @@ const memoryPerCacheByte = 2;
  * Returns the number of clients that the open file limit allows. Clients get half of a very low
  * limit.
  */
-function clientsWithin(openFilesMax: number): number {
-  return Math.max(1, openFilesMax - Math.min(ownFiles, Math.ceil(openFilesMax / 2)));
+function clientsWithin(maxOpenFiles: number): number {
+  return Math.max(1, maxOpenFiles - Math.min(reservedDescriptors, Math.ceil(maxOpenFiles / 2)));
 }
 
 /** Caps `maxclients` to fit the open file limit and makes CONFIG SET reject higher values. */
-export function fitMaxclients(config: Config, openFilesMax: number, log: Log): void {
-  const most = clientsWithin(openFilesMax);
+export function capMaxclients(config: Config, maxOpenFiles: number, log: Log): void {
+  const limit = clientsWithin(maxOpenFiles);
   const wanted = config.number('maxclients');
-  if (wanted > most) {
-    config.set([['maxclients', String(most)]]);
+  if (wanted > limit) {
+    config.set([['maxclients', String(limit)]]);
     log.warning('maxclients was reduced to fit the open file limit (ulimit -n)', {
-      maxclients: most,
+      maxclients: limit,
       wanted,
-      openFilesMax,
+      openFilesMax: maxOpenFiles,
     });
   }
   const refusal = 'The operating system is not able to handle the specified number of clients';
-  config.guard('maxclients', (text) =>
-    Number(text('maxclients')) > most ? `${refusal}, try with ${most}` : undefined,
+  config.addValidator('maxclients', (text) =>
+    Number(text('maxclients')) > limit ? `${refusal}, try with ${limit}` : undefined,
   );
 }
 
 /**
  * Caps `cache-bytes` to fit the available memory. The cap is never below a quarter of that memory.
  */
-export function fitCache(config: Config, memoryMaxBytes: number, log: Log): void {
-  const fitting = (memoryMaxBytes - ownMemoryBytes) / memoryPerCacheByte;
-  const most = Math.floor(Math.max(fitting, memoryMaxBytes / 4));
+export function capCacheBytes(config: Config, maxMemoryBytes: number, log: Log): void {
+  const fitting = (maxMemoryBytes - reservedMemoryBytes) / memoryPerCacheByte;
+  const limit = Math.floor(Math.max(fitting, maxMemoryBytes / 4));
   const wanted = config.number('cache-bytes');
-  if (wanted <= most) return;
-  config.give('cache-bytes', [String(most)]);
+  if (wanted <= limit) return;
+  config.applyDirective('cache-bytes', [String(limit)]);
   log.warning('cache-bytes was reduced to fit the memory of this machine or container', {
-    cacheBytes: most,
+    cacheBytes: limit,
     wanted,
-    memoryMaxBytes,
+    memoryMaxBytes: maxMemoryBytes,
   });
 }

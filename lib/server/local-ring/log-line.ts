@@ -7,20 +7,20 @@
  */
 const levelWidth = 'verbose'.length;
 /** Fields that the start of the line already covers, and that are not printed as name=value. */
-const placed: ReadonlySet<string> = new Set(['level', 'time', 'pid', 'msg']);
+const prefixFields: ReadonlySet<string> = new Set(['level', 'time', 'pid', 'msg']);
 
-export function readableLine(node: string, line: string): string {
-  const entry = parsed(line);
+export function formatLogLine(node: string, line: string): string {
+  const entry = parseEntry(line);
   if (entry === undefined) return `${' '.repeat(13)}${' '.repeat(levelWidth)} ${node}  ${line}`;
   const fields = Object.entries(entry)
-    .filter(([name]) => !placed.has(name))
-    .map(([name, value]) => ` ${name}=${shown(value)}`);
+    .filter(([name]) => !prefixFields.has(name))
+    .map(([name, value]) => ` ${name}=${formatValue(value)}`);
   const level = text(entry['level']).padEnd(levelWidth);
   const time = text(entry['time']).slice(11, 23).padEnd(12);
   return `${time} ${level} ${node}  ${text(entry['msg'])}${fields.join('')}`;
 }
 
-function parsed(line: string): { readonly [name: string]: unknown } | undefined {
+function parseEntry(line: string): { readonly [name: string]: unknown } | undefined {
   if (!line.startsWith('{')) return undefined;
   try {
     const value: unknown = JSON.parse(line);
@@ -35,7 +35,7 @@ function text(value: unknown): string {
 }
 
 /** Formats a field value, quoting anything that could be mistaken for several fields. */
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   if (typeof value === 'string' && /^[^\s"=]+$/.test(value)) return value;
   return JSON.stringify(value) ?? 'undefined';
 }
@@ -49,7 +49,7 @@ export class LineSplitter {
     this.#onLine = onLine;
   }
 
-  take(chunk: string): void {
+  push(chunk: string): void {
     const lines = `${this.#rest}${chunk}`.split('\n');
     this.#rest = lines.pop() ?? '';
     for (const line of lines) this.#onLine(line);

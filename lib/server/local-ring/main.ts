@@ -8,13 +8,13 @@ import { existsSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ConfigError } from '../config/config.ts';
 import { takeArguments } from '../launch/arguments.ts';
-import { answerSignals, awaitSignals } from '../launch/signals.ts';
-import { readableLine } from './log-line.ts';
+import { listenForSignals, setSignalHandlers } from '../launch/signals.ts';
+import { formatLogLine } from './log-line.ts';
 import { NodeProcess } from './node-process.ts';
-import { type ClusterPlan, faultOfDirectories, host, planCluster, usage } from './plan.ts';
-import { isFree, seesAllUp } from './probe.ts';
+import { type ClusterPlan, host, planCluster, usage, validateNodeDirectories } from './plan.ts';
+import { isPortFree, seesAllMembersUp } from './probe.ts';
 
-const probeEveryMs = 100;
+const probeIntervalMs = 100;
 const entry = fileURLToPath(new URL('../main.js', import.meta.url));
 
 class Cluster {
@@ -29,10 +29,10 @@ class Cluster {
   }
 
   start(): void {
-    say(`starting ${this.#plan.nodes.length} nodes, data in ${this.#plan.dir}`);
+    print(`starting ${this.#plan.nodes.length} nodes, data in ${this.#plan.dir}`);
     const events = {
-      onLine: (node: NodeProcess, line: string) => say(readableLine(node.plan.name, line)),
-      onEnd: (node: NodeProcess, how: number | string) => this.#onEnd(node, how),
+      onLine: (node: NodeProcess, line: string) => print(formatLogLine(node.plan.name, line)),
+      onEnd: (node: NodeProcess, status: number | string) => this.#onExit(node, status),
     };
     this.#nodes = this.#plan.nodes.map((node) => new NodeProcess(node, entry, events));
     this.#awaitReady().catch(fail);
@@ -46,28 +46,28 @@ class Cluster {
   async #awaitReady(): Promise<void> {
     const { nodes, password } = this.#plan;
     for (const { port } of nodes) {
-      while (!(await seesAllUp(port, password, nodes.length))) {
+      while (!(await seesAllMembersUp(port, password, nodes.length))) {
         if (this.#isStopping) return;
-        await new Promise((resolve) => setTimeout(resolve, probeEveryMs));
+        await new Promise((resolve) => setTimeout(resolve, probeIntervalMs));
       }
     }
     this.#isReady = true;
-    say(readyText(this.#plan, this.#nodes));
+    print(readyText(this.#plan, this.#nodes));
   }
 
-  #onEnd(node: NodeProcess, how: number | string): void {
+  #onExit(node: NodeProcess, status: number | string): void {
     const { name } = node.plan;
     // A node that has not installed its signal handlers yet is terminated by SIGTERM directly.
-    const isClean = this.#isStopping && (how === 0 || how === 'SIGTERM');
-    if (!isClean) say(`${name} exited (${how}), pid ${node.pid}`);
+    const isClean = this.#isStopping && (status === 0 || status === 'SIGTERM');
+    if (!isClean) print(`${name} exited (${status}), pid ${node.pid}`);
     if (!isClean && this.#isStopping) this.#exitCode = 1;
     if (!this.#isReady && !this.#isStopping) {
       this.#exitCode = 1;
-      say(`the ring cannot start without ${name}; stopping the other nodes`);
+      print(`the ring cannot start without ${name}; stopping the other nodes`);
       this.stop();
     }
-    if (this.#nodes.some(({ hasEnded }) => !hasEnded)) return;
-    if (!this.#isStopping) say('all nodes have exited');
+    if (this.#nodes.some(({ hasExited }) => !hasExited)) return;
+    if (!this.#isStopping) print('all nodes have exited');
     process.exit(this.#isStopping ? this.#exitCode : 1);
   }
 }
@@ -86,7 +86,7 @@ function readyText({ nodes, seeds, dir }: ClusterPlan, started: readonly NodePro
   ].join('\n');
 }
 
-function say(text: string): void {
+function print(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
@@ -97,7 +97,7 @@ function fail(error: unknown): never {
 }
 
 /** Returns the names of the nodes that already have a data directory. */
-function nodesIn(dir: string): string[] {
+function listNodeDirectories(dir: string): string[] {
   return existsSync(dir) ? readdirSync(dir).filter((name) => /^n\d+$/.test(name)) : [];
 }
 
@@ -107,14 +107,14 @@ async function run(): Promise<void> {
     process.stdout.write(usage);
     return;
   }
-  const fault = faultOfDirectories(plan, nodesIn(plan.dir));
-  if (fault !== undefined) throw new ConfigError(fault);
+  const error = validateNodeDirectories(plan, listNodeDirectories(plan.dir));
+  if (error !== undefined) throw new ConfigError(error);
   for (const port of plan.nodes.flatMap((node) => [node.port, node.peerPort])) {
-    if (!(await isFree(port))) throw new ConfigError(`${host}:${port}: the port is in use`);
+    if (!(await isPortFree(port))) throw new ConfigError(`${host}:${port}: the port is in use`);
   }
   const cluster = new Cluster(plan);
-  awaitSignals();
-  answerSignals({
+  listenForSignals();
+  setSignalHandlers({
     stop: () => cluster.stop(),
     log: (signal) => {
       if (signal === 'SIGHUP') cluster.stop();

@@ -10,14 +10,14 @@ const stopTimeoutMs = 10_000;
 export interface NodeProcessEvents {
   onLine(node: NodeProcess, line: string): void;
   /** Called once, after the last log line. `status` is the exit code or the terminating signal. */
-  onEnd(node: NodeProcess, how: number | string): void;
+  onEnd(node: NodeProcess, status: number | string): void;
 }
 
 export class NodeProcess {
   readonly plan: NodePlan;
   readonly #child: ChildProcess;
-  #ended = false;
-  #killer: NodeJS.Timeout | undefined;
+  #exited = false;
+  #killTimer: NodeJS.Timeout | undefined;
 
   /** `entry` is the built main.js. */
   constructor(plan: NodePlan, entry: string, events: NodeProcessEvents) {
@@ -26,14 +26,14 @@ export class NodeProcess {
     this.#child = child;
     for (const stream of [child.stdout, child.stderr]) {
       const lines = new LineSplitter((line) => events.onLine(this, line));
-      stream?.setEncoding('utf8').on('data', (chunk: string) => lines.take(chunk));
+      stream?.setEncoding('utf8').on('data', (chunk: string) => lines.push(chunk));
       stream?.on('end', () => lines.finish());
     }
-    const end = (how: number | string): void => {
-      if (this.#ended) return;
-      this.#ended = true;
-      clearTimeout(this.#killer);
-      events.onEnd(this, how);
+    const end = (status: number | string): void => {
+      if (this.#exited) return;
+      this.#exited = true;
+      clearTimeout(this.#killTimer);
+      events.onEnd(this, status);
     };
     child.on('error', (error) => end(error.message));
     child.on('close', (code, signal) => end(code ?? signal ?? 'unknown'));
@@ -43,14 +43,14 @@ export class NodeProcess {
     return this.#child.pid ?? 0;
   }
 
-  get hasEnded(): boolean {
-    return this.#ended;
+  get hasExited(): boolean {
+    return this.#exited;
   }
 
   /** Stops the node gracefully, resuming it if it is suspended. Idempotent. */
   stop(): void {
-    if (this.#ended || this.#killer !== undefined) return;
-    this.#killer = setTimeout(() => this.#child.kill('SIGKILL'), stopTimeoutMs);
+    if (this.#exited || this.#killTimer !== undefined) return;
+    this.#killTimer = setTimeout(() => this.#child.kill('SIGKILL'), stopTimeoutMs);
     this.#child.kill('SIGTERM');
     this.#child.kill('SIGCONT');
   }

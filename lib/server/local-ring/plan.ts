@@ -29,16 +29,16 @@ export interface ClusterPlan {
 
 export const host = '127.0.0.1';
 
-const firstPortDefault = 7001;
+const defaultFirstPort = 7001;
 const peerPortOffset = 10_000;
 /** Maximum number of nodes in a local ring. */
-const nodesMax = 50;
+const maxNodes = 50;
 
 /**
  * Directives that the user may not pass, because the launcher either sets them or cannot support
  * them. For example, it reads the logs from standard output.
  */
-const own: ReadonlySet<string> = new Set([
+const reservedDirectives: ReadonlySet<string> = new Set([
   'announce-host',
   'announce-port',
   'bind',
@@ -66,24 +66,25 @@ A ring of NODES nodes on this machine: clients on ports 7001.., peers on 17001..
 export function planCluster(args: readonly string[]): ClusterPlan | undefined {
   const line = parseCommandLine(args);
   if (line.help) return undefined;
-  const count = nodesCount(line.file);
+  const count = parseNodeCount(line.file);
   const settings = new Config();
   const shared: string[] = [];
-  for (const [name, values] of line.given) {
+  for (const [name, values] of line.directives) {
     const directive = name.toLowerCase();
-    if (own.has(directive)) throw new ConfigError(`the cluster sets '${directive}' itself`);
-    const words = accepted(settings, directive, values);
+    if (reservedDirectives.has(directive))
+      throw new ConfigError(`the cluster sets '${directive}' itself`);
+    const words = validateDirective(settings, directive, values);
     if (directive !== 'port' && directive !== 'dir') shared.push(`--${directive}`, ...words);
   }
-  const firstPort = settings.isGiven('port') ? settings.number('port') : firstPortDefault;
+  const firstPort = settings.isExplicitlySet('port') ? settings.number('port') : defaultFirstPort;
   const lastPort = 65_535 - peerPortOffset - count + 1;
   if (firstPort < 1 || firstPort > lastPort) {
     throw new ConfigError(`--port must be between 1 and ${lastPort} for ${count} nodes`);
   }
-  return plan(count, firstPort, settings, shared);
+  return buildPlan(count, firstPort, settings, shared);
 }
 
-function plan(
+function buildPlan(
   count: number,
   firstPort: number,
   settings: Config,
@@ -96,13 +97,13 @@ function plan(
     const name = `n${index + 1}`;
     const peerPort = port + peerPortOffset;
     const nodeDir = `${dir}/${name}`;
-    const joined = count === 1 ? [] : ['--seeds', seeds];
-    const founder = count > 1 && index === 0 ? ['--bootstrap', 'yes'] : [];
+    const seedArgs = count === 1 ? [] : ['--seeds', seeds];
+    const bootstrapArgs = count > 1 && index === 0 ? ['--bootstrap', 'yes'] : [];
     const args = [
       ...['--node-name', name, '--bind', host, '--dir', nodeDir],
       ...['--port', String(port), '--peer-port', String(peerPort)],
-      ...joined,
-      ...founder,
+      ...seedArgs,
+      ...bootstrapArgs,
       ...shared,
     ];
     return { name, port, peerPort, dir: nodeDir, args };
@@ -110,38 +111,42 @@ function plan(
   return { dir, nodes, seeds, password: settings.text('requirepass') };
 }
 
-function nodesCount(text: string | undefined): number {
+function parseNodeCount(text: string | undefined): number {
   if (text === undefined)
     throw new ConfigError('missing number of nodes; for example: npm run cluster -- 3');
   const count = /^\d{1,3}$/.test(text) ? Number(text) : 0;
-  if (count >= 1 && count <= nodesMax) return count;
-  throw new ConfigError(`the number of nodes must be between 1 and ${nodesMax}, got '${text}'`);
+  if (count >= 1 && count <= maxNodes) return count;
+  throw new ConfigError(`the number of nodes must be between 1 and ${maxNodes}, got '${text}'`);
 }
 
 /**
  * Validates a directive and returns its arguments. A quoted value such as `"2 1 1"` is split into
  * words if it is not valid as a whole.
  */
-function accepted(settings: Config, directive: string, values: readonly string[]): string[] {
+function validateDirective(
+  settings: Config,
+  directive: string,
+  values: readonly string[],
+): string[] {
   const words = values.flatMap(splitAscii);
-  const ways = words.length === values.length ? [values] : [values, words];
-  let refusal: unknown;
-  for (const way of ways) {
+  const candidates = words.length === values.length ? [values] : [values, words];
+  let lastError: unknown;
+  for (const candidate of candidates) {
     try {
-      settings.give(directive, way);
-      return [...way];
+      settings.applyDirective(directive, candidate);
+      return [...candidate];
     } catch (error) {
-      refusal = error;
+      lastError = error;
     }
   }
-  throw refusal;
+  throw lastError;
 }
 
 /**
  * Returns an error message if the plan omits an existing member. Additional nodes are allowed and
  * join the ring. `present` lists the nodes that have data in the cluster directory.
  */
-export function faultOfDirectories(
+export function validateNodeDirectories(
   { dir, nodes }: ClusterPlan,
   present: readonly string[],
 ): string | undefined {

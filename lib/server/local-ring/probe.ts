@@ -6,10 +6,10 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { host } from './plan.ts';
 
-const answerTimeoutMs = 1000;
+const replyTimeoutMs = 1000;
 
 /** True if the port is free and this process may listen on it. */
-export async function isFree(port: number): Promise<boolean> {
+export async function isPortFree(port: number): Promise<boolean> {
   const server = createServer();
   try {
     server.listen(port, host);
@@ -26,24 +26,24 @@ export async function isFree(port: number): Promise<boolean> {
  * True if the node on this port has direct contact with `count` members. Gossip is not used,
  * because it may report members earlier.
  */
-export function seesAllUp(port: number, password: string, count: number): Promise<boolean> {
+export function seesAllMembersUp(port: number, password: string, count: number): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect({ host, port, timeout: answerTimeoutMs });
+    const socket = connect({ host, port, timeout: replyTimeoutMs });
     const settle = (found: boolean): void => {
       socket.destroy();
       resolve(found);
     };
-    let answer = '';
+    let reply = '';
     socket.setEncoding('latin1');
     socket.on('connect', () => {
-      if (password !== '') socket.write(request('AUTH', password));
-      socket.write(request('INFO', 'dynamo') + request('QUIT'));
+      if (password !== '') socket.write(encodeRequest('AUTH', password));
+      socket.write(encodeRequest('INFO', 'dynamo') + encodeRequest('QUIT'));
     });
     socket.on('data', (chunk: string) => {
-      answer += chunk;
+      reply += chunk;
       // An ACL error also counts as ready, because a node replies only once it has joined its ring.
-      const isSilent = /^-NO(?:AUTH|PERM) /m.test(answer);
-      if (isSilent || answer.includes(`\nmembers_up:${count}\r\n`)) settle(true);
+      const isDenied = /^-NO(?:AUTH|PERM) /m.test(reply);
+      if (isDenied || reply.includes(`\nmembers_up:${count}\r\n`)) settle(true);
     });
     socket.on('timeout', () => settle(false));
     socket.on('error', () => settle(false));
@@ -51,7 +51,7 @@ export function seesAllUp(port: number, password: string, count: number): Promis
   });
 }
 
-function request(...words: readonly string[]): string {
+function encodeRequest(...words: readonly string[]): string {
   const parts = words.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`);
   return `*${words.length}\r\n${parts.join('')}`;
 }

@@ -10,7 +10,7 @@ interface Sample {
   readonly labels: Readonly<Record<string, string | number>>;
 }
 
-export async function exposition(snapshot: Snapshot): Promise<{
+export async function renderMetrics(snapshot: Snapshot): Promise<{
   readonly type: string;
   readonly text: string;
 }> {
@@ -20,7 +20,7 @@ export async function exposition(snapshot: Snapshot): Promise<{
     const collected = metric.collect(snapshot);
     if (collected === undefined) continue;
     const series: readonly Series[] = typeof collected === 'number' ? [[collected]] : collected;
-    const values = series.flatMap((one) => samplesOf(metric, one));
+    const values = series.flatMap((entry) => samplesOf(metric, entry));
     const family = {
       name: metricPrefix + metric.name,
       help: metric.help,

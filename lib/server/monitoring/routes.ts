@@ -2,8 +2,8 @@
  * The HTTP routes for probes and for Prometheus. Probes read only state held in memory, so they
  * never wait for a peer or the disk.
  */
-import { protectedMode } from '../clients/admission.ts';
-import { exposition } from './exposition.ts';
+import { protectedModeMessage } from '../clients/admission.ts';
+import { renderMetrics } from './exposition.ts';
 import type { Snapshot } from './snapshot.ts';
 
 export interface Monitored {
@@ -44,7 +44,7 @@ export async function respond(request: HttpRequest, monitored: Monitored): Promi
   const [path = ''] = request.url.split('?');
   const route = routes.get(path.replace(/\/$/, ''));
   if (!route?.isPublic && !request.isLocal && monitored.isProtected()) {
-    return { status: 403, text: protectedMode };
+    return { status: 403, text: protectedModeMessage };
   }
   if (request.method !== 'GET' && request.method !== 'HEAD') {
     return { status: 405, headers: { allow: 'GET, HEAD' }, text: 'method not allowed' };
@@ -69,6 +69,6 @@ function health(monitored: Monitored): HttpResponse {
 }
 
 async function metrics(monitored: Monitored): Promise<HttpResponse> {
-  const { type, text } = await exposition(await monitored.snapshot());
+  const { type, text } = await renderMetrics(await monitored.snapshot());
   return { status: 200, headers: { 'content-type': type }, text };
 }

@@ -34,17 +34,18 @@ import type { Replica } from '../../storage/replica/replica.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
 import type { Coordination } from './coordination.ts';
-import { dynamoFields, persistenceFields } from './dynamo-info.ts';
-import type { Losses } from './losses.ts';
+import { dynamoInfoFields, persistenceInfoFields } from './dynamo-info.ts';
+import type { DataLossTracker } from './losses.ts';
 import type { Readiness } from './readiness.ts';
 
 /**
  * Maximum number of keys that are reconciled with their elements concurrently. A network partition
  * can leave thousands inconsistent.
  */
-const revivalsMax = 32;
+const maxConcurrentReconciliations = 32;
 
-type InfoSources = Parameters<typeof dynamoFields>[0] & Parameters<typeof persistenceFields>[0];
+type InfoSources = Parameters<typeof dynamoInfoFields>[0] &
+  Parameters<typeof persistenceInfoFields>[0];
 
 /** The components of the node that commands use, in addition to those that INFO reports on. */
 type Components = InfoSources & {
@@ -52,7 +53,7 @@ type Components = InfoSources & {
   readonly ringClock: RingClock;
   readonly config: Config;
   readonly store: Store;
-  readonly losses: Losses;
+  readonly losses: DataLossTracker;
   readonly libraryNames: LibraryNameStore;
   readonly longWaits: WaitTracker;
   readonly replica: Replica;
@@ -77,11 +78,19 @@ interface Host extends ConnectionsDeps, Omit<ServerDeps, 'runId' | 'timeUs'> {
  * Creates the dispatcher and connects it to the sweeper. Every owner detects that a key has
  * expired, but only its coordinator publishes the keyspace event.
  */
-export function dispatcherOf(components: Components, ports: Host, saves: SaveManager): Dispatcher {
+export function createDispatcher(
+  components: Components,
+  hostDeps: Host,
+  saves: SaveManager,
+): Dispatcher {
   const { coordination, replica, sweeper } = components;
   const { coordinator } = coordination.operations;
-  const rows = withAofSupport(ports.commands ?? commandTable, ports.aof);
-  const dispatch = new Dispatcher(coordinator, portsOf(components, ports, saves), rows);
+  const rows = withAofSupport(hostDeps.commands ?? commandTable, hostDeps.aof);
+  const dispatch = new Dispatcher(
+    coordinator,
+    createCommandDeps(components, hostDeps, saves),
+    rows,
+  );
   sweeper.onExpired = ({ storageKey }) => {
     if (!dispatch.notifier.isActive) return;
     const { db, key } = parseDataKey(storageKey);
@@ -89,41 +98,46 @@ export function dispatcherOf(components: Components, ports: Host, saves: SaveMan
       dispatch.notifier.changed(db, key, [keyEvents.expired], undefined);
     } else dispatch.notifier.reportPossibleMiss('expiryLeftToOthers');
   };
-  const revivals = new WeightedSemaphore(revivalsMax);
+  const reconciliations = new WeightedSemaphore(maxConcurrentReconciliations);
   sweeper.onInconsistent = ({ storageKey }) => {
     const { db, key } = parseDataKey(storageKey);
-    const unit = (one: Transaction): void => one.reconcile(db, key);
-    const { units } = coordination.operations;
-    const head = parseRecordKey(storageKey);
-    const again = (): void => replica.staging.recheck(head);
+    const body = (txn: Transaction): void => txn.reconcile(db, key);
+    const { transactions } = coordination.operations;
+    const metaKey = parseRecordKey(storageKey);
+    const retryLater = (): void => replica.staging.recheck(metaKey);
     // Reconciliation may delete the key although no client asked for that, so it must read enough
     // replicas to see every acknowledged element.
     const { n, r, w } = coordinator.quorum(db);
-    const asked = replica.elements.isCollection(head) ? Math.max(r, n - w + 1) : r;
-    const revive = async (): Promise<void> => units.run({ keys: [{ db, key }], r: asked }, unit);
-    revivals.run(1, revive).catch(again);
+    const readQuorum = replica.elements.isCollection(metaKey) ? Math.max(r, n - w + 1) : r;
+    const reconcile = async (): Promise<void> =>
+      transactions.run({ keys: [{ db, key }], r: readQuorum }, body);
+    reconciliations.run(1, reconcile).catch(retryLater);
   };
   return dispatch;
 }
 
-function portsOf(components: Components, ports: Host, saves: SaveManager): CommandDeps {
+function createCommandDeps(
+  components: Components,
+  hostDeps: Host,
+  saves: SaveManager,
+): CommandDeps {
   const { system, config, longWaits, topology, coordination, readiness, sweeper } = components;
   const { counts, losses, ringClock, founding } = components;
-  const { operations, delegation, refusals } = coordination;
+  const { operations, forwarder, servingGuard } = coordination;
   return {
     system,
     settings: config,
     keyspace: {
       storedBytes: (db, key) => coordination.storedBytes(db, key),
       get transactions() {
-        return operations.units;
+        return operations.transactions;
       },
       waits: operations.waits,
-      unackedPops: operations.parcels,
+      unackedPops: operations.unackedPops,
       coordinator: operations.coordinator,
       contexts: createContextCodec(topology.identity.ringKey, system.hashes),
       keysInSlot: (slot) => coordination.keysInSlot(slot),
-      lastPurgedTimestamp: (db, key) => coordination.lastLife(db, key),
+      lastPurgedTimestamp: (db, key) => coordination.lastPurgedTimestamp(db, key),
       prefetch: (keys) => coordination.prefetch(keys),
     },
     cluster: {
@@ -131,64 +145,64 @@ function portsOf(components: Components, ports: Host, saves: SaveManager): Comma
       ring: () => coordination.ring(),
       members: coordination.members,
       slotMap: () => coordination.slotMaps.current(),
-      changes: changesOf(components, ports),
+      changes: createRingChanges(components, hostDeps),
       get isMultiNode() {
-        return !operations.isAlone;
+        return !operations.isSingleNode;
       },
-      routingVersion: () => coordination.wayChanges,
-      rerouteQueue: coordination.holdBack,
-      forward: (peer, body) => delegation.send(peer, body),
+      routingVersion: () => coordination.routingVersion,
+      rerouteQueue: coordination.rerouteQueue,
+      forward: (peer, body) => forwarder.send(peer, body),
     },
     health: {
-      heartbeat: () => coordination.goesOn(),
-      refusal: () => founding.refusal ?? refusals.current,
+      heartbeat: () => coordination.heartbeat(),
+      refusal: () => founding.refusal ?? servingGuard.current,
       diskFullError: coordination.fullDisks.refusal.bind(coordination.fullDisks),
       outage: () => readiness.outage,
-      stalledSince: (sinceMs) => coordination.stoodStillSince(sinceMs),
+      stalledSince: (sinceMs) => coordination.stalledSince(sinceMs),
     },
     connections: {
-      clients: ports.clients,
-      traffic: ports.traffic,
-      users: ports.users,
-      pubsub: ports.pubsub,
+      clients: hostDeps.clients,
+      traffic: hostDeps.traffic,
+      users: hostDeps.users,
+      pubsub: hostDeps.pubsub,
     },
     disk: {
-      files: ports.storage.files,
+      files: hostDeps.storage.files,
       saves,
       libraryNames: components.libraryNames,
     },
     metrics: {
       longWaits,
-      persistence: () => persistenceFields(components, saves),
-      dynamo: () => dynamoFields(components, ports.process().eventLoopDelayP99Ms),
+      persistence: () => persistenceInfoFields(components, saves),
+      dynamo: () => dynamoInfoFields(components, hostDeps.process().eventLoopDelayP99Ms),
       damagedRecords: () => components.store.corruptRecords + components.store.lostRecords,
       expiredKeys: () => sweeper.expiredKeys,
       resetStatistics: () => {
         counts.reset();
-        losses.forget();
+        losses.reset();
         sweeper.expiredKeys = 0;
       },
     },
     server: {
-      clientPort: ports.clientPort,
-      version: ports.version,
-      process: () => ports.process(),
-      shutdown: () => ports.shutdown(),
+      clientPort: hostDeps.clientPort,
+      version: hostDeps.version,
+      process: () => hostDeps.process(),
+      shutdown: () => hostDeps.shutdown(),
       timeUs: () => ringClock.timeUs(),
       runId: system.random.bytes(20).toString('hex'),
     },
   };
 }
 
-function changesOf(
+function createRingChanges(
   { coordination, founding }: Pick<Components, 'coordination' | 'founding'>,
-  ports: Pick<Host, 'restart'>,
+  hostDeps: Pick<Host, 'restart'>,
 ): Changes {
   const { changes } = coordination.membership;
   return {
     join: async (host, port) => {
       await founding.joinAnother({ host, port });
-      await ports.restart();
+      await hostDeps.restart();
     },
     leave: (node) => changes.leave(node),
     weight: (node, weight) => changes.weight(node, weight),

@@ -36,15 +36,15 @@ import type { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
 import { ClientEndpoints } from './client-endpoints.ts';
 import { DatabaseCount } from './database-count.ts';
-import { Delegation } from './delegation.ts';
-import { Healing } from './healing.ts';
+import { BatchForwarder } from './delegation.ts';
+import { AntiEntropyTasks } from './healing.ts';
 import { Operations } from './operations.ts';
-import { Refusals } from './refusals.ts';
-import { makeRingParts, type RingParts, silenceMsOf } from './ring-parts.ts';
-import { leastW } from './ring-settings.ts';
+import { ServingGuard } from './refusals.ts';
+import { createRingComponents, getPeerSilenceMs, type RingComponents } from './ring-parts.ts';
+import { minWriteQuorum } from './ring-settings.ts';
 import { ringStatus } from './ring-status.ts';
 import { RingTime } from './ring-time.ts';
-import { adviseOnSize } from './size-advice.ts';
+import { logRingSizeWarnings } from './size-advice.ts';
 
 interface CoordinationDeps {
   readonly system: System;
@@ -71,8 +71,8 @@ interface CoordinationDeps {
  * Maximum time that shutdown waits for hints and pop acknowledgements to be delivered. It counts
  * toward the 9 s shutdown limit.
  */
-const giveAwayMsMax = 1000;
-const lookMs = 10;
+const maxDrainMs = 1000;
+const pollIntervalMs = 10;
 const leavePeriodMs = 500;
 const clocksPeriodMs = 100;
 const databasesPeriodMs = 500;
@@ -80,131 +80,131 @@ const databasesPeriodMs = 500;
 export class Coordination {
   readonly membership: Membership;
   readonly operations: Operations;
-  readonly refusals: Refusals;
-  readonly delegation: Delegation;
+  readonly servingGuard: ServingGuard;
+  readonly forwarder: BatchForwarder;
   readonly slotMaps: SlotMapCache;
-  readonly healing: Healing;
+  readonly antiEntropy: AntiEntropyTasks;
   readonly scripts: ScriptExchange;
-  readonly #needed: CoordinationDeps;
-  readonly #parts: RingParts;
+  readonly #deps: CoordinationDeps;
+  readonly #components: RingComponents;
   readonly #databases: DatabaseCount;
   readonly #time: RingTime;
   readonly #pubsubPeers: RingPubSubPeers;
   readonly #movement: DataMovement;
   #timers: readonly Timer[] = [];
 
-  static async create(needed: CoordinationDeps): Promise<Coordination> {
-    let made: Coordination | undefined;
-    const databases = new DatabaseCount(needed);
-    const endpoints = new ClientEndpoints(needed.config, needed.topology.selfId);
-    const parts = await makeRingParts(needed, {
+  static async create(deps: CoordinationDeps): Promise<Coordination> {
+    let coordination: Coordination | undefined;
+    const databases = new DatabaseCount(deps);
+    const endpoints = new ClientEndpoints(deps.config, deps.topology.selfId);
+    const components = await createRingComponents(deps, {
       databases,
       endpoints,
-      diskWentBack: () => {
-        if (made !== undefined) made.#movement.startRebuild();
+      onDiskRollback: () => {
+        if (coordination !== undefined) coordination.#movement.startRebuild();
       },
-      hasCaughtUp: () => made === undefined || made.operations.catchUp.isDone,
-      isClockWrong: () => made !== undefined && made.#time.refusal !== undefined,
+      hasCaughtUp: () => coordination === undefined || coordination.operations.catchUp.isDone,
+      isClockSkewed: () => coordination !== undefined && coordination.#time.refusal !== undefined,
     });
-    made = new Coordination(needed, parts, databases, endpoints);
-    await made.operations.parcels.restore();
-    return made;
+    coordination = new Coordination(deps, components, databases, endpoints);
+    await coordination.operations.unackedPops.restore();
+    return coordination;
   }
 
   private constructor(
-    needed: CoordinationDeps,
-    parts: RingParts,
+    deps: CoordinationDeps,
+    components: RingComponents,
     databases: DatabaseCount,
     endpoints: ClientEndpoints,
   ) {
-    const { topology, transport, system, slotCounts } = needed;
-    const { membership, ring } = parts;
-    this.#needed = needed;
-    this.#parts = parts;
+    const { topology, transport, system, slotCounts } = deps;
+    const { membership, ring } = components;
+    this.#deps = deps;
+    this.#components = components;
     this.#databases = databases;
     this.membership = membership;
-    this.#time = new RingTime(needed.ringClock, ring, topology, system.log);
-    this.refusals = new Refusals({
+    this.#time = new RingTime(deps.ringClock, ring, topology, system.log);
+    this.servingGuard = new ServingGuard({
       ...{ topology, time: this.#time },
-      standing: membership.servingState,
+      servingState: membership.servingState,
       exchange: membership.exchange,
-      isEmptying: () => this.#movement.isWiping,
+      isWiping: () => this.#movement.isWiping,
     });
     this.slotMaps = new SlotMapCache(ring, endpoints);
-    this.operations = new Operations(parts, {
+    this.operations = new Operations(components, {
       topology,
       ownSlots: slotCounts && new MasterSlots(this.slotMaps, slotCounts),
-      refuse: (from, service) => this.refusals.check(from, service),
+      checkPeer: (from, service) => this.servingGuard.check(from, service),
     });
-    this.delegation = new Delegation(parts);
-    this.healing = new Healing(parts, {
-      trees: needed.trees,
-      dead: needed.sweeper.deadElements,
-      refuse: (peer) => this.refusals.check(peer, 'read'),
+    this.forwarder = new BatchForwarder(components);
+    this.antiEntropy = new AntiEntropyTasks(components, {
+      trees: deps.trees,
+      dead: deps.sweeper.deadElements,
+      checkPeer: (peer) => this.servingGuard.check(peer, 'read'),
       mayBeOld: () => this.#movement.mayHaveStaleDisk,
-      isAtRest: () => !topology.isChanging && !ring.isDisputed,
+      isLayoutStable: () => !topology.isChanging && !ring.isDisputed,
       holders: () => [topology.selfId, ...membership.others().values()],
-      isQuietSince: (atMs) => this.#movement.hasNoStraysSince(atMs),
+      heldNoUnownedRecordsSince: (atMs) => this.#movement.hasNoStraysSince(atMs),
     });
-    this.#movement = new DataMovement(parts, topology, {
-      minW: () => leastW(needed.config, topology.identity.n),
+    this.#movement = new DataMovement(components, topology, {
+      minW: () => minWriteQuorum(deps.config, topology.identity.n),
       hasDuplicateProcess: () => membership.servingState.refusal !== undefined,
-      hasRetired: () => parts.retirement.isDrained,
-      heldByAll: (owners, records) => this.healing.heldByAll(owners, records),
+      hasRetired: () => components.retirement.isDrained,
+      heldByAll: (owners, records) => this.antiEntropy.heldByAll(owners, records),
     });
     this.scripts = new ScriptExchange(transport, {
       others: () => membership.others().values(),
       isUp: (id) => membership.status(id) !== 'down',
-      requireMember: (from) => this.refusals.check(from, 'read'),
+      requireMember: (from) => this.servingGuard.check(from, 'read'),
     });
-    this.#pubsubPeers = new RingPubSubPeers(transport, system, needed.pubsub, {
+    this.#pubsubPeers = new RingPubSubPeers(transport, system, deps.pubsub, {
       ids: () => membership.others().values(),
       isMember: (id) => topology.isKnown(id),
       isUp: (id) => membership.status(id) !== 'down',
     });
-    topology.onChange(() => this.#follow());
+    topology.onChange(() => this.#onTopologyChange());
   }
 
   /** True in a multi-node ring, where operations may need network round trips. */
-  get severalMembers(): boolean {
-    return !this.operations.isAlone;
+  get isMultiNode(): boolean {
+    return !this.operations.isSingleNode;
   }
 
   /**
    * True if the process has stalled since `sinceMs`; see `Leadership`. Always false on a single
    * node, where no other coordinator can take over.
    */
-  stoodStillSince(sinceMs: number): boolean {
-    return this.severalMembers && this.#parts.leadership.stalledSince(sinceMs);
+  stalledSince(sinceMs: number): boolean {
+    return this.isMultiNode && this.#components.leadership.stalledSince(sinceMs);
   }
 
   /** Sends a heartbeat during long synchronous work. See `Leadership`. */
-  goesOn(): void {
-    if (this.severalMembers) this.#parts.leadership.heartbeat();
+  heartbeat(): void {
+    if (this.isMultiNode) this.#components.leadership.heartbeat();
   }
 
-  get holdBack(): RerouteQueue {
-    return this.#parts.rerouteQueue;
+  get rerouteQueue(): RerouteQueue {
+    return this.#components.rerouteQueue;
   }
 
   /** A counter that increases whenever routing may have changed. See `ClusterDeps.routingVersion`. */
-  get wayChanges(): number {
-    const { ring, leadership, terms } = this.#parts;
+  get routingVersion(): number {
+    const { ring, leadership, terms } = this.#components;
     return ring.changes + leadership.changes + terms.changes;
   }
 
   /** The offset of this node's clock from those of its peers. */
   get clockOffsetMs(): number {
-    return this.#needed.ringClock.offsetMs;
+    return this.#deps.ringClock.offsetMs;
   }
 
   get membersUp(): number {
-    const { ring } = this.#parts;
+    const { ring } = this.#components;
     return ring.active.filter((member) => ring.status(member) === 'up').length;
   }
 
-  get fullDisks(): RingParts['fullDisks'] {
-    return this.#parts.fullDisks;
+  get fullDisks(): RingComponents['fullDisks'] {
+    return this.#components.fullDisks;
   }
 
   /** The members' shared capabilities and their reachability. */
@@ -212,12 +212,12 @@ export class Coordination {
     RingView,
     'active' | 'allSupport' | 'requireAll' | 'outdated' | 'acceptsWrites'
   > {
-    return this.#parts.ring;
+    return this.#components.ring;
   }
 
   /** True if this node has two-way connectivity with every member that is up. */
-  get isFound(): boolean {
-    const { ring, membership } = this.#parts;
+  get isFullyConnected(): boolean {
+    const { ring, membership } = this.#components;
     return ring.others.every(
       (member) => ring.stateOf(member) === 'down' || membership.health.isMutual(member),
     );
@@ -225,12 +225,12 @@ export class Coordination {
 
   /** Returns the ring status that DYN.RING reports. */
   ring(): Ring {
-    return ringStatus(this.#parts.ring, this.#needed.topology, this.membership.gossip);
+    return ringStatus(this.#components.ring, this.#deps.topology, this.membership.gossip);
   }
 
   /** Counts the keys of database 0 that this node stores in a slot, for cluster clients. */
   keysInSlot(slot: number): MaybePromise<number> {
-    const { slotCounts, scanner } = this.#needed;
+    const { slotCounts, scanner } = this.#deps;
     return slotCounts === undefined ? 0 : keysInSlot(slotCounts, scanner, slot);
   }
 
@@ -239,9 +239,9 @@ export class Coordination {
    * change, or 0 if there is none since the last flush. Always 0 in a multi-node ring, where
    * tombstones outlive any WATCH.
    */
-  lastLife(db: number, key: Buffer): Timestamp {
-    const { replica, locator } = this.#parts;
-    if (this.severalMembers) return 0;
+  lastPurgedTimestamp(db: number, key: Buffer): Timestamp {
+    const { replica, locator } = this.#components;
+    if (this.isMultiNode) return 0;
     const last = replica.purgedKeys.lastWriteOf(locator.locate(db, key));
     return last > replica.flushed.of(db) ? last : 0;
   }
@@ -250,21 +250,21 @@ export class Coordination {
    * Resolves once a peer confirms that it remembers the process that wrote the clean-shutdown
    * marker. A single node needs no confirmation.
    */
-  vouchFor(bootNonce: number): MaybePromise<void> {
-    if (!this.severalMembers) return undefined;
+  confirmPreviousBoot(bootNonce: number): MaybePromise<void> {
+    if (!this.isMultiNode) return undefined;
     const others = [...this.membership.others().values()];
     return this.membership.nonces.confirmPrevious(bootNonce, others);
   }
 
   /** Returns the size of the key's latest local row, or undefined if the row is not in memory. */
   storedBytes(db: number, key: Buffer): number | undefined {
-    const { replica, locator } = this.#parts;
+    const { replica, locator } = this.#components;
     return replica.rows.find(locator.locate(db, key))?.length;
   }
 
   /** Prefetches the local records of the keys in upcoming pipelined requests. */
   prefetch(keys: readonly Buffer[]): void {
-    const { replica, locator } = this.#parts;
+    const { replica, locator } = this.#components;
     replica.prefetch(locator.prehash(keys));
   }
 
@@ -273,28 +273,28 @@ export class Coordination {
    * short timeout. `serve` executes the command batches that peers forward.
    */
   async start(serve: (batch: Buffer) => MaybePromise<Buffer>, known: KnownScripts): Promise<void> {
-    const { lastMessages, leadership, system } = this.#parts;
-    if (this.#needed.topology.isRebuilding) await this.#movement.resumeWipe();
+    const { lastMessages, leadership, system } = this.#components;
+    if (this.#deps.topology.isRebuilding) await this.#movement.resumeWipe();
     this.operations.start();
     leadership.registerHandlers();
     lastMessages.start();
     this.scripts.start(known);
     this.#pubsubPeers.start();
-    this.delegation.serve(serve, (from) => this.refusals.check(from, 'coordinate'));
-    this.#followHealth();
+    this.forwarder.serve(serve, (from) => this.servingGuard.check(from, 'coordinate'));
+    this.#watchPeerHealth();
     this.membership.start();
     this.#movement.start();
-    this.healing.start();
+    this.antiEntropy.start();
     this.#timers = [
       system.timers.every(leavePeriodMs, () => this.#leaveWhenDone()),
-      system.timers.every(clocksPeriodMs, () => this.#time.compare()),
+      system.timers.every(clocksPeriodMs, () => this.#time.synchronize()),
       system.timers.every(databasesPeriodMs, () => void this.#reconcileDatabases()),
     ];
-    adviseOnSize(this.#parts);
-    await this.#firstVerdicts();
+    logRingSizeWarnings(this.#components);
+    await this.#waitForPeers();
     this.#movement.markDiskChecked();
-    this.#time.begin();
-    this.#time.compare();
+    this.#time.initialize();
+    this.#time.synchronize();
     await this.#reconcileDatabases();
     await leadership.start();
   }
@@ -302,33 +302,33 @@ export class Coordination {
   async #reconcileDatabases(): Promise<void> {
     const before = this.#databases.current;
     await this.#databases.reconcile({
-      allCanGrow: () => this.#parts.ring.allSupport('more-databases'),
+      allCanGrow: () => this.#components.ring.allSupport('more-databases'),
       countKeys: (db) => this.operations.coordinator.counts(db, 'whole ring'),
     });
     if (this.#databases.current > before) this.membership.health.pingAll();
   }
 
   async stop(): Promise<void> {
-    const { leadership, transport } = this.#parts;
-    await this.#givenAway();
+    const { leadership, transport } = this.#components;
+    await this.#drainDeliveries();
     await leadership.stop();
     for (const timer of this.#timers) timer.cancel();
-    if (this.#mayGo()) await this.membership.announceLeft();
+    if (this.#canLeave()) await this.membership.announceLeft();
     this.membership.stop();
     // Closing the transport fails requests to unresponsive peers immediately, so shutdown need not
     // wait for their timeouts.
-    const ended = Promise.all([this.#movement.stop(), this.healing.stop()]);
+    const ended = Promise.all([this.#movement.stop(), this.antiEntropy.stop()]);
     await transport.stop();
     await ended;
   }
 
-  #followHealth(): void {
-    const { ring, transport } = this.#parts;
+  #watchPeerHealth(): void {
+    const { ring, transport } = this.#components;
     const { health } = this.membership;
     health.onUp((member) => {
       ring.notifyChange();
       this.#movement.onPeerUp(member);
-      this.healing.peerBack(member);
+      this.antiEntropy.onPeerUp(member);
       this.scripts.peerUp(ring.idOf(member));
     });
     health.onDown((_, id) => {
@@ -340,10 +340,11 @@ export class Coordination {
   }
 
   /** Called when the layouts change, or when a member makes progress in a layout change. */
-  #follow(): void {
-    if (this.operations.isAlone && !this.#needed.topology.isSingleNode) this.#keepTrees();
-    this.operations.follow();
-    if (this.#needed.topology.isChanging) this.#pubsubPeers.ringChanged();
+  #onTopologyChange(): void {
+    if (this.operations.isSingleNode && !this.#deps.topology.isSingleNode)
+      this.#enableMerkleTrees();
+    this.operations.onMembershipChange();
+    if (this.#deps.topology.isChanging) this.#pubsubPeers.ringChanged();
     this.#pubsubPeers.purgeRemoved();
   }
 
@@ -351,8 +352,8 @@ export class Coordination {
    * Enables the Merkle trees, which a single node does not maintain, and scans the existing records
    * to build them.
    */
-  #keepTrees(): void {
-    const { trees, store } = this.#needed;
+  #enableMerkleTrees(): void {
+    const { trees, store } = this.#deps;
     if (!trees.enable()) return;
     trees.invalidate();
     store.recount();
@@ -362,12 +363,12 @@ export class Coordination {
    * True if this node is no longer in any layout and holds no hints. The new owners have
    * bootstrapped by then, so its remaining records are redundant.
    */
-  #mayGo(): boolean {
-    return this.#isOut() && this.#needed.hints.pending === 0;
+  #canLeave(): boolean {
+    return this.#isOutOfLayout() && this.#deps.hints.pending === 0;
   }
 
-  #isOut(): boolean {
-    const { topology } = this.#needed;
+  #isOutOfLayout(): boolean {
+    const { topology } = this.#deps;
     return !topology.isChanging && !topology.isActive(topology.selfId);
   }
 
@@ -376,12 +377,12 @@ export class Coordination {
    * other members would keep waiting for it. Every node sends its pop acknowledgements to owners
    * that have just restarted, or they would requeue the elements.
    */
-  async #givenAway(): Promise<void> {
-    const { system, hints } = this.#needed;
-    for (let leftMs = giveAwayMsMax; leftMs > 0; leftMs -= lookMs) {
-      const hasHints = this.#isOut() && hints.pending > 0;
-      if (!hasHints && !this.operations.parcels.hasPendingAcks) return;
-      await sleepFor(system.timers, lookMs);
+  async #drainDeliveries(): Promise<void> {
+    const { system, hints } = this.#deps;
+    for (let leftMs = maxDrainMs; leftMs > 0; leftMs -= pollIntervalMs) {
+      const hasHints = this.#isOutOfLayout() && hints.pending > 0;
+      if (!hasHints && !this.operations.unackedPops.hasPendingAcks) return;
+      await sleepFor(system.timers, pollIntervalMs);
     }
   }
 
@@ -391,7 +392,7 @@ export class Coordination {
    */
   #leaveWhenDone(): void {
     const isDone = !this.#movement.isPending || this.membership.wasRejectedAsNonMember;
-    if (this.#mayGo() && isDone) void this.membership.announceLeft();
+    if (this.#canLeave() && isDone) void this.membership.announceLeft();
   }
 
   /**
@@ -399,23 +400,23 @@ export class Coordination {
    * passed. The full failure-detection timeout is needed because a member that is merely busy may
    * still be coordinating this node's keys.
    */
-  #firstVerdicts(): Promise<void> {
-    const { ring, system } = this.#parts;
-    const silenceMs = silenceMsOf(this.#needed);
+  #waitForPeers(): Promise<void> {
+    const { ring, system } = this.#components;
+    const silenceMs = getPeerSilenceMs(this.#deps);
     const endAtMs = system.clock.monotonicMs() + silenceMs;
     // A slow process connects late, so elapsed time alone proves little. Until a peer responds,
     // also require a minimum number of polls.
-    let looksLeft = silenceMs / lookMs;
-    return new Promise((settle) => {
-      const look = (): void => {
+    let pollsLeft = silenceMs / pollIntervalMs;
+    return new Promise((resolve) => {
+      const poll = (): void => {
         const isComplete = ring.active.every((member) => !ring.isDown(member));
         const isAlone = ring.others.every((member) => ring.isDown(member));
-        looksLeft -= 1;
-        const isLate = system.clock.monotonicMs() >= endAtMs && (!isAlone || looksLeft < 0);
-        if ((isComplete && this.#time.isKnown) || isLate) settle();
-        else system.timers.after(lookMs, look);
+        pollsLeft -= 1;
+        const hasTimedOut = system.clock.monotonicMs() >= endAtMs && (!isAlone || pollsLeft < 0);
+        if ((isComplete && this.#time.isKnown) || hasTimedOut) resolve();
+        else system.timers.after(pollIntervalMs, poll);
       };
-      look();
+      poll();
     });
   }
 }

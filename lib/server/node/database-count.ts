@@ -49,7 +49,7 @@ export function openDatabases(config: Config, topology: Topology, store: Store):
 /** The directive's default never lowers the count, and never changes that of a whole ring. */
 function requestedCount(config: Config, { identity, isOnlyDataHolder }: Topology): number {
   const configured = Number(config.configured('databases'));
-  if (config.isGiven('databases')) return configured;
+  if (config.isExplicitlySet('databases')) return configured;
   return isOnlyDataHolder ? Math.max(configured, identity.databases) : identity.databases;
 }
 
@@ -132,7 +132,7 @@ export class DatabaseCount {
   #publish(count: number): void {
     const { config } = this.#node;
     config.override('databases', String(count));
-    if (config.isGiven('databases') && this.#requested < count) {
+    if (config.isExplicitlySet('databases') && this.#requested < count) {
       this.#warnOnce('the ring has more databases than configured; this node serves all of them');
     }
   }

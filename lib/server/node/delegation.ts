@@ -18,9 +18,9 @@ import type {
 import { coordinatorKinds } from '../../replication/coordinator/common/peer-kinds.ts';
 import { rejectUnlessCoordinator } from '../../replication/coordinator/common/routes.ts';
 import { NoResponseError } from '../../replication/coordinator/common/unanswered.ts';
-import type { RingParts } from './ring-parts.ts';
+import type { RingComponents } from './ring-parts.ts';
 
-interface Needed extends Pick<RingParts, 'sentUnits'> {
+interface BatchForwarderDeps extends Pick<RingComponents, 'sentUnits'> {
   readonly catchUp: (member: number) => MaybePromise<void>;
   readonly counts: OperationCounts;
   readonly ring: RingView;
@@ -35,70 +35,70 @@ interface Needed extends Pick<RingParts, 'sentUnits'> {
  * A batch is allowed this many request timeouts, because its commands run sequentially if they
  * share a key.
  */
-const roundsOfBatch = 4;
+const batchTimeoutFactor = 4;
 
-export class Delegation {
-  readonly #parts: Needed;
+export class BatchForwarder {
+  readonly #deps: BatchForwarderDeps;
 
-  constructor(parts: Needed) {
-    this.#parts = parts;
+  constructor(deps: BatchForwarderDeps) {
+    this.#deps = deps;
   }
 
   send(peer: PeerId, body: Buffer): MaybePromise<Buffer> {
-    const { transport, counts } = this.#parts;
+    const { transport, counts } = this.#deps;
     counts.forwards += 1;
-    const answer = transport
-      .call(peer, coordinatorKinds.forwardCommands, body, this.#awaitedMs())
+    const reply = transport
+      .call(peer, coordinatorKinds.forwardCommands, body, this.#batchTimeoutMs())
       .then(undefined, (error: unknown) => {
         if (!(error instanceof PeerError)) throw error;
-        if (error.code === 'refused') return this.#refused(peer, error.toRedisError());
+        if (error.code === 'refused') return this.#onRejected(peer, error.toRedisError());
         throw new NoResponseError(error, 'no reply from the coordinator of these keys');
       });
-    return this.#begun().trackForwarded(answer);
+    return this.#inFlightTracker().trackForwarded(reply);
   }
 
   /**
    * Passes on a peer's rejection. A peer that is no longer the coordinator may have a newer layout,
    * which is fetched first so that a retry is routed correctly.
    */
-  #refused(peer: PeerId, refusal: RedisError): MaybePromise<Buffer> {
-    const { ring, catchUp } = this.#parts;
+  #onRejected(peer: PeerId, refusal: RedisError): MaybePromise<Buffer> {
+    const { ring, catchUp } = this.#deps;
     const member = ring.numberOf(peer);
     if (refusal.code !== 'not-coordinator' || member === undefined) throw refusal;
-    const answer = new Deferred<Buffer>();
-    const refuse = (): void => answer.reject(refusal);
+    const reply = new Deferred<Buffer>();
+    const refuse = (): void => reply.reject(refusal);
     runWithCallbacks(() => catchUp(member), refuse, refuse);
-    return answer;
+    return reply;
   }
 
   /**
    * Starts executing batches forwarded by peers. `checkPeer` throws if the sender's requests must
    * be rejected.
    */
-  serve(run: (batch: Buffer) => MaybePromise<Buffer>, refuse: (from: PeerId) => void): void {
-    const { transport, leadership: succession, system } = this.#parts;
+  serve(run: (batch: Buffer) => MaybePromise<Buffer>, checkPeer: (from: PeerId) => void): void {
+    const { transport, leadership, system } = this.#deps;
     transport.handle(coordinatorKinds.forwardCommands, (message) => {
       const { from, body } = message;
-      refuse(from);
-      rejectUnlessCoordinator(this.#parts, message);
-      if (succession.isServing) return this.#begun().track(run(body));
+      checkPeer(from);
+      rejectUnlessCoordinator(this.#deps, message);
+      if (leadership.isServing) return this.#inFlightTracker().track(run(body));
       const batch = Buffer.from(body);
-      const begin = (): MaybePromise<Buffer> => this.#begun().track(run(batch));
-      return succession.run(withStartDeadline(system, this.#awaitedMs(), begin));
+      const begin = (): MaybePromise<Buffer> => this.#inFlightTracker().track(run(batch));
+      return leadership.run(withStartDeadline(system, this.#batchTimeoutMs(), begin));
     });
   }
 
   /** Returns how long the sender of a batch waits for the reply. */
-  #awaitedMs(): number {
-    return this.#parts.settings().timeoutMs * roundsOfBatch;
+  #batchTimeoutMs(): number {
+    return this.#deps.settings().timeoutMs * batchTimeoutFactor;
   }
 
   /**
    * Returns the tracker for in-flight batches. If a member lacks support for transactions, a batch
    * depends on its sender's routing and is tracked as an ordinary write.
    */
-  #begun(): InFlight {
-    const { ring, sentUnits, inFlight: underWay } = this.#parts;
-    return ring.allSupport('units') ? sentUnits : underWay;
+  #inFlightTracker(): InFlight {
+    const { ring, sentUnits, inFlight } = this.#deps;
+    return ring.allSupport('units') ? sentUnits : inFlight;
   }
 }

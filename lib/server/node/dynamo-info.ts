@@ -15,14 +15,14 @@ import type { Replica } from '../../storage/replica/replica.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
 import type { Coordination } from './coordination.ts';
-import type { Losses } from './losses.ts';
+import type { DataLossTracker } from './losses.ts';
 import type { Readiness } from './readiness.ts';
 
 interface DynamoInfoDeps {
   readonly system: System;
   readonly config: Config;
   readonly store: Store;
-  readonly losses: Losses;
+  readonly losses: DataLossTracker;
   readonly background: AdmissionController;
   readonly replica: Replica;
   readonly hints: HintStore;
@@ -33,16 +33,16 @@ interface DynamoInfoDeps {
   readonly readiness: Readiness;
 }
 
-export function dynamoFields(anatomy: DynamoInfoDeps, eventLoopDelayP99Ms: number): InfoFields {
+export function dynamoInfoFields(deps: DynamoInfoDeps, eventLoopDelayP99Ms: number): InfoFields {
   return [
-    ['serving', anatomy.readiness.isServing ? 1 : 0],
-    ...memberFields(anatomy),
-    ...hintFields(anatomy),
-    ...operationFields(anatomy),
-    ...syncFields(anatomy),
-    ...recordFields(anatomy),
-    ['clock_offset_ms', anatomy.coordination.clockOffsetMs],
-    ['background_throttle', Math.round(anatomy.background.pauseMs)],
+    ['serving', deps.readiness.isServing ? 1 : 0],
+    ...memberFields(deps),
+    ...hintFields(deps),
+    ...operationFields(deps),
+    ...syncFields(deps),
+    ...recordFields(deps),
+    ['clock_offset_ms', deps.coordination.clockOffsetMs],
+    ['background_throttle', Math.round(deps.background.pauseMs)],
     ['event_loop_delay_p99_ms', eventLoopDelayP99Ms.toFixed(2)],
   ];
 }
@@ -103,7 +103,7 @@ function operationFields({ replica, counts }: DynamoInfoDeps): InfoFields {
 
 function syncFields({ counts, coordination }: DynamoInfoDeps): InfoFields {
   const { sync } = counts;
-  const { oldestCleanAgeMs, treesRebuilding } = coordination.healing;
+  const { oldestCleanAgeMs, treesRebuilding } = coordination.antiEntropy;
   return [
     ['sync_exchanges', sync.exchanges],
     ['sync_records_sent', sync.recordsSent],
@@ -113,16 +113,16 @@ function syncFields({ counts, coordination }: DynamoInfoDeps): InfoFields {
   ];
 }
 
-function recordFields(anatomy: DynamoInfoDeps): InfoFields {
-  const { topology, store, losses, replica, hints, coordination, sweeper } = anatomy;
+function recordFields(deps: DynamoInfoDeps): InfoFields {
+  const { topology, store, losses, replica, hints, coordination, sweeper } = deps;
   return [
     ['records', store.records - hints.pending],
     ['tombstones', store.counter(deletedRecordsCounter) + store.counter(expiredRecordsCounter)],
-    ['tombstones_reaped', coordination.healing.reaped + sweeper.purgedRecords],
-    ['lost_records', store.lostRecords + losses.earlier],
+    ['tombstones_reaped', coordination.antiEntropy.reaped + sweeper.purgedRecords],
+    ['lost_records', store.lostRecords + losses.previouslyLost],
     ['corrupt_records', store.corruptRecords],
     ['transfer_partitions_pending', topology.pending.length],
-    ['storage_state', stateOf(anatomy)],
+    ['storage_state', storageState(deps)],
     ['storage_bytes', store.sizeBytes()],
     ['storage_compacting', store.isCompacting ? 1 : 0],
     ['disk_full', store.space.isFull ? 1 : 0],
@@ -134,15 +134,15 @@ function recordFields(anatomy: DynamoInfoDeps): InfoFields {
   ];
 }
 
-function stateOf({ store, losses }: Pick<DynamoInfoDeps, 'store' | 'losses'>): StoreState {
-  return store.state === 'ok' && losses.earlier > 0 ? 'degraded' : store.state;
+function storageState({ store, losses }: Pick<DynamoInfoDeps, 'store' | 'losses'>): StoreState {
+  return store.state === 'ok' && losses.previouslyLost > 0 ? 'degraded' : store.state;
 }
 
 /**
  * Returns the AOF and RDB fields that Redis dashboards expect. The AOF fields describe the commit
  * log.
  */
-export function persistenceFields(
+export function persistenceInfoFields(
   { config, store, losses }: Pick<DynamoInfoDeps, 'config' | 'store' | 'losses'>,
   saves: SaveManager,
 ): InfoFields {
@@ -159,7 +159,7 @@ export function persistenceFields(
     ['aof_last_bgrewrite_status', 'ok'],
     ['aof_last_write_status', writable ? 'ok' : 'err'],
     ['appendfsync', config.text('appendfsync')],
-    ['storage_state', stateOf({ store, losses })],
+    ['storage_state', storageState({ store, losses })],
     ['storage_batches', store.batches],
   ];
 }

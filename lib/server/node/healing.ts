@@ -32,22 +32,22 @@ import type { Store } from '../../storage/engine/store.ts';
 import type { DeadElementCleaner } from '../../storage/replica/dead-elements.ts';
 import type { PagedRecord } from '../../storage/replica/record-pages.ts';
 
-export interface HealingOptions {
+export interface AntiEntropyTasksOptions {
   readonly trees: MerkleTrees;
   readonly dead: DeadElementCleaner;
   /** Throws a `RedisError` if requests from this peer must be rejected. */
-  refuse(peer: PeerId): void;
+  checkPeer(peer: PeerId): void;
   /** See `AntiEntropySchedulerOptions`. */
   mayBeOld(): boolean;
   /** True if no layout change is in progress and all live members use the same layout. */
-  isAtRest(): boolean;
+  isLayoutStable(): boolean;
   /** Returns every node that may hold or send records: the members and any leaving nodes. */
   holders(): readonly PeerId[];
   /** True if, since `atMs`, this node has held no records of partitions that it does not own. */
-  isQuietSince(atMs: number): boolean;
+  heldNoUnownedRecordsSince(atMs: number): boolean;
 }
 
-export class Healing {
+export class AntiEntropyTasks {
   readonly #schedule: AntiEntropyScheduler;
   readonly #reaperService: ReaperService;
   readonly #owners: ReaperClient;
@@ -57,47 +57,47 @@ export class Healing {
   readonly #ring: RingView;
 
   constructor(
-    parts: QuorumReadDeps & { readonly damage: DamageTracker; readonly store: Store },
-    options: HealingOptions,
+    deps: QuorumReadDeps & { readonly damage: DamageTracker; readonly store: Store },
+    options: AntiEntropyTasksOptions,
   ) {
-    const { trees, dead, refuse, mayBeOld: mayHaveStaleDisk } = options;
-    const { system, transport, background, counts, store, replica, hints, ring } = parts;
+    const { trees, dead, checkPeer, mayBeOld: mayHaveStaleDisk } = options;
+    const { system, transport, background, counts, store, replica, hints, ring } = deps;
     this.#trees = trees;
     this.#ring = ring;
     const memberOf = (peer: PeerId): number => ring.numberOf(peer) ?? -1;
     const reader = new LeafReader(store, replica, trees, system.clock);
-    const ports: AntiEntropyDeps = {
+    const syncDeps: AntiEntropyDeps = {
       ...{ system, transport, background, trees, reader },
       counts: counts.sync,
       ring: new SharedPartitions(ring),
       requireMember: (peer) => {
-        refuse(peer);
+        checkPeer(peer);
         if (mayHaveStaleDisk()) throw new RedisError(diskUnverifiedMessage);
       },
-      syncRecord: (peer, place) => syncRecordWithPeer(parts, memberOf(peer), place),
-      repair: (place) => repairCorruptRecord(parts, place),
+      syncRecord: (peer, recordKey) => syncRecordWithPeer(deps, memberOf(peer), recordKey),
+      repair: (recordKey) => repairCorruptRecord(deps, recordKey),
     };
-    const { damage } = parts;
-    const troubles = (): number => damage.count + hints.refused;
-    this.#schedule = new AntiEntropyScheduler(ports, {
+    const { damage } = deps;
+    const incidentCount = (): number => damage.count + hints.refused;
+    this.#schedule = new AntiEntropyScheduler(syncDeps, {
       damage,
-      divergenceEvents: troubles,
+      divergenceEvents: incidentCount,
       mayHaveStaleDisk,
     });
-    this.#scrub = new Scrubber(ports);
-    const reaperPorts: ReaperDeps = {
-      ...{ system, transport, background, store, replica, trees, requireMember: refuse },
-      ring: reaperRing(ring, options),
-      isEmpty: (place) => dead.cleanKey(place),
-      elementVersions: (place) => dead.elementVersionVector(place),
+    this.#scrub = new Scrubber(syncDeps);
+    const reaperDeps: ReaperDeps = {
+      ...{ system, transport, background, store, replica, trees, requireMember: checkPeer },
+      ring: createReaperRing(ring, options),
+      isEmpty: (recordKey) => dead.cleanKey(recordKey),
+      elementVersions: (recordKey) => dead.elementVersionVector(recordKey),
       graceMs: maxMessageEffectMs,
       recentStraySlots: async (sinceMs) => {
-        return options.isQuietSince(sinceMs) ? hints.slotsSince(sinceMs) : allSlots;
+        return options.heldNoUnownedRecordsSince(sinceMs) ? hints.slotsSince(sinceMs) : allSlots;
       },
     };
-    this.#reaperService = new ReaperService(reaperPorts);
-    this.#owners = new ReaperClient(reaperPorts, this.#reaperService);
-    this.#reaper = new Reaper(reaperPorts, this.#reaperService, this.#owners);
+    this.#reaperService = new ReaperService(reaperDeps);
+    this.#owners = new ReaperClient(reaperDeps, this.#reaperService);
+    this.#reaper = new Reaper(reaperDeps, this.#reaperService, this.#owners);
   }
 
   start(): void {
@@ -112,7 +112,7 @@ export class Healing {
   }
 
   /** Called when a member becomes reachable again. */
-  peerBack(member: number): void {
+  onPeerUp(member: number): void {
     this.#schedule.onPeerUp(this.#ring.idOf(member));
   }
 
@@ -146,7 +146,10 @@ export class Healing {
 
 const allSlots = Buffer.alloc(slotSetBytes, 255);
 
-function reaperRing(ring: RingView, { isAtRest, holders }: HealingOptions): ReaperRing {
+function createReaperRing(
+  ring: RingView,
+  { isLayoutStable, holders }: AntiEntropyTasksOptions,
+): ReaperRing {
   return {
     self: ring.idOf(ring.self),
     get version() {
@@ -156,10 +159,12 @@ function reaperRing(ring: RingView, { isAtRest, holders }: HealingOptions): Reap
       return holders();
     },
     get isLayoutStable() {
-      return isAtRest();
+      return isLayoutStable();
     },
     get isHealthy() {
-      return isAtRest() && holders().every((id) => ring.status(ring.numberOf(id) ?? -1) === 'up');
+      return (
+        isLayoutStable() && holders().every((id) => ring.status(ring.numberOf(id) ?? -1) === 'up')
+      );
     },
     get canTrim() {
       return ring.allSupport('trim');
@@ -201,10 +206,12 @@ class SharedPartitions implements AntiEntropyRing {
     const { readLayout } = this.#ring;
     if (this.#layout !== readLayout) this.#shared.clear();
     this.#layout = readLayout;
-    const known = this.#shared.get(peer);
-    if (known !== undefined) return known;
+    const cached = this.#shared.get(peer);
+    if (cached !== undefined) return cached;
     const theirs = new Set(partitionsOwned(readLayout, peer));
-    const shared = partitionsOwned(readLayout, this.#self).filter((one) => theirs.has(one));
+    const shared = partitionsOwned(readLayout, this.#self).filter((partition) =>
+      theirs.has(partition),
+    );
     this.#shared.set(peer, shared);
     return shared;
   }

@@ -15,17 +15,17 @@ import type { Store } from '../../storage/engine/store.ts';
 const rowName = 'libraries';
 const version = '\x01';
 
-export async function keptLibraryNames(
+export async function loadLibraryNames(
   store: Store,
   { hashes }: System,
 ): Promise<LibraryNameStore> {
-  let kept = await readText(store);
+  let stored = await readText(store);
   return {
-    atStart: kept.slice(version.length).match(/[^ ]+/g) ?? [],
+    atStart: stored.slice(version.length).match(/[^ ]+/g) ?? [],
     save: (names) => {
       const text = version + [...names].sort().join(' ');
-      if (text === kept) return;
-      kept = text;
+      if (text === stored) return;
+      stored = text;
       const row = encodeNodeMetadata(rowName, Buffer.from(text, 'latin1'), hashes.crc32);
       store.write([row]).listen(noop, noop);
     },

@@ -15,56 +15,60 @@ import type { Store } from '../../storage/engine/store.ts';
 const rowName = 'losses';
 const version = 1;
 
-export class Losses {
+export class DataLossTracker {
   readonly #store: Store;
   readonly #system: System;
-  #earlier: number;
+  #previouslyLost: number;
 
-  private constructor(store: Store, system: System, earlier: number) {
+  private constructor(store: Store, system: System, previouslyLost: number) {
     this.#store = store;
     this.#system = system;
-    this.#earlier = earlier;
+    this.#previouslyLost = previouslyLost;
   }
 
-  static async remembered(store: Store, system: System, isAlone: () => boolean): Promise<Losses> {
+  static async load(
+    store: Store,
+    system: System,
+    isSingleNode: () => boolean,
+  ): Promise<DataLossTracker> {
     const found = await readMetadataRow(store, nodeMetadataKey(rowName), (row) =>
       row[0] === version ? row.readUIntBE(1, 6) : undefined,
     );
     const isKnown = found !== undefined;
     // Even a corrupt row proves that at least one record was lost.
-    const losses = new Losses(store, system, found === corruptRow ? 1 : (found ?? 0));
-    if (isKnown && !isAlone()) losses.forget();
-    else if (isKnown) losses.#tell();
+    const losses = new DataLossTracker(store, system, found === corruptRow ? 1 : (found ?? 0));
+    if (isKnown && !isSingleNode()) losses.reset();
+    else if (isKnown) losses.#logWarning();
     store.verified.listen(() => {
-      if (isAlone()) losses.#remember();
+      if (isSingleNode()) losses.#persist();
     }, noop);
     return losses;
   }
 
   /** Number of records found missing in earlier runs. */
-  get earlier(): number {
-    return this.#earlier;
+  get previouslyLost(): number {
+    return this.#previouslyLost;
   }
 
-  forget(): void {
-    this.#earlier = 0;
+  reset(): void {
+    this.#previouslyLost = 0;
     this.#write({ key: nodeMetadataKey(rowName), row: undefined, previous: undefined });
   }
 
-  #tell(): void {
+  #logWarning(): void {
     this.#system.log.warning(
       'an earlier startup detected lost records; restore a backup, or acknowledge the loss ' +
         'with CONFIG RESETSTAT',
-      { records: this.#earlier },
+      { records: this.#previouslyLost },
     );
   }
 
-  #remember(): void {
+  #persist(): void {
     const { lostRecords } = this.#store;
     if (lostRecords === 0) return;
     const bytes = Buffer.alloc(7);
     bytes[0] = version;
-    bytes.writeUIntBE(this.#earlier + lostRecords, 1, 6);
+    bytes.writeUIntBE(this.#previouslyLost + lostRecords, 1, 6);
     this.#write(encodeNodeMetadata(rowName, bytes, this.#system.hashes.crc32));
   }
 

@@ -14,7 +14,7 @@ interface MetricsCollectorDeps {
   readonly coordination: Coordination;
 }
 
-export function metricsCollector(
+export function createMetricsCollector(
   { system, config, coordination }: MetricsCollectorDeps,
   dispatcher: Pick<Dispatcher, 'measure'>,
 ): () => Promise<NodeSnapshot> {

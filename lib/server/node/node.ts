@@ -55,23 +55,23 @@ import { KeyScanner } from '../../storage/replica/scanner.ts';
 import { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
 import type { NodeSnapshot } from '../monitoring/snapshot.ts';
-import { dispatcherOf } from './command-ports.ts';
+import { createDispatcher } from './command-ports.ts';
 import { Coordination } from './coordination.ts';
 import { openDatabases, warnOfHiddenKeys } from './database-count.ts';
-import { keptLibraryNames } from './library-names.ts';
-import { Losses } from './losses.ts';
-import { metricsCollector } from './metrics-collector.ts';
-import { foundingOptions } from './peer-options.ts';
+import { loadLibraryNames } from './library-names.ts';
+import { DataLossTracker } from './losses.ts';
+import { createMetricsCollector } from './metrics-collector.ts';
+import { ringBootstrapOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
 
-interface Anatomy {
+interface NodeComponents {
   /** The runtime services, with `ringClock` as their clock. */
   readonly system: System;
   readonly ringClock: RingClock;
   readonly config: Config;
   readonly transport: Transport;
   readonly store: Store;
-  readonly losses: Losses;
+  readonly losses: DataLossTracker;
   readonly libraryNames: LibraryNameStore;
   /** Issues the timestamps of writes. */
   readonly clock: HybridClock;
@@ -94,7 +94,7 @@ interface Anatomy {
   readonly readiness: Readiness;
 }
 
-export interface NodePorts {
+export interface NodeDeps {
   readonly system: System;
   readonly storage: Storage;
   readonly transport: Transport;
@@ -129,9 +129,9 @@ export interface Node {
   stop(): Promise<void>;
 }
 
-export async function createNode(config: Config, outer: NodePorts): Promise<Node> {
-  const ports = inRingTime(outer);
-  const { system, storage, transport } = ports;
+export async function createNode(config: Config, hostDeps: NodeDeps): Promise<Node> {
+  const deps = withRingTime(hostDeps);
+  const { system, storage, transport } = deps;
   const clock = new HybridClock(0);
   const filter = new KeyBloomFilter();
   const background = new AdmissionController(system);
@@ -140,29 +140,29 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   const isReady = new Deferred<void>();
   const slotCounts = config.flag('cluster-enabled') ? new SlotCounts() : undefined;
   const counted = { filter, observer: trees, slotCounts, discovery: new CollectionDiscovery() };
-  let takeBack = (): void => {};
+  let rollBack = (): void => {};
   let reopened = (): void => {};
   const store: Store = new Store(storage, system, {
     ...{ appendfsync: appendfsyncOf(config), salvages: config.flag('salvage') },
     lastTimestamp: () => clock.last,
     background,
-    longWaits: ports.longWaits,
+    longWaits: deps.longWaits,
     startRecount: (snapshot) => startRecount(snapshot, { ...counted, isReady, store }),
     beforeBatch: () => transport.flush(),
-    onFence: () => takeBack(),
+    onFence: () => rollBack(),
     onReopened: () => reopened(),
   });
   const report = await store.open();
   clock.advanceTo(report.ceiling);
-  const foundingPorts = { system, transport, files: storage.files };
-  const founding = new RingBootstrap(store, foundingPorts, foundingOptions(config, ports));
-  const belonging = await belong({ founding, store, transport }, isReady, report, config);
-  const { topology } = belonging;
+  const bootstrapDeps = { system, transport, files: storage.files };
+  const founding = new RingBootstrap(store, bootstrapDeps, ringBootstrapOptions(config, deps));
+  const joinedRing = await establishRing({ founding, store, transport }, isReady, report, config);
+  const { topology } = joinedRing;
   const { databases, ringKey } = topology.identity;
   trees.init(ringKey, !topology.isSingleNode);
-  const shelf = { files: storage.files, crc32: system.hashes.crc32, log: system.log };
+  const treeFiles = { files: storage.files, crc32: system.hashes.crc32, log: system.log };
   await restoreMerkleTrees(
-    shelf,
+    treeFiles,
     trees,
     store.sums,
     hasCapability(await loadCommonCapabilities(store), 'crates'),
@@ -173,8 +173,8 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
     cacheBytes: recordCacheBytes(config),
   });
   isReady.resolve();
-  replica.restoreFlushed(await flushedStamps(store, databases, system));
-  takeBack = () => replica.rollBack();
+  replica.restoreFlushed(await loadFlushTimestamps(store, databases, system));
+  rollBack = () => replica.rollBack();
   reopened = () => {
     replica.reopened();
     topology.saveAgain();
@@ -187,39 +187,51 @@ export async function createNode(config: Config, outer: NodePorts): Promise<Node
   // may be older than a tombstone.
   const isSingleNode = (): boolean => topology.isOnlyDataHolder && hints.pending === 0;
   const sweeper = new Sweeper(replica, store, system, { databases, isSingleNode });
-  const losses = await Losses.remembered(store, system, () => topology.isOnlyDataHolder);
-  const libraryNames = await keptLibraryNames(store, system);
+  const losses = await DataLossTracker.load(store, system, () => topology.isOnlyDataHolder);
+  const libraryNames = await loadLibraryNames(store, system);
   const saves = await SaveManager.open(storage.files, system, config.text('dbfilename'));
 
-  const made = { config, clock, background, store, trees, replica, hints, scanner, sweeper };
+  const core = { config, clock, background, store, trees, replica, hints, scanner, sweeper };
   const counts = new OperationCounts();
-  const kept = { losses, libraryNames };
-  const below = { ...ports, ...made, ...kept, slotCounts, counts, founding, ...belonging };
-  const coordination = await Coordination.create(below);
+  const persisted = { losses, libraryNames };
+  const localComponents = {
+    ...deps,
+    ...core,
+    ...persisted,
+    slotCounts,
+    counts,
+    founding,
+    ...joinedRing,
+  };
+  const coordination = await Coordination.create(localComponents);
   const readiness = new Readiness(coordination, store, system.clock);
-  const anatomy = { ...below, coordination, readiness };
-  const dispatch = dispatcherOf(anatomy, ports, saves);
-  numberClients(ports.clients, topology);
-  await start(anatomy, dispatch, report);
+  const components = { ...localComponents, coordination, readiness };
+  const dispatch = createDispatcher(components, deps, saves);
+  assignClientIdRange(deps.clients, topology);
+  await start(components, dispatch, report);
 
   return {
     dispatch,
-    measure: metricsCollector(anatomy, dispatch),
+    measure: createMetricsCollector(components, dispatch),
     notReadyReason: () => readiness.notReadyReason,
     verified: store.verified,
-    stop: () => stop(anatomy, shelf),
+    stop: () => stop(components, treeFiles),
   };
 }
 
 /** Starts the background tasks and begins serving other members. */
-async function start(anatomy: Anatomy, dispatch: Dispatcher, report: OpenReport): Promise<void> {
-  const { config, system, store, background, sweeper, hints, topology, coordination } = anatomy;
+async function start(
+  components: NodeComponents,
+  dispatch: Dispatcher,
+  report: OpenReport,
+): Promise<void> {
+  const { config, system, store, background, sweeper, hints, topology, coordination } = components;
   const { databases } = topology.identity;
   config.onChange('appendfsync', () => store.setAppendfsync(appendfsyncOf(config)));
-  trustMarker(report, anatomy);
+  resumeEpochIfClean(report, components);
   warnOfHiddenKeys(config, databases, store, system.log);
   background.start();
-  sweeper.start(await reclaimedStamps(store, databases));
+  sweeper.start(await loadReclaimedTimestamps(store, databases));
   hints.start();
   await coordination.start((batch) => dispatch.runForwarded(batch), dispatch);
 }
@@ -228,38 +240,39 @@ async function start(anatomy: Anatomy, dispatch: Dispatcher, report: OpenReport)
  * Derives a range of client IDs from the node ID, so that members assign different IDs. All IDs
  * stay below 2^53.
  */
-function numberClients(clients: Clients, topology: Topology): void {
+function assignClientIdRange(clients: Clients, topology: Topology): void {
   const hexDigits = 5;
   const number = 1 + Number.parseInt(topology.selfId.slice(0, hexDigits), 16);
-  const begin = (): void => clients.startIdsAfter(topology.isOnlyDataHolder ? 0 : number * 2 ** 32);
-  begin();
-  topology.onChange(begin);
+  const update = (): void =>
+    clients.startIdsAfter(topology.isOnlyDataHolder ? 0 : number * 2 ** 32);
+  update();
+  topology.onChange(update);
 }
 
 /**
  * Replaces the system clock with ring time for all components except the transport, which never
  * reads the wall clock.
  */
-function inRingTime(ports: NodePorts): NodePorts & Pick<Anatomy, 'ringClock' | 'longWaits'> {
-  const ringClock = new RingClock(ports.system.clock);
-  const system = { ...ports.system, clock: ringClock };
-  return { ...ports, ringClock, system, longWaits: new WaitTracker(ringClock) };
+function withRingTime(deps: NodeDeps): NodeDeps & Pick<NodeComponents, 'ringClock' | 'longWaits'> {
+  const ringClock = new RingClock(deps.system.clock);
+  const system = { ...deps.system, clock: ringClock };
+  return { ...deps, ringClock, system, longWaits: new WaitTracker(ringClock) };
 }
 
 /**
  * Stops the components in reverse dependency order, and saves the Merkle trees for the next
  * startup.
  */
-async function stop(anatomy: Anatomy, shelf: TreeFileDeps): Promise<void> {
-  const { founding, background, sweeper, coordination, transport } = anatomy;
-  const { store, trees, replica, clock } = anatomy;
+async function stop(components: NodeComponents, treeFiles: TreeFileDeps): Promise<void> {
+  const { founding, background, sweeper, coordination, transport } = components;
+  const { store, trees, replica, clock } = components;
   founding.stop();
   background.stop();
   await sweeper.stop();
   await coordination.stop();
   await transport.stop();
   await store.settled();
-  await saveMerkleTrees(shelf, trees, store.sums);
+  await saveMerkleTrees(treeFiles, trees, store.sums);
   await store.close({ epoch: replica.actors.epoch, lastTimestamp: clock.last });
 }
 
@@ -267,29 +280,29 @@ async function stop(anatomy: Anatomy, shelf: TreeFileDeps): Promise<void> {
  * Resumes the previous process's actor epoch if that process shut down cleanly and the storage is
  * verified to be exactly as it left it.
  */
-function trustMarker(
+function resumeEpochIfClean(
   { marker }: OpenReport,
-  { store, replica, coordination }: Pick<Anatomy, 'store' | 'replica' | 'coordination'>,
+  { store, replica, coordination }: Pick<NodeComponents, 'store' | 'replica' | 'coordination'>,
 ): void {
   const check = ({ intact }: { readonly intact: boolean }): void => {
     if (!intact || marker === undefined) return;
     const trust = (): void => replica.actors.resumeEpoch(marker.epoch);
-    runWithCallbacks(() => coordination.vouchFor(marker.bootNonce), trust, noop);
+    runWithCallbacks(() => coordination.confirmPreviousBoot(marker.bootNonce), trust, noop);
   };
   store.verified.listen(check, noop);
 }
 
 /** Restores the node's ring membership, or joins or creates a ring. May wait for other nodes. */
-async function belong(
-  { founding, store, transport }: Pick<Anatomy, 'founding' | 'store' | 'transport'>,
+async function establishRing(
+  { founding, store, transport }: Pick<NodeComponents, 'founding' | 'store' | 'transport'>,
   isReady: Deferred<void>,
   report: OpenReport,
   config: Config,
 ): Promise<JoinedRing> {
   try {
-    const belonging = await founding.establish(report);
-    openDatabases(config, belonging.topology, store);
-    return belonging;
+    const joinedRing = await founding.establish(report);
+    openDatabases(config, joinedRing.topology, store);
+    return joinedRing;
   } catch (error) {
     founding.stop();
     await transport.stop();
@@ -303,7 +316,7 @@ async function belong(
  * Loads the flush timestamps at startup (storage/records/flush-stamps.ts). Throws if both copies
  * are corrupt, because flushed keys would otherwise reappear.
  */
-async function flushedStamps(
+async function loadFlushTimestamps(
   store: Store,
   databases: number,
   system: System,
@@ -316,7 +329,7 @@ async function flushedStamps(
  * Loads the timestamps of the flushes whose space has been reclaimed. If the row is corrupt,
  * reclamation simply runs again.
  */
-async function reclaimedStamps(store: Store, databases: number): Promise<FlushTimestamps> {
+async function loadReclaimedTimestamps(store: Store, databases: number): Promise<FlushTimestamps> {
   const found = await readMetadataRow(
     store,
     nodeMetadataKey(reclaimedMetaName),
@@ -329,7 +342,7 @@ async function reclaimedStamps(store: Store, databases: number): Promise<FlushTi
  * Memory used outside the record cache: LevelDB's write buffers and mapped tables, and V8's young
  * generation under load.
  */
-const besideTheCacheBytes = 84 * 1024 * 1024;
+const engineOverheadBytes = 84 * 1024 * 1024;
 
 /**
  * Returns the size of the record cache. `cache-bytes` also covers the engine's overhead, which is
@@ -337,7 +350,7 @@ const besideTheCacheBytes = 84 * 1024 * 1024;
  */
 function recordCacheBytes(config: Config): number {
   const cacheBytes = config.number('cache-bytes');
-  return Math.max(cacheBytes / 2, cacheBytes - besideTheCacheBytes);
+  return Math.max(cacheBytes / 2, cacheBytes - engineOverheadBytes);
 }
 
 function appendfsyncOf(config: Config): Appendfsync {

@@ -35,17 +35,17 @@ import { WaitQueues } from '../../replication/transactions/waiting-room.ts';
 import { elementKinds, parseElementKey } from '../../storage/engine/element-keys.ts';
 import { parentRecordKey, type RecordKey } from '../../storage/records/place.ts';
 
-export interface OperationsPorts {
+export interface OperationsDeps {
   readonly topology: Topology;
   /** Defined only with `cluster-enabled yes`. */
   readonly ownSlots: MasterSlots | undefined;
   /** Throws a `RedisError` if this node must not provide the service to that peer. */
-  refuse(from: PeerId, service: PeerRequestCategory): void;
+  checkPeer(from: PeerId, service: PeerRequestCategory): void;
 }
 
-interface Ways<T> {
-  readonly alone: T;
-  readonly amongPeers: T;
+interface ExecutionPaths<T> {
+  readonly singleNode: T;
+  readonly replicated: T;
 }
 
 export class Operations {
@@ -53,75 +53,75 @@ export class Operations {
   /** This node's clients that are blocked on keys. */
   readonly waits: KeyWaits;
   /** Popped elements whose delivery to a client has not been acknowledged yet. */
-  readonly parcels: UnackedPops;
+  readonly unackedPops: UnackedPops;
   /**
    * Loads large collections and their missed updates after startup, before this node acts as
    * coordinator.
    */
   readonly catchUp: CollectionCatchUp;
   readonly #topology: Topology;
-  readonly #ways: Ways<CoordinatorBackend>;
-  readonly #units: Ways<TransactionManager>;
+  readonly #paths: ExecutionPaths<CoordinatorBackend>;
+  readonly #transactions: ExecutionPaths<TransactionManager>;
   readonly #peerService: PeerService;
-  readonly #unitService: TransactionService;
-  #isAlone: boolean;
+  readonly #transactionService: TransactionService;
+  #isSingleNode: boolean;
 
-  constructor(parts: RingCoordinatorDeps, { topology, ownSlots, refuse }: OperationsPorts) {
+  constructor(deps: RingCoordinatorDeps, { topology, ownSlots, checkPeer }: OperationsDeps) {
     this.#topology = topology;
-    this.#isAlone = topology.isSingleNode;
-    const records = new DigestReads(parts);
-    const elements = new ElementReads(parts);
-    this.catchUp = new CollectionCatchUp(parts, elements);
-    const lent = new SlotLocks(parts.longWaits);
-    const gates = new SlotLocks(parts.longWaits);
-    const writes = new WriteCoordinator(parts, records, elements, lent);
-    this.#ways = {
-      alone: this.#alone(parts),
-      amongPeers: amongPeers(parts, { writes, lent }, records, ownSlots),
+    this.#isSingleNode = topology.isSingleNode;
+    const records = new DigestReads(deps);
+    const elements = new ElementReads(deps);
+    this.catchUp = new CollectionCatchUp(deps, elements);
+    const leaseLocks = new SlotLocks(deps.longWaits);
+    const slotLocks = new SlotLocks(deps.longWaits);
+    const writes = new WriteCoordinator(deps, records, elements, leaseLocks);
+    this.#paths = {
+      singleNode: this.#createSingleNodePath(deps),
+      replicated: createReplicatedPath(deps, { writes, leaseLocks }, records, ownSlots),
     };
-    this.coordinator = new LockingCoordinator(gates, this.#way);
-    this.#peerService = new PeerService(parts, writes, gates, { checkAllowed: refuse });
-    const waitQueues = new WaitQueues((run) => parts.system.timers.soon(run));
-    this.waits = new KeyWaits(parts, waitQueues);
-    const { elements: watched } = parts.replica;
-    watched.onElement = (element, isThere) => {
-      if (waitQueues.isEmpty || !wakesBlockedClients(parseElementKey(element.storageKey), isThere))
+    this.coordinator = new LockingCoordinator(slotLocks, this.#activePath);
+    this.#peerService = new PeerService(deps, writes, slotLocks, { checkAllowed: checkPeer });
+    const waitQueues = new WaitQueues((run) => deps.system.timers.soon(run));
+    this.waits = new KeyWaits(deps, waitQueues);
+    const { elements: watched } = deps.replica;
+    watched.onElement = (element, exists) => {
+      if (waitQueues.isEmpty || !wakesBlockedClients(parseElementKey(element.storageKey), exists))
         return;
       waitQueues.signalReady(parentRecordKey(element).id);
     };
-    watched.onSnapshot = (head) => waitQueues.signalReady(head.id, Number.POSITIVE_INFINITY);
+    watched.onSnapshot = (meta) => waitQueues.signalReady(meta.id, Number.POSITIVE_INFINITY);
     // Wake the blocked consumers of a deleted stream. Other blocking commands keep waiting when
     // their key is deleted.
-    watched.onCollectionDeleted = (head, kind) => {
-      if (kind === elementKinds.stream) waitQueues.signalReady(head.id);
+    watched.onCollectionDeleted = (meta, kind) => {
+      if (kind === elementKinds.stream) waitQueues.signalReady(meta.id);
     };
     watched.onFlush = () => waitQueues.flushed();
-    this.parcels = new UnackedPops(parts, () => this.units);
-    const { parcels, waits } = this;
-    const settled = (places: readonly RecordKey[]) => writes.settled(places);
-    const loans = { txnLocks: lent, legacyLocks: gates, settled };
-    this.#unitService = new TransactionService(parts, {
-      ...loans,
+    this.unackedPops = new UnackedPops(deps, () => this.transactions);
+    const { unackedPops, waits } = this;
+    const settled = (recordKeys: readonly RecordKey[]) => writes.settled(recordKeys);
+    const leaseDeps = { txnLocks: leaseLocks, legacyLocks: slotLocks, settled };
+    this.#transactionService = new TransactionService(deps, {
+      ...leaseDeps,
       waits,
       waitQueues,
-      unackedPops: parcels,
-      checkAllowed: refuse,
+      unackedPops,
+      checkAllowed: checkPeer,
     });
-    this.#units = {
-      alone: new LocalTransactionManager({
-        replica: parts.replica,
-        locator: parts.locator,
-        clock: parts.system.clock,
+    this.#transactions = {
+      singleNode: new LocalTransactionManager({
+        replica: deps.replica,
+        locator: deps.locator,
+        clock: deps.system.clock,
         outside: this.coordinator,
-        locks: gates,
-        limits: () => parts.settings().limits,
-        isSingleNode: () => this.#isAlone,
-        holdsOnlyCopy: () => topology.isOnlyDataHolder && parts.hints.pending === 0,
-        unackedPops: parcels,
+        locks: slotLocks,
+        limits: () => deps.settings().limits,
+        isSingleNode: () => this.#isSingleNode,
+        holdsOnlyCopy: () => topology.isOnlyDataHolder && deps.hints.pending === 0,
+        unackedPops,
       }),
-      amongPeers: new RingTransactionManager(parts, { records, elements }, this.coordinator, {
-        ...loans,
-        unackedPops: parcels,
+      replicated: new RingTransactionManager(deps, { records, elements }, this.coordinator, {
+        ...leaseDeps,
+        unackedPops,
       }),
     };
   }
@@ -129,74 +129,80 @@ export class Operations {
   /** Starts serving requests from peers. */
   start(): void {
     this.#peerService.start();
-    this.#unitService.start();
+    this.#transactionService.start();
   }
 
   /** True if operations use the single-node path. */
-  get isAlone(): boolean {
-    return this.#isAlone;
+  get isSingleNode(): boolean {
+    return this.#isSingleNode;
   }
 
-  get units(): TransactionManager {
-    return this.#isAlone ? this.#units.alone : this.#units.amongPeers;
+  get transactions(): TransactionManager {
+    return this.#isSingleNode ? this.#transactions.singleNode : this.#transactions.replicated;
   }
 
   /**
    * Switches between the single-node and replicated paths. Call it after every membership change.
    */
-  follow(): void {
-    if (this.#topology.isSingleNode === this.#isAlone) return;
-    this.#isAlone = this.#topology.isSingleNode;
-    this.coordinator.switchTo(this.#way);
+  onMembershipChange(): void {
+    if (this.#topology.isSingleNode === this.#isSingleNode) return;
+    this.#isSingleNode = this.#topology.isSingleNode;
+    this.coordinator.switchTo(this.#activePath);
   }
 
   /** Ends the leases and blocked waits associated with a member that has gone down. */
   peerDown(id: PeerId): void {
-    this.#unitService.peerDown(id);
+    this.#transactionService.peerDown(id);
   }
 
-  get #way(): CoordinatorBackend {
-    return this.#isAlone ? this.#ways.alone : this.#ways.amongPeers;
+  get #activePath(): CoordinatorBackend {
+    return this.#isSingleNode ? this.#paths.singleNode : this.#paths.replicated;
   }
 
-  #alone({ replica, scanner, counts, ...parts }: RingCoordinatorDeps): CoordinatorBackend {
+  #createSingleNodePath({
+    replica,
+    scanner,
+    counts,
+    ...deps
+  }: RingCoordinatorDeps): CoordinatorBackend {
     const local = new LocalCoordinator(replica, scanner, counts, {
-      nodeName: () => parts.ring.nameOf(parts.ring.self),
-      layout: () => parts.ring.version,
+      nodeName: () => deps.ring.nameOf(deps.ring.self),
+      layout: () => deps.ring.version,
       partitions: this.#topology.identity.partitions,
-      locator: parts.locator,
-      mac: parts.mac,
-      counter: (index) => parts.store.counter(index),
-      readable: () => parts.store.readable(),
-      limits: () => parts.settings().limits,
-      isSingleNode: () => this.#isAlone,
+      locator: deps.locator,
+      mac: deps.mac,
+      counter: (index) => deps.store.counter(index),
+      readable: () => deps.store.readable(),
+      limits: () => deps.settings().limits,
+      isSingleNode: () => this.#isSingleNode,
     });
     return {
       inner: local,
       batched: local,
-      settled: () => new Promise((settle) => replica.onIdle(() => settle())),
+      settled: () => new Promise((resolve) => replica.onIdle(() => resolve())),
     };
   }
 }
 
-function amongPeers(
-  parts: RingCoordinatorDeps,
-  { writes, lent }: { readonly writes: WriteCoordinator; readonly lent: SlotLocks },
+function createReplicatedPath(
+  deps: RingCoordinatorDeps,
+  { writes, leaseLocks }: { readonly writes: WriteCoordinator; readonly leaseLocks: SlotLocks },
   reads: DigestReads,
   masterSlots: MasterSlots | undefined,
 ): CoordinatorBackend {
   const coordinator = (isBatched: boolean): Coordinator =>
-    new RingCoordinator(parts, writes, reads, { isBatched, masterSlots });
+    new RingCoordinator(deps, writes, reads, { isBatched, masterSlots });
   return {
     inner: coordinator(false),
     batched: coordinator(true),
     settled: async (db, keys) => {
-      const places = keys.map((key) => parts.locator.locate(db, key));
+      const recordKeys = keys.map((key) => deps.locator.locate(db, key));
       // If a member was downgraded to release 5394cea, wait for transactions that started before
       // the downgrade.
-      const isApart = !lent.noneLocked && !parts.ring.allSupport('units');
-      if (isApart) for (const { slot } of places) await lent.whenUnlocked(slot, noop);
-      await writes.settled(places);
+      const mustAwaitLeases = !leaseLocks.noneLocked && !deps.ring.allSupport('units');
+      if (mustAwaitLeases)
+        for (const { slot } of recordKeys) await leaseLocks.whenUnlocked(slot, noop);
+      await writes.settled(recordKeys);
     },
   };
 }

@@ -13,13 +13,13 @@ import { type Config, ConfigError } from '../config/config.ts';
 
 /** The default peer port is the client port plus this offset. */
 const peerPortOffset = 10_000;
-const portMax = 65_535;
+const maxPort = 65_535;
 /** Maximum length of a zone name in a layout. */
-const zoneBytesMax = 255;
+const maxZoneBytes = 255;
 /** A frame must fit a whole record, which may have several siblings of the maximum value size. */
-const longestValuesMax = 4;
+const maxValuesPerFrame = 4;
 const frameOverheadBytes = 1024 * 1024;
-const u32Max = 2 ** 32 - 1;
+const maxU32 = 2 ** 32 - 1;
 
 export function peerTransportOptions(config: Config): PeerTransportOptions {
   const binds = config.text('peer-bind') || config.text('bind');
@@ -27,23 +27,23 @@ export function peerTransportOptions(config: Config): PeerTransportOptions {
   if (Buffer.byteLength(clusterName) > maxClusterNameBytes) {
     throw new ConfigError(`bad value for 'cluster-name': at most ${maxClusterNameBytes} bytes`);
   }
-  const longest = config.number('proto-max-bulk-len') * longestValuesMax;
+  const longest = config.number('proto-max-bulk-len') * maxValuesPerFrame;
   return {
     clusterName,
     secret: config.text('peer-secret'),
     binds: binds.split(' '),
     port: peerPortOf(config),
-    maxFrameBytes: Math.min(longest + frameOverheadBytes, u32Max),
+    maxFrameBytes: Math.min(longest + frameOverheadBytes, maxU32),
     silenceMs: config.number('peer-silence-ms'),
   };
 }
 
-export function foundingOptions(
+export function ringBootstrapOptions(
   config: Config,
   { clientPort }: { readonly clientPort: number },
 ): RingBootstrapOptions {
-  if (Buffer.byteLength(config.text('zone')) > zoneBytesMax) {
-    throw new ConfigError(`bad value for 'zone': at most ${zoneBytesMax} bytes`);
+  if (Buffer.byteLength(config.text('zone')) > maxZoneBytes) {
+    throw new ConfigError(`bad value for 'zone': at most ${maxZoneBytes} bytes`);
   }
   return {
     settings: {
@@ -52,8 +52,8 @@ export function foundingOptions(
       databases: config.number('databases'),
       n: Number(config.text('quorum').split(' ')[0]),
     },
-    isGiven: (name) => config.isGiven(name),
-    seeds: seedsOf(config.text('seeds')),
+    isGiven: (name) => config.isExplicitlySet(name),
+    seeds: parseSeeds(config.text('seeds')),
     bootstrap: config.flag('bootstrap'),
     expectedNodes: config.number('bootstrap-expect'),
     replace: config.text('replace-node'),
@@ -78,8 +78,8 @@ export function foundingOptions(
  */
 function peerPortOf(config: Config): number {
   const port = config.number('port') || config.number('tls-port');
-  const usual = port === 0 || port + peerPortOffset > portMax ? 0 : port + peerPortOffset;
-  return config.number('peer-port') || usual;
+  const defaultPort = port === 0 || port + peerPortOffset > maxPort ? 0 : port + peerPortOffset;
+  return config.number('peer-port') || defaultPort;
 }
 
 function hostOf(config: Config): string {
@@ -92,22 +92,22 @@ function hostOf(config: Config): string {
  * resort, for rings on one machine.
  */
 export function announcedHost(binds: readonly string[]): string {
-  const needed = binds.filter((bind) => !bind.startsWith('-'));
-  const hosts = [...needed, ...binds].map((bind) => bind.replace(/^-/, ''));
-  const named = hosts.filter((host) => !everyAddress.test(host));
-  const reachable = named.find((host) => !ownMachine.test(host));
+  const required = binds.filter((bind) => !bind.startsWith('-'));
+  const hosts = [...required, ...binds].map((bind) => bind.replace(/^-/, ''));
+  const named = hosts.filter((host) => !wildcardAddress.test(host));
+  const reachable = named.find((host) => !localOnlyAddress.test(host));
   return reachable ?? (named.length < hosts.length ? '' : (named[0] ?? ''));
 }
 
 /** Matches the wildcard addresses: `*`, `::*`, `0.0.0.0`, and `::` in all its forms. */
-const everyAddress = /^(\*|::\*|[0.:]*)$/;
+const wildcardAddress = /^(\*|::\*|[0.:]*)$/;
 /**
  * Matches loopback and link-local addresses. A link-local address is valid on only one network and
  * requires an interface name.
  */
-const ownMachine = /^(127\.|::1$|localhost$|fe80:)/i;
+const localOnlyAddress = /^(127\.|::1$|localhost$|fe80:)/i;
 
-function seedsOf(text: string): readonly PeerAddress[] {
+function parseSeeds(text: string): readonly PeerAddress[] {
   try {
     return parseAddresses(text);
   } catch (error) {

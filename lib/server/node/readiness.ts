@@ -10,14 +10,14 @@ import type { Store } from '../../storage/engine/store.ts';
 import type { Coordination } from './coordination.ts';
 
 /** Maximum time after startup for which an unreachable member delays this node's readiness. */
-const findingMs = 10_000;
+const peerConnectTimeoutMs = 10_000;
 
 export class Readiness {
   readonly #coordination: Coordination;
   readonly #store: Pick<Store, 'state'>;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #startedAtMs: number;
-  #isFound = false;
+  #hasConnected = false;
 
   constructor(
     coordination: Coordination,
@@ -35,18 +35,18 @@ export class Readiness {
    * outage.
    */
   get outage(): string | undefined {
-    const { refusals, severalMembers, members, operations } = this.#coordination;
-    const refusal = refusals.current;
+    const { servingGuard, isMultiNode, members, operations } = this.#coordination;
+    const refusal = servingGuard.current;
     if (refusal !== undefined) return refusal.text;
-    if (!severalMembers) {
+    if (!isMultiNode) {
       return this.#store.state === 'fenced'
         ? toErrorReply(new StoreError('fenced')).text
         : undefined;
     }
     const { r, w } = operations.coordinator.quorum(0);
     const needed = Math.max(r, w);
-    const there = members.active.filter((member) => members.acceptsWrites(member)).length;
-    return there >= needed ? undefined : tooFewReplicasError(needed, there).message;
+    const reachable = members.active.filter((member) => members.acceptsWrites(member)).length;
+    return reachable >= needed ? undefined : tooFewReplicasError(needed, reachable).message;
   }
 
   /**
@@ -59,8 +59,9 @@ export class Readiness {
 
   /** Why `isServing` is false; undefined if it is true. */
   get notReadyReason(): string | undefined {
-    this.#isFound ||=
-      this.#coordination.isFound || this.#clock.monotonicMs() - this.#startedAtMs >= findingMs;
-    return this.outage ?? (this.#isFound ? undefined : 'connecting to the other members');
+    this.#hasConnected ||=
+      this.#coordination.isFullyConnected ||
+      this.#clock.monotonicMs() - this.#startedAtMs >= peerConnectTimeoutMs;
+    return this.outage ?? (this.#hasConnected ? undefined : 'connecting to the other members');
   }
 }

@@ -10,31 +10,31 @@ import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { PeerRequestCategory } from '../../replication/coordinator/peer-service.ts';
 import type { RingTime } from './ring-time.ts';
 
-const fillsAnew: Refusal = {
+const rebuilding: Refusal = {
   scope: 'everything',
   text: 'CLUSTERDOWN this node has lost its data and is rebuilding from other replicas',
 };
 
-export interface RefusalsPorts {
+export interface ServingGuardDeps {
   readonly topology: Pick<Topology, 'isKnown' | 'isRebuilding'>;
-  readonly standing: Pick<ServingState, 'refusal'>;
+  readonly servingState: Pick<ServingState, 'refusal'>;
   readonly exchange: Pick<LayoutExchange, 'conflictsWith'>;
   readonly time: Pick<RingTime, 'refusal'>;
   /** Whether this node is about to delete everything it holds. */
-  isEmptying(): boolean;
+  isWiping(): boolean;
 }
 
 /**
  * Sent to a removed node, which relays it to its client. The prefix is ERR because CLUSTERDOWN
  * would not end a blocking command.
  */
-const hasLeft = 'ERR this node is no longer a member of the ring; connect to another node';
+const notMemberError = 'ERR this node is no longer a member of the ring; connect to another node';
 
-export class Refusals {
-  readonly #ports: RefusalsPorts;
+export class ServingGuard {
+  readonly #deps: ServingGuardDeps;
 
-  constructor(ports: RefusalsPorts) {
-    this.#ports = ports;
+  constructor(deps: ServingGuardDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -42,15 +42,15 @@ export class Refusals {
    * request.
    */
   get current(): Refusal | undefined {
-    const { topology, standing, time } = this.#ports;
-    if (standing.refusal !== undefined) return standing.refusal;
-    return topology.isRebuilding || this.#ports.isEmptying() ? fillsAnew : time.refusal;
+    const { topology, servingState, time } = this.#deps;
+    if (servingState.refusal !== undefined) return servingState.refusal;
+    return topology.isRebuilding || this.#deps.isWiping() ? rebuilding : time.refusal;
   }
 
   /** Throws a `RedisError` if this node must not provide the service to that peer. */
   check(from: PeerId, service: PeerRequestCategory): void {
-    const { topology, exchange, standing } = this.#ports;
-    if (!topology.isKnown(from)) throw new RedisError(hasLeft);
+    const { topology, exchange, servingState } = this.#deps;
+    if (!topology.isKnown(from)) throw new RedisError(notMemberError);
     if (exchange.conflictsWith(from)) {
       throw new RedisError(
         'CLUSTERDOWN layout conflict: two nodes have different ring layouts with the same version',
@@ -59,11 +59,11 @@ export class Refusals {
     const refusal = this.current;
     if (refusal === undefined || (refusal.scope === 'writes' && service === 'read')) return;
     // A rebuilding node accepts replicated writes as soon as it has wiped its old data.
-    if (refusal === fillsAnew && service === 'keep' && !this.#ports.isEmptying()) return;
+    if (refusal === rebuilding && service === 'keep' && !this.#deps.isWiping()) return;
     // A wrong local clock does not affect replicated writes, whose timestamps come from other
     // nodes.
-    const isForClock = standing.refusal === undefined && refusal !== fillsAnew;
-    if (isForClock && service === 'keep') return;
+    const isClockSkew = servingState.refusal === undefined && refusal !== rebuilding;
+    if (isClockSkew && service === 'keep') return;
     throw new RedisError(refusal.text);
   }
 }

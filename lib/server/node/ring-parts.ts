@@ -47,9 +47,9 @@ import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import type { Config } from '../config/config.ts';
 import type { ClientEndpoints } from './client-endpoints.ts';
 import type { DatabaseCount } from './database-count.ts';
-import { followSettings, leastW } from './ring-settings.ts';
+import { minWriteQuorum, watchOperationSettings } from './ring-settings.ts';
 
-export interface RingParts extends RingCoordinatorDeps {
+export interface RingComponents extends RingCoordinatorDeps {
   readonly membership: Membership;
   readonly leadership: Leadership;
   readonly terms: MemberTerms;
@@ -60,7 +60,7 @@ export interface RingParts extends RingCoordinatorDeps {
   readonly fullDisks: FullDisks;
 }
 
-interface RingPartsDeps {
+interface RingComponentsDeps {
   readonly system: System;
   readonly ringClock: RingClock;
   readonly config: Config;
@@ -79,19 +79,19 @@ interface RingPartsDeps {
 }
 
 /** Late-bound references that break the dependency cycles between components. */
-interface Late {
+interface LateBindings {
   ring?: RingView;
-  parts?: RingParts;
+  components?: RingComponents;
   pings?: Pings;
-  succession?: Leadership;
+  leadership?: Leadership;
 }
 
 /** Maximum number of client operations in flight on one node. */
-const operationsMax = 2048;
+const maxInFlightOperations = 2048;
 /** Delay before a hedged request goes to another node. A healthy node replies within this time. */
 const hedgeMs = 80;
 
-export interface RingPartsPorts {
+export interface RingComponentsHooks {
   readonly databases: DatabaseCount;
   readonly endpoints: ClientEndpoints;
   /**
@@ -99,43 +99,44 @@ export interface RingPartsPorts {
    */
   hasCaughtUp(): boolean;
   /** Called when other members reveal that this node's disk has lost data that it used to hold. */
-  diskWentBack(): void;
+  onDiskRollback(): void;
   /** True if clock skew is so large that this node rejects writes. */
-  isClockWrong(): boolean;
+  isClockSkewed(): boolean;
 }
 
-export async function makeRingParts(
-  needed: RingPartsDeps,
-  ports: RingPartsPorts,
-): Promise<RingParts> {
-  const { system, store, topology } = needed;
-  const late: Late = {};
+export async function createRingComponents(
+  deps: RingComponentsDeps,
+  hooks: RingComponentsHooks,
+): Promise<RingComponents> {
+  const { system, store, topology } = deps;
+  const late: LateBindings = {};
   const opened = await readStartupBatchNumber(store);
-  const membership = await Membership.create(needed, needed, {
-    silenceMs: silenceMsOf(needed),
+  const membership = await Membership.create(deps, deps, {
+    silenceMs: getPeerSilenceMs(deps),
     ping: () => late.pings?.body() ?? emptyBytes,
     onPing: (member, body, sentAfterMs) => late.pings?.receive(member, body, sentAfterMs),
-    beforePingReply: (id) => late.succession?.yieldToLegacy(id),
+    beforePingReply: (id) => late.leadership?.yieldToLegacy(id),
     numberOf: (id) => late.ring?.numberOf(id),
-    onDiskRollback: () => ports.diskWentBack(),
+    onDiskRollback: () => hooks.onDiskRollback(),
     onStateChange: () => late.ring?.notifyChange(),
-    mayHoldCollections: () => needed.replica.rows.mayHoldAnyElements,
+    mayHoldCollections: () => deps.replica.rows.mayHoldAnyElements,
   });
-  const abilities = await abilitiesOf(needed, late);
+  const capabilities = await loadCapabilities(deps, late);
   const terms = new MemberTerms(system.clock);
   const ring = new RingView(topology, {
     health: membership.health,
-    acceptsWrites: () => store.state !== 'fenced' && late.parts?.fullDisks.mayCoordinate !== false,
+    acceptsWrites: () =>
+      store.state !== 'fenced' && late.components?.fullDisks.mayCoordinate !== false,
     gossipStatus: (id) => membership.gossipStatus(id),
-    capabilities: (member) => abilities.of(member),
+    capabilities: (member) => capabilities.of(member),
     isCoordinating: (member) =>
       member === ring.self
-        ? late.succession?.isCoordinating === true
+        ? late.leadership?.isCoordinating === true
         : terms.isCoordinating(member),
   });
   late.ring = ring;
   const remoteness = new RemoteNodeDetector();
-  const underWay = new InFlight();
+  const inFlight = new InFlight();
   const forwardedTransactions = new InFlight();
   const writes = new InFlight();
   const retirement = new LayoutRetirement({
@@ -145,61 +146,61 @@ export async function makeRingParts(
   });
   ring.onChange(() => retirement.check());
   const members = { ring, membership };
-  const succession = successionOf(needed, members, {
-    ...{ terms, inFlight: underWay, forwardedTransactions },
-    acceptsWrites: () => ring.takesWrites(ring.self) && !ports.isClockWrong(),
-    isBehind: () => !ports.hasCaughtUp(),
+  const leadership = createLeadership(deps, members, {
+    ...{ terms, inFlight, forwardedTransactions },
+    acceptsWrites: () => ring.takesWrites(ring.self) && !hooks.isClockSkewed(),
+    isBehind: () => !hooks.hasCaughtUp(),
     // With W = 1, the coordinator's own acknowledgement suffices, so its distance from peers does
     // not matter.
     isRemote: () =>
       remoteness.check(membership.health.nearestMs, ring.others) &&
-      leastW(needed.config, needed.topology.identity.n) > 1,
+      minWriteQuorum(deps.config, deps.topology.identity.n) > 1,
   });
-  late.succession = succession;
-  needed.replica.rows.heartbeat = () => succession.heartbeat();
+  late.leadership = leadership;
+  deps.replica.rows.heartbeat = () => leadership.heartbeat();
   const lastMessages = new FailedPeerDrain({
-    ...{ system, transport: needed.transport },
-    others: () => ring.others.filter((one) => !ring.isDown(one)).map((one) => ring.idOf(one)),
+    ...{ system, transport: deps.transport },
+    others: () => ring.others.filter((peer) => !ring.isDown(peer)).map((peer) => ring.idOf(peer)),
   });
   const damage = new DamageTracker(store);
-  late.pings = new Pings(needed.replica, needed.ringClock, {
+  late.pings = new Pings(deps.replica, deps.ringClock, {
     bootNonce: store.bootNonce,
-    databases: ports.databases,
-    endpoint: () => ports.endpoints.encoded,
+    databases: hooks.databases,
+    endpoint: () => hooks.endpoints.encoded,
     trackers: () => withOldest(topology.progress, retirement.oldest),
     disk: () => ({ opened, synced: store.syncedBatch, isWiped: topology.isWiped }),
-    onProgress: (member, said) => membership.applyPing(ring.idOf(member), said),
-    term: () => succession.term,
+    onProgress: (member, ping) => membership.applyPing(ring.idOf(member), ping),
+    term: () => leadership.term,
     nearestMs: () => membership.health.nearestMs,
-    common: () => abilities.common,
+    common: () => capabilities.common,
     isDamaged: () => damage.isPossible,
     isDiskFull: () => store.space.isFull,
-    onAnnouncement: (member, said) => {
-      late.parts?.fullDisks.setPeer(member, said.isDiskFull === true);
-      damage.updateMember(member, said.isDamaged);
-      abilities.update(member, said.capabilities, said.common);
-      terms.update(member, said.nonce, said.term);
-      remoteness.update(member, said.nearestMs);
-      ports.endpoints.set(ring.idOf(member), said.endpoint);
+    onAnnouncement: (member, ping) => {
+      late.components?.fullDisks.setPeer(member, ping.isDiskFull === true);
+      damage.updateMember(member, ping.isDamaged);
+      capabilities.update(member, ping.capabilities, ping.common);
+      terms.update(member, ping.nonce, ping.term);
+      remoteness.update(member, ping.nearestMs);
+      hooks.endpoints.set(ring.idOf(member), ping.endpoint);
     },
   });
-  late.parts = partsOf(needed, {
-    ...{ ...members, terms, leadership: succession, lastMessages, damage },
-    ...{ inFlight: underWay, sentUnits: forwardedTransactions, decisions: writes, retirement },
+  late.components = assembleComponents(deps, {
+    ...{ ...members, terms, leadership, lastMessages, damage },
+    ...{ inFlight, sentUnits: forwardedTransactions, decisions: writes, retirement },
   });
-  return late.parts;
+  return late.components;
 }
 
-async function abilitiesOf(
-  { store, system, topology }: RingPartsDeps,
-  late: Late,
+async function loadCapabilities(
+  { store, system, topology }: RingComponentsDeps,
+  late: LateBindings,
 ): Promise<MemberCapabilities> {
-  const remembered = await loadCommonCapabilities(store);
+  const persisted = await loadCommonCapabilities(store);
   return new MemberCapabilities({
     // A member that joins a single node is assumed to have the same capabilities until it announces
     // its own.
-    common: topology.isSingleNode ? localCapabilities : remembered,
-    persisted: remembered,
+    common: topology.isSingleNode ? localCapabilities : persisted,
+    persisted,
     others: () => late.ring?.retained.filter((member) => member !== late.ring?.self) ?? [],
     persist: (common) => saveCommonCapabilities(store, system, common),
   });
@@ -212,27 +213,27 @@ function withOldest(
   return { adopted, complete, reading, oldest };
 }
 
-export function silenceMsOf({ config }: Pick<RingPartsDeps, 'config'>): number {
+export function getPeerSilenceMs({ config }: Pick<RingComponentsDeps, 'config'>): number {
   return config.number('peer-silence-ms');
 }
 
-function successionOf(
-  needed: RingPartsDeps,
-  { ring, membership }: Pick<RingParts, 'ring' | 'membership'>,
-  own: Pick<
+function createLeadership(
+  deps: RingComponentsDeps,
+  { ring, membership }: Pick<RingComponents, 'ring' | 'membership'>,
+  overrides: Pick<
     LeadershipDeps,
     'terms' | 'inFlight' | 'forwardedTransactions' | 'acceptsWrites' | 'isRemote' | 'isBehind'
   >,
 ): Leadership {
-  const { system, transport } = needed;
-  const { peerTimestamps } = needed.replica;
+  const { system, transport } = deps;
+  const { peerTimestamps } = deps.replica;
   return new Leadership({
     system,
     transport,
-    silenceMs: silenceMsOf(needed),
-    ...own,
+    silenceMs: getPeerSilenceMs(deps),
+    ...overrides,
     self: ring.idOf(ring.self),
-    others: () => ring.others.map((one) => ring.idOf(one)),
+    others: () => ring.others.map((peer) => ring.idOf(peer)),
     isUp: (id) => !ring.isDown(ring.numberOf(id) ?? -1),
     isLegacy: (id) => !ring.supports(ring.numberOf(id) ?? ring.self, 'take-over'),
     isSeenBy: (id) => membership.health.isMutual(ring.numberOf(id) ?? -1),
@@ -252,45 +253,45 @@ function successionOf(
   });
 }
 
-type Made = Pick<
-  RingParts,
+type CreatedComponents = Pick<
+  RingComponents,
   | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'sentUnits')
   | ('damage' | 'leadership' | 'terms' | 'inFlight')
 >;
 
-function partsOf(needed: RingPartsDeps, made: Made): RingParts {
-  const { system, ringClock, config, replica } = needed;
-  const { ringKey } = needed.topology.identity;
-  const { ring, membership, inFlight: underWay } = made;
-  const settings = followSettings(config, ring, needed.topology.identity.n);
-  const silenceMs = silenceMsOf(needed);
+function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents): RingComponents {
+  const { system, ringClock, config, replica } = deps;
+  const { ringKey } = deps.topology.identity;
+  const { ring, membership, inFlight } = created;
+  const settings = watchOperationSettings(config, ring, deps.topology.identity.n);
+  const silenceMs = getPeerSilenceMs(deps);
   return {
-    ...needed,
-    ...made,
+    ...deps,
+    ...created,
     settings,
     fullDisks: new FullDisks({
-      space: needed.store.space,
+      space: deps.store.space,
       ring,
       w: (db) => settings().quorum(db).w,
-      tombstones: () => needed.store.counter(deletedRecordsCounter),
+      tombstones: () => deps.store.counter(deletedRecordsCounter),
     }),
     locator: new KeyLocator(ringKey),
     mac: (bytes) => system.hashes.hmacSha256(ringKey, bytes),
     newestStamp: () => replica.peerTimestamps.newestPlausible,
     catchUp: (member) => membership.exchange.catchUp(ring.idOf(member)),
     throttle: new Throttle(system.clock, {
-      max: operationsMax,
+      max: maxInFlightOperations,
       deadlineMs: () => Math.min(settings().timeoutMs, silenceMs),
-      inFlight: underWay,
-      longWaits: needed.longWaits,
+      inFlight,
+      longWaits: deps.longWaits,
     }),
     rerouteQueue: new RerouteQueue({
       system,
       coordinatorOf: (slot) => ring.coordinatorOf(slot),
       layout: () => ring.oldest,
-      expectsCoordinator: (slot) => expectsCoordinator(made, slot),
-      isChanging: () => made.leadership.isChanging,
-      isResuming: () => made.leadership.isResuming,
+      expectsCoordinator: (slot) => expectsCoordinator(created, slot),
+      isChanging: () => created.leadership.isChanging,
+      isResuming: () => created.leadership.isResuming,
       timeoutMs: () => settings().timeoutMs,
     }),
     unreplicated: new UnreplicatedTransactions(),

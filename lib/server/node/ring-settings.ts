@@ -10,7 +10,7 @@ import type { Config } from '../config/config.ts';
 import { databaseQuorums } from '../config/database-quorums.ts';
 
 /** The parts of the ring that the settings depend on. */
-type Shape = Pick<RingView, 'n' | 'layouts' | 'onChange'>;
+type RingShape = Pick<RingView, 'n' | 'layouts' | 'onChange'>;
 
 /**
  * A class keeps the object shape stable, so that V8 does not deoptimize the hot path when the
@@ -20,25 +20,25 @@ class Settings implements OperationSettings {
   readonly timeoutMs: number;
   readonly strict: boolean;
   readonly limits: OperationSettings['limits'];
-  readonly #usual: Quorum;
+  readonly #defaultQuorum: Quorum;
   readonly #byDb: ReadonlyMap<number, Quorum>;
 
-  constructor(config: Config, ring: Shape, copies: number) {
+  constructor(config: Config, ring: RingShape, replicationFactor: number) {
     this.timeoutMs = config.number('request-timeout-ms');
     this.strict = config.flag('quorum-strict');
-    const stringBytesMax = config.number('proto-max-bulk-len');
+    const maxStringBytes = config.number('proto-max-bulk-len');
     this.limits = {
-      maxStringBytes: ring.n > 1 ? Math.min(stringBytesMax, maxRingStringBytes) : stringBytesMax,
+      maxStringBytes: ring.n > 1 ? Math.min(maxStringBytes, maxRingStringBytes) : maxStringBytes,
       siblingLimit: config.number('sibling-limit'),
     };
-    this.#usual = capped(defaultQuorum(config, copies), ring);
+    this.#defaultQuorum = capQuorum(defaultQuorum(config, replicationFactor), ring);
     this.#byDb = new Map(
-      [...databaseQuorums(config)].map(([db, quorum]) => [db, capped(quorum, ring)]),
+      [...databaseQuorums(config)].map(([db, quorum]) => [db, capQuorum(quorum, ring)]),
     );
   }
 
   quorum(db: number): Quorum {
-    return this.#byDb.get(db) ?? this.#usual;
+    return this.#byDb.get(db) ?? this.#defaultQuorum;
   }
 }
 
@@ -47,39 +47,44 @@ class Settings implements OperationSettings {
  * and rebuilt only when a directive or the ring changes. `replicationFactor` is the N with which
  * the ring was created.
  */
-export function followSettings(
+export function watchOperationSettings(
   config: Config,
-  ring: Shape,
-  copies: number,
+  ring: RingShape,
+  replicationFactor: number,
 ): () => OperationSettings {
-  let settings = new Settings(config, ring, copies);
-  const again = (): void => {
-    settings = new Settings(config, ring, copies);
+  let settings = new Settings(config, ring, replicationFactor);
+  const rebuild = (): void => {
+    settings = new Settings(config, ring, replicationFactor);
   };
-  for (const name of followed) config.onChange(name, again);
-  ring.onChange(again);
+  for (const name of watchedDirectives) config.onChange(name, rebuild);
+  ring.onChange(rebuild);
   return () => settings;
 }
 
-const followed = ['request-timeout-ms', 'quorum-strict', 'proto-max-bulk-len', 'sibling-limit'];
+const watchedDirectives = [
+  'request-timeout-ms',
+  'quorum-strict',
+  'proto-max-bulk-len',
+  'sibling-limit',
+];
 
 /**
  * Returns the lowest W of all databases, which is the number of copies that every acknowledged
  * write is guaranteed to have.
  */
-export function leastW(config: Config, copies: number): number {
+export function minWriteQuorum(config: Config, replicationFactor: number): number {
   const others = [...databaseQuorums(config).values()].map(({ w }) => w);
-  return Math.min(defaultQuorum(config, copies).w, ...others);
+  return Math.min(defaultQuorum(config, replicationFactor).w, ...others);
 }
 
 /**
  * Returns the default R and W. If `quorum` is not set and the ring has a non-default N, both are a
  * majority of N, so that reads still see the latest write.
  */
-function defaultQuorum(config: Config, copies: number): Pick<Quorum, 'r' | 'w'> {
+function defaultQuorum(config: Config, replicationFactor: number): Pick<Quorum, 'r' | 'w'> {
   const [n, r = 1, w = 1] = config.text('quorum').split(' ').map(Number);
-  if (n === copies || config.isGiven('quorum')) return { r, w };
-  const majority = Math.floor(copies / 2) + 1;
+  if (n === replicationFactor || config.isExplicitlySet('quorum')) return { r, w };
+  const majority = Math.floor(replicationFactor / 2) + 1;
   return { r: majority, w: majority };
 }
 
@@ -87,7 +92,7 @@ function defaultQuorum(config: Config, copies: number): Pick<Quorum, 'r' | 'w'> 
  * Caps R and W at N, which is itself capped at the number of members. During a layout change, W
  * follows the larger layout; in the smaller one, a write needs at most as many owners as exist.
  */
-function capped({ r, w }: Pick<Quorum, 'r' | 'w'>, { n, layouts }: Shape): Quorum {
-  const most = Math.max(...layouts.map((layout) => layout.n));
-  return { n, r: Math.min(r, n), w: Math.min(w, most), configuredW: w };
+function capQuorum({ r, w }: Pick<Quorum, 'r' | 'w'>, { n, layouts }: RingShape): Quorum {
+  const largestN = Math.max(...layouts.map((layout) => layout.n));
+  return { n, r: Math.min(r, n), w: Math.min(w, largestN), configuredW: w };
 }

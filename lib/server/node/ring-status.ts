@@ -11,7 +11,7 @@ import { countPartitions, partitionsOwned } from '../../model/ring/preference-li
 export function ringStatus(ring: RingView, topology: Topology, gossip: Gossip): Ring {
   const { newest, isChanging, selfId } = topology;
   const { owned, first } = countPartitions(newest);
-  const members = shown(ring, topology, gossip).flatMap((number): MemberView[] => {
+  const members = listedMembers(ring, topology, gossip).flatMap((number): MemberView[] => {
     const member = ring.members[number];
     if (member === undefined) return [];
     const { id } = member;
@@ -24,7 +24,7 @@ export function ringStatus(ring: RingView, topology: Topology, gossip: Gossip): 
         state: ring.stateOf(number),
         partitions: owned[index] ?? 0,
         first: first[index] ?? 0,
-        pending: pendingOf(id, topology),
+        pending: countPendingPartitions(id, topology),
       },
     ];
   });
@@ -36,7 +36,7 @@ export function ringStatus(ring: RingView, topology: Topology, gossip: Gossip): 
  * Returns the active members, plus leaving members that are still handing off data or died before
  * they finished.
  */
-function shown(ring: RingView, topology: Topology, gossip: Gossip): readonly number[] {
+function listedMembers(ring: RingView, topology: Topology, gossip: Gossip): readonly number[] {
   const isLeaving = (id: PeerId): boolean => {
     const state = gossip.entry(id)?.state;
     return topology.isKnown(id) && state !== undefined && state !== 'left';
@@ -50,14 +50,14 @@ function shown(ring: RingView, topology: Topology, gossip: Gossip): readonly num
  * Returns the number of partitions that a member has yet to receive. Partial progress is known only
  * for this node.
  */
-function pendingOf(id: PeerId, topology: Topology): number {
+function countPendingPartitions(id: PeerId, topology: Topology): number {
   const { newest, oldest, selfId, isChanging } = topology;
   if (id === selfId) return topology.pending.length;
-  const isFilling = isChanging && topology.progressOf(id).complete < newest.version;
-  return isFilling ? gained(oldest, newest, id) : 0;
+  const isBootstrapping = isChanging && topology.progressOf(id).complete < newest.version;
+  return isBootstrapping ? countGainedPartitions(oldest, newest, id) : 0;
 }
 
-function gained(before: Layout, now: Layout, id: PeerId): number {
+function countGainedPartitions(before: Layout, now: Layout, id: PeerId): number {
   const held = new Set(partitionsOwned(before, id));
   return partitionsOwned(now, id).filter((partition) => !held.has(partition)).length;
 }

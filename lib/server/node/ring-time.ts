@@ -30,24 +30,24 @@ export class RingTime {
 
   /** True once the other members' ring time is known. */
   get isKnown(): boolean {
-    return this.#clock.hasPreciseReadings(this.#there);
+    return this.#clock.hasPreciseReadings(this.#livePeers);
   }
 
   /** Adopts the ring time of the live members at startup. */
-  begin(): void {
-    if (!this.#topology.isSingleNode) this.#clock.initialize(this.#there);
+  initialize(): void {
+    if (!this.#topology.isSingleNode) this.#clock.initialize(this.#livePeers);
   }
 
   /**
    * Checks for clock skew and adjusts the ring clock. Call it periodically. The last skew result
    * stands while no other member is reachable.
    */
-  compare(): void {
+  synchronize(): void {
     const { isSingleNode } = this.#topology;
-    const there = this.#there;
-    if (there.length > 0 || isSingleNode) this.#watch.check(this.#clock.offsetsMs(there));
+    const livePeers = this.#livePeers;
+    if (livePeers.length > 0 || isSingleNode) this.#watch.check(this.#clock.offsetsMs(livePeers));
     if (isSingleNode) this.#clock.useLocalClock();
-    else this.#clock.steer(there);
+    else this.#clock.steer(livePeers);
   }
 
   /**
@@ -55,11 +55,11 @@ export class RingTime {
    * correction takes effect immediately.
    */
   get refusal(): Refusal | undefined {
-    if (this.#watch.refusal !== undefined) this.compare();
+    if (this.#watch.refusal !== undefined) this.synchronize();
     return this.#watch.refusal;
   }
 
-  get #there(): readonly number[] {
+  get #livePeers(): readonly number[] {
     return this.#ring.others.filter((member) => !this.#ring.isDown(member));
   }
 }

@@ -3,27 +3,27 @@ import type { System } from '../../base/runtime/ports.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { OperationSettings } from '../../replication/coordinator/common/parts.ts';
 
-interface Copies {
+interface QuorumSizes {
   readonly n: number;
   readonly r: number;
   readonly w: number;
 }
 
-const fewMembers =
+const twoMembersWarning =
   'with two members and R or W of 2, quorum requests fail if either member is down; ' +
   "use 'quorum 2 1 1' to tolerate one failure";
-const manyMembers =
+const hashTagWarning =
   'the ring has more members than replicas per key, so scripts and other atomic ' +
   'multi-key operations require their keys to share a {hash tag}';
 
 /** Returns a warning about the limitations of this ring size, or undefined if there are none. */
-export function adviceOnSize(members: number, { n, r, w }: Copies): string | undefined {
-  if (members > n) return manyMembers;
-  return members === 2 && (r === n || w === n) ? fewMembers : undefined;
+export function getRingSizeWarning(members: number, { n, r, w }: QuorumSizes): string | undefined {
+  if (members > n) return hashTagWarning;
+  return members === 2 && (r === n || w === n) ? twoMembersWarning : undefined;
 }
 
 /** Logs the ring size warning now, and again whenever a ring change produces a different one. */
-export function adviseOnSize({
+export function logRingSizeWarnings({
   ring,
   settings,
   system,
@@ -32,18 +32,18 @@ export function adviseOnSize({
   readonly settings: () => OperationSettings;
   readonly system: System;
 }): void {
-  let said: string | undefined;
-  const look = (): void => {
+  let lastWarning: string | undefined;
+  const check = (): void => {
     const { r, w } = settings().quorum(0);
     // Use the newest layout: while a small ring grows, the read layout still has a lower N.
     const { n, members: ids } = ring.layouts.at(-1) ?? ring.readLayout;
     const members = ids.length;
-    const advice = adviceOnSize(members, { n, r, w });
-    if (advice !== undefined && advice !== said) {
-      system.log.warning(advice, { members, n, r, w });
+    const warning = getRingSizeWarning(members, { n, r, w });
+    if (warning !== undefined && warning !== lastWarning) {
+      system.log.warning(warning, { members, n, r, w });
     }
-    said = advice;
+    lastWarning = warning;
   };
-  ring.onChange(look);
-  look();
+  ring.onChange(check);
+  check();
 }

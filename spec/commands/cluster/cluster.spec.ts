@@ -43,7 +43,7 @@ function mapWith(states: { readonly [id: string]: SlotMapMember['state'] }, show
 
 function clusterOf(map: SlotMap): Frame {
   const frame = new Frame();
-  frame.settings.give('cluster-enabled', ['yes']);
+  frame.settings.applyDirective('cluster-enabled', ['yes']);
   frame.slotMap = map;
   return frame;
 }

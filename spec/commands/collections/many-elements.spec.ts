@@ -81,9 +81,9 @@ describe('removing most elements of a collection', () => {
 });
 
 describe('heartbeats during long commands', () => {
-  const { goesOn } = Coordination.prototype;
+  const { heartbeat } = Coordination.prototype;
   afterEach(() => {
-    Coordination.prototype.goesOn = goesOn;
+    Coordination.prototype.heartbeat = heartbeat;
   });
 
   it('sends heartbeats only from commands that iterate over many elements', async () => {
@@ -91,7 +91,7 @@ describe('heartbeats during long commands', () => {
     const members = names(2 * heartbeatMinItems).map((name, score) => [name, score] as const);
     const signsOf = async (...args: readonly (string | Buffer)[]): Promise<number> => {
       let signs = 0;
-      Coordination.prototype.goesOn = () => signs++;
+      Coordination.prototype.heartbeat = () => signs++;
       expect(String(await ring.run(0, ...args))).not.to.match(/^-/);
       return signs;
     };

@@ -185,7 +185,7 @@ describe('server commands', () => {
   for (const allowed of ['yes', 'local']) {
     it(`DEBUG SLEEP replies after the given delay (enable-debug-command ${allowed})`, async () => {
       const frame = new Frame();
-      frame.settings.give('enable-debug-command', [allowed]);
+      frame.settings.applyDirective('enable-debug-command', [allowed]);
       const session = frame.connect();
       const reply = frame.start(session, 'debug sleep 0.2');
       await frame.time.advance(199);

@@ -1,29 +1,29 @@
 import { expect } from 'chai';
 import {
+  admissionError,
   isLoopback,
-  protectedMode,
-  refusal,
-  tooManyClients,
+  protectedModeMessage,
+  tooManyClientsMessage,
 } from '../../../lib/server/clients/admission.ts';
 import { Config } from '../../../lib/server/config/config.ts';
 
 describe('client admission', () => {
   it('rejects remote clients in protected mode when no password is set', () => {
-    expect(refusal(new Config(), 0, false)).to.equal(protectedMode);
-    expect(refusal(new Config(), 0, true)).to.equal(undefined);
+    expect(admissionError(new Config(), 0, false)).to.equal(protectedModeMessage);
+    expect(admissionError(new Config(), 0, true)).to.equal(undefined);
   });
 
   it('admits remote clients when protected-mode is off', () => {
     const open = new Config();
     open.set([['protected-mode', 'no']]);
-    expect(refusal(open, 0, false)).to.equal(undefined);
+    expect(admissionError(open, 0, false)).to.equal(undefined);
   });
 
   it('rejects a client once maxclients is reached', () => {
     const settings = new Config();
     settings.set([['maxclients', '2']]);
-    expect(refusal(settings, 1, true)).to.equal(undefined);
-    expect(refusal(settings, 2, true)).to.equal(tooManyClients);
+    expect(admissionError(settings, 1, true)).to.equal(undefined);
+    expect(admissionError(settings, 2, true)).to.equal(tooManyClientsMessage);
   });
 
   it('recognizes loopback addresses and treats any other address as remote', () => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { placesMax } from '../../../lib/server/clients/limits.ts';
+import { maxPipelineWindow } from '../../../lib/server/clients/limits.ts';
 import { PipelineWindow } from '../../../lib/server/clients/pipeline-window.ts';
 
 /** Simulates a server that completes `perSecond` requests per second from an endless pipeline. */
@@ -12,15 +12,15 @@ class Server {
 
   run(perSecond: number, count: number): number {
     for (let done = 0; done < count; done += 1) {
-      while (this.#window.hasRoom(this.#begun.length)) {
+      while (this.#window.hasCapacity(this.#begun.length)) {
         this.#begun.push(this.nowMs);
-        this.#window.began(this.#next, this.#begun.length, this.nowMs);
+        this.#window.onStart(this.#next, this.#begun.length, this.nowMs);
         this.#next += 1;
       }
       this.nowMs += 1000 / perSecond;
       this.slowestMs = Math.max(this.slowestMs, this.nowMs - (this.#begun.shift() ?? 0));
       const answered = this.#next - this.#begun.length - 1;
-      this.#window.answered(answered, { monotonicMs: () => this.nowMs });
+      this.#window.onReply(answered, { monotonicMs: () => this.nowMs });
     }
     return this.#begun.length + 1;
   }
@@ -36,13 +36,13 @@ describe('PipelineWindow', () => {
   }
 
   it('grows the window to its maximum when requests complete quickly', () => {
-    expect(new Server().run(20_000, 10_000)).to.equal(placesMax);
+    expect(new Server().run(20_000, 10_000)).to.equal(maxPipelineWindow);
   });
 
   it('shrinks the window when the server slows down and grows it after recovery', () => {
     const server = new Server();
     server.run(20_000, 10_000);
     expect(server.run(100, 5000)).to.be.within(2, 100);
-    expect(server.run(20_000, 10_000)).to.equal(placesMax);
+    expect(server.run(20_000, 10_000)).to.equal(maxPipelineWindow);
   });
 });

@@ -1,10 +1,14 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { OutputPages } from '../../../lib/redis/resp/resp-writer.ts';
-import { type Awaiting, type Place, ReplyQueue } from '../../../lib/server/clients/reply-queue.ts';
+import {
+  type PendingReply,
+  ReplyQueue,
+  type ReplyReceiver,
+} from '../../../lib/server/clients/reply-queue.ts';
 
 /** A no-op receiver for pending replies that the tests complete directly. */
-const nobody: Awaiting = { fill: () => undefined, broken: () => undefined };
+const nobody: ReplyReceiver = { complete: () => undefined, onInternalError: () => undefined };
 
 describe('ReplyQueue', () => {
   it('emits replies in request order regardless of completion order', () => {
@@ -14,12 +18,12 @@ describe('ReplyQueue', () => {
     fc.assert(
       fc.property(steps, fc.integer({ min: 1, max: 40_000 }), (all, bulkBytes) => {
         const queue = new ReplyQueue(new OutputPages());
-        const open: { place: Place; index: number }[] = [];
+        const open: { place: PendingReply; index: number }[] = [];
         const output: Buffer[] = [];
         const reply = (index: number) => Buffer.alloc(bulkBytes, index);
         const fillOne = (choice: number) => {
           const [chosen] = open.splice(choice % open.length, 1);
-          if (chosen) queue.fill(chosen.place, reply(chosen.index), 2);
+          if (chosen) queue.complete(chosen.place, reply(chosen.index), 2);
           output.push(...queue.take());
         };
         all.forEach(({ ready, fillNext }, index) => {
@@ -35,7 +39,7 @@ describe('ReplyQueue', () => {
           Buffer.from('\r\n'),
         ]);
         expect(Buffer.concat(output).equals(Buffer.concat(expected))).to.equal(true);
-        expect([queue.placesCount, queue.readyBytes, queue.waitingBytes]).to.deep.equal([0, 0, 0]);
+        expect([queue.pendingCount, queue.readyBytes, queue.waitingBytes]).to.deep.equal([0, 0, 0]);
       }),
     );
   });
@@ -45,15 +49,15 @@ describe('ReplyQueue', () => {
     queue.add('a', 2);
     const place = queue.reserve(nobody);
     queue.add('bc', 2);
-    expect([queue.placesCount, queue.readyBytes, queue.waitingBytes]).to.deep.equal([1, 7, 8]);
-    queue.fill(place, 1, 2);
-    expect([queue.placesCount, queue.readyBytes, queue.waitingBytes]).to.deep.equal([0, 19, 0]);
+    expect([queue.pendingCount, queue.readyBytes, queue.waitingBytes]).to.deep.equal([1, 7, 8]);
+    queue.complete(place, 1, 2);
+    expect([queue.pendingCount, queue.readyBytes, queue.waitingBytes]).to.deep.equal([0, 19, 0]);
   });
 
   it('coalesces replies completed in the same tick into one chunk', () => {
     const queue = new ReplyQueue(new OutputPages());
     const places = Array.from({ length: 20 }, () => queue.reserve(nobody));
-    for (const place of places) queue.fill(place, 'value', 2);
+    for (const place of places) queue.complete(place, 'value', 2);
     expect(queue.take()).to.have.length(1);
   });
 });

@@ -3,15 +3,15 @@ import { createServer, type Socket, Socket as SocketClass } from 'node:net';
 import { expect } from 'chai';
 import { ClientSubscriptions } from '../../../lib/cluster/pubsub/channels.ts';
 import { ErrorReply, PreparedReply, PushReply } from '../../../lib/redis/resp/reply.ts';
-import { protectedMode } from '../../../lib/server/clients/admission.ts';
+import { protectedModeMessage } from '../../../lib/server/clients/admission.ts';
 import { ClientRegistry } from '../../../lib/server/clients/client-registry.ts';
 import {
-  authenticationMs,
+  authenticationTimeoutMs,
+  maxPipelineWindow,
   outputPauseBytes,
-  placesMax,
-  strangerOutputPauseBytes,
   stuckMs,
   sweepPeriodMs,
+  unauthenticatedOutputPauseBytes,
 } from '../../../lib/server/clients/limits.ts';
 import { RespServer } from '../../../lib/server/clients/resp-server.ts';
 import { usersOf } from '../../support/fake-ports.ts';
@@ -471,7 +471,7 @@ describe('RESP server', () => {
     it('doubles the pipeline window up to its maximum while requests complete quickly', async () => {
       await start();
       const client = await connect();
-      const count = 4 * placesMax;
+      const count = 4 * maxPipelineWindow;
       for (let index = 0; index < count; index += 1) client.send(`LATER k${index}\r\n`);
       const together = async (from: number): Promise<number> => {
         await until(() => server.dispatch.isOpen(`k${from}`));
@@ -633,8 +633,8 @@ describe('RESP server', () => {
 
     it('uses a single-line DENIED error for protected mode', () => {
       server = new TestServer();
-      expect(protectedMode).to.match(/^DENIED Redis is running in protected mode/);
-      expect(protectedMode).not.to.match(/[\r\n]/);
+      expect(protectedModeMessage).to.match(/^DENIED Redis is running in protected mode/);
+      expect(protectedModeMessage).not.to.match(/[\r\n]/);
     });
   });
 
@@ -666,7 +666,7 @@ describe('RESP server', () => {
         before = server.dispatch.started.length;
         await settled();
       }
-      expect(onlyClient().use().outputBytes).to.be.below(2 * strangerOutputPauseBytes);
+      expect(onlyClient().use().outputBytes).to.be.below(2 * unauthenticatedOutputPauseBytes);
     });
 
     it('disconnects a client that does not authenticate in time', async () => {
@@ -676,7 +676,7 @@ describe('RESP server', () => {
       await friend.command('AUTH', 'secret');
       await until(() => server.registry.count === 2);
       await server.time.advance(1000);
-      await server.time.advance(authenticationMs);
+      await server.time.advance(authenticationTimeoutMs);
       expect(server.registry.count).to.equal(2);
       await server.time.advance(sweepPeriodMs);
       await stranger.readUntilClosed();

@@ -1,24 +1,27 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
-import { iterationMs } from '../../../lib/server/clients/limits.ts';
-import { Turns, type TurnTaker } from '../../../lib/server/clients/turns.ts';
+import { iterationBudgetMs } from '../../../lib/server/clients/limits.ts';
+import {
+  ConnectionScheduler,
+  type SchedulableConnection,
+} from '../../../lib/server/clients/turns.ts';
 import { silentLog } from '../../support/logs.ts';
 
 /** Three time slices of this length exhaust the budget of an iteration. */
-const turnMs = iterationMs * 0.4;
+const turnMs = iterationBudgetMs * 0.4;
 const roundingMs = 1e-9;
 
 /** A manually driven event loop and clock. `iterate` advances to the next iteration. */
 class Loop {
   nowMs = 0;
   readonly took: string[] = [];
-  readonly turns: Turns;
+  readonly turns: ConnectionScheduler;
   #soon: (() => void)[] = [];
 
   constructor() {
     const real = createRealSystem(silentLog);
-    this.turns = new Turns({
+    this.turns = new ConnectionScheduler({
       ...real,
       clock: { ...real.clock, wallMs: () => this.nowMs, monotonicMs: () => this.nowMs },
       timers: { ...real.timers, soon: (run) => void this.#soon.push(run) },
@@ -29,15 +32,15 @@ class Loop {
    * Creates a fake connection whose time slices last `ms` and that requeues itself `requeues`
    * times.
    */
-  taker(name: string, ms: number, again = 0): TurnTaker {
+  taker(name: string, ms: number, again = 0): SchedulableConnection {
     let left = again;
     const taker = {
-      takeTurn: () => {
+      runTimeSlice: () => {
         this.took.push(name);
         this.nowMs += ms;
         if (left > 0) {
           left -= 1;
-          this.turns.askAgain(taker);
+          this.turns.requeue(taker);
         }
         return this.nowMs;
       },
@@ -46,7 +49,7 @@ class Loop {
   }
 
   ask(...names: readonly string[]): void {
-    for (const name of names) this.turns.ask(this.taker(name, turnMs));
+    for (const name of names) this.turns.schedule(this.taker(name, turnMs));
   }
 
   /** Returns the names of the connections that have run since the last call. */
@@ -97,8 +100,8 @@ describe('ConnectionScheduler', () => {
 
   it('requeues a connection that has more work and runs other connections in between', () => {
     const loop = new Loop();
-    loop.turns.ask(loop.taker('long', 0, 3));
-    loop.turns.ask(loop.taker('short', 0));
+    loop.turns.schedule(loop.taker('long', 0, 3));
+    loop.turns.schedule(loop.taker('short', 0));
     expect(loop.tell()).to.equal('long');
     expect(loop.iterate()).to.equal('long short');
     expect(loop.iterate()).to.equal('long');
@@ -119,10 +122,10 @@ describe('ConnectionScheduler', () => {
           took.push(loop.iterate());
           for (const ms of turns) {
             names.push(`${names.length}`);
-            loop.turns.ask(loop.taker(`${names.length - 1}`, ms));
+            loop.turns.schedule(loop.taker(`${names.length - 1}`, ms));
           }
           took.push(loop.tell());
-          expect(loop.nowMs - beganAtMs).to.be.at.most(iterationMs + turnMs + roundingMs);
+          expect(loop.nowMs - beganAtMs).to.be.at.most(iterationBudgetMs + turnMs + roundingMs);
         };
         for (const turns of asked) round(turns);
         while (!loop.isIdle) round([]);

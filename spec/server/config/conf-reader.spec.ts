@@ -100,8 +100,8 @@ describe('ConfReader', () => {
     expect(config.number('cache-bytes')).to.equal(1024 ** 3);
     expect(config.text('seeds')).to.equal('a:1,b:2');
     expect(config.flag('protected-mode')).to.equal(false);
-    expect(config.isGiven('bind')).to.equal(true);
-    expect(config.isGiven('port')).to.equal(false);
+    expect(config.isExplicitlySet('bind')).to.equal(true);
+    expect(config.isExplicitlySet('port')).to.equal(false);
     const passwords: [string | Buffer, string][] = [
       ['requirepass "caf\\xc3\\xa9"', '636166c3a9'],
       ['requirepass café', '636166c3a9'],

@@ -9,26 +9,28 @@ import {
   databaseQuorums,
 } from '../../../lib/server/config/database-quorums.ts';
 import { directives } from '../../../lib/server/config/directives.ts';
-import { unkeptDirectives } from '../../../lib/server/config/redis-directives.ts';
+import { unsupportedDirectives } from '../../../lib/server/config/redis-directives.ts';
 import { root } from '../../support/root.ts';
 import { configured } from './conf-file.ts';
 
 describe('Config', () => {
   it('accepts a multi-word value that is passed as one quoted argument', () => {
     const config = new Config();
-    config.give('quorum', ['2 1 1']);
-    config.give('quorum-db', ['3 1 2']);
-    config.give('dir', ['/a directory/with spaces']);
+    config.applyDirective('quorum', ['2 1 1']);
+    config.applyDirective('quorum-db', ['3 1 2']);
+    config.applyDirective('dir', ['/a directory/with spaces']);
     expect([config.text('quorum'), config.text('quorum-db'), config.text('dir')]).to.deep.equal([
       '2 1 1',
       '3 1 2',
       '/a directory/with spaces',
     ]);
-    expect(() => config.give('quorum', ['2 1'])).to.throw(/bad value for 'quorum'/);
+    expect(() => config.applyDirective('quorum', ['2 1'])).to.throw(/bad value for 'quorum'/);
   });
 
   it('rejects an empty dir instead of using the working directory', () => {
-    expect(() => new Config().give('dir', [''])).to.throw(/'dir': argument must be the path/);
+    expect(() => new Config().applyDirective('dir', [''])).to.throw(
+      /'dir': argument must be the path/,
+    );
   });
 
   it('merges repeated lines of a cumulative directive', () => {
@@ -48,7 +50,10 @@ describe('Config', () => {
   it('accepts and round-trips the default value of every directive', () => {
     for (const row of allDirectives.filter(({ startOnly }) => !startOnly)) {
       const config = new Config();
-      config.give(row.name, row.group === undefined ? [row.default] : row.default.split(' '));
+      config.applyDirective(
+        row.name,
+        row.group === undefined ? [row.default] : row.default.split(' '),
+      );
       expect(config.text(row.name), row.name).to.equal(row.default);
     }
   });
@@ -71,12 +76,12 @@ describe('Config', () => {
   });
 
   it('rejects non-default values of unsupported directives', () => {
-    for (const { name, startOnly, instead } of unkeptDirectives) {
+    for (const { name, startOnly, advice } of unsupportedDirectives) {
       const value = ['1', '16', 'yes', 'x'].find((text) => {
         try {
-          new Config().give(name, [text]);
+          new Config().applyDirective(name, [text]);
         } catch (error) {
-          return String(error).includes(instead);
+          return String(error).includes(advice);
         }
         return false;
       });
@@ -96,7 +101,7 @@ describe('Config', () => {
     expect(names.map((name) => shown.get(name))).to.deep.equal(['64', '64', 'yes']);
     expect(config.text('announce-host')).to.equal('10.0.0.1');
     expect(shown.has('loadmodule')).to.equal(false);
-    expect(config.givenWithoutEffect).to.deep.equal(['appendonly']);
+    expect(config.ignoredDirectiveNames).to.deep.equal(['appendonly']);
   });
 
   it('replaces all save rules on CONFIG SET instead of merging them', () => {
@@ -128,13 +133,13 @@ describe('Config', () => {
     const line = parseCommandLine(['x.conf', '--port', '7000', '--bind', '127.0.0.1', '::1']);
     expect(line.file).to.equal('x.conf');
     const config = configured('port 6000');
-    for (const [name, args] of line.given) config.give(name, args);
+    for (const [name, args] of line.directives) config.applyDirective(name, args);
     expect(config.number('port')).to.equal(7000);
     expect(config.text('bind')).to.equal('127.0.0.1 ::1');
   });
 
   it('accepts a directive and its values in one argument, and a password that looks like a flag', () => {
-    const given = (...args: readonly string[]) => parseCommandLine(args).given;
+    const given = (...args: readonly string[]) => parseCommandLine(args).directives;
     expect(given('--requirepass "a b"', '--save 60 1')).to.deep.equal([
       ['requirepass', ['a b']],
       ['save', ['60', '1']],

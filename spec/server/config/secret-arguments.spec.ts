@@ -23,7 +23,9 @@ describe('masking secret arguments', () => {
       fc.property(fc.array(word), (words) => {
         const args = ['--dir', ...words.map((text, at) => text.replace('<>', `<${at}>`))];
         const title = maskSecrets(args).join(' ');
-        const secrets = parseCommandLine(args).given.filter(([name]) => name === 'peer-secret');
+        const secrets = parseCommandLine(args).directives.filter(
+          ([name]) => name === 'peer-secret',
+        );
         for (const secret of String(secrets).match(/<\d+>/g) ?? [])
           expect(title).not.to.include(secret);
         expect(title.length).to.be.at.most(args.join(' ').length);

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Config } from '../../../lib/server/config/config.ts';
-import { fitCache } from '../../../lib/server/launch/system-limits.ts';
+import { capCacheBytes } from '../../../lib/server/launch/system-limits.ts';
 import { silentLog } from '../../support/logs.ts';
 
 const megabyte = 1024 * 1024;
@@ -13,7 +13,7 @@ describe('the default cache-bytes in a container', () => {
   ] as const) {
     it(`sets the cache to ${expected} MB with ${memory} MB of memory, leaving space for collections`, () => {
       const config = new Config();
-      fitCache(config, memory * megabyte, silentLog);
+      capCacheBytes(config, memory * megabyte, silentLog);
       expect(config.number('cache-bytes')).to.equal(expected * megabyte);
     });
   }

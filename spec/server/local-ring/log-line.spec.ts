@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { LineSplitter, readableLine } from '../../../lib/server/local-ring/log-line.ts';
+import { formatLogLine, LineSplitter } from '../../../lib/server/local-ring/log-line.ts';
 
 describe('local ring log formatting', () => {
   it('prints the time, level, node, message and fields of a log entry', () => {
@@ -14,14 +14,14 @@ describe('local ring log formatting', () => {
       names: ['a', 'b'],
       msg: 'refused a peer',
     };
-    expect(readableLine('n1', JSON.stringify(entry))).to.equal(
+    expect(formatLogLine('n1', JSON.stringify(entry))).to.equal(
       '12:34:56.789 notice  n1  refused a peer peer=n2 ms=12 reason="wrong secret" names=["a","b"]',
     );
   });
 
   it('prints non-JSON lines unchanged and aligned with the other columns', () => {
     for (const line of ['redynamo: the port is in use', '{broken', '']) {
-      const shown = readableLine('n1', line);
+      const shown = formatLogLine('n1', line);
       expect(shown.slice(21)).to.equal(`n1  ${line}`);
       expect(shown.slice(0, 21).trim()).to.equal('');
     }
@@ -30,7 +30,7 @@ describe('local ring log formatting', () => {
   it('formats arbitrary field values on a single line', () => {
     fc.assert(
       fc.property(fc.dictionary(fc.string(), fc.jsonValue()), (entry) => {
-        const shown = readableLine('n1', JSON.stringify({ ...entry, msg: 'm' }));
+        const shown = formatLogLine('n1', JSON.stringify({ ...entry, msg: 'm' }));
         expect(shown.includes('\n')).to.equal(/\n/.test(Object.keys(entry).join('')));
       }),
     );
@@ -46,7 +46,7 @@ describe('local ring log formatting', () => {
         const places = [0, ...cuts.map((cut) => cut % (whole.length + 1)), whole.length];
         places.sort((a, b) => a - b);
         for (const [index, place] of places.entries()) {
-          splitter.take(whole.slice(places[index - 1] ?? 0, place));
+          splitter.push(whole.slice(places[index - 1] ?? 0, place));
         }
         splitter.finish();
         expect(found).to.deep.equal(expected);
@@ -57,7 +57,7 @@ describe('local ring log formatting', () => {
   it('emits a final line that has no trailing newline', () => {
     const found: string[] = [];
     const splitter = new LineSplitter((line) => found.push(line));
-    splitter.take('a\nb');
+    splitter.push('a\nb');
     splitter.finish();
     splitter.finish();
     expect(found).to.deep.equal(['a', 'b']);

@@ -3,8 +3,8 @@ import { parseCommandLine } from '../../../lib/server/config/command-line.ts';
 import { Config, ConfigError } from '../../../lib/server/config/config.ts';
 import {
   type ClusterPlan,
-  faultOfDirectories,
   planCluster,
+  validateNodeDirectories,
 } from '../../../lib/server/local-ring/plan.ts';
 
 function plan(...args: readonly string[]): ClusterPlan {
@@ -16,7 +16,8 @@ function plan(...args: readonly string[]): ClusterPlan {
 /** Parses a command line the same way the node will. */
 function configOf(args: readonly string[] | undefined): Config {
   const config = new Config();
-  for (const [name, values] of parseCommandLine(args ?? []).given) config.give(name, values);
+  for (const [name, values] of parseCommandLine(args ?? []).directives)
+    config.applyDirective(name, values);
   return config;
 }
 
@@ -67,8 +68,8 @@ describe('local ring planning', () => {
 
   it('starts a single-node ring without seeds or bootstrap', () => {
     const config = configOf(plan('1').nodes[0]?.args);
-    expect(config.isGiven('seeds')).to.equal(false);
-    expect(config.isGiven('bootstrap')).to.equal(false);
+    expect(config.isExplicitlySet('seeds')).to.equal(false);
+    expect(config.isExplicitlySet('bootstrap')).to.equal(false);
   });
 
   it('returns no plan when --help is passed', () => {
@@ -97,11 +98,13 @@ describe('local ring planning', () => {
 
   it('allows adding nodes to an existing local ring but not omitting a member', () => {
     const three = plan('3');
-    expect(faultOfDirectories(three, [])).to.equal(undefined);
-    expect(faultOfDirectories(three, ['n3', 'n1', 'n2'])).to.equal(undefined);
-    expect(faultOfDirectories(three, ['n1', 'n2'])).to.equal(undefined);
+    expect(validateNodeDirectories(three, [])).to.equal(undefined);
+    expect(validateNodeDirectories(three, ['n3', 'n1', 'n2'])).to.equal(undefined);
+    expect(validateNodeDirectories(three, ['n1', 'n2'])).to.equal(undefined);
     for (const present of [['n1', 'n2', 'n3', 'n4'], ['n4']]) {
-      expect(faultOfDirectories(three, present)).to.match(/holds n\d.*: start 4.*another --dir$/);
+      expect(validateNodeDirectories(three, present)).to.match(
+        /holds n\d.*: start 4.*another --dir$/,
+      );
     }
   });
 });

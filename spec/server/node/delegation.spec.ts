@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
 import { InFlight } from '../../../lib/cluster/leadership/under-way.ts';
 import { PeerError, type PeerErrorCode } from '../../../lib/cluster/transport/transport.ts';
-import { Delegation } from '../../../lib/server/node/delegation.ts';
+import { BatchForwarder } from '../../../lib/server/node/delegation.ts';
 import { idOf, SmallWorld } from '../../replication/coordinator/small-world.ts';
 
 describe('forwarding a command batch', () => {
@@ -21,7 +21,7 @@ describe('forwarding a command batch', () => {
       return answer;
     };
     const transport = { ...parts.transport, call };
-    const delegation = new Delegation({ ...parts, transport, sentUnits: new InFlight() });
+    const delegation = new BatchForwarder({ ...parts, transport, sentUnits: new InFlight() });
     try {
       return `answered ${await delegation.send(idOf('b'), Buffer.alloc(0))}`;
     } catch (error) {

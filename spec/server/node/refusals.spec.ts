@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { Refusal } from '../../../lib/cluster/membership/standing.ts';
 import type { PeerRequestCategory } from '../../../lib/replication/coordinator/peer-service.ts';
-import { Refusals } from '../../../lib/server/node/refusals.ts';
+import { ServingGuard } from '../../../lib/server/node/refusals.ts';
 
 interface State {
   readonly standing?: Refusal;
@@ -15,13 +15,13 @@ const twin: Refusal = { scope: 'writes', text: 'CLUSTERDOWN two processes' };
 const removed: Refusal = { scope: 'everything', text: 'CLUSTERDOWN removed' };
 const clock: Refusal = { scope: 'writes', text: 'CLUSTERDOWN clock' };
 
-function refusalsOf(state: State): Refusals {
-  return new Refusals({
+function refusalsOf(state: State): ServingGuard {
+  return new ServingGuard({
     topology: { isKnown: (id) => id === 'member', isRebuilding: state.isRefilling === true },
-    standing: { refusal: state.standing },
+    servingState: { refusal: state.standing },
     exchange: { conflictsWith: () => state.isDisputed === true },
     time: { refusal: state.clock },
-    isEmptying: () => state.isEmptying === true,
+    isWiping: () => state.isEmptying === true,
   });
 }
 

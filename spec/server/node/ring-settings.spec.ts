@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import type { RingView } from '../../../lib/cluster/leadership/ring-view.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { Config } from '../../../lib/server/config/config.ts';
-import { followSettings, leastW } from '../../../lib/server/node/ring-settings.ts';
+import { minWriteQuorum, watchOperationSettings } from '../../../lib/server/node/ring-settings.ts';
 import { alike } from '../../model/ring/arbitraries.ts';
 
 /** A fake ring with one layout for each member count. Reads use the first layout. */
@@ -37,14 +37,14 @@ class Shape {
 
 function configured(...lines: readonly (readonly [string, string])[]): Config {
   const config = new Config();
-  for (const [name, value] of lines) config.give(name, [value]);
+  for (const [name, value] of lines) config.applyDirective(name, [value]);
   return config;
 }
 
 describe('ring operation settings', () => {
   it('caps N at the number of members, and R and W at N', () => {
     const shape = new Shape(1);
-    const settings = followSettings(configured(), shape.view, 3);
+    const settings = watchOperationSettings(configured(), shape.view, 3);
     expect(settings().quorum(0)).to.include({ n: 1, r: 1, w: 1 });
     shape.become(2);
     expect(settings().quorum(0)).to.include({ n: 2, r: 2, w: 2 });
@@ -55,29 +55,33 @@ describe('ring operation settings', () => {
   it("defaults R and W to a majority of the ring's N unless quorum is set", () => {
     const five = new Shape(5).view;
     const quorumOf = (config: Config): unknown => {
-      const { r, w } = followSettings(config, { ...five, n: 5 }, 5)().quorum(0);
-      return [r, w, leastW(config, 5)];
+      const { r, w } = watchOperationSettings(config, { ...five, n: 5 }, 5)().quorum(0);
+      return [r, w, minWriteQuorum(config, 5)];
     };
     expect(quorumOf(configured())).to.deep.equal([3, 3, 3]);
     expect(quorumOf(configured(['quorum', '5 2 2']))).to.deep.equal([2, 2, 2]);
-    expect(leastW(configured(), 2)).to.equal(2);
+    expect(minWriteQuorum(configured(), 2)).to.equal(2);
   });
 
   it('retains the configured W while the ring is too small for it', () => {
-    const settings = followSettings(configured(), new Shape(1).view, 3);
+    const settings = watchOperationSettings(configured(), new Shape(1).view, 3);
     expect(settings().quorum(0)).to.include({ w: 1, configuredW: 2 });
   });
 
   it('takes W from the larger layout and R from the read layout during a layout change', () => {
     const shape = new Shape(1, 3);
-    const settings = followSettings(configured(), shape.view, 3);
+    const settings = watchOperationSettings(configured(), shape.view, 3);
     expect(settings().quorum(0)).to.include({ n: 1, r: 1, w: 2 });
     shape.become(3, 1);
     expect(settings().quorum(0)).to.include({ n: 3, r: 2, w: 2 });
   });
 
   it('applies quorum-db only to the database that it names', () => {
-    const settings = followSettings(configured(['quorum-db', '3 1 3']), new Shape(3).view, 3);
+    const settings = watchOperationSettings(
+      configured(['quorum-db', '3 1 3']),
+      new Shape(3).view,
+      3,
+    );
     expect(settings().quorum(3)).to.include({ n: 3, r: 1, w: 3 });
     expect(settings().quorum(2)).to.include({ n: 3, r: 2, w: 2 });
   });
@@ -85,7 +89,7 @@ describe('ring operation settings', () => {
   it('lowers the maximum string size when values are replicated', () => {
     const shape = new Shape(1);
     const config = configured();
-    const settings = followSettings(config, shape.view, 3);
+    const settings = watchOperationSettings(config, shape.view, 3);
     expect(settings().limits.maxStringBytes).to.equal(512 * 1024 * 1024);
     shape.become(3);
     expect(settings().limits.maxStringBytes).to.equal(64 * 1024 * 1024);
@@ -96,7 +100,7 @@ describe('ring operation settings', () => {
   it('caches the settings until a directive or the ring changes', () => {
     const config = configured();
     const shape = new Shape(3);
-    const settings = followSettings(config, shape.view, 3);
+    const settings = watchOperationSettings(config, shape.view, 3);
     const first = settings();
     expect(settings()).to.equal(first);
     config.set([['request-timeout-ms', '750']]);
@@ -106,8 +110,8 @@ describe('ring operation settings', () => {
   });
 
   it('computes the lowest W across all databases', () => {
-    expect(leastW(configured(), 3)).to.equal(2);
-    expect(leastW(configured(['quorum-db', '3 3 1']), 3)).to.equal(1);
-    expect(leastW(configured(['quorum', '5 3 4'], ['quorum-db', '1 1 5']), 5)).to.equal(4);
+    expect(minWriteQuorum(configured(), 3)).to.equal(2);
+    expect(minWriteQuorum(configured(['quorum-db', '3 3 1']), 3)).to.equal(1);
+    expect(minWriteQuorum(configured(['quorum', '5 3 4'], ['quorum-db', '1 1 5']), 5)).to.equal(4);
   });
 });
