@@ -13,18 +13,18 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { type MembershipChange, nextLayout, planTransfers } from '../lib/model/ring/changes.ts';
 import { createInitialLayout, type MemberCandidate } from '../lib/model/ring/claim.ts';
 import { slotCount } from '../lib/model/ring/slots.ts';
-import { alike, memberId } from '../spec/model/ring/arbitraries.ts';
-import { stream } from '../spec/sim/seeded-random.ts';
+import { identicalCandidates, memberId } from '../spec/model/ring/arbitraries.ts';
+import { randomStream } from '../spec/sim/seeded-random.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
-import { type Point, svgOf } from './chart.ts';
+import { type Point, renderChartSvg } from './chart.ts';
 import {
   type Arc,
   arcsOfLayout,
   arcsOfPartitions,
   arcsOfTokens,
-  drawRequests,
-  drawTokens,
-  efficiencyOf,
+  generateRequestDistribution,
+  generateTokens,
+  loadBalanceEfficiency,
   type Token,
 } from './strategies.ts';
 
@@ -33,7 +33,7 @@ const seed = Number(values.seed);
 const n = 3;
 const nodesCount = 30;
 const keysCount = 1_000_000;
-const draws = Array.from({ length: 10 }, (_, draw) => draw);
+const trials = Array.from({ length: 10 }, (_, trial) => trial);
 const tokenCounts = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512];
 /** This many partitions need about as much metadata as one token per node. */
 const partitionsPerToken = 32;
@@ -45,33 +45,44 @@ interface Strategy {
   readonly name: string;
   readonly isDashed?: boolean;
   /** Size of the placement metadata, excluding the node list. */
-  readonly bytes: (tokensEach: number) => number;
+  readonly bytes: (tokensPerNode: number) => number;
   /** Returns one placement per trial. */
-  readonly place: (tokensEach: number) => readonly (readonly Arc[])[];
+  readonly place: (tokensPerNode: number) => readonly (readonly Arc[])[];
 }
 
-const tokensBytes = (each: number): number => tokenBytes * nodesCount * each;
-const tokensOf = (each: number): readonly (readonly Token[])[] =>
-  draws.map((draw) => drawTokens(stream(seed, `${each} tokens, ${draw}`), nodesCount, each));
+const tokensBytes = (tokensPerNode: number): number => tokenBytes * nodesCount * tokensPerNode;
+const tokensOf = (tokensPerNode: number): readonly (readonly Token[])[] =>
+  trials.map((trial) =>
+    generateTokens(
+      randomStream(seed, `${tokensPerNode} tokens, ${trial}`),
+      nodesCount,
+      tokensPerNode,
+    ),
+  );
 
 const strategies: readonly Strategy[] = [
   {
     name: '1: random tokens',
     bytes: tokensBytes,
-    place: (each) => tokensOf(each).map((tokens) => arcsOfTokens(tokens, n)),
+    place: (tokensPerNode) => tokensOf(tokensPerNode).map((tokens) => arcsOfTokens(tokens, n)),
   },
   {
     name: '2: and equal partitions',
     isDashed: true,
     bytes: tokensBytes,
-    place: (each) => tokensOf(each).map((tokens) => arcsOfPartitions(tokens, n, slotCount)),
+    place: (tokensPerNode) =>
+      tokensOf(tokensPerNode).map((tokens) => arcsOfPartitions(tokens, n, slotCount)),
   },
   {
     name: '3: Redynamo',
-    bytes: (each) => ownerBytes * n * partitionsPerToken * each,
-    place: (each) => {
-      const layout = createInitialLayout(alike(nodesCount), partitionsPerToken * each, n);
-      return draws.map(() => arcsOfLayout(layout));
+    bytes: (tokensPerNode) => ownerBytes * n * partitionsPerToken * tokensPerNode,
+    place: (tokensPerNode) => {
+      const layout = createInitialLayout(
+        identicalCandidates(nodesCount),
+        partitionsPerToken * tokensPerNode,
+        n,
+      );
+      return trials.map(() => arcsOfLayout(layout));
     },
   },
 ];
@@ -92,15 +103,21 @@ interface Balance {
 function measureBalances(): readonly (readonly Balance[])[] {
   const requests = popularities.map(({ name, skew }) => {
     const popularity = Float64Array.from({ length: keysCount }, (_, at) => (at + 1) ** -skew);
-    return draws.map((draw) => drawRequests(stream(seed, `${name}, ${draw}`), popularity));
+    return trials.map((trial) =>
+      generateRequestDistribution(randomStream(seed, `${name}, ${trial}`), popularity),
+    );
   });
   return strategies.map(({ bytes, place }) =>
-    tokenCounts.map((each) => {
-      const placed = place(each);
+    tokenCounts.map((tokensPerNode) => {
+      const placed = place(tokensPerNode);
       const efficiencies = requests.map((drawn) =>
-        mean(drawn.map((before, draw) => efficiencyOf(placed[draw] ?? [], nodesCount, before))),
+        mean(
+          drawn.map((before, trial) =>
+            loadBalanceEfficiency(placed[trial] ?? [], nodesCount, before),
+          ),
+        ),
       );
-      return { bytes: bytes(each), efficiencies };
+      return { bytes: bytes(tokensPerNode), efficiencies };
     }),
   );
 }
@@ -120,38 +137,46 @@ function chartOf(balances: readonly (readonly Balance[])[]): string {
     })),
   }));
   const title = `Load of the average node / of the busiest one (${nodesCount} nodes, N=${n})`;
-  return svgOf({ title, x: { label: 'bytes that say who owns what', isLog: true }, panels });
-}
-
-function balanceRows(balances: readonly (readonly Balance[])[]): readonly (readonly string[])[] {
-  return tokenCounts.map((each, index) => {
-    const cells = balances.map((measured) =>
-      measured[index]?.efficiencies.map((efficiency) => efficiency.toFixed(2)).join(' / '),
-    );
-    return [String(each), String(partitionsPerToken * each), ...cells.map(String)];
+  return renderChartSvg({
+    title,
+    x: { label: 'bytes that say who owns what', isLog: true },
+    panels,
   });
 }
 
-const ringsGrown = [
-  { name: 'all alike', factsOf: () => ({ weight: 1, zone: '' }) },
+function balanceRows(balances: readonly (readonly Balance[])[]): readonly (readonly string[])[] {
+  return tokenCounts.map((tokensPerNode, index) => {
+    const cells = balances.map((measured) =>
+      measured[index]?.efficiencies.map((efficiency) => efficiency.toFixed(2)).join(' / '),
+    );
+    return [
+      String(tokensPerNode),
+      String(partitionsPerToken * tokensPerNode),
+      ...cells.map(String),
+    ];
+  });
+}
+
+const growthScenarios = [
+  { name: 'all alike', attributesOf: () => ({ weight: 1, zone: '' }) },
   {
     name: 'weights 1 and 2, three zones',
-    factsOf: (at: number) => ({ weight: 1 + (at % 2), zone: `zone ${at % 3}` }),
+    attributesOf: (at: number) => ({ weight: 1 + (at % 2), zone: `zone ${at % 3}` }),
   },
 ];
-const nodesMax = 100;
-const partitionsGrown = 1024;
+const maxNodes = 100;
+const growthPartitions = 1024;
 
 /** Counts the partition moves while nodes join one by one and then leave in the same order. */
-function movementRow({ name, factsOf }: (typeof ringsGrown)[number]): readonly string[] {
-  const nodes = Array.from({ length: nodesMax }, (_, at): MemberCandidate => {
-    return { id: memberId(at), ...factsOf(at) };
+function movementRow({ name, attributesOf }: (typeof growthScenarios)[number]): readonly string[] {
+  const nodes = Array.from({ length: maxNodes }, (_, at): MemberCandidate => {
+    return { id: memberId(at), ...attributesOf(at) };
   });
   const changes: readonly MembershipChange[] = [
     ...nodes.slice(1).map((candidate): MembershipChange => ({ kind: 'join', candidate })),
     ...nodes.slice(0, -1).map(({ id }): MembershipChange => ({ kind: 'leave', id })),
   ];
-  let layout = createInitialLayout(nodes.slice(0, 1), partitionsGrown, n);
+  let layout = createInitialLayout(nodes.slice(0, 1), growthPartitions, n);
   const plans = changes.map((change) => {
     const previous = layout;
     layout = nextLayout(previous, [change], n);
@@ -163,26 +188,26 @@ function movementRow({ name, factsOf }: (typeof ringsGrown)[number]): readonly s
   return [name, String(plans.length), String(moves), String(fewest), String(worst)];
 }
 
-const sizesTimed = [
+const timedSizes = [
   { partitions: 1024, nodes: 30 },
   { partitions: 4096, nodes: 100 },
   { partitions: 16_384, nodes: 300 },
 ];
 
-function timeRow({ partitions, nodes }: (typeof sizesTimed)[number]): readonly string[] {
-  const candidates = alike(nodes + 1);
+function timeRow({ partitions, nodes }: (typeof timedSizes)[number]): readonly string[] {
+  const candidates = identicalCandidates(nodes + 1);
   const first = (): ReturnType<typeof createInitialLayout> =>
     createInitialLayout(candidates.slice(0, nodes), partitions, n);
   const before = first();
   const joins = candidates
     .slice(nodes)
     .map((candidate): MembershipChange => ({ kind: 'join', candidate }));
-  const times = [leastMs(first), leastMs(() => nextLayout(before, joins, n))];
+  const times = [minCpuMs(first), minCpuMs(() => nextLayout(before, joins, n))];
   return [String(partitions), `${nodes} + 1`, ...times.map((ms) => ms.toFixed(0))];
 }
 
 /** Returns the lowest CPU time of five runs, since background load can only increase it. */
-function leastMs(run: () => void): number {
+function minCpuMs(run: () => void): number {
   const times = Array.from({ length: 5 }, () => {
     const before = process.cpuUsage();
     run();
@@ -192,7 +217,7 @@ function leastMs(run: () => void): number {
   return Math.min(...times);
 }
 
-function tableOf(head: readonly string[], rows: readonly (readonly string[])[]): string {
+function markdownTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = head.map((name, column) =>
     Math.max(name.length, ...rows.map((row) => row[column]?.length ?? 0)),
   );
@@ -212,15 +237,15 @@ Written by \`npm run bench:balance\`; bench/README.md says how to read it.
 Load of the average node / of the busiest one, with T tokens a node (1 and 2) or Q partitions (3);
 ${popularities.map(({ name }) => name).join(' / ')}:
 
-${tableOf(['T', 'Q', ...strategies.map(({ name }) => name)], balanceRows(balances))}
+${markdownTable(['T', 'Q', ...strategies.map(({ name }) => name)], balanceRows(balances))}
 
-Partitions moved while a ring of Q=${partitionsGrown} grows from 1 to ${nodesMax} nodes and shrinks to 1:
+Partitions moved while a ring of Q=${growthPartitions} grows from 1 to ${maxNodes} nodes and shrinks to 1:
 
-${tableOf(['nodes', 'steps', 'moved', 'fewest possible', 'most above, in a step'], ringsGrown.map(movementRow))}
+${markdownTable(['nodes', 'steps', 'moved', 'fewest possible', 'most above, in a step'], growthScenarios.map(movementRow))}
 
 CPU time to compute a layout, in ms: the first one, and the next when a node joins:
 
-${tableOf(['Q', 'nodes', 'first', 'join'], sizesTimed.map(timeRow))}
+${markdownTable(['Q', 'nodes', 'first', 'join'], timedSizes.map(timeRow))}
 `;
 console.log(report);
 const results = new URL('results/', import.meta.url);

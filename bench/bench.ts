@@ -14,21 +14,21 @@
  *   [--seconds 1]  [--rounds 3]  [--connections 50]  [--keys 100000]  [--nodes 3]
  */
 
-import { parseOptions, refuse } from '../spec/support/script-options.ts';
+import { exitWithUsageError, parseOptions } from '../spec/support/script-options.ts';
 import { compareClients } from './clients.ts';
-import { compare, type Match } from './comparison.ts';
-import { Generator } from './generator.ts';
+import { type CaseTargets, compareServers } from './comparison.ts';
+import { LoadGenerator } from './generator.ts';
 import { Meter } from './meter.ts';
 import { reportCommands, reportComparison, reportTimelines } from './report.ts';
-import { sustain } from './sustained.ts';
+import { runSustainedLoad } from './sustained.ts';
 import {
-  type Contender,
-  contenders,
+  builtInTargets,
   eventLoopDelayMs,
-  strangerOf,
+  parseExternalTarget,
   type Target,
+  type TargetFactory,
 } from './targets.ts';
-import { type Case, casesFor, commandCases, titleOf } from './workloads.ts';
+import { type BenchmarkCase, commandCases, formatCaseTitle, selectCases } from './workloads.ts';
 
 const { values } = parseOptions(import.meta.url, {
   full: { type: 'boolean', default: false },
@@ -50,33 +50,33 @@ const { values } = parseOptions(import.meta.url, {
  * Default for --sustained: large values spread over all keys, which creates the most deferred
  * storage work.
  */
-const sustainedOnly = '^SET 1024 B (P=16|.*/s) node$';
+const sustainedFilter = '^SET 1024 B (P=16|.*/s) node$';
 /**
  * Default for --commands. The ring runs only a few cases, to compare them with its own SET and
  * INCR.
  */
-const commandsOnly = ' (node|redis)$|^(SET|INCR|HSET|30 INCR in Lua) P=\\d+ ring$';
-const defaultOver = 'redis';
+const commandsFilter = ' (node|redis)$|^(SET|INCR|HSET|30 INCR in Lua) P=\\d+ ring$';
+const defaultBaseline = 'redis';
 
-const nodes = above0('nodes', values.nodes);
+const nodes = parsePositive('nodes', values.nodes);
 await (values.clients ? runClients() : runServers());
 
 async function runClients(): Promise<void> {
-  const seconds = above0('seconds', values.seconds ?? '20');
-  await compareClients({ nodes, seconds, rounds: above0('rounds', values.rounds ?? '5') });
+  const seconds = parsePositive('seconds', values.seconds ?? '20');
+  await compareClients({ nodes, seconds, rounds: parsePositive('rounds', values.rounds ?? '5') });
 }
 
 async function runServers(): Promise<void> {
-  const plan = planOf([...contenders(nodes), ...values.against.map(strangerOf)]);
-  const targets = new Map<Contender, Target>();
-  const generator = new Generator();
+  const plan = buildPlan([...builtInTargets(nodes), ...values.against.map(parseExternalTarget)]);
+  const targets = new Map<TargetFactory, Target>();
+  const generator = new LoadGenerator();
   try {
-    for (const contender of new Set(plan.flatMap(({ of }) => of))) {
+    for (const contender of new Set(plan.flatMap(({ servers }) => servers))) {
       targets.set(contender, await contender.start());
     }
-    const matches = plan.map(({ item, of }) => ({
+    const matches = plan.map(({ item, servers }) => ({
       item,
-      targets: of.flatMap((contender) => targets.get(contender) ?? []),
+      targets: servers.flatMap((contender) => targets.get(contender) ?? []),
     }));
     await measure(generator, matches);
     for (const target of targets.values()) await printEventLoopDelay(target);
@@ -86,50 +86,54 @@ async function runServers(): Promise<void> {
   }
 }
 
-interface Planned {
-  readonly item: Case;
-  readonly of: readonly Contender[];
+interface PlannedCase {
+  readonly item: BenchmarkCase;
+  readonly servers: readonly TargetFactory[];
 }
 
-function usualOnly(): string | undefined {
-  if (values.sustained !== undefined) return sustainedOnly;
-  return values.commands ? commandsOnly : undefined;
+function defaultFilter(): string | undefined {
+  if (values.sustained !== undefined) return sustainedFilter;
+  return values.commands ? commandsFilter : undefined;
 }
 
-function planOf(all: readonly Contender[]): readonly Planned[] {
-  const only = values.only ?? usualOnly();
+function buildPlan(all: readonly TargetFactory[]): readonly PlannedCase[] {
+  const only = values.only ?? defaultFilter();
   const pattern = only === undefined ? undefined : new RegExp(only);
-  const rates = values.rate?.split(',').map((rate) => above0('rate', rate));
-  const isWanted = (item: Case, { name, isExtra = false }: Contender): boolean =>
-    pattern?.test(`${titleOf(item)} ${name}`) ?? (values.full || !isExtra);
+  const rates = values.rate?.split(',').map((rate) => parsePositive('rate', rate));
+  const isWanted = (item: BenchmarkCase, { name, isExtra = false }: TargetFactory): boolean =>
+    pattern?.test(`${formatCaseTitle(item)} ${name}`) ?? (values.full || !isExtra);
   const cases = values.commands
     ? commandCases
-    : casesFor(values.full || pattern !== undefined, rates);
+    : selectCases(values.full || pattern !== undefined, rates);
   const plan = cases
-    .map((item) => ({ item, of: all.filter((contender) => isWanted(item, contender)) }))
-    .filter(({ of }) => of.length > 0);
+    .map((item) => ({ item, servers: all.filter((contender) => isWanted(item, contender)) }))
+    .filter(({ servers }) => servers.length > 0);
   if (plan.length === 0) throw new Error(`no benchmark case matches ${only}`);
   return plan;
 }
 
-async function measure(generator: Generator, matches: readonly Match[]): Promise<void> {
+async function measure(generator: LoadGenerator, matches: readonly CaseTargets[]): Promise<void> {
   const meter = new Meter(generator, {
-    connectionsCount: above0('connections', values.connections),
-    keysCount: above0('keys', values.keys),
+    connectionsCount: parsePositive('connections', values.connections),
+    keysCount: parsePositive('keys', values.keys),
   });
   if (values.sustained !== undefined) {
-    const timelines = await sustain(meter, matches, above0('sustained', values.sustained));
+    const timelines = await runSustainedLoad(
+      meter,
+      matches,
+      parsePositive('sustained', values.sustained),
+    );
     if (values.report) reportTimelines(timelines);
     return;
   }
   const names = matches.flatMap(({ targets }) => targets.map(({ name }) => name));
   const options = {
-    seconds: above0('seconds', values.seconds ?? '1'),
-    rounds: above0('rounds', values.rounds ?? '3'),
-    over: values.over ?? names.find((name) => name === defaultOver) ?? names[0] ?? '',
+    seconds: parsePositive('seconds', values.seconds ?? '1'),
+    rounds: parsePositive('rounds', values.rounds ?? '3'),
+    baseline: values.over ?? names.find((name) => name === defaultBaseline) ?? names[0] ?? '',
   };
-  const findings = await compare(meter, matches, options);
-  if (values.report) (values.commands ? reportCommands : reportComparison)(findings, options);
+  const results = await compareServers(meter, matches, options);
+  if (values.report) (values.commands ? reportCommands : reportComparison)(results, options);
 }
 
 async function printEventLoopDelay(target: Target): Promise<void> {
@@ -139,8 +143,8 @@ async function printEventLoopDelay(target: Target): Promise<void> {
   }
 }
 
-function above0(name: string, text: string): number {
+function parsePositive(name: string, text: string): number {
   const number = Number(text);
-  if (!(number > 0)) refuse(`--${name} takes a number above 0, got ${text}`);
+  if (!(number > 0)) exitWithUsageError(`--${name} takes a number above 0, got ${text}`);
   return number;
 }

@@ -10,7 +10,7 @@ export interface Chart {
   readonly x: Axis;
   readonly panels: readonly Panel[];
   /** Intervals to shade across all panels, such as injected faults, in ascending order. */
-  readonly marks?: readonly Mark[];
+  readonly marks?: readonly ChartMark[];
 }
 
 export interface Axis {
@@ -35,7 +35,7 @@ export interface Series {
 export type Point = readonly [x: number, y: number];
 
 /** An interval on the x axis, or a single point if `from` equals `to`. */
-export interface Mark {
+export interface ChartMark {
   readonly from: number;
   readonly to: number;
   readonly label: string;
@@ -47,11 +47,11 @@ const right = 770;
 const legendTop = 48;
 const rowHeight = 18;
 const panelGap = 24;
-const aloneHeight = 300;
-const sharedHeight = 180;
+const singlePanelHeight = 300;
+const multiPanelHeight = 180;
 /** The y axis extends to this multiple of the highest value. */
 const headroom = 1.1;
-const ticksMax = 8;
+const maxTicks = 8;
 /** A conservative estimate of the average character width, in pixels. */
 const letterWidth = 7.5;
 /** These colours are legible on both light and dark backgrounds. */
@@ -71,33 +71,34 @@ const style = `
     .mark { fill-opacity: 0.35 }
   }`;
 
-export function svgOf({ title, x, panels, marks = [] }: Chart): string {
+export function renderChartSvg({ title, x, panels, marks = [] }: Chart): string {
   const series = panels.flatMap((panel) => panel.series);
   const xs = series.flatMap(({ points }) => points.map(([at]) => at));
-  const across = scaleOf(x, Math.min(...xs), Math.max(...xs), [left, right]);
+  const xScale = createScale(x, Math.min(...xs), Math.max(...xs), [left, right]);
   const names = [...new Set(series.map(({ name }) => name))];
   const colourOf = (name: string): string => colours[names.indexOf(name) % colours.length] ?? '';
 
-  const legend = names.length > 1 ? legendOf(names, colourOf) : { parts: [], bottom: legendTop };
-  const labels = markLabels(marks, across, legend.bottom);
+  const legend =
+    names.length > 1 ? renderLegend(names, colourOf) : { parts: [], bottom: legendTop };
+  const labels = markLabels(marks, xScale, legend.bottom);
   const top = labels.bottom - 6;
-  const height = panels.length > 1 ? sharedHeight : aloneHeight;
+  const height = panels.length > 1 ? multiPanelHeight : singlePanelHeight;
   const bottom = top + panels.length * (height + panelGap) - panelGap;
-  const ground = `width="${width}" height="${bottom + 52}"`;
+  const dimensions = `width="${width}" height="${bottom + 52}"`;
   return [
-    `<svg xmlns="http://www.w3.org/2000/svg" ${ground} viewBox="0 0 ${width} ${bottom + 52}">`,
-    `<title>${escaped(title)}</title>`,
+    `<svg xmlns="http://www.w3.org/2000/svg" ${dimensions} viewBox="0 0 ${width} ${bottom + 52}">`,
+    `<title>${escapeXml(title)}</title>`,
     `<style>${style}\n</style>`,
-    `<rect class="ground" ${ground}/>`,
+    `<rect class="ground" ${dimensions}/>`,
     text(left, 26, title, 'class="title"'),
     ...legend.parts,
     ...labels.parts,
-    ...marks.map((mark) => shade(mark, across, top, bottom)),
+    ...marks.map((mark) => shade(mark, xScale, top, bottom)),
     ...panels.flatMap((panel, index) => {
       const panelTop = top + index * (height + panelGap);
-      return panelOf(panel, across, panelTop, panelTop + height, colourOf);
+      return renderPanel(panel, xScale, panelTop, panelTop + height, colourOf);
     }),
-    ...across.ticks.map((tick) => text(across.at(tick), bottom + 18, nameOf(tick), middle)),
+    ...xScale.ticks.map((tick) => text(xScale.at(tick), bottom + 18, formatTick(tick), middle)),
     text((left + right) / 2, bottom + 40, x.label, middle),
     '</svg>\n',
   ].join('\n');
@@ -109,7 +110,7 @@ interface Rows {
   readonly bottom: number;
 }
 
-function legendOf(names: readonly string[], colourOf: (name: string) => string): Rows {
+function renderLegend(names: readonly string[], colourOf: (name: string) => string): Rows {
   const columnWidth = Math.max(...names.map(({ length }) => length)) * letterWidth + 40;
   const columns = Math.max(1, Math.floor((right - left) / columnWidth));
   const parts = names.flatMap((name, index) => {
@@ -121,11 +122,11 @@ function legendOf(names: readonly string[], colourOf: (name: string) => string):
 }
 
 /** Places each label above its mark, in the first row where it overlaps no other label. */
-function markLabels(marks: readonly Mark[], across: Scale, top: number): Rows {
+function markLabels(marks: readonly ChartMark[], xScale: Scale, top: number): Rows {
   const ends: number[] = [];
   const parts = marks.map(({ from, to, label }) => {
     const half = (label.length * letterWidth) / 2;
-    const over = (across.at(from) + across.at(to)) / 2;
+    const over = (xScale.at(from) + xScale.at(to)) / 2;
     const at = Math.max(left + half, Math.min(right - half, over));
     const free = ends.findIndex((end) => end < at - half);
     const row = free === -1 ? ends.length : free;
@@ -135,46 +136,46 @@ function markLabels(marks: readonly Mark[], across: Scale, top: number): Rows {
   return { parts, bottom: top + ends.length * rowHeight };
 }
 
-function shade({ from, to }: Mark, across: Scale, top: number, bottom: number): string {
-  const [start, end] = [across.at(from), across.at(to)];
-  const size = `width="${short(Math.max(2, end - start))}" height="${bottom - top}"`;
-  return `<rect class="mark" x="${short(start)}" y="${top}" ${size}/>`;
+function shade({ from, to }: ChartMark, xScale: Scale, top: number, bottom: number): string {
+  const [start, end] = [xScale.at(from), xScale.at(to)];
+  const size = `width="${formatPixels(Math.max(2, end - start))}" height="${bottom - top}"`;
+  return `<rect class="mark" x="${formatPixels(start)}" y="${top}" ${size}/>`;
 }
 
-function panelOf(
+function renderPanel(
   { y, series }: Panel,
-  across: Scale,
+  xScale: Scale,
   top: number,
   bottom: number,
   colourOf: (name: string) => string,
 ): readonly string[] {
   const ys = series.flatMap(({ points }) => points.map(([, at]) => at)).filter(Number.isFinite);
   const low = y.isLog ? Math.min(...ys) : Math.min(0, ...ys);
-  const up = scaleOf(y, low, Math.max(...ys) * headroom, [bottom, top]);
-  const turned = `${middle} transform="rotate(-90 16 ${(top + bottom) / 2})"`;
+  const yScale = createScale(y, low, Math.max(...ys) * headroom, [bottom, top]);
+  const rotated = `${middle} transform="rotate(-90 16 ${(top + bottom) / 2})"`;
   return [
-    ...up.ticks.flatMap((tick) => {
-      const at = up.at(tick);
-      const grid = `<path class="grid" d="M${left} ${short(at)}H${right}"/>`;
-      return [grid, text(left - 8, at + 4, nameOf(tick), 'text-anchor="end"')];
+    ...yScale.ticks.flatMap((tick) => {
+      const at = yScale.at(tick);
+      const grid = `<path class="grid" d="M${left} ${formatPixels(at)}H${right}"/>`;
+      return [grid, text(left - 8, at + 4, formatTick(tick), 'text-anchor="end"')];
     }),
-    text(16, (top + bottom) / 2, y.label, turned),
+    text(16, (top + bottom) / 2, y.label, rotated),
     ...series.map(({ name, points, isDashed }) =>
-      line(colourOf(name), pathOf(points, across, up), isDashed),
+      line(colourOf(name), pathOf(points, xScale, yScale), isDashed),
     ),
   ];
 }
 
 /** Each segment starts with a zero-length line, so that an isolated point is drawn as a dot. */
-function pathOf(points: readonly Point[], across: Scale, up: Scale): string {
+function pathOf(points: readonly Point[], xScale: Scale, yScale: Scale): string {
   let isOpen = false;
   return points
     .map(([x, y]) => {
-      const place = `${short(across.at(x))} ${short(up.at(y))}`;
+      const position = `${formatPixels(xScale.at(x))} ${formatPixels(yScale.at(y))}`;
       const wasOpen = isOpen;
       isOpen = Number.isFinite(y);
       if (!isOpen) return '';
-      return wasOpen ? `L${place}` : `M${place}L${place}`;
+      return wasOpen ? `L${position}` : `M${position}L${position}`;
     })
     .join('');
 }
@@ -185,17 +186,17 @@ interface Scale {
   at(value: number): number;
 }
 
-function scaleOf(
+function createScale(
   { isLog = false }: Axis,
   low: number,
   high: number,
   [start, end]: readonly [number, number],
 ): Scale {
-  const along = isLog ? Math.log10 : (value: number): number => value;
-  const span = along(high) - along(low) || 1;
+  const transform = isLog ? Math.log10 : (value: number): number => value;
+  const span = transform(high) - transform(low) || 1;
   return {
-    ticks: ticksOf(low, high, isLog),
-    at: (value) => start + ((along(value) - along(low)) / span) * (end - start),
+    ticks: axisTicks(low, high, isLog),
+    at: (value) => start + ((transform(value) - transform(low)) / span) * (end - start),
   };
 }
 
@@ -203,21 +204,21 @@ function scaleOf(
  * Returns round tick values from `low` to `high`: 1, 2 and 5 times powers of ten on a log scale,
  * otherwise multiples of one such step.
  */
-export function ticksOf(low: number, high: number, isLog: boolean): readonly number[] {
+export function axisTicks(low: number, high: number, isLog: boolean): readonly number[] {
   if (isLog) {
     const factors = high / low > 1000 ? [1] : [1, 2, 5];
-    const powers = wholes(Math.log10(low) - 1, Math.log10(high));
+    const powers = integersBetween(Math.log10(low) - 1, Math.log10(high));
     const ticks = powers.flatMap((power) => factors.map((factor) => rounded(factor * 10 ** power)));
     const inside = ticks.filter((tick) => tick >= low && tick <= high);
     if (inside.length > 2) return inside;
   }
-  const least = (high - low || 1) / ticksMax;
+  const least = (high - low || 1) / maxTicks;
   const power = 10 ** Math.floor(Math.log10(least));
   const step = power * ([1, 2, 5].find((factor) => factor * power >= least) ?? 10);
-  return wholes(low / step, high / step).map((count) => rounded(count * step));
+  return integersBetween(low / step, high / step).map((count) => rounded(count * step));
 }
 
-function wholes(from: number, to: number): readonly number[] {
+function integersBetween(from: number, to: number): readonly number[] {
   const first = Math.ceil(from);
   return Array.from({ length: Math.floor(to) - first + 1 }, (_, index) => first + index);
 }
@@ -226,7 +227,7 @@ function rounded(value: number): number {
   return Number(value.toPrecision(12));
 }
 
-function nameOf(tick: number): string {
+function formatTick(tick: number): string {
   if (tick >= 1e6) return `${rounded(tick / 1e6)}M`;
   return tick >= 1e3 ? `${rounded(tick / 1e3)}k` : String(tick);
 }
@@ -234,10 +235,10 @@ function nameOf(tick: number): string {
 const middle = 'text-anchor="middle"';
 
 function text(x: number, y: number, content: string, attributes = ''): string {
-  return `<text x="${short(x)}" y="${short(y)}" ${attributes}>${escaped(content)}</text>`;
+  return `<text x="${formatPixels(x)}" y="${formatPixels(y)}" ${attributes}>${escapeXml(content)}</text>`;
 }
 
-function escaped(content: string): string {
+function escapeXml(content: string): string {
   return content.replaceAll('&', '&amp;').replaceAll('<', '&lt;');
 }
 
@@ -246,6 +247,6 @@ function line(colour: string, path: string, isDashed = false): string {
   return `<path class="line" stroke="${colour}"${dashes} d="${path}"/>`;
 }
 
-function short(pixels: number): string {
+function formatPixels(pixels: number): string {
   return String(Math.round(pixels * 10) / 10);
 }

@@ -11,9 +11,9 @@
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import { Cluster, Redis } from 'ioredis';
 import { RingProcess } from '../spec/support/ring-process.ts';
-import { median, printRow, shown } from './table.ts';
+import { formatNumber, median, printRow } from './table.ts';
 
-export interface ClientsOptions {
+export interface ClientComparisonOptions {
   readonly nodes: number;
   readonly seconds: number;
   readonly rounds: number;
@@ -25,20 +25,20 @@ interface Client {
   set(key: string, value: string): Promise<unknown>;
 }
 
-interface Subject {
+interface ClientStrategy {
   readonly name: string;
   /** Returns the client to use for the next command. */
   client(): Client;
   close(): void;
 }
 
-interface Figures {
+interface Latencies {
   readonly reads: RecordableHistogram;
   readonly writes: RecordableHistogram;
 }
 
 const loops = 20;
-const everyMs = 20;
+const intervalMs = 20;
 const keysCount = 10_000;
 const value = 'x'.repeat(100);
 const warmUpSeconds = 3;
@@ -47,11 +47,11 @@ const nanosPerMs = 1e6;
  * A generous request timeout, because a ring that shares one machine can be slow without being
  * faulty.
  */
-const patience = ['--request-timeout-ms', '10000'];
+const timeoutArguments = ['--request-timeout-ms', '10000'];
 
 interface Column {
   readonly title: string;
-  readMs(figures: Figures): number;
+  readMs(latencies: Latencies): number;
 }
 
 const columns: readonly Column[] = [
@@ -65,28 +65,32 @@ const columns: readonly Column[] = [
  * Prints each client's latencies over all rounds, and the median of its per-round ratios to the
  * cluster client.
  */
-export async function compareClients({ nodes, seconds, rounds }: ClientsOptions): Promise<void> {
-  const directives = ['--cluster-enabled', 'yes', '--quorum', '3', '2', '2', ...patience];
+export async function compareClients({
+  nodes,
+  seconds,
+  rounds,
+}: ClientComparisonOptions): Promise<void> {
+  const directives = ['--cluster-enabled', 'yes', '--quorum', '3', '2', '2', ...timeoutArguments];
   const ring = await RingProcess.start({ nodes, directives });
-  const subjects = [clusterOf(ring), anyOf(ring), oneOf(ring)];
+  const strategies = [clusterStrategy(ring), randomNodeStrategy(ring), fixedNodeStrategy(ring)];
   try {
-    await fill(ring);
-    await measure(subjects, warmUpSeconds);
-    const found: (readonly Figures[])[] = [];
-    for (let round = 0; round < rounds; round += 1) found.push(await measure(subjects, seconds));
-    print(subjects, found);
+    await populate(ring);
+    await measure(strategies, warmUpSeconds);
+    const found: (readonly Latencies[])[] = [];
+    for (let round = 0; round < rounds; round += 1) found.push(await measure(strategies, seconds));
+    print(strategies, found);
   } finally {
-    for (const subject of subjects) subject.close();
+    for (const strategy of strategies) strategy.close();
     await ring.remove();
   }
 }
 
-function clusterOf({ nodes }: RingProcess): Subject {
+function clusterStrategy({ nodes }: RingProcess): ClientStrategy {
   const cluster = new Cluster(nodes.map(({ host, port }) => ({ host, port })));
   return { name: 'cluster client', client: () => cluster, close: () => cluster.disconnect() };
 }
 
-function anyOf({ nodes }: RingProcess): Subject {
+function randomNodeStrategy({ nodes }: RingProcess): ClientStrategy {
   const clients = nodes.map(({ host, port }) => new Redis({ host, port }));
   const [first] = clients;
   if (first === undefined) throw new Error('the ring must have at least one node');
@@ -99,13 +103,13 @@ function anyOf({ nodes }: RingProcess): Subject {
   };
 }
 
-function oneOf(ring: RingProcess): Subject {
+function fixedNodeStrategy(ring: RingProcess): ClientStrategy {
   const { host, port } = ring.node(0);
   const client = new Redis({ host, port });
   return { name: 'one node', client: () => client, close: () => client.disconnect() };
 }
 
-async function fill(ring: RingProcess): Promise<void> {
+async function populate(ring: RingProcess): Promise<void> {
   const { client } = ring.node(0);
   for (let at = 0; at < keysCount; at += 100) {
     await Promise.all(
@@ -119,29 +123,32 @@ function keyOf(index: number): string {
 }
 
 /** Runs one round and returns the latencies of each client strategy. */
-async function measure(subjects: readonly Subject[], seconds: number): Promise<Figures[]> {
-  const figures = subjects.map(() => ({ reads: createHistogram(), writes: createHistogram() }));
+async function measure(
+  strategies: readonly ClientStrategy[],
+  seconds: number,
+): Promise<Latencies[]> {
+  const latencies = strategies.map(() => ({ reads: createHistogram(), writes: createHistogram() }));
   const endMs = performance.now() + seconds * 1000;
   const loop = async (): Promise<void> => {
-    await pause(Math.random() * everyMs);
+    await pause(Math.random() * intervalMs);
     while (performance.now() < endMs) {
-      const at = Math.floor(Math.random() * subjects.length);
-      const [subject, own] = [subjects[at], figures[at]];
-      if (subject === undefined || own === undefined) throw new Error('no client was selected');
-      const tookMs = await once(subject.client(), own);
-      await pause(everyMs - tookMs);
+      const at = Math.floor(Math.random() * strategies.length);
+      const [strategy, own] = [strategies[at], latencies[at]];
+      if (strategy === undefined || own === undefined) throw new Error('no client was selected');
+      const tookMs = await timeCommand(strategy.client(), own);
+      await pause(intervalMs - tookMs);
     }
   };
   await Promise.all(Array.from({ length: loops }, loop));
-  return figures;
+  return latencies;
 }
 
-async function once(client: Client, { reads, writes }: Figures): Promise<number> {
+async function timeCommand(client: Client, { reads, writes }: Latencies): Promise<number> {
   const key = keyOf(Math.floor(Math.random() * keysCount));
   const isRead = Math.random() < 0.5;
-  const beganMs = performance.now();
+  const startMs = performance.now();
   await (isRead ? client.get(key) : client.set(key, value));
-  const ms = performance.now() - beganMs;
+  const ms = performance.now() - startMs;
   (isRead ? reads : writes).record(Math.max(1, Math.round(ms * nanosPerMs)));
   return ms;
 }
@@ -150,30 +157,33 @@ function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-function print(subjects: readonly Subject[], rounds: readonly (readonly Figures[])[]): void {
+function print(
+  strategies: readonly ClientStrategy[],
+  rounds: readonly (readonly Latencies[])[],
+): void {
   printRow(['client (ms)', 'commands', ...columns.map(({ title }) => title)]);
-  for (const [at, { name }] of subjects.entries()) {
-    const whole = added(rounds.flatMap((round) => round[at] ?? []));
-    const count = whole.reads.count + whole.writes.count;
-    printRow([name, String(count), ...columns.map(({ readMs }) => shown(readMs(whole), 2))]);
+  for (const [at, { name }] of strategies.entries()) {
+    const total = mergeRounds(rounds.flatMap((round) => round[at] ?? []));
+    const count = total.reads.count + total.writes.count;
+    printRow([name, String(count), ...columns.map(({ readMs }) => formatNumber(readMs(total), 2))]);
   }
-  for (const [at, { name }] of subjects.entries()) {
+  for (const [at, { name }] of strategies.entries()) {
     if (at === 0) continue;
     const ratios = columns.map(({ readMs }) => {
       const inRounds = rounds.flatMap(({ 0: first, [at]: other }) =>
         first === undefined || other === undefined ? [] : [readMs(other) / readMs(first)],
       );
-      return shown(median(inRounds), 2, 'x ');
+      return formatNumber(median(inRounds), 2, 'x ');
     });
-    printRow([name, `over ${subjects[0]?.name}`, ...ratios]);
+    printRow([name, `over ${strategies[0]?.name}`, ...ratios]);
   }
 }
 
-function added(rounds: readonly Figures[]): Figures {
-  const whole = { reads: createHistogram(), writes: createHistogram() };
+function mergeRounds(rounds: readonly Latencies[]): Latencies {
+  const total = { reads: createHistogram(), writes: createHistogram() };
   for (const { reads, writes } of rounds) {
-    whole.reads.add(reads);
-    whole.writes.add(writes);
+    total.reads.add(reads);
+    total.writes.add(writes);
   }
-  return whole;
+  return total;
 }

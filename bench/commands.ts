@@ -24,32 +24,44 @@ const thirtyCalls = `for call = 1, 29 do redis.call('INCR', KEYS[1]) end
 return redis.call('INCR', KEYS[1])`;
 
 /** Defines a workload. The key `it` is deleted before each measurement. */
-function workload(name: string, write: readonly Request[], more?: Partial<Workload>): Workload {
-  return { name, reads: 0, keys: 'uniform', keysCount, write, first: [['DEL', 'it']], ...more };
+function workload(
+  name: string,
+  write: readonly Request[],
+  overrides?: Partial<Workload>,
+): Workload {
+  return {
+    name,
+    reads: 0,
+    keys: 'uniform',
+    keysCount,
+    write,
+    setup: [['DEL', 'it']],
+    ...overrides,
+  };
 }
 
 /** Defines a workload that overwrites existing elements. */
-function existing(name: string, request: Request): Workload {
-  return workload(name, [request], { stock: { write: [request], count: keysCount } });
+function updateWorkload(name: string, request: Request): Workload {
+  return workload(name, [request], { preload: { write: [request], count: keysCount } });
 }
 
-function adding(name: string, request: Request): Workload {
+function insertWorkload(name: string, request: Request): Workload {
   return workload(name, [request], { keys: 'latest' });
 }
 
-function reading(name: string, request: Request, fill: Request, count: number): Workload {
-  return workload(name, [request], { stock: { write: [fill], count } });
+function readWorkload(name: string, request: Request, fill: Request, count: number): Workload {
+  return workload(name, [request], { preload: { write: [fill], count } });
 }
 
-function taking(request: Request, fill: Request): Workload {
-  const stock = { write: [fill], count: queueLength, isUsedUp: true };
-  return workload(request[0] ?? '', [request], { stock });
+function popWorkload(request: Request, fill: Request): Workload {
+  const preload = { write: [fill], count: queueLength, isConsumed: true };
+  return workload(request[0] ?? '', [request], { preload });
 }
 
-function script(name: string, source: string, key: string, ...args: Request): Workload {
+function scriptWorkload(name: string, source: string, key: string, ...args: Request): Workload {
   const sha1 = createHash('sha1').update(source).digest('hex');
-  const first = [['SCRIPT', 'LOAD', source]];
-  return workload(name, [['EVALSHA', sha1, '1', key, ...args]], { first });
+  const setup = [['SCRIPT', 'LOAD', source]];
+  return workload(name, [['EVALSHA', sha1, '1', key, ...args]], { setup });
 }
 
 const hset = ['HSET', 'it', `field:${n}`, value];
@@ -62,20 +74,20 @@ const sets = ['a', 'b', 'c'].map((name) => ['SET', `${name}:${n}`, value]);
 export const commandWorkloads: readonly Workload[] = [
   workload('SET', sets.slice(0, 1)),
   workload('INCR', [['INCR', `count:${n}`]]),
-  existing('HSET', hset),
-  adding('HSET new', hset),
-  existing('SADD', sadd),
-  adding('SADD new', sadd),
-  reading('HGETALL of 10', ['HGETALL', 'it'], hset, 10),
-  reading('HGETALL of 50', ['HGETALL', 'it'], hset, 50),
-  adding('LPUSH', ['LPUSH', 'it', value]),
-  adding('RPUSH', rpush),
-  taking(['LPOP', 'it'], rpush),
-  reading('LRANGE of 100', ['LRANGE', 'it', '0', '99'], rpush, 100),
-  existing('ZADD INCR', ['ZADD', 'it', 'INCR', '7919', `member:${n}`]),
-  taking(['ZPOPMIN', 'it'], zadd),
-  script('rate limiter', limiter, `limit:${n}`, '1', '600'),
-  script('30 INCR in Lua', thirtyCalls, `count:${n}`),
+  updateWorkload('HSET', hset),
+  insertWorkload('HSET new', hset),
+  updateWorkload('SADD', sadd),
+  insertWorkload('SADD new', sadd),
+  readWorkload('HGETALL of 10', ['HGETALL', 'it'], hset, 10),
+  readWorkload('HGETALL of 50', ['HGETALL', 'it'], hset, 50),
+  insertWorkload('LPUSH', ['LPUSH', 'it', value]),
+  insertWorkload('RPUSH', rpush),
+  popWorkload(['LPOP', 'it'], rpush),
+  readWorkload('LRANGE of 100', ['LRANGE', 'it', '0', '99'], rpush, 100),
+  updateWorkload('ZADD INCR', ['ZADD', 'it', 'INCR', '7919', `member:${n}`]),
+  popWorkload(['ZPOPMIN', 'it'], zadd),
+  scriptWorkload('rate limiter', limiter, `limit:${n}`, '1', '600'),
+  scriptWorkload('30 INCR in Lua', thirtyCalls, `count:${n}`),
   workload('MULTI of 3 SET', [['MULTI'], ...sets, ['EXEC']]),
   workload('HSET and DEL', [job, ['DEL', `job:${n}`]], { keys: 'latest' }),
 ];

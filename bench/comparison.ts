@@ -3,13 +3,13 @@
  * computed within each round and their median is reported (README.md).
  */
 import type { Measurement, Meter } from './meter.ts';
-import { median, printRow, type Row, shown } from './table.ts';
+import { formatNumber, median, printRow, type Row } from './table.ts';
 import type { Target } from './targets.ts';
-import { type Case, titleOf } from './workloads.ts';
+import { type BenchmarkCase, formatCaseTitle } from './workloads.ts';
 
 /** A benchmark case and the servers to run it against. */
-export interface Match {
-  readonly item: Case;
+export interface CaseTargets {
+  readonly item: BenchmarkCase;
   readonly targets: readonly Target[];
 }
 
@@ -17,12 +17,12 @@ export interface ComparisonOptions {
   readonly rounds: number;
   readonly seconds: number;
   /** Name of the server that is the baseline for ratios. */
-  readonly over: string;
+  readonly baseline: string;
 }
 
 /** The measurements of one case on one server, one per round. */
-export interface Finding {
-  readonly item: Case;
+export interface CaseResult {
+  readonly item: BenchmarkCase;
   readonly name: string;
   readonly rounds: readonly Measurement[];
 }
@@ -34,47 +34,47 @@ export interface Column {
 }
 
 const throughput: Column = { title: 'ops/s', digits: 0, read: (m) => m.perSecond };
-const slowest: Column = { title: 'p99.9 ms', digits: 2, read: (m) => m.p999Ms };
+const p999: Column = { title: 'p99.9 ms', digits: 2, read: (m) => m.p999Ms };
 const cpu: Column = { title: 'CPU us/op', digits: 2, read: (m) => m.cpuMicros };
 const columns: readonly Column[] = [
   throughput,
   { title: 'p50 ms', digits: 2, read: (m) => m.p50Ms },
   { title: 'p99 ms', digits: 2, read: (m) => m.p99Ms },
-  slowest,
+  p999,
   cpu,
   { title: 'client us', digits: 2, read: (m) => m.clientMicros },
   { title: 'RSS MB', digits: 0, read: (m) => m.residentBytes / 1e6 },
 ];
-export const compared: readonly Column[] = [throughput, slowest, cpu];
+export const ratioColumns: readonly Column[] = [throughput, p999, cpu];
 
-export function figuresOf(rounds: readonly Measurement[]): Row {
-  return columns.map(({ read, digits }) => shown(median(rounds.map(read)), digits));
+export function medianCells(rounds: readonly Measurement[]): Row {
+  return columns.map(({ read, digits }) => formatNumber(median(rounds.map(read)), digits));
 }
 
-export const figureTitles = columns.map(({ title }) => title);
+export const columnTitles = columns.map(({ title }) => title);
 
 /** Runs all cases and prints the results of each as it completes. */
-export async function compare(
+export async function compareServers(
   meter: Meter,
-  matches: readonly Match[],
+  matches: readonly CaseTargets[],
   options: ComparisonOptions,
-): Promise<readonly Finding[]> {
-  const findings: Finding[] = [];
-  console.log(`x: median of the per-round ratios to ${options.over}`);
-  printRow(header);
+): Promise<readonly CaseResult[]> {
+  const results: CaseResult[] = [];
+  console.log(`x: median of the per-round ratios to ${options.baseline}`);
+  printRow(comparisonHeader);
   for (const { item, targets } of matches) {
     const found = await measure(meter, { item, targets }, options);
-    for (const row of rowsOf(found, options)) printRow(row);
-    findings.push(...found);
+    for (const row of comparisonRows(found, options)) printRow(row);
+    results.push(...found);
   }
-  return findings;
+  return results;
 }
 
 async function measure(
   meter: Meter,
-  { item, targets }: Match,
+  { item, targets }: CaseTargets,
   { rounds, seconds }: ComparisonOptions,
-): Promise<readonly Finding[]> {
+): Promise<readonly CaseResult[]> {
   const found = targets.map(({ name }) => ({ item, name, rounds: [] as Measurement[] }));
   for (let round = 0; round < rounds; round += 1) {
     for (const [at, target] of targets.entries()) {
@@ -84,19 +84,29 @@ async function measure(
   return found;
 }
 
-export const header: Row = ['case', 'server', ...figureTitles, 'x ops/s', 'x p99.9', 'x CPU'];
+export const comparisonHeader: Row = [
+  'case',
+  'server',
+  ...columnTitles,
+  'x ops/s',
+  'x p99.9',
+  'x CPU',
+];
 
 /** Formats the results of one or more cases as table rows. */
-export function rowsOf(findings: readonly Finding[], { over }: ComparisonOptions): readonly Row[] {
-  return findings.map(({ item, name, rounds }) => {
-    const reference = findings.find((other) => other.item === item && other.name === over);
-    const ratios = compared.map(({ read }) => {
+export function comparisonRows(
+  results: readonly CaseResult[],
+  { baseline }: ComparisonOptions,
+): readonly Row[] {
+  return results.map(({ item, name, rounds }) => {
+    const reference = results.find((other) => other.item === item && other.name === baseline);
+    const ratios = ratioColumns.map(({ read }) => {
       const inRounds = rounds.flatMap((own, round) => {
         const other = reference?.rounds[round];
         return other === undefined ? [] : [read(own) / read(other)];
       });
-      return shown(median(inRounds), 2);
+      return formatNumber(median(inRounds), 2);
     });
-    return [titleOf(item), name, ...figuresOf(rounds), ...ratios];
+    return [formatCaseTitle(item), name, ...medianCells(rounds), ...ratios];
   });
 }

@@ -10,24 +10,24 @@ import type { Load, LoadResult } from './load.ts';
 /** A run fails if replies are still outstanding this long after its scheduled end. */
 const graceSeconds = 60;
 
-export class Generator {
+export class LoadGenerator {
   readonly #process: ChildProcess;
-  readonly #ended: Promise<never>;
+  readonly #exited: Promise<never>;
 
   constructor() {
     const file = fileURLToPath(new URL('./generator-process.ts', import.meta.url));
     this.#process = fork(file, { serialization: 'advanced' });
-    this.#ended = once(this.#process, 'exit').then(() => {
+    this.#exited = once(this.#process, 'exit').then(() => {
       throw new Error('the load generator process exited');
     });
-    this.#ended.catch(() => {});
+    this.#exited.catch(() => {});
   }
 
   async run(load: Load): Promise<LoadResult> {
     const signal = AbortSignal.timeout((load.seconds + graceSeconds) * 1000);
     this.#process.send(load);
     const message = once(this.#process, 'message', { signal });
-    const [result] = (await Promise.race([message, this.#ended])) as [LoadResult];
+    const [result] = (await Promise.race([message, this.#exited])) as [LoadResult];
     return result;
   }
 

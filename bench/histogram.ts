@@ -2,14 +2,14 @@
  * A fixed-size log-linear histogram, like HdrHistogram. Buckets have width 1 up to 256. Above that,
  * a bucket's width is at most 1/128 of its values.
  */
-const fineBits = 7;
-const valueMax = 2 ** 31 - 1;
+const precisionBits = 7;
+const maxValue = 2 ** 31 - 1;
 
 export class Histogram {
   /** The count of each bucket. Histograms are merged by adding their counts. */
   readonly counts: Float64Array;
 
-  constructor(counts: Float64Array = new Float64Array(indexOf(valueMax) + 1)) {
+  constructor(counts: Float64Array = new Float64Array(bucketIndex(maxValue) + 1)) {
     this.counts = counts;
   }
 
@@ -19,7 +19,7 @@ export class Histogram {
 
   /** Records a non-negative integer. Values are clamped to 2^31 - 1. */
   record(value: number): void {
-    const index = indexOf(Math.min(value, valueMax));
+    const index = bucketIndex(Math.min(value, maxValue));
     this.counts[index] = (this.counts[index] ?? 0) + 1;
   }
 
@@ -34,7 +34,7 @@ export class Histogram {
       seen += count;
       return seen >= rank;
     });
-    return index === -1 ? Number.NaN : highestOf(index);
+    return index === -1 ? Number.NaN : bucketUpperBound(index);
   }
 }
 
@@ -42,12 +42,12 @@ export class Histogram {
  * Returns a value's bucket index. Each power of two has 2^`precisionBits` buckets, and values below
  * 256 are exact.
  */
-function indexOf(value: number): number {
-  const shift = Math.max(0, 31 - Math.clz32(value) - fineBits);
-  return (shift << fineBits) + (value >>> shift);
+function bucketIndex(value: number): number {
+  const shift = Math.max(0, 31 - Math.clz32(value) - precisionBits);
+  return (shift << precisionBits) + (value >>> shift);
 }
 
-function highestOf(index: number): number {
-  const shift = Math.max(0, (index >> fineBits) - 1);
-  return (index - (shift << fineBits) + 1) * 2 ** shift - 1;
+function bucketUpperBound(index: number): number {
+  const shift = Math.max(0, (index >> precisionBits) - 1);
+  return (index - (shift << precisionBits) + 1) * 2 ** shift - 1;
 }

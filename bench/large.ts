@@ -13,10 +13,10 @@
 import { RawClient, type RawReply } from '../spec/support/raw-client.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
 import { ServerProcess } from '../spec/support/server-process.ts';
-import { Generator } from './generator.ts';
+import { LoadGenerator } from './generator.ts';
 import { Histogram } from './histogram.ts';
-import type { Pace } from './load.ts';
-import { calm, cpuMicros, residentBytes } from './processes.ts';
+import type { LoadPacing } from './load.ts';
+import { cpuMicros, residentBytes, waitUntilIdle } from './processes.ts';
 import { printRow } from './table.ts';
 
 const { values } = parseOptions(import.meta.url, {
@@ -31,41 +31,41 @@ const perSecond = Number(values.rate);
 const seconds = Number(values.seconds);
 const hourSeconds = 3600;
 const scanCount = 1000;
-const stateEveryMs = 250;
+const pollIntervalMs = 250;
 
 const server = await ServerProcess.start();
-const generator = new Generator();
+const generator = new LoadGenerator();
 printRow(['what', 'took s', 'per second', 'p99 ms', 'RSS MB', 'disk MB']);
 
 await fill();
-await look('GET', 1);
-await look('SET', 0);
+await measureOpenLoop('GET', 1);
+await measureOpenLoop('SET', 0);
 await timed(`SCAN, ${keysCount} keys`, scanAll);
 await timed('SIGTERM', () => server.stop());
 await timed('start', () => server.restart());
-await timed('  all read', untilSound);
+await timed('  all read', waitForStorageCheck);
 await server.kill('SIGKILL');
 await timed('start after kill -9', () => server.restart());
-await timed('  all read', untilSound);
-await look('GET', 1);
+await timed('  all read', waitForStorageCheck);
+await measureOpenLoop('GET', 1);
 generator.stop();
 await server.remove();
 
 async function fill(): Promise<void> {
-  const pace: Pace = { kind: 'closed', pipeline: 16 };
+  const pace: LoadPacing = { kind: 'closed', pipeline: 16 };
   await load('fill', { reads: 0, keys: 'latest', pace, seconds: hourSeconds });
-  await timed('  its compaction', () => calm([server.pid]));
+  await timed('  its compaction', () => waitUntilIdle([server.pid]));
 }
 
-function look(name: string, reads: number): Promise<void> {
-  const pace: Pace = { kind: 'open', perSecond };
+function measureOpenLoop(name: string, reads: number): Promise<void> {
+  const pace: LoadPacing = { kind: 'open', perSecond };
   return load(name, { reads, keys: 'uniform', pace, seconds });
 }
 
 interface Plan {
   readonly reads: number;
   readonly keys: 'latest' | 'uniform';
-  readonly pace: Pace;
+  readonly pace: LoadPacing;
   readonly seconds: number;
 }
 
@@ -77,7 +77,7 @@ async function load(name: string, { pace, seconds, ...choice }: Plan): Promise<v
     pace,
     seconds,
     traffic: { ...choice, valueBytes, keysCount, recordsCount: isFilling ? 0 : keysCount },
-    ...(isFilling ? { commandsMax: keysCount } : {}),
+    ...(isFilling ? { maxCommands: keysCount } : {}),
   });
   if (result.errorsCount > 0) console.log(`${result.errorsCount} errors: ${result.firstError}`);
   const p99Ms = new Histogram(result.latencyCounts).percentile(99) / 1000;
@@ -88,15 +88,15 @@ async function load(name: string, { pace, seconds, ...choice }: Plan): Promise<v
 }
 
 async function timed(name: string, run: () => Promise<unknown>): Promise<void> {
-  const beganMs = performance.now();
+  const startMs = performance.now();
   await run();
-  await print(name, (performance.now() - beganMs) / 1000, ['', '']);
+  await print(name, (performance.now() - startMs) / 1000, ['', '']);
 }
 
 async function print(name: string, tookSeconds: number, cells: readonly string[]): Promise<void> {
-  const isThere = !Number.isNaN(cpuOf(server.pid));
+  const isRunning = !Number.isNaN(cpuOf(server.pid));
   const megabytes = (bytes: number): string => (bytes / 1e6).toFixed(0);
-  const figures = isThere
+  const figures = isRunning
     ? [megabytes(residentBytes([server.pid])), megabytes(Number(await info('storage_bytes')))]
     : [];
   printRow([name, tookSeconds.toFixed(1), ...cells, ...figures]);
@@ -125,9 +125,9 @@ async function scanAll(): Promise<void> {
   if (found !== keysCount) throw new Error(`SCAN found ${found} keys of ${keysCount}`);
 }
 
-async function untilSound(): Promise<void> {
+async function waitForStorageCheck(): Promise<void> {
   while ((await info('storage_state')) === 'checking') {
-    await new Promise((resolve) => setTimeout(resolve, stateEveryMs));
+    await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
   }
 }
 

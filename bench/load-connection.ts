@@ -17,9 +17,9 @@ export interface Endpoint {
 export interface ReplySink {
   /** Number of replies that make up one measured operation. */
   readonly repliesCount: number;
-  replied(latencyMicros: number): void;
+  onReply(latencyMicros: number): void;
   /** Called for an error reply, in addition to `onReply`. */
-  failed(error: Error): void;
+  onError(error: Error): void;
 }
 
 interface Waiter {
@@ -51,7 +51,7 @@ export class LoadConnection {
     this.#parser = new RedisParser({
       returnReply: () => this.#reply(),
       returnError: (error: Error) => {
-        sink.failed(error);
+        sink.onError(error);
         this.#reply();
       },
       returnFatalError: (error: Error) => this.#fail(error),
@@ -97,7 +97,7 @@ export class LoadConnection {
   #reply(): void {
     this.#repliesCount += 1;
     if (this.#repliesCount % this.#sink.repliesCount !== 0) return;
-    this.#sink.replied(this.#nowMicros - (this.#due.shift() ?? this.#nowMicros));
+    this.#sink.onReply(this.#nowMicros - (this.#due.shift() ?? this.#nowMicros));
   }
 
   #fail(error: Error): void {

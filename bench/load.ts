@@ -8,7 +8,7 @@ import { Histogram } from './histogram.ts';
 import { type Endpoint, LoadConnection, nowMicros } from './load-connection.ts';
 import { RequestWriter, type Traffic } from './request-writer.ts';
 
-export type Pace =
+export type LoadPacing =
   | { readonly kind: 'closed'; readonly pipeline: number }
   | { readonly kind: 'open'; readonly perSecond: number };
 
@@ -16,11 +16,11 @@ export interface Load {
   /** Connections are distributed round-robin over these endpoints. */
   readonly endpoints: readonly Endpoint[];
   readonly connectionsCount: number;
-  readonly pace: Pace;
+  readonly pace: LoadPacing;
   readonly traffic: Traffic;
   readonly seconds: number;
   /** Stops a closed loop early after this many commands. */
-  readonly commandsMax?: number;
+  readonly maxCommands?: number;
 }
 
 export interface LoadResult {
@@ -40,8 +40,8 @@ export interface LoadResult {
  * Sleep between iterations of the open loop. It uses Atomics.wait, because Node's timers would add
  * a millisecond.
  */
-const napMs = 0.25;
-const napCell = new Int32Array(new SharedArrayBuffer(4));
+const sleepMs = 0.25;
+const sleepCell = new Int32Array(new SharedArrayBuffer(4));
 
 export async function runLoad(load: Load): Promise<LoadResult> {
   const latencies = new Histogram();
@@ -50,23 +50,23 @@ export async function runLoad(load: Load): Promise<LoadResult> {
   const writer = new RequestWriter(load.traffic, Math.random);
   const sink = {
     repliesCount: writer.repliesCount,
-    replied: (latencyMicros: number) => latencies.record(latencyMicros),
-    failed: ({ message }: Error) => {
+    onReply: (latencyMicros: number) => latencies.record(latencyMicros),
+    onError: ({ message }: Error) => {
       errorsCount += 1;
       firstError ||= message;
     },
   };
   const connections = await Promise.all(
     Array.from({ length: load.connectionsCount }, (_, index) =>
-      LoadConnection.open(itemAt(load.endpoints, index), sink),
+      LoadConnection.open(roundRobin(load.endpoints, index), sink),
     ),
   );
   const cpuBefore = process.cpuUsage();
-  const beganMicros = nowMicros();
+  const startMicros = nowMicros();
   await (load.pace.kind === 'closed'
     ? runClosed(connections, writer, load, load.pace.pipeline)
     : runOpen(connections, writer, load, load.pace.perSecond));
-  const seconds = (nowMicros() - beganMicros) / 1e6;
+  const seconds = (nowMicros() - startMicros) / 1e6;
   const { user, system } = process.cpuUsage(cpuBefore);
   for (const connection of connections) connection.close();
   return {
@@ -83,11 +83,11 @@ export async function runLoad(load: Load): Promise<LoadResult> {
 async function runClosed(
   connections: readonly LoadConnection[],
   writer: RequestWriter,
-  { seconds, commandsMax = Number.POSITIVE_INFINITY }: Load,
+  { seconds, maxCommands = Number.POSITIVE_INFINITY }: Load,
   pipeline: number,
 ): Promise<void> {
   const endMicros = nowMicros() + seconds * 1e6;
-  let left = commandsMax;
+  let left = maxCommands;
   const loop = async (connection: LoadConnection): Promise<void> => {
     for (let now = nowMicros(); now < endMicros && left > 0; now = nowMicros()) {
       const count = Math.min(pipeline, left);
@@ -105,21 +105,21 @@ async function runOpen(
   { seconds }: Load,
   perSecond: number,
 ): Promise<void> {
-  const beganMicros = nowMicros();
-  const dueAt = (index: number): number => beganMicros + Math.round((index / perSecond) * 1e6);
+  const startMicros = nowMicros();
+  const dueAt = (index: number): number => startMicros + Math.round((index / perSecond) * 1e6);
   const count = Math.round(perSecond * seconds);
   let sent = 0;
   while (sent < count) {
     for (const now = nowMicros(); sent < count && dueAt(sent) <= now; sent += 1) {
-      itemAt(connections, sent).send(writer.next(1), 1, dueAt(sent));
+      roundRobin(connections, sent).send(writer.next(1), 1, dueAt(sent));
     }
-    Atomics.wait(napCell, 0, 0, napMs);
+    Atomics.wait(sleepCell, 0, 0, sleepMs);
     await new Promise(setImmediate);
   }
   await Promise.all(connections.map((connection) => connection.idle()));
 }
 
-function itemAt<T>(items: readonly T[], index: number): T {
+function roundRobin<T>(items: readonly T[], index: number): T {
   const item = items[index % items.length];
   if (item === undefined)
     throw new Error('a load requires at least one endpoint and one connection');

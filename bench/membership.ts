@@ -11,10 +11,10 @@
  *   down      healthy nodes that any node declared down in the same period
  */
 import {
-  entryOf,
+  createMemberEntry,
+  GossipHarness,
   type GossipNode,
-  GossipWorld,
-  idOf,
+  testNodeId,
 } from '../spec/cluster/gossip/gossip-world.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
 
@@ -22,11 +22,11 @@ const { values } = parseOptions(import.meta.url, {
   nodes: { type: 'string', default: '10,100,1000' },
   seed: { type: 'string', default: '1' },
 });
-const restMs = 30_000;
+const idleMs = 30_000;
 const startMs = 10_000;
 const limitMs = 120_000;
 const lossMs = 30_000;
-const lossShare = 0.05;
+const lossRate = 0.05;
 
 const columns = ['nodes', 'rest', 'change', 'kill', 'freeze', 'suspected', 'down', 'run'];
 console.log(row(columns));
@@ -35,59 +35,62 @@ for (const text of values.nodes.split(',')) await measure(Number(text), Number(v
 
 async function measure(count: number, seed: number): Promise<void> {
   const startedAtMs = performance.now();
-  const world = new GossipWorld({ count, seed, hints: true });
-  world.start();
-  await world.time.advance(startMs);
+  const harness = new GossipHarness({ count, seed, hints: true });
+  harness.start();
+  await harness.time.advance(startMs);
 
-  world.bytes = 0;
-  await world.time.advance(restMs);
-  const restBytes = (2 * world.bytes) / count / (restMs / 1000);
+  harness.bytes = 0;
+  await harness.time.advance(idleMs);
+  const idleBytes = (2 * harness.bytes) / count / (idleMs / 1000);
 
-  world.bytes = 0;
-  world.changes.length = 0;
-  const facts = { ...entryOf(0).info, name: 'renamed' };
-  world.node(0).running.updateSelf({ info: facts });
-  const changeMs = await world.until(() => world.changes.length >= count, limitMs);
-  await world.time.advance(startMs);
+  harness.bytes = 0;
+  harness.changes.length = 0;
+  const metadata = { ...createMemberEntry(0).info, name: 'renamed' };
+  harness.node(0).running.updateSelf({ info: metadata });
+  const changeMs = await harness.until(() => harness.changes.length >= count, limitMs);
+  await harness.time.advance(startMs);
   const spentMs = changeMs + startMs;
-  const changeBytes = (2 * world.bytes) / count - (restBytes * spentMs) / 1000;
+  const changeBytes = (2 * harness.bytes) / count - (idleBytes * spentMs) / 1000;
 
-  const killed = world.node(1);
-  const killMs = await untilDown(world, killed, () => world.kill(killed));
-  const frozen = world.node(2);
-  const freezeMs = await untilDown(world, frozen, () => world.pause(frozen));
-  await world.time.advance(startMs);
+  const killed = harness.node(1);
+  const killMs = await untilDown(harness, killed, () => harness.kill(killed));
+  const frozen = harness.node(2);
+  const freezeMs = await untilDown(harness, frozen, () => harness.pause(frozen));
+  await harness.time.advance(startMs);
 
-  world.changes.length = 0;
-  world.loss = lossShare;
-  await world.time.advance(lossMs);
+  harness.changes.length = 0;
+  harness.loss = lossRate;
+  await harness.time.advance(lossMs);
   console.log(
     row([
       String(count),
-      restBytes.toFixed(0),
+      idleBytes.toFixed(0),
       `${seconds(changeMs)} (${(changeBytes / 1024).toFixed(1)})`,
       seconds(killMs),
       seconds(freezeMs),
-      String(accused(world, 'suspect')),
-      String(accused(world, 'down')),
+      String(countFalsePositives(harness, 'suspect')),
+      String(countFalsePositives(harness, 'down')),
       seconds(performance.now() - startedAtMs),
     ]),
   );
 }
 
 async function untilDown(
-  world: GossipWorld,
+  harness: GossipHarness,
   victim: GossipNode,
-  strike: () => void,
+  injectFailure: () => void,
 ): Promise<number> {
-  strike();
-  const others = world.running.filter((node) => node !== victim);
-  return world.until(() => others.every((node) => node.stateOf(victim.index) === 'down'), limitMs);
+  injectFailure();
+  const others = harness.running.filter((node) => node !== victim);
+  return harness.until(
+    () => others.every((node) => node.stateOf(victim.index) === 'down'),
+    limitMs,
+  );
 }
 
-function accused(world: GossipWorld, state: string): number {
-  const victims = new Set([idOf(1), idOf(2)]);
-  const found = world.changes.filter(
+function countFalsePositives(harness: GossipHarness, state: string): number {
+  const victims = new Set([testNodeId(1), testNodeId(2)]);
+  const found = harness.changes.filter(
     ({ entry }) => entry.state === state && !victims.has(entry.id),
   );
   return new Set(found.map(({ entry }) => entry.id)).size;

@@ -1,11 +1,11 @@
 /** Runs a workload against one target and measures throughput, latency, CPU time and memory. */
-import type { Generator } from './generator.ts';
+import type { LoadGenerator } from './generator.ts';
 import { Histogram } from './histogram.ts';
-import type { LoadResult, Pace } from './load.ts';
-import { calm, cpuMicros, residentBytes } from './processes.ts';
+import type { LoadPacing, LoadResult } from './load.ts';
+import { cpuMicros, residentBytes, waitUntilIdle } from './processes.ts';
 import type { Request } from './request-writer.ts';
 import type { Target } from './targets.ts';
-import type { Case, Workload } from './workloads.ts';
+import type { BenchmarkCase, Workload } from './workloads.ts';
 
 export interface Measurement {
   readonly perSecond: number;
@@ -28,30 +28,30 @@ export interface MeterOptions {
 }
 
 /** The data set that is currently loaded on a target. */
-interface Records {
+interface Dataset {
   readonly count: number;
   readonly valueBytes: number;
 }
 
-const filling: Workload = { name: 'fill', reads: 0, keys: 'latest' };
-const fillingPace: Pace = { kind: 'closed', pipeline: 16 };
-const fillingSeconds = 3600;
+const preloadWorkload: Workload = { name: 'fill', reads: 0, keys: 'latest' };
+const preloadPace: LoadPacing = { kind: 'closed', pipeline: 16 };
+const preloadSeconds = 3600;
 /**
  * Warm-up that runs after the first preload, to measure the steady state of a long-running server.
  * A ring node needs tens of thousands of unpipelined commands before V8 has optimized it.
  */
-const warming: Workload = { name: 'warm up', reads: 0.5, keys: 'uniform' };
-const warmingPace: Pace = { kind: 'closed', pipeline: 1 };
-const warmingSeconds = 20;
-const warmingCommands = 50_000;
+const warmUpWorkload: Workload = { name: 'warm up', reads: 0.5, keys: 'uniform' };
+const warmUpPace: LoadPacing = { kind: 'closed', pipeline: 1 };
+const warmUpSeconds = 20;
+const warmUpCommands = 50_000;
 
 export class Meter {
-  readonly #generator: Generator;
+  readonly #generator: LoadGenerator;
   readonly #options: MeterOptions;
-  readonly #records = new Map<Target, Records>();
+  readonly #records = new Map<Target, Dataset>();
   readonly #warmed = new Set<string>();
 
-  constructor(generator: Generator, options: MeterOptions) {
+  constructor(generator: LoadGenerator, options: MeterOptions) {
     this.#generator = generator;
     this.#options = options;
   }
@@ -62,22 +62,22 @@ export class Meter {
    */
   async measure(
     target: Target,
-    item: Case,
+    item: BenchmarkCase,
     seconds: number,
     isFollowed = false,
   ): Promise<Measurement> {
-    const { write, stock, keys } = item.workload;
+    const { write, preload, keys } = item.workload;
     const records = await (write === undefined
-      ? this.#filled(target, item.valueBytes)
-      : this.#stocked(target, item));
+      ? this.#preloadKeys(target, item.valueBytes)
+      : this.#prepareWorkload(target, item));
     const before = cpuMicros(target.pids);
-    const commandsMax = stock?.isUsedUp === true ? stock.count : undefined;
-    const result = await this.#run(target, item, records.count, seconds, commandsMax);
+    const maxCommands = preload?.isConsumed === true ? preload.count : undefined;
+    const result = await this.#run(target, item, records.count, seconds, maxCommands);
     if (keys === 'latest' && write === undefined) {
       this.#records.set(target, { ...records, count: records.count + result.writesCount });
     }
     const resident = residentBytes(target.pids);
-    if (!isFollowed) await calm(target.pids);
+    if (!isFollowed) await waitUntilIdle(target.pids);
     const latencies = new Histogram(result.latencyCounts);
     const atMs = (percent: number): number => latencies.percentile(percent) / 1000;
     return {
@@ -92,17 +92,17 @@ export class Meter {
   }
 
   /** Ensures that every key has a value of the given size. */
-  async #filled(target: Target, valueBytes: number): Promise<Records> {
+  async #preloadKeys(target: Target, valueBytes: number): Promise<Dataset> {
     const known = this.#records.get(target);
     if (known?.valueBytes === valueBytes) return known;
     const { keysCount } = this.#options;
-    const item = { valueBytes, pace: fillingPace };
-    await this.#run(target, { ...item, workload: filling }, 0, fillingSeconds, keysCount);
+    const item = { valueBytes, pace: preloadPace };
+    await this.#run(target, { ...item, workload: preloadWorkload }, 0, preloadSeconds, keysCount);
     if (known === undefined) {
-      const warmUp = { valueBytes, workload: warming, pace: warmingPace };
-      await this.#run(target, warmUp, keysCount, warmingSeconds);
+      const warmUp = { valueBytes, workload: warmUpWorkload, pace: warmUpPace };
+      await this.#run(target, warmUp, keysCount, warmUpSeconds);
     }
-    await calm(target.pids);
+    await waitUntilIdle(target.pids);
     const records = { count: Math.max(keysCount, known?.count ?? 0), valueBytes };
     this.#records.set(target, records);
     return records;
@@ -112,30 +112,30 @@ export class Meter {
    * Loads the data for a workload with custom commands, and warms them up before their first
    * measurement.
    */
-  async #stocked(target: Target, item: Case): Promise<Records> {
-    const { name, first = [], stock } = item.workload;
+  async #prepareWorkload(target: Target, item: BenchmarkCase): Promise<Dataset> {
+    const { name, setup = [], preload } = item.workload;
     const send = (write: readonly Request[], count: number): Promise<LoadResult> => {
-      const workload = { ...filling, write };
-      return this.#run(target, { ...item, workload, pace: fillingPace }, 0, fillingSeconds, count);
+      const workload = { ...preloadWorkload, write };
+      return this.#run(target, { ...item, workload, pace: preloadPace }, 0, preloadSeconds, count);
     };
-    if (first.length > 0) await send(first, 1);
-    if (stock !== undefined) await send(stock.write, stock.count);
+    if (setup.length > 0) await send(setup, 1);
+    if (preload !== undefined) await send(preload.write, preload.count);
     const warmed = `${target.name} ${name}`;
     if (!this.#warmed.has(warmed)) {
       this.#warmed.add(warmed);
-      await this.#run(target, item, 0, fillingSeconds, warmingCommands);
-      return this.#stocked(target, item);
+      await this.#run(target, item, 0, preloadSeconds, warmUpCommands);
+      return this.#prepareWorkload(target, item);
     }
-    await calm(target.pids);
+    await waitUntilIdle(target.pids);
     return { count: 0, valueBytes: 0 };
   }
 
   async #run(
     target: Target,
-    { workload, valueBytes, pace }: Case,
+    { workload, valueBytes, pace }: BenchmarkCase,
     recordsCount: number,
     seconds: number,
-    commandsMax = Number.POSITIVE_INFINITY,
+    maxCommands = Number.POSITIVE_INFINITY,
   ): Promise<LoadResult> {
     const { keysCount, connectionsCount } = this.#options;
     const result = await this.#generator.run({
@@ -144,7 +144,7 @@ export class Meter {
       connectionsCount,
       pace,
       seconds,
-      commandsMax,
+      maxCommands,
     });
     const { errorsCount, firstError } = result;
     if (errorsCount > 0) console.log(`${target.name}: ${errorsCount} errors, first ${firstError}`);

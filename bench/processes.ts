@@ -6,9 +6,9 @@ import { readFileSync } from 'node:fs';
 
 /** The unit in which the kernel reports CPU time, which is 1/100 s on all Linux systems. */
 const tickMicros = 10_000;
-const calmWindowMs = 100;
-const calmTicks = 2;
-const calmTimeoutMs = 10_000;
+const idleWindowMs = 100;
+const maxIdleTicks = 2;
+const idleTimeoutMs = 10_000;
 
 /**
  * Returns the total user and system CPU time. Exited children are included, because Redis forks to
@@ -37,13 +37,13 @@ function total(pids: readonly number[], read: (pid: number) => number): number {
  * Waits until the processes are nearly idle, so that deferred work such as compaction is charged to
  * the workload that caused it.
  */
-export async function calm(pids: readonly number[]): Promise<void> {
-  const endMs = performance.now() + calmTimeoutMs;
+export async function waitUntilIdle(pids: readonly number[]): Promise<void> {
+  const endMs = performance.now() + idleTimeoutMs;
   let before = cpuMicros(pids);
   while (performance.now() < endMs) {
-    await new Promise((resolve) => setTimeout(resolve, calmWindowMs));
+    await new Promise((resolve) => setTimeout(resolve, idleWindowMs));
     const now = cpuMicros(pids);
-    if (!(now - before > calmTicks * tickMicros)) return;
+    if (!(now - before > maxIdleTicks * tickMicros)) return;
     before = now;
   }
 }

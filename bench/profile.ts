@@ -12,11 +12,11 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { RingProcess, until } from '../spec/support/ring-process.ts';
 import { root } from '../spec/support/root.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
-import { temporaryDirectory } from '../spec/support/server-process.ts';
-import { Generator } from './generator.ts';
+import { createTempDirectory } from '../spec/support/server-process.ts';
+import { LoadGenerator } from './generator.ts';
 import { Meter } from './meter.ts';
-import { markdownOf, type Row } from './table.ts';
-import { type Case, titleOf } from './workloads.ts';
+import { formatMarkdownTable, type Row } from './table.ts';
+import { type BenchmarkCase, formatCaseTitle } from './workloads.ts';
 
 const { values } = parseOptions(import.meta.url, {
   seconds: { type: 'string', default: '8' },
@@ -40,7 +40,7 @@ interface Profile {
   readonly timeDeltas: readonly number[];
 }
 
-const parts = {
+const components = {
   server: 'clients: reading requests, writing replies',
   commands: 'commands',
   coordinator: 'coordination, quorums',
@@ -52,9 +52,9 @@ const parts = {
   native: 'outside JavaScript: sockets, the event loop',
   collector: 'garbage collector',
 } as const;
-type Part = keyof typeof parts;
+type Component = keyof typeof components;
 
-const partOfFolder: Readonly<Record<string, Part>> = {
+const componentByFolder: Readonly<Record<string, Component>> = {
   clients: 'server',
   resp: 'server',
   runtime: 'server',
@@ -73,7 +73,7 @@ const partOfFolder: Readonly<Record<string, Part>> = {
   'classic-level': 'storage',
 };
 
-const cases: readonly Case[] = [
+const cases: readonly BenchmarkCase[] = [
   { name: 'GET', reads: 1 },
   { name: 'SET', reads: 0 },
 ].map(({ name, reads }) => ({
@@ -92,17 +92,17 @@ some. \`npm run bench:profile -- --report\` writes this anew.
 `;
 
 const sourceMaps = new Map<string, SourceMap>();
-const columns: { readonly title: string; readonly micros: ReadonlyMap<Part, number> }[] = [];
-const generator = new Generator();
+const columns: { readonly title: string; readonly micros: ReadonlyMap<Component, number> }[] = [];
+const generator = new LoadGenerator();
 try {
-  for (const nodes of [1, 3]) columns.push(...(await profilesOf(nodes)));
+  for (const nodes of [1, 3]) columns.push(...(await profileRing(nodes)));
 } finally {
   generator.stop();
 }
 report();
 
-async function profilesOf(nodes: number): Promise<typeof columns> {
-  const file = join(temporaryDirectory(), 'node.cpuprofile');
+async function profileRing(nodes: number): Promise<typeof columns> {
+  const file = join(createTempDirectory(), 'node.cpuprofile');
   const preload = `NODE_OPTIONS=--import=${pathToFileURL(join(root, 'bench', 'profiler.js'))}`;
   const ring = await RingProcess.start({
     nodes,
@@ -124,8 +124,8 @@ async function profilesOf(nodes: number): Promise<typeof columns> {
       await until('the profile is written', async () => existsSync(file));
       const profile = JSON.parse(readFileSync(file, 'utf8')) as Profile;
       rmSync(file);
-      const micros = microsOf(profile, perSecond * seconds);
-      found.push({ title: `${titleOf(item)}, ${name}`, micros });
+      const micros = microsPerCommand(profile, perSecond * seconds);
+      found.push({ title: `${formatCaseTitle(item)}, ${name}`, micros });
     }
     return found;
   } finally {
@@ -134,30 +134,30 @@ async function profilesOf(nodes: number): Promise<typeof columns> {
 }
 
 /** Returns the microseconds per command spent in each component, excluding idle time. */
-function microsOf(profile: Profile, commandsCount: number): ReadonlyMap<Part, number> {
+function microsPerCommand(profile: Profile, commandsCount: number): ReadonlyMap<Component, number> {
   const byId = new Map(profile.nodes.map((node) => [node.id, node]));
-  const partOf = new Map<number, Part | undefined>();
-  const walk = (id: number, caller: Part): void => {
+  const componentByNode = new Map<number, Component | undefined>();
+  const walk = (id: number, caller: Component): void => {
     const node = byId.get(id);
     if (node === undefined) return;
-    const part = partIn(node.callFrame, caller);
-    partOf.set(id, part);
-    for (const child of node.children ?? []) walk(child, part ?? caller);
+    const component = classifyFrame(node.callFrame, caller);
+    componentByNode.set(id, component);
+    for (const child of node.children ?? []) walk(child, component ?? caller);
   };
   const [first] = profile.nodes;
   if (first !== undefined) walk(first.id, 'native');
-  const micros = new Map<Part, number>();
+  const micros = new Map<Component, number>();
   for (const [at, id] of profile.samples.entries()) {
-    const part = partOf.get(id);
-    if (part === undefined) continue;
+    const component = componentByNode.get(id);
+    if (component === undefined) continue;
     const took = (profile.timeDeltas[at] ?? 0) / commandsCount;
-    micros.set(part, (micros.get(part) ?? 0) + took);
+    micros.set(component, (micros.get(component) ?? 0) + took);
   }
   return micros;
 }
 
 /** Returns the component that a stack frame belongs to, or undefined for idle time. */
-function partIn(frame: Profile['nodes'][0]['callFrame'], caller: Part) {
+function classifyFrame(frame: Profile['nodes'][0]['callFrame'], caller: Component) {
   const { functionName, url } = frame;
   if (functionName === '(idle)') return undefined;
   if (functionName === '(garbage collector)') return 'collector';
@@ -165,7 +165,7 @@ function partIn(frame: Profile['nodes'][0]['callFrame'], caller: Part) {
   if (url === '') return 'native';
   const [, area = '', folder = ''] =
     /\/(?:lib|node_modules)\/([^/]+)\/([^/]+)/.exec(sourceOf(frame)) ?? [];
-  return partOfFolder[area] ?? partOfFolder[folder] ?? caller;
+  return componentByFolder[area] ?? componentByFolder[folder] ?? caller;
 }
 
 /**
@@ -188,11 +188,11 @@ function report(): void {
     text,
     ...columns.map((column) => micros(column).toFixed(2)),
   ];
-  const rows = Object.entries(parts).map(([part, text]) =>
-    rowOf(text, ({ micros }) => micros.get(part as Part) ?? 0),
+  const rows = Object.entries(components).map(([component, text]) =>
+    rowOf(text, ({ micros }) => micros.get(component as Component) ?? 0),
   );
   const all = rowOf('all', ({ micros }) => [...micros.values()].reduce((a, b) => a + b, 0));
-  const table = markdownOf([header, ...rows, all]);
+  const table = formatMarkdownTable([header, ...rows, all]);
   console.log(table);
   if (values.report) writeFileSync(join(root, 'bench', 'results', 'profile.md'), heading + table);
 }

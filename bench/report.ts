@@ -6,22 +6,22 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus } from 'node:os';
 import { join } from 'node:path';
 import { root } from '../spec/support/root.ts';
-import { type Chart, type Panel, svgOf } from './chart.ts';
+import { type Chart, type Panel, renderChartSvg } from './chart.ts';
 import {
+  type CaseResult,
   type Column,
   type ComparisonOptions,
-  compared,
-  type Finding,
-  figuresOf,
-  figureTitles,
-  header,
-  rowsOf,
+  columnTitles,
+  comparisonHeader,
+  comparisonRows,
+  medianCells,
+  ratioColumns,
 } from './comparison.ts';
-import type { Pace } from './load.ts';
+import type { LoadPacing } from './load.ts';
 import type { Measurement } from './meter.ts';
 import { type Timeline, windowSeconds } from './sustained.ts';
-import { markdownOf, median, type Row } from './table.ts';
-import { paceValue, titleOf } from './workloads.ts';
+import { formatMarkdownTable, median, type Row } from './table.ts';
+import { formatCaseTitle, paceValue } from './workloads.ts';
 
 /** The measurements of one target, in ascending order of x. */
 interface Line {
@@ -30,7 +30,7 @@ interface Line {
 }
 
 const directory = join(root, 'bench', 'results');
-const paceLabels: Readonly<Record<Pace['kind'], string>> = {
+const paceLabels: Readonly<Record<LoadPacing['kind'], string>> = {
   closed: 'commands in flight per connection (P)',
   open: 'offered load (commands per second)',
 };
@@ -39,10 +39,13 @@ const paceLabels: Readonly<Record<Pace['kind'], string>> = {
  * Writes the comparison report, with a chart for each workload and value size that was measured at
  * several pipeline depths or rates.
  */
-export function reportComparison(findings: readonly Finding[], options: ComparisonOptions): void {
-  const kinds = grouped(findings, ({ item }) => `${item.workload.name} ${item.valueBytes} B`);
+export function reportComparison(
+  findings: readonly CaseResult[],
+  options: ComparisonOptions,
+): void {
+  const kinds = groupBy(findings, ({ item }) => `${item.workload.name} ${item.valueBytes} B`);
   const charts = kinds.flatMap(([title, found]) => {
-    const lines = grouped(found, ({ name }) => name).map(
+    const lines = groupBy(found, ({ name }) => name).map(
       ([name, own]): Line => ({
         name,
         points: own.map(({ item, rounds }) => [paceValue(item.pace), rounds]),
@@ -53,19 +56,29 @@ export function reportComparison(findings: readonly Finding[], options: Comparis
     const x = { label: paceLabels[first.item.pace.kind], isLog: true };
     return [{ title, x, panels: panelsOf(lines, true) }];
   });
-  write('comparison', howOf(options), [header, ...rowsOf(findings, options)], charts);
+  write(
+    'comparison',
+    describeMethod(options),
+    [comparisonHeader, ...comparisonRows(findings, options)],
+    charts,
+  );
 }
 
-export function reportCommands(findings: readonly Finding[], options: ComparisonOptions): void {
-  write('commands', howOf(options), [header, ...rowsOf(findings, options)], []);
+export function reportCommands(findings: readonly CaseResult[], options: ComparisonOptions): void {
+  write(
+    'commands',
+    describeMethod(options),
+    [comparisonHeader, ...comparisonRows(findings, options)],
+    [],
+  );
 }
 
-function howOf({ rounds, seconds, over }: ComparisonOptions): string {
-  return `Medians of ${rounds} rounds of ${seconds} s; x is the ratio to ${over}.`;
+function describeMethod({ rounds, seconds, baseline }: ComparisonOptions): string {
+  return `Medians of ${rounds} rounds of ${seconds} s; x is the ratio to ${baseline}.`;
 }
 
 export function reportTimelines(timelines: readonly Timeline[]): void {
-  const charts = grouped(timelines, ({ item }) => titleOf(item)).map(([title, found]) => {
+  const charts = groupBy(timelines, ({ item }) => formatCaseTitle(item)).map(([title, found]) => {
     const lines = found.map(
       ({ name, windows }): Line => ({
         name,
@@ -75,14 +88,14 @@ export function reportTimelines(timelines: readonly Timeline[]): void {
     return { title, x: { label: 'seconds' }, panels: panelsOf(lines, false) };
   });
   const rows = timelines.map(
-    ({ item, name, windows }): Row => [titleOf(item), name, ...figuresOf(windows)],
+    ({ item, name, windows }): Row => [formatCaseTitle(item), name, ...medianCells(windows)],
   );
-  const how = `Medians over windows of ${windowSeconds} s; the charts show every window.`;
-  write('sustained', how, [['case', 'server', ...figureTitles], ...rows], charts);
+  const method = `Medians over windows of ${windowSeconds} s; the charts show every window.`;
+  write('sustained', method, [['case', 'server', ...columnTitles], ...rows], charts);
 }
 
 /** Groups items by name, in order of first appearance. */
-function grouped<T>(
+function groupBy<T>(
   items: readonly T[],
   nameOf: (item: T) => string,
 ): readonly (readonly [name: string, items: readonly T[]])[] {
@@ -92,11 +105,11 @@ function grouped<T>(
 
 /** Builds one panel per metric, omitting targets that have no value for it. */
 function panelsOf(lines: readonly Line[], isLog: boolean): readonly Panel[] {
-  return compared.flatMap((column) => {
+  return ratioColumns.flatMap((column) => {
     const series = lines
       .map(({ name, points }) => ({
         name,
-        points: points.map(([x, rounds]) => [x, figureOf(column, rounds)] as const),
+        points: points.map(([x, rounds]) => [x, plottedValue(column, rounds)] as const),
       }))
       .filter(({ points }) => points.some(([, y]) => Number.isFinite(y)));
     return series.length === 0 ? [] : [{ y: { label: column.title, isLog }, series }];
@@ -107,24 +120,24 @@ function panelsOf(lines: readonly Line[], isLog: boolean): readonly Panel[] {
  * Returns the median, or NaN if it is 0. A zero only means that the clock was too coarse, and
  * cannot be plotted on a log scale.
  */
-function figureOf({ read }: Column, rounds: readonly Measurement[]): number {
+function plottedValue({ read }: Column, rounds: readonly Measurement[]): number {
   return median(rounds.map(read)) || Number.NaN;
 }
 
-function write(name: string, how: string, rows: readonly Row[], charts: readonly Chart[]): void {
+function write(name: string, method: string, rows: readonly Row[], charts: readonly Chart[]): void {
   mkdirSync(directory, { recursive: true });
   const pictures = charts.map((chart) => {
     const file = `${name}-${chart.title.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-')}.svg`;
-    writeFileSync(join(directory, file), svgOf(chart));
+    writeFileSync(join(directory, file), renderChartSvg(chart));
     return `\n![${chart.title}](${file})\n`;
   });
   const machine = `${availableParallelism()} cores (${cpus()[0]?.model ?? 'unknown'})`;
   const when = new Date().toISOString().slice(0, 10);
   const text = `# Bench: ${name}
 
-${when}, Node.js ${process.version}, ${machine}, load generator included. ${how}
+${when}, Node.js ${process.version}, ${machine}, load generator included. ${method}
 [How to read it](../README.md).
 
-${markdownOf(rows)}${pictures.join('')}`;
+${formatMarkdownTable(rows)}${pictures.join('')}`;
   writeFileSync(join(directory, `${name}.md`), text);
 }

@@ -3,14 +3,19 @@
  * generator leaves most of the CPU to the servers.
  */
 import { encodeRequest } from '../spec/support/raw-client.ts';
-import { type KeyChoice, type KeySpace, type Keys, keyChoices } from './key-choice.ts';
+import {
+  type KeyChooser,
+  type KeyDistribution,
+  type KeySpace,
+  keyDistributions,
+} from './key-choice.ts';
 
 export type Request = readonly string[];
 
 export interface Traffic extends KeySpace {
   /** The fraction of commands that are GETs. The rest use `write`. */
   readonly reads: number;
-  readonly keys: KeyChoice;
+  readonly keys: KeyDistribution;
   readonly valueBytes: number;
   /**
    * The requests that make up one write, all with the same `keyNumber`. Defaults to a single SET.
@@ -29,18 +34,18 @@ export class RequestWriter {
   /** Number of replies to expect for each command. */
   readonly repliesCount: number;
   readonly #reads: number;
-  readonly #keys: Keys;
-  readonly #chance: () => number;
-  readonly #read = templateOf([['GET', key]]);
+  readonly #keys: KeyChooser;
+  readonly #random: () => number;
+  readonly #read = buildTemplate([['GET', key]]);
   readonly #write: Template;
 
-  constructor(traffic: Traffic, chance: () => number) {
+  constructor(traffic: Traffic, random: () => number) {
     const { write = [['SET', key, 'x'.repeat(traffic.valueBytes)]] } = traffic;
     this.repliesCount = write.length;
     this.#reads = traffic.reads;
-    this.#keys = keyChoices[traffic.keys](traffic, chance);
-    this.#chance = chance;
-    this.#write = templateOf(write);
+    this.#keys = keyDistributions[traffic.keys](traffic, random);
+    this.#random = random;
+    this.#write = buildTemplate(write);
   }
 
   /** Encodes the next `count` commands into one buffer. */
@@ -53,7 +58,7 @@ export class RequestWriter {
   }
 
   #append(target: Buffer, start: number): number {
-    const isRead = this.#chance() < this.#reads;
+    const isRead = this.#random() < this.#reads;
     if (!isRead) this.writesCount += 1;
     const { bytes, digitsEnds } = isRead ? this.#read : this.#write;
     target.set(bytes, start);
@@ -73,7 +78,7 @@ interface Template {
   readonly digitsEnds: readonly number[];
 }
 
-function templateOf(requests: readonly Request[]): Template {
+function buildTemplate(requests: readonly Request[]): Template {
   const text = requests.map((request) => encodeRequest(...request).toString('latin1')).join('');
   const numbers = [...text.matchAll(new RegExp(keyNumber, 'g'))];
   return {

@@ -24,12 +24,12 @@ export interface Arc {
 }
 
 /** Generates random tokens for every node, sorted by position. */
-export function drawTokens(
+export function generateTokens(
   random: SeededRandom,
   nodesCount: number,
-  each: number,
+  tokensPerNode: number,
 ): readonly Token[] {
-  return Array.from({ length: nodesCount * each }, (_, index) => {
+  return Array.from({ length: nodesCount * tokensPerNode }, (_, index) => {
     return { position: random.below(positionsCount), node: index % nodesCount };
   }).sort((a, b) => a.position - b.position);
 }
@@ -75,7 +75,10 @@ function ownersFrom(tokens: readonly Token[], start: number, n: number): readonl
  * Places keys with the given request counts at random positions. Returns prefix sums: the total
  * requests for all keys before each position.
  */
-export function drawRequests(random: SeededRandom, popularity: Float64Array): Float64Array {
+export function generateRequestDistribution(
+  random: SeededRandom,
+  popularity: Float64Array,
+): Float64Array {
   const before = new Float64Array(positionsCount + 1);
   for (const requests of popularity) {
     const after = random.below(positionsCount) + 1;
@@ -91,7 +94,7 @@ export function drawRequests(random: SeededRandom, popularity: Float64Array): Fl
  * Returns the load balancing efficiency: the mean load per node divided by the load of the busiest
  * node.
  */
-export function efficiencyOf(
+export function loadBalanceEfficiency(
   arcs: readonly Arc[],
   nodesCount: number,
   requestsBefore: Float64Array,

@@ -2,13 +2,13 @@
  * Runs one workload for minutes and reports every 10 s, so that deferred work (compaction, log
  * rewriting, garbage collection) shows up in the results.
  */
-import { figuresOf, figureTitles, type Match } from './comparison.ts';
+import { type CaseTargets, columnTitles, medianCells } from './comparison.ts';
 import type { Measurement, Meter } from './meter.ts';
 import { printRow } from './table.ts';
-import { type Case, titleOf } from './workloads.ts';
+import { type BenchmarkCase, formatCaseTitle } from './workloads.ts';
 
 export interface Timeline {
-  readonly item: Case;
+  readonly item: BenchmarkCase;
   readonly name: string;
   readonly windows: readonly Measurement[];
 }
@@ -16,22 +16,22 @@ export interface Timeline {
 export const windowSeconds = 10;
 
 /** Runs each case against each target sequentially. */
-export async function sustain(
+export async function runSustainedLoad(
   meter: Meter,
-  matches: readonly Match[],
+  matches: readonly CaseTargets[],
   minutes: number,
 ): Promise<readonly Timeline[]> {
   const timelines: Timeline[] = [];
-  printRow(['after s', 'server', ...figureTitles]);
+  printRow(['after s', 'server', ...columnTitles]);
   for (const { item, targets } of matches) {
-    console.log(titleOf(item));
+    console.log(formatCaseTitle(item));
     for (const target of targets) {
       const windows: Measurement[] = [];
       while (windows.length * windowSeconds < minutes * 60) {
         const measurement = await meter.measure(target, item, windowSeconds, true);
         windows.push(measurement);
         const after = String(windows.length * windowSeconds);
-        printRow([after, target.name, ...figuresOf([measurement])]);
+        printRow([after, target.name, ...medianCells([measurement])]);
       }
       timelines.push({ item, name: target.name, windows });
     }

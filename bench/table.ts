@@ -1,22 +1,22 @@
 /** Formats result tables for the console and as Markdown. */
 export type Row = readonly string[];
 
-const firstColumns = 20;
-const otherColumns = 11;
+const labelColumnWidth = 20;
+const valueColumnWidth = 11;
 
 export function printRow(cells: Row): void {
   const padded = cells.map((cell, at) =>
-    at < 2 ? cell.padEnd(firstColumns) : cell.padStart(otherColumns),
+    at < 2 ? cell.padEnd(labelColumnWidth) : cell.padStart(valueColumnWidth),
   );
   console.log(padded.join(''));
 }
 
-export function markdownOf([header = [], ...rows]: readonly Row[]): string {
+export function formatMarkdownTable([header = [], ...rows]: readonly Row[]): string {
   const rule = header.map((_, at) => (at < 2 ? '---' : '--:'));
   return [header, rule, ...rows].map((cells) => `| ${cells.join(' | ')} |\n`).join('');
 }
 
-export function shown(value: number, digits: number, prefix = ''): string {
+export function formatNumber(value: number, digits: number, prefix = ''): string {
   return Number.isNaN(value) ? '-' : `${prefix}${value.toFixed(digits)}`;
 }
 

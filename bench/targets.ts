@@ -15,20 +15,20 @@ export interface Target {
   remove(): Promise<void>;
 }
 
-export interface Contender {
+export interface TargetFactory {
   readonly name: string;
   /** If true, the target runs only with `--full` or `--only`. */
   readonly isExtra?: boolean;
   start(): Promise<Target>;
 }
 
-const ownHost = '127.0.0.1';
+const localHost = '127.0.0.1';
 /** A longer request timeout, because a saturated ring on one machine is slow even when healthy. */
-const patience = ['--request-timeout-ms', '10000'];
+const ringDirectives = ['--request-timeout-ms', '10000'];
 
 /** Returns the built-in targets. Redis is included only if redis-server is installed. */
-export function contenders(nodes: number): readonly Contender[] {
-  const own: readonly Contender[] = [
+export function builtInTargets(nodes: number): readonly TargetFactory[] {
+  const own: readonly TargetFactory[] = [
     { name: 'node', start: () => startNode('node') },
     { name: 'ring', start: () => startRing('ring', nodes) },
     { name: 'ring-by-one', isExtra: true, start: () => startRing('ring-by-one', nodes, 1) },
@@ -38,7 +38,7 @@ export function contenders(nodes: number): readonly Contender[] {
       start: () => startNode('small-cache', '--cache-bytes', '4mb'),
     },
   ];
-  const redis: readonly Contender[] = [
+  const redis: readonly TargetFactory[] = [
     { name: 'redis', start: () => startRedis('redis') },
     { name: 'redis-aof', start: () => startRedis('redis-aof', '--appendonly', 'yes') },
   ];
@@ -54,13 +54,13 @@ async function startRedis(name: string, ...directives: readonly string[]): Promi
 }
 
 function targetOf(name: string, server: ServerProcess | RealRedis): Target {
-  const endpoints = [{ host: ownHost, port: server.port }];
+  const endpoints = [{ host: localHost, port: server.port }];
   return { name, endpoints, pids: [server.pid], remove: () => server.remove() };
 }
 
 /** Starts a ring. Clients are spread over its first `entries` nodes. */
 async function startRing(name: string, nodes: number, entries = nodes): Promise<Target> {
-  const ring = await RingProcess.start({ nodes, directives: patience });
+  const ring = await RingProcess.start({ nodes, directives: ringDirectives });
   const endpoints = ring.nodes.slice(0, entries).map(({ host, port }) => ({ host, port }));
   return { name, endpoints, pids: ring.nodes.map(({ pid }) => pid), remove: () => ring.remove() };
 }
@@ -70,7 +70,7 @@ async function startRing(name: string, nodes: number, entries = nodes): Promise<
  * separated by commas and may come in any order. The benchmark overwrites keys on these servers but
  * does not stop them.
  */
-export function strangerOf(text: string): Contender {
+export function parseExternalTarget(text: string): TargetFactory {
   const [name = '', list = ''] = text.split(/=(.*)/s);
   const parts = list
     .split(',')

@@ -2,7 +2,7 @@
  * Benchmark cases: combinations of a workload, a value size, and a pipeline depth or request rate.
  */
 import { commandWorkloads } from './commands.ts';
-import type { Pace } from './load.ts';
+import type { LoadPacing } from './load.ts';
 import type { Request, Traffic } from './request-writer.ts';
 
 export interface Workload extends Pick<Traffic, 'reads' | 'keys' | 'write'> {
@@ -10,12 +10,12 @@ export interface Workload extends Pick<Traffic, 'reads' | 'keys' | 'write'> {
   /** Number of distinct keys. Defaults to `--keys`. */
   readonly keysCount?: number;
   /** Requests that are sent once before each measurement. */
-  readonly first?: readonly Request[];
+  readonly setup?: readonly Request[];
   /** Data that is loaded after the `setup` requests. */
-  readonly stock?: Stock;
+  readonly preload?: Preload;
 }
 
-export interface Stock {
+export interface Preload {
   /** Requests that are sent once for each key number from 0 to `count` - 1. */
   readonly write: readonly Request[];
   readonly count: number;
@@ -23,13 +23,13 @@ export interface Stock {
    * True if each command consumes one preloaded item, so the measurement ends after `count`
    * commands.
    */
-  readonly isUsedUp?: boolean;
+  readonly isConsumed?: boolean;
 }
 
-export interface Case {
+export interface BenchmarkCase {
   readonly workload: Workload;
   readonly valueBytes: number;
-  readonly pace: Pace;
+  readonly pace: LoadPacing;
 }
 
 const set: Workload = { name: 'SET', reads: 0, keys: 'uniform' };
@@ -41,7 +41,7 @@ const b: Workload = { name: 'YCSB B', reads: 0.95, keys: 'zipfian' };
 const c: Workload = { name: 'YCSB C', reads: 1, keys: 'zipfian' };
 const d: Workload = { name: 'YCSB D', reads: 0.95, keys: 'latest' };
 
-const quickCases: readonly Case[] = [
+const quickCases: readonly BenchmarkCase[] = [
   ...casesOf([set, get], [100], [1, 16].map(closed)),
   ...casesOf([a, d], [100], [16].map(closed)),
   ...casesOf([set, get], [1024], [16].map(closed)),
@@ -53,7 +53,10 @@ const allSizes = [100, 1024];
  * Returns the cases ordered by value size, because the data set is reloaded whenever the size
  * changes.
  */
-export function casesFor(isFull: boolean, perSecond?: readonly number[]): readonly Case[] {
+export function selectCases(
+  isFull: boolean,
+  perSecond?: readonly number[],
+): readonly BenchmarkCase[] {
   const paces = perSecond?.map(open);
   if (isFull) return casesOf(allWorkloads, allSizes, paces ?? [1, 16, 64].map(closed));
   return paces === undefined ? quickCases : casesOf([set, get], [100], paces);
@@ -64,31 +67,31 @@ export const commandCases = casesOf(commandWorkloads, [0], [1, 16].map(closed));
 function casesOf(
   workloads: readonly Workload[],
   sizes: readonly number[],
-  paces: readonly Pace[],
-): readonly Case[] {
+  paces: readonly LoadPacing[],
+): readonly BenchmarkCase[] {
   return sizes.flatMap((valueBytes) =>
     workloads.flatMap((workload) => paces.map((pace) => ({ workload, valueBytes, pace }))),
   );
 }
 
-function closed(pipeline: number): Pace {
+function closed(pipeline: number): LoadPacing {
   return { kind: 'closed', pipeline };
 }
 
-function open(perSecond: number): Pace {
+function open(perSecond: number): LoadPacing {
   return { kind: 'open', perSecond };
 }
 
 /** Formats the title of a case, such as `YCSB A 100 B P=16`, `GET 1024 B 5000/s` or `LPOP P=1`. */
-export function titleOf({ workload, valueBytes, pace }: Case): string {
+export function formatCaseTitle({ workload, valueBytes, pace }: BenchmarkCase): string {
   const size = workload.write === undefined ? ` ${valueBytes} B` : '';
   return `${workload.name}${size} ${paceName(pace)}`;
 }
 
-export function paceValue(pace: Pace): number {
+export function paceValue(pace: LoadPacing): number {
   return pace.kind === 'closed' ? pace.pipeline : pace.perSecond;
 }
 
-function paceName(pace: Pace): string {
+function paceName(pace: LoadPacing): string {
   return pace.kind === 'closed' ? `P=${paceValue(pace)}` : `${paceValue(pace)}/s`;
 }

@@ -16,7 +16,7 @@ interface Source {
 const areas = ['base', 'redis', 'model', 'storage', 'cluster', 'replication', 'commands', 'server'];
 
 /** The external modules that each file or folder may import. Unlisted files may import none. */
-const packages: readonly (readonly [place: string, names: readonly string[]])[] = [
+const allowedPackages: readonly (readonly [place: string, names: readonly string[]])[] = [
   ['redis/lua/compiler/compile.ts', ['node:vm']],
   ['base/hashable.ts', ['node:crypto']],
   ['redis/lua/sha1.ts', ['node:crypto']],
@@ -60,7 +60,7 @@ const packages: readonly (readonly [place: string, names: readonly string[]])[] 
  * Adapters for real I/O. Only `server/launch/launch.ts` and files in the same folder may import
  * them.
  */
-const ports = new Set([
+const ioAdapters = new Set([
   'base/runtime/system.ts',
   'base/runtime/process-view.ts',
   'storage/engine/level/level-storage.ts',
@@ -126,31 +126,31 @@ function withoutComments(text: string): string {
   return text.replaceAll(/\/\*[\s\S]*?\*\//g, '').replaceAll(/(^|\s)\/\/.*$/gm, '');
 }
 
-function importFaults({ path, text }: Source): string[] {
+function findImportViolations({ path, text }: Source): string[] {
   return importsOf(text).flatMap((target) => {
     if (!target.startsWith('.')) {
-      const allowed = packages.some(
-        ([place, names]) =>
-          (path === place || path.startsWith(`${place}/`)) && names.includes(target),
+      const allowed = allowedPackages.some(
+        ([location, names]) =>
+          (path === location || path.startsWith(`${location}/`)) && names.includes(target),
       );
       return allowed ? [] : [`${path} must not import the package ${target}`];
     }
     const to = posix.normalize(posix.join(posix.dirname(path), target));
     const sameFolder = path.includes('/') && posix.dirname(to) === posix.dirname(path);
-    if (ports.has(to) && path !== 'server/launch/launch.ts' && !sameFolder) {
+    if (ioAdapters.has(to) && path !== 'server/launch/launch.ts' && !sameFolder) {
       return [`${path} must not import the I/O adapter ${to}`];
     }
     return layerOf(to) <= layerOf(path) ? [] : [`${path} must not import ${to}`];
   });
 }
 
-function ambientFaults({ path, text }: Source): string[] {
-  if (ambientAllowed.some((place) => path === place || path.startsWith(place))) return [];
+function findGlobalUses({ path, text }: Source): string[] {
+  if (ambientAllowed.some((location) => path === location || path.startsWith(location))) return [];
   const found = ambient.exec(withoutComments(text));
   return found ? [`${path} uses the global ${found[0]}`] : [];
 }
 
-function purityFaults({ path, text }: Source): string[] {
+function findPurityViolations({ path, text }: Source): string[] {
   if (!pure.test(path) || promiseAllowed.has(path)) return [];
   const found = /\b(async|await|Promise)\b/.exec(withoutComments(text));
   return found ? [`${path} must stay synchronous but uses ${found[0]}`] : [];
@@ -170,7 +170,7 @@ const sources = sourcesIn('lib');
 const files = ['lib', 'spec'].flatMap((top) => sourcesIn(top).map(({ path }) => `/${top}/${path}`));
 
 /** Reports comments that refer to a nonexistent file, by either name or path. */
-function nameFaults({ path, text }: Source): string[] {
+function findStaleFileReferences({ path, text }: Source): string[] {
   const comments = text.match(/\/\*[\s\S]*?\*\/|(?<=^|\s)\/\/.*$/gm) ?? [];
   const names = comments.join('\n').match(/(?<![\w./-])[\w/-]*\w\.ts\b/g) ?? [];
   return names
@@ -180,15 +180,15 @@ function nameFaults({ path, text }: Source): string[] {
 
 describe('the structure of lib', () => {
   it('never imports from a higher area, and imports packages only where they are allowed', () => {
-    expect(sources.flatMap(importFaults)).to.deep.equal([]);
+    expect(sources.flatMap(findImportViolations)).to.deep.equal([]);
   });
 
   it('uses global clocks, timers, randomness and process state only in I/O adapters', () => {
-    expect(sources.flatMap(ambientFaults)).to.deep.equal([]);
+    expect(sources.flatMap(findGlobalUses)).to.deep.equal([]);
   });
 
   it('uses no promises in pure modules', () => {
-    expect(sources.flatMap(purityFaults)).to.deep.equal([]);
+    expect(sources.flatMap(findPurityViolations)).to.deep.equal([]);
   });
 
   it('has no import cycles between files, type imports included', () => {
@@ -209,19 +209,19 @@ describe('the structure of lib', () => {
   });
 
   it('has no comments that refer to missing files', () => {
-    expect(sources.flatMap(nameFaults)).to.deep.equal([]);
+    expect(sources.flatMap(findStaleFileReferences)).to.deep.equal([]);
   });
 
-  const planted: readonly (readonly [string, Source, (source: Source) => string[]])[] = [
+  const sampleViolations: readonly (readonly [string, Source, (source: Source) => string[]])[] = [
     [
       'an upward import',
       { path: 'model/a.ts', text: "import { x } from '../storage/b.ts';" },
-      importFaults,
+      findImportViolations,
     ],
     [
       'node:crypto in ring',
       { path: 'model/ring/a.ts', text: "import { x } from 'node:crypto';" },
-      importFaults,
+      findImportViolations,
     ],
     [
       'an import of an I/O adapter in node.ts',
@@ -229,25 +229,25 @@ describe('the structure of lib', () => {
         path: 'server/node/node.ts',
         text: "import { x } from '../../storage/engine/level/level-storage.ts';",
       },
-      importFaults,
+      findImportViolations,
     ],
     [
       'a direct call to Math.random',
       { path: 'replica/a.ts', text: 'const x = Math.random();' },
-      ambientFaults,
+      findGlobalUses,
     ],
     [
       'an async function in a pure module',
       { path: 'replication/coordinator/common/get-core.ts', text: 'async function get() {}' },
-      purityFaults,
+      findPurityViolations,
     ],
     [
       'a comment that refers to a missing file',
       { path: 'base/a.ts', text: '/** As in storage/gone.ts and base/later.ts. */' },
-      nameFaults,
+      findStaleFileReferences,
     ],
   ];
-  for (const [name, source, check] of planted) {
+  for (const [name, source, check] of sampleViolations) {
     it(`detects ${name}`, () => {
       expect(check(source)).to.have.length(1);
     });

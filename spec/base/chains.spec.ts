@@ -23,34 +23,34 @@ describe('ChainedHashTable', () => {
     });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 600 }), (steps) => {
-        const chains = new ChainedHashTable<Item>();
+        const table = new ChainedHashTable<Item>();
         const model = new Map<string, Item>();
         for (const { name, does } of steps) {
           const [text, hash] = [String(name), (name % 90) * 0x1000_0040];
-          const held = model.get(text);
-          expect(chains.find(hash, isNamed, text)).to.equal(held);
+          const existing = model.get(text);
+          expect(table.find(hash, isNamed, text)).to.equal(existing);
           if (does === 'remove') {
-            expect(held !== undefined && chains.remove(held)).to.equal(model.delete(text));
-          } else if (held === undefined) {
+            expect(existing !== undefined && table.remove(existing)).to.equal(model.delete(text));
+          } else if (existing === undefined) {
             const item = new Item(hash, text);
-            chains.add(item);
+            table.add(item);
             model.set(text, item);
           }
-          expect(chains.size).to.equal(model.size);
+          expect(table.size).to.equal(model.size);
         }
-        expect([...chains]).to.have.members([...model.values()]);
+        expect([...table]).to.have.members([...model.values()]);
       }),
     );
   });
 
   it('clears the next pointer of removed items', () => {
-    const chains = new ChainedHashTable<Item>();
+    const table = new ChainedHashTable<Item>();
     const items = Array.from({ length: 10 }, (_, at) => new Item(64 * at, 'same place'));
-    for (const item of items) chains.add(item);
-    for (const item of items.slice(0, 5)) expect(chains.remove(item)).to.equal(true);
-    expect(chains.remove(items[0] as Item)).to.equal(false);
-    expect(chains.clear()).to.have.members(items.slice(5));
-    expect(chains.size).to.equal(0);
+    for (const item of items) table.add(item);
+    for (const item of items.slice(0, 5)) expect(table.remove(item)).to.equal(true);
+    expect(table.remove(items[0] as Item)).to.equal(false);
+    expect(table.clear()).to.have.members(items.slice(5));
+    expect(table.size).to.equal(0);
     expect(items.every(({ next }) => next === undefined)).to.equal(true);
   });
 });

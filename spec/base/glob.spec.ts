@@ -7,13 +7,16 @@ function matches(pattern: string, text: string, ignoreCase = false): boolean {
 }
 
 /** A naive, exponential-time reference matcher for `*` and `?`. */
-function meaning(pattern: string, text: string): boolean {
+function referenceMatch(pattern: string, text: string): boolean {
   if (pattern === '') return text === '';
   if (pattern[0] === '*') {
-    return meaning(pattern.slice(1), text) || (text !== '' && meaning(pattern, text.slice(1)));
+    return (
+      referenceMatch(pattern.slice(1), text) ||
+      (text !== '' && referenceMatch(pattern, text.slice(1)))
+    );
   }
   const fits = text !== '' && (pattern[0] === '?' || pattern[0] === text[0]);
-  return fits && meaning(pattern.slice(1), text.slice(1));
+  return fits && referenceMatch(pattern.slice(1), text.slice(1));
 }
 
 describe('glob', () => {
@@ -59,7 +62,7 @@ describe('glob', () => {
     const pattern = fc.string({ unit: fc.constantFrom('a', 'b', '*', '?'), maxLength: 8 });
     fc.assert(
       fc.property(pattern, word, (glob, text) => {
-        const fits = text === '' ? glob === '' : meaning(glob, text);
+        const fits = text === '' ? glob === '' : referenceMatch(glob, text);
         expect(matches(glob, text)).to.equal(fits);
       }),
       { numRuns: 2000 },

@@ -16,23 +16,23 @@ const vectors64 = [
 ];
 
 /** A direct BigInt implementation of HalfSipHash that shares no code with the one under test. */
-function byDefinition(k0: number, k1: number, bytes: Uint8Array): number {
+function referenceHash(k0: number, k1: number, bytes: Uint8Array): number {
   const word = 2n ** 32n;
-  const left = (x: bigint, n: bigint) => ((x << n) | (x >> (32n - n))) % word;
+  const rotateLeft = (x: bigint, n: bigint) => ((x << n) | (x >> (32n - n))) % word;
   const [a, b] = [BigInt(k0), BigInt(k1)];
   let v = [a, b, 0x6c796765n ^ a, 0x74656462n ^ b] as [bigint, bigint, bigint, bigint];
   const round = () => {
     let [v0, v1, v2, v3] = v;
     v0 = (v0 + v1) % word;
-    v1 = left(v1, 5n) ^ v0;
-    v0 = left(v0, 16n);
+    v1 = rotateLeft(v1, 5n) ^ v0;
+    v0 = rotateLeft(v0, 16n);
     v2 = (v2 + v3) % word;
-    v3 = left(v3, 8n) ^ v2;
+    v3 = rotateLeft(v3, 8n) ^ v2;
     v0 = (v0 + v3) % word;
-    v3 = left(v3, 7n) ^ v0;
+    v3 = rotateLeft(v3, 7n) ^ v0;
     v2 = (v2 + v1) % word;
-    v1 = left(v1, 13n) ^ v2;
-    v2 = left(v2, 16n);
+    v1 = rotateLeft(v1, 13n) ^ v2;
+    v2 = rotateLeft(v2, 16n);
     v = [v0, v1, v2, v3];
   };
   const padded = Buffer.alloc(Math.floor(bytes.length / 4) * 4 + 4);
@@ -76,7 +76,7 @@ describe('keyed hash', () => {
     const u32 = fc.nat({ max: 2 ** 32 - 1 });
     fc.assert(
       fc.property(u32, u32, fc.uint8Array({ maxLength: 300 }), (k0, k1, bytes) => {
-        expect(halfSipHash(k0, k1, bytes)).to.equal(byDefinition(k0, k1, bytes));
+        expect(halfSipHash(k0, k1, bytes)).to.equal(referenceHash(k0, k1, bytes));
       }),
       { numRuns: 500 },
     );

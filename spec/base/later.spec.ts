@@ -19,14 +19,14 @@ describe('MaybePromise and Deferred', () => {
   });
 
   it('waits for all results but rejects on the first error', () => {
-    const cells = [new Deferred<void>(), new Deferred<void>(), new Deferred<void>()];
-    const both = awaitAll([undefined, ...cells.slice(0, 2)], (cell) => cell);
-    const all = awaitAll(cells, (cell) => cell);
-    cells[0]?.resolve();
-    cells[2]?.reject(new Error('the third'));
+    const deferreds = [new Deferred<void>(), new Deferred<void>(), new Deferred<void>()];
+    const both = awaitAll([undefined, ...deferreds.slice(0, 2)], (deferred) => deferred);
+    const all = awaitAll(deferreds, (deferred) => deferred);
+    deferreds[0]?.resolve();
+    deferreds[2]?.reject(new Error('the third'));
     expect(() => all.unwrapped).to.throw('the third');
     expect(both.pending).to.equal(true);
-    cells[1]?.resolve();
+    deferreds[1]?.resolve();
     expect([both.pending, awaitAll([], () => 1).pending]).to.deep.equal([false, false]);
   });
 
@@ -39,41 +39,41 @@ describe('MaybePromise and Deferred', () => {
   });
 
   it('calls listeners synchronously on resolution, in registration order', () => {
-    const cell = new Deferred<number>();
-    const heard: string[] = [];
+    const deferred = new Deferred<number>();
+    const events: string[] = [];
     for (const name of ['first', 'second', 'third']) {
-      cell.listen(
-        (value) => heard.push(`${name} ${value}`),
-        () => heard.push('failed'),
+      deferred.listen(
+        (value) => events.push(`${name} ${value}`),
+        () => events.push('failed'),
       );
     }
-    expect(cell.pending).to.equal(true);
-    cell.resolve(5);
-    expect(heard).to.deep.equal(['first 5', 'second 5', 'third 5']);
-    expect(cell.pending).to.equal(false);
-    void cell.then((value) => heard.push(`late ${value}`));
-    expect(heard.at(-1)).to.equal('late 5');
+    expect(deferred.pending).to.equal(true);
+    deferred.resolve(5);
+    expect(events).to.deep.equal(['first 5', 'second 5', 'third 5']);
+    expect(deferred.pending).to.equal(false);
+    void deferred.then((value) => events.push(`late ${value}`));
+    expect(events.at(-1)).to.equal('late 5');
   });
 
   it('notifies listener objects in order with callbacks, and supports native promises', async () => {
-    const cell = new Deferred<number>();
-    const heard: string[] = [];
+    const deferred = new Deferred<number>();
+    const events: string[] = [];
     const listener = {
-      onValue: (value: number) => void heard.push(`object ${value}`),
-      onError: (error: unknown) => void heard.push(`object: ${error}`),
+      onValue: (value: number) => void events.push(`object ${value}`),
+      onError: (error: unknown) => void events.push(`object: ${error}`),
     };
-    void cell.then((value) => heard.push(`callback ${value}`));
-    addListener(cell, listener);
-    cell.resolve(5);
-    expect(heard).to.deep.equal(['callback 5', 'object 5']);
+    void deferred.then((value) => events.push(`callback ${value}`));
+    addListener(deferred, listener);
+    deferred.resolve(5);
+    expect(events).to.deep.equal(['callback 5', 'object 5']);
     const failed = new Deferred<number>();
     failed.reject('late');
     addListener(failed, listener);
-    expect(heard.at(-1)).to.equal('object: late');
+    expect(events.at(-1)).to.equal('object: late');
     addListener(Promise.resolve(7), listener);
     addListener(Promise.reject('broken'), listener);
     await new Promise(setImmediate);
-    expect(heard.slice(-2)).to.deep.equal(['object 7', 'object: broken']);
+    expect(events.slice(-2)).to.deep.equal(['object 7', 'object: broken']);
   });
 
   it('ignores resolve and reject once it has settled', async () => {
@@ -89,14 +89,14 @@ describe('MaybePromise and Deferred', () => {
   });
 
   it('adopts a Deferred or promise returned by a callback, and rejects if it throws', async () => {
-    const cell = new Deferred<number>();
+    const deferred = new Deferred<number>();
     const inner = new Deferred<number>();
-    const chained = onceHere(cell, () => inner);
-    const promised = onceHere(cell, async (value) => value * 2);
-    const thrown = onceHere(cell, () => {
+    const chained = onceHere(deferred, () => inner);
+    const promised = onceHere(deferred, async (value) => value * 2);
+    const thrown = onceHere(deferred, () => {
       throw new Error('of the listener');
     });
-    cell.resolve(1);
+    deferred.resolve(1);
     expect(isPromise(chained) && (chained as Deferred<number>).pending).to.equal(true);
     inner.resolve(7);
     expect(await chained).to.equal(7);
@@ -108,9 +108,9 @@ describe('MaybePromise and Deferred', () => {
   });
 
   it('propagates a rejection to the first error handler in the chain', async () => {
-    const cell = new Deferred<number>();
-    const end = cell.then((value) => value + 1).then((value) => value + 1);
-    cell.reject(new Error('lost'));
+    const deferred = new Deferred<number>();
+    const end = deferred.then((value) => value + 1).then((value) => value + 1);
+    deferred.reject(new Error('lost'));
     let caught: unknown;
     try {
       await end;
@@ -122,46 +122,46 @@ describe('MaybePromise and Deferred', () => {
   });
 
   it('withholds an expected value until it is confirmed, and can still be rejected', () => {
-    const heard: unknown[] = [];
-    const cells = [new Deferred<number>(), new Deferred<number>()] as const;
-    for (const cell of cells) {
-      cell.expect(1);
-      cell.expect(2);
-      cell.listen(
-        (value) => heard.push(value),
-        (error) => heard.push(`failed: ${error}`),
+    const events: unknown[] = [];
+    const deferreds = [new Deferred<number>(), new Deferred<number>()] as const;
+    for (const deferred of deferreds) {
+      deferred.expect(1);
+      deferred.expect(2);
+      deferred.listen(
+        (value) => events.push(value),
+        (error) => events.push(`failed: ${error}`),
       );
-      expect(cell.pending).to.equal(true);
+      expect(deferred.pending).to.equal(true);
     }
-    expect(heard).to.deep.equal([]);
-    cells[0].confirm();
-    cells[0].reject('too late');
-    cells[1].reject('lost');
-    cells[1].confirm();
-    expect(heard).to.deep.equal([1, 'failed: lost']);
+    expect(events).to.deep.equal([]);
+    deferreds[0].confirm();
+    deferreds[0].reject('too late');
+    deferreds[1].reject('lost');
+    deferreds[1].confirm();
+    expect(events).to.deep.equal([1, 'failed: lost']);
   });
 
   const steps = ['expect', 'confirm', 'settle', 'fail', 'shape', 'shape with an error'] as const;
 
   it('gives the same result for `map` and `then` under any order of events', () => {
-    const end = (shapes: 'shape' | 'then', order: readonly (typeof steps)[number][]): unknown => {
-      const cell = new Deferred<string>();
-      let formed = cell;
+    const end = (method: 'shape' | 'then', order: readonly (typeof steps)[number][]): unknown => {
+      const deferred = new Deferred<string>();
+      let mapped = deferred;
       const act = {
-        expect: () => cell.expect('value'),
-        confirm: () => cell.confirm(),
-        settle: () => cell.resolve('value'),
-        fail: () => cell.reject('error'),
-        shape: () => (formed = formed[shapes]((value) => `(${value})`)),
+        expect: () => deferred.expect('value'),
+        confirm: () => deferred.confirm(),
+        settle: () => deferred.resolve('value'),
+        fail: () => deferred.reject('error'),
+        shape: () => (mapped = mapped[method]((value) => `(${value})`)),
         'shape with an error': () =>
-          (formed = formed[shapes](
+          (mapped = mapped[method](
             (value) => `[${value}]`,
             (error) => `{${error}}`,
           )),
       };
       for (const step of order) act[step]();
       let outcome: unknown = 'pending';
-      formed.listen(
+      mapped.listen(
         (value) => (outcome = value),
         (error) => (outcome = `failed: ${error}`),
       );

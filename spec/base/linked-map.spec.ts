@@ -13,15 +13,19 @@ describe('LinkedMap', () => {
         const map = new LinkedMap<number, number>();
         const model = new Map<number, number>();
         for (const [at, { key, does }] of steps.entries()) {
-          const named = does === 'evict' ? (map.oldest?.key ?? key) : key;
-          model.delete(named);
-          if (does === 'set') for (const one of [map, model]) one.set(named, at);
-          else if (does === 'clear') for (const one of [map, model]) one.clear();
-          else map.delete(named);
+          const targetKey = does === 'evict' ? (map.oldest?.key ?? key) : key;
+          model.delete(targetKey);
+          if (does === 'set') for (const table of [map, model]) table.set(targetKey, at);
+          else if (does === 'clear') for (const table of [map, model]) table.clear();
+          else map.delete(targetKey);
           const [oldest] = model;
           expect(map.oldest && [map.oldest.key, map.oldest.value]).to.deep.equal(oldest);
-          const told = [map, model].map((one) => [one.size, one.has(key), one.get(key)]);
-          expect(told[0]).to.deep.equal(told[1]);
+          const observed = [map, model].map((table) => [
+            table.size,
+            table.has(key),
+            table.get(key),
+          ]);
+          expect(observed[0]).to.deep.equal(observed[1]);
         }
       }),
     );

@@ -7,17 +7,17 @@ describe('OffsetIndex', () => {
     // A narrow range of hashes forces collisions.
     const hashes = fc.array(fc.nat(60), { maxLength: 80 });
     fc.assert(
-      fc.property(hashes, hashes, (held, asked) => {
+      fc.property(hashes, hashes, (inserted, queried) => {
         const index = new OffsetIndex();
-        held.forEach((hash, place) => {
-          index.insert(hash, place);
+        inserted.forEach((hash, offset) => {
+          index.insert(hash, offset);
         });
-        const alone = asked
+        const individual = queried
           .map((hash) => index.first(hash))
           .flatMap((cell) => (cell < 0 ? [] : [index.offsetAt(cell)]));
-        const together = Uint32Array.from(asked);
-        const count = index.firstOffsets(together, asked.length, together);
-        expect([...together.subarray(0, count)]).to.deep.equal(alone);
+        const batch = Uint32Array.from(queried);
+        const count = index.firstOffsets(batch, queried.length, batch);
+        expect([...batch.subarray(0, count)]).to.deep.equal(individual);
       }),
     );
   });

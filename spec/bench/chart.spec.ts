@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { type Chart, svgOf, ticksOf } from '../../bench/chart.ts';
+import { axisTicks, type Chart, renderChartSvg } from '../../bench/chart.ts';
 
 /** A lower bound on the rendered width of a character. */
 const letterWidth = 6;
@@ -14,7 +14,7 @@ interface Box {
 }
 
 /** Returns the bounding boxes of all unrotated labels. */
-function textsOf(svg: string): readonly Box[] {
+function labelBoxes(svg: string): readonly Box[] {
   const found = svg.matchAll(/<text x="(\S+)" y="(\S+)" ([^>]*)>([^<]*)</g);
   return [...found].flatMap(([, x, y, attributes = '', content = '']) => {
     if (attributes.includes('rotate')) return [];
@@ -25,7 +25,7 @@ function textsOf(svg: string): readonly Box[] {
   });
 }
 
-function touch(a: Box, b: Box): boolean {
+function overlaps(a: Box, b: Box): boolean {
   const isBeside = a.right <= b.left || b.right <= a.left;
   return !isBeside && Math.abs(a.bottom - b.bottom) < letterHeight;
 }
@@ -64,19 +64,19 @@ const charts: fc.Arbitrary<Chart> = fc
 
 describe('benchmark charts', () => {
   it('places axis ticks at round numbers within the range', () => {
-    expect(ticksOf(0, 1.05, false)).to.deep.equal([0, 0.2, 0.4, 0.6, 0.8, 1]);
-    expect(ticksOf(-3, 61, false)).to.deep.equal([0, 10, 20, 30, 40, 50, 60]);
-    expect(ticksOf(7, 120, true)).to.deep.equal([10, 20, 50, 100]);
-    expect(ticksOf(0.5, 20_000, true)).to.deep.equal([1, 10, 100, 1000, 10_000]);
-    expect(ticksOf(30, 45, true)).to.deep.equal([30, 32, 34, 36, 38, 40, 42, 44]);
+    expect(axisTicks(0, 1.05, false)).to.deep.equal([0, 0.2, 0.4, 0.6, 0.8, 1]);
+    expect(axisTicks(-3, 61, false)).to.deep.equal([0, 10, 20, 30, 40, 50, 60]);
+    expect(axisTicks(7, 120, true)).to.deep.equal([10, 20, 50, 100]);
+    expect(axisTicks(0.5, 20_000, true)).to.deep.equal([1, 10, 100, 1000, 10_000]);
+    expect(axisTicks(30, 45, true)).to.deep.equal([30, 32, 34, 36, 38, 40, 42, 44]);
   });
 
   it('never overlaps chart labels', () => {
     fc.assert(
       fc.property(charts, (chart) => {
-        const texts = textsOf(svgOf(chart));
+        const texts = labelBoxes(renderChartSvg(chart));
         for (const [index, text] of texts.entries()) {
-          expect(texts.slice(index + 1).filter((other) => touch(text, other))).to.deep.equal([]);
+          expect(texts.slice(index + 1).filter((other) => overlaps(text, other))).to.deep.equal([]);
         }
       }),
     );
@@ -86,7 +86,7 @@ describe('benchmark charts', () => {
     const points = [1, 1, Number.NaN, 1, Number.NaN].map((y, x) => [x, y] as const);
     const panels = [{ y: { label: 'y' }, series: [{ name: 'a', points }] }];
     const [, path = ''] =
-      /class="line" .*d="(.*)"/.exec(svgOf({ title: '', x: { label: '' }, panels })) ?? [];
+      /class="line" .*d="(.*)"/.exec(renderChartSvg({ title: '', x: { label: '' }, panels })) ?? [];
     expect(path.replaceAll(/[\d. ]+/g, '')).to.equal('MLLML');
   });
 });

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { type KeyChoice, keyChoices, zipfianRanks } from '../../bench/key-choice.ts';
+import { type KeyDistribution, keyDistributions, zipfianRanks } from '../../bench/key-choice.ts';
 import { SeededRandom } from '../sim/seeded-random.ts';
 
 const drawsCount = 100_000;
 
-function chanceOf(seed: number): () => number {
+function createRandom(seed: number): () => number {
   const random = new SeededRandom(seed);
   return () => random.unit();
 }
@@ -21,11 +21,14 @@ function countsOf(draw: () => number): readonly (readonly [number: number, count
 }
 
 describe('benchmark key distributions', () => {
-  for (const name of Object.keys(keyChoices) as KeyChoice[]) {
+  for (const name of Object.keys(keyDistributions) as KeyDistribution[]) {
     it(`reads only existing keys with the ${name} distribution`, () => {
       fc.assert(
         fc.property(fc.integer({ min: 1, max: 2000 }), fc.nat(), (keysCount, seed) => {
-          const keys = keyChoices[name]({ keysCount, recordsCount: keysCount }, chanceOf(seed));
+          const keys = keyDistributions[name](
+            { keysCount, recordsCount: keysCount },
+            createRandom(seed),
+          );
           for (let index = 0; index < 100; index += 1) {
             expect(keys.toRead())
               .to.satisfy(Number.isInteger)
@@ -40,7 +43,7 @@ describe('benchmark key distributions', () => {
     const ranksCount = 1000;
     const weights = Array.from({ length: ranksCount }, (_, rank) => (rank + 1) ** -0.99);
     const zeta = weights.reduce((sum, weight) => sum + weight, 0);
-    const counts = new Map(countsOf(zipfianRanks(ranksCount, chanceOf(1))));
+    const counts = new Map(countsOf(zipfianRanks(ranksCount, createRandom(1))));
     for (const [from, to] of [
       [0, 1],
       [1, 2],
@@ -57,7 +60,7 @@ describe('benchmark key distributions', () => {
 
   it('spreads the hot keys of a zipfian workload across the keyspace', () => {
     const keysCount = 10_000;
-    const keys = keyChoices.zipfian({ keysCount, recordsCount: keysCount }, chanceOf(2));
+    const keys = keyDistributions.zipfian({ keysCount, recordsCount: keysCount }, createRandom(2));
     const hottest = countsOf(keys.toRead)
       .slice(0, 20)
       .map(([key]) => key);
@@ -66,7 +69,7 @@ describe('benchmark key distributions', () => {
   });
 
   it('writes sequential keys and reads the newest most often with the latest distribution', () => {
-    const keys = keyChoices.latest({ keysCount: 100, recordsCount: 100 }, chanceOf(3));
+    const keys = keyDistributions.latest({ keysCount: 100, recordsCount: 100 }, createRandom(3));
     expect([keys.toWrite(), keys.toWrite(), keys.toWrite()]).to.deep.equal([100, 101, 102]);
     expect(countsOf(keys.toRead)[0]?.[0]).to.equal(102);
   });

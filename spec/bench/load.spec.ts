@@ -43,7 +43,7 @@ describe('the load generator', () => {
     const { port } = server.address() as AddressInfo;
     const endpoints = [{ host: '127.0.0.1', port }];
     const pace = { kind: 'closed', pipeline: 1 } as const;
-    const load = { endpoints, connectionsCount: 1, pace, traffic, seconds: 60, commandsMax: 3 };
+    const load = { endpoints, connectionsCount: 1, pace, traffic, seconds: 60, maxCommands: 3 };
     return { load, received: () => received };
   }
 
@@ -82,7 +82,7 @@ describe('the load generator', () => {
       setImmediate(() => socket.write('+OK\r\n'));
     });
     const pace = { kind: 'closed', pipeline: 4 } as const;
-    expect((await runLoad({ ...load, pace, commandsMax: 12 })).commandsCount).to.equal(12);
+    expect((await runLoad({ ...load, pace, maxCommands: 12 })).commandsCount).to.equal(12);
   });
 
   it('keeps sending on schedule without replies in open-loop mode', async () => {

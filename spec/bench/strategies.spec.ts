@@ -4,14 +4,14 @@ import {
   arcsOfLayout,
   arcsOfPartitions,
   arcsOfTokens,
-  drawRequests,
-  drawTokens,
-  efficiencyOf,
+  generateRequestDistribution,
+  generateTokens,
+  loadBalanceEfficiency,
   positionsCount,
 } from '../../bench/strategies.ts';
 import { createInitialLayout } from '../../lib/model/ring/claim.ts';
-import { alike } from '../model/ring/arbitraries.ts';
-import { stream } from '../sim/seeded-random.ts';
+import { identicalCandidates } from '../model/ring/arbitraries.ts';
+import { randomStream } from '../sim/seeded-random.ts';
 
 const eighth = positionsCount / 8;
 const tokens = [
@@ -46,13 +46,16 @@ describe('partitioning strategies', () => {
   });
 
   it('computes efficiency as the mean node load divided by the maximum', () => {
-    const requests = drawRequests(stream(1, 'requests'), new Float64Array(10_000).fill(1));
+    const requests = generateRequestDistribution(
+      randomStream(1, 'requests'),
+      new Float64Array(10_000).fill(1),
+    );
     expect(requests.at(-1)).to.equal(10_000);
     const half = [{ end: positionsCount, owners: [0] }];
-    expect(efficiencyOf(half, 2, requests)).to.equal(0.5);
-    const layout = arcsOfLayout(createInitialLayout(alike(4), 64, 2));
-    expect(efficiencyOf(layout, 4, requests)).to.be.within(0.95, 1);
-    const drawn = arcsOfTokens(drawTokens(stream(1, 'tokens'), 4, 1), 2);
-    expect(efficiencyOf(drawn, 4, requests)).to.be.below(0.9);
+    expect(loadBalanceEfficiency(half, 2, requests)).to.equal(0.5);
+    const layout = arcsOfLayout(createInitialLayout(identicalCandidates(4), 64, 2));
+    expect(loadBalanceEfficiency(layout, 4, requests)).to.be.within(0.95, 1);
+    const drawn = arcsOfTokens(generateTokens(randomStream(1, 'tokens'), 4, 1), 2);
+    expect(loadBalanceEfficiency(drawn, 4, requests)).to.be.below(0.9);
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { strangerOf } from '../../bench/targets.ts';
+import { parseExternalTarget } from '../../bench/targets.ts';
 
 const accepted = [
   ['a=10.0.0.7:6379', ['10.0.0.7:6379'], []],
@@ -12,7 +12,7 @@ const accepted = [
 describe('external benchmark targets', () => {
   for (const [text, endpoints, pids] of accepted) {
     it(`parses --against ${text}`, async () => {
-      const target = await strangerOf(text).start();
+      const target = await parseExternalTarget(text).start();
       expect(target.name).to.equal('a');
       expect(target.endpoints.map(({ host, port }) => `${host}:${port}`)).to.deep.equal(endpoints);
       expect(target.pids).to.deep.equal(pids);
@@ -21,7 +21,7 @@ describe('external benchmark targets', () => {
 
   for (const text of ['', 'a', 'a=', '=x:1', 'x:1', 'a=x', 'a=12', 'a=x:1,', 'a=x:1:2:3']) {
     it(`rejects --against '${text}'`, () => {
-      expect(() => strangerOf(text)).to.throw('--against takes name=host:port[:pid,...]');
+      expect(() => parseExternalTarget(text)).to.throw('--against takes name=host:port[:pid,...]');
     });
   }
 });

@@ -6,7 +6,7 @@ import type { StoreChange } from '../../lib/storage/engine/batch-row.ts';
 import { cleanupIndexKey, dataKey, nodeMetadataKey } from '../../lib/storage/engine/keys.ts';
 import { buildChecksummedRow, rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/row.ts';
 import { Store, type StoreOptions } from '../../lib/storage/engine/store.ts';
-import { codeOf, type StorageRig } from './storage-contract.ts';
+import { captureErrorCode, type StorageHarness } from './storage-contract.ts';
 
 export const storeOptions: StoreOptions = {
   appendfsync: 'everysec',
@@ -15,26 +15,26 @@ export const storeOptions: StoreOptions = {
   background: { slice: () => Promise.resolve() },
   /** The first byte of each value selects the counter to increment. */
   startRecount: async () => ({
-    visit: (_key, row, count, isSound) => {
-      if (isSound) count(row[rowBodyStart] ?? 0, 1);
+    visit: (_key, row, count, isIntact) => {
+      if (isIntact) count(row[rowBodyStart] ?? 0, 1);
     },
     end: () => undefined,
   }),
   onFence: () => undefined,
 };
 
-export function keyOf(name: string): Buffer {
+export function testDataKey(name: string): Buffer {
   const hash32 = [...name].reduce((hash, letter) => hash * 31 + letter.charCodeAt(0), 7) % 2 ** 32;
   return dataKey({ slot: hash32 % 16384, hash32, db: 0 }, Buffer.from(name));
 }
 
-export function sealed(key: Buffer, value: string, { hashes }: System): Buffer {
+export function checksummedRow(key: Buffer, value: string, { hashes }: System): Buffer {
   const body = Buffer.from(value);
   return buildChecksummedRow(key, body.length, (target, at) => target.set(body, at), hashes.crc32);
 }
 
 /** Writes values by name and tracks the previous row that each write replaces. */
-export class Writer {
+export class TestStoreWriter {
   readonly store: Store;
   readonly #system: System;
   readonly rows = new Map<string, Buffer>();
@@ -46,9 +46,9 @@ export class Writer {
   }
 
   change(name: string, value: string | undefined): StoreChange {
-    const key = keyOf(name);
+    const key = testDataKey(name);
     const previous = this.rows.get(name);
-    const row = value === undefined ? undefined : sealed(key, value, this.#system);
+    const row = value === undefined ? undefined : checksummedRow(key, value, this.#system);
     if (row === undefined) this.rows.delete(name);
     else this.rows.set(name, row);
     return { key, row, previous };
@@ -59,46 +59,46 @@ export class Writer {
   }
 }
 
-export function textOf(row: Buffer | undefined): string | undefined {
+export function rowText(row: Buffer | undefined): string | undefined {
   return row?.toString('utf8', rowBodyStart, rowBodyEnd(row));
 }
 
-export function storeContract(name: string, make: () => Promise<StorageRig>): void {
+export function storeContract(name: string, make: () => Promise<StorageHarness>): void {
   describe(`Store contract: ${name}`, () => {
-    let rig: StorageRig;
+    let harness: StorageHarness;
     let store: Store;
-    let writer: Writer;
+    let writer: TestStoreWriter;
     /**
      * Every store opened by the test, including those abandoned to simulate a crash. An unclosed
      * store would run forever.
      */
     let stores: Store[] = [];
     const start = (options: Partial<StoreOptions> = {}): Store => {
-      store = new Store(rig.storage, rig.system, { ...storeOptions, ...options });
+      store = new Store(harness.storage, harness.system, { ...storeOptions, ...options });
       stores.push(store);
-      writer = new Writer(store, rig.system, writer?.rows);
+      writer = new TestStoreWriter(store, harness.system, writer?.rows);
       return store;
     };
     const restart = async (stop?: { epoch: number; lastTimestamp: number }) => {
-      await rig.run(store.close(stop));
-      return rig.run(start().open());
+      await harness.run(store.close(stop));
+      return harness.run(start().open());
     };
     const read = async (key: string): Promise<string | undefined> =>
-      textOf(await rig.run(store.get(keyOf(key))));
+      rowText(await harness.run(store.get(testDataKey(key))));
 
     beforeEach(async () => {
-      rig = await make();
+      harness = await make();
       stores = [];
       start();
-      writer = new Writer(store, rig.system);
+      writer = new TestStoreWriter(store, harness.system);
     });
     afterEach(async () => {
-      for (const opened of stores) await rig.run(opened.close());
-      await rig.end();
+      for (const opened of stores) await harness.run(opened.close());
+      await harness.end();
     });
 
     it('creates an empty, intact store without a clean-shutdown marker', async () => {
-      const report = await rig.run(store.open());
+      const report = await harness.run(store.open());
       expect(report).to.deep.equal({
         created: true,
         lastBatch: 0,
@@ -108,74 +108,74 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
         marker: undefined,
       });
       expect(store.state).to.equal('checking');
-      expect(await rig.run(store.verified)).to.deep.equal({ intact: true });
+      expect(await harness.run(store.verified)).to.deep.equal({ intact: true });
       expect(store.state).to.equal('ok');
     });
 
     it('reads back committed writes and deletes', async () => {
-      await rig.run(store.open());
-      await rig.run(writer.write('k', 'value'));
+      await harness.run(store.open());
+      await harness.run(writer.write('k', 'value'));
       expect(await read('k')).to.equal('value');
       expect(await read('other')).to.equal(undefined);
-      await rig.run(writer.write('k', undefined));
+      await harness.run(writer.write('k', undefined));
       expect(await read('k')).to.equal(undefined);
     });
 
     it('groups many concurrent writes into a few batches', async () => {
-      await rig.run(store.open());
-      await rig.run(store.verified);
+      await harness.run(store.open());
+      await harness.run(store.verified);
       const before = store.batches;
       const writes = Array.from({ length: 500 }, (_, index) => writer.write(`k${index}`, 'v'));
-      await rig.run(Promise.all(writes));
+      await harness.run(Promise.all(writes));
       expect(store.batches - before).to.be.at.most(2);
       expect(store.records).to.equal(500);
     });
 
     it('limits the batch size and commits an oversized write in its own batch', async () => {
-      await rig.run(store.open());
-      await rig.run(store.verified);
+      await harness.run(store.open());
+      await harness.run(store.verified);
       const before = store.batches;
       const big = 'x'.repeat(1_500_000);
       const writes = [writer.write('a', 'v'), writer.write('big', big), writer.write('b', 'v')];
       const many = Array.from({ length: 2500 }, (_, index) => writer.write(`k${index}`, 'v'));
-      await rig.run(Promise.all([...writes, ...many]));
+      await harness.run(Promise.all([...writes, ...many]));
       expect(store.batches - before).to.be.within(4, 6);
       expect(await read('big')).to.equal(big);
     });
 
     it('resolves the writes of a batch in order and within one tick', async () => {
-      await rig.run(store.open());
+      await harness.run(store.open());
       const settled: number[] = [];
-      const turns = new Set<number>();
-      let turn = 0;
+      const ticks = new Set<number>();
+      let tick = 0;
       const writes = Array.from({ length: 50 }, (_, index) => {
         const write = writer.write('same', `v${index}`);
         write.listen(
           () => {
             settled.push(index);
-            turns.add(turn);
+            ticks.add(tick);
             void Promise.resolve().then(() => {
-              turn += 1;
+              tick += 1;
             });
           },
           () => undefined,
         );
         return write;
       });
-      await rig.run(Promise.all(writes));
+      await harness.run(Promise.all(writes));
       expect(settled).to.deep.equal(Array.from({ length: 50 }, (_, index) => index));
-      expect(turns.size).to.equal(1);
+      expect(ticks.size).to.equal(1);
       expect(await read('same')).to.equal('v49');
     });
 
     it('acknowledges a write only once it is readable', async () => {
-      await rig.run(store.open());
-      const seen = writer.write('k', 'v').then(() => andThen(store.get(keyOf('k')), textOf));
-      expect(await rig.run(seen)).to.equal('v');
+      await harness.run(store.open());
+      const seen = writer.write('k', 'v').then(() => andThen(store.get(testDataKey('k')), rowText));
+      expect(await harness.run(seen)).to.equal('v');
     });
 
     it('applies counter updates in write order and preserves them across restarts', async () => {
-      await rig.run(store.open());
+      await harness.run(store.open());
       store.write([], [{ index: 3, add: 5 }]);
       store.write([], [{ index: 3, reset: true }]);
       store.write(
@@ -185,30 +185,30 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
           { index: 9, add: 2 },
         ],
       );
-      await rig.run(store.sync());
+      await harness.run(store.sync());
       expect([store.counter(3), store.counter(9), store.counter(1)]).to.deep.equal([1, 2, 0]);
-      await rig.run(store.close());
+      await harness.run(store.close());
       start();
-      await rig.run(store.open());
+      await harness.run(store.open());
       expect([store.counter(3), store.counter(9)]).to.deep.equal([1, 2]);
     });
 
     it('corrects counters during the background scan without reporting data loss', async () => {
-      await rig.run(store.open());
-      await rig.run(
+      await harness.run(store.open());
+      await harness.run(
         store.write([writer.change('k', 'Av'), writer.change('l', 'Bv')], [{ index: 65, add: 7 }]),
       );
       await restart();
-      expect(await rig.run(store.verified)).to.deep.equal({ intact: true });
-      await rig.run(store.sync());
+      expect(await harness.run(store.verified)).to.deep.equal({ intact: true });
+      await harness.run(store.sync());
       expect([store.counter(65), store.counter(66)]).to.deep.equal([1, 1]);
       expect(store.lostRecords).to.equal(0);
     });
 
     it('preserves a counter reset that occurs during the background scan', async () => {
-      await rig.run(store.open());
-      await rig.run(store.write([writer.change('k', 'Av')], [{ index: 65, add: 7 }]));
-      await rig.run(store.close());
+      await harness.run(store.open());
+      await harness.run(store.write([writer.change('k', 'Av')], [{ index: 65, add: 7 }]));
+      await harness.run(store.close());
       let counted = (): void => undefined;
       const scanning = new Promise<void>((resolve) => {
         counted = resolve;
@@ -222,45 +222,45 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
           end: () => undefined,
         }),
       });
-      await rig.run(store.open());
-      await rig.run(scanning);
-      await rig.run(store.write([], [{ index: 65, reset: true }]));
-      await rig.run(store.verified);
-      await rig.run(store.sync());
+      await harness.run(store.open());
+      await harness.run(scanning);
+      await harness.run(store.write([], [{ index: 65, reset: true }]));
+      await harness.run(store.verified);
+      await harness.run(store.sync());
       expect(store.counter(65)).to.equal(0);
     });
 
     it('continues batch numbering and passes verification across restarts', async () => {
-      await rig.run(store.open());
+      await harness.run(store.open());
       for (let round = 0; round < 5; round += 1) {
         for (let index = 0; index < 20; index += 1) writer.write(`k${index}`, `v${round}`);
         writer.write(`k${round}`, undefined);
         store.write([
           {
             key: nodeMetadataKey('fact'),
-            row: sealed(nodeMetadataKey('fact'), 'x', rig.system),
+            row: checksummedRow(nodeMetadataKey('fact'), 'x', harness.system),
             previous: undefined,
           },
           {
-            key: cleanupIndexKey('expires', round, keyOf('k')),
+            key: cleanupIndexKey('expires', round, testDataKey('k')),
             row: Buffer.alloc(0),
             previous: undefined,
           },
         ]);
-        await rig.run(store.sync());
+        await harness.run(store.sync());
         const { lastBatch } = store;
         const report = await restart();
         expect(report).to.include({ created: false, lost: 0 });
         expect(report.lastBatch).to.be.at.least(lastBatch);
         expect(report.problems).to.deep.equal([]);
-        expect(await rig.run(store.verified)).to.deep.equal({ intact: true });
+        expect(await harness.run(store.verified)).to.deep.equal({ intact: true });
       }
       expect(store.records).to.equal(19);
     });
 
     it('returns the clean-shutdown marker only on the next startup', async () => {
-      await rig.run(store.open());
-      await rig.run(writer.write('k', 'v'));
+      await harness.run(store.open());
+      await harness.run(writer.write('k', 'v'));
       const nonce = store.bootNonce;
       const report = await restart({ epoch: 77, lastTimestamp: 2 ** 50 + 1 });
       expect(report.marker).to.deep.equal({
@@ -270,36 +270,36 @@ export function storeContract(name: string, make: () => Promise<StorageRig>): vo
         bootNonce: nonce,
       });
       // Let the abandoned store finish its writes first, or it would reopen the storage.
-      await rig.run(store.verified);
-      await rig.run(rig.storage.close());
+      await harness.run(store.verified);
+      await harness.run(harness.storage.close());
       start();
-      expect((await rig.run(store.open())).marker).to.equal(undefined);
+      expect((await harness.run(store.open())).marker).to.equal(undefined);
     });
 
     it('persists a clock ceiling above every issued timestamp', async () => {
       let lastStamp = 0;
       start({ lastTimestamp: () => lastStamp });
-      await rig.run(store.open());
+      await harness.run(store.open());
       for (const stamp of [1000 * 4096, 100_000 * 4096, 100_001 * 4096]) {
         lastStamp = stamp;
-        await rig.run(writer.write('k', 'v'));
+        await harness.run(writer.write('k', 'v'));
       }
       const report = await restart();
       expect(report.ceiling).to.be.within(lastStamp + 1, lastStamp + 10_000 * 4096);
     });
 
     it('commits pending writes on close and rejects later operations', async () => {
-      await rig.run(store.open());
+      await harness.run(store.open());
       const write = writer.write('k', 'v');
       const closed = store.close();
       const late = writer.write('l', 'v');
-      await rig.run(closed);
-      await rig.run(write);
-      expect(await codeOf(() => late)).to.equal('closed');
-      expect(await codeOf(() => store.get(keyOf('k')))).to.equal('closed');
-      expect(await codeOf(() => store.sync())).to.equal('closed');
+      await harness.run(closed);
+      await harness.run(write);
+      expect(await captureErrorCode(() => late)).to.equal('closed');
+      expect(await captureErrorCode(() => store.get(testDataKey('k')))).to.equal('closed');
+      expect(await captureErrorCode(() => store.sync())).to.equal('closed');
       start();
-      await rig.run(store.open());
+      await harness.run(store.open());
       expect(await read('k')).to.equal('v');
       expect(await read('l')).to.equal(undefined);
     });

@@ -16,7 +16,7 @@ import {
 } from '../../lib/cluster/transport/peer-transport.ts';
 import type { Listener, Socket, Sockets } from '../../lib/cluster/transport/sockets.ts';
 import { type PeerAddress, PeerError, type PeerId } from '../../lib/cluster/transport/transport.ts';
-import { LogBook } from '../support/logs.ts';
+import { RecordingLog } from '../support/logs.ts';
 
 export interface Machine {
   readonly host: string;
@@ -25,7 +25,7 @@ export interface Machine {
   readonly system: System;
 }
 
-export interface TransportRig {
+export interface TransportHarness {
   machine(index: number): Machine;
   /** Awaits `work`, advancing the clock if time is simulated. */
   run<T>(work: PromiseLike<T> | T): Promise<T>;
@@ -37,15 +37,15 @@ export const secret = 'a secret of all of them';
 
 export class Node {
   readonly machine: Machine;
-  readonly log = new LogBook();
+  readonly log = new RecordingLog();
   readonly id: Buffer;
   readonly transport: PeerTransport;
 
   constructor(machine: Machine, options: Partial<PeerTransportOptions> = {}, system?: System) {
     this.machine = machine;
     this.id = machine.system.random.bytes(20);
-    const over = { ...(system ?? machine.system), log: this.log };
-    this.transport = new PeerTransport(machine.sockets, over, {
+    const nodeSystem = { ...(system ?? machine.system), log: this.log };
+    this.transport = new PeerTransport(machine.sockets, nodeSystem, {
       clusterName: 'ring',
       secret,
       binds: machine.binds,
@@ -76,24 +76,24 @@ export class Node {
   event(
     other: Node,
     name: 'onConnected' | 'onDisconnected',
-    isSo: () => boolean,
+    condition: () => boolean,
   ): PromiseLike<void> {
     const done = new Deferred<void>();
-    if (isSo()) done.resolve();
+    if (condition()) done.resolve();
     this.transport[name]((peer) => {
       if (peer === other.peerId) done.resolve();
     });
     return done;
   }
 
-  async ask(other: Node, text: string, kind = 1, timeoutMs = 5000): Promise<string> {
-    const answer = await this.transport.call(other.peerId, kind, Buffer.from(text), timeoutMs);
-    return answer.toString();
+  async request(other: Node, text: string, kind = 1, timeoutMs = 5000): Promise<string> {
+    const reply = await this.transport.call(other.peerId, kind, Buffer.from(text), timeoutMs);
+    return reply.toString();
   }
 
   /** Sends a request that is expected to fail, and returns the error code or rejection message. */
   async failure(other: Node, kind: number, timeoutMs = 5000): Promise<string> {
-    return failureOf(this.transport.call(other.peerId, kind, Buffer.alloc(0), timeoutMs));
+    return describeCallFailure(this.transport.call(other.peerId, kind, Buffer.alloc(0), timeoutMs));
   }
 }
 
@@ -101,7 +101,7 @@ function fail(reason: unknown): never {
   throw new Error(`unexpected outcome: ${reason}`);
 }
 
-export async function failureOf(call: PromiseLike<Buffer>): Promise<string> {
+export async function describeCallFailure(call: PromiseLike<Buffer>): Promise<string> {
   try {
     return `answered ${await call}`;
   } catch (error) {
@@ -114,17 +114,17 @@ export async function failureOf(call: PromiseLike<Buffer>): Promise<string> {
  * Sends raw bytes over a new connection and returns everything received until the other side closes
  * it.
  */
-export function stranger(
+export function exchangeRawBytes(
   from: Machine,
   address: PeerAddress,
-  says: readonly Buffer[],
+  payload: readonly Buffer[],
 ): Deferred<Buffer> {
-  const heard: Buffer[] = [];
+  const received: Buffer[] = [];
   const done = new Deferred<Buffer>();
   const socket = from.sockets.connect(address, {
-    onOpen: () => socket.write(says),
-    onBytes: (bytes) => void heard.push(Buffer.from(bytes)),
-    onClose: () => done.resolve(Buffer.concat(heard)),
+    onOpen: () => socket.write(payload),
+    onBytes: (bytes) => void received.push(Buffer.from(bytes)),
+    onClose: () => done.resolve(Buffer.concat(received)),
   });
   return done;
 }
@@ -136,7 +136,7 @@ function frameOf(kind: number, token: number, text: string): Buffer {
 }
 
 /** Starts a fake peer that completes a valid handshake and sends `bytes` shortly afterwards. */
-async function acceptByHand(machine: Machine, bytes: Buffer): Promise<Listener> {
+async function listenAsFakePeer(machine: Machine, bytes: Buffer): Promise<Listener> {
   const { random, hashes, timers } = machine.system;
   const nodeId = random.bytes(20);
   return machine.sockets.listen({ host: machine.host, port: 0 }, (socket) => {
@@ -155,11 +155,11 @@ async function acceptByHand(machine: Machine, bytes: Buffer): Promise<Listener> 
 }
 
 /** A fake peer that completes a valid handshake and then sends arbitrary frames. */
-class HandMade {
+class FakePeer {
   readonly ready = new Deferred<Socket>();
   readonly closed = new Deferred<string>();
   readonly #reader = new FrameReader(mega);
-  readonly #answers: ((frame: Frame) => void)[] = [];
+  readonly #replyHandlers: ((frame: Frame) => void)[] = [];
 
   constructor(from: Machine, to: Node) {
     const { random, hashes } = from.system;
@@ -184,17 +184,17 @@ class HandMade {
     });
   }
 
-  async ask(kind: number, token: number): Promise<string> {
+  async request(kind: number, token: number): Promise<string> {
     const socket = await this.ready;
-    const answer = new Promise<string>((resolve) => {
-      this.#answers.push(({ body }) => resolve(body.toString()));
+    const reply = new Promise<string>((resolve) => {
+      this.#replyHandlers.push(({ body }) => resolve(body.toString()));
     });
     socket.write([frameOf(kind, token, 'by hand')]);
-    return answer;
+    return reply;
   }
 
   /** Sends `bytes`, waits for the other side to close the connection, and returns the reason. */
-  async provoke(bytes: Buffer): Promise<string> {
+  async sendUntilClosed(bytes: Buffer): Promise<string> {
     (await this.ready).write([bytes]);
     return this.closed;
   }
@@ -206,14 +206,14 @@ class HandMade {
   #read(bytes: Buffer): void {
     this.#reader.push(bytes);
     for (let frame = this.#reader.next(); frame !== undefined; frame = this.#reader.next()) {
-      this.#answers.shift()?.(frame);
+      this.#replyHandlers.shift()?.(frame);
     }
   }
 }
 
-export function transportContract(name: string, make: () => Promise<TransportRig>): void {
+export function transportContract(name: string, make: () => Promise<TransportHarness>): void {
   describe(`Transport contract: ${name}`, () => {
-    let rig: TransportRig;
+    let harness: TransportHarness;
     let nodes: Node[];
 
     function node(
@@ -221,39 +221,39 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       options: Partial<PeerTransportOptions> = {},
       system?: System,
     ): Node {
-      const made = new Node(rig.machine(index), options, system);
-      nodes.push(made);
-      return made;
+      const created = new Node(harness.machine(index), options, system);
+      nodes.push(created);
+      return created;
     }
 
     async function start(index: number, options?: Partial<PeerTransportOptions>): Promise<Node> {
-      const made = node(index, options);
-      await rig.run(made.transport.start(made.id));
-      return made;
+      const created = node(index, options);
+      await harness.run(created.transport.start(created.id));
+      return created;
     }
 
     /** Starts two nodes and connects the first to the second. */
     async function pair(): Promise<readonly [Node, Node]> {
       const [a, b] = [await start(0), await start(1)];
       a.transport.dial(b.address);
-      await rig.run(a.connected(b));
+      await harness.run(a.connected(b));
       return [a, b];
     }
 
     beforeEach(async () => {
-      rig = await make();
+      harness = await make();
       nodes = [];
     });
     afterEach(async () => {
-      for (const { transport } of nodes) await rig.run(transport.stop());
-      await rig.end();
+      for (const { transport } of nodes) await harness.run(transport.stop());
+      await harness.end();
     });
 
     it('reports its listening port and fails with a one-line error if the port is in use', async () => {
       const a = await start(0);
       expect(a.transport.port).to.be.above(0);
       const other = node(0, { port: a.transport.port });
-      const failure = await rig.run(
+      const failure = await harness.run(
         other.transport.start(other.id).then(
           () => 'started',
           (error: unknown) => (error instanceof Error ? `${error.name}: ${error.message}` : ''),
@@ -266,8 +266,8 @@ export function transportContract(name: string, make: () => Promise<TransportRig
 
     it('allows the transport to be stopped repeatedly', async () => {
       const [a] = await pair();
-      await rig.run(a.transport.stop());
-      await rig.run(a.transport.stop());
+      await harness.run(a.transport.stop());
+      await harness.run(a.transport.stop());
       expect(a.transport.isConnected(nodes[1]?.peerId ?? '')).to.equal(false);
     });
 
@@ -275,17 +275,17 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const [a, b] = await pair();
       const waiting: Deferred<Buffer>[] = [];
       b.transport.handle(2, () => {
-        const answer = new Deferred<Buffer>();
-        waiting.push(answer);
-        return answer;
+        const reply = new Deferred<Buffer>();
+        waiting.push(reply);
+        return reply;
       });
       b.transport.handle(3, async ({ body }) => Buffer.from(`promised ${body}`));
-      const late = [a.ask(b, '', 2), a.ask(b, '', 2)];
-      expect(await rig.run(a.ask(b, 'now'))).to.equal('now');
-      expect(await rig.run(a.ask(b, 'me', 3))).to.equal('promised me');
+      const late = [a.request(b, '', 2), a.request(b, '', 2)];
+      expect(await harness.run(a.request(b, 'now'))).to.equal('now');
+      expect(await harness.run(a.request(b, 'me', 3))).to.equal('promised me');
       waiting[1]?.resolve(Buffer.from('second'));
       waiting[0]?.resolve(Buffer.from('first'));
-      expect(await rig.run(Promise.all(late))).to.deep.equal(['first', 'second']);
+      expect(await harness.run(Promise.all(late))).to.deep.equal(['first', 'second']);
     });
 
     it('preserves request order on a link for a burst of mixed sizes', async () => {
@@ -302,7 +302,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
         body.writeUInt32BE(count);
         calls.push(a.transport.call(b.peerId, 2, body, 10_000));
       }
-      await rig.run(Promise.all(calls));
+      await harness.run(Promise.all(calls));
       expect(seen).to.deep.equal([...seen.keys()]);
       expect(seen).to.have.length(2000);
     });
@@ -311,33 +311,33 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const [a, b] = await pair();
       const body = Buffer.alloc(20 * mega);
       for (let at = 0; at < body.length; at += 997) body[at] = at % 251;
-      const answer = await rig.run(a.transport.call(b.peerId, 1, body, 20_000));
-      expect(answer.equals(body)).to.equal(true);
+      const reply = await harness.run(a.transport.call(b.peerId, 1, body, 20_000));
+      expect(reply.equals(body)).to.equal(true);
       b.transport.handle(2, () => Buffer.alloc(32 * mega));
-      expect(await rig.run(a.failure(b, 2))).to.equal(
+      expect(await harness.run(a.failure(b, 2))).to.equal(
         'ERR the reply exceeds the maximum frame size',
       );
       const tooLong = a.transport.call(b.peerId, 1, Buffer.alloc(32 * mega), 1000);
-      expect(await rig.run(failureOf(tooLong))).to.equal('overloaded');
-      expect(await rig.run(a.ask(b, 'still here'))).to.equal('still here');
+      expect(await harness.run(describeCallFailure(tooLong))).to.equal('overloaded');
+      expect(await harness.run(a.request(b, 'still here'))).to.equal('still here');
     });
 
     it('returns the message of a synchronous or asynchronous handler error to the caller', async () => {
       const [a, b] = await pair();
       const failing = (error: Error): Deferred<Buffer> => {
-        const answer = new Deferred<Buffer>();
-        answer.reject(error);
-        return answer;
+        const reply = new Deferred<Buffer>();
+        reply.reject(error);
+        return reply;
       };
       b.transport.handle(2, () => {
         throw new RedisError('CLUSTERDOWN thrown');
       });
       b.transport.handle(3, () => failing(new RedisError('CLUSTERDOWN to come')));
       b.transport.handle(4, () => failing(new StoreError('full')));
-      expect(await rig.run(a.failure(b, 2))).to.equal('CLUSTERDOWN thrown');
-      expect(await rig.run(a.failure(b, 3))).to.equal('CLUSTERDOWN to come');
-      expect(await rig.run(a.failure(b, 4))).to.equal('STORE full');
-      expect(await rig.run(a.failure(b, 150))).to.equal('ERR unknown request kind 150');
+      expect(await harness.run(a.failure(b, 2))).to.equal('CLUSTERDOWN thrown');
+      expect(await harness.run(a.failure(b, 3))).to.equal('CLUSTERDOWN to come');
+      expect(await harness.run(a.failure(b, 4))).to.equal('STORE full');
+      expect(await harness.run(a.failure(b, 150))).to.equal('ERR unknown request kind 150');
     });
 
     it('times out a request at its deadline and discards the late reply', async () => {
@@ -345,16 +345,16 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const late = new Deferred<Buffer>();
       b.transport.handle(2, () => late);
       const { clock } = a.machine.system;
-      const beganAtMs = clock.monotonicMs();
-      expect(await rig.run(a.failure(b, 2, 60))).to.equal('timeout');
-      expect(clock.monotonicMs() - beganAtMs).to.be.at.least(59);
+      const startedAtMs = clock.monotonicMs();
+      expect(await harness.run(a.failure(b, 2, 60))).to.equal('timeout');
+      expect(clock.monotonicMs() - startedAtMs).to.be.at.least(59);
       late.resolve(Buffer.from('too late'));
-      expect(await rig.run(a.ask(b, 'next'))).to.equal('next');
+      expect(await harness.run(a.request(b, 'next'))).to.equal('next');
     });
 
     it('fails a request to an unconnected peer as unreachable', async () => {
       const [a, b] = [await start(0), await start(1)];
-      expect(await rig.run(a.failure(b, 1))).to.equal('unreachable');
+      expect(await harness.run(a.failure(b, 1))).to.equal('unreachable');
       expect(a.transport.isConnected(b.peerId)).to.equal(false);
       expect(a.transport.receiveCount(b.peerId)).to.equal(0);
     });
@@ -368,14 +368,14 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const before = a.transport.receiveCount(b.peerId);
       a.transport.call(b.peerId, 2, emptyBytes, 5000).listen(fail, () => undefined);
       while (a.transport.receiveCount(b.peerId) === before) {
-        await rig.run(sleepFor(a.machine.system.timers, 1));
+        await harness.run(sleepFor(a.machine.system.timers, 1));
       }
     });
 
     it('fails all in-flight requests in order when the peer stops', async () => {
       const [a, b] = await pair();
       const handled = new Deferred<void>();
-      const ends: string[] = [];
+      const outcomes: string[] = [];
       b.transport.handle(2, () => new Deferred<Buffer>());
       b.transport.handle(3, () => {
         handled.resolve();
@@ -383,62 +383,62 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       });
       for (const kind of [2, 2, 2, 3]) {
         const call = a.transport.call(b.peerId, kind, Buffer.alloc(0), 10_000);
-        const index = ends.length;
-        ends.push('under way');
+        const index = outcomes.length;
+        outcomes.push('under way');
         call.listen(
           () => undefined,
           (error) => {
             expect(a.transport.isConnected(b.peerId)).to.equal(false);
-            expect(ends.slice(0, index)).to.not.include('under way');
-            ends[index] = error instanceof PeerError ? error.code : String(error);
+            expect(outcomes.slice(0, index)).to.not.include('under way');
+            outcomes[index] = error instanceof PeerError ? error.code : String(error);
           },
         );
       }
-      await rig.run(handled);
+      await harness.run(handled);
       const gone = a.disconnected(b);
-      await rig.run(b.transport.stop());
-      await rig.run(gone);
-      expect(ends).to.deep.equal(['lost', 'lost', 'lost', 'lost']);
+      await harness.run(b.transport.stop());
+      await harness.run(gone);
+      expect(outcomes).to.deep.equal(['lost', 'lost', 'lost', 'lost']);
     });
 
     it('reports a peer disconnect only after all of its messages have been delivered', async () => {
       const [a, b] = await pair();
-      const heard: string[] = [];
+      const received: string[] = [];
       b.transport.handle(2, ({ body }) => {
-        heard.push(`${body.length}`);
+        received.push(`${body.length}`);
         return new Deferred<Buffer>();
       });
       const hasHungUp = b.transport.inboundClosed(a.peerId);
-      hasHungUp.listen(() => heard.push('hung up'), fail);
+      hasHungUp.listen(() => received.push('hung up'), fail);
       for (const length of [1, 100_000]) {
         a.transport.call(b.peerId, 2, Buffer.alloc(length), 5000).listen(fail, () => undefined);
       }
-      await rig.run(a.ask(b, 'sent'));
-      await rig.run(a.transport.stop());
-      await rig.run(hasHungUp);
-      expect(heard).to.deep.equal(['1', '100000', 'hung up']);
-      await rig.run(b.transport.inboundClosed(a.peerId));
+      await harness.run(a.request(b, 'sent'));
+      await harness.run(a.transport.stop());
+      await harness.run(hasHungUp);
+      expect(received).to.deep.equal(['1', '100000', 'hung up']);
+      await harness.run(b.transport.inboundClosed(a.peerId));
     });
 
     it('fails in-flight requests when the local transport stops', async () => {
       const [a, b] = await pair();
       b.transport.handle(2, () => new Deferred<Buffer>());
       const call = a.failure(b, 2);
-      await rig.run(a.transport.stop());
-      expect(await rig.run(call)).to.equal('lost');
-      expect(await rig.run(a.failure(b, 1))).to.equal('unreachable');
+      await harness.run(a.transport.stop());
+      expect(await harness.run(call)).to.equal('lost');
+      expect(await harness.run(a.failure(b, 1))).to.equal('unreachable');
     });
 
     it('keeps reconnecting and detects a different node at the same address', async () => {
       const [a, b] = await pair();
-      for (let life = 0; life < 3; life += 1) {
+      for (let restart = 0; restart < 3; restart += 1) {
         const last = nodes.at(-1) ?? b;
-        await rig.run(last.transport.stop());
-        await rig.run(a.disconnected(last));
+        await harness.run(last.transport.stop());
+        await harness.run(a.disconnected(last));
         const next = await start(1, { port: b.transport.port });
-        await rig.run(a.connected(next));
+        await harness.run(a.connected(next));
         expect(a.transport.isConnected(last.peerId)).to.equal(false);
-        expect(await rig.run(a.ask(next, 'hello'))).to.equal('hello');
+        expect(await harness.run(a.request(next, 'hello'))).to.equal('hello');
       }
     });
 
@@ -447,28 +447,28 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const { address } = b;
       a.transport.stopDialling(address);
       expect(a.transport.isConnected(b.peerId)).to.equal(false);
-      await rig.run(b.transport.stop());
+      await harness.run(b.transport.stop());
       a.transport.dial(address);
-      await rig.run(a.log.line(/connection to a peer failed/));
+      await harness.run(a.log.line(/connection to a peer failed/));
       const later = await start(1, { port: address.port });
-      await rig.run(a.connected(later));
+      await harness.run(a.connected(later));
     });
 
     it('counts a reply as evidence that the peer is alive', async () => {
       const [a, b] = await pair();
       const before = a.transport.receiveCount(b.peerId);
-      await rig.run(a.ask(b, 'x'));
+      await harness.run(a.request(b, 'x'));
       expect(a.transport.receiveCount(b.peerId)).to.be.above(before);
     });
 
     it('uses an independent link for each direction', async () => {
       const [a, b] = await pair();
       b.transport.dial(a.address);
-      await rig.run(b.connected(a));
-      const both = Promise.all([a.ask(b, 'to b'), b.ask(a, 'to a')]);
-      expect(await rig.run(both)).to.deep.equal(['to b', 'to a']);
+      await harness.run(b.connected(a));
+      const both = Promise.all([a.request(b, 'to b'), b.request(a, 'to a')]);
+      expect(await harness.run(both)).to.deep.equal(['to b', 'to a']);
       a.transport.stopDialling(b.address);
-      expect(await rig.run(b.ask(a, 'still'))).to.equal('still');
+      expect(await harness.run(b.request(a, 'still'))).to.equal('still');
     });
 
     it('detects its own address and stops dialling it', async () => {
@@ -476,7 +476,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       const noticed = new Deferred<PeerAddress>();
       a.transport.onOwnAddress((address) => noticed.resolve(address));
       a.transport.dial(a.address);
-      expect(await rig.run(noticed)).to.deep.equal(a.address);
+      expect(await harness.run(noticed)).to.deep.equal(a.address);
       expect(a.transport.isConnected(a.peerId)).to.equal(false);
       expect(a.log.warnings).to.deep.equal([]);
     });
@@ -486,14 +486,14 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       b.transport.handle(2, () => new Deferred<Buffer>());
       const calls: Promise<string>[] = [];
       for (let count = 0; count < 20_001; count += 1) calls.push(a.failure(b, 2, 1500));
-      expect(await rig.run(calls.at(-1))).to.equal('overloaded');
+      expect(await harness.run(calls.at(-1))).to.equal('overloaded');
       calls.pop();
-      expect(new Set(await rig.run(Promise.all(calls)))).to.deep.equal(new Set(['timeout']));
-      expect(await rig.run(a.failure(b, 1))).to.match(/^BUSY /);
+      expect(new Set(await harness.run(Promise.all(calls)))).to.deep.equal(new Set(['timeout']));
+      expect(await harness.run(a.failure(b, 1))).to.match(/^BUSY /);
     });
 
     it('rejects a request with a stale time token before running its handler', async () => {
-      const machine = rig.machine(1);
+      const machine = harness.machine(1);
       const { clock } = machine.system;
       const ahead = { ...clock, monotonicMs: () => clock.monotonicMs() + 200_000 };
       const b = node(1, {}, { ...machine.system, clock: ahead });
@@ -502,15 +502,15 @@ export function transportContract(name: string, make: () => Promise<TransportRig
         ages.push(ageMs);
         return Buffer.from('handled');
       });
-      await rig.run(b.transport.start(b.id));
-      const peer = new HandMade(rig.machine(0), b);
+      await harness.run(b.transport.start(b.id));
+      const peer = new FakePeer(harness.machine(0), b);
       const nowMs = Math.floor(ahead.monotonicMs());
-      expect(await rig.run(peer.ask(2, 0))).to.equal('ERR stale request');
-      expect(await rig.run(peer.ask(2, nowMs - 30_000))).to.equal('handled');
-      expect(await rig.run(peer.ask(2, nowMs + 30_000))).to.equal('handled');
+      expect(await harness.run(peer.request(2, 0))).to.equal('ERR stale request');
+      expect(await harness.run(peer.request(2, nowMs - 30_000))).to.equal('handled');
+      expect(await harness.run(peer.request(2, nowMs + 30_000))).to.equal('handled');
       expect(ages[0]).to.be.within(30_000, 50_000);
       expect(ages[1]).to.equal(0);
-      await rig.run(peer.end());
+      await harness.run(peer.end());
     });
 
     it('closes the link when an authenticated peer violates the protocol', async () => {
@@ -522,22 +522,22 @@ export function transportContract(name: string, make: () => Promise<TransportRig
         [Buffer.alloc(15), /broke the protocol: a frame is too short/],
         [frameOf(201, 0, ''), /broke the protocol: kind 201 is no request/],
       ] as const) {
-        await rig.run(new HandMade(rig.machine(2), b).provoke(bytes));
+        await harness.run(new FakePeer(harness.machine(2), b).sendUntilClosed(bytes));
         expect(b.log.warnings.at(-1)).to.match(line);
       }
-      expect(await rig.run(a.ask(b, 'unmoved'))).to.equal('unmoved');
+      expect(await harness.run(a.request(b, 'unmoved'))).to.equal('unmoved');
     });
 
     it('closes an outgoing link that receives a frame other than a reply', async () => {
       const a = await start(0);
-      const machine = rig.machine(2);
-      const listener = await acceptByHand(machine, frameOf(7, 1, 'a request'));
-      const told = a.log.line(/broke the protocol: kind 7 is no answer/);
+      const machine = harness.machine(2);
+      const listener = await listenAsFakePeer(machine, frameOf(7, 1, 'a request'));
+      const logged = a.log.line(/broke the protocol: kind 7 is no answer/);
       const address = { host: machine.host, port: listener.port };
       a.transport.dial(address);
-      await rig.run(told);
+      await harness.run(logged);
       a.transport.stopDialling(address);
-      await rig.run(listener.close());
+      await harness.run(listener.close());
     });
 
     describe('unauthenticated peers', () => {
@@ -545,21 +545,21 @@ export function transportContract(name: string, make: () => Promise<TransportRig
        * Asserts that a repeated rejection is logged only once and that the existing link keeps
        * working.
        */
-      async function isRefused(a: Node, b: Node, attempt: () => Promise<void>, line: RegExp) {
+      async function expectRejected(a: Node, b: Node, attempt: () => Promise<void>, line: RegExp) {
         await Promise.all([attempt(), attempt()]);
         expect(b.log.warnings).to.satisfy((lines: string[]) =>
           lines.every((one) => line.test(one)),
         );
         expect([...new Set(b.log.warnings)]).to.deep.equal(b.log.warnings).and.not.be.empty;
-        expect(await rig.run(a.ask(b, 'unmoved'))).to.equal('unmoved');
+        expect(await harness.run(a.request(b, 'unmoved'))).to.equal('unmoved');
       }
 
-      for (const [what, options, line] of [
+      for (const [label, options, line] of [
         ['a different secret', { secret: 'guessed' }, /the peer-secrets differ/],
         ['no secret', { secret: '' }, /the peer-secrets differ/],
         ['a different cluster-name', { clusterName: 'other' }, /the cluster-names differ.*"other"/],
       ] as const) {
-        it(`rejects a node with ${what} and logs the reason once on both sides`, async () => {
+        it(`rejects a node with ${label} and logs the reason once on both sides`, async () => {
           const [a, b] = await pair();
           let handled = 0;
           b.transport.handle(2, () => {
@@ -568,13 +568,13 @@ export function transportContract(name: string, make: () => Promise<TransportRig
           });
           const attempt = async (): Promise<void> => {
             const other = await start(2, options);
-            const told = other.log.line(/peer-secrets differ|cluster-names differ/);
+            const logged = other.log.line(/peer-secrets differ|cluster-names differ/);
             other.transport.dial(b.address);
-            await rig.run(told);
-            expect(await rig.run(other.failure(b, 2))).to.equal('unreachable');
-            await rig.run(other.transport.stop());
+            await harness.run(logged);
+            expect(await harness.run(other.failure(b, 2))).to.equal('unreachable');
+            await harness.run(other.transport.stop());
           };
-          await isRefused(a, b, attempt, line);
+          await expectRejected(a, b, attempt, line);
           expect(handled).to.equal(0);
         });
       }
@@ -582,9 +582,9 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       it('rejects an outgoing connection to a node with a different secret', async () => {
         const [a] = await pair();
         const other = await start(2, { secret: 'guessed' });
-        const told = a.log.line(/secrets differ/);
+        const logged = a.log.line(/secrets differ/);
         a.transport.dial(other.address);
-        await rig.run(told);
+        await harness.run(logged);
         expect(a.transport.isConnected(other.peerId)).to.equal(false);
         expect(other.log.warnings.length).to.be.at.most(1);
       });
@@ -596,7 +596,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
       ]);
       const request = frameOf(2, 0, 'do it');
       const wrongProof = Buffer.alloc(33);
-      for (const [what, says, line] of [
+      for (const [label, payload, line] of [
         ['noise', [Buffer.alloc(3000, 0x9c)], /does not speak the peer protocol/],
         ['a Redis command', [Buffer.from('*1\r\n$4\r\nPING\r\n')], /does not speak/],
         [
@@ -608,7 +608,7 @@ export function transportContract(name: string, make: () => Promise<TransportRig
         ['a frame directly after the hello', [hello, request], /does not speak|did not finish/],
         ['a hello and nothing else', [hello], /did not finish the handshake/],
       ] as const) {
-        it(`closes a peer connection that sends ${what}`, async () => {
+        it(`closes a peer connection that sends ${label}`, async () => {
           const [a, b] = await pair();
           let handled = 0;
           b.transport.handle(2, () => {
@@ -616,10 +616,12 @@ export function transportContract(name: string, make: () => Promise<TransportRig
             return Buffer.alloc(0);
           });
           const attempt = async (): Promise<void> => {
-            const heard = await rig.run(stranger(rig.machine(2), b.address, says));
-            expect(heard.includes('ring')).to.equal(false);
+            const received = await harness.run(
+              exchangeRawBytes(harness.machine(2), b.address, payload),
+            );
+            expect(received.includes('ring')).to.equal(false);
           };
-          await isRefused(a, b, attempt, line);
+          await expectRejected(a, b, attempt, line);
           expect(handled).to.equal(0);
         });
       }
@@ -631,23 +633,23 @@ export function transportContract(name: string, make: () => Promise<TransportRig
           handled += 1;
           return Buffer.alloc(0);
         });
-        for (const behind of [Buffer.alloc(0), request]) {
+        for (const trailing of [Buffer.alloc(0), request]) {
           const done = new Deferred<void>();
           let asked = false;
-          const socket = rig.machine(2).sockets.connect(b.address, {
+          const socket = harness.machine(2).sockets.connect(b.address, {
             onOpen: () => socket.write([hello]),
             onBytes: () => {
-              if (!asked) socket.write([Buffer.concat([wrongProof, behind])]);
+              if (!asked) socket.write([Buffer.concat([wrongProof, trailing])]);
               asked = true;
             },
             onClose: () => done.resolve(),
           });
-          await rig.run(done);
+          await harness.run(done);
         }
         expect(handled).to.equal(0);
         expect(b.log.warnings).to.have.length(2);
         expect(b.log.warnings[0]).to.match(/secrets differ/);
-        expect(await rig.run(a.ask(b, 'unmoved'))).to.equal('unmoved');
+        expect(await harness.run(a.request(b, 'unmoved'))).to.equal('unmoved');
       });
     });
   });

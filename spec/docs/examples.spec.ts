@@ -1,6 +1,6 @@
 /** Executes the examples in the README and the manual, and checks the output that they show. */
 import { expect } from 'chai';
-import { describeWith } from '../support/server-process.ts';
+import { describeIfInstalled } from '../support/server-process.ts';
 import { blocksOf, expectedLinesOf, pagesIn, stepsOf } from './markdown.ts';
 import { Terminal } from './terminal.ts';
 
@@ -44,7 +44,7 @@ describe('examples in the manual', () => {
     expect([...languages]).to.have.members(['js', 'python']);
   });
 
-  describeWith('redis-server', 'shell sessions', () => {
+  describeIfInstalled('redis-server', 'shell sessions', () => {
     let terminal: Terminal;
     beforeEach(async () => {
       terminal = await Terminal.open();
@@ -88,7 +88,7 @@ describe('examples in the manual', () => {
     }
 
     describe('JavaScript', () => testPrograms('js', 'node', 'example.mjs'));
-    describeWith('python3-redis', 'Python', () =>
+    describeIfInstalled('python3-redis', 'Python', () =>
       testPrograms('python', '/usr/bin/python3', 'example.py'),
     );
   });

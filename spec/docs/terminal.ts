@@ -6,21 +6,21 @@
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { freePorts } from '../support/ports.ts';
+import { reservePorts } from '../support/ports.ts';
 import { root } from '../support/root.ts';
-import { Child, temporaryDirectory } from '../support/server-process.ts';
+import { Child, createTempDirectory } from '../support/server-process.ts';
 
 const documentedPorts = ['6379', '6380', '7000', '7001', '7002', '7003'];
 const startsServer = /^(npm start|npm run cluster|(redynamo|redis-server|node) .*--port)/;
 
 export class Terminal {
-  readonly #dir = temporaryDirectory();
+  readonly #dir = createTempDirectory();
   readonly #firstPort: number;
   readonly #children: Child[] = [];
   #latestServer: Child | undefined;
 
   static async open(): Promise<Terminal> {
-    return new Terminal(await freePorts(documentedPorts.length));
+    return new Terminal(await reservePorts(documentedPorts.length));
   }
 
   private constructor(firstPort: number) {
@@ -78,7 +78,9 @@ export class Terminal {
     const isRing = command.startsWith('npm run cluster');
     const server = this.#spawn(`exec ${command}${isRing ? ' --port 7001' : ''}`);
     this.#latestServer = server;
-    await server.said(isRing ? /^ready: ring of[\s\S]* seeds /m : /ready to accept connections/i);
+    await server.waitForOutput(
+      isRing ? /^ready: ring of[\s\S]* seeds /m : /ready to accept connections/i,
+    );
     return server.stdout;
   }
 
@@ -88,7 +90,7 @@ export class Terminal {
     const pid = ring?.stdout.match(/^ +n1 +pid (\d+)/m)?.[1];
     if (ring === undefined || pid === undefined) throw new Error('no ring is running');
     process.kill(Number(pid), 'SIGKILL');
-    await ring.said(/^n1 .*SIGKILL/m);
+    await ring.waitForOutput(/^n1 .*SIGKILL/m);
     return '';
   }
 

@@ -4,18 +4,18 @@ import { createContextCodec } from '../../lib/model/causal/context.ts';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
 import { ProtocolError, type Request, RequestReader } from '../../lib/redis/resp/resp-reader.ts';
 import { encodeRequest } from '../support/raw-client.ts';
-import { hashes, many, ringKey, vectors } from './samples.ts';
-import { type Streamed, sealed, streamOf, type Target } from './target.ts';
+import { generateArray, hashes, ringKey, vectors } from './samples.ts';
+import { type DecodedStream, type FuzzTarget, streamTarget, tamperProofTarget } from './target.ts';
 
-const bulkBytesMax = 1024 * 1024;
+const maxBulkBytes = 1024 * 1024;
 
-function readRequests(pieces: readonly Buffer[]): Streamed {
-  const reader = new RequestReader(bulkBytesMax);
+function readRequests(pieces: readonly Buffer[]): DecodedStream {
+  const reader = new RequestReader(maxBulkBytes);
   const requests: Request[] = [];
   for (const piece of pieces) {
     reader.push(piece);
     for (let next = reader.next(); next !== undefined; next = reader.next()) {
-      if (next instanceof ProtocolError) return { items: requests, fault: next.text };
+      if (next instanceof ProtocolError) return { items: requests, error: next.text };
       requests.push(next);
     }
     reader.retain();
@@ -23,7 +23,7 @@ function readRequests(pieces: readonly Buffer[]): Streamed {
   return { items: requests };
 }
 
-const tiny = (count: number): Buffer => encodeRequest(...many(count, () => 'a'));
+const tiny = (count: number): Buffer => encodeRequest(...generateArray(count, () => 'a'));
 
 const inlines = [
   'SET key value\r\n',
@@ -34,8 +34,8 @@ const inlines = [
 const contexts = createContextCodec(ringKey, hashes);
 const key = Buffer.from('cart:7');
 
-export const clientTargets: readonly Target[] = [
-  streamOf(
+export const clientTargets: readonly FuzzTarget[] = [
+  streamTarget(
     'requests',
     [
       ...inlines.map((text) => Buffer.from(text)),
@@ -53,7 +53,7 @@ export const clientTargets: readonly Target[] = [
     read: splitInline,
     sized: (count) => Buffer.from('a "b" '.repeat(count)),
   },
-  sealed(
+  tamperProofTarget(
     'context',
     vectors.map((vv) => Buffer.from(contexts.seal(0, key, vv))),
     (text) => contexts.open(text),

@@ -23,11 +23,11 @@ import {
   type StoredRecord,
 } from '../../lib/storage/records/stored-record.ts';
 import { memberId } from '../model/ring/arbitraries.ts';
-import { hashes, many, placeOf, records, ringKey } from './samples.ts';
-import { codec, sealed, type Target } from './target.ts';
+import { generateArray, hashes, records, ringKey, sampleRecordKey } from './samples.ts';
+import { codecTarget, type FuzzTarget, tamperProofTarget } from './target.ts';
 
 const { crc32 } = hashes;
-const { storageKey } = placeOf(1);
+const { storageKey } = sampleRecordKey(1);
 const nodeId = Buffer.from(memberId(0), 'hex');
 const keyErrors = [StoreError];
 
@@ -35,54 +35,54 @@ const stored = records.map(
   (record, index): StoredRecord => ({
     state: 'live',
     dueAtMs: 0,
-    localActors: { epoch: 5, actors: many(index % 3, (actor) => actor + 1) },
+    localActors: { epoch: 5, actors: generateArray(index % 3, (actor) => actor + 1) },
     record,
   }),
 );
 
 const batch = { number: 9, first: 2, count: -3, low: 4, high: 5, ceiling: 6 };
 
-export const diskTargets: readonly Target[] = [
-  sealed(
+export const diskTargets: readonly FuzzTarget[] = [
+  tamperProofTarget(
     'record row',
     stored.map((one) => encodeRecordRow(storageKey, one, crc32)),
     (row) => (isRowIntact(storageKey, row, crc32) ? decodeRecordRow(row) : undefined),
     [StoreError],
   ),
-  sealed(
+  tamperProofTarget(
     'batch row',
     [0, 1, 40].map((count) => {
-      const counters = new Map(many(count, (index) => [index, index + 1]));
+      const counters = new Map(generateArray(count, (index) => [index, index + 1]));
       return encodeBatchRow(batchKey(9), { ...batch, counters }, crc32);
     }),
     (row) => decodeBatchRow(batchKey(9), row, crc32),
     [StoreError],
   ),
-  codec('data key', {
-    values: many(9, (index) => parseDataKey(placeOf(index).storageKey)),
+  codecTarget('data key', {
+    values: generateArray(9, (index) => parseDataKey(sampleRecordKey(index).storageKey)),
     write: (key) => dataKey(key, key.key, key.element),
     read: parseDataKey,
     errors: keyErrors,
   }),
-  codec('hint key', {
+  codecTarget('hint key', {
     values: [{ target: nodeId, dataKey: storageKey }],
     write: (key) => hintKey(key.target, key.dataKey),
     read: parseHintKey,
     errors: keyErrors,
   }),
-  codec('agenda key', {
+  codecTarget('agenda key', {
     values: [{ atMs: 2 ** 40, dataKey: storageKey }],
     write: (key) => cleanupIndexKey('expires', key.atMs, key.dataKey),
     read: parseCleanupIndexKey,
     errors: keyErrors,
   }),
-  codec('flush stamps', {
+  codecTarget('flush stamps', {
     values: [FlushTimestamps.none(16), new FlushTimestamps([1, 2 ** 52])],
     write: (stamps) => stamps.encode(),
     read: FlushTimestamps.decode,
-    sized: (count) => new FlushTimestamps(many(count, (index) => index)),
+    sized: (count) => new FlushTimestamps(generateArray(count, (index) => index)),
   }),
-  codec('identity', {
+  codecTarget('identity', {
     values: ['', 'carts'].map((clusterName) => ({
       ...{ nodeId, ringKey, clusterName },
       ...{ partitions: 1024, databases: 16, n: 3 },

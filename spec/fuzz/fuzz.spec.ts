@@ -3,46 +3,47 @@
  * as time allows. Deliberately broken decoders verify that each check detects violations.
  */
 import { expect } from 'chai';
-import { judgeNode } from './node.ts';
-import { codec, streamOf, type Target } from './target.ts';
+import { fuzzNode } from './node.ts';
+import { codecTarget, type FuzzTarget, streamTarget } from './target.ts';
 import { targets } from './targets.ts';
-import { type Failure, judge } from './verdict.ts';
+import { checkDecoder, type FuzzFailure } from './verdict.ts';
 
-const inputsEach = 100;
+const inputsPerTarget = 100;
 const nodesCount = 5;
 
-function expectNone(name: string, failure: Failure | undefined): void {
+function expectNoFailure(name: string, failure: FuzzFailure | undefined): void {
   const repeat = `npm run fuzz -- --only '${name}' --seed ${failure?.seed}`;
-  expect(failure?.fault, `${failure?.input.toString('hex')}\n${repeat}\n`).to.equal(undefined);
+  expect(failure?.reason, `${failure?.input.toString('hex')}\n${repeat}\n`).to.equal(undefined);
 }
 
 describe('decoders of untrusted input', () => {
   for (const target of targets) {
     it(`decodes or cleanly rejects mutated input: ${target.name}`, () => {
       for (const input of target.corpus) target.read(input);
-      for (let seed = 1; seed <= inputsEach; seed += 1) {
-        expectNone(target.name, judge(target, seed));
+      for (let seed = 1; seed <= inputsPerTarget; seed += 1) {
+        expectNoFailure(target.name, checkDecoder(target, seed));
       }
     });
   }
 
   it('handles or cleanly rejects mutated peer requests on a running node', async () => {
-    for (let seed = 1; seed <= nodesCount; seed += 1) expectNone('a node', await judgeNode(seed));
+    for (let seed = 1; seed <= nodesCount; seed += 1)
+      expectNoFailure('a node', await fuzzNode(seed));
   });
 
   const values = [[1, 2, 3]];
   const write = (list: readonly number[]): Buffer => Buffer.from([list.length, ...list]);
-  const planted: readonly (readonly [fault: string, target: Target])[] = [
+  const brokenDecoders: readonly (readonly [fault: string, target: FuzzTarget])[] = [
     [
       'throws RangeError',
-      codec('unchecked', {
+      codecTarget('unchecked', {
         ...{ values, write },
         read: (bytes) => [...bytes.subarray(1, 1 + bytes.readUInt8(0))],
       }),
     ],
     [
       'allocates more',
-      codec('trusting', {
+      codecTarget('trusting', {
         ...{ values, write },
         read(bytes) {
           Buffer.alloc(1000 * (bytes[0] ?? 0));
@@ -52,27 +53,27 @@ describe('decoders of untrusted input', () => {
     ],
     [
       'changes a value in a round trip',
-      codec('forgetful', { values, write: () => Buffer.of(0), read: (bytes) => [...bytes] }),
+      codecTarget('forgetful', { values, write: () => Buffer.of(0), read: (bytes) => [...bytes] }),
     ],
     [
       'accepts a non-canonical encoding',
-      codec('lenient', {
+      codecTarget('lenient', {
         ...{ values, write, canonical: true },
         read: (bytes) => [...bytes.subarray(1)],
       }),
     ],
     [
       'decodes differently',
-      streamOf('hasty', values.map(write), (pieces) => ({ items: pieces }), Buffer.alloc),
+      streamTarget('hasty', values.map(write), (pieces) => ({ items: pieces }), Buffer.alloc),
     ],
   ];
-  for (const [fault, target] of planted) {
-    it(`detects a decoder that ${fault}: ${target.name}`, () => {
+  for (const [reason, target] of brokenDecoders) {
+    it(`detects a decoder that ${reason}: ${target.name}`, () => {
       let found: string | undefined;
-      for (let seed = 1; found === undefined && seed <= inputsEach; seed += 1) {
-        found = judge(target, seed)?.fault;
+      for (let seed = 1; found === undefined && seed <= inputsPerTarget; seed += 1) {
+        found = checkDecoder(target, seed)?.reason;
       }
-      expect(found).to.match(new RegExp(`^${fault}`));
+      expect(found).to.match(new RegExp(`^${reason}`));
     });
   }
 });

@@ -2,38 +2,38 @@
  * Checks that decoding time is linear in the input size. The check depends on timing, so it is not
  * part of `npm test`.
  */
-import type { Target } from './target.ts';
+import type { FuzzTarget } from './target.ts';
 
 /** Small enough that `factor` times as many decoded items still fit in V8's young generation. */
-const partsCount = 400;
+const itemCount = 400;
 const factor = 8;
-const costMax = 2.5 * factor;
+const maxCost = 2.5 * factor;
 const runsCount = 25;
 /** Measurements are retried, because other processes add noise. */
-const triesMax = 5;
+const maxTries = 5;
 
-export interface Growth {
+export interface DecodeScaling {
   /** The ratio of decoding times when the input is `factor` times as large. */
   readonly cost: number;
   readonly isLinear: boolean;
 }
 
-export function growthOf({ read, sized }: Target): Growth | undefined {
+export function measureDecodeScaling({ read, sized }: FuzzTarget): DecodeScaling | undefined {
   if (sized === undefined) return undefined;
-  const [small, large] = [sized(partsCount), sized(partsCount * factor)];
+  const [small, large] = [sized(itemCount), sized(itemCount * factor)];
   let cost = Number.POSITIVE_INFINITY;
-  for (let left = triesMax; left > 0 && cost > costMax; left -= 1) {
+  for (let left = maxTries; left > 0 && cost > maxCost; left -= 1) {
     cost = Math.min(cost, fastestMs(() => read(large)) / fastestMs(() => read(small)));
   }
-  return { cost, isLinear: cost <= costMax };
+  return { cost, isLinear: cost <= maxCost };
 }
 
 function fastestMs(work: () => unknown): number {
   let fastest = Number.POSITIVE_INFINITY;
   for (let left = runsCount; left > 0; left -= 1) {
-    const beganMs = performance.now();
+    const startedAtMs = performance.now();
     work();
-    fastest = Math.min(fastest, performance.now() - beganMs);
+    fastest = Math.min(fastest, performance.now() - startedAtMs);
   }
   return fastest;
 }

@@ -1,7 +1,7 @@
 /** Generates fuzz inputs by applying a few mutations to valid samples. */
 import { ownedCopy } from '../../lib/base/bytes.ts';
 import type { SeededRandom } from '../sim/seeded-random.ts';
-import type { Target } from './target.ts';
+import type { FuzzTarget } from './target.ts';
 
 /** Replaces `removed` bytes at offset `at` with `inserted`. */
 interface Change {
@@ -12,9 +12,9 @@ interface Change {
 
 type Mutation = (bytes: Buffer, random: SeededRandom, corpus: readonly Buffer[]) => Change;
 
-const changesMax = 4;
-const noiseBytesMax = 64;
-const copiesMax = 40;
+const maxChanges = 4;
+const maxNoiseBytes = 64;
+const maxCopies = 40;
 
 const texts = ['-1', '00', '2147483647', '2147483648', '1e9', '9223372036854775808'];
 /** Boundary values for lengths and counts, as varints, fixed-width integers and decimal text. */
@@ -34,17 +34,17 @@ const mutations: readonly Mutation[] = [
   function setByte(bytes, random) {
     return { at: random.below(bytes.length), removed: 1, inserted: random.bytes(1) };
   },
-  function cutOff(bytes, random) {
+  function truncate(bytes, random) {
     return { at: random.below(bytes.length + 1), removed: bytes.length, inserted: Buffer.alloc(0) };
   },
-  function leaveOut(bytes, random) {
+  function deleteRange(bytes, random) {
     const at = random.below(bytes.length);
     return { at, removed: random.between(1, bytes.length - at), inserted: Buffer.alloc(0) };
   },
   function repeat(bytes, random) {
     const at = random.below(bytes.length);
     const block = bytes.subarray(at, at + random.between(1, Math.min(64, bytes.length - at)));
-    const copies = random.between(1, copiesMax);
+    const copies = random.between(1, maxCopies);
     return { at, removed: 0, inserted: Buffer.alloc(block.length * copies, block) };
   },
   function splice(bytes, random, corpus) {
@@ -60,29 +60,29 @@ const mutations: readonly Mutation[] = [
     return { at: random.below(bytes.length + 1), removed, inserted: random.pick(extremes) };
   },
   function addNoise(bytes, random) {
-    const inserted = random.bytes(random.below(noiseBytesMax));
+    const inserted = random.bytes(random.below(maxNoiseBytes));
     return { at: random.below(bytes.length + 1), removed: 0, inserted };
   },
 ];
 
 /** Returns a mutated sample from the corpus. The result depends only on the state of `random`. */
-export function inputOf({ corpus }: Target, random: SeededRandom): Buffer {
+export function generateFuzzInput({ corpus }: FuzzTarget, random: SeededRandom): Buffer {
   let bytes = random.pick(corpus);
-  for (let left = random.between(1, changesMax); left > 0; left -= 1) {
-    if (bytes.length === 0) return random.bytes(random.below(noiseBytesMax));
-    bytes = changed(bytes, random.pick(mutations)(bytes, random, corpus));
+  for (let left = random.between(1, maxChanges); left > 0; left -= 1) {
+    if (bytes.length === 0) return random.bytes(random.below(maxNoiseBytes));
+    bytes = applyByteChange(bytes, random.pick(mutations)(bytes, random, corpus));
   }
   return bytes;
 }
 
-export function changed(bytes: Buffer, { at, removed, inserted }: Change): Buffer {
+export function applyByteChange(bytes: Buffer, { at, removed, inserted }: Change): Buffer {
   return Buffer.concat([bytes.subarray(0, at), inserted, bytes.subarray(at + removed)]);
 }
 
 /**
  * Splits the input into separately allocated chunks of random size, as a socket would deliver it.
  */
-export function cut(bytes: Buffer, random: SeededRandom): readonly Buffer[] {
+export function splitIntoChunks(bytes: Buffer, random: SeededRandom): readonly Buffer[] {
   const longest = random.pick([1, 8, 64, 4096]);
   const pieces: Buffer[] = [];
   for (let at = 0; at < bytes.length; at += pieces.at(-1)?.length ?? 0) {

@@ -53,8 +53,15 @@ import {
 } from '../../lib/cluster/transport/handshake.ts';
 import { decodeLayout, encodeLayout } from '../../lib/model/ring/layout.ts';
 import { memberId } from '../model/ring/arbitraries.ts';
-import { facts, hashes, layoutOf, many, membersOf, ringKey } from './samples.ts';
-import { codec, sealed, type Target } from './target.ts';
+import {
+  generateArray,
+  hashes,
+  ringKey,
+  sampleLayout,
+  sampleMemberInfo,
+  sampleMembers,
+} from './samples.ts';
+import { codecTarget, type FuzzTarget, tamperProofTarget } from './target.ts';
 
 function party(index: number): HandshakeParty {
   const [nodeId, nonce] = [Buffer.alloc(20, index), Buffer.alloc(16, index)];
@@ -67,12 +74,12 @@ const hello = dialler.opening();
 const challenge = acceptor.receive(hello).send;
 const response = dialler.receive(challenge).send;
 
-function challenged(bytes: Buffer): HandshakeStep | undefined {
+function verifyChallenge(bytes: Buffer): HandshakeStep | undefined {
   const step = new DiallerHandshake(party(1)).receive(bytes);
   return step.kind === 'more' && step.send.length > 0 ? step : undefined;
 }
 
-function answered(bytes: Buffer): HandshakeStep | undefined {
+function verifyResponse(bytes: Buffer): HandshakeStep | undefined {
   const other = new AcceptorHandshake(party(2), () => 77);
   other.receive(hello);
   const step = other.receive(bytes);
@@ -80,21 +87,21 @@ function answered(bytes: Buffer): HandshakeStep | undefined {
 }
 
 function entryOf(index: number): MemberEntry {
-  const cloneNonces = many(index % 4, (twin) => twin + 1);
+  const cloneNonces = generateArray(index % 4, (twin) => twin + 1);
   return {
     id: memberId(index),
     incarnation: 2 ** 20,
     state: 'suspect',
-    info: facts,
+    info: sampleMemberInfo,
     nonce: 5,
     cloneNonces,
   };
 }
 
 function rumoursOf(count: number) {
-  return many(count, (index) => ({
+  return generateArray(count, (index) => ({
     entry: entryOf(index),
-    accusers: many(index % 4, memberId),
+    accusers: generateArray(index % 4, memberId),
   }));
 }
 
@@ -111,13 +118,13 @@ function encodeMessage(message: GossipMessage): Buffer {
 }
 
 function tableOf(members: number, partitions = 16): RingTable {
-  const layouts = [layoutOf(members, partitions, 7), layoutOf(1, partitions, 8)];
-  return { layouts, reading: 7, pending: [0, 3, 15], members: membersOf(members) };
+  const layouts = [sampleLayout(members, partitions, 7), sampleLayout(1, partitions, 8)];
+  return { layouts, reading: 7, pending: [0, 3, 15], members: sampleMembers(members) };
 }
 
 function proposalOf(members: number) {
-  const layout = layoutOf(members, 16, 7);
-  return { id: Buffer.alloc(8, 3), layout, members: membersOf(members) };
+  const layout = sampleLayout(members, 16, 7);
+  return { id: Buffer.alloc(8, 3), layout, members: sampleMembers(members) };
 }
 
 const ballot = { round: 3, node: memberId(1) };
@@ -126,7 +133,7 @@ const requests: readonly BallotRequest[] = [
   { kind: 'accept', version: 7, vote: { ballot, value: proposalOf(2) } },
   { kind: 'decided', version: 7, proposal: proposalOf(5) },
 ];
-const answers: readonly BallotReply[] = [
+const replies: readonly BallotReply[] = [
   { kind: 'yes', accepted: undefined },
   { kind: 'yes', accepted: { ballot, value: proposalOf(4) } },
   { kind: 'no', round: 300 },
@@ -139,25 +146,31 @@ const states: readonly BallotState[] = [
 ];
 
 const settings = { clusterName: 'carts', partitions: 16, databases: 16, n: 3 };
-const standing = { tag: Buffer.alloc(8, 9), listsYou: true, removedYou: false };
+const ringState = { tag: Buffer.alloc(8, 9), listsYou: true, removedYou: false };
 
-export const memberTargets: readonly Target[] = [
+export const memberTargets: readonly FuzzTarget[] = [
   {
     name: 'hello',
     corpus: [hello],
     errors: [],
     read: (bytes) => new AcceptorHandshake(party(2), () => 77).receive(bytes),
   },
-  sealed('challenge', [challenge], challenged),
-  sealed('response', [response], answered),
-  codec('introduction', {
-    values: [undefined, standing].map((ring) => ({
-      ...{ info: facts, bootstrap: true, ring, expectedMember: memberId(1), yourHost: 'here' },
+  tamperProofTarget('challenge', [challenge], verifyChallenge),
+  tamperProofTarget('response', [response], verifyResponse),
+  codecTarget('introduction', {
+    values: [undefined, ringState].map((ring) => ({
+      ...{
+        info: sampleMemberInfo,
+        bootstrap: true,
+        ring,
+        expectedMember: memberId(1),
+        yourHost: 'here',
+      },
     })),
     write: encodeIntroduction,
     read: decodeIntroduction,
   }),
-  codec('offer', {
+  codecTarget('offer', {
     values: [1, 4].map((count) => ({
       identity: { ...settings, nodeId: Buffer.alloc(20, 1), ringKey },
       ring: tableOf(count),
@@ -166,20 +179,26 @@ export const memberTargets: readonly Target[] = [
     read: decodeRingOffer,
     errors: [CodecError, IdentityError],
   }),
-  codec('join', {
+  codecTarget('join', {
     values: [true, false].map((supportsCollections) => ({
-      ...{ id: memberId(1), info: facts, settings, given: ['databases'], replace: 'a node' },
+      ...{
+        id: memberId(1),
+        info: sampleMemberInfo,
+        settings,
+        given: ['databases'],
+        replace: 'a node',
+      },
       supportsCollections,
     })),
     write: encodeJoinRequest,
     read: decodeJoinRequest,
   }),
-  codec('discovery request', {
+  codecTarget('discovery request', {
     values: [true, false].map((isProposal) => ({ isProposal, address: { host: '::1', port: 1 } })),
     write: encodeDiscoveryRequest,
     read: decodeDiscoveryRequest,
   }),
-  codec('discovery reply', {
+  codecTarget('discovery reply', {
     values: [true, false].map((flag) => ({
       isAvailable: flag,
       contacts: ['', 'ab'.repeat(20)].map((id) => ({
@@ -191,12 +210,12 @@ export const memberTargets: readonly Target[] = [
     write: encodeDiscoveryReply,
     read: decodeDiscoveryReply,
   }),
-  codec('entry of a member', {
-    values: many(4, entryOf),
+  codecTarget('entry of a member', {
+    values: generateArray(4, entryOf),
     write: encodeMemberEntry,
     read: decodeMemberEntry,
   }),
-  codec<GossipMessage>('gossip', {
+  codecTarget<GossipMessage>('gossip', {
     values: [
       newsOf(0),
       newsOf(5),
@@ -207,25 +226,29 @@ export const memberTargets: readonly Target[] = [
     read: decodeGossipMessage,
     sized: newsOf,
   }),
-  codec('request of a ballot', {
+  codecTarget('request of a ballot', {
     values: requests,
     write: encodeBallotRequest,
     read: decodeBallotRequest,
   }),
-  codec('answer in a ballot', {
-    values: answers,
+  codecTarget('answer in a ballot', {
+    values: replies,
     write: encodeBallotReply,
     read: decodeBallotReply,
   }),
-  codec('state of a ballot', { values: states, write: encodeBallotState, read: decodeBallotState }),
-  codec('layout', {
-    values: [layoutOf(1, 1), layoutOf(5), { ...layoutOf(3), removed: [memberId(9)] }],
+  codecTarget('state of a ballot', {
+    values: states,
+    write: encodeBallotState,
+    read: decodeBallotState,
+  }),
+  codecTarget('layout', {
+    values: [sampleLayout(1, 1), sampleLayout(5), { ...sampleLayout(3), removed: [memberId(9)] }],
     write: encodeLayout,
     read: decodeLayout,
     canonical: true,
-    sized: (count) => layoutOf(count, 16),
+    sized: (count) => sampleLayout(count, 16),
   }),
-  codec('ring', {
+  codecTarget('ring', {
     values: [tableOf(1), tableOf(5)],
     write: encodeRingTable,
     read: decodeRingTable,

@@ -8,11 +8,11 @@ import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { runWithCallbacks } from '../../lib/base/later.ts';
 import type { PeerRequestHandler } from '../../lib/cluster/transport/transport.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
-import { idOf, SmallWorld } from '../replication/coordinator/small-world.ts';
-import { stream } from '../sim/seeded-random.ts';
-import { inputOf } from './inputs.ts';
+import { nodeIdOf, ReplicationHarness } from '../replication/coordinator/small-world.ts';
+import { randomStream } from '../sim/seeded-random.ts';
+import { generateFuzzInput } from './inputs.ts';
 import { peerTargets } from './peer-targets.ts';
-import type { Failure } from './verdict.ts';
+import type { FuzzFailure } from './verdict.ts';
 
 /** Maps each request kind to the fuzz target that provides its corpus. */
 const bodies: readonly (readonly [kind: number, target: string])[] = [
@@ -26,7 +26,7 @@ const bodies: readonly (readonly [kind: number, target: string])[] = [
   [coordinatorKinds.randomKey, 'scan'],
   [coordinatorKinds.transfer, 'transfer'],
 ];
-const declared = [CodecError, RedisError, StoreError];
+const allowedErrors = [CodecError, RedisError, StoreError];
 
 export const requestsPerNode = 100;
 
@@ -34,31 +34,31 @@ export const requestsPerNode = 100;
  * Sends `requestsPerNode` requests generated from the seed to one node, and returns the first
  * failure.
  */
-export async function judgeNode(seed: number): Promise<Failure | undefined> {
-  const random = stream(seed, 'a node');
-  const world = await SmallWorld.of(seed, 'abc');
-  const { handlers, parts } = world.node('a');
+export async function fuzzNode(seed: number): Promise<FuzzFailure | undefined> {
+  const random = randomStream(seed, 'a node');
+  const harness = await ReplicationHarness.of(seed, 'abc');
+  const { handlers, deps } = harness.node('a');
   // Ignore flushes. A node trusts a far-future flush timestamp, which would hide all writes and
   // exhaust the clock.
-  parts.replica.observeFlush = () => undefined;
+  deps.replica.observeFlush = () => undefined;
   for (let left = requestsPerNode; left > 0; left -= 1) {
     const [kind, name] = random.pick(bodies);
-    const target = peerTargets.find((one) => one.name === name);
+    const target = peerTargets.find((candidate) => candidate.name === name);
     const handler = handlers.get(kind);
     if (target === undefined || handler === undefined)
       throw new Error(`no handler or fuzz target for request kind ${kind}`);
-    const input = inputOf(target, random);
-    const error = await world.time.run(errorOf(handler, Buffer.from(input)));
-    if (error !== undefined && !declared.some((one) => error instanceof one)) {
-      return { seed, fault: `crashes on a request of kind ${kind}: ${error}`, input };
+    const input = generateFuzzInput(target, random);
+    const error = await harness.time.run(errorOf(handler, Buffer.from(input)));
+    if (error !== undefined && !allowedErrors.some((candidate) => error instanceof candidate)) {
+      return { seed, reason: `crashes on a request of kind ${kind}: ${error}`, input };
     }
   }
-  await world.end();
+  await harness.end();
   return undefined;
 }
 
 function errorOf(handler: PeerRequestHandler, body: Buffer): Promise<unknown> {
-  const request = { from: idOf('b'), fromHost: 'b', body, ageMs: 0 };
+  const request = { from: nodeIdOf('b'), fromHost: 'b', body, ageMs: 0 };
   return new Promise((resolve) => {
     runWithCallbacks(
       () => handler(request),

@@ -89,24 +89,33 @@ import {
 } from '../../lib/replication/handoff/transfer-messages.ts';
 import { FlushTimestamps } from '../../lib/storage/records/flush-stamps.ts';
 import type { Replica } from '../../lib/storage/replica/replica.ts';
-import { clock, many, placeOf, recordOf, records, updates, vectorOf, vectors } from './samples.ts';
-import { codec, type Streamed, streamOf, type Target } from './target.ts';
+import {
+  clock,
+  generateArray,
+  records,
+  sampleRecord,
+  sampleRecordKey,
+  sampleVersionVector,
+  updates,
+  vectors,
+} from './samples.ts';
+import { codecTarget, type DecodedStream, type FuzzTarget, streamTarget } from './target.ts';
 
-const frameBytesMax = 1024 * 1024;
+const maxFrameBytes = 1024 * 1024;
 /** Errors allowed for messages that contain a storage key, which may also be corrupt. */
-const keyed = [CodecError, StoreError];
-const head = { recordKey: placeOf(7), layout: 3, flushStamp: 77 };
+const keyedMessageErrors = [CodecError, StoreError];
+const header = { recordKey: sampleRecordKey(7), layout: 3, flushStamp: 77 };
 const hash = { low: -5, high: 2 ** 30 };
 
-function readFrames(pieces: readonly Buffer[]): Streamed {
-  const reader = new FrameReader(frameBytesMax);
+function readFrames(pieces: readonly Buffer[]): DecodedStream {
+  const reader = new FrameReader(maxFrameBytes);
   const frames: Frame[] = [];
   for (const piece of pieces) {
     reader.push(piece);
     for (let frame = reader.next(); frame !== undefined; frame = reader.next()) frames.push(frame);
     if (reader.error !== undefined) break;
   }
-  return { items: frames, fault: reader.error };
+  return { items: frames, error: reader.error };
 }
 
 function framesOf(count: number, bodyBytes = 1): Buffer {
@@ -118,11 +127,17 @@ function framesOf(count: number, bodyBytes = 1): Buffer {
 const forwarded: readonly ForwardedWrite[] = [
   ...updates.map((update) => ({ op: 'update', update, context: vectors[1] }) as const),
   { op: 'update', update: { kind: 'delete' }, context: undefined },
-  { op: 'put', request: { context: vectorOf(2), value: Buffer.from('v'), expireAtMs: 9, w: 2 } },
-  { op: 'put', request: { context: vectorOf(1), value: undefined, expireAtMs: 0, w: 2 } },
+  {
+    op: 'put',
+    request: { context: sampleVersionVector(2), value: Buffer.from('v'), expireAtMs: 9, w: 2 },
+  },
+  {
+    op: 'put',
+    request: { context: sampleVersionVector(1), value: undefined, expireAtMs: 0, w: 2 },
+  },
 ];
 
-const answers: readonly ReadResponse[] = [
+const readReplies: readonly ReadResponse[] = [
   { kind: 'nothing' },
   { kind: 'same' },
   { kind: 'version', version: Buffer.from('version') },
@@ -141,7 +156,7 @@ function batchOf(commands: number) {
   return {
     ...{ db: 1, r: 2, w: undefined },
     watched: [{ db: 0, key: Buffer.from('key'), version: 'version' }],
-    commands: many(commands, () => [Buffer.from('GET'), Buffer.from('a')]),
+    commands: generateArray(commands, () => [Buffer.from('GET'), Buffer.from('a')]),
     mayStop: commands > 1,
     isCounted: commands > 0,
     rules: commands > 1 ? 'on ~a -@all +get' : undefined,
@@ -149,22 +164,32 @@ function batchOf(commands: number) {
 }
 
 function hashedOf(count: number, each: number) {
-  return many(count, (at) => ({ at, hashes: many(each, () => hash) }));
+  return generateArray(count, (at) => ({ at, hashes: generateArray(each, () => hash) }));
 }
 
 function offerOf(count: number): readonly RecordSummary[] {
   const marks = { isFresh: true, isDead: false, isCorrupt: false };
-  return many(count, (index) => ({ ...hash, ...marks, recordKey: placeOf(index) }));
+  return generateArray(count, (index) => ({
+    ...hash,
+    ...marks,
+    recordKey: sampleRecordKey(index),
+  }));
 }
 
 function pageOf(count: number) {
-  const rows = many(count, (index) => ({ recordKey: placeOf(index), record: recordOf(1) }));
-  return { flushStamps: [0, 5], next: placeOf(1).storageKey, records: rows };
+  const rows = generateArray(count, (index) => ({
+    recordKey: sampleRecordKey(index),
+    record: sampleRecord(1),
+  }));
+  return { flushStamps: [0, 5], next: sampleRecordKey(1).storageKey, records: rows };
 }
 
 function scannedOf(count: number) {
-  const facts = { position: 2 ** 40, order: 5, stamp: 6, visible: true };
-  return { next: 7, entries: many(count, (index) => ({ ...facts, key: Buffer.from(`${index}`) })) };
+  const fields = { position: 2 ** 40, order: 5, stamp: 6, visible: true };
+  return {
+    next: 7,
+    entries: generateArray(count, (index) => ({ ...fields, key: Buffer.from(`${index}`) })),
+  };
 }
 
 /** A stub replica, so that decoding a ping has no side effects. */
@@ -193,88 +218,88 @@ const pings = new Pings(replica as unknown as Replica, new RingClock(clock), {
 });
 
 function comparisonsOf(count: number): readonly DigestComparison[] {
-  return many(count, (index) => ({
+  return generateArray(count, (index) => ({
     layout: index,
-    recordKey: placeOf(index),
+    recordKey: sampleRecordKey(index),
     version: Buffer.from('version'),
   }));
 }
 
 /** The record bytes can be arbitrary, because the request decoder does not parse them. */
 function replicateRequest(): ReplicateRequest {
-  return { ...head, flags: 1, bytes: Buffer.from('a record') };
+  return { ...header, flags: 1, bytes: Buffer.from('a record') };
 }
 
-function bundleOf(requests: readonly ReplicateRequest[]): Buffer {
+function encodeReplicateBatch(requests: readonly ReplicateRequest[]): Buffer {
   const body = new ByteWriter(100);
   for (const request of requests)
     writeReplicateRequest(body, request, request.flags, request.bytes);
   return body.finish();
 }
 
-export const peerTargets: readonly Target[] = [
+export const peerTargets: readonly FuzzTarget[] = [
   {
     name: 'ping',
     corpus: [pings.body()],
     errors: [CodecError],
     read: (bytes) => pings.receive(1, bytes, 0),
   },
-  streamOf('frames', [framesOf(0), framesOf(40), framesOf(2, 2500)], readFrames, framesOf),
-  codec('record', {
-    values: [...records, recordOf(20)],
-    write: (record) => written(recordBytes(record), (to) => writeRecord(to, 0, record)),
+  streamTarget('frames', [framesOf(0), framesOf(40), framesOf(2, 2500)], readFrames, framesOf),
+  codecTarget('record', {
+    values: [...records, sampleRecord(20)],
+    write: (record) => encodeWith(recordBytes(record), (to) => writeRecord(to, 0, record)),
     read: (bytes) => decodeRecord(bytes),
     canonical: true,
-    sized: recordOf,
+    sized: sampleRecord,
   }),
-  codec('update', {
+  codecTarget('update', {
     values: updates,
-    write: (update) => written(updateBytes(update), (to) => writeUpdate(to, 0, update)),
+    write: (update) => encodeWith(updateBytes(update), (to) => writeUpdate(to, 0, update)),
     read: (bytes) => decodeUpdate(bytes),
     canonical: true,
   }),
-  codec('reply', {
+  codecTarget('reply', {
     values: replies,
     write: encodeReply,
     read: decodeReply,
-    sized: (count) => many(count, () => []),
+    sized: (count) => generateArray(count, () => []),
   }),
-  codec('replicate', {
-    values: records.map((record) => ({ ...head, flags: 3, record })),
-    write: (said) => encodeReplicate(said, said.flags, said.record),
+  codecTarget('replicate', {
+    values: records.map((record) => ({ ...header, flags: 3, record })),
+    write: (message) => encodeReplicate(message, message.flags, message.record),
     read: (body) => {
-      const { bytes, ...said } = decodeReplicate(body);
-      return { ...said, record: decodeRecord(bytes) };
+      const { bytes, ...message } = decodeReplicate(body);
+      return { ...message, record: decodeRecord(bytes) };
     },
-    errors: keyed,
+    errors: keyedMessageErrors,
   }),
-  codec('replicateAll', {
-    values: [[], many(2, replicateRequest)],
-    write: bundleOf,
+  codecTarget('replicateAll', {
+    values: [[], generateArray(2, replicateRequest)],
+    write: encodeReplicateBatch,
     read: decodeReplicateAll,
-    sized: (count) => many(count, replicateRequest),
-    errors: keyed,
+    sized: (count) => generateArray(count, replicateRequest),
+    errors: keyedMessageErrors,
   }),
-  codec('replicated', {
+  codecTarget('replicated', {
     values: [undefined, ...records],
     write: encodeReplicateResponse,
     read: decodeReplicateResponse,
   }),
-  codec('hint', {
-    values: records.map((record) => ({ ...head, target: Buffer.alloc(20, 3), record })),
-    write: (said) => encodeHint(said, said.target, said.record),
+  codecTarget('hint', {
+    values: records.map((record) => ({ ...header, target: Buffer.alloc(20, 3), record })),
+    write: (message) => encodeHint(message, message.target, message.record),
     read: decodeHint,
-    errors: keyed,
+    errors: keyedMessageErrors,
   }),
-  codec('read', {
+  codecTarget('read', {
     values: (['record', 'compare'] as const).map((mode) => ({
-      ...{ ...head, mode, version: Buffer.from('version') },
+      ...{ ...header, mode, version: Buffer.from('version') },
     })),
-    write: (said) => encodeReadRequest(said, said.mode, said.version),
+    write: (message) => encodeReadRequest(message, message.mode, message.version),
     read: decodeReadRequest,
-    errors: keyed,
+    errors: keyedMessageErrors,
   }),
-  codec('compare', {
+  codecTarget('compare', {
     values: [comparisonsOf(0), comparisonsOf(3)],
     write: (all) => {
       const body = new ByteWriter(100);
@@ -283,92 +308,101 @@ export const peerTargets: readonly Target[] = [
       return body.finish();
     },
     read: decodeComparisons,
-    errors: keyed,
+    errors: keyedMessageErrors,
     sized: comparisonsOf,
   }),
-  codec('answer to read', { values: answers, write: encodeReadResponse, read: decodeReadResponse }),
-  codec('forward', {
-    values: forwarded.map((write) => ({
-      ...{ ...head, options: { timeoutMs: 450, w: 2, r: 3 }, write },
-    })),
-    write: (said) => encodeForward(said, said.options, said.write),
-    read: decodeForward,
-    errors: keyed,
+  codecTarget('answer to read', {
+    values: readReplies,
+    write: encodeReadResponse,
+    read: decodeReadResponse,
   }),
-  codec('result of an update', {
+  codecTarget('forward', {
+    values: forwarded.map((write) => ({
+      ...{ ...header, options: { timeoutMs: 450, w: 2, r: 3 }, write },
+    })),
+    write: (message) => encodeForward(message, message.options, message.write),
+    read: decodeForward,
+    errors: keyedMessageErrors,
+  }),
+  codecTarget('result of an update', {
     values: [undefined, { expireAtMs: 5, bytes: Buffer.from('value') }].map(
       (before): UpdateResult => ({
-        ...{ applied: true, before, after: before, vv: vectorOf(2) },
+        ...{ applied: true, before, after: before, vv: sampleVersionVector(2) },
       }),
     ),
     write: encodeUpdateResult,
     read: decodeUpdateResult,
   }),
-  codec('version vector', {
+  codecTarget('version vector', {
     values: vectors,
     write: encodeVersionVector,
     read: decodeVersionVector,
-    sized: vectorOf,
+    sized: sampleVersionVector,
   }),
-  codec<ReturnType<typeof decodeBatch>>('batch', {
+  codecTarget<ReturnType<typeof decodeBatch>>('batch', {
     values: [batchOf(1), batchOf(20), { ...batchOf(2), reportsReads: true }],
     write: encodeBatch,
     read: decodeBatch,
     errors: [RedisError],
     sized: batchOf,
   }),
-  codec('flush', {
+  codecTarget('flush', {
     values: [{ stamp: 77, dbs: [0, 15] }],
     write: encodeFlush,
     read: decodeFlush,
-    sized: (count) => ({ stamp: 77, dbs: many(count, () => 1) }),
+    sized: (count) => ({ stamp: 77, dbs: generateArray(count, () => 1) }),
   }),
-  codec('scan', {
+  codecTarget('scan', {
     values: [undefined, SlotSet.of([{ start: 5, end: 900 }])].map((slots) => ({
       ...{ db: 1, from: 2 ** 40, count: 10, ...(slots && { slots }) },
     })),
     write: encodeScan,
     read: decodeScan,
   }),
-  codec('page of a scan', {
+  codecTarget('page of a scan', {
     values: [scannedOf(0), scannedOf(9)],
     write: encodeScanPage,
     read: decodeScanPage,
     sized: scannedOf,
   }),
-  codec('transfer', {
+  codecTarget('transfer', {
     values: [
       { version: 1, slots: { from: 4, to: 6 }, resumeAfter: undefined, hashes: [hash, hash] },
-      { version: 1, slots: { from: 0, to: 16384 }, resumeAfter: placeOf(1).storageKey, hashes: [] },
+      {
+        version: 1,
+        slots: { from: 0, to: 16384 },
+        resumeAfter: sampleRecordKey(1).storageKey,
+        hashes: [],
+      },
     ],
     write: encodeTransferRequest,
     read: decodeTransferRequest,
-    errors: keyed,
+    errors: keyedMessageErrors,
   }),
-  codec('page of a transfer', {
+  codecTarget('page of a transfer', {
     values: [pageOf(0), pageOf(9)],
     write: encodeTransferPage,
     read: decodeTransferPage,
-    errors: keyed,
+    errors: keyedMessageErrors,
     sized: pageOf,
   }),
-  codec('hashes', {
+  codecTarget('hashes', {
     values: [1, 64].map((count) => ({ version: 3, items: hashedOf(count, 16) })),
     write: encodeTreeHashRequest,
     read: (bytes) => decodeTreeHashRequest(bytes, 16, 64),
   }),
-  codec('differing hashes', {
+  codecTarget('differing hashes', {
     values: [hashedOf(2, 16)],
     write: encodeDifferingPartitions,
     read: (bytes) => decodeDifferingPartitions(bytes, 16),
     sized: (count) => hashedOf(count, 16),
   }),
-  codec<{ version: number; leaves: readonly number[] }>('leaves', {
+  codecTarget<{ version: number; leaves: readonly number[] }>('leaves', {
     values: [{ version: 3, leaves: [5, 70_000] }],
     write: ({ version, leaves }) => encodeLeafRequest(version, leaves),
     read: (bytes) => decodeLeafRequest(bytes, 32),
   }),
-  codec('records of leaves', {
+  codecTarget('records of leaves', {
     values: [[], [offerOf(0), offerOf(3)], [offerOf(20), undefined, offerOf(1)]],
     write: (offers) => {
       const writer = new ByteWriter(64);
@@ -379,44 +413,46 @@ export const peerTargets: readonly Target[] = [
       return writer.finish();
     },
     read: decodeLeafSummaries,
-    errors: keyed,
+    errors: keyedMessageErrors,
     sized: (count) => [offerOf(count)],
   }),
-  codec('the request for a part of a leaf', {
-    values: [{ version: 3, from: placeOf(1).storageKey, to: placeOf(2).storageKey, hash }],
+  codecTarget('the request for a part of a leaf', {
+    values: [
+      { version: 3, from: sampleRecordKey(1).storageKey, to: sampleRecordKey(2).storageKey, hash },
+    ],
     write: encodeLeafSegmentRequest,
     read: decodeLeafSegmentRequest,
   }),
-  codec<{ end: Buffer; summary: readonly RecordSummary[] } | undefined>('a part of a leaf', {
-    values: [undefined, { end: placeOf(1).storageKey, summary: offerOf(3) }],
+  codecTarget<{ end: Buffer; summary: readonly RecordSummary[] } | undefined>('a part of a leaf', {
+    values: [undefined, { end: sampleRecordKey(1).storageKey, summary: offerOf(3) }],
     write: (part) => (part === undefined ? emptyBytes : encodeLeafSegment(part.end, part.summary)),
     read: decodeLeafSegment,
-    errors: keyed,
-    sized: (count) => ({ end: placeOf(1).storageKey, summary: offerOf(count) }),
+    errors: keyedMessageErrors,
+    sized: (count) => ({ end: sampleRecordKey(1).storageKey, summary: offerOf(count) }),
   }),
-  codec('records to forget', {
+  codecTarget('records to forget', {
     values: purgeActions.map((action, index) => ({
       version: 3,
-      entries: many(index * 9, (at) => ({
-        ...{ ...hash, action, recordKey: placeOf(at) },
+      entries: generateArray(index * 9, (at) => ({
+        ...{ ...hash, action, recordKey: sampleRecordKey(at) },
         seen: action === 'leave' ? [{ actor: at, stamp: 7 }] : undefined,
       })),
     })),
     write: ({ version, entries }) => encodePurgeEntries(version, entries),
     read: decodePurgeEntries,
-    errors: keyed,
+    errors: keyedMessageErrors,
   }),
-  codec('leaves to give up', {
+  codecTarget('leaves to give up', {
     values: [0, 1, 9].map((count) => ({
       version: 3,
-      entries: many(count, (at) => ({ ...hash, leaf: at * 20_000 })),
+      entries: generateArray(count, (at) => ({ ...hash, leaf: at * 20_000 })),
     })),
     write: ({ version, entries }) => encodeLeafHashes(version, entries),
     read: decodeLeafHashes,
   }),
 ];
 
-function written(length: number, write: (target: Buffer) => void): Buffer {
+function encodeWith(length: number, write: (target: Buffer) => void): Buffer {
   const bytes = Buffer.alloc(length);
   write(bytes);
   return bytes;

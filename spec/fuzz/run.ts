@@ -9,27 +9,27 @@
  * The first failing input is printed with a command that reproduces it, and the exit code is 1.
  */
 
-import { parseOptions, refuse } from '../support/script-options.ts';
-import { type Growth, growthOf } from './growth.ts';
-import { judgeNode, requestsPerNode } from './node.ts';
+import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
+import { type DecodeScaling, measureDecodeScaling } from './growth.ts';
+import { fuzzNode, requestsPerNode } from './node.ts';
 import { targets } from './targets.ts';
-import { type Failure, judge } from './verdict.ts';
+import { checkDecoder, type FuzzFailure } from './verdict.ts';
 
 interface Row {
   readonly name: string;
   readonly inputsPerSeed: number;
-  judge(seed: number): Failure | undefined | Promise<Failure | undefined>;
-  growth?(): Growth | undefined;
+  check(seed: number): FuzzFailure | undefined | Promise<FuzzFailure | undefined>;
+  growth?(): DecodeScaling | undefined;
 }
 
 const rows: readonly Row[] = [
   ...targets.map((target) => ({
     name: target.name,
     inputsPerSeed: 1,
-    judge: (seed: number) => judge(target, seed),
-    growth: () => growthOf(target),
+    check: (seed: number) => checkDecoder(target, seed),
+    growth: () => measureDecodeScaling(target),
   })),
-  { name: 'a node', inputsPerSeed: requestsPerNode, judge: judgeNode },
+  { name: 'a node', inputsPerSeed: requestsPerNode, check: fuzzNode },
 ];
 
 const { values } = parseOptions(import.meta.url, {
@@ -40,25 +40,25 @@ const { values } = parseOptions(import.meta.url, {
 
 const chosen = rows.filter(({ name }) => values.only === undefined || name === values.only);
 if (chosen.length === 0) {
-  refuse(`--only takes one of: ${rows.map(({ name }) => name).join(', ')}`);
+  exitWithUsageError(`--only takes one of: ${rows.map(({ name }) => name).join(', ')}`);
 }
 let failed = 0;
-for (const row of chosen) if (!(await isSound(row))) failed += 1;
+for (const row of chosen) if (!(await runTarget(row))) failed += 1;
 console.log(`${chosen.length} targets, ${failed} failed`);
 process.exit(failed > 0 ? 1 : 0);
 
-async function isSound(row: Row): Promise<boolean> {
-  const beganMs = performance.now();
-  const untilMs = beganMs + Number(values.seconds) * 1000;
+async function runTarget(row: Row): Promise<boolean> {
+  const startedAtMs = performance.now();
+  const untilMs = startedAtMs + Number(values.seconds) * 1000;
   const first = Number(values.seed);
   let next = first;
-  let failure: Failure | undefined;
+  let failure: FuzzFailure | undefined;
   do {
-    failure = await row.judge(next);
+    failure = await row.check(next);
     next += 1;
   } while (failure === undefined && performance.now() < untilMs);
   const inputs = (next - first) * row.inputsPerSeed;
-  const rate = Math.round(inputs / ((performance.now() - beganMs) / 1000));
+  const rate = Math.round(inputs / ((performance.now() - startedAtMs) / 1000));
   const growth = row.growth?.();
   const times =
     growth === undefined ? '' : `, 8x the input takes ${growth.cost.toFixed(1)}x the time`;
@@ -68,7 +68,7 @@ async function isSound(row: Row): Promise<boolean> {
   return failure === undefined && growth?.isLinear !== false;
 }
 
-function printFailure({ name }: Row, { seed, fault, input }: Failure): void {
-  console.log(`  ${fault}\n  input: ${input.toString('hex')}`);
+function printFailure({ name }: Row, { seed, reason, input }: FuzzFailure): void {
+  console.log(`  ${reason}\n  input: ${input.toString('hex')}`);
   console.log(`  repeat: npm run fuzz -- --only '${name}' --seed ${seed}`);
 }

@@ -11,31 +11,31 @@ import type { Layout } from '../../lib/model/ring/layout.ts';
 import type { Update } from '../../lib/model/strings/update.ts';
 import { KeyLocator, type RecordKey } from '../../lib/storage/records/place.ts';
 import { anyRecord, anyVector } from '../model/causal/arbitraries.ts';
-import { alike, memberId } from '../model/ring/arbitraries.ts';
+import { identicalCandidates, memberId } from '../model/ring/arbitraries.ts';
 import { silentLog } from '../support/logs.ts';
 
 export const { clock, hashes } = createRealSystem(silentLog);
 export const ringKey = Buffer.alloc(32, 7);
 const locator = new KeyLocator(ringKey);
 
-export function placeOf(index: number): RecordKey {
+export function sampleRecordKey(index: number): RecordKey {
   return locator.locate(index % 3, Buffer.from(`cart:${index}`));
 }
 
-export function many<T>(count: number, make: (index: number) => T): T[] {
+export function generateArray<T>(count: number, make: (index: number) => T): T[] {
   return Array.from({ length: count }, (_, index) => make(index));
 }
 
 export const records: readonly Record[] = fc.sample(anyRecord, { seed: 1, numRuns: 12 });
 export const vectors: readonly VersionVector[] = fc.sample(anyVector, { seed: 1, numRuns: 6 });
 
-export function vectorOf(count: number): VersionVector {
-  return many(count, (index) => ({ actor: index, stamp: index + 1 }));
+export function sampleVersionVector(count: number): VersionVector {
+  return generateArray(count, (index) => ({ actor: index, stamp: index + 1 }));
 }
 
 /** Creates a record with `count` siblings, each from a different actor. */
-export function recordOf(count: number): Record {
-  const vv = vectorOf(count);
+export function sampleRecord(count: number): Record {
+  const vv = sampleVersionVector(count);
   const value = { kind: siblingKind.value, expireAtMs: 0, bytes: Buffer.from('x') };
   return { vv, siblings: vv.map((dot) => ({ dot, order: dot.stamp, ...value })) };
 }
@@ -54,7 +54,7 @@ export const updates: readonly Update[] = [
   { kind: 'delete' },
 ];
 
-export const facts: MemberInfo = {
+export const sampleMemberInfo: MemberInfo = {
   name: 'a node',
   host: '10.0.0.1',
   port: 6379,
@@ -63,13 +63,13 @@ export const facts: MemberInfo = {
   weight: 3,
 };
 
-export function layoutOf(members: number, partitions = 16, version = 1): Layout {
-  return { ...createInitialLayout(alike(members), partitions, 3), version };
+export function sampleLayout(members: number, partitions = 16, version = 1): Layout {
+  return { ...createInitialLayout(identicalCandidates(members), partitions, 3), version };
 }
 
 /** Creates members sorted by ID, as in a layout. */
-export function membersOf(count: number): readonly Member[] {
-  return many(count, (index) => ({ id: memberId(index), ...facts })).sort((a, b) =>
-    a.id < b.id ? -1 : 1,
+export function sampleMembers(count: number): readonly Member[] {
+  return generateArray(count, (index) => ({ id: memberId(index), ...sampleMemberInfo })).sort(
+    (a, b) => (a.id < b.id ? -1 : 1),
   );
 }

@@ -7,12 +7,12 @@ import { CodecError } from '../../lib/base/byte-reader.ts';
 type ErrorClass = abstract new (...args: never[]) => Error;
 
 /** The items decoded from a stream, and the error that ended it, if any. */
-export interface Streamed {
+export interface DecodedStream {
   readonly items: readonly unknown[];
-  readonly fault?: string | undefined;
+  readonly error?: string | undefined;
 }
 
-export interface Target {
+export interface FuzzTarget {
   readonly name: string;
   /** Valid inputs, produced by the real encoders. */
   readonly corpus: readonly Buffer[];
@@ -20,7 +20,7 @@ export interface Target {
   readonly errors: readonly ErrorClass[];
   read(bytes: Buffer): unknown;
   /** Decodes a stream from chunks. The result must equal that of `read`. */
-  readPieces?(pieces: readonly Buffer[]): Streamed;
+  readChunks?(chunks: readonly Buffer[]): DecodedStream;
   /** Encodes a value so that `read` returns an equal value. */
   write?(value: unknown): Buffer;
   /** True if `read` must accept only the exact encoding that `write` produces. */
@@ -40,7 +40,7 @@ export interface Codec<T> {
 }
 
 /** Creates a fuzz target from an encoder and its decoder. */
-export function codec<T>(name: string, row: Codec<T>): Target {
+export function codecTarget<T>(name: string, row: Codec<T>): FuzzTarget {
   const { values, write, read, sized, canonical = false, errors = [CodecError] } = row;
   return {
     name,
@@ -55,25 +55,25 @@ export function codec<T>(name: string, row: Codec<T>): Target {
 }
 
 /** Creates a fuzz target for a streaming decoder. */
-export function streamOf(
+export function streamTarget(
   name: string,
   corpus: readonly Buffer[],
-  readPieces: (pieces: readonly Buffer[]) => Streamed,
+  readChunks: (chunks: readonly Buffer[]) => DecodedStream,
   sized: (count: number) => Buffer,
-): Target {
-  return { name, corpus, errors: [], read: (bytes) => readPieces([bytes]), readPieces, sized };
+): FuzzTarget {
+  return { name, corpus, errors: [], read: (bytes) => readChunks([bytes]), readChunks, sized };
 }
 
 /**
  * Creates a fuzz target for data protected by a MAC or checksum. For any input outside the corpus,
  * `open` must throw or return `undefined`.
  */
-export function sealed(
+export function tamperProofTarget(
   name: string,
   corpus: readonly Buffer[],
   open: (bytes: Buffer) => unknown,
   errors: readonly ErrorClass[] = [],
-): Target {
+): FuzzTarget {
   const genuine = new Set(corpus.map((bytes) => bytes.toString('latin1')));
   const read = (bytes: Buffer): unknown => {
     const opened = open(bytes);

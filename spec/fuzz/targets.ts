@@ -6,9 +6,9 @@ import { clientTargets } from './client-targets.ts';
 import { diskTargets } from './disk-targets.ts';
 import { memberTargets } from './member-targets.ts';
 import { peerTargets } from './peer-targets.ts';
-import type { Target } from './target.ts';
+import type { FuzzTarget } from './target.ts';
 
-export const targets: readonly Target[] = [
+export const targets: readonly FuzzTarget[] = [
   ...clientTargets,
   ...peerTargets,
   ...memberTargets,

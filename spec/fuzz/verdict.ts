@@ -8,21 +8,21 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { getHeapStatistics } from 'node:v8';
-import { type SeededRandom, stream } from '../sim/seeded-random.ts';
-import { changed, cut, inputOf } from './inputs.ts';
-import type { Target } from './target.ts';
+import { randomStream, type SeededRandom } from '../sim/seeded-random.ts';
+import { applyByteChange, generateFuzzInput, splitIntoChunks } from './inputs.ts';
+import type { FuzzTarget } from './target.ts';
 
-export interface Failure {
+export interface FuzzFailure {
   readonly seed: number;
-  readonly fault: string;
+  readonly reason: string;
   /** The failing input, after best-effort shrinking. */
   readonly input: Buffer;
 }
 
 /** Fixed memory allowance, in addition to the allowance per input byte. */
-const freeBytes = 64 * 1024;
+const fixedAllowanceBytes = 64 * 1024;
 /** Buffer memory allowed per input byte. */
-const bytesPerByte = 2;
+const bufferBytesPerByte = 2;
 /**
  * Heap memory allowed per input byte. A buffer view takes about 100 bytes, and an empty inline
  * command allocates about 300.
@@ -32,46 +32,50 @@ const heapBytesPerByte = 400;
  * Measurements are repeated because V8 itself allocates occasionally, whereas a faulty decoder
  * exceeds the limit every time.
  */
-const measurementsMax = 5;
-const shrinkTriesMax = 2000;
+const maxMeasurements = 5;
+const maxShrinkTries = 2000;
 
 /**
  * Checks the input generated from `seed`. Returns the failure with a shrunk input, or undefined if
  * it passes.
  */
-export function judge(target: Target, seed: number): Failure | undefined {
-  const random = stream(seed, target.name);
-  const input = inputOf(target, random);
-  const fault = faultOf(target, input, seed);
-  if (fault === undefined) return undefined;
-  return { seed, fault, input: shrunk(input, (less) => faultOf(target, less, seed) === fault) };
+export function checkDecoder(target: FuzzTarget, seed: number): FuzzFailure | undefined {
+  const random = randomStream(seed, target.name);
+  const input = generateFuzzInput(target, random);
+  const reason = findViolation(target, input, seed);
+  if (reason === undefined) return undefined;
+  return {
+    seed,
+    reason,
+    input: shrink(input, (candidate) => findViolation(target, candidate, seed) === reason),
+  };
 }
 
-function faultOf(target: Target, input: Buffer, seed: number): string | undefined {
+function findViolation(target: FuzzTarget, input: Buffer, seed: number): string | undefined {
   let value: unknown;
   try {
     value = target.read(input);
   } catch (error) {
     const isDeclared = target.errors.some((declared) => error instanceof declared);
-    return isDeclared ? faultOfMemory(target, input) : `throws ${error}`;
+    return isDeclared ? checkAllocation(target, input) : `throws ${error}`;
   }
   try {
     return (
-      faultOfMemory(target, input) ??
-      faultOfWriting(target, input, value) ??
-      faultOfCuts(target, input, value, stream(seed, 'cuts'))
+      checkAllocation(target, input) ??
+      checkRoundTrip(target, input, value) ??
+      checkChunking(target, input, value, randomStream(seed, 'cuts'))
     );
   } catch (error) {
     return `accepts an input, then fails to re-encode or re-read it: ${error}`;
   }
 }
 
-function faultOfMemory(target: Target, input: Buffer): string | undefined {
-  const heapMax = heapBytesPerByte * input.length + freeBytes;
-  const buffersMax = bytesPerByte * input.length + freeBytes;
-  for (let left = measurementsMax; left > 0; left -= 1) {
+function checkAllocation(target: FuzzTarget, input: Buffer): string | undefined {
+  const maxHeap = heapBytesPerByte * input.length + fixedAllowanceBytes;
+  const maxBuffers = bufferBytesPerByte * input.length + fixedAllowanceBytes;
+  for (let left = maxMeasurements; left > 0; left -= 1) {
     const { heap, buffers } = allocatedBy(() => target.read(input));
-    if (heap <= heapMax && buffers <= buffersMax) return undefined;
+    if (heap <= maxHeap && buffers <= maxBuffers) return undefined;
   }
   return 'allocates more memory than its input size allows';
 }
@@ -94,8 +98,8 @@ function allocatedBy(work: () => unknown): { readonly heap: number; readonly buf
   };
 }
 
-function faultOfWriting(
-  { read, write, canonical }: Target,
+function checkRoundTrip(
+  { read, write, canonical }: FuzzTarget,
   input: Buffer,
   value: unknown,
 ): string | undefined {
@@ -105,42 +109,43 @@ function faultOfWriting(
   return isDeepStrictEqual(read(written), value) ? undefined : 'changes a value in a round trip';
 }
 
-function faultOfCuts(
-  { readPieces }: Target,
+function checkChunking(
+  { readChunks }: FuzzTarget,
   input: Buffer,
   value: unknown,
   random: SeededRandom,
 ): string | undefined {
-  if (readPieces === undefined) return undefined;
-  const found = readPieces(cut(input, random));
+  if (readChunks === undefined) return undefined;
+  const found = readChunks(splitIntoChunks(input, random));
   if (!isDeepStrictEqual(found, value))
     return 'decodes differently when the stream is split into chunks';
-  return Math.max(...found.items.map(keptBytes)) > bytesPerByte * input.length + freeBytes
+  return Math.max(...found.items.map(retainedBytes)) >
+    bufferBytesPerByte * input.length + fixedAllowanceBytes
     ? 'retains too much memory when the stream is split into chunks'
     : undefined;
 }
 
 /** Returns the total size of the backing buffers that `value` references. */
-function keptBytes(value: unknown): number {
-  const kept = new Set<ArrayBufferLike>();
+function retainedBytes(value: unknown): number {
+  const retained = new Set<ArrayBufferLike>();
   const visit = (part: unknown): void => {
-    if (part instanceof Uint8Array) kept.add(part.buffer);
+    if (part instanceof Uint8Array) retained.add(part.buffer);
     else if (typeof part === 'object' && part !== null) Object.values(part).forEach(visit);
   };
   visit(value);
-  return [...kept].reduce((sum, { byteLength }) => sum + byteLength, 0);
+  return [...retained].reduce((sum, { byteLength }) => sum + byteLength, 0);
 }
 
 /**
  * Shrinks the input by removing ranges, largest first, as long as it still fails in the same way.
  */
-function shrunk(input: Buffer, fails: (input: Buffer) => boolean): Buffer {
+function shrink(input: Buffer, fails: (input: Buffer) => boolean): Buffer {
   let small = input;
   let tries = 0;
   for (let removed = small.length >> 1; removed >= 1; removed >>= 1) {
-    for (let at = 0; at < small.length && tries < shrinkTriesMax; tries += 1) {
-      const less = changed(small, { at, removed, inserted: Buffer.alloc(0) });
-      if (fails(less)) small = less;
+    for (let at = 0; at < small.length && tries < maxShrinkTries; tries += 1) {
+      const candidate = applyByteChange(small, { at, removed, inserted: Buffer.alloc(0) });
+      if (fails(candidate)) small = candidate;
       else at += removed;
     }
   }

@@ -3,7 +3,7 @@
  * violation.
  */
 import { expect } from 'chai';
-import { judge, textOf } from './checker.ts';
+import { checkLinearizability, formatFinding } from './checker.ts';
 import type { Operation, Reply } from './history.ts';
 
 const clocks = { epochMs: 1_700_000_000_000, errorMs: 2, wallErrorMs: 2 };
@@ -37,8 +37,8 @@ function historyOf(rows: readonly Row[]): readonly Operation[] {
   });
 }
 
-function faultsIn(rows: readonly Row[]): readonly string[] {
-  return judge(historyOf(rows), clocks).findings.map(textOf);
+function findViolations(rows: readonly Row[]): readonly string[] {
+  return checkLinearizability(historyOf(rows), clocks).findings.map(formatFinding);
 }
 
 const good: Readonly<Record<string, readonly Row[]>> = {
@@ -157,19 +157,19 @@ const bad: Readonly<Record<string, readonly Row[]>> = {
 describe('linearizability checker', () => {
   for (const [name, rows] of Object.entries(good)) {
     it(`accepts ${name}`, () => {
-      expect(faultsIn(rows)).to.deep.equal([]);
+      expect(findViolations(rows)).to.deep.equal([]);
     });
   }
 
   for (const [name, rows] of Object.entries(bad)) {
     it(`detects ${name}`, () => {
-      expect(faultsIn(rows)).to.have.length(1);
+      expect(findViolations(rows)).to.have.length(1);
     });
   }
 
   it('prints the history around a violation and marks the conflicting operations', () => {
     const noise = Array.from({ length: 40 }, (_, at): Row => [4, at, at + 0.5, 'get k', null]);
-    const story: readonly Row[] = [
+    const history: readonly Row[] = [
       [1, 50, 51, 'set k 5', 'OK'],
       [2, 52, 53, 'get k', '5'],
       [1, 54, 55, 'set k 7', 'OK'],
@@ -180,8 +180,8 @@ describe('linearizability checker', () => {
       [2, 63, 68, 'incr k', 8],
       [3, 64, 65, 'exists k', 1],
     ];
-    const [fault = ''] = faultsIn([...noise, ...story, [1, 70, 71, 'get k', '9']]);
-    expect(fault.split('\n')).to.deep.equal([
+    const [violation = ''] = findViolations([...noise, ...history, [1, 70, 71, 'get k', '9']]);
+    expect(violation.split('\n')).to.deep.equal([
       'k: no sequential order explains all replies',
       '  before: nothing',
       '       from        to  (ms)',

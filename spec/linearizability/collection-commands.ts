@@ -5,12 +5,12 @@
 import {
   type CommandModel,
   type CommandTable,
-  type Expected,
+  type ExpectedReply,
   errors,
   firstTwoKeys,
-  onKey,
+  singleKeyCommand,
 } from './command-model.ts';
-import type { Elements, Entry, Item, Turn } from './keyspace.ts';
+import type { Elements, Entry, Item, KeyspaceView } from './keyspace.ts';
 
 type Type = Elements['type'];
 
@@ -38,7 +38,7 @@ function itemsOf(entry: Entry | undefined, type: Type): Item[] | undefined {
  * Stores the elements, deleting the key if there are none. An unchanged value is not written, so
  * that it does not trigger WATCH.
  */
-function keep(turn: Turn, key: string, type: Type, items: readonly Item[]): void {
+function storeItems(turn: KeyspaceView, key: string, type: Type, items: readonly Item[]): void {
   const entry = turn.find(key);
   const order = orders[type];
   const value = { type, items: order === undefined ? items : items.toSorted(order) };
@@ -48,94 +48,97 @@ function keep(turn: Turn, key: string, type: Type, items: readonly Item[]): void
 }
 
 /** Models a command that reads or modifies the elements of one key. */
-function on(type: Type, run: (items: Item[], args: readonly string[]) => Expected): CommandModel {
-  return onKey((turn, key, entry, args) => {
+function onCollection(
+  type: Type,
+  run: (items: Item[], args: readonly string[]) => ExpectedReply,
+): CommandModel {
+  return singleKeyCommand((turn, key, entry, args) => {
     const items = itemsOf(entry, type);
     if (items === undefined) return errors.wrongType;
     const reply = run(items, args);
-    keep(turn, key, type, items);
+    storeItems(turn, key, type, items);
     return reply;
   });
 }
 
 /** Models a command that moves an element from one key to another. */
-function between(
+function moveCommand(
   type: Type,
   take: (items: Item[], args: readonly string[]) => Item | undefined,
   add: (items: Item[], item: Item, args: readonly string[]) => void,
-  tell: (item: Item | undefined) => Expected,
+  toReply: (item: Item | undefined) => ExpectedReply,
 ): CommandModel {
   return {
     keys: firstTwoKeys,
     run: (turn, [source = '', target = '', ...args]) => {
       const from = itemsOf(turn.find(source), type);
       if (from === undefined) return errors.wrongType;
-      if (turn.find(source) === undefined) return tell(undefined);
+      if (turn.find(source) === undefined) return toReply(undefined);
       if (itemsOf(turn.find(target), type) === undefined) return errors.wrongType;
       const item = take(from, args);
-      if (item === undefined) return tell(undefined);
-      keep(turn, source, type, from);
+      if (item === undefined) return toReply(undefined);
+      storeItems(turn, source, type, from);
       const to = itemsOf(turn.find(target), type) ?? [];
       add(to, item, args);
-      keep(turn, target, type, to);
-      return tell(item);
+      storeItems(turn, target, type, to);
+      return toReply(item);
     },
   };
 }
 
-const placeOf = (items: readonly Item[], name: string | undefined): number =>
+const indexOfItem = (items: readonly Item[], name: string | undefined): number =>
   items.findIndex(([own]) => own === name);
 
-function heldBy(items: readonly Item[], name: string | undefined): string | null {
-  return items[placeOf(items, name)]?.[1] ?? null;
+function getValue(items: readonly Item[], name: string | undefined): string | null {
+  return items[indexOfItem(items, name)]?.[1] ?? null;
 }
 
 /** Inserts or updates an element. Returns true if it is new. */
 function put(items: Item[], name: string, value: string): boolean {
-  const at = placeOf(items, name);
+  const at = indexOfItem(items, name);
   if (at < 0) items.push([name, value]);
   else items[at] = [name, value];
   return at < 0;
 }
 
-function takeOut(items: Item[], name: string | undefined): Item | undefined {
-  const at = placeOf(items, name);
+function removeItem(items: Item[], name: string | undefined): Item | undefined {
+  const at = indexOfItem(items, name);
   return at < 0 ? undefined : items.splice(at, 1)[0];
 }
 
-const remove = (items: Item[], names: readonly string[]): Expected =>
-  names.filter((name) => takeOut(items, name) !== undefined).length;
-const count = (items: readonly Item[]): Expected => items.length;
-const has = (items: readonly Item[], [name]: readonly string[]): Expected =>
-  placeOf(items, name) < 0 ? 0 : 1;
+const remove = (items: Item[], names: readonly string[]): ExpectedReply =>
+  names.filter((name) => removeItem(items, name) !== undefined).length;
+const count = (items: readonly Item[]): ExpectedReply => items.length;
+const has = (items: readonly Item[], [name]: readonly string[]): ExpectedReply =>
+  indexOfItem(items, name) < 0 ? 0 : 1;
 
 function increment(items: Item[], by: string | undefined, name = ''): number {
-  const sum = Number(heldBy(items, name) ?? 0) + Number(by);
+  const sum = Number(getValue(items, name) ?? 0) + Number(by);
   put(items, name, String(sum));
   return sum;
 }
 
 const hashes: CommandTable = {
-  hset: on('hash', (items, [field = '', value = '']) => Number(put(items, field, value))),
-  hsetnx: on('hash', (items, [field = '', value = '']) =>
-    placeOf(items, field) < 0 ? Number(put(items, field, value)) : 0,
+  hset: onCollection('hash', (items, [field = '', value = '']) => Number(put(items, field, value))),
+  hsetnx: onCollection('hash', (items, [field = '', value = '']) =>
+    indexOfItem(items, field) < 0 ? Number(put(items, field, value)) : 0,
   ),
-  hget: on('hash', (items, [field]) => heldBy(items, field)),
-  hmget: on('hash', (items, fields) => fields.map((field) => heldBy(items, field))),
-  hdel: on('hash', remove),
-  hlen: on('hash', count),
-  hexists: on('hash', has),
-  hincrby: on('hash', (items, [field, by]) => increment(items, by, field)),
+  hget: onCollection('hash', (items, [field]) => getValue(items, field)),
+  hmget: onCollection('hash', (items, fields) => fields.map((field) => getValue(items, field))),
+  hdel: onCollection('hash', remove),
+  hlen: onCollection('hash', count),
+  hexists: onCollection('hash', has),
+  hincrby: onCollection('hash', (items, [field, by]) => increment(items, by, field)),
 };
 
 const sets: CommandTable = {
-  sadd: on('set', (items, names) => names.filter((name) => put(items, name, '')).length),
-  srem: on('set', remove),
-  scard: on('set', count),
-  sismember: on('set', has),
-  smove: between(
+  sadd: onCollection('set', (items, names) => names.filter((name) => put(items, name, '')).length),
+  srem: onCollection('set', remove),
+  scard: onCollection('set', count),
+  sismember: onCollection('set', has),
+  smove: moveCommand(
     'set',
-    (items, [name]) => takeOut(items, name),
+    (items, [name]) => removeItem(items, name),
     (items, [name = '']) => put(items, name, ''),
     (item) => (item === undefined ? 0 : 1),
   ),
@@ -144,7 +147,7 @@ const sets: CommandTable = {
 type End = 'left' | 'right';
 
 const endOf = (word: string | undefined): End => (word === 'left' ? 'left' : 'right');
-const takers = { left: (items: Item[]) => items.shift(), right: (items: Item[]) => items.pop() };
+const popFrom = { left: (items: Item[]) => items.shift(), right: (items: Item[]) => items.pop() };
 
 function push(items: Item[], end: End, values: readonly string[]): number {
   for (const value of values) items[end === 'left' ? 'unshift' : 'push']([value]);
@@ -152,33 +155,33 @@ function push(items: Item[], end: End, values: readonly string[]): number {
 }
 
 const lists: CommandTable = {
-  lpush: on('list', (items, values) => push(items, 'left', values)),
-  rpush: on('list', (items, values) => push(items, 'right', values)),
-  lpop: on('list', (items) => takers.left(items)?.[0] ?? null),
-  rpop: on('list', (items) => takers.right(items)?.[0] ?? null),
-  llen: on('list', count),
-  lindex: on('list', (items, [at]) => items.at(Number(at))?.[0] ?? null),
-  lrange: on('list', (items) => items.map(([value = '']) => value)),
-  lmove: between(
+  lpush: onCollection('list', (items, values) => push(items, 'left', values)),
+  rpush: onCollection('list', (items, values) => push(items, 'right', values)),
+  lpop: onCollection('list', (items) => popFrom.left(items)?.[0] ?? null),
+  rpop: onCollection('list', (items) => popFrom.right(items)?.[0] ?? null),
+  llen: onCollection('list', count),
+  lindex: onCollection('list', (items, [at]) => items.at(Number(at))?.[0] ?? null),
+  lrange: onCollection('list', (items) => items.map(([value = '']) => value)),
+  lmove: moveCommand(
     'list',
-    (items, [from]) => takers[endOf(from)](items),
+    (items, [from]) => popFrom[endOf(from)](items),
     (items, [value = ''], [, to]) => push(items, endOf(to), [value]),
     (item) => item?.[0] ?? null,
   ),
 };
 
 const zsets: CommandTable = {
-  zadd: on('zset', (items, [score = '', name = '']) => Number(put(items, name, score))),
-  zincrby: on('zset', (items, [by, name]) => String(increment(items, by, name))),
-  zrem: on('zset', remove),
-  zcard: on('zset', count),
-  zscore: on('zset', (items, [name]) => heldBy(items, name)),
-  zrank: on('zset', (items, [name]) => {
-    const at = placeOf(items, name);
+  zadd: onCollection('zset', (items, [score = '', name = '']) => Number(put(items, name, score))),
+  zincrby: onCollection('zset', (items, [by, name]) => String(increment(items, by, name))),
+  zrem: onCollection('zset', remove),
+  zcard: onCollection('zset', count),
+  zscore: onCollection('zset', (items, [name]) => getValue(items, name)),
+  zrank: onCollection('zset', (items, [name]) => {
+    const at = indexOfItem(items, name);
     return at < 0 ? null : at;
   }),
-  zrange: on('zset', (items) => items.map(([name = '']) => name)),
-  zpopmin: on('zset', (items) => items.shift()?.slice() ?? []),
+  zrange: onCollection('zset', (items) => items.map(([name = '']) => name)),
+  zpopmin: onCollection('zset', (items) => items.shift()?.slice() ?? []),
 };
 
 export const collectionCommands: CommandTable = { ...hashes, ...sets, ...lists, ...zsets };

@@ -1,21 +1,21 @@
 /** Types and helpers for the sequential models of Redis commands in `*-commands.ts`. */
 import type { Reply } from './history.ts';
-import type { Entry, Span, Turn } from './keyspace.ts';
+import type { Entry, KeyspaceView, TimeInterval } from './keyspace.ts';
 
 /** An expected numeric reply that is known only within bounds, such as a TTL. */
-export class Between {
-  readonly span: Span;
+export class ExpectedRange {
+  readonly span: TimeInterval;
 
-  constructor(span: Span) {
+  constructor(span: TimeInterval) {
     this.span = span;
   }
 }
 
-export type Expected = Reply | Between | readonly (Reply | Between)[];
+export type ExpectedReply = Reply | ExpectedRange | readonly (Reply | ExpectedRange)[];
 
 export interface CommandModel {
   readonly keys: (args: readonly string[]) => readonly string[];
-  readonly run: (turn: Turn, args: readonly string[]) => Expected;
+  readonly run: (turn: KeyspaceView, args: readonly string[]) => ExpectedReply;
   /**
    * Splits a multi-key command that is atomic only per key into single-key commands. Inside a
    * transaction, the command is atomic and is not split.
@@ -39,8 +39,13 @@ export const firstTwoKeys = (args: readonly string[]): readonly string[] => args
 export const everyKey = (args: readonly string[]): readonly string[] => args;
 
 /** Models a single-key command. `run` receives the key's current entry. */
-export function onKey(
-  run: (turn: Turn, key: string, entry: Entry | undefined, args: readonly string[]) => Expected,
+export function singleKeyCommand(
+  run: (
+    turn: KeyspaceView,
+    key: string,
+    entry: Entry | undefined,
+    args: readonly string[],
+  ) => ExpectedReply,
 ): CommandModel {
   return {
     keys: firstKey,
@@ -48,42 +53,52 @@ export function onKey(
   };
 }
 
-export interface TextEntry extends Entry {
+export interface StringEntry extends Entry {
   readonly value: string;
 }
 
-export function isText(entry: Entry | undefined): entry is TextEntry | undefined {
+export function isStringOrMissing(entry: Entry | undefined): entry is StringEntry | undefined {
   return entry === undefined || typeof entry.value === 'string';
 }
 
 /** Models a string command, which returns WRONGTYPE for keys of other types. */
-export function onText(
-  run: (turn: Turn, key: string, entry: TextEntry | undefined, args: readonly string[]) => Expected,
+export function stringCommand(
+  run: (
+    turn: KeyspaceView,
+    key: string,
+    entry: StringEntry | undefined,
+    args: readonly string[],
+  ) => ExpectedReply,
 ): CommandModel {
-  return onKey((turn, key, entry, args) =>
-    isText(entry) ? run(turn, key, entry, args) : errors.wrongType,
+  return singleKeyCommand((turn, key, entry, args) =>
+    isStringOrMissing(entry) ? run(turn, key, entry, args) : errors.wrongType,
   );
 }
 
-const waysToExpire: Readonly<Record<string, (turn: Turn, amount: number) => Span>> = {
-  ex: (turn, amount) => turn.in(amount * 1000),
-  px: (turn, amount) => turn.in(amount),
-  exat: (turn, amount) => turn.at(amount * 1000),
-  pxat: (turn, amount) => turn.at(amount),
+const expiryOptions: Readonly<
+  Record<string, (turn: KeyspaceView, amount: number) => TimeInterval>
+> = {
+  ex: (turn, amount) => turn.fromNow(amount * 1000),
+  px: (turn, amount) => turn.fromNow(amount),
+  exat: (turn, amount) => turn.fromWallClock(amount * 1000),
+  pxat: (turn, amount) => turn.fromWallClock(amount),
 };
 
 /**
  * Returns the expiry time set by an option such as `PX 100`, or undefined if there is no such
  * option.
  */
-export function deadlineIn(turn: Turn, options: readonly string[]): Span | undefined {
+export function parseExpiryOption(
+  turn: KeyspaceView,
+  options: readonly string[],
+): TimeInterval | undefined {
   for (const [at, word] of options.entries()) {
-    const way = waysToExpire[word.toLowerCase()];
-    if (way !== undefined) return way(turn, Number(options[at + 1]));
+    const toDeadline = expiryOptions[word.toLowerCase()];
+    if (toDeadline !== undefined) return toDeadline(turn, Number(options[at + 1]));
   }
   return undefined;
 }
 
-export function has(options: readonly string[], word: string): boolean {
+export function hasOption(options: readonly string[], word: string): boolean {
   return options.some((option) => option.toLowerCase() === word);
 }

@@ -4,16 +4,16 @@
  */
 export type Decide = () => boolean;
 
-export function everyOutcome<T>(run: (decide: Decide) => T): readonly T[] {
+export function enumerateOutcomes<T>(run: (decide: Decide) => T): readonly T[] {
   const scripts: boolean[][] = [[]];
   const outcomes: T[] = [];
   for (const script of scripts) {
     const taken: boolean[] = [];
     const decide = (): boolean => {
-      const answer = script[taken.length];
-      if (answer === undefined) scripts.push([...taken, true]);
-      taken.push(answer ?? false);
-      return answer ?? false;
+      const choice = script[taken.length];
+      if (choice === undefined) scripts.push([...taken, true]);
+      taken.push(choice ?? false);
+      return choice ?? false;
     };
     outcomes.push(run(decide));
   }

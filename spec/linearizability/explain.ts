@@ -4,10 +4,10 @@
  * state is the contradiction, and the counterexample starts at the least ambiguous point shortly
  * before it.
  */
-import { endOf, type Operation } from './history.ts';
+import { type Operation, returnTimeOf } from './history.ts';
 import type { Model } from './search.ts';
 
-export interface Explanation<State> {
+export interface Counterexample<State> {
   /** The possible model states at the start of the counterexample. */
   readonly before: readonly State[];
   /** A minimal set of operations that contradict each other, in call order. */
@@ -17,13 +17,13 @@ export interface Explanation<State> {
 }
 
 /** A possible model state, and the in-flight operations that have already taken effect in it. */
-interface Case<State> {
+interface Candidate<State> {
   readonly state: State;
   readonly done: ReadonlySet<Operation>;
 }
 
-interface Moment<State> {
-  readonly cases: readonly Case<State>[];
+interface Frontier<State> {
+  readonly candidates: readonly Candidate<State>[];
   readonly running: readonly Operation[];
 }
 
@@ -33,33 +33,33 @@ interface Event {
   readonly isCall: boolean;
 }
 
-const casesMax = 2000;
+const maxCandidates = 2000;
 /** Maximum number of model steps to spend on shrinking a counterexample. */
-const shorteningMax = 50_000;
+const maxShrinkSteps = 50_000;
 /** Bounds on the length of a counterexample, in call and return events. */
-const [storyMin, storyMax] = [16, 60];
+const [minWindowEvents, maxWindowEvents] = [16, 60];
 
 /** Returns a counterexample, or undefined if there are too many possible states to track. */
-export function explain<State>(
+export function findCounterexample<State>(
   history: readonly Operation[],
   model: Model<State>,
-): Explanation<State> | undefined {
+): Counterexample<State> | undefined {
   const events = eventsOf(history);
-  const moments: Moment<State>[] = [
-    { cases: [{ state: model.initial, done: new Set() }], running: [] },
+  const frontiers: Frontier<State>[] = [
+    { candidates: [{ state: model.initial, done: new Set() }], running: [] },
   ];
   for (const event of events) {
-    const next = advance(moments.at(-1) as Moment<State>, event, model);
+    const next = advance(frontiers.at(-1) as Frontier<State>, event, model);
     if (next === undefined) return undefined;
-    if (next.cases.length === 0) break;
-    moments.push(next);
+    if (next.candidates.length === 0) break;
+    frontiers.push(next);
   }
-  const last = moments.length - 1;
-  const earliest = Math.max(0, last - storyMax);
-  const latest = Math.max(0, last - storyMin);
-  const first = earliest + beginningOf(moments.slice(earliest, latest + 1));
-  const begin = moments[first] as Moment<State>;
-  const story = events.slice(first, last + 1);
+  const last = frontiers.length - 1;
+  const earliest = Math.max(0, last - maxWindowEvents);
+  const latest = Math.max(0, last - minWindowEvents);
+  const first = earliest + leastAmbiguousIndex(frontiers.slice(earliest, latest + 1));
+  const begin = frontiers[first] as Frontier<State>;
+  const windowEvents = events.slice(first, last + 1);
   let steps = 0;
   const counted: Model<State> = {
     ...model,
@@ -68,21 +68,21 @@ export function explain<State>(
       return model.after(state, operation);
     },
   };
-  const isBad = (certain: ReadonlySet<Operation>): boolean => {
-    let moment: Moment<State> | undefined = begin;
-    for (const event of story) {
-      if (steps > shorteningMax) return false;
-      moment = moment && advance(moment, event, counted, certain);
-      if (moment?.cases.length === 0) return true;
+  const isContradictory = (certain: ReadonlySet<Operation>): boolean => {
+    let frontier: Frontier<State> | undefined = begin;
+    for (const event of windowEvents) {
+      if (steps > maxShrinkSteps) return false;
+      frontier = frontier && advance(frontier, event, counted, certain);
+      if (frontier?.candidates.length === 0) return true;
     }
     return false;
   };
-  const all = [...new Set([...begin.running, ...story.map(({ operation }) => operation)])];
-  const few = fewest(all, (some) => isBad(new Set(some)));
+  const all = [...new Set([...begin.running, ...windowEvents.map(({ operation }) => operation)])];
+  const minimal = minimize(all, (some) => isContradictory(new Set(some)));
   return {
-    before: begin.cases.map(({ state }) => state),
-    operations: few,
-    context: all.filter((operation) => !few.includes(operation)),
+    before: begin.candidates.map(({ state }) => state),
+    operations: minimal,
+    context: all.filter((operation) => !minimal.includes(operation)),
   };
 }
 
@@ -90,18 +90,18 @@ function eventsOf(history: readonly Operation[]): readonly Event[] {
   return history
     .flatMap((operation): readonly Event[] => [
       { atMs: operation.calledMs, operation, isCall: true },
-      { atMs: endOf(operation), operation, isCall: false },
+      { atMs: returnTimeOf(operation), operation, isCall: false },
     ])
     .filter(({ atMs }) => Number.isFinite(atMs))
     .sort((a, b) => a.atMs - b.atMs);
 }
 
 /** Returns the index of the last frontier with the fewest possible states and pending replies. */
-function beginningOf<State>(moments: readonly Moment<State>[]): number {
-  const doubts = moments.map(({ cases, running }) => {
-    return cases.length + running.filter(({ reply }) => reply !== undefined).length;
+function leastAmbiguousIndex<State>(frontiers: readonly Frontier<State>[]): number {
+  const ambiguity = frontiers.map(({ candidates, running }) => {
+    return candidates.length + running.filter(({ reply }) => reply !== undefined).length;
   });
-  return doubts.lastIndexOf(Math.min(...doubts));
+  return ambiguity.lastIndexOf(Math.min(...ambiguity));
 }
 
 /**
@@ -110,23 +110,23 @@ function beginningOf<State>(moments: readonly Moment<State>[]): number {
  * effect.
  */
 function advance<State>(
-  { cases, running }: Moment<State>,
+  { candidates, running }: Frontier<State>,
   { operation, isCall }: Event,
   model: Model<State>,
   certain?: ReadonlySet<Operation>,
-): Moment<State> | undefined {
-  if (isCall) return { cases, running: [...running, operation] };
+): Frontier<State> | undefined {
+  if (isCall) return { candidates, running: [...running, operation] };
   const isCertain = (one: Operation): boolean =>
     one.reply !== undefined && (certain === undefined || certain.has(one));
   const rest = running.filter((one) => one !== operation);
-  const found = new Map<string, Case<State>>();
+  const found = new Map<string, Candidate<State>>();
   const seen = new Set<string>();
-  const open = [...cases];
-  const textOf = ({ state, done }: Case<State>): string =>
+  const open = [...candidates];
+  const textOf = ({ state, done }: Candidate<State>): string =>
     `${running.filter((one) => done.has(one)).map(({ id }) => id)} ${model.textOf(state)}`;
   for (const one of open) {
     const { state, done } = one;
-    if (seen.size > casesMax) return undefined;
+    if (seen.size > maxCandidates) return undefined;
     if (done.has(operation) || !isCertain(operation)) {
       const left = { state, done: new Set([...done].filter((other) => other !== operation)) };
       found.set(textOf(left), left);
@@ -134,7 +134,7 @@ function advance<State>(
     if (done.has(operation)) continue;
     for (const next of running) {
       if (done.has(next)) continue;
-      const asked = isCertain(next) ? next : unanswered(next);
+      const asked = isCertain(next) ? next : withoutReply(next);
       for (const after of model.after(state, asked)) {
         if (after === state && !isCertain(next)) continue;
         const then = { state: after, done: new Set([...done, next]) };
@@ -144,24 +144,24 @@ function advance<State>(
       }
     }
   }
-  return { cases: [...found.values()], running: rest };
+  return { candidates: [...found.values()], running: rest };
 }
 
-function unanswered({ reply: _, ...operation }: Operation): Operation {
+function withoutReply({ reply: _, ...operation }: Operation): Operation {
   return operation;
 }
 
 /** Shrinks `all` by removing ever smaller slices, as long as the remainder satisfies `isEnough`. */
-function fewest<T>(all: readonly T[], isEnough: (some: readonly T[]) => boolean): readonly T[] {
-  let few = all;
-  for (let size = few.length >> 1; size >= 1; ) {
-    const before = few.length;
-    for (let from = 0; from < few.length; ) {
-      const rest = few.toSpliced(from, size);
-      if (isEnough(rest)) few = rest;
+function minimize<T>(all: readonly T[], isEnough: (some: readonly T[]) => boolean): readonly T[] {
+  let minimal = all;
+  for (let size = minimal.length >> 1; size >= 1; ) {
+    const before = minimal.length;
+    for (let from = 0; from < minimal.length; ) {
+      const rest = minimal.toSpliced(from, size);
+      if (isEnough(rest)) minimal = rest;
       else from += size;
     }
-    if (size > 1 || few.length === before) size >>= 1;
+    if (size > 1 || minimal.length === before) size >>= 1;
   }
-  return few;
+  return minimal;
 }

@@ -26,18 +26,20 @@ export interface Operation {
 /** A decoded reply. Status replies and bulk strings are both strings; errors start with `-`. */
 export type Reply = string | number | null | readonly Reply[];
 
-export function endOf({ returnedMs }: Operation): number {
+export function returnTimeOf({ returnedMs }: Operation): number {
   return returnedMs ?? Number.POSITIVE_INFINITY;
 }
 
 /** Formats an operation as one line of a failure report. */
-export function lineOf(operation: Operation, sinceMs = 0): string {
+export function formatOperation(operation: Operation, sinceMs = 0): string {
   const { client, node, words, queue, watched, calledMs, returnedMs, reply } = operation;
   const from = (calledMs - sinceMs).toFixed(3).padStart(9);
   const to = (returnedMs === undefined ? '?' : (returnedMs - sinceMs).toFixed(3)).padStart(9);
   const commands = queue === undefined ? [words] : [...queue, words];
-  const asked = commands.map(([name = '', ...args]) => [name.toUpperCase(), ...args].join(' '));
+  const commandTexts = commands.map(([name = '', ...args]) =>
+    [name.toUpperCase(), ...args].join(' '),
+  );
   const condition = watched?.length ? ` (watches ${watched.join(' ')})` : '';
-  const told = reply === undefined ? '?' : JSON.stringify(reply);
-  return `${from} ${to}  client ${client} at n${node + 1}  ${asked.join('; ')}${condition} -> ${told}`;
+  const replyText = reply === undefined ? '?' : JSON.stringify(reply);
+  return `${from} ${to}  client ${client} at n${node + 1}  ${commandTexts.join('; ')}${condition} -> ${replyText}`;
 }

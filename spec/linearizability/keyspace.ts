@@ -17,7 +17,7 @@ export interface Elements {
 /** A string or a collection. */
 export type Value = string | Elements;
 
-export interface Span {
+export interface TimeInterval {
   readonly fromMs: number;
   readonly toMs: number;
 }
@@ -25,10 +25,10 @@ export interface Span {
 export interface Entry {
   readonly value: Value;
   /** The interval within which the key expires. */
-  readonly deadline?: Span | undefined;
+  readonly deadline?: TimeInterval | undefined;
 }
 
-export interface Clocks {
+export interface ClockBounds {
   /** Wall-clock time at time 0 of the history. */
   readonly epochMs: number;
   /** Maximum clock skew between two nodes. */
@@ -67,18 +67,18 @@ export class Keyspace {
 /**
  * A copy-on-write view of the keyspace for one operation. As in Redis, time is frozen during it.
  */
-export class Turn {
+export class KeyspaceView {
   readonly #before: Keyspace;
   /** The interval within which the operation took effect. */
-  readonly #when: Span;
-  readonly #clocks: Clocks;
+  readonly #when: TimeInterval;
+  readonly #clocks: ClockBounds;
   readonly decide: Decide;
   /** Remembers whether each expiring key was found, so that repeated lookups agree. */
-  readonly #isThere = new Map<string, boolean>();
+  readonly #liveness = new Map<string, boolean>();
   #entries: Map<string, Entry> | undefined;
   #watches: Set<string> | undefined;
 
-  constructor(before: Keyspace, when: Span, clocks: Clocks, decide: Decide) {
+  constructor(before: Keyspace, when: TimeInterval, clocks: ClockBounds, decide: Decide) {
     this.#before = before;
     this.#when = when;
     this.#clocks = clocks;
@@ -97,15 +97,15 @@ export class Turn {
   find(key: string): Entry | undefined {
     const entry = (this.#entries ?? this.#before.entries).get(key);
     if (entry?.deadline === undefined) return entry;
-    const isThere = this.#isThere.get(key) ?? !this.#isOver(entry.deadline);
-    this.#isThere.set(key, isThere);
-    return isThere ? entry : undefined;
+    const isLive = this.#liveness.get(key) ?? !this.#hasExpired(entry.deadline);
+    this.#liveness.set(key, isLive);
+    return isLive ? entry : undefined;
   }
 
-  put(key: string, value: Value, deadline?: Span): void {
+  put(key: string, value: Value, deadline?: TimeInterval): void {
     this.#entries ??= new Map(this.#before.entries);
     this.#entries.set(key, deadline === undefined ? { value } : { value, deadline });
-    this.#isThere.set(key, deadline === undefined || deadline.toMs > this.#when.fromMs);
+    this.#liveness.set(key, deadline === undefined || deadline.toMs > this.#when.fromMs);
     this.#touch(key);
   }
 
@@ -130,29 +130,29 @@ export class Turn {
   }
 
   /** Returns the interval that contains the instant `ms` milliseconds from now. */
-  in(ms: number): Span {
+  fromNow(ms: number): TimeInterval {
     const { errorMs } = this.#clocks;
     return { fromMs: this.#when.fromMs + ms - errorMs, toMs: this.#when.toMs + ms + errorMs };
   }
 
   /** Converts a wall-clock time to an interval of history time. */
-  at(wallMs: number): Span {
+  fromWallClock(wallMs: number): TimeInterval {
     const { epochMs, wallErrorMs } = this.#clocks;
     return { fromMs: wallMs - epochMs - wallErrorMs, toMs: wallMs - epochMs + wallErrorMs };
   }
 
   /** Returns bounds on the time remaining until the given interval. */
-  until({ fromMs, toMs }: Span): Span {
+  until({ fromMs, toMs }: TimeInterval): TimeInterval {
     return { fromMs: fromMs - this.#when.toMs, toMs: toMs - this.#when.fromMs };
   }
 
   /** Converts an interval of history time to wall-clock time. */
-  onWall({ fromMs, toMs }: Span): Span {
+  toWallClock({ fromMs, toMs }: TimeInterval): TimeInterval {
     const { epochMs, wallErrorMs } = this.#clocks;
     return { fromMs: fromMs + epochMs - wallErrorMs, toMs: toMs + epochMs + wallErrorMs };
   }
 
-  #isOver({ fromMs, toMs }: Span): boolean {
+  #hasExpired({ fromMs, toMs }: TimeInterval): boolean {
     if (this.#when.toMs < fromMs) return false;
     return this.#when.fromMs > toMs || this.decide();
   }

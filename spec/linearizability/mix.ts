@@ -11,7 +11,7 @@ export interface Request {
   readonly watched?: readonly string[];
 }
 
-interface Draw {
+interface CommandInputs {
   readonly random: SeededRandom;
   readonly key: string;
   /** A second key in the same slot. */
@@ -20,16 +20,16 @@ interface Draw {
   readonly value: string;
 }
 
-type Maker = (draw: Draw) => readonly string[];
+type CommandGenerator = (inputs: CommandInputs) => readonly string[];
 
 const ttls = ['30', '100', '350'] as const;
 /** An expiry time in the year 2100. */
-const farMs = '4102444800000';
+const farFutureMs = '4102444800000';
 const elements = ['e', 'f', 'g'] as const;
-const element = ({ random }: Draw): string => random.pick(elements);
-const ttl = ({ random }: Draw): string => random.pick(ttls);
+const element = ({ random }: CommandInputs): string => random.pick(elements);
+const ttl = ({ random }: CommandInputs): string => random.pick(ttls);
 
-const makers = {
+const generators = {
   get: ({ key }) => ['get', key],
   set: ({ key, value }) => ['set', key, value],
   getset: ({ key, value }) => ['getset', key, value],
@@ -48,19 +48,19 @@ const makers = {
   strlen: ({ key }) => ['strlen', key],
   setrange: ({ key, value, random }) => ['setrange', key, String(random.below(6)), value],
   getrange: ({ key, random }) => ['getrange', key, String(random.below(4)), '-1'],
-  lock: (draw) => ['set', draw.key, draw.value, 'nx', 'px', ttl(draw)],
-  setpx: (draw) => ['set', draw.key, draw.value, 'px', ttl(draw)],
-  psetex: (draw) => ['psetex', draw.key, ttl(draw), draw.value],
+  lock: (inputs) => ['set', inputs.key, inputs.value, 'nx', 'px', ttl(inputs)],
+  setpx: (inputs) => ['set', inputs.key, inputs.value, 'px', ttl(inputs)],
+  psetex: (inputs) => ['psetex', inputs.key, ttl(inputs), inputs.value],
   keepttl: ({ key, value }) => ['set', key, value, 'keepttl'],
-  pexpire: (draw) => ['pexpire', draw.key, ttl(draw)],
-  expirenx: (draw) => ['pexpire', draw.key, ttl(draw), 'nx'],
-  expiregt: (draw) => ['pexpire', draw.key, ttl(draw), 'gt'],
-  expireat: ({ key }) => ['pexpireat', key, farMs],
+  pexpire: (inputs) => ['pexpire', inputs.key, ttl(inputs)],
+  expirenx: (inputs) => ['pexpire', inputs.key, ttl(inputs), 'nx'],
+  expiregt: (inputs) => ['pexpire', inputs.key, ttl(inputs), 'gt'],
+  expireat: ({ key }) => ['pexpireat', key, farFutureMs],
   past: ({ key }) => ['pexpireat', key, '1'],
   expiretime: ({ key }) => ['pexpiretime', key],
   setex: ({ key, value }) => ['setex', key, '1', value],
   ttl: ({ key }) => ['ttl', key],
-  getex: (draw) => ['getex', draw.key, 'px', ttl(draw)],
+  getex: (inputs) => ['getex', inputs.key, 'px', ttl(inputs)],
   getexPersist: ({ key }) => ['getex', key, 'persist'],
   persist: ({ key }) => ['persist', key],
   pttl: ({ key }) => ['pttl', key],
@@ -71,19 +71,19 @@ const makers = {
   mget: ({ key, other }) => ['mget', key, other],
   mset: ({ key, other, value }) => ['mset', key, value, other, value],
   msetnx: ({ key, other, value }) => ['msetnx', key, value, other, value],
-  hset: (draw) => ['hset', draw.key, element(draw), draw.value],
-  hsetnx: (draw) => ['hsetnx', draw.key, element(draw), draw.value],
-  hget: (draw) => ['hget', draw.key, element(draw)],
+  hset: (inputs) => ['hset', inputs.key, element(inputs), inputs.value],
+  hsetnx: (inputs) => ['hsetnx', inputs.key, element(inputs), inputs.value],
+  hget: (inputs) => ['hget', inputs.key, element(inputs)],
   hmget: ({ key }) => ['hmget', key, ...elements],
-  hdel: (draw) => ['hdel', draw.key, element(draw)],
+  hdel: (inputs) => ['hdel', inputs.key, element(inputs)],
   hlen: ({ key }) => ['hlen', key],
-  hexists: (draw) => ['hexists', draw.key, element(draw)],
-  hincrby: (draw) => ['hincrby', draw.key, element(draw), '1'],
-  sadd: (draw) => ['sadd', draw.key, element(draw)],
-  srem: (draw) => ['srem', draw.key, element(draw)],
+  hexists: (inputs) => ['hexists', inputs.key, element(inputs)],
+  hincrby: (inputs) => ['hincrby', inputs.key, element(inputs), '1'],
+  sadd: (inputs) => ['sadd', inputs.key, element(inputs)],
+  srem: (inputs) => ['srem', inputs.key, element(inputs)],
   scard: ({ key }) => ['scard', key],
-  sismember: (draw) => ['sismember', draw.key, element(draw)],
-  smove: (draw) => ['smove', draw.key, draw.other, element(draw)],
+  sismember: (inputs) => ['sismember', inputs.key, element(inputs)],
+  smove: (inputs) => ['smove', inputs.key, inputs.other, element(inputs)],
   lpush: ({ key, value }) => ['lpush', key, value],
   rpush: ({ key, value }) => ['rpush', key, value],
   lpop: ({ key }) => ['lpop', key],
@@ -92,17 +92,17 @@ const makers = {
   lindex: ({ key, random }) => ['lindex', key, random.pick(['0', '-1', '1'])],
   lrange: ({ key }) => ['lrange', key, '0', '-1'],
   lmove: ({ key, other, random }) => ['lmove', key, other, 'left', random.pick(['left', 'right'])],
-  zadd: (draw) => ['zadd', draw.key, String(draw.random.below(4)), element(draw)],
-  zincrby: (draw) => ['zincrby', draw.key, '1', element(draw)],
-  zrem: (draw) => ['zrem', draw.key, element(draw)],
+  zadd: (inputs) => ['zadd', inputs.key, String(inputs.random.below(4)), element(inputs)],
+  zincrby: (inputs) => ['zincrby', inputs.key, '1', element(inputs)],
+  zrem: (inputs) => ['zrem', inputs.key, element(inputs)],
   zcard: ({ key }) => ['zcard', key],
-  zscore: (draw) => ['zscore', draw.key, element(draw)],
-  zrank: (draw) => ['zrank', draw.key, element(draw)],
+  zscore: (inputs) => ['zscore', inputs.key, element(inputs)],
+  zrank: (inputs) => ['zrank', inputs.key, element(inputs)],
   zrange: ({ key }) => ['zrange', key, '0', '-1'],
   zpopmin: ({ key }) => ['zpopmin', key],
-} as const satisfies Readonly<Record<string, Maker>>;
+} as const satisfies Readonly<Record<string, CommandGenerator>>;
 
-type Kind = keyof typeof makers;
+type Kind = keyof typeof generators;
 
 interface Mix {
   /** Commands that every history uses, with double weight. */
@@ -215,8 +215,8 @@ export class RequestMix {
     const other = this.#keys.find((one) => one !== key) ?? key;
     this.#values += 1;
     const value = String(100 + this.#values);
-    const maker: Maker = makers[this.#random.pick(this.#kinds)];
-    return maker({ random: this.#random, key, other, value });
+    const generate: CommandGenerator = generators[this.#random.pick(this.#kinds)];
+    return generate({ random: this.#random, key, other, value });
   }
 
   /** Picks the first key most of the time, so that clients contend for it. */

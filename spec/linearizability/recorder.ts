@@ -8,12 +8,12 @@ export interface Connection {
 }
 
 /** Errors which guarantee that the command was not executed. */
-export const refusals = /^-(UNAVAILABLE|CLUSTERDOWN|MISCONF|LOADING|TRYAGAIN|BUSY)\b/;
-const doubts = /^-(UNCERTAIN|ERR internal error)/;
+export const refusalPattern = /^-(UNAVAILABLE|CLUSTERDOWN|MISCONF|LOADING|TRYAGAIN|BUSY)\b/;
+const uncertainPattern = /^-(UNCERTAIN|ERR internal error)/;
 
-type Asked = Pick<Operation, 'client' | 'node' | 'words' | 'queue' | 'watched'>;
+type Invocation = Pick<Operation, 'client' | 'node' | 'words' | 'queue' | 'watched'>;
 
-export class Recorder {
+export class HistoryRecorder {
   readonly operations: Operation[] = [];
   /** Counts of refusals and indeterminate errors, by message. */
   readonly troubles = new Map<string, number>();
@@ -31,62 +31,65 @@ export class Recorder {
     { client, node }: Pick<Operation, 'client' | 'node'>,
     { commands, isTransaction = false, watched = [] }: Request,
   ): Promise<boolean> {
-    const note = (asked: Omit<Asked, 'client' | 'node'>, ask: () => PromiseLike<Reply>) =>
-      this.#note({ client, node, ...asked }, ask);
+    const record = (
+      invocation: Omit<Invocation, 'client' | 'node'>,
+      send: () => PromiseLike<Reply>,
+    ) => this.#record({ client, node, ...invocation }, send);
     if (!isTransaction) {
       const [words = []] = commands;
-      return note({ words }, () => connection.send(words));
+      return record({ words }, () => connection.send(words));
     }
     if (watched.length > 0) {
       const words = ['watch', ...watched];
-      if (!(await note({ words }, () => connection.send(words)))) return false;
+      if (!(await record({ words }, () => connection.send(words)))) return false;
     }
-    return note({ words: ['exec'], queue: commands, watched }, () => {
-      void connection.send(['multi']).then(nothing, nothing);
-      for (const words of commands) void connection.send(words).then(nothing, nothing);
+    return record({ words: ['exec'], queue: commands, watched }, () => {
+      void connection.send(['multi']).then(noop, noop);
+      for (const words of commands) void connection.send(words).then(noop, noop);
       return connection.send(['exec']);
     });
   }
 
-  async #note(asked: Asked, ask: () => PromiseLike<Reply>): Promise<boolean> {
-    const begun = { id: this.#ids, ...asked, calledMs: this.#moment() };
+  async #record(invocation: Invocation, send: () => PromiseLike<Reply>): Promise<boolean> {
+    const started = { id: this.#ids, ...invocation, calledMs: this.#nextTimeMs() };
     this.#ids += 1;
     let reply: Reply;
     try {
-      reply = await ask();
+      reply = await send();
     } catch (error) {
       reply = `-UNCERTAIN ${error instanceof Error ? error.message : error}`;
     }
-    const trouble = troubleIn(reply);
-    if (trouble === undefined) {
-      this.operations.push({ ...begun, reply, returnedMs: this.#moment() });
+    const failure = findAvailabilityError(reply);
+    if (failure === undefined) {
+      this.operations.push({ ...started, reply, returnedMs: this.#nextTimeMs() });
       return true;
     }
-    this.troubles.set(trouble, (this.troubles.get(trouble) ?? 0) + 1);
+    this.troubles.set(failure, (this.troubles.get(failure) ?? 0) + 1);
     // A multi-key command may be refused for one key and applied to another.
-    const isUndone = refusals.test(trouble) && reply === trouble && asked.words[0] !== 'mset';
-    if (!isUndone) this.operations.push(begun);
+    const hadNoEffect =
+      refusalPattern.test(failure) && reply === failure && invocation.words[0] !== 'mset';
+    if (!hadNoEffect) this.operations.push(started);
     return false;
   }
 
   /** Returns the current time, adjusted to be strictly increasing. */
-  #moment(): number {
+  #nextTimeMs(): number {
     this.#lastMs = Math.max(this.#nowMs(), this.#lastMs + 1e-6);
     return this.#lastMs;
   }
 }
 
 /** Returns the first refusal or indeterminate error in a reply, searching nested arrays too. */
-function troubleIn(reply: Reply): string | undefined {
+function findAvailabilityError(reply: Reply): string | undefined {
   if (typeof reply === 'string') {
-    return refusals.test(reply) || doubts.test(reply) ? reply : undefined;
+    return refusalPattern.test(reply) || uncertainPattern.test(reply) ? reply : undefined;
   }
   if (!Array.isArray(reply)) return undefined;
   for (const one of reply) {
-    const trouble = troubleIn(one);
-    if (trouble !== undefined) return trouble;
+    const failure = findAvailabilityError(one);
+    if (failure !== undefined) return failure;
   }
   return undefined;
 }
 
-function nothing(): void {}
+function noop(): void {}

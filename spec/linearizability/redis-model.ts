@@ -1,10 +1,10 @@
 /** A sequential model of Redis, limited to the commands in the model's command tables. */
 import { collectionCommands } from './collection-commands.ts';
-import { Between, type CommandModel, type Expected } from './command-model.ts';
-import { everyOutcome } from './decisions.ts';
-import { endOf, type Operation, type Reply } from './history.ts';
+import { type CommandModel, ExpectedRange, type ExpectedReply } from './command-model.ts';
+import { enumerateOutcomes } from './decisions.ts';
+import { type Operation, type Reply, returnTimeOf } from './history.ts';
 import { keyCommands } from './key-commands.ts';
-import { type Clocks, Keyspace, Turn } from './keyspace.ts';
+import { type ClockBounds, Keyspace, KeyspaceView } from './keyspace.ts';
 import type { Model } from './search.ts';
 import { stringCommands } from './string-commands.ts';
 
@@ -13,7 +13,7 @@ const table: ReadonlyMap<string, CommandModel> = new Map(
 );
 
 /** Commands whose reply does not reveal whether they removed an expiry or replaced a value. */
-const untelling: ReadonlySet<string> = new Set(['getex', 'hset', 'zadd']);
+const opaqueCommands: ReadonlySet<string> = new Set(['getex', 'hset', 'zadd']);
 
 function modelOf(name = ''): CommandModel {
   const found = table.get(name);
@@ -40,22 +40,27 @@ export function splitByKey(operation: Operation): readonly Operation[] {
   });
 }
 
-function run(turn: Turn, { client, words, queue = [], watched = [], reply }: Operation): Expected {
+function run(
+  view: KeyspaceView,
+  { client, words, queue = [], watched = [], reply }: Operation,
+): ExpectedReply {
   const [name, ...args] = words;
   if (name === 'watch') {
-    for (const key of args) turn.watch(client, key);
+    for (const key of args) view.watch(client, key);
     return 'OK';
   }
-  if (name !== 'exec') return modelOf(name).run(turn, args);
-  const areUnchanged = watched.map((key) => turn.unwatch(client, key)).every((isSo) => isSo);
+  if (name !== 'exec') return modelOf(name).run(view, args);
+  const areUnchanged = watched
+    .map((key) => view.unwatch(client, key))
+    .every((isUnchanged) => isUnchanged);
   // EXEC may abort spuriously, but must never commit after a watched key has changed.
   if (!areUnchanged || reply === null) return null;
-  return queue.map(([one, ...rest]) => modelOf(one).run(turn, rest) as Reply);
+  return queue.map(([one, ...rest]) => modelOf(one).run(view, rest) as Reply);
 }
 
-function matches(expected: Expected, reply: Reply | undefined): boolean {
+function matches(expected: ExpectedReply, reply: Reply | undefined): boolean {
   if (reply === undefined) return true;
-  if (expected instanceof Between) {
+  if (expected instanceof ExpectedRange) {
     const { fromMs, toMs } = expected.span;
     return typeof reply === 'number' && reply >= fromMs && reply <= toMs;
   }
@@ -63,22 +68,22 @@ function matches(expected: Expected, reply: Reply | undefined): boolean {
   return (
     Array.isArray(reply) &&
     reply.length === expected.length &&
-    expected.every((one: Expected, at) => matches(one, reply[at]))
+    expected.every((one: ExpectedReply, at) => matches(one, reply[at]))
   );
 }
 
-export function redisModel(clocks: Clocks): Model<Keyspace> {
+export function redisModel(clocks: ClockBounds): Model<Keyspace> {
   return {
     initial: Keyspace.empty,
     textOf: ({ text }) => text,
     after: (before, operation) => {
-      const when = { fromMs: operation.calledMs, toMs: endOf(operation) };
-      return everyOutcome((decide) => {
-        const turn = new Turn(before, when, clocks, decide);
-        return matches(run(turn, operation), operation.reply) ? [turn.after] : [];
+      const when = { fromMs: operation.calledMs, toMs: returnTimeOf(operation) };
+      return enumerateOutcomes((decide) => {
+        const view = new KeyspaceView(before, when, clocks, decide);
+        return matches(run(view, operation), operation.reply) ? [view.after] : [];
       }).flat();
     },
-    isTelling: ({ words, queue = [] }) =>
-      [words, ...queue].every(([name = '']) => !untelling.has(name)),
+    replyRevealsChange: ({ words, queue = [] }) =>
+      [words, ...queue].every(([name = '']) => !opaqueCommands.has(name)),
   };
 }

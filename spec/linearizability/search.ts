@@ -8,7 +8,7 @@
  * An operation without a reply may be omitted, or take effect at any point before its return time,
  * if it has one.
  */
-import { endOf, type Operation } from './history.ts';
+import { type Operation, returnTimeOf } from './history.ts';
 
 export interface Model<State> {
   readonly initial: State;
@@ -17,7 +17,7 @@ export interface Model<State> {
   /** Returns the states that can result from the operation, given its recorded reply. */
   after(state: State, operation: Operation): readonly State[];
   /** True if the operation's reply reveals whether it changed the state. */
-  isTelling(operation: Operation): boolean;
+  replyRevealsChange(operation: Operation): boolean;
 }
 
 export type Verdict = 'linearizable' | 'contradictory' | 'undecided';
@@ -41,15 +41,15 @@ interface Frame<State> {
   next: number;
 }
 
-const stepsMaxUsual = 200_000;
+const defaultMaxSteps = 200_000;
 
 /** Returns `undecided` if the search reaches its step limit. */
-export function search<State>(
+export function searchLinearization<State>(
   history: readonly Operation[],
   model: Model<State>,
-  stepsMax = stepsMaxUsual,
+  maxSteps = defaultMaxSteps,
 ): Verdict {
-  return new Search(history, model).run(stepsMax);
+  return new Search(history, model).run(maxSteps);
 }
 
 class Search<State> {
@@ -58,19 +58,19 @@ class Search<State> {
   readonly #isDone: boolean[];
   readonly #visited = new Set<string>();
   /** Number of operations that have a reply and have not been applied yet. */
-  #left: number;
+  #remaining: number;
 
   constructor(history: readonly Operation[], model: Model<State>) {
     this.#operations = history.toSorted((a, b) => a.calledMs - b.calledMs);
     this.#model = model;
     this.#isDone = this.#operations.map(() => false);
-    this.#left = history.filter(isAnswered).length;
+    this.#remaining = history.filter(hasReply).length;
   }
 
-  run(stepsMax: number): Verdict {
+  run(maxSteps: number): Verdict {
     const frames = [this.#frame(-1, this.#model.initial, Number.NEGATIVE_INFINITY, 0)];
-    for (let steps = 0; this.#left > 0; steps += 1) {
-      if (steps === stepsMax) return 'undecided';
+    for (let steps = 0; this.#remaining > 0; steps += 1) {
+      if (steps === maxSteps) return 'undecided';
       const top = frames.at(-1);
       if (top === undefined) return 'contradictory';
       const step = top.steps[top.next];
@@ -83,7 +83,7 @@ class Search<State> {
       this.#mark(step.at, true);
       const calledMs = this.#operations[step.at]?.calledMs ?? 0;
       const latestCallMs = Math.max(top.latestCallMs, calledMs);
-      const first = this.#firstAlive(top.first, latestCallMs);
+      const first = this.#firstPending(top.first, latestCallMs);
       if (this.#isNew(step.state, first, latestCallMs)) {
         frames.push(this.#frame(step.at, step.state, latestCallMs, first));
       } else this.#mark(step.at, false);
@@ -94,7 +94,7 @@ class Search<State> {
   #mark(at: number, isDone: boolean): void {
     this.#isDone[at] = isDone;
     const operation = this.#operations[at];
-    if (operation !== undefined && isAnswered(operation)) this.#left += isDone ? -1 : 1;
+    if (operation !== undefined && hasReply(operation)) this.#remaining += isDone ? -1 : 1;
   }
 
   #frame(taken: number, state: State, latestCallMs: number, first: number): Frame<State> {
@@ -103,44 +103,45 @@ class Search<State> {
 
   /** Returns the operations that can be applied next, each with its resulting state. */
   #steps(state: State, latestCallMs: number, first: number): readonly Step<State>[] {
-    const [certain, doubtful]: [Step<State>[], Step<State>[]] = [[], []];
+    const [certain, indeterminate]: [Step<State>[], Step<State>[]] = [[], []];
     let soonestEndMs = Number.POSITIVE_INFINITY;
     let mustEndMs = Number.POSITIVE_INFINITY;
-    const mayBeNext: number[] = [];
+    const candidates: number[] = [];
     for (let at = first; at < this.#operations.length; at += 1) {
       const operation = this.#operations[at];
       if (operation === undefined || operation.calledMs > mustEndMs) break;
-      if (!this.#isAlive(at, latestCallMs)) continue;
-      const endMs = endOf(operation);
+      if (!this.#isPending(at, latestCallMs)) continue;
+      const endMs = returnTimeOf(operation);
       soonestEndMs = Math.min(soonestEndMs, endMs);
-      if (isAnswered(operation)) mustEndMs = Math.min(mustEndMs, endMs);
-      mayBeNext.push(at);
+      if (hasReply(operation)) mustEndMs = Math.min(mustEndMs, endMs);
+      candidates.push(at);
     }
-    for (const at of mayBeNext) {
+    for (const at of candidates) {
       const operation = this.#operations[at];
       if (operation === undefined || operation.calledMs > mustEndMs) break;
       const states = this.#model.after(state, operation);
       const changesNothing = states.length === 1 && states[0] === state;
-      if (isAnswered(operation)) {
+      if (hasReply(operation)) {
         // A read-only operation that nothing must precede can be applied now, without branching.
-        const mayBeFirst = operation.calledMs < soonestEndMs && this.#model.isTelling(operation);
+        const mayBeFirst =
+          operation.calledMs < soonestEndMs && this.#model.replyRevealsChange(operation);
         if (changesNothing && mayBeFirst) return [{ at, state }];
         for (const next of states) certain.push({ at, state: next });
       } else if (!changesNothing) {
-        for (const next of states) doubtful.push({ at, state: next });
+        for (const next of states) indeterminate.push({ at, state: next });
       }
     }
-    return [...certain, ...doubtful];
+    return [...certain, ...indeterminate];
   }
 
-  #isAlive(at: number, latestCallMs: number): boolean {
+  #isPending(at: number, latestCallMs: number): boolean {
     const operation = this.#operations[at];
-    return operation !== undefined && !this.#isDone[at] && endOf(operation) > latestCallMs;
+    return operation !== undefined && !this.#isDone[at] && returnTimeOf(operation) > latestCallMs;
   }
 
-  #firstAlive(from: number, latestCallMs: number): number {
+  #firstPending(from: number, latestCallMs: number): number {
     let first = from;
-    while (first < this.#operations.length && !this.#isAlive(first, latestCallMs)) first += 1;
+    while (first < this.#operations.length && !this.#isPending(first, latestCallMs)) first += 1;
     return first;
   }
 
@@ -153,15 +154,15 @@ class Search<State> {
     const open: number[] = [];
     for (let at = first; at < this.#operations.length; at += 1) {
       if ((this.#operations[at]?.calledMs ?? 0) > latestCallMs) break;
-      if (this.#isAlive(at, latestCallMs)) open.push(at);
+      if (this.#isPending(at, latestCallMs)) open.push(at);
     }
-    const place = `${latestCallMs} ${open.join()} ${this.#model.textOf(state)}`;
-    if (this.#visited.has(place)) return false;
-    this.#visited.add(place);
+    const position = `${latestCallMs} ${open.join()} ${this.#model.textOf(state)}`;
+    if (this.#visited.has(position)) return false;
+    this.#visited.add(position);
     return true;
   }
 }
 
-function isAnswered({ reply }: Operation): boolean {
+function hasReply({ reply }: Operation): boolean {
   return reply !== undefined;
 }

@@ -3,12 +3,12 @@ import { SeededRandom } from '../sim/seeded-random.ts';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
 import type { Reply } from './history.ts';
 import { mixNames, RequestMix } from './mix.ts';
-import { type Connection, Recorder } from './recorder.ts';
+import { type Connection, HistoryRecorder } from './recorder.ts';
 
-const patienceMs = 15_000;
+const timeoutMs = 15_000;
 const reconnectMs = 10;
 
-export interface Game {
+export interface HistoryOptions {
   /** Determines the requests, but not their timing or replies. */
   readonly seed: number;
   /** The node index of each client. `portOf` returns a node's current port. */
@@ -16,46 +16,50 @@ export interface Game {
   readonly portOf: (node: number) => number;
   /** Number of requests per client. */
   readonly requests: number;
-  readonly thinkMsMax: number;
+  readonly maxThinkMs: number;
   /** Clients keep sending requests until this promise resolves. */
   readonly until?: Promise<unknown>;
 }
 
 /** Runs all clients concurrently on the same few keys and returns the recorded history. */
-export async function playHistory(game: Game): Promise<Recorder> {
-  const random = new SeededRandom(game.seed);
-  const mix = new RequestMix(random, random.pick(mixNames), `h${process.pid % 1000}:${game.seed}`);
-  const recorder = new Recorder(() => performance.now());
-  let isOver = game.until === undefined;
-  void game.until?.then(() => {
-    isOver = true;
+export async function recordHistory(options: HistoryOptions): Promise<HistoryRecorder> {
+  const random = new SeededRandom(options.seed);
+  const mix = new RequestMix(
+    random,
+    random.pick(mixNames),
+    `h${process.pid % 1000}:${options.seed}`,
+  );
+  const recorder = new HistoryRecorder(() => performance.now());
+  let isDone = options.until === undefined;
+  void options.until?.then(() => {
+    isDone = true;
   });
-  const play = async (node: number, client: number): Promise<void> => {
-    let link: Link | undefined;
-    for (let left = game.requests; left > 0 || !isOver; left -= 1) {
-      if (game.thinkMsMax > 0) await sleep(random.below(game.thinkMsMax + 1));
-      link ??= await connect(() => game.portOf(node));
+  const runClient = async (node: number, client: number): Promise<void> => {
+    let link: SocketConnection | undefined;
+    for (let left = options.requests; left > 0 || !isDone; left -= 1) {
+      if (options.maxThinkMs > 0) await sleep(random.below(options.maxThinkMs + 1));
+      link ??= await connect(() => options.portOf(node));
       if (await recorder.perform(link, { client, node }, mix.next())) continue;
       link.close();
       link = undefined;
     }
     link?.close();
   };
-  await Promise.all(game.clients.map(play));
+  await Promise.all(options.clients.map(runClient));
   return recorder;
 }
 
-async function connect(port: () => number): Promise<Link> {
-  for (const endMs = performance.now() + patienceMs; ; await sleep(reconnectMs)) {
+async function connect(port: () => number): Promise<SocketConnection> {
+  for (const endMs = performance.now() + timeoutMs; ; await sleep(reconnectMs)) {
     try {
-      return new Link(await RawClient.connect(port()));
+      return new SocketConnection(await RawClient.connect(port()));
     } catch (error) {
       if (performance.now() > endMs) throw error;
     }
   }
 }
 
-class Link implements Connection {
+class SocketConnection implements Connection {
   readonly #client: RawClient;
 
   constructor(client: RawClient) {
@@ -63,7 +67,7 @@ class Link implements Connection {
   }
 
   async send(words: readonly string[]): Promise<Reply> {
-    const timer = setTimeout(() => this.close(), patienceMs);
+    const timer = setTimeout(() => this.close(), timeoutMs);
     try {
       return replyOf(await this.#client.command(...words));
     } finally {

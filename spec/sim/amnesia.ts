@@ -5,29 +5,32 @@
  *
  *   C6  a delete removes the fields that its client was shown, and all other fields survive
  */
-import { type Errands, type Findings, runErrands } from './errands.ts';
+import { runWorkload, type WorkloadHarness, type WorkloadResult } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
-import type { Outcome } from './simulate.ts';
+import type { SimOutcome } from './simulate.ts';
 
 /** Time allowed for a write to reach all owners. */
-const spreadMs = 30;
+const replicationMs = 30;
 /** Time allowed for a deleted key to reappear with the fields that the delete had not seen. */
-const tidyMs = 15_000;
+const reconcileMs = 15_000;
 /** Duration of the network partition, which must outlast the client on the damaged owner. */
-const cutMs = 20_000;
+const partitionMs = 20_000;
 
 const keys = ['cart', 'basket', 'bag', 'box'];
 
-export function simulateAmnesia(seed: number): Promise<Outcome> {
-  return runErrands(seed, 'amnesia', play, { quorum: '3 1 1' });
+export function simulateAmnesia(seed: number): Promise<SimOutcome> {
+  return runWorkload(seed, 'amnesia', runScenario, { quorum: '3 1 1' });
 }
 
-async function play(errands: Errands, random: SeededRandom): Promise<Findings> {
-  const { time } = errands.ring;
+async function runScenario(
+  harness: WorkloadHarness,
+  random: SeededRandom,
+): Promise<WorkloadResult> {
+  const { time } = harness.ring;
   const node = random.below(3);
   const expected = new Map(keys.map((key) => [key, new Set<string>()]));
   const add = async (key: string, field: string): Promise<void> => {
-    const [reply] = await time.run(errands.ask(node, [['HSET', key, field, 'v']]));
+    const [reply] = await time.run(harness.send(node, [['HSET', key, field, 'v']]));
     if (reply === 1) expected.get(key)?.add(field);
   };
 
@@ -35,40 +38,40 @@ async function play(errands: Errands, random: SeededRandom): Promise<Findings> {
     await time.advance(random.below(1500));
     for (const key of keys) await add(key, field);
   }
-  await time.advance(spreadMs);
-  errands.cutOff([node], cutMs);
-  if (random.chance(0.5)) errands.crash(node, 10, 'power');
-  else errands.damage(node, 10, random);
-  await time.run(errands.untilUp(node));
+  await time.advance(replicationMs);
+  harness.isolate([node], partitionMs);
+  if (random.chance(0.5)) harness.crash(node, 10, 'power');
+  else harness.damage(node, 10, random);
+  await time.run(harness.untilUp(node));
   await time.advance(random.below(3000));
 
-  let spared = 0;
+  let survivors = 0;
   for (const [key, fields] of expected) {
     await add(key, 'new');
     const removal = [['MULTI'], ['HKEYS', key], ['DEL', key], ['EXEC']];
-    const answer = (await time.run(errands.ask(node, removal))).at(-1);
-    if (!Array.isArray(answer)) continue;
-    for (const field of answer[0]) fields.delete(field);
-    spared += fields.size;
+    const execReply = (await time.run(harness.send(node, removal))).at(-1);
+    if (!Array.isArray(execReply)) continue;
+    for (const field of execReply[0]) fields.delete(field);
+    survivors += fields.size;
   }
   return {
-    failures: await judge(errands, expected),
-    counts: new Map([['fields that a delete had not seen', spared]]),
+    failures: await check(harness, expected),
+    counts: new Map([['fields that a delete had not seen', survivors]]),
   };
 }
 
-async function judge(
-  errands: Errands,
+async function check(
+  harness: WorkloadHarness,
   expected: ReadonlyMap<string, ReadonlySet<string>>,
 ): Promise<string[]> {
-  const looks = keys.map((key) => ['HKEYS', key]);
+  const reads = keys.map((key) => ['HKEYS', key]);
   const ask = async (node: number): Promise<string> => {
-    const replies = await errands.ask(node, looks);
+    const replies = await harness.send(node, reads);
     return JSON.stringify(replies.map((one) => (Array.isArray(one) ? one.toSorted() : one)));
   };
-  await errands.settled(ask);
-  await errands.ring.time.advance(tidyMs);
-  const shown = await errands.settled(ask);
+  await harness.healAndConverge(ask);
+  await harness.ring.time.advance(reconcileMs);
+  const actual = await harness.healAndConverge(ask);
   const wanted = JSON.stringify([...expected.values()].map((fields) => [...fields].sort()));
-  return shown === wanted ? [] : [`C6: the hashes contain ${shown}, expected ${wanted}`];
+  return actual === wanted ? [] : [`C6: the hashes contain ${actual}, expected ${wanted}`];
 }

@@ -13,7 +13,7 @@ describe('cluster directives in a ring', () => {
       directives: { 'cluster-enabled': 'yes' },
     });
     ring.reconfigured.set('n2', { 'cluster-announce-hostname': 'two.example' });
-    await ring.found();
+    await ring.bootstrap();
   });
 
   async function configure(node: number, ...pairs: string[]): Promise<void> {

@@ -1,6 +1,6 @@
 /** Multi-key commands on keys that have no common owner. */
 import { expect } from 'chai';
-import type { Word } from './sim-connection.ts';
+import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 
 const names = ['cart', 'board', 'tags', 'news', 'session', 'stock'];
@@ -13,7 +13,7 @@ describe('cross-shard commands', () => {
     ((await run(...words)) as readonly string[]).toSorted();
 
   before(async () => {
-    ring = await new SimRing(61, { nodes: 7 }).found();
+    ring = await new SimRing(61, { nodes: 7 }).bootstrap();
     for (const [at, name] of names.entries()) {
       await run('SADD', `${name}:set`, 'all', `own${at}`);
       await run('ZADD', `${name}:board`, 1, 'all', at, `own${at}`);
@@ -42,14 +42,14 @@ describe('cross-shard commands', () => {
   });
 
   it('matches single-node replies without transferring a large source key in full', async () => {
-    const single = await new SimRing(62, { nodes: 1 }).found();
+    const single = await new SimRing(62, { nodes: 1 }).bootstrap();
     const many = Array.from({ length: 3000 }, (_, at) => `own${at + 1}`);
-    const fills = [
+    const setup = [
       ['SADD', 'large:set', 'all', ...many],
       ['ZADD', 'large:board', '-inf', 'all', ...many.flatMap((name, at) => [at / 10, name])],
       ...names.map((name, at) => ['SADD', `${name}:few`, 'all', 'own0', 'own7', `own${at}`]),
     ];
-    for (const words of fills) await Promise.all([run(...words), single.run(0, ...words)]);
+    for (const words of setup) await Promise.all([run(...words), single.run(0, ...words)]);
     // Replication to the third owner must not count as traffic of the first command.
     await ring.time.advance(1000);
     const few = all('few');
@@ -75,9 +75,9 @@ describe('cross-shard commands', () => {
       const connection = ring.connect(node);
       void connection.send('DYN.CONTEXT', 'TRACK', 'ON');
       const lines = ['SINTER cart:set', 'SUNION cart:set', 'ZUNION 1 cart:set'];
-      const answers = lines.map((line) => connection.send(...line.split(' ')));
-      for (const answer of await ring.time.run(Promise.all(answers))) {
-        expect(answer, `n${node + 1}`).to.have.members(['all', 'own0']);
+      const replies = lines.map((line) => connection.send(...line.split(' ')));
+      for (const reply of await ring.time.run(Promise.all(replies))) {
+        expect(reply, `n${node + 1}`).to.have.members(['all', 'own0']);
       }
     }
   });
@@ -86,11 +86,11 @@ describe('cross-shard commands', () => {
     const dump = Buffer.from(`${await run('DUMP', 'cart:set')}`, 'latin1');
     for (const node of ring.present) {
       const connection = ring.connect(node);
-      const ask = (...words: readonly Word[]) => ring.time.run(connection.send(...words));
-      await ask('DYN.CONTEXT', 'TRACK', 'ON');
-      expect(await ask('DUMP', 'cart:set')).to.equal(dump.toString('latin1'));
-      expect(await ask('RESTORE', '{copy}', 0, dump, 'REPLACE')).to.equal('+OK');
-      expect(await ask('RENAME', '{copy}', '{copy}2')).to.match(
+      const send = (...words: readonly CommandArg[]) => ring.time.run(connection.send(...words));
+      await send('DYN.CONTEXT', 'TRACK', 'ON');
+      expect(await send('DUMP', 'cart:set')).to.equal(dump.toString('latin1'));
+      expect(await send('RESTORE', '{copy}', 0, dump, 'REPLACE')).to.equal('+OK');
+      expect(await send('RENAME', '{copy}', '{copy}2')).to.match(
         /^\+OK|^-ERR with DYN.CONTEXT TRACK on/,
       );
     }
@@ -105,8 +105,8 @@ describe('cross-shard commands', () => {
       expect(await run('SINTERSTORE', set, ...all('set'), 'missing')).to.equal(0);
       expect(await run('EXISTS', set)).to.equal(0);
       const weights = ['WEIGHTS', 2, 0, 0, 0, 0, 1.5];
-      const made = run('ZUNIONSTORE', board, names.length, ...all('board'), ...weights);
-      expect(await made, board).to.equal(7);
+      const stored = run('ZUNIONSTORE', board, names.length, ...all('board'), ...weights);
+      expect(await stored, board).to.equal(7);
       expect(await run('ZMSCORE', board, 'all', 'own5')).to.have.length(2);
       expect(await run('ZCOUNT', board, 3.5, 3.5)).to.equal(1);
       expect(await run('ZCOUNT', board, 7.5, 7.5)).to.equal(1);
@@ -131,11 +131,11 @@ describe('cross-shard commands', () => {
       await run('XGROUP', 'CREATE', key, 'team', 0);
     }
     const zeros = names.map(() => '0');
-    const there = all('log').map((key) => [key, [['1-1', ['from', key]]]]);
-    expect(await run('XREAD', 'STREAMS', ...all('log'), ...zeros)).to.deep.equal(there);
+    const entries = all('log').map((key) => [key, [['1-1', ['from', key]]]]);
+    expect(await run('XREAD', 'STREAMS', ...all('log'), ...zeros)).to.deep.equal(entries);
     const read = ['XREADGROUP', 'GROUP', 'team', 'me', 'STREAMS', ...all('log')];
     const fresh = names.map(() => '>');
-    expect(await run(...read, ...fresh)).to.deep.equal(there);
+    expect(await run(...read, ...fresh)).to.deep.equal(entries);
     expect(await run(...read, ...fresh)).to.equal('*nil');
     for (const key of all('log')) await run('XADD', key, '2-1', 'from', key);
     await run('DEL', `${names[1]}:log`);
@@ -162,14 +162,14 @@ describe('cross-shard commands', () => {
 
   it('serves hash commands at any node while tracking contexts, but scripts only at owners', async () => {
     const session = ring.session(1);
-    const ask = (...words: readonly (string | number)[]): Promise<unknown> =>
+    const send = (...words: readonly (string | number)[]): Promise<unknown> =>
       ring.time.run(ring.begin(1, session, ...words));
-    await ask('DYN.CONTEXT', 'TRACK', 'ON');
+    await send('DYN.CONTEXT', 'TRACK', 'ON');
     const scripts = new Set<unknown>();
     for (const key of all('tracked')) {
-      expect(await ask('HSET', key, 'field', 'value'), key).to.equal(1);
-      expect(await ask('HVALS', key), key).to.deep.equal(['value']);
-      scripts.add(await ask('EVAL', 'return 1', 1, key));
+      expect(await send('HSET', key, 'field', 'value'), key).to.equal(1);
+      expect(await send('HVALS', key), key).to.deep.equal(['value']);
+      scripts.add(await send('EVAL', 'return 1', 1, key));
     }
     expect([...scripts]).to.have.members([
       1,
@@ -202,7 +202,7 @@ describe('cross-shard commands', () => {
 describe('a transaction with keyless commands, sent to a node that owns none of its keys', () => {
   let ring: SimRing;
   before(async () => {
-    ring = await new SimRing(62, { nodes: 5 }).found();
+    ring = await new SimRing(62, { nodes: 5 }).bootstrap();
   });
 
   for (const other of ['PUBLISH news 1', 'PING', 'SELECT 0', 'CLIENT GETNAME']) {
@@ -210,11 +210,11 @@ describe('a transaction with keyless commands, sent to a node that owns none of 
       const clients = [...ring.present, ...ring.present].map((node) => ring.connect(node));
       await ring.run(0, 'DEL', 'winners');
       await ring.time.run(Promise.all(clients.map((client) => client.send('WATCH', 'winners'))));
-      const answers = clients.map((client) => {
+      const replies = clients.map((client) => {
         for (const line of ['MULTI', other, 'INCR winners']) client.send(...line.split(' '));
         return client.send('EXEC');
       });
-      const won = (await ring.time.run(Promise.all(answers))).filter(Array.isArray);
+      const won = (await ring.time.run(Promise.all(replies))).filter(Array.isArray);
       expect(won.map(([, count]) => count)).to.deep.equal([1]);
     });
   }
@@ -241,8 +241,8 @@ describe('a transaction with keyless commands, sent to a node that owns none of 
       await ring.time.run(client.send('EXEC'));
       await ring.run(0, 'SET', 'cached', node);
       await ring.time.advance(100);
-      const told = ring.at(node).messagesTo(client.session);
-      expect(told, `node ${node}`).to.deep.equal([['invalidate', ['cached']]]);
+      const pushes = ring.at(node).messagesTo(client.session);
+      expect(pushes, `node ${node}`).to.deep.equal([['invalidate', ['cached']]]);
     }
   });
 
@@ -252,8 +252,8 @@ describe('a transaction with keyless commands, sent to a node that owns none of 
       const lines =
         'MULTI,CLIENT SETNAME me,SELECT 3,FLUSHDB,SET k v,ECHO x,DBSIZE,EXEC,GET k,CLIENT GETNAME';
       const sent = lines.split(',').map((line) => client.send(...line.split(' ')));
-      const answers = await ring.time.run(Promise.all(sent));
-      expect(answers.slice(-3)).to.deep.equal([['+OK', '+OK', '+OK', '+OK', 'x', 1], 'v', 'me']);
+      const replies = await ring.time.run(Promise.all(sent));
+      expect(replies.slice(-3)).to.deep.equal([['+OK', '+OK', '+OK', '+OK', 'x', 1], 'v', 'me']);
     }
   });
 });
@@ -264,7 +264,7 @@ describe('a key whose owners are all down', () => {
   let dump: Buffer;
 
   before(async () => {
-    ring = await new SimRing(63, { nodes: 5 }).found();
+    ring = await new SimRing(63, { nodes: 5 }).bootstrap();
     await ring.run(0, 'SADD', 'gone', 1);
     dump = Buffer.from(`${await ring.run(0, 'DUMP', 'gone')}`, 'latin1');
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'gone')) as readonly string[];
@@ -281,16 +281,16 @@ describe('a key whose owners are all down', () => {
 
   it('accepts SET but refuses to RESTORE a collection over the string', async () => {
     expect(await ring.run(other, 'SET', '{gone}a', 1)).to.equal('+OK');
-    const answer = await ring.run(other, 'RESTORE', '{gone}a', 0, dump, 'REPLACE');
-    expect(answer).to.match(/^-UNAVAILABLE/);
+    const reply = await ring.run(other, 'RESTORE', '{gone}a', 0, dump, 'REPLACE');
+    expect(reply).to.match(/^-UNAVAILABLE/);
   });
 
   it('refuses the whole transaction if it includes a collection write', async () => {
     await ring.run(other, 'SET', '{gone}order', 'open');
     const connection = ring.connect(other);
     const lines = ['MULTI', 'SET {gone}order paid', 'RPUSH {gone}queue order', 'EXEC'];
-    const answers = lines.map((line) => connection.send(...line.split(' ')));
-    expect((await ring.time.run(Promise.all(answers))).at(-1)).to.match(/^-UNAVAILABLE/);
+    const replies = lines.map((line) => connection.send(...line.split(' ')));
+    expect((await ring.time.run(Promise.all(replies))).at(-1)).to.match(/^-UNAVAILABLE/);
     expect(await ring.run(other, 'GET', '{gone}order')).to.equal('open');
   });
 });

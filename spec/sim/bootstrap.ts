@@ -3,26 +3,26 @@
  * network partitions and power cuts. Invariant: at most one ring is ever created, and all nodes
  * join it once the faults end.
  */
-import { World } from '../cluster/membership/sites.ts';
-import type { Outcome } from './simulate.ts';
+import { MembershipHarness } from '../cluster/membership/sites.ts';
+import type { SimOutcome } from './simulate.ts';
 import { Trace } from './trace.ts';
 
 const hosts = ['a', 'b', 'c', 'd', 'e'];
 const options = { seeds: ['ring'], expectedNodes: 3 };
 const phases = 8;
 
-export async function simulateBootstrap(seed: number): Promise<Outcome> {
-  const world = new World(seed);
-  const { time, network } = world;
+export async function simulateBootstrap(seed: number): Promise<SimOutcome> {
+  const harness = new MembershipHarness(seed);
+  const { time, network } = harness;
   const random = time.stream('bootstrap');
   const trace = new Trace(() => time.nowMs);
   const startedMs = time.nowMs;
-  const sites = world.sites(...hosts);
+  const sites = harness.nodes(...hosts);
   const rings = new Set<string>();
   const someHosts = () => hosts.filter(() => random.chance(0.4));
   const observe = (): void => {
-    for (const { belonging } of sites) {
-      if (belonging !== undefined) rings.add(belonging.topology.identity.ringKey.toString('hex'));
+    for (const { joined } of sites) {
+      if (joined !== undefined) rings.add(joined.topology.identity.ringKey.toString('hex'));
     }
   };
 
@@ -32,7 +32,7 @@ export async function simulateBootstrap(seed: number): Promise<Outcome> {
     network.dns.set('ring', (asker) => answers.get(asker) ?? []);
     const side = someHosts();
     trace.add('faults', `DNS ${JSON.stringify([...answers])}, cut off: ${side}`);
-    world.partition(side, hosts);
+    harness.partition(side, hosts);
     // The next fault strikes as soon as a ring exists, before its members have received it.
     const before = rings.size;
     const stepMs = before === 0 ? 1 : 100;
@@ -48,10 +48,10 @@ export async function simulateBootstrap(seed: number): Promise<Outcome> {
     }
   }
 
-  network.mendAll();
+  network.healAll();
   network.dns.set('ring', () => hosts);
   const failures: string[] = [];
-  await world.rest(hosts.length, ...sites).catch(() => {
+  await harness.waitForStableLayout(hosts.length, ...sites).catch(() => {
     failures.push('bootstrap: not all nodes joined the ring');
   });
   observe();

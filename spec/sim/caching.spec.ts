@@ -6,7 +6,11 @@ import { SimRing } from './sim-ring.ts';
 
 /** Ways to change a key at `owner` so that the invalidation never reaches the client on node 0. */
 const losses: {
-  readonly [way: string]: (ring: SimRing, owner: number, change: () => Promise<void>) => unknown;
+  readonly [scenario: string]: (
+    ring: SimRing,
+    owner: number,
+    change: () => Promise<void>,
+  ) => unknown;
 } = {
   "the client's node was paused until its links dropped": async (ring, _, change) => {
     ring.pause(0);
@@ -15,19 +19,19 @@ const losses: {
     ring.resume(0);
   },
   "the client's node was partitioned": async (ring, _, change) => {
-    const mend = ring.split();
+    const heal = ring.isolateFirstNode();
     await ring.time.advance(8000);
     await change();
-    mend();
+    heal();
   },
   'the invalidation message was lost': async (ring, _, change) => {
-    ring.withheld.add(pubsubKinds.publish);
+    ring.droppedKinds.add(pubsubKinds.publish);
     await change();
     await ring.time.advance(1000);
-    ring.withheld.clear();
+    ring.droppedKinds.clear();
   },
   'the coordinator crashed': async (ring, owner, change) => {
-    ring.withheld.add(pubsubKinds.publish);
+    ring.droppedKinds.add(pubsubKinds.publish);
     await change();
     ring.crash(owner, 'process');
   },
@@ -35,12 +39,12 @@ const losses: {
 
 describe('client-side caching in a ring', () => {
   async function ringWithCache() {
-    const ring = await new SimRing(11, { nodes: 3 }).found();
+    const ring = await new SimRing(11, { nodes: 3 }).bootstrap();
     const session = ring.session(0);
-    const ask = (...words: string[]) => ring.time.run(ring.begin(0, session, ...words));
-    await ask('HELLO', '3');
-    await ask('CLIENT', 'TRACKING', 'ON');
-    return { ring, ask, told: () => ring.at(0).messagesTo(session) };
+    const send = (...words: string[]) => ring.time.run(ring.begin(0, session, ...words));
+    await send('HELLO', '3');
+    await send('CLIENT', 'TRACKING', 'ON');
+    return { ring, send, pushes: () => ring.at(0).messagesTo(session) };
   }
 
   async function keyOf(ring: SimRing, owner: number): Promise<string> {
@@ -51,55 +55,55 @@ describe('client-side caching in a ring', () => {
     return expect.fail('the node is not the preferred coordinator of any candidate key');
   }
 
-  for (const [way, lose] of Object.entries(losses)) {
-    it(`invalidates the whole cache after a write if ${way}`, async () => {
-      const { ring, ask, told } = await ringWithCache();
+  for (const [scenario, lose] of Object.entries(losses)) {
+    it(`invalidates the whole cache after a write if ${scenario}`, async () => {
+      const { ring, send, pushes } = await ringWithCache();
       const key = await keyOf(ring, 1);
-      await ask('GET', key);
-      let toldBefore = 0;
+      await send('GET', key);
+      let pushesBefore = 0;
       await lose(ring, 1, async () => {
         expect(await ring.run(1, 'SET', key, 'new')).to.equal('+OK');
-        toldBefore = told().length;
+        pushesBefore = pushes().length;
       });
       await ring.time.advance(10_000);
-      expect(told().slice(toldBefore)).to.deep.include(['invalidate', null]);
+      expect(pushes().slice(pushesBefore)).to.deep.include(['invalidate', null]);
     });
   }
 
   it('sends an invalidation when a key expires while its coordinator is paused', async () => {
-    const { ring, ask, told } = await ringWithCache();
+    const { ring, send, pushes } = await ringWithCache();
     const key = await keyOf(ring, 2);
     await ring.run(1, 'SET', key, 'old', 'PX', 1000);
     await ring.time.advance(900);
-    expect(await ask('GET', key)).to.equal('old');
-    const toldBefore = told().length;
+    expect(await send('GET', key)).to.equal('old');
+    const pushesBefore = pushes().length;
     ring.pause(2);
     await ring.time.advance(1500);
     ring.resume(2);
     await ring.time.advance(10_000);
-    expect(told().slice(toldBefore)).to.not.deep.equal([]);
+    expect(pushes().slice(pushesBefore)).to.not.deep.equal([]);
   });
 
   it('invalidates the whole cache after an uncertain write, and again later', async () => {
-    const { ring, told } = await ringWithCache();
+    const { ring, pushes } = await ringWithCache();
     const key = await keyOf(ring, 1);
-    ring.withheld
+    ring.droppedKinds
       .add(coordinatorKinds.replicate)
       .add(coordinatorKinds.replicateAll)
       .add(coordinatorKinds.hint);
     expect(await ring.run(1, 'SET', key, 'new')).to.match(/^-UNCERTAIN/);
-    ring.withheld.clear();
+    ring.droppedKinds.clear();
     await ring.time.advance(1000);
-    expect(told()).to.deep.equal([['invalidate', null]]);
+    expect(pushes()).to.deep.equal([['invalidate', null]]);
     await ring.time.advance(30_000);
-    expect(told()).to.deep.equal(Array(2).fill(['invalidate', null]));
+    expect(pushes()).to.deep.equal(Array(2).fill(['invalidate', null]));
   });
 
   it('sends no invalidation for an unchanged key in a healthy ring', async () => {
-    const { ring, ask, told } = await ringWithCache();
-    await ask('GET', 'key');
+    const { ring, send, pushes } = await ringWithCache();
+    await send('GET', 'key');
     await ring.run(1, 'SET', 'other', 1, 'PX', 100);
     await ring.time.advance(30_000);
-    expect(told()).to.deep.equal([]);
+    expect(pushes()).to.deep.equal([]);
   });
 });

@@ -5,10 +5,10 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
-import { root, runsTypeScript } from '../support/root.ts';
+import { root, typeScriptNodeArgs } from '../support/root.ts';
 import { isOfKind, type PlanKind } from './kinds.ts';
-import { plantMutant } from './plant.ts';
-import type { Outcome } from './simulate.ts';
+import { applyMutant } from './plant.ts';
+import type { SimOutcome } from './simulate.ts';
 
 export interface CampaignOptions {
   readonly first: number;
@@ -17,12 +17,12 @@ export interface CampaignOptions {
   /** Runs only the seeds of this kind. */
   readonly only?: PlanKind | undefined;
   /** No further seeds are started after this many failures. */
-  readonly failuresMax: number;
+  readonly maxFailures: number;
   /** Number of worker processes. Defaults to one per core. */
   readonly workers?: number;
 }
 
-export interface Summary {
+export interface CampaignSummary {
   readonly runs: number;
   readonly failed: number;
   readonly events: number;
@@ -32,13 +32,13 @@ export interface Summary {
 }
 
 /** The message that asks a worker to run one seed. */
-export interface Order {
+export interface WorkerRequest {
   readonly seed: number;
   readonly kind: PlanKind | undefined;
 }
 
 /** The outcome that a worker sends back, with the `counts` map serialized as its entries. */
-export interface Report extends Omit<Outcome, 'counts'> {
+export interface WorkerReport extends Omit<SimOutcome, 'counts'> {
   readonly counts: readonly (readonly [string, number])[];
 }
 
@@ -47,7 +47,7 @@ export class Campaign {
   readonly #counts = new Map<string, number>();
   readonly #workers: ChildProcess[] = [];
   #next: number;
-  #given = 0;
+  #assigned = 0;
   #runs = 0;
   #failed = 0;
   #events = 0;
@@ -58,17 +58,17 @@ export class Campaign {
     this.#next = options.first;
   }
 
-  async run(onOutcome: (outcome: Outcome) => void): Promise<Summary> {
+  async run(onOutcome: (outcome: SimOutcome) => void): Promise<CampaignSummary> {
     const startMs = performance.now();
     const { mutant, runs, workers = availableParallelism() } = this.#options;
-    const planted = mutant === undefined ? undefined : await plantMutant(mutant);
+    const mutated = mutant === undefined ? undefined : await applyMutant(mutant);
     try {
-      const directory = planted?.directory ?? root;
+      const directory = mutated?.directory ?? root;
       const length = Math.min(runs, workers);
-      await Promise.all(Array.from({ length }, () => this.#work(directory, onOutcome)));
+      await Promise.all(Array.from({ length }, () => this.#runWorker(directory, onOutcome)));
     } finally {
       for (const worker of this.#workers) worker.kill();
-      await planted?.remove();
+      await mutated?.remove();
     }
     return {
       runs: this.#runs,
@@ -80,20 +80,20 @@ export class Campaign {
     };
   }
 
-  #work(directory: string, onOutcome: (outcome: Outcome) => void): Promise<void> {
+  #runWorker(directory: string, onOutcome: (outcome: SimOutcome) => void): Promise<void> {
     const worker = fork(join(directory, 'spec/sim/worker.ts'), {
       cwd: directory,
       // Each worker has at most one core and allocates gigabytes of short-lived objects.
-      execArgv: ['--single-threaded-gc', '--max-semi-space-size=64', ...runsTypeScript],
+      execArgv: ['--single-threaded-gc', '--max-semi-space-size=64', ...typeScriptNodeArgs],
     });
     this.#workers.push(worker);
     return new Promise((resolve, reject) => {
       let running: number | undefined;
       const next = (): void => {
-        running = this.#give(worker);
+        running = this.#assignSeed(worker);
         if (running === undefined) worker.disconnect();
       };
-      worker.on('message', (report: Report) => {
+      worker.on('message', (report: WorkerReport) => {
         const outcome = { ...report, counts: new Map(report.counts) };
         this.#count(outcome);
         try {
@@ -116,19 +116,19 @@ export class Campaign {
   /**
    * Sends the next seed to the worker and returns it, or returns undefined if the campaign is done.
    */
-  #give(worker: ChildProcess): number | undefined {
-    const { runs, failuresMax, only } = this.#options;
-    if (this.#given >= runs || this.#failed >= failuresMax) return undefined;
+  #assignSeed(worker: ChildProcess): number | undefined {
+    const { runs, maxFailures, only } = this.#options;
+    if (this.#assigned >= runs || this.#failed >= maxFailures) return undefined;
     while (only !== undefined && !isOfKind(this.#next, only)) this.#next += 1;
     const seed = this.#next;
     this.#next += 1;
-    this.#given += 1;
-    const order: Order = { seed, kind: only };
-    worker.send(order);
+    this.#assigned += 1;
+    const request: WorkerRequest = { seed, kind: only };
+    worker.send(request);
     return seed;
   }
 
-  #count(outcome: Outcome): void {
+  #count(outcome: SimOutcome): void {
     this.#runs += 1;
     this.#events += outcome.events;
     this.#virtualMs += outcome.virtualMs;

@@ -10,10 +10,17 @@
  *   C2  all nodes give the same replies, and HLEN equals the number of readable fields
  *   C6  setting a TTL removes no fields
  */
-import { aheadMs, type Errands, type Findings, runErrands, splitRing, tidyMs } from './errands.ts';
+import {
+  maxTimestampLeadMs,
+  reconcileMs,
+  ringOptionsFor,
+  runWorkload,
+  type WorkloadHarness,
+  type WorkloadResult,
+} from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimRing } from './sim-ring.ts';
-import type { Outcome } from './simulate.ts';
+import type { SimOutcome } from './simulate.ts';
 
 /** Long enough that no key expires during a run. */
 const ttlSeconds = '100000';
@@ -37,80 +44,83 @@ interface Removal {
   readonly fromMs: number;
   untilMs: number;
   /** The removed values, as returned to the client. */
-  shown: readonly string[];
+  observed: readonly string[];
 }
 
-export function simulateCarts(seed: number): Promise<Outcome> {
-  const play = async (errands: Errands, random: SeededRandom): Promise<Findings> => {
-    const shopping = new Shopping(errands, random);
-    await shopping.run();
-    return { failures: await shopping.judge(), counts: new Map([['carts', 1]]) };
+export function simulateCarts(seed: number): Promise<SimOutcome> {
+  const runScenario = async (
+    harness: WorkloadHarness,
+    random: SeededRandom,
+  ): Promise<WorkloadResult> => {
+    const workload = new CartWorkload(harness, random);
+    await workload.run();
+    return { failures: await workload.check(), counts: new Map([['carts', 1]]) };
   };
-  return runErrands(seed, 'carts', play, splitRing(seed));
+  return runWorkload(seed, 'carts', runScenario, ringOptionsFor(seed));
 }
 
-class Shopping {
-  readonly #errands: Errands;
+class CartWorkload {
+  readonly #harness: WorkloadHarness;
   readonly #ring: SimRing;
   readonly #random: SeededRandom;
   readonly #additions: Addition[] = [];
   readonly #removals: Removal[] = [];
   #values = 0;
 
-  constructor(errands: Errands, random: SeededRandom) {
-    this.#errands = errands;
-    this.#ring = errands.ring;
+  constructor(harness: WorkloadHarness, random: SeededRandom) {
+    this.#harness = harness;
+    this.#ring = harness.ring;
     this.#random = random;
   }
 
   run(): Promise<void> {
-    return this.#errands.visit(this.#random, (node, count) => this.#shop(node, count));
+    return this.#harness.runClients(this.#random, (node, count) => this.#runClient(node, count));
   }
 
   /** Heals the ring, checks the final state and returns the violations. */
-  async judge(): Promise<string[]> {
-    const ask = (node: number): Promise<string> => this.#answer(node);
-    await this.#errands.settled(ask);
-    await this.#ring.time.advance(tidyMs);
-    const answer = await this.#errands.settled(ask);
-    if (answer === undefined) return ['C2: nodes differ'];
-    const shown = JSON.parse(answer) as Record<string, Shown>;
-    return keys.flatMap((key) => this.#judgeKey(key, shown[key]));
+  async check(): Promise<string[]> {
+    const ask = (node: number): Promise<string> => this.#readState(node);
+    await this.#harness.healAndConverge(ask);
+    await this.#ring.time.advance(reconcileMs);
+    const result = await this.#harness.healAndConverge(ask);
+    if (result === undefined) return ['C2: nodes differ'];
+    const observed = JSON.parse(result) as Record<string, ObservedHash>;
+    return keys.flatMap((key) => this.#checkKey(key, observed[key]));
   }
 
-  async #answer(node: number): Promise<string> {
-    const shown: Record<string, Shown> = {};
+  async #readState(node: number): Promise<string> {
+    const observed: Record<string, ObservedHash> = {};
     for (const key of keys) {
-      const looks = ['HGETALL', 'HLEN', 'EXISTS'].map((name) => [name, key]);
-      const [fields, length, exists] = await this.#errands.ask(node, looks);
-      shown[key] = { fields: fields as Shown['fields'], length, exists };
+      const reads = ['HGETALL', 'HLEN', 'EXISTS'].map((name) => [name, key]);
+      const [fields, length, exists] = await this.#harness.send(node, reads);
+      observed[key] = { fields: fields as ObservedHash['fields'], length, exists };
     }
-    return JSON.stringify(shown);
+    return JSON.stringify(observed);
   }
 
-  #judgeKey(key: string, shown: Shown | undefined): string[] {
-    const there = new Map(Object.entries(shown?.fields ?? {}));
+  #checkKey(key: string, observed: ObservedHash | undefined): string[] {
+    const present = new Map(Object.entries(observed?.fields ?? {}));
     const failures: string[] = [];
-    if (shown?.length !== there.size || shown.exists !== Math.min(1, there.size)) {
+    if (observed?.length !== present.size || observed.exists !== Math.min(1, present.size)) {
       failures.push(
-        `C2: HLEN or EXISTS of ${key} disagrees with HGETALL: ${JSON.stringify(shown)}`,
+        `C2: HLEN or EXISTS of ${key} disagrees with HGETALL: ${JSON.stringify(observed)}`,
       );
     }
     const removals = this.#removals.filter((removal) => removal.key === key);
-    for (const [field, value] of there) {
+    for (const [field, value] of present) {
       const addedMs = this.#additions.find((added) => added.value === value)?.untilMs ?? never;
       const by = removals.find((removal) => {
         const covers = (removal.field ?? field) === field && removal.untilMs !== never;
-        const isAfter = this.#errands.doQuorumsOverlap && covers && removal.fromMs > addedMs;
-        return isAfter || removal.shown.includes(value);
+        const isAfter = this.#harness.doQuorumsOverlap && covers && removal.fromMs > addedMs;
+        return isAfter || removal.observed.includes(value);
       });
       if (by !== undefined)
-        failures.push(`C1: ${key}.${field}=${value} reappeared after removal ${storyOf(by)}`);
+        failures.push(`C1: ${key}.${field}=${value} reappeared after removal ${formatChange(by)}`);
     }
     for (const added of this.#additions) {
-      const now = there.get(added.field);
+      const now = present.get(added.field);
       if (added.key !== key || !added.isAcknowledged || now === added.value) continue;
-      const sinceMs = added.fromMs - (this.#errands.doQuorumsOverlap ? 0 : aheadMs);
+      const sinceMs = added.fromMs - (this.#harness.doQuorumsOverlap ? 0 : maxTimestampLeadMs);
       const isReplaced = this.#additions.some(
         ({ value, untilMs }) => value === now && untilMs > sinceMs,
       );
@@ -119,18 +129,18 @@ class Shopping {
       );
       if (isReplaced || isRemoved) continue;
       const other = this.#additions.find(({ value }) => value === now);
-      failures.push(`C1: lost ${storyOf(added)}, now ${other && storyOf(other)}`);
+      failures.push(`C1: lost ${formatChange(added)}, now ${other && formatChange(other)}`);
     }
     return failures;
   }
 
-  async #shop(node: number, count: number): Promise<void> {
+  async #runClient(node: number, count: number): Promise<void> {
     const random = this.#random;
     for (let left = count; left > 0; left -= 1) {
-      await this.#errands.sleep(random.below(400));
-      await this.#errands.untilUp(node);
+      await this.#harness.sleep(random.below(400));
+      await this.#harness.untilUp(node);
       const key = random.pick(keys);
-      if (random.chance(0.15)) await this.#errands.ask(node, [['EXPIRE', key, ttlSeconds]]);
+      if (random.chance(0.15)) await this.#harness.send(node, [['EXPIRE', key, ttlSeconds]]);
       if (random.chance(0.65)) await this.#add(node, key, random.pick(fields));
       else await this.#remove(node, key, random.chance(0.6) ? random.pick(fields) : undefined);
     }
@@ -142,7 +152,7 @@ class Shopping {
     const fromMs = this.#ring.time.nowMs;
     const added: Addition = { key, field, value, fromMs, untilMs: never, isAcknowledged: false };
     this.#additions.push(added);
-    const [reply] = await this.#errands.ask(node, [['HSET', key, field, value]]);
+    const [reply] = await this.#harness.send(node, [['HSET', key, field, value]]);
     if (typeof reply !== 'number') return;
     added.isAcknowledged = true;
     added.untilMs = this.#ring.time.nowMs;
@@ -150,26 +160,26 @@ class Shopping {
 
   async #remove(node: number, key: string, field: string | undefined): Promise<void> {
     const fromMs = this.#ring.time.nowMs;
-    const removal: Removal = { key, field, fromMs, untilMs: never, shown: [] };
+    const removal: Removal = { key, field, fromMs, untilMs: never, observed: [] };
     this.#removals.push(removal);
-    const look = field === undefined ? ['HVALS', key] : ['HMGET', key, field];
+    const read = field === undefined ? ['HVALS', key] : ['HMGET', key, field];
     const remove = field === undefined ? ['DEL', key] : ['HDEL', key, field];
     if (this.#random.chance(0.4)) {
-      const [reply] = await this.#errands.ask(node, [remove]);
+      const [reply] = await this.#harness.send(node, [remove]);
       if (typeof reply === 'number') removal.untilMs = this.#ring.time.nowMs;
       return;
     }
-    const replies = await this.#errands.ask(node, [['MULTI'], look, remove, ['EXEC']]);
-    const answer = replies.at(-1);
+    const replies = await this.#harness.send(node, [['MULTI'], read, remove, ['EXEC']]);
+    const result = replies.at(-1);
     // If no node can run the transaction atomically, each command succeeds or fails separately.
-    if (!Array.isArray(answer) || !Array.isArray(answer[0]) || typeof answer[1] !== 'number')
+    if (!Array.isArray(result) || !Array.isArray(result[0]) || typeof result[1] !== 'number')
       return;
     removal.untilMs = this.#ring.time.nowMs;
-    removal.shown = answer[0].filter((value) => value !== null);
+    removal.observed = result[0].filter((value) => value !== null);
   }
 }
 
-interface Shown {
+interface ObservedHash {
   readonly fields: Readonly<Record<string, string>>;
   readonly length: unknown;
   readonly exists: unknown;
@@ -177,6 +187,6 @@ interface Shown {
 
 const never = Number.POSITIVE_INFINITY;
 
-function storyOf(what: Addition | Removal): string {
-  return JSON.stringify(what);
+function formatChange(change: Addition | Removal): string {
+  return JSON.stringify(change);
 }

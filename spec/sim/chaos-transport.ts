@@ -18,7 +18,7 @@ import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-
 import type { SeededRandom } from './seeded-random.ts';
 
 /** The probability of each message fault, and the maximum delay. */
-export interface Chaos {
+export interface MessageFaultRates {
   readonly lose: number;
   readonly loseAnswer: number;
   readonly repeat: number;
@@ -28,7 +28,7 @@ export interface Chaos {
 
 export interface ChaosOptions {
   /** Returns the current fault probabilities. */
-  chaos(): Chaos;
+  chaos(): MessageFaultRates;
   /** Message kinds that are currently always dropped. */
   readonly withheld: ReadonlySet<number>;
   /** Records that the run reached a rare state, for coverage. */
@@ -36,10 +36,16 @@ export interface ChaosOptions {
 }
 
 /** Maximum time until a dropped request fails, as a real link would time out. */
-const noticedMs = 5000;
+const lossDetectionMs = 5000;
 const withheldMs = 200;
 
-export const noChaos: Chaos = { lose: 0, loseAnswer: 0, repeat: 0, delay: 0, delayMaxMs: 0 };
+export const noChaos: MessageFaultRates = {
+  lose: 0,
+  loseAnswer: 0,
+  repeat: 0,
+  delay: 0,
+  delayMaxMs: 0,
+};
 
 const forwards: ReadonlySet<number> = new Set([
   coordinatorKinds.forward,
@@ -56,7 +62,7 @@ export class ChaosTransport implements Transport {
   /** Bodies of forwarded writes, used to detect retries. */
   readonly #forwarded = new WeakSet<Buffer>();
   /** Pending replies that have been delayed or dropped. */
-  readonly #expected = new Set<Deferred<Buffer>>();
+  readonly #pendingReplies = new Set<Deferred<Buffer>>();
 
   constructor(inner: Transport, timers: Timers, random: SeededRandom, options: ChaosOptions) {
     this.#inner = inner;
@@ -75,7 +81,7 @@ export class ChaosTransport implements Transport {
 
   /** Fails all pending requests, as the real transport does when it stops. */
   stop(): Promise<void> {
-    for (const answer of this.#expected) answer.reject(new PeerError('lost'));
+    for (const reply of this.#pendingReplies) reply.reject(new PeerError('lost'));
     return this.#inner.stop();
   }
 
@@ -151,7 +157,7 @@ export class ChaosTransport implements Transport {
   }
 
   call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer> {
-    this.#note(kind, body);
+    this.#markCoverage(kind, body);
     if (this.#options.withheld.has(kind)) {
       const lost = new Deferred<Buffer>();
       this.#expire(lost, withheldMs);
@@ -167,24 +173,24 @@ export class ChaosTransport implements Transport {
         this.#inner.call(peer, kind, body, timeoutMs);
       });
     }
-    const answer = new Deferred<Buffer>();
-    if (random.chance(chaos.lose)) this.#expire(answer, timeoutMs);
+    const reply = new Deferred<Buffer>();
+    if (random.chance(chaos.lose)) this.#expire(reply, timeoutMs);
     else if (random.chance(chaos.loseAnswer)) {
       const lost = this.#inner.call(peer, kind, body, timeoutMs);
-      const breaks = (): void => answer.reject(new PeerError('lost'));
+      const disconnect = (): void => reply.reject(new PeerError('lost'));
       // Fail early, like a broken connection, so that the sender has time to retry.
-      if (forwards.has(kind) && random.chance(0.5)) lost.listen(breaks, breaks);
-      this.#expire(answer, timeoutMs);
+      if (forwards.has(kind) && random.chance(0.5)) lost.listen(disconnect, disconnect);
+      this.#expire(reply, timeoutMs);
     } else if (random.chance(chaos.delay)) {
-      this.#expire(answer, timeoutMs);
+      this.#expire(reply, timeoutMs);
       this.#timers.after(random.unit() * chaos.delayMaxMs, () => {
-        if (answer.pending) follow(this.#inner.call(peer, kind, body, timeoutMs), answer);
+        if (reply.pending) pipeResult(this.#inner.call(peer, kind, body, timeoutMs), reply);
       });
     } else return this.#inner.call(peer, kind, body, timeoutMs);
-    return answer;
+    return reply;
   }
 
-  #note(kind: number, body: Buffer): void {
+  #markCoverage(kind: number, body: Buffer): void {
     if (kind === coordinatorKinds.forwardCommands) this.#options.mark('transaction forwarded');
     if (kind === coordinatorKinds.elements) this.#options.mark('elements asked for');
     if (kind !== coordinatorKinds.forward) return;
@@ -192,16 +198,16 @@ export class ChaosTransport implements Transport {
     this.#forwarded.add(body);
   }
 
-  #expire(answer: Deferred<Buffer>, timeoutMs: number): void {
-    this.#expected.add(answer);
-    this.#timers.after(Math.min(timeoutMs, noticedMs), () => {
-      this.#expected.delete(answer);
-      answer.reject(new PeerError('timeout'));
+  #expire(reply: Deferred<Buffer>, timeoutMs: number): void {
+    this.#pendingReplies.add(reply);
+    this.#timers.after(Math.min(timeoutMs, lossDetectionMs), () => {
+      this.#pendingReplies.delete(reply);
+      reply.reject(new PeerError('timeout'));
     });
   }
 }
 
-function follow(from: Deferred<Buffer>, to: Deferred<Buffer>): void {
+function pipeResult(from: Deferred<Buffer>, to: Deferred<Buffer>): void {
   from.listen(
     (body) => to.resolve(body),
     (error) => to.reject(error),

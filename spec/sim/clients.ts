@@ -6,67 +6,67 @@
 
 import type { Timer } from '../../lib/base/runtime/ports.ts';
 import type { VersionVector } from '../../lib/model/causal/version-vector.ts';
-import { vectorOf } from './context-text.ts';
-import { Judge } from './judge.ts';
-import type { Issued } from './ledger.ts';
-import type { Plan } from './plan.ts';
+import { decodeContextVector } from './context-text.ts';
+import { ReplyChecker } from './judge.ts';
+import type { IssuedOperations } from './ledger.ts';
+import type { SimPlan } from './plan.ts';
 import {
-  changedBy,
-  describe,
+  classifyReply,
+  commandFor,
+  describeError,
+  formatReply,
   isError,
-  type State,
-  shown,
-  stateFor,
-  stepsOf,
+  keysChangedBy,
+  keysWrittenBy,
+  type OperationState,
+  timeoutMultiplier,
   waitTimeoutMs,
-  wordsOf,
-  writtenBy,
 } from './requests.ts';
-import type { History, Referee, Running } from './running.ts';
-import type { SimConnection, Word } from './sim-connection.ts';
+import type { CheckerContext, OperationHistory, TrackedOperation } from './running.ts';
+import type { CommandArg, SimConnection } from './sim-connection.ts';
 import type { Operation, OperationKind } from './workload.ts';
 
 /** Grace period beyond `request-timeout-ms` before a reply counts as missing. */
 const marginMs = 250;
 /** Maximum number of pages that a SCAN is expected to need. */
-const pagesMax = 40;
+const maxPages = 40;
 
 /** How long a request may wait for slot locks, in multiples of the request timeout. */
-const gatePatience = 4;
+const lockWaitTimeouts = 4;
 
-const once = new Set<OperationKind>(['dyn-put', 'setnx', 'append', 'incr', 'msetnx']);
+const atMostOnceKinds = new Set<OperationKind>(['dyn-put', 'setnx', 'append', 'incr', 'msetnx']);
 
-export class Clients implements Issued, History {
-  readonly #plan: Plan;
+export class SimClients implements IssuedOperations, OperationHistory {
+  readonly #plan: SimPlan;
   readonly #quorum: readonly [r: number, w: number];
-  readonly #running = new Map<number, Running>();
-  readonly #changes = new Map<string, Running[]>();
+  readonly #running = new Map<number, TrackedOperation>();
+  readonly #changes = new Map<string, TrackedOperation[]>();
   readonly #connections = new Map<string, SimConnection>();
   readonly #contexts = new Map<string, string[]>();
   /** Nodes that have a running clone, which may receive messages meant for the original. */
   readonly cloned = new Set<number>();
   readonly #increments = new Map<string, number>();
   readonly #onEnd = new Map<number, () => void>();
-  #parties: { readonly referee: Referee; readonly judge: Judge } | undefined;
-  #left = 0;
+  #checkers: { readonly checks: CheckerContext; readonly checker: ReplyChecker } | undefined;
+  #remaining = 0;
   anyFlush = false;
   /** Nodes that have lost data. */
-  readonly robbedNodes = new Set<number>();
+  readonly nodesWithDataLoss = new Set<number>();
   /** Number of operations by outcome. */
-  readonly ends = { acknowledged: 0, refused: 0, uncertain: 0, skipped: 0 };
+  readonly outcomeCounts = { acknowledged: 0, refused: 0, uncertain: 0, skipped: 0 };
 
-  constructor(plan: Plan) {
+  constructor(plan: SimPlan) {
     this.#plan = plan;
     const [, r, w] = plan.quorum;
     this.#quorum = [r, w];
   }
 
-  get anyRobbed(): boolean {
-    return this.robbedNodes.size > 0;
+  get anyDataLoss(): boolean {
+    return this.nodesWithDataLoss.size > 0;
   }
 
   get open(): number {
-    return this.#left;
+    return this.#remaining;
   }
 
   get keys(): string[] {
@@ -79,16 +79,16 @@ export class Clients implements Issued, History {
   }
 
   /** Writes the cold keys, then schedules each client's first operation. */
-  async start(referee: Referee): Promise<void> {
-    this.#parties = { referee, judge: new Judge(referee, this, this.#plan) };
-    const { ring } = referee;
+  async start(checks: CheckerContext): Promise<void> {
+    this.#checkers = { checks, checker: new ReplyChecker(checks, this, this.#plan) };
+    const { ring } = checks;
     for (const [at, key] of this.coldKeys.entries()) {
       await ring.run(at % this.#plan.nodes, 'SET', key, 'cold');
     }
     if (this.#plan.coldKeys > 0) await ring.time.advance(500);
     for (const key of this.coldKeys) {
-      for (const write of referee.ledger.historyOf(key).writes) {
-        referee.transitions.note(key, write, this.#quorum[1]);
+      for (const write of checks.ledger.historyOf(key).writes) {
+        checks.transitions.track(key, write, this.#quorum[1]);
       }
     }
     const clients = new Set(this.#plan.operations.map(({ client }) => client));
@@ -96,12 +96,12 @@ export class Clients implements Issued, History {
   }
 
   #startClient(client: number): void {
-    const { time } = this.#referee.ring;
+    const { time } = this.#checks.ring;
     const startMs = time.nowMs;
     const groups = new Map<number, Operation[]>();
     for (const operation of this.#plan.operations) {
       if (operation.client !== client) continue;
-      this.#left += 1;
+      this.#remaining += 1;
       groups.set(operation.group, [...(groups.get(operation.group) ?? []), operation]);
     }
     const queue = [...groups.values()];
@@ -113,45 +113,47 @@ export class Clients implements Issued, History {
     next();
   }
 
-  stateOf(operation: number): State | undefined {
+  stateOf(operation: number): OperationState | undefined {
     return this.#running.get(operation)?.state;
   }
 
   contextOf(operation: number): VersionVector | undefined {
     const running = this.#running.get(operation);
-    return running?.operation.kind === 'dyn-put' ? vectorOf(running.context) : undefined;
+    return running?.operation.kind === 'dyn-put' ? decodeContextVector(running.context) : undefined;
   }
 
   writesOnce(operation: number): boolean {
     const kind = this.#running.get(operation)?.operation.kind;
     // A node and its clone share an id, so both may execute the same request.
-    return kind !== undefined && once.has(kind) && this.cloned.size === 0;
+    return kind !== undefined && atMostOnceKinds.has(kind) && this.cloned.size === 0;
   }
 
-  incrementsBegun(key: string): number {
+  incrementsStarted(key: string): number {
     return this.#increments.get(key) ?? 0;
   }
 
-  changesOf(key: string): readonly Running[] {
+  changesOf(key: string): readonly TrackedOperation[] {
     return this.#changes.get(key) ?? [];
   }
 
   /** True if a flush may have hidden the writes. A write that is already hidden is never stored. */
   isFlushed(writes: readonly { readonly order: number }[]): boolean {
-    const { flushedUpTo } = this.#referee.ledger;
+    const { flushedUpTo } = this.#checks.ledger;
     if (writes.length === 0) return this.anyFlush;
     return writes.some(({ order }) => order <= flushedUpTo);
   }
 
   /** Returns the operations in the given state that write a value to `key`. */
-  writers(key: string, state: State): Operation[] {
+  writers(key: string, state: OperationState): Operation[] {
     return this.changesOf(key)
-      .filter((running) => running.state === state && writtenBy(running.operation).includes(key))
+      .filter(
+        (running) => running.state === state && keysWrittenBy(running.operation).includes(key),
+      )
       .map(({ operation }) => operation);
   }
 
   /** Returns the contexts of the acknowledged DYN.DEL operations on `key`. */
-  removed(key: string): readonly VersionVector[] {
+  deleteContexts(key: string): readonly VersionVector[] {
     return this.changesOf(key)
       .filter(({ state, operation }) => state === 'acknowledged' && operation.kind === 'dyn-del')
       .map(({ removal }) => removal);
@@ -159,24 +161,24 @@ export class Clients implements Issued, History {
 
   /** Checks that no live connection still tracks a completed request (invariant I14). */
   checkIdle(): void {
-    const { complain } = this.#referee;
+    const { reportViolation } = this.#checks;
     for (const [name, connection] of this.#connections) {
-      const life = Number(name.split(' ')[2]);
-      if (this.#referee.ring.at(Number(name.split(' ')[1])).lives !== life) continue;
-      if (connection.open > 0 || connection.session.inFlight?.isEmpty === false) {
-        complain('I14', `idle connection ${name} still has a key in flight`);
+      const incarnation = Number(name.split(' ')[2]);
+      if (this.#checks.ring.at(Number(name.split(' ')[1])).incarnation !== incarnation) continue;
+      if (connection.pendingCount > 0 || connection.session.inFlight?.isEmpty === false) {
+        reportViolation('I14', `idle connection ${name} still has a key in flight`);
         return;
       }
     }
   }
 
   /** Called when connectivity changes. Nodes that were reachable earlier may still reply. */
-  reshaped(): void {
-    for (const running of this.#open()) this.#reach(running);
+  onConnectivityChange(): void {
+    for (const running of this.#open()) this.#recordReachable(running);
   }
 
   /** Marks the in-flight operations of a crashed node as uncertain. */
-  died(node: number): void {
+  onCrash(node: number): void {
     for (const running of this.#open()) {
       if (running.node === node) this.#end(running, 'uncertain', 'connection lost');
     }
@@ -185,146 +187,146 @@ export class Clients implements Issued, History {
   /**
    * Exempts a node's in-flight operations from their deadline, because it is paused or stopping.
    */
-  hindered(node: number): void {
-    for (const running of this.#open()) if (running.node === node) running.hindered = true;
+  onStall(node: number): void {
+    for (const running of this.#open()) if (running.node === node) running.isStalled = true;
   }
 
   /** Records that a node has lost data. */
-  robbed(node: number): void {
-    this.robbedNodes.add(node);
-    this.#referee.transitions.robbed();
-    for (const running of this.#open()) running.robbed.add(node);
+  onDataLoss(node: number): void {
+    this.nodesWithDataLoss.add(node);
+    this.#checks.transitions.onDataLoss();
+    for (const running of this.#open()) running.nodesWithDataLoss.add(node);
   }
 
-  #open(): Running[] {
+  #open(): TrackedOperation[] {
     return [...this.#running.values()].filter(({ state }) => state === 'open');
   }
 
-  get #referee(): Referee {
-    return this.#started.referee;
+  get #checks(): CheckerContext {
+    return this.#started.checks;
   }
 
-  get #started(): { readonly referee: Referee; readonly judge: Judge } {
-    if (this.#parties === undefined) throw new Error('the clients have not started');
-    return this.#parties;
+  get #started(): { readonly checks: CheckerContext; readonly checker: ReplyChecker } {
+    if (this.#checkers === undefined) throw new Error('the clients have not started');
+    return this.#checkers;
   }
 
   #begin(group: readonly Operation[], onEnd: () => void): void {
-    const { ring } = this.#referee;
+    const { ring } = this.#checks;
     const [{ client, node, together }] = group as [Operation];
     const machine = ring.at(node);
     let open = group.length;
     let deadline: Timer | undefined;
     const ended = (): void => {
       open -= 1;
-      this.#left -= 1;
+      this.#remaining -= 1;
       if (open > 0) return;
       deadline?.cancel();
       onEnd();
     };
     if (!machine.isUp) {
-      this.ends.skipped += group.length;
+      this.outcomeCounts.skipped += group.length;
       for (const _ of group) ended();
       return;
     }
     const connection = this.#connection(client, node);
-    const life = machine.lives;
-    const begun = group.map((operation) => this.#enter(operation, connection, ended));
-    deadline = this.#expect(begun);
+    const incarnation = machine.incarnation;
+    const started = group.map((operation) => this.#register(operation, connection, ended));
+    deadline = this.#startDeadline(started);
     // A paused process reads the request when it resumes.
     machine.deliver(() => {
-      if (machine.lives !== life) return;
-      if (together === 'exec') this.#batch(connection, begun);
-      else for (const running of begun) this.#ask(connection, running);
+      if (machine.incarnation !== incarnation) return;
+      if (together === 'exec') this.#sendTransaction(connection, started);
+      else for (const running of started) this.#issue(connection, running);
     });
   }
 
   /** Records an operation as started. */
-  #enter(operation: Operation, connection: SimConnection, onEnd: () => void): Running {
-    const { ring, copies, ledger, layouts } = this.#referee;
+  #register(operation: Operation, connection: SimConnection, onEnd: () => void): TrackedOperation {
+    const { ring, copies, ledger, layouts } = this.#checks;
     const { id, node, key, kind, client } = operation;
     const context = this.#contextFor(operation);
     const traits = this.#plan.clients[client];
     const [r, w] = traits?.quorum ?? this.#quorum;
-    const running: Running = {
+    const running: TrackedOperation = {
       operation,
       state: 'open',
       node,
       connection,
       r,
       w,
-      n: layouts.leastN,
+      n: layouts.minN,
       tracks: traits?.tracks === true,
       context,
-      removal: kind === 'dyn-del' ? vectorOf(context) : [],
+      removal: kind === 'dyn-del' ? decodeContextVector(context) : [],
       tables: layouts.tables,
-      begunAtMs: ring.time.nowMs,
+      startedAtMs: ring.time.nowMs,
       endedAtMs: Number.POSITIVE_INFINITY,
       reply: undefined,
-      reached: new Set(),
-      hinted: copies.hintHolders(key),
-      robbed: new Set(this.cloned),
+      reachable: new Set(),
+      hintHolders: copies.hintHolders(key),
+      nodesWithDataLoss: new Set(this.cloned),
       // A single node waits for its disk without a timeout.
-      hindered: ring.at(node).paused || (layouts.leastN === 1 && ring.at(node).disk.isSlow),
+      isStalled: ring.at(node).paused || (layouts.minN === 1 && ring.at(node).disk.isSlow),
     };
     this.#running.set(id, running);
     this.#onEnd.set(id, onEnd);
-    for (const changed of changedBy(operation)) {
+    for (const changed of keysChangedBy(operation)) {
       const changes = this.#changes.get(changed) ?? [];
       changes.push(running);
       this.#changes.set(changed, changes);
     }
-    this.#reach(running);
+    this.#recordReachable(running);
     if (kind === 'flush') this.anyFlush = true;
-    if (kind === 'incr') this.#increments.set(key, this.incrementsBegun(key) + 1);
+    if (kind === 'incr') this.#increments.set(key, this.incrementsStarted(key) + 1);
     if (kind === 'dyn-del') ledger.historyOf(key).removals.push(running.removal);
-    if (removesUnseen(running)) ledger.historyOf(key).removers.push(running);
-    const words = wordsOf(operation, context);
+    if (deletesWithHiddenContext(running)) ledger.historyOf(key).removers.push(running);
+    const words = commandFor(operation, context);
     ring.trace.add(`c${client}`, `-> n${node + 1} #${id} ${words.join(' ')}`);
     return running;
   }
 
   /** Sends the operation's request, or the first request of a multi-step operation. */
-  #ask(connection: SimConnection, running: Running): void {
+  #issue(connection: SimConnection, running: TrackedOperation): void {
     const { kind, node } = running.operation;
     if (kind === 'exchange') this.#exchange(connection, running);
     else if (kind === 'scan') this.#scan(running, node, '0', []);
     else {
-      this.#send(connection, running, wordsOf(running.operation, running.context), (reply) =>
-        this.#answered(running, reply),
+      this.#send(connection, running, commandFor(running.operation, running.context), (reply) =>
+        this.#onReply(running, reply),
       );
     }
   }
 
   #send(
     connection: SimConnection,
-    { operation }: Running,
-    words: readonly Word[],
-    heard: (reply: unknown) => void,
+    { operation }: TrackedOperation,
+    words: readonly CommandArg[],
+    onReply: (reply: unknown) => void,
   ): void {
-    connection.send(...words).listen(heard, (error) => {
-      this.#referee.complain('fault', `#${operation.id}: ${describe(error)}`);
+    connection.send(...words).listen(onReply, (error) => {
+      this.#checks.reportViolation('fault', `#${operation.id}: ${describeError(error)}`);
     });
   }
 
-  #batch(connection: SimConnection, batch: readonly Running[]): void {
-    const [first] = batch as [Running];
+  #sendTransaction(connection: SimConnection, batch: readonly TrackedOperation[]): void {
+    const [first] = batch as [TrackedOperation];
     const ignore = (): void => {};
     this.#send(connection, first, ['multi'], ignore);
     for (const running of batch) {
-      this.#send(connection, running, wordsOf(running.operation, running.context), ignore);
+      this.#send(connection, running, commandFor(running.operation, running.context), ignore);
     }
     this.#send(connection, first, ['exec'], (reply) => {
       const replies = Array.isArray(reply) ? (reply as unknown[]) : batch.map(() => reply);
-      this.#referee.mark(Array.isArray(reply) ? 'transaction executed' : 'transaction refused');
-      for (const [at, running] of batch.entries()) this.#answered(running, replies[at]);
+      this.#checks.mark(Array.isArray(reply) ? 'transaction executed' : 'transaction refused');
+      for (const [at, running] of batch.entries()) this.#onReply(running, replies[at]);
     });
   }
 
   /**
    * Reads and replaces a value atomically: with WATCH for even ids, inside one MULTI for odd ids.
    */
-  #exchange(connection: SimConnection, running: Running): void {
+  #exchange(connection: SimConnection, running: TrackedOperation): void {
     const { key, id } = running.operation;
     if (id % 2 === 0) this.#exchangeWatched(connection, running);
     else {
@@ -340,7 +342,7 @@ export class Clients implements Issued, History {
   }
 
   /** Performs a compare-and-set with WATCH, GET and MULTI/EXEC. */
-  #exchangeWatched(connection: SimConnection, running: Running): void {
+  #exchangeWatched(connection: SimConnection, running: TrackedOperation): void {
     const { key, id } = running.operation;
     let watched: unknown;
     this.#send(connection, running, ['watch', key], (reply) => {
@@ -350,7 +352,7 @@ export class Clients implements Issued, History {
       if (running.state !== 'open') return;
       const refusal = [watched, seen].find(isError);
       if (refusal !== undefined) {
-        this.#send(connection, running, ['unwatch'], () => this.#answered(running, refusal));
+        this.#send(connection, running, ['unwatch'], () => this.#onReply(running, refusal));
         return;
       }
       const ignore = (): void => {};
@@ -358,119 +360,122 @@ export class Clients implements Issued, History {
       this.#send(connection, running, ['set', key, `v${id}.`], ignore);
       this.#send(connection, running, ['exec'], (reply) => {
         const [written = reply] = Array.isArray(reply) ? (reply as unknown[]) : [];
-        if (written === '*nil') this.#referee.mark('compare-and-set aborted');
+        if (written === '*nil') this.#checks.mark('compare-and-set aborted');
         this.#exchanged(running, seen, written);
       });
     });
   }
 
-  #exchanged(running: Running, seen: unknown, written: unknown): void {
+  #exchanged(running: TrackedOperation, seen: unknown, written: unknown): void {
     if (running.state === 'open' && written === '+OK' && !isError(seen)) {
-      this.#started.judge.judgeExchange(running, seen);
+      this.#started.checker.checkExchange(running, seen);
     }
-    this.#answered(running, written);
+    this.#onReply(running, written);
   }
 
   /**
    * Fetches each SCAN page from a different node, which works because the cursor is the only state.
    */
-  #scan(running: Running, node: number, cursor: string, found: readonly string[]): void {
+  #scan(running: TrackedOperation, node: number, cursor: string, found: readonly string[]): void {
     const { client, id } = running.operation;
-    const { ring, complain } = this.#referee;
-    const [, , , count = 1] = wordsOf(running.operation, '');
+    const { ring, reportViolation } = this.#checks;
+    const [, , , count = 1] = commandFor(running.operation, '');
     running.node = node;
     if (!ring.at(node).isUp) {
-      this.#answered(running, '-CLUSTERDOWN the next node is down');
+      this.#onReply(running, '-CLUSTERDOWN the next node is down');
       return;
     }
-    running.hindered ||= ring.at(node).paused;
+    running.isStalled ||= ring.at(node).paused;
     const connection = this.#connection(client, node);
     ring.at(node).deliver(() => {
       this.#send(connection, running, ['scan', cursor, 'count', count], (reply) => {
         if (running.state !== 'open') return;
-        if (isError(reply)) return this.#answered(running, reply);
+        if (isError(reply)) return this.#onReply(running, reply);
         const [next, keys] = reply as [string, string[]];
         const all = [...found, ...keys];
-        if (next === '0') return this.#answered(running, all);
+        if (next === '0') return this.#onReply(running, all);
         // A node that has just learned of new members may assume that they run an older release,
         // whose cursors use a different unit.
         const isSameUnit = isCursorOfSteps(next) === isCursorOfSteps(cursor);
         if (isSameUnit && BigInt(next) <= BigInt(cursor))
-          complain('scan', `#${id}: the cursor did not advance, from ${cursor} to ${next}`);
+          reportViolation('scan', `#${id}: the cursor did not advance, from ${cursor} to ${next}`);
         else this.#scan(running, this.#nextNode(node), next, all);
       });
     });
   }
 
   #nextNode(node: number): number {
-    const { ring } = this.#referee;
-    const serving = ring.present.filter((other) => ring.at(other).lives > 0 || ring.at(other).isUp);
+    const { ring } = this.#checks;
+    const serving = ring.present.filter(
+      (other) => ring.at(other).incarnation > 0 || ring.at(other).isUp,
+    );
     return serving.find((other) => other > node) ?? serving[0] ?? node;
   }
 
   /**
    * Starts a timer that reports any operation still unanswered after the group's combined timeouts.
    */
-  #expect(group: readonly Running[]): Timer {
-    const { time } = this.#referee.ring;
+  #startDeadline(group: readonly TrackedOperation[]): Timer {
+    const { time } = this.#checks.ring;
     // Waiting for slot locks does not count toward a request's timeout.
     const holders = this.#open().filter(
       (running) => holdsSlots(running) && !group.includes(running),
     ).length;
     // Each command of a transaction has its own timeout.
-    let dueMs = holders > 0 ? Math.max(gatePatience, holders) * this.#plan.timeoutMs : 0;
+    let dueMs = holders > 0 ? Math.max(lockWaitTimeouts, holders) * this.#plan.timeoutMs : 0;
     for (const running of group) {
       const { operation, tracks } = running;
       const { kind } = operation;
-      const steps = kind === 'scan' ? pagesMax : stepsOf(operation, tracks);
+      const steps = kind === 'scan' ? maxPages : timeoutMultiplier(operation, tracks);
       dueMs += steps * (this.#plan.timeoutMs + marginMs) + (kind === 'wait' ? waitTimeoutMs : 0);
     }
     return time.timers().after(dueMs, () => {
-      for (const { state, hindered, operation } of group) {
-        if (state !== 'open' || hindered) continue;
-        this.#referee.complain('I22', `#${operation.id} has no reply after ${dueMs} ms`);
+      for (const { state, isStalled: onStall, operation } of group) {
+        if (state !== 'open' || onStall) continue;
+        this.#checks.reportViolation('I22', `#${operation.id} has no reply after ${dueMs} ms`);
       }
     });
   }
 
-  #answered(running: Running, reply: unknown): void {
+  #onReply(running: TrackedOperation, reply: unknown): void {
     if (running.state !== 'open') return;
     const { operation } = running;
     running.reply = reply;
-    running.n = Math.min(running.n, this.#referee.layouts.leastN);
-    const state = stateFor(operation, reply);
-    this.#end(running, state, shown(reply));
+    running.n = Math.min(running.n, this.#checks.layouts.minN);
+    const state = classifyReply(operation, reply);
+    this.#end(running, state, formatReply(reply));
     if (operation.kind === 'dyn-get' && Array.isArray(reply)) {
-      this.#remember(operation, String(reply[0]));
+      this.#rememberContext(operation, String(reply[0]));
     }
-    if (operation.kind === 'dyn-put' && !isError(reply)) this.#remember(operation, String(reply));
-    this.#reach(running);
-    if (state === 'acknowledged' && this.#referee.layouts.isChanging) {
-      this.#referee.mark('acknowledged under two layouts');
+    if (operation.kind === 'dyn-put' && !isError(reply))
+      this.#rememberContext(operation, String(reply));
+    this.#recordReachable(running);
+    if (state === 'acknowledged' && this.#checks.layouts.isChanging) {
+      this.#checks.mark('acknowledged under two layouts');
     }
-    this.#started.judge.judge(running);
+    this.#started.checker.check(running);
   }
 
-  #end(running: Running, state: State, text: string): void {
+  #end(running: TrackedOperation, state: OperationState, text: string): void {
     const { id, client } = running.operation;
-    const { ring } = this.#referee;
+    const { ring } = this.#checks;
     running.state = state;
     running.endedAtMs = ring.time.nowMs;
-    if (state !== 'open') this.ends[state] += 1;
+    if (state !== 'open') this.outcomeCounts[state] += 1;
     ring.trace.add(`c${client}`, `<- #${id} ${text}`);
     const onEnd = this.#onEnd.get(id);
     this.#onEnd.delete(id);
     onEnd?.();
   }
 
-  #reach({ node, reached }: Running): void {
-    for (const other of this.#referee.ring.reach(node)) reached.add(other);
-    for (const other of this.cloned) reached.add(other);
+  #recordReachable({ node, reachable }: TrackedOperation): void {
+    for (const other of this.#checks.ring.reachableFrom(node)) reachable.add(other);
+    for (const other of this.cloned) reachable.add(other);
   }
 
   #connection(client: number, node: number): SimConnection {
-    const { ring } = this.#referee;
-    const name = `${client} ${node} ${ring.at(node).lives}`;
+    const { ring } = this.#checks;
+    const name = `${client} ${node} ${ring.at(node).incarnation}`;
     const known = this.#connections.get(name);
     if (known !== undefined) return known;
     const connection = ring.connect(node);
@@ -487,21 +492,21 @@ export class Clients implements Issued, History {
     return (context === 'last' ? known.at(-1) : known[0]) ?? '';
   }
 
-  #remember({ client, key }: Operation, context: string): void {
+  #rememberContext({ client, key }: Operation, context: string): void {
     const name = `${client} ${key}`;
     this.#contexts.set(name, [...(this.#contexts.get(name) ?? []), context].slice(-5));
   }
 }
 
 /** True if the operation holds slot locks while it runs. */
-function holdsSlots({ operation, tracks }: Running): boolean {
+function holdsSlots({ operation, tracks }: TrackedOperation): boolean {
   const { kind, together } = operation;
   if (together === 'exec' || kind === 'msetnx' || kind === 'exchange') return true;
   return tracks && (kind === 'del' || kind === 'getdel');
 }
 
 /** True if the operation deletes with a causal context that the client never sees. */
-function removesUnseen({ operation, tracks }: Running): boolean {
+function deletesWithHiddenContext({ operation, tracks }: TrackedOperation): boolean {
   const { kind } = operation;
   return kind === 'rename' || (tracks && (kind === 'del' || kind === 'getdel'));
 }

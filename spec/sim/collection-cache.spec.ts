@@ -2,10 +2,10 @@
 import { expect } from 'chai';
 import { CollectionLoader } from '../../lib/storage/replica/collections/collection-reading.ts';
 import { SeededRandom } from './seeded-random.ts';
-import type { Word } from './sim-connection.ts';
+import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 
-type Request = readonly Word[];
+type Request = readonly CommandArg[];
 
 /** A quarter of the simulator's `cache-bytes`. */
 const budgetBytes = 256 * 1024;
@@ -112,7 +112,7 @@ for (const nodes of [1, 3]) {
     let loads: number;
 
     beforeEach(async () => {
-      ring = await new SimRing(1, { nodes }).found();
+      ring = await new SimRing(1, { nodes }).bootstrap();
       loads = 0;
       CollectionLoader.prototype.read = function (pending) {
         loads += 1;
@@ -146,7 +146,7 @@ for (const nodes of [1, 3]) {
 
     it('gives the same replies as a node that never evicts', async () => {
       const directives = { 'cache-bytes': '64mb' };
-      const reference = await new SimRing(1, { nodes: 1, directives }).found();
+      const reference = await new SimRing(1, { nodes: 1, directives }).bootstrap();
       const random = new SeededRandom(nodes);
       const initial = Object.entries(types).flatMap(([name, { add }]) =>
         range(50).map((n) => add(`{tag}${name}${n % 5}`, Math.floor(n / 5))),

@@ -2,13 +2,13 @@
 import { dotBytes, readDot } from '../../lib/model/causal/record-codec.ts';
 import type { Dot, VersionVector } from '../../lib/model/causal/version-vector.ts';
 
-const dotsAt = 13;
+const dotsOffset = 13;
 const macBytes = 16;
 
-export function vectorOf(context: string): VersionVector {
+export function decodeContextVector(context: string): VersionVector {
   const bytes = Buffer.from(context, 'base64url');
   const vv: Dot[] = [];
-  for (let at = dotsAt; at + dotBytes + macBytes <= bytes.length; at += dotBytes) {
+  for (let at = dotsOffset; at + dotBytes + macBytes <= bytes.length; at += dotBytes) {
     vv.push(readDot(bytes, at));
   }
   return vv;

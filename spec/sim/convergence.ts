@@ -10,92 +10,105 @@
 import { emptyRecord, type Record } from '../../lib/model/causal/record.ts';
 import { coversDot } from '../../lib/model/causal/version-vector.ts';
 import { withoutFlushed } from '../../lib/model/causal/visible.ts';
-import type { Clients } from './clients.ts';
-import { contentOf, dotName } from './dots.ts';
-import { isOverlaid } from './overlaid.ts';
-import type { Plan } from './plan.ts';
+import type { SimClients } from './clients.ts';
+import { formatDot, siblingContent } from './dots.ts';
+import { isOverwrittenInBatch } from './overlaid.ts';
+import type { SimPlan } from './plan.ts';
 import { isError } from './requests.ts';
-import type { Referee } from './running.ts';
-import type { Word } from './sim-connection.ts';
+import type { CheckerContext } from './running.ts';
+import type { CommandArg } from './sim-connection.ts';
 import type { SimRing } from './sim-ring.ts';
 
 /** Time allowed for convergence. All owners run anti-entropy at least once a minute. */
-const equalWithinMs = 100_000;
-const lookMs = 200;
+const convergenceTimeoutMs = 100_000;
+const pollMs = 200;
 const readableWithinMs = 15_000;
 /** Extra time allowed for outstanding request timers to fire. */
 const idleAfterMs = 2000;
 /** Maximum pending events per idle node: periodic timers and frames in flight. */
-const eventsPerNodeMax = 32;
+const maxEventsPerNode = 32;
 /** Allowance per terminated process, whose long timers stay queued although they never run. */
-const eventsPerLifeMax = 4;
+const maxEventsPerIncarnation = 4;
 
 /**
  * Waits for anti-entropy to make the replicas equal. Sends no reads, so read repair cannot help.
  */
-export async function awaitEqual({ ring, ledger, layouts, complain }: Referee): Promise<void> {
-  const endMs = ring.time.nowMs + equalWithinMs;
+export async function awaitConvergence({
+  ring,
+  ledger,
+  layouts,
+  reportViolation,
+}: CheckerContext): Promise<void> {
+  const endMs = ring.time.nowMs + convergenceTimeoutMs;
   const differing = (): string | undefined => {
     return [...ledger.keys.keys()].find((key) => !areEqual({ ring, ledger, layouts }, key));
   };
   let key = differing();
   while (key !== undefined && ring.time.nowMs < endMs) {
-    await ring.time.advance(lookMs);
+    await ring.time.advance(pollMs);
     key = differing();
   }
   if (key === undefined) return;
-  const texts = heldBy({ ring, ledger, layouts }, key).map(textOf).join(' / ');
-  complain('I4', `the owners of ${key} still differ after ${equalWithinMs} ms: ${texts}`);
+  const texts = ownerRecords({ ring, ledger, layouts }, key).map(formatRecord).join(' / ');
+  reportViolation(
+    'I4',
+    `the owners of ${key} still differ after ${convergenceTimeoutMs} ms: ${texts}`,
+  );
 }
 
 /** Reads every key with R = N through each of its owners. */
-export async function readEverything({ ring, ledger, layouts, complain }: Referee): Promise<void> {
+export async function readAllKeys({
+  ring,
+  ledger,
+  layouts,
+  reportViolation,
+}: CheckerContext): Promise<void> {
   for (const key of ledger.keys.keys()) {
     for (const node of layouts.ownersOf(key)) {
-      const reply = await askHealed(ring, node, ['DYN.GET', key, 'R', layouts.leastN], isError);
+      const reply = await runWithRetries(ring, node, ['DYN.GET', key, 'R', layouts.minN], isError);
       if (typeof reply === 'string') {
-        complain('I22', `n${node + 1} cannot read ${key} in a healed ring: ${reply}`);
+        reportViolation('I22', `n${node + 1} cannot read ${key} in a healed ring: ${reply}`);
       }
     }
   }
 }
 
 /** Retries a command while `shouldRetry` holds, because a broken link takes a timeout to detect. */
-export async function askHealed(
+export async function runWithRetries(
   ring: SimRing,
   node: number,
-  words: readonly Word[],
-  willNotDo: (reply: unknown) => boolean,
+  words: readonly CommandArg[],
+  shouldRetry: (reply: unknown) => boolean,
 ): Promise<unknown> {
   const endMs = ring.time.nowMs + readableWithinMs;
   let reply = await ring.run(node, ...words);
-  while (willNotDo(reply) && ring.time.nowMs < endMs) {
-    await ring.time.advance(lookMs);
+  while (shouldRetry(reply) && ring.time.nowMs < endMs) {
+    await ring.time.advance(pollMs);
     reply = await ring.run(node, ...words);
   }
   return reply;
 }
 
 export async function checkConverged(
-  referee: Referee,
-  clients: Clients,
-  plan: Plan,
+  checks: CheckerContext,
+  clients: SimClients,
+  plan: SimPlan,
 ): Promise<void> {
-  for (const key of referee.ledger.keys.keys()) {
-    const record = agreed(referee, key);
-    checkAcknowledged(referee, clients, plan, key, record);
-    if (clients.coldKeys.includes(key)) checkCold(referee, clients, key, record);
-    countSurvivors(referee, clients, key, record);
+  for (const key of checks.ledger.keys.keys()) {
+    const record = convergedRecord(checks, key);
+    checkAcknowledged(checks, clients, plan, key, record);
+    if (clients.coldKeys.includes(key)) checkCold(checks, clients, key, record);
+    countSurvivors(checks, clients, key, record);
     if (record.siblings.every(({ expireAtMs }) => expireAtMs === 0)) {
-      await checkSameAnswer(referee, key);
+      await checkSameReply(checks, key);
     }
   }
 }
 
-type Parties = Pick<Referee, 'ring' | 'ledger' | 'layouts'>;
+type Deps = Pick<CheckerContext, 'ring' | 'ledger' | 'layouts'>;
 
 /** Returns each owner's record of the key, without flushed siblings. */
-function heldBy({ ring, ledger, layouts }: Parties, key: string): readonly Record[] {
+function ownerRecords({ ring, ledger, layouts }: Deps, key: string): readonly Record[] {
   const name = ledger.dataNameOf(key) ?? '';
   return layouts.ownersOf(key).map((node) => {
     const held = ledger.decode(name, ring.at(node).disk.rows.get(name))?.record ?? emptyRecord;
@@ -103,50 +116,58 @@ function heldBy({ ring, ledger, layouts }: Parties, key: string): readonly Recor
   });
 }
 
-function areEqual(parties: Parties, key: string): boolean {
-  return new Set(heldBy(parties, key).map(textOf)).size === 1;
+function areEqual(deps: Deps, key: string): boolean {
+  return new Set(ownerRecords(deps, key).map(formatRecord)).size === 1;
 }
 
-function agreed(referee: Referee, key: string): Record {
-  const records = heldBy(referee, key);
-  const texts = records.map(textOf);
+function convergedRecord(checks: CheckerContext, key: string): Record {
+  const records = ownerRecords(checks, key);
+  const texts = records.map(formatRecord);
   if (new Set(texts).size > 1) {
-    referee.complain('I4', `the owners of ${key} differ: ${texts.join(' / ')}`);
+    checks.reportViolation('I4', `the owners of ${key} differ: ${texts.join(' / ')}`);
   }
   return records[0] ?? emptyRecord;
 }
 
-function textOf({ vv, siblings }: Record): string {
-  return `[${vv.map(dotName).join(' ')}] ${siblings.map((sibling) => `${dotName(sibling.dot)}=${contentOf(sibling)}`)}`;
+function formatRecord({ vv, siblings }: Record): string {
+  return `[${vv.map(formatDot).join(' ')}] ${siblings.map((sibling) => `${formatDot(sibling.dot)}=${siblingContent(sibling)}`)}`;
 }
 
 function checkAcknowledged(
-  { ledger, copies, complain }: Referee,
-  clients: Clients,
-  plan: Plan,
+  { ledger, copies, reportViolation }: CheckerContext,
+  clients: SimClients,
+  plan: SimPlan,
   key: string,
   record: Record,
 ): void {
   const history = ledger.historyOf(key);
   const isLive = (dot: { actor: number; stamp: number }): boolean =>
-    record.siblings.some((sibling) => dotName(sibling.dot) === dotName(dot));
+    record.siblings.some((sibling) => formatDot(sibling.dot) === formatDot(dot));
   for (const { id } of clients.writers(key, 'acknowledged')) {
-    const writes = history.of(id);
+    const writes = history.writesOf(id);
     if (clients.isFlushed(writes) || writes.some((write) => copies.excused.has(write))) continue;
-    if (writes.length === 0 && isOverlaid(ledger, clients, id, key)) continue;
-    const kept = writes.filter(({ dot }) => coversDot(record.vv, dot));
-    if (kept.length === 0) {
-      complain('I1', `#${id} on ${key} was acknowledged but is missing from the version vector`);
-    } else if (!kept.some((write) => isLive(write.dot) || history.explains(write, record.vv))) {
-      complain('I1', `#${id} on ${key} was acknowledged but disappeared without being superseded`);
+    if (writes.length === 0 && isOverwrittenInBatch(ledger, clients, id, key)) continue;
+    const recorded = writes.filter(({ dot }) => coversDot(record.vv, dot));
+    if (recorded.length === 0) {
+      reportViolation(
+        'I1',
+        `#${id} on ${key} was acknowledged but is missing from the version vector`,
+      );
+    } else if (
+      !recorded.some((write) => isLive(write.dot) || history.isSuperseded(write, record.vv))
+    ) {
+      reportViolation(
+        'I1',
+        `#${id} on ${key} was acknowledged but disappeared without being superseded`,
+      );
     }
   }
-  for (const context of clients.removed(key)) {
-    const risen = record.siblings.find(({ dot }) => coversDot(context, dot));
-    if (risen !== undefined && !copies.excused.has(context)) {
-      complain(
+  for (const context of clients.deleteContexts(key)) {
+    const resurrected = record.siblings.find(({ dot }) => coversDot(context, dot));
+    if (resurrected !== undefined && !copies.excused.has(context)) {
+      reportViolation(
         'I5',
-        `${dotName(risen.dot)} of ${key} was deleted but is still present (${plan.seed})`,
+        `${formatDot(resurrected.dot)} of ${key} was deleted but is still present (${plan.seed})`,
       );
     }
   }
@@ -154,19 +175,19 @@ function checkAcknowledged(
 
 /** Checks that a key written before the run survived all data movement, unless a flush ran. */
 function checkCold(
-  { ledger, copies, complain }: Referee,
-  clients: Clients,
+  { ledger, copies, reportViolation }: CheckerContext,
+  clients: SimClients,
   key: string,
   { siblings }: Record,
 ): void {
   const { writes } = ledger.historyOf(key);
   if (clients.anyFlush || siblings.length > 0) return;
-  if (!writes.some((write) => copies.excused.has(write))) complain('I1', `${key} was lost`);
+  if (!writes.some((write) => copies.excused.has(write))) reportViolation('I1', `${key} was lost`);
 }
 
 function countSurvivors(
-  { ledger, mark }: Referee,
-  clients: Clients,
+  { ledger, mark }: CheckerContext,
+  clients: SimClients,
   key: string,
   { siblings }: Record,
 ): void {
@@ -181,28 +202,34 @@ function countSurvivors(
  * have not leaked slot locks, queue entries or timers (invariant I14).
  */
 export async function checkUsable(
-  { ring, ledger, complain }: Referee,
-  clients: Clients,
-  plan: Plan,
+  { ring, ledger, reportViolation }: CheckerContext,
+  clients: SimClients,
+  plan: SimPlan,
 ): Promise<void> {
   const keys = [...ledger.keys.keys()];
   clients.checkIdle();
   const visible: string[] = [];
   for (const key of keys) {
-    const value = await askHealed(ring, some(ring.present, 0), ['GET', key], isError);
+    const value = await runWithRetries(ring, nodeAt(ring.present, 0), ['GET', key], isError);
     if (typeof value === 'string') visible.push(key);
   }
   const mayExpire = plan.operations.some(({ kind }) => kind === 'expire');
   for (const node of mayExpire ? [] : ring.present) {
-    const shown = (await askHealed(ring, node, ['KEYS', '*'], isError)) as string[];
+    const listed = (await runWithRetries(ring, node, ['KEYS', '*'], isError)) as string[];
     // DBSIZE is an estimate while any member is not responding.
-    const isOff = (count: unknown): boolean => count !== visible.length;
-    const size = await askHealed(ring, node, ['DBSIZE'], isOff);
-    if (isError(shown) || [...shown].sort().join(' ') !== [...visible].sort().join(' ')) {
-      complain('scan', `KEYS on n${node + 1} returned ${shown}, expected ${visible.join(' ')}`);
+    const isWrong = (count: unknown): boolean => count !== visible.length;
+    const size = await runWithRetries(ring, node, ['DBSIZE'], isWrong);
+    if (isError(listed) || [...listed].sort().join(' ') !== [...visible].sort().join(' ')) {
+      reportViolation(
+        'scan',
+        `KEYS on n${node + 1} returned ${listed}, expected ${visible.join(' ')}`,
+      );
     }
     if (size !== visible.length)
-      complain('scan', `DBSIZE on n${node + 1} returned ${size}, but the keys are ${visible}`);
+      reportViolation(
+        'scan',
+        `DBSIZE on n${node + 1} returned ${size}, but the keys are ${visible}`,
+      );
   }
   for (const node of ring.present) {
     const key = keys[node];
@@ -210,31 +237,34 @@ export async function checkUsable(
     const connection = ring.connect(node);
     const requests = [['multi'], ['persist', key], ['exec']];
     const sent = requests.map(([word = '', ...args]) => connection.send(word, ...args));
-    const answers = await ring.time.run(Promise.all(sent));
-    const answer = answers.at(-1);
+    const replies = await ring.time.run(Promise.all(sent));
+    const execReply = replies.at(-1);
     // A node with a skewed clock refuses writes by design.
-    const isMeant = answers.some((one) => String(one).includes('the clock of this node'));
-    if (!Array.isArray(answer) && !isMeant)
-      complain('I22', `n${node + 1} cannot change ${key}: ${answer}`);
+    const isExpected = replies.some((one) => String(one).includes('the clock of this node'));
+    if (!Array.isArray(execReply) && !isExpected)
+      reportViolation('I22', `n${node + 1} cannot change ${key}: ${execReply}`);
   }
-  const lives = ring.machines.reduce((sum, machine) => sum + machine.lives, 0);
-  const eventsMax = eventsPerNodeMax * ring.present.length + eventsPerLifeMax * lives;
-  const isBusy = (): boolean => ring.time.eventsPending > eventsMax;
+  const lives = ring.machines.reduce((sum, machine) => sum + machine.incarnation, 0);
+  const maxEvents = maxEventsPerNode * ring.present.length + maxEventsPerIncarnation * lives;
+  const isBusy = (): boolean => ring.time.eventsPending > maxEvents;
   const endMs = ring.time.nowMs + plan.timeoutMs + idleAfterMs + plan.chaos.delayMaxMs;
-  while (isBusy() && ring.time.nowMs < endMs) await ring.time.advance(lookMs);
+  while (isBusy() && ring.time.nowMs < endMs) await ring.time.advance(pollMs);
   if (isBusy()) {
-    complain('I14', `${ring.time.eventsPending} timers are pending in an idle ring`);
+    reportViolation('I14', `${ring.time.eventsPending} timers are pending in an idle ring`);
   }
 }
 
-function some(nodes: readonly number[], at: number): number {
+function nodeAt(nodes: readonly number[], at: number): number {
   return nodes[at % nodes.length] ?? 0;
 }
 
-async function checkSameAnswer({ ring, complain }: Referee, key: string): Promise<void> {
-  const answers: unknown[] = [];
+async function checkSameReply(
+  { ring, reportViolation }: CheckerContext,
+  key: string,
+): Promise<void> {
+  const replies: unknown[] = [];
   for (const node of ring.present) {
-    answers.push(await askHealed(ring, node, ['GET', key], isError));
+    replies.push(await runWithRetries(ring, node, ['GET', key], isError));
   }
-  if (new Set(answers).size > 1) complain('I17', `${key} reads as ${answers.join(', ')}`);
+  if (new Set(replies).size > 1) reportViolation('I17', `${key} reads as ${replies.join(', ')}`);
 }

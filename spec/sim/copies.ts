@@ -10,13 +10,13 @@ import {
 } from '../../lib/model/causal/version-vector.ts';
 import type { StoredRecord } from '../../lib/storage/records/stored-record.ts';
 import type { KnownWrite } from './dots.ts';
-import type { Ledger } from './ledger.ts';
+import type { WriteLedger } from './ledger.ts';
 import type { SimRing } from './sim-ring.ts';
 import type { SimStorage } from './sim-storage.ts';
 
-export class Copies {
+export class ReplicaInspector {
   readonly #ring: SimRing;
-  readonly #ledger: Ledger;
+  readonly #ledger: WriteLedger;
   /** If true, only synced rows, which survive a power failure, count as replicas. */
   readonly #synced: boolean;
   /** Machines that are being removed. Their data counts as lost. */
@@ -24,7 +24,7 @@ export class Copies {
   /** Writes and deletes whose loss is allowed, such as unsynced ones after a power failure. */
   readonly excused = new Set<KnownWrite | VersionVector>();
 
-  constructor(ring: SimRing, ledger: Ledger, synced: boolean) {
+  constructor(ring: SimRing, ledger: WriteLedger, synced: boolean) {
     this.#ring = ring;
     this.#ledger = ledger;
     this.#synced = synced;
@@ -32,7 +32,7 @@ export class Copies {
 
   /** Returns the nodes that hold a write, in a record or a hint. */
   holders(key: string, write: KnownWrite): number[] {
-    return nodesOf(this.#seen(key), ({ vv }) => coversDot(vv, write.dot));
+    return nodesOf(this.#mergedRecords(key), ({ vv }) => coversDot(vv, write.dot));
   }
 
   /** Returns the node's rows that hold a write: its record, and any hints that count toward W. */
@@ -56,12 +56,12 @@ export class Copies {
   }
 
   /** Returns the nodes that have deleted every value that the context covers. */
-  aware(key: string, context: VersionVector): number[] {
+  nodesWithDelete(key: string, context: VersionVector): number[] {
     const { flushedUpTo } = this.#ledger;
-    const { forgotten } = this.#ledger.historyOf(key);
+    const { purged } = this.#ledger.historyOf(key);
     // Nodes need not retain dots that were flushed or purged.
-    const needed = context.filter((dot) => dot.stamp > flushedUpTo && !coversDot(forgotten, dot));
-    return nodesOf(this.#seen(key), (seen) => hasDeleted(seen, needed));
+    const needed = context.filter((dot) => dot.stamp > flushedUpTo && !coversDot(purged, dot));
+    return nodesOf(this.#mergedRecords(key), (seen) => hasDeleted(seen, needed));
   }
 
   /** Returns the nodes that hold a hint for the key. */
@@ -70,7 +70,7 @@ export class Copies {
   }
 
   /** Returns the number of hints on all disks. */
-  hints(): number {
+  countHints(): number {
     let count = 0;
     const names = this.#ledger.hintNames;
     for (const node of this.#ring.present) {
@@ -87,9 +87,9 @@ export class Copies {
   }
 
   /** True if every write and delete of the key that `node` holds is also on another node. */
-  isSpare(node: number, key: string): boolean {
+  isRedundant(node: number, key: string): boolean {
     const history = this.#ledger.historyOf(key);
-    const all = this.#seen(key);
+    const all = this.#mergedRecords(key);
     const own = all[node] ?? emptyRecord;
     const others = all.toSpliced(node, 1);
     return (
@@ -103,14 +103,14 @@ export class Copies {
   }
 
   /** True if a node other than `node` has seen every write in `vv`. */
-  isKnownBesides(node: number, key: string, vv: VersionVector): boolean {
-    return this.#seen(key)
+  isKnownElsewhere(node: number, key: string, vv: VersionVector): boolean {
+    return this.#mergedRecords(key)
       .toSpliced(node, 1)
       .some((seen) => includes(seen.vv, vv));
   }
 
   /** True if no node holds a corrupt record of the key. */
-  isSound(key: string): boolean {
+  isUncorrupted(key: string): boolean {
     const name = this.#ledger.dataNameOf(key) ?? '';
     return this.#ring.machines.every(({ disk }) => {
       const row = disk.rows.get(name);
@@ -119,11 +119,11 @@ export class Copies {
   }
 
   /** True if all the given nodes have synced every write of the record to disk. */
-  areOn(nodes: readonly number[], key: string, { vv }: Record): boolean {
+  isSyncedOn(nodes: readonly number[], key: string, { vv }: Record): boolean {
     const name = this.#ledger.dataNameOf(key) ?? '';
-    const { forgotten } = this.#ledger.historyOf(key);
+    const { purged } = this.#ledger.historyOf(key);
     const needed = vv.filter((dot) => {
-      return dot.stamp > this.#ledger.flushedUpTo && !coversDot(forgotten, dot);
+      return dot.stamp > this.#ledger.flushedUpTo && !coversDot(purged, dot);
     });
     return nodes.every((node) => {
       const stored = this.#ledger.decode(name, this.#ring.at(node).disk.syncedRow(name));
@@ -132,7 +132,7 @@ export class Copies {
   }
 
   /** Allows the loss of writes that existed only on `disk`, which belongs to a discarded clone. */
-  excuseAll(disk: SimStorage): void {
+  excuseOnlyOn(disk: SimStorage): void {
     for (const [key, history] of this.#ledger.keys) {
       const data = this.#ledger.dataNameOf(key);
       const names = data === undefined ? [] : [data, ...this.#ledger.hintNamesOf(data)];
@@ -141,7 +141,7 @@ export class Copies {
         (seen, row) => mergeRecords(seen, row?.record ?? emptyRecord),
         emptyRecord,
       );
-      const all = this.#seen(key);
+      const all = this.#mergedRecords(key);
       for (const write of history.writes) {
         const isOnly =
           coversDot(only.vv, write.dot) && !all.some(({ vv }) => coversDot(vv, write.dot));
@@ -161,7 +161,7 @@ export class Copies {
   excuseLost(): void {
     if (this.#synced) return;
     for (const [key, history] of this.#ledger.keys) {
-      const all = this.#seen(key);
+      const all = this.#mergedRecords(key);
       for (const write of history.writes) {
         if (!all.some(({ vv }) => coversDot(vv, write.dot))) this.excused.add(write);
       }
@@ -172,7 +172,7 @@ export class Copies {
   }
 
   /** Returns, for each node, the merge of its record and its hints for the key. */
-  #seen(key: string): Record[] {
+  #mergedRecords(key: string): Record[] {
     return this.#ring.machines.map((_, node) => {
       let seen = emptyRecord;
       if (!this.#ring.isPresent(node) || this.doomed.has(node)) return seen;

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { simulateDatabases } from './databases.ts';
-import { releasedNode } from './released-program.ts';
-import type { Word } from './sim-connection.ts';
+import { loadReleasedNode } from './released-program.ts';
+import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 
 const outOfRange = '-ERR DB index is out of range';
@@ -14,7 +14,12 @@ async function restart(ring: SimRing, node: number, databases?: number): Promise
   await ring.time.advance(1000);
 }
 
-async function inDb(ring: SimRing, node: number, db: number, ...words: Word[]): Promise<unknown> {
+async function inDb(
+  ring: SimRing,
+  node: number,
+  db: number,
+  ...words: CommandArg[]
+): Promise<unknown> {
   const session = ring.session(node);
   const selected = await ring.time.run(ring.begin(node, session, 'SELECT', db));
   return selected === '+OK' ? ring.time.run(ring.begin(node, session, ...words)) : selected;
@@ -25,7 +30,7 @@ describe('changing the number of databases', () => {
     const last = nodes - 1;
 
     it(`keeps added databases and their flushes across restarts of ${nodes} node(s)`, async () => {
-      const ring = await new SimRing(1, { nodes }).found();
+      const ring = await new SimRing(1, { nodes }).bootstrap();
       await ring.run(0, 'FLUSHALL');
       await ring.run(0, 'SET', 'old', 'v');
       await restart(ring, 0, 32);
@@ -34,7 +39,7 @@ describe('changing the number of databases', () => {
       await inDb(ring, 0, 20, 'HSET', 'kept', 'f', 'v');
       for (const node of ring.present) ring.crash(node, 'process');
       ring.reconfigured.clear();
-      await ring.found();
+      await ring.bootstrap();
       expect(await ring.run(last, 'GET', 'old')).to.equal('v');
       expect(await inDb(ring, last, 20, 'KEYS', '*')).to.deep.equal(['kept']);
       expect(await inDb(ring, last, 31, 'DBSIZE')).to.equal(0);
@@ -42,7 +47,7 @@ describe('changing the number of databases', () => {
     });
 
     it(`never mixes function libraries with keys on ${nodes} node(s)`, async () => {
-      const ring = await new SimRing(1, { nodes }).found();
+      const ring = await new SimRing(1, { nodes }).bootstrap();
       await ring.run(0, 'FUNCTION', 'LOAD', library);
       await restart(ring, 0, 256);
       expect(await inDb(ring, last, 254, 'FLUSHALL')).to.equal('+OK');
@@ -59,7 +64,7 @@ describe('changing the number of databases', () => {
   }
 
   it('serves all databases on a member that is configured with fewer', async () => {
-    const ring = await new SimRing(1, { nodes: 3 }).found();
+    const ring = await new SimRing(1, { nodes: 3 }).bootstrap();
     await inDb(ring, 0, 9, 'SET', 'k', 'v');
     await restart(ring, 1, 4);
     expect(await inDb(ring, 1, 9, 'GET', 'k')).to.equal('v');
@@ -69,7 +74,7 @@ describe('changing the number of databases', () => {
   it('gives a joining node the database count of the ring', async () => {
     const ring = new SimRing(1, { nodes: 1, machines: 2 });
     ring.reconfigured.set('n1', { databases: '32' });
-    await ring.found();
+    await ring.bootstrap();
     await inDb(ring, 0, 20, 'SET', 'k', 'v');
     await ring.time.run(ring.join(1, [0]));
     await ring.time.advance(5000);
@@ -77,10 +82,10 @@ describe('changing the number of databases', () => {
   });
 
   it('adds databases only once every member is upgraded', async function () {
-    let released = await releasedNode();
+    let released = await loadReleasedNode();
     if (released === undefined) this.skip();
     const program = (node: number) => (node === 2 ? released : undefined);
-    const ring = await new SimRing(1, { nodes: 3, program }).found();
+    const ring = await new SimRing(1, { nodes: 3, program }).bootstrap();
     await restart(ring, 0, 32);
     expect(await inDb(ring, 0, 20, 'SET', 'k', 'v')).to.equal(outOfRange);
     released = undefined;

@@ -4,39 +4,42 @@
  *
  *   DB  all members end up with the raised count, the writes after the flush, and none before it
  */
-import { type Errands, type Findings, nodes, runErrands } from './errands.ts';
+import { nodes, runWorkload, type WorkloadHarness, type WorkloadResult } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
-import type { Word } from './sim-connection.ts';
-import type { Outcome } from './simulate.ts';
+import type { CommandArg } from './sim-connection.ts';
+import type { SimOutcome } from './simulate.ts';
 
-export function simulateDatabases(seed: number): Promise<Outcome> {
-  return runErrands(seed, 'databases', play);
+export function simulateDatabases(seed: number): Promise<SimOutcome> {
+  return runWorkload(seed, 'databases', runScenario);
 }
 
-async function play(errands: Errands, random: SeededRandom): Promise<Findings> {
-  const { ring } = errands;
+async function runScenario(
+  harness: WorkloadHarness,
+  random: SeededRandom,
+): Promise<WorkloadResult> {
+  const { ring } = harness;
   const raiser = random.below(nodes);
   const [flusher, absent] = [(raiser + 1) % nodes, (raiser + 2) % nodes];
   const count = random.between(18, 255);
   const db = random.between(16, count - 1);
-  const acknowledged = (node: number, ...requests: readonly Word[][]): Promise<void> => {
+  const acknowledged = (node: number, ...requests: readonly CommandArg[][]): Promise<void> => {
     const attempt = async (): Promise<boolean> =>
-      (await ring.time.run(errands.ask(node, requests))).every((reply) => reply === '+OK');
+      (await ring.time.run(harness.send(node, requests))).every((reply) => reply === '+OK');
     return ring.until(attempt, 30_000, `${requests.join(' ')} is acknowledged`);
   };
-  const disturb = (): void => {
-    if (random.chance(0.5)) errands.cutOff([absent], random.between(50, 4000));
-    else errands.crash(absent, random.between(50, 4000));
+  const injectFault = (): void => {
+    if (random.chance(0.5)) harness.isolate([absent], random.between(50, 4000));
+    else harness.crash(absent, random.between(50, 4000));
   };
 
   const missesRaise = random.chance(0.5);
   await ring.time.advance(1000);
   await ring.time.run(ring.stop(raiser));
-  if (missesRaise) disturb();
+  if (missesRaise) injectFault();
   ring.reconfigured.set(`n${raiser + 1}`, { databases: `${count}` });
   await ring.time.run(ring.start(raiser));
   await acknowledged(raiser, ['SELECT', db], ['SET', 'flushed', 'v']);
-  if (!missesRaise) disturb();
+  if (!missesRaise) injectFault();
   await acknowledged(flusher, ['FLUSHALL']);
   await acknowledged(raiser, ['SELECT', db], ['SET', 'kept', 'v']);
 
@@ -45,8 +48,8 @@ async function play(errands: Errands, random: SeededRandom): Promise<Findings> {
     ['SELECT', db],
     ['MGET', 'flushed', 'kept'],
   ];
-  const actual = await errands.settled(async (node) =>
-    JSON.stringify(await errands.ask(node, reads)),
+  const actual = await harness.healAndConverge(async (node) =>
+    JSON.stringify(await harness.send(node, reads)),
   );
   const expected = JSON.stringify([{ databases: `${count}` }, '+OK', [null, 'v']]);
   return {

@@ -14,19 +14,19 @@ async function nodeWith(freeBytes: number): Promise<SimNode> {
   const node = await new SimNode(1).start();
   await node.run('MSET', 'large', large, 'a', '1', 'b', '2');
   await node.run('RPUSH', 'list', 'a', 'b', 'c');
-  node.disk.setRoom(freeBytes);
+  node.disk.setFreeBytes(freeBytes);
   await node.time.advance(2000);
   return node;
 }
 
 async function ringWith(nodes: number, fullNodes: readonly number[]): Promise<SimRing> {
-  const ring = await new SimRing(1, { nodes }).found();
+  const ring = await new SimRing(1, { nodes }).bootstrap();
   for (let at = 0; at < 12; at += 1) {
     await ring.run(0, 'SET', `old${at}`, 'x'.repeat(100 * kb));
     await ring.run(0, 'HSET', `hash${at}`, 'a', '1', 'b', '2');
   }
   await ring.time.advance(3000);
-  for (const node of fullNodes) ring.at(node).disk.setRoom(exhausted);
+  for (const node of fullNodes) ring.at(node).disk.setFreeBytes(exhausted);
   await ring.time.advance(3000);
   return ring;
 }
@@ -53,7 +53,7 @@ describe('a node with a full disk', () => {
     const session = node.session();
     const run = (line: string) => node.time.run(node.begin(session, ...line.split(' ')));
     for (const line of ['MULTI', 'DEL a', 'SET new 1']) await run(line);
-    node.disk.setRoom(full);
+    node.disk.setFreeBytes(full);
     await node.time.advance(2000);
     expect(await run('EXEC')).to.match(/^-EXECABORT .*MISCONF/);
     expect(await node.run('MGET', 'a', 'new')).to.deep.equal(['1', null]);
@@ -65,7 +65,7 @@ describe('a node with a full disk', () => {
     const node = await nodeWith(full);
     expect(await node.run('EVAL', set, 1, 'a')).to.match(refused);
     expect(await node.run('EVAL', replace, 1, 'a')).to.equal(1);
-    node.disk.setRoom(exhausted);
+    node.disk.setFreeBytes(exhausted);
     await node.time.advance(2000);
     expect(await node.run('EVAL', replace, 1, 'b')).to.match(refused);
     expect(await node.run('MGET', 'a', 'b', 'new')).to.deep.equal([null, '2', 'a']);
@@ -98,7 +98,7 @@ describe('a ring with full disks', () => {
     expect((await ring.info(2)).get('storage_state')).to.equal('ok');
     const local = async () => ((await ring.run(2, 'DYN.GET', 'new0', 'LOCAL')) as unknown[])[1];
     expect(await local()).to.deep.equal([]);
-    ring.at(2).disk.setRoom(Number.POSITIVE_INFINITY);
+    ring.at(2).disk.setFreeBytes(Number.POSITIVE_INFINITY);
     await ring.time.advance(30_000);
     expect(await local()).to.deep.equal([value]);
   });
@@ -114,7 +114,7 @@ describe('a ring with full disks', () => {
         expect(await ring.run(at % 3, 'DEL', `old${at}`)).to.equal(1);
         expect(await ring.run(at % 3, 'HDEL', `hash${at}`, 'a')).to.equal(1);
       }
-      for (const node of fullNodes) ring.at(node).disk.setRoom(Number.POSITIVE_INFINITY);
+      for (const node of fullNodes) ring.at(node).disk.setFreeBytes(Number.POSITIVE_INFINITY);
       await ring.time.advance(3000);
       for (let at = 0; at < 12; at += 1) {
         expect(await ring.run(0, 'SETNX', `new${at}`, '1')).to.equal(1);

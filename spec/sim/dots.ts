@@ -22,7 +22,7 @@ export interface KnownWrite {
    * Ids of the operations that contributed to the value. A new value was written by the last one.
    */
   readonly operations: readonly number[];
-  readonly foundAtMs: number;
+  readonly firstSeenAtMs: number;
   /** The coordinator's host, known once the write has been submitted to that host's disk. */
   host: string | undefined;
   /** True if a fallback node coordinated the write and stored it in a hint. */
@@ -40,42 +40,42 @@ export class KeyHistory {
    */
   readonly removers: { readonly endedAtMs: number }[] = [];
   /** The versions that the owners have agreed to purge. */
-  forgotten: VersionVector = [];
+  purged: VersionVector = [];
   /** When a record or hint of this key was last deleted from any disk. */
   vanishedAtMs = Number.NEGATIVE_INFINITY;
 
   find(dot: Dot): KnownWrite | undefined {
-    return this.#byDot.get(dotName(dot));
+    return this.#byDot.get(formatDot(dot));
   }
 
-  add(sibling: Sibling, foundAtMs: number): KnownWrite {
+  add(sibling: Sibling, firstSeenAtMs: number): KnownWrite {
     const text = sibling.bytes.toString('latin1');
     const write = {
       dot: sibling.dot,
       order: sibling.order,
       expireAtMs: sibling.expireAtMs,
-      content: contentOf(sibling),
+      content: siblingContent(sibling),
       text,
-      operations: operationsIn(text),
-      foundAtMs,
+      operations: operationIdsIn(text),
+      firstSeenAtMs,
       host: undefined,
       madeInHint: false,
       claims: undefined,
     };
-    this.#byDot.set(dotName(sibling.dot), write);
+    this.#byDot.set(formatDot(sibling.dot), write);
     this.writes.push(write);
     return write;
   }
 
   /** Returns the writes that contain the value of the given operation. */
-  of(operation: number): KnownWrite[] {
+  writesOf(operation: number): KnownWrite[] {
     return this.writes.filter(({ operations }) => operations.includes(operation));
   }
 
   /** True if a replica with version vector `vv` may legitimately lack this write's value. */
-  explains(write: KnownWrite, vv: VersionVector): boolean {
+  isSuperseded(write: KnownWrite, vv: VersionVector): boolean {
     if (this.removals.some((context) => coversDot(context, write.dot))) return true;
-    if (this.removers.some(({ endedAtMs }) => write.foundAtMs <= endedAtMs)) return true;
+    if (this.removers.some(({ endedAtMs }) => write.firstSeenAtMs <= endedAtMs)) return true;
     return this.writes.some((other) => {
       if (other === write || !coversDot(vv, other.dot)) return false;
       return other.claims === undefined || coversDot(other.claims, write.dot);
@@ -83,7 +83,7 @@ export class KeyHistory {
   }
 
   /** Returns the latest known dot of the same actor that precedes the given dot. */
-  before({ actor, stamp }: Dot): Dot | undefined {
+  previousDot({ actor, stamp }: Dot): Dot | undefined {
     let latest: Dot | undefined;
     for (const { dot } of this.writes) {
       const earlier = dot.actor === actor && dot.stamp < stamp;
@@ -93,17 +93,17 @@ export class KeyHistory {
   }
 }
 
-export function contentOf({ order, kind, expireAtMs, bytes }: Sibling): string {
+export function siblingContent({ order, kind, expireAtMs, bytes }: Sibling): string {
   return `${order} ${kind} ${expireAtMs} ${bytes.toString('latin1')}`;
 }
 
-export function dotName({ actor, stamp }: Dot): string {
+export function formatDot({ actor, stamp }: Dot): string {
   return `${actor.toString(36)}.${stamp}`;
 }
 
 /**
  * Extracts operation ids from a value. SET and similar commands write `v12.`; APPEND adds `<34>`.
  */
-export function operationsIn(text: string): number[] {
+export function operationIdsIn(text: string): number[] {
   return [...text.matchAll(/v(\d+)\.|<(\d+)>/g)].map((match) => Number(match[1] ?? match[2]));
 }

@@ -6,8 +6,8 @@ import { expect } from 'chai';
 import { SimRing } from './sim-ring.ts';
 
 /** Enough keys that every node is the preferred coordinator of some. */
-const keysOfEach = 8;
-const ends: readonly (readonly [verb: string, ...more: readonly string[]])[] = [
+const keysPerCommand = 8;
+const deletingCommands: readonly (readonly [verb: string, ...more: readonly string[]])[] = [
   ['DEL'],
   ['SET', 'string'],
   ['SET', 'string', 'KEEPTTL'],
@@ -18,16 +18,16 @@ describe('a hash created while its preferred coordinator was down', () => {
   it('is removed entirely by DEL, SET or PEXPIRE right after the coordinator returns', async () => {
     // Without hints, the coordinator receives the hash only later, through anti-entropy.
     const directives = { 'hint-quota-bytes': '0' };
-    const ring = await new SimRing(76, { nodes: 3, directives }).found();
-    const plans = ends.flatMap(([verb, ...more], kind) =>
-      Array.from({ length: keysOfEach }, (_, at) => ({ key: `hash${kind}.${at}`, verb, more })),
+    const ring = await new SimRing(76, { nodes: 3, directives }).bootstrap();
+    const plans = deletingCommands.flatMap(([verb, ...more], kind) =>
+      Array.from({ length: keysPerCommand }, (_, at) => ({ key: `hash${kind}.${at}`, verb, more })),
     );
     await ring.time.run(ring.stop(1));
     for (const { key } of plans) await ring.run(0, 'HSET', key, 'old', 1);
     await ring.time.run(ring.start(1));
     const session = ring.session(2);
-    const answers = plans.map(({ key, verb, more }) => ring.begin(2, session, verb, key, ...more));
-    for (const answer of answers) expect(String(await ring.time.run(answer))).to.match(/^1|OK$/);
+    const replies = plans.map(({ key, verb, more }) => ring.begin(2, session, verb, key, ...more));
+    for (const reply of replies) expect(String(await ring.time.run(reply))).to.match(/^1|OK$/);
     await ring.time.advance(10_000);
     for (const { key, verb } of plans) {
       const type = verb === 'SET' ? '+string' : '+none';
@@ -41,8 +41,8 @@ describe('a hash created while its preferred coordinator was down', () => {
 
 describe('an expired hash', () => {
   it('does not regain old fields from a stale owner when the key is recreated', async () => {
-    const ring = await new SimRing(77, { nodes: 3 }).found();
-    const keys = Array.from({ length: 5 * keysOfEach }, (_, at) => `session${at}`);
+    const ring = await new SimRing(77, { nodes: 3 }).bootstrap();
+    const keys = Array.from({ length: 5 * keysPerCommand }, (_, at) => `session${at}`);
     for (const key of keys) {
       await ring.run(0, 'HSET', key, 'old', 1);
       await ring.run(0, 'PEXPIRE', key, 100);
@@ -70,7 +70,7 @@ describe('an expired hash', () => {
   });
 
   it('neither reappears empty nor expires a recreated key when all clocks are set back', async () => {
-    const ring = await new SimRing(78, { nodes: 3 }).found();
+    const ring = await new SimRing(78, { nodes: 3 }).bootstrap();
     await ring.run(0, 'HSET', 'session', 'old', 1);
     await ring.run(0, 'HSET', 'other', 'old', 1);
     for (const key of ['session', 'other']) await ring.run(0, 'PEXPIRE', key, 100);
@@ -90,7 +90,7 @@ describe('an expired hash', () => {
 
 describe('a hash that was flushed, recreated and deleted while an owner was down', () => {
   it('leaves no rows after the returning owner merges its pre-flush data', async () => {
-    const ring = await new SimRing(95, { nodes: 3 }).found();
+    const ring = await new SimRing(95, { nodes: 3 }).bootstrap();
     const keys = Array.from({ length: 200 }, (_, at) => `hash${at}`);
     const forAll = (name: string, ...words: readonly string[]): Promise<unknown> =>
       ring.time.run(Promise.all(keys.map((key) => ring.connect(0).send(name, key, ...words))));
@@ -111,7 +111,7 @@ describe('a hash that was flushed, recreated and deleted while an owner was down
 
 describe('expired hashes', () => {
   it('are purged without running a transaction per key', async () => {
-    const ring = await new SimRing(77, { nodes: 3 }).found();
+    const ring = await new SimRing(77, { nodes: 3 }).bootstrap();
     for (let at = 0; at < 30; at += 1) {
       await ring.run(0, 'HSET', `hash${at}`, 'a', 1, 'b', 2);
       await ring.run(0, 'PEXPIRE', `hash${at}`, 1000);

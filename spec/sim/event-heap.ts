@@ -2,7 +2,7 @@
  * The simulator's event queue: a binary min-heap ordered by time, tie-breaker and insertion order.
  * A random tie-breaker lets simultaneous events run in any order.
  */
-export interface Event {
+export interface ScheduledEvent {
   readonly atMs: number;
   readonly tie: number;
   readonly order: number;
@@ -11,7 +11,7 @@ export interface Event {
 }
 
 export class EventHeap {
-  readonly #events: Event[] = [];
+  readonly #events: ScheduledEvent[] = [];
 
   /**
    * Number of events that will run. Cancelled events stay in the heap until due and are not
@@ -21,16 +21,16 @@ export class EventHeap {
     return this.#events.reduce((count, { cancelled }) => count + (cancelled ? 0 : 1), 0);
   }
 
-  get first(): Event | undefined {
+  get first(): ScheduledEvent | undefined {
     return this.#events[0];
   }
 
-  push(event: Event): void {
+  push(event: ScheduledEvent): void {
     const events = this.#events;
     let at = events.length;
     while (at > 0) {
       const parentAt = (at - 1) >>> 1;
-      const parent = events[parentAt] as Event;
+      const parent = events[parentAt] as ScheduledEvent;
       if (!isBefore(event, parent)) break;
       events[at] = parent;
       at = parentAt;
@@ -38,15 +38,15 @@ export class EventHeap {
     events[at] = event;
   }
 
-  shift(): Event | undefined {
+  shift(): ScheduledEvent | undefined {
     const events = this.#events;
     const first = events[0];
     const last = events.pop();
-    if (last !== undefined && last !== first) this.#sink(last);
+    if (last !== undefined && last !== first) this.#siftDown(last);
     return first;
   }
 
-  #sink(event: Event): void {
+  #siftDown(event: ScheduledEvent): void {
     const events = this.#events;
     let at = 0;
     for (;;) {
@@ -65,7 +65,7 @@ export class EventHeap {
   }
 }
 
-function isBefore(a: Event, b: Event): boolean {
+function isBefore(a: ScheduledEvent, b: ScheduledEvent): boolean {
   if (a.atMs !== b.atMs) return a.atMs < b.atMs;
   return a.tie !== b.tie ? a.tie < b.tie : a.order < b.order;
 }

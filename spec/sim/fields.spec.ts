@@ -1,39 +1,39 @@
 /** DYN.GET and DYN.EXPLAIN for a single collection element, on one node and in a ring. */
 import { expect } from 'chai';
-import type { Word } from './sim-connection.ts';
+import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 
 const settleMs = 20_000;
 
-interface Explained {
+interface ExplainReply {
   readonly slot: number;
   readonly owners: readonly { readonly version: string | null; readonly siblings: number }[];
   readonly hints: readonly unknown[];
 }
 
-async function explained(ring: SimRing, node: number, ...words: readonly Word[]) {
-  return (await ring.run(node, 'DYN.EXPLAIN', ...words)) as Explained;
+async function explain(ring: SimRing, node: number, ...words: readonly CommandArg[]) {
+  return (await ring.run(node, 'DYN.EXPLAIN', ...words)) as ExplainReply;
 }
 
 describe('DYN.GET and DYN.EXPLAIN with FIELD, in a ring', () => {
   it('show the siblings from both sides of a partition until the next write replaces them', async () => {
     // With R = W = 1, both sides stay available.
-    const ring = await new SimRing(71, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
+    const ring = await new SimRing(71, { nodes: 3, directives: { quorum: '3 1 1' } }).bootstrap();
     await ring.run(1, 'HSET', 'cart', 'milk', 1, 'bread', 2);
     await ring.time.advance(500);
-    const mend = ring.split();
+    const heal = ring.isolateFirstNode();
     await ring.time.advance(3000);
     await ring.run(0, 'HSET', 'cart', 'milk', 3);
     await ring.time.advance(100);
     await ring.run(1, 'HSET', 'cart', 'milk', 4);
     expect(await ring.run(0, 'DYN.GET', 'cart', 'FIELD', 'milk')).to.deep.equal([null, ['3']]);
     expect(await ring.run(1, 'DYN.GET', 'cart', 'FIELD', 'milk')).to.deep.equal([null, ['4']]);
-    const apart = await explained(ring, 0, 'cart', 'FIELD', 'milk');
-    expect(apart.owners.filter(({ version }) => version !== null)).to.have.length(1);
-    mend();
-    const showAll = async (expected: readonly string[]): Promise<void> => {
+    const partitioned = await explain(ring, 0, 'cart', 'FIELD', 'milk');
+    expect(partitioned.owners.filter(({ version }) => version !== null)).to.have.length(1);
+    heal();
+    const expectSiblings = async (expected: readonly string[]): Promise<void> => {
       const areEqual = async (): Promise<boolean> => {
-        const { owners } = await explained(ring, 2, 'cart', 'field', 'milk');
+        const { owners } = await explain(ring, 2, 'cart', 'field', 'milk');
         const versions = new Set(owners.map(({ version }) => version));
         return versions.size === 1 && owners.every((one) => one.siblings === expected.length);
       };
@@ -44,45 +44,45 @@ describe('DYN.GET and DYN.EXPLAIN with FIELD, in a ring', () => {
         expect(await ring.run(node, 'HGET', 'cart', 'milk')).to.equal(expected[0]);
       }
     };
-    await showAll(['4', '3']);
+    await expectSiblings(['4', '3']);
     await ring.run(0, 'HSET', 'cart', 'milk', 5);
-    await showAll(['5']);
+    await expectSiblings(['5']);
   });
 
   it('work on a node that does not own the key', async () => {
-    const ring = await new SimRing(72, { nodes: 3, quorum: [2, 2, 2] }).found();
+    const ring = await new SimRing(72, { nodes: 3, quorum: [2, 2, 2] }).bootstrap();
     await ring.run(0, 'HSET', 'cart', 'milk', 1);
-    const { slot } = await explained(ring, 0, 'cart');
+    const { slot } = await explain(ring, 0, 'cart');
     for (const node of [0, 1, 2]) {
       const shown = await ring.run(node, 'DYN.GET', 'cart', 'FIELD', 'milk');
       expect(shown).to.deep.equal([null, ['1']]);
-      const element = await explained(ring, node, 'cart', 'FIELD', 'milk');
+      const element = await explain(ring, node, 'cart', 'FIELD', 'milk');
       expect([element.slot, element.owners.length]).to.deep.equal([slot, 2]);
       expect(new Set(element.owners.map(({ version }) => version)).size).to.equal(1);
     }
   });
 
   it('list the hint stored for an owner that is down', async () => {
-    const ring = await new SimRing(73, { nodes: 3 }).found();
+    const ring = await new SimRing(73, { nodes: 3 }).bootstrap();
     await ring.run(0, 'HSET', 'cart', 'milk', 1);
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'cart')) as readonly string[];
-    const away = Number(String(owners[2]).slice(1)) - 1;
-    ring.crash(away, 'process');
+    const downNode = Number(String(owners[2]).slice(1)) - 1;
+    ring.crash(downNode, 'process');
     await ring.time.advance(3000);
-    const node = away === 0 ? 1 : 0;
+    const node = downNode === 0 ? 1 : 0;
     await ring.run(node, 'HSET', 'cart', 'milk', 2);
-    const { hints } = await explained(ring, node, 'cart', 'FIELD', 'milk');
+    const { hints } = await explain(ring, node, 'cart', 'FIELD', 'milk');
     expect(hints).to.have.length(1);
     expect(hints[0]).to.have.property('1', owners[2]);
   });
 
   it('serve DYN.EXPLAIN but refuse DYN.GET on an isolated owner', async () => {
-    const ring = await new SimRing(75, { nodes: 3 }).found();
+    const ring = await new SimRing(75, { nodes: 3 }).bootstrap();
     await ring.run(0, 'HSET', 'cart', 'milk', 1);
     await ring.time.advance(500);
-    ring.split();
+    ring.isolateFirstNode();
     await ring.time.advance(3000);
-    const { owners } = await explained(ring, 0, 'cart', 'FIELD', 'milk');
+    const { owners } = await explain(ring, 0, 'cart', 'FIELD', 'milk');
     expect(owners.map(({ siblings }) => siblings).toSorted()).to.deep.equal([0, 0, 1]);
     expect(await ring.run(0, 'DYN.GET', 'cart', 'FIELD', 'milk')).to.match(/^-UNAVAILABLE/);
   });
@@ -91,10 +91,10 @@ describe('DYN.GET and DYN.EXPLAIN with FIELD, in a ring', () => {
 describe('DYN.GET and DYN.EXPLAIN with FIELD, on a single node', () => {
   let ring: SimRing;
   before(async () => {
-    ring = await new SimRing(74, { nodes: 1, quorum: [1, 1, 1] }).found();
+    ring = await new SimRing(74, { nodes: 1, quorum: [1, 1, 1] }).bootstrap();
   });
 
-  const run = (...words: readonly Word[]): Promise<unknown> => ring.run(0, ...words);
+  const run = (...words: readonly CommandArg[]): Promise<unknown> => ring.run(0, ...words);
 
   it('return an element of each collection type, and no values for a missing element', async () => {
     const odd = Buffer.from([0, 255, 13, 10]);
@@ -103,25 +103,26 @@ describe('DYN.GET and DYN.EXPLAIN with FIELD, on a single node', () => {
     await run('ZADD', 'zset', '1.5', 'a');
     await run('RPUSH', 'list', 'a', 'b');
     await run('XADD', 'stream', '5-1', 'f', 'v');
-    const shown: readonly (readonly [key: string, name: Word, values: readonly unknown[]])[] = [
-      ['hash', 'f', ['v']],
-      ['hash', '', ['empty']],
-      ['hash', odd, ['odd']],
-      ['hash', 'local', ['l']],
-      ['hash', 'x', []],
-      ['set', 'a', ['a']],
-      ['set', 'x', []],
-      ['zset', 'a', [{ value: 1.5 }]],
-      ['list', -1, ['b']],
-      ['list', 2, []],
-      ['stream', '5-1', [['f', 'v']]],
-      ['stream', '5-2', []],
-    ];
+    const shown: readonly (readonly [key: string, name: CommandArg, values: readonly unknown[]])[] =
+      [
+        ['hash', 'f', ['v']],
+        ['hash', '', ['empty']],
+        ['hash', odd, ['odd']],
+        ['hash', 'local', ['l']],
+        ['hash', 'x', []],
+        ['set', 'a', ['a']],
+        ['set', 'x', []],
+        ['zset', 'a', [{ value: 1.5 }]],
+        ['list', -1, ['b']],
+        ['list', 2, []],
+        ['stream', '5-1', [['f', 'v']]],
+        ['stream', '5-2', []],
+      ];
     for (const [key, name, values] of shown) {
       const reply = JSON.stringify(await run('dyn.get', key, 'field', name));
       expect(reply, `${key} ${name}`).to.equal(JSON.stringify([null, values]));
       if (key === 'list') continue;
-      const { owners } = await explained(ring, 0, key, 'field', name);
+      const { owners } = await explain(ring, 0, key, 'field', name);
       expect(owners.map(({ siblings }) => siblings)).to.deep.equal([values.length]);
     }
   });
@@ -131,7 +132,7 @@ describe('DYN.GET and DYN.EXPLAIN with FIELD, on a single node', () => {
     await run('HSET', 'many', ...pairs);
     await run('COPY', 'many', 'copy');
     const holding = async (name: string): Promise<unknown> => {
-      const [owner] = (await explained(ring, 0, 'copy', 'FIELD', name)).owners;
+      const [owner] = (await explain(ring, 0, 'copy', 'FIELD', name)).owners;
       return [owner?.version === null, owner?.siblings];
     };
     expect(await run('DYN.GET', 'copy', 'FIELD', 'f7')).to.deep.equal([null, ['7']]);
@@ -165,13 +166,13 @@ describe('DYN.GET and DYN.EXPLAIN with FIELD, on a single node', () => {
 });
 
 describe('a hash changed on both sides of a network partition', () => {
-  const begin = async (): Promise<{ ring: SimRing; mend: () => void }> => {
-    const ring = await new SimRing(73, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
+  const createPartitionedRing = async (): Promise<{ ring: SimRing; heal: () => void }> => {
+    const ring = await new SimRing(73, { nodes: 3, directives: { quorum: '3 1 1' } }).bootstrap();
     await ring.run(1, 'HSET', 'cart', 'milk', 1, 'bread', 2);
     await ring.time.advance(500);
-    const mend = ring.split();
+    const heal = ring.isolateFirstNode();
     await ring.time.advance(3000);
-    return { ring, mend };
+    return { ring, heal };
   };
   const shown = async (ring: SimRing, node: number): Promise<string> =>
     JSON.stringify([
@@ -180,29 +181,29 @@ describe('a hash changed on both sides of a network partition', () => {
       await ring.run(node, 'HGET', 'cart', 'beer'),
     ]);
   const until = (ring: SimRing, expected: readonly unknown[]): Promise<void> => {
-    const isSo = async (): Promise<boolean> => {
-      const answers = await Promise.all([0, 1, 2].map((node) => shown(ring, node)));
-      return answers.every((answer) => answer === JSON.stringify(expected));
+    const allMatch = async (): Promise<boolean> => {
+      const replies = await Promise.all([0, 1, 2].map((node) => shown(ring, node)));
+      return replies.every((reply) => reply === JSON.stringify(expected));
     };
-    return ring.until(isSo, settleMs, `all nodes return ${JSON.stringify(expected)}`);
+    return ring.until(allMatch, settleMs, `all nodes return ${JSON.stringify(expected)}`);
   };
 
   it('is deleted if the two sides together removed all fields', async () => {
-    const { ring, mend } = await begin();
+    const { ring, heal } = await createPartitionedRing();
     await ring.run(0, 'HDEL', 'cart', 'milk');
     await ring.run(1, 'HDEL', 'cart', 'bread');
-    mend();
+    heal();
     await until(ring, [0, 0, null]);
   });
 
   for (const deleter of [0, 1]) {
     it(`stays deleted if n${deleter + 1} deleted it while the other side set a TTL`, async () => {
-      const { ring, mend } = await begin();
+      const { ring, heal } = await createPartitionedRing();
       await ring.run(deleter, 'DEL', 'cart');
       expect(await ring.run(1 - deleter, 'EXPIRE', 'cart', 1000)).to.equal(1);
       // Restart all nodes so that none has the elements cached.
       for (const node of [0, 1, 2]) ring.crash(node, 'process');
-      mend();
+      heal();
       await ring.startAll();
       await ring.time.advance(settleMs);
       await until(ring, [0, 0, null]);
@@ -210,10 +211,10 @@ describe('a hash changed on both sides of a network partition', () => {
   }
 
   it('keeps only the field that one side added while the other side deleted the key', async () => {
-    const { ring, mend } = await begin();
+    const { ring, heal } = await createPartitionedRing();
     await ring.run(0, 'DEL', 'cart');
     await ring.run(1, 'HSET', 'cart', 'beer', 6);
-    mend();
+    heal();
     await until(ring, [1, 1, '6']);
   });
 });

@@ -11,24 +11,24 @@ import {
   joinVectors,
   type VersionVector,
 } from '../../lib/model/causal/version-vector.ts';
-import type { Copies } from './copies.ts';
-import { dotName, type KeyHistory } from './dots.ts';
-import type { Ledger } from './ledger.ts';
+import type { ReplicaInspector } from './copies.ts';
+import { formatDot, type KeyHistory } from './dots.ts';
+import type { WriteLedger } from './ledger.ts';
 import type { SimRing } from './sim-ring.ts';
 
-interface Parties {
+interface Deps {
   readonly ring: SimRing;
-  readonly ledger: Ledger;
-  readonly copies: Copies;
-  complain(invariant: string, text: string): void;
+  readonly ledger: WriteLedger;
+  readonly copies: ReplicaInspector;
+  reportViolation(invariant: string, text: string): void;
   mark(name: string): void;
 }
 
-export class Forgetting {
-  readonly #parties: Parties;
+export class PurgeChecker {
+  readonly #deps: Deps;
 
-  constructor(parties: Parties) {
-    this.#parties = parties;
+  constructor(deps: Deps) {
+    this.#deps = deps;
   }
 
   /**
@@ -36,50 +36,51 @@ export class Forgetting {
    * reaped.
    */
   reap(host: string, key: string, record: Record): boolean {
-    const { flushedUpTo } = this.#parties.ledger;
+    const { flushedUpTo } = this.#deps.ledger;
     if (record.vv.every(({ stamp }) => stamp <= flushedUpTo)) return false;
-    if (record.siblings.some((sibling) => this.#lives(sibling))) return false;
-    this.#forget(host, key, record.vv);
-    this.#parties.mark('tombstone reaped');
+    if (record.siblings.some((sibling) => this.#isLive(sibling))) return false;
+    this.#recordPurge(host, key, record.vv);
+    this.#deps.mark('tombstone reaped');
     return true;
   }
 
   /** Checks that an owner may prune these entries from a version vector. */
-  prune(host: string, key: string, gone: VersionVector): void {
-    this.#forget(host, key, gone);
-    this.#parties.mark('version vector pruned');
+  prune(host: string, key: string, purgedDots: VersionVector): void {
+    this.#recordPurge(host, key, purgedDots);
+    this.#deps.mark('version vector pruned');
   }
 
   /** Checks that a sibling newly written to a disk does not resurrect a purged value. */
-  appears(where: string, history: KeyHistory, sibling: Sibling): void {
-    if (!coversDot(history.forgotten, sibling.dot)) return;
-    if (!this.#lives(sibling)) {
-      this.#parties.mark('purged version received again');
+  checkNewSibling(where: string, history: KeyHistory, sibling: Sibling): void {
+    if (!coversDot(history.purged, sibling.dot)) return;
+    if (!this.#isLive(sibling)) {
+      this.#deps.mark('purged version received again');
       return;
     }
-    this.#parties.complain(
+    this.#deps.reportViolation(
       'I5',
-      `${where}: ${dotName(sibling.dot)} was resurrected after being purged`,
+      `${where}: ${formatDot(sibling.dot)} was resurrected after being purged`,
     );
   }
 
-  #forget(host: string, key: string, gone: VersionVector): void {
-    const { ledger, copies, complain } = this.#parties;
+  #recordPurge(host: string, key: string, purgedDots: VersionVector): void {
+    const { ledger, copies, reportViolation } = this.#deps;
     const history = ledger.historyOf(key);
-    history.forgotten = joinVectors(history.forgotten, gone);
-    for (const write of history.writes) if (coversDot(gone, write.dot)) copies.excused.add(write);
+    history.purged = joinVectors(history.purged, purgedDots);
+    for (const write of history.writes)
+      if (coversDot(purgedDots, write.dot)) copies.excused.add(write);
     for (const [node, record] of copies.recordsOf(key)) {
-      const risen = record.siblings.find((sibling) => {
-        return coversDot(gone, sibling.dot) && this.#lives(sibling);
+      const survivor = record.siblings.find((sibling) => {
+        return coversDot(purgedDots, sibling.dot) && this.#isLive(sibling);
       });
-      if (risen === undefined) continue;
-      const where = `${dotName(risen.dot)} is still live on n${node + 1}`;
-      complain('I5', `${host} purged versions of ${key}, but ${where}`);
+      if (survivor === undefined) continue;
+      const where = `${formatDot(survivor.dot)} is still live on n${node + 1}`;
+      reportViolation('I5', `${host} purged versions of ${key}, but ${where}`);
     }
   }
 
-  #lives({ kind, order, expireAtMs }: Sibling): boolean {
-    const { ledger, ring } = this.#parties;
+  #isLive({ kind, order, expireAtMs }: Sibling): boolean {
+    const { ledger, ring } = this.#deps;
     if (kind === siblingKind.tombstone || order <= ledger.flushedUpTo) return false;
     return expireAtMs === 0 || expireAtMs > ring.time.wallMs + ring.clockErrorMs;
   }

@@ -8,7 +8,7 @@ const empty = Number.POSITIVE_INFINITY;
 
 describe('full disks', () => {
   it("loses no list operations while the coordinator's disk repeatedly fills and empties", async () => {
-    const ring = await new SimRing(1, { nodes: 5 }).found();
+    const ring = await new SimRing(1, { nodes: 5 }).bootstrap();
     const lists = new Map<string, string[]>();
     for (let at = 0; lists.size < 20; at += 1) {
       const [first] = (await ring.run(0, 'DYN.RING', 'OWNERS', `list${at}`)) as readonly string[];
@@ -23,18 +23,18 @@ describe('full disks', () => {
         expect(await ring.run(node, 'RPUSH', key, `item${count}`)).to.equal(items.length);
       } else expect(await ring.run(node, 'LPOP', key), key).to.equal(items.shift() ?? null);
     };
-    for (let turn = 0; turn < 40; turn += 1) {
-      ring.at(4).disk.setRoom(turn % 2 === 0 ? full : empty);
+    for (let round = 0; round < 40; round += 1) {
+      ring.at(4).disk.setFreeBytes(round % 2 === 0 ? full : empty);
       await Promise.all([...lists].map(step));
-      await ring.time.advance((turn * 37) % 300);
+      await ring.time.advance((round * 37) % 300);
     }
   });
 
   it('keeps serving reads when every disk is full', async () => {
-    const ring = await new SimRing(2, { nodes: 3 }).found();
+    const ring = await new SimRing(2, { nodes: 3 }).bootstrap();
     await ring.run(0, 'SET', 'text', 'x');
     await ring.run(0, 'HSET', 'hash', 'field', 'value');
-    for (const node of ring.present) ring.at(node).disk.setRoom(full);
+    for (const node of ring.present) ring.at(node).disk.setFreeBytes(full);
     for (const node of ring.present) {
       ring.begin(node, ring.session(node), 'SET', `k${node}`, 'x').listen(noop, noop);
     }
@@ -45,7 +45,7 @@ describe('full disks', () => {
       expect(await ring.run(node, 'SET', 'text', 'x')).to.match(/^-(MISCONF|UNCERTAIN) /);
       expect(await ring.run(node, 'HSET', 'hash', 'field', 'value')).to.match(/^-/);
     }
-    for (const node of ring.present) ring.at(node).disk.setRoom(empty);
+    for (const node of ring.present) ring.at(node).disk.setFreeBytes(empty);
     await ring.time.advance(6000);
     expect(await ring.run(1, 'HSET', 'hash', 'other', 'value')).to.equal(1);
   });

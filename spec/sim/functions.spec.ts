@@ -7,13 +7,13 @@ import type { SimStorage } from './sim-storage.ts';
 const library = (name: string): string =>
   `#!lua name=${name}\nredis.register_function('${name}', function() return '${name}' end)`;
 
-const isRowOfNames = (key: Buffer): boolean => key.equals(nodeMetadataKey('libraries'));
+const isLibraryIndex = (key: Buffer): boolean => key.equals(nodeMetadataKey('libraries'));
 
 for (const nodes of [1, 3]) {
   describe(`function libraries after all ${nodes} node(s) crash`, () => {
     let ring: SimRing;
     beforeEach(async () => {
-      ring = await new SimRing(49, { nodes }).found();
+      ring = await new SimRing(49, { nodes }).bootstrap();
       for (const name of ['a', 'b', 'c']) await ring.run(0, 'FUNCTION', 'LOAD', library(name));
       await ring.run(0, 'FUNCTION', 'DELETE', 'b');
     });
@@ -30,7 +30,7 @@ for (const nodes of [1, 3]) {
     }
 
     /** Uses the libraries and returns true if that made any node scan its keys. */
-    async function isSearched(): Promise<boolean> {
+    async function triggersScan(): Promise<boolean> {
       let cursors = 0;
       for (const { disk } of ring.machines) {
         const cursor = disk.cursor.bind(disk);
@@ -46,15 +46,15 @@ for (const nodes of [1, 3]) {
 
     it('are found without scanning all keys', async () => {
       await restart();
-      expect(await isSearched()).to.equal(false);
+      expect(await triggersScan()).to.equal(false);
     });
 
     for (const damage of ['drop', 'flipBit'] as const) {
       it(`are recovered by a single scan if every node loses its library index: ${damage}`, async () => {
-        await restart((disk) => disk[damage](isRowOfNames));
-        expect(await isSearched()).to.equal(true);
+        await restart((disk) => disk[damage](isLibraryIndex));
+        expect(await triggersScan()).to.equal(true);
         await restart();
-        expect(await isSearched()).to.equal(false);
+        expect(await triggersScan()).to.equal(false);
       });
     }
   });
@@ -67,13 +67,13 @@ describe('concurrent loads of libraries that define the same function', () => {
   };
 
   it('rejects the second load when both go through one node', async () => {
-    const ring = await new SimRing(50, { nodes: 3 }).found();
-    const answers = await ring.time.run(Promise.all([loadAt(ring, 0, 'b'), loadAt(ring, 0, 'a')]));
-    expect(answers).to.deep.equal(['b', '-ERR Function f already exists']);
+    const ring = await new SimRing(50, { nodes: 3 }).bootstrap();
+    const replies = await ring.time.run(Promise.all([loadAt(ring, 0, 'b'), loadAt(ring, 0, 'a')]));
+    expect(replies).to.deep.equal(['b', '-ERR Function f already exists']);
   });
 
   it('resolves to the same function on all nodes when the loads go through different nodes', async () => {
-    const ring = await new SimRing(50, { nodes: 3 }).found();
+    const ring = await new SimRing(50, { nodes: 3 }).bootstrap();
     await ring.time.run(Promise.all([loadAt(ring, 0, 'b'), loadAt(ring, 1, 'a')]));
     for (const node of ring.present) expect(await ring.run(node, 'FCALL', 'f', 0)).to.equal('a');
   });

@@ -6,29 +6,29 @@
  *        the holder's layouts do
  */
 import type { Record } from '../../lib/model/causal/record.ts';
-import type { Clients } from './clients.ts';
-import { clientKey, targetOf } from './ledger.ts';
-import type { Referee } from './running.ts';
+import type { SimClients } from './clients.ts';
+import { clientKeyOfRow, hintTargetOf } from './ledger.ts';
+import type { CheckerContext } from './running.ts';
 
-type Parties = Pick<Referee, 'ring' | 'copies' | 'layouts' | 'complain' | 'mark'>;
+type Deps = Pick<CheckerContext, 'ring' | 'copies' | 'layouts' | 'reportViolation' | 'mark'>;
 
-export function checkHandedOver(
-  { ring, copies, layouts, complain, mark }: Parties,
-  clients: Clients,
+export function checkHintHandoff(
+  { ring, copies, layouts, reportViolation, mark }: Deps,
+  clients: SimClients,
   { host, hint, record }: { readonly host: string; readonly hint: string; readonly record: Record },
 ): void {
   const holder = ring.machines.findIndex((machine) => machine.host === host);
-  const isThere = (node: number): boolean => ring.isPresent(node) && !copies.doomed.has(node);
-  if (holder < 0 || [...clients.robbedNodes].some(isThere)) return;
-  const key = clientKey(hint);
-  const target = layouts.nodeOf(targetOf(hint));
+  const isActive = (node: number): boolean => ring.isPresent(node) && !copies.doomed.has(node);
+  if (holder < 0 || [...clients.nodesWithDataLoss].some(isActive)) return;
+  const key = clientKeyOfRow(hint);
+  const target = layouts.nodeOf(hintTargetOf(hint));
   if (!layouts.ownersOf(key).some((node) => node === target)) mark('hint of a former owner');
-  if (target !== undefined && copies.areOn([target], key, record)) return;
+  if (target !== undefined && copies.isSyncedOn([target], key, record)) return;
   // One layout is enough, because future owners bootstrap from the current ones.
   const own = layouts.tableOf(holder)?.layouts ?? [];
-  const isHanded = own.some((layout) => {
-    return copies.areOn(layouts.ownersIn(layout, key).filter(isThere), key, record);
+  const isDelivered = own.some((layout) => {
+    return copies.isSyncedOn(layouts.ownersIn(layout, key).filter(isActive), key, record);
   });
-  if (isHanded) return;
-  complain('I1', `${host} deleted a hint for ${key} before its owners had synced the data`);
+  if (isDelivered) return;
+  reportViolation('I1', `${host} deleted a hint for ${key} before its owners had synced the data`);
 }

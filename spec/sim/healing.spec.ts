@@ -35,7 +35,7 @@ describe('background repair and cleanup', () => {
     const ring = await new SimRing(1, {
       nodes: 3,
       directives: { 'hint-quota-bytes': '0' },
-    }).found();
+    }).bootstrap();
     await setAll(ring);
     ring.crash(2, 'process');
     await ring.time.advance(1000);
@@ -52,7 +52,7 @@ describe('background repair and cleanup', () => {
   });
 
   it('reuses Merkle trees after a clean stop and rebuilds them after a crash', async () => {
-    const ring = await new SimRing(7, { nodes: 3 }).found();
+    const ring = await new SimRing(7, { nodes: 3 }).bootstrap();
     await setAll(ring);
     const rebuilding = async () => Number((await ring.info(2)).get('trees_rebuilding'));
     await ring.time.run(ring.stop(2));
@@ -69,7 +69,7 @@ describe('background repair and cleanup', () => {
   });
 
   it('starts maintaining Merkle trees when a second node joins', async () => {
-    const ring = await new SimRing(8, { nodes: 1, machines: 2 }).found();
+    const ring = await new SimRing(8, { nodes: 1, machines: 2 }).bootstrap();
     await setAll(ring);
     await ring.time.run(ring.join(1, [0]));
     await ring.until(
@@ -86,7 +86,7 @@ describe('background repair and cleanup', () => {
   });
 
   it('sends no anti-entropy records for keys that merely expire', async () => {
-    const ring = await new SimRing(2, { nodes: 3, offsetsMs: [0, 40, -40] }).found();
+    const ring = await new SimRing(2, { nodes: 3, offsetsMs: [0, 40, -40] }).bootstrap();
     for (const key of keys) await ring.run(0, 'SET', key, 'v', 'PX', 3000);
     await ring.time.advance(20_000);
     const sent = await sumOf(ring, 'sync_records_sent');
@@ -96,7 +96,7 @@ describe('background repair and cleanup', () => {
   });
 
   it('purges tombstones only once every owner is up and has the delete', async () => {
-    const ring = await new SimRing(3, { nodes: 4 }).found();
+    const ring = await new SimRing(3, { nodes: 4 }).bootstrap();
     await setAll(ring);
     ring.crash(3, 'process');
     await ring.time.advance(1000);
@@ -117,15 +117,15 @@ describe('background repair and cleanup', () => {
   });
 
   it('keeps tombstones while a leaving node that still holds data is unreachable', async () => {
-    const ring = await new SimRing(8, { nodes: 4 }).found();
+    const ring = await new SimRing(8, { nodes: 4 }).bootstrap();
     const others = [0, 1, 2];
     await setAll(ring);
     expect(await ring.run(0, 'DYN.RING', 'LEAVE', 'n4')).to.equal('+OK');
-    const isOut = async (): Promise<boolean> => {
+    const hasLeft = async (): Promise<boolean> => {
       const layouts = await Promise.all(ring.present.map((node) => ring.info(node)));
       return layouts.every((info) => info.get('ring_transition') === '0');
     };
-    while (!(await isOut())) await ring.time.advance(1);
+    while (!(await hasLeft())) await ring.time.advance(1);
     for (const other of others) {
       ring.cut(3, other);
       ring.cut(other, 3);
@@ -135,8 +135,8 @@ describe('background repair and cleanup', () => {
     await deleteAll(ring);
     await ring.time.advance(120_000);
     for (const other of others) {
-      ring.mend(3, other);
-      ring.mend(other, 3);
+      ring.heal(3, other);
+      ring.heal(other, 3);
     }
     await ring.time.advance(20_000);
     for (const node of others) expect(await ring.run(node, 'KEYS', '*')).to.deep.equal([]);
@@ -148,7 +148,7 @@ describe('background repair and cleanup', () => {
   });
 
   it("purges expired keys even if one owner's clock is minutes behind", async () => {
-    const ring = await new SimRing(4, { nodes: 3, offsetsMs: [0, -150_000, 0] }).found();
+    const ring = await new SimRing(4, { nodes: 3, offsetsMs: [0, -150_000, 0] }).bootstrap();
     for (const key of keys) await ring.run(0, 'SET', key, 'v', 'PX', 3000);
     await ring.until(
       async () => (await sumOf(ring, 'records')) === 0,
@@ -158,7 +158,7 @@ describe('background repair and cleanup', () => {
   });
 
   it('purges expired keys without the grace period if they were written only once', async () => {
-    const ring = await new SimRing(4, { nodes: 3 }).found();
+    const ring = await new SimRing(4, { nodes: 3 }).bootstrap();
     for (const key of keys) await ring.run(0, 'SET', key, 'v', 'PX', 3000);
     await ring.run(0, 'SET', 'again', 'older', 'PX', 60_000);
     await ring.run(0, 'SET', 'again', 'v', 'PX', 3000);
@@ -177,7 +177,7 @@ describe('background repair and cleanup', () => {
   });
 
   it('rebuilds a node restored from a stale backup without resurrecting deleted keys', async () => {
-    const ring = await new SimRing(6, { nodes: 4 }).found();
+    const ring = await new SimRing(6, { nodes: 4 }).bootstrap();
     await setAll(ring);
     await ring.run(0, 'SET', 'kept', 'old');
     await ring.time.advance(2000);
@@ -193,15 +193,15 @@ describe('background repair and cleanup', () => {
     await ring.run(0, 'SET', 'more', 'new');
     await ring.time.advance(2000);
     ring.crash(2, 'process');
-    disk.copyOf(backup.disk);
+    disk.copyFrom(backup.disk);
     ring.discard(backup);
     expect(disk.rows.size).to.be.above(10);
     await ring.startAll();
-    const isFilled = async (): Promise<boolean> => {
+    const isRebuilt = async (): Promise<boolean> => {
       const pending = await sumOf(ring, 'transfer_partitions_pending');
       return pending === 0 && (await sumOf(ring, 'records')) === 6;
     };
-    await ring.until(isFilled, 60_000, 'the node is rebuilt');
+    await ring.until(isRebuilt, 60_000, 'the node is rebuilt');
     for (const node of ring.present) {
       expect(await ring.run(node, 'KEYS', '*')).to.have.members(['kept', 'more']);
       expect(await ring.run(node, 'GET', 'kept')).to.equal('new');
@@ -212,7 +212,7 @@ describe('background repair and cleanup', () => {
   });
 
   it('rebuilds a node with a stale disk even if it crashes repeatedly during startup', async () => {
-    const ring = await new SimRing(9, { nodes: 3 }).found();
+    const ring = await new SimRing(9, { nodes: 3 }).bootstrap();
     await ring.run(0, 'MSET', 'a', 1, 'b', 1);
     await ring.time.advance(2000);
     const { disk } = ring.at(2);
@@ -225,7 +225,7 @@ describe('background repair and cleanup', () => {
     );
     await ring.time.advance(100_000);
     ring.crash(2, 'process');
-    disk.copyOf(backup.disk);
+    disk.copyFrom(backup.disk);
     ring.discard(backup);
     for (let kills = 0; kills < 5; kills += 1) {
       void ring.start(2);
@@ -238,7 +238,7 @@ describe('background repair and cleanup', () => {
   });
 
   it('discards stale data even if the restored node first adopts a layout and restarts', async () => {
-    const ring = await new SimRing(9, { nodes: 3 }).found();
+    const ring = await new SimRing(9, { nodes: 3 }).bootstrap();
     await ring.run(0, 'MSET', 'a', 1, 'b', 1);
     await ring.time.advance(2000);
     const backup = ring.clone(2);
@@ -251,7 +251,7 @@ describe('background repair and cleanup', () => {
     );
     await ring.time.advance(100_000);
     for (const node of [1, 2]) ring.crash(node, 'process');
-    ring.at(2).disk.copyOf(backup.disk);
+    ring.at(2).disk.copyFrom(backup.disk);
     ring.discard(backup);
     void ring.start(2);
     await ring.time.advance(10_000);
@@ -263,7 +263,7 @@ describe('background repair and cleanup', () => {
   });
 
   it('keeps tombstones on the last remaining member until it has merged its own hints', async () => {
-    const ring = await new SimRing(9, { nodes: 2, directives: { quorum: '2 1 1' } }).found();
+    const ring = await new SimRing(9, { nodes: 2, directives: { quorum: '2 1 1' } }).bootstrap();
     const keys = Array.from({ length: 1500 }, (_, at) => `key ${at}`);
     ring.crash(1, 'process');
     await ring.time.advance(3000);
@@ -278,7 +278,7 @@ describe('background repair and cleanup', () => {
   });
 
   it('does not resurrect keys from a stale disk through a freshly restarted peer', async () => {
-    const ring = await new SimRing(9, { nodes: 4 }).found();
+    const ring = await new SimRing(9, { nodes: 4 }).bootstrap();
     const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`);
     // The backup will hold both the node's own records and hints for n2.
     ring.crash(1, 'process');
@@ -295,7 +295,7 @@ describe('background repair and cleanup', () => {
     );
     await ring.time.advance(100_000);
     ring.crash(2, 'process');
-    ring.at(2).disk.copyOf(backup.disk);
+    ring.at(2).disk.copyFrom(backup.disk);
     ring.discard(backup);
     ring.crash(1, 'process');
     await ring.time.run(ring.start(1));
@@ -305,7 +305,7 @@ describe('background repair and cleanup', () => {
   });
 
   it('prunes retired actors from long version vectors', async () => {
-    const ring = await new SimRing(5, { nodes: 3 }).found();
+    const ring = await new SimRing(5, { nodes: 3 }).bootstrap();
     const actors = async (): Promise<number> => {
       const context = String(await ring.run(0, 'DYN.CONTEXT', 'GET', 'cart'));
       return ((await ring.run(0, 'DYN.CONTEXT', 'DESCRIBE', context)) as unknown[]).length;
@@ -335,19 +335,19 @@ describe('background repair and cleanup', () => {
   };
   for (const [how, requestsWith] of Object.entries(withContext)) {
     it(`strips pruned actors from the stale context of ${how}, so that replicas stay equal`, async () => {
-      const ring = await new SimRing(5, { nodes: 3, directives: { partitions: '8' } }).found();
+      const ring = await new SimRing(5, { nodes: 3, directives: { partitions: '8' } }).bootstrap();
       const session = ring.session(0);
-      const ask = (...words: string[]) => ring.time.run(ring.begin(0, session, ...words));
+      const send = (...words: string[]) => ring.time.run(ring.begin(0, session, ...words));
       const contextAt = async (node: number): Promise<string> =>
         String(((await ring.run(node, 'DYN.GET', 'cart', 'LOCAL')) as unknown[])[0]);
-      for (let left = 12; left > 0; left -= 1) await ask('DYN.PUT', 'cart', '', `${left}`);
-      await ask('SET', 'cart', 'milk');
-      await ask('DYN.CONTEXT', 'TRACK', 'ON');
-      await ask('GET', 'cart');
+      for (let left = 12; left > 0; left -= 1) await send('DYN.PUT', 'cart', '', `${left}`);
+      await send('SET', 'cart', 'milk');
+      await send('DYN.CONTEXT', 'TRACK', 'ON');
+      await send('GET', 'cart');
       const old = await contextAt(0);
       await ring.time.advance(130_000);
       expect((await contextAt(0)).length).to.be.below(old.length / 2);
-      for (const words of requestsWith(old)) await ask(...words);
+      for (const words of requestsWith(old)) await send(...words);
       await ring.time.advance(100);
       expect(await ring.run(1, 'GET', 'cart')).to.equal(how === 'DYN.DEL' ? null : 'bread');
       const contexts = [await contextAt(0), await contextAt(1), await contextAt(2)];
@@ -356,7 +356,7 @@ describe('background repair and cleanup', () => {
   }
 
   it('prunes retired actors while clients keep writing the key through every node', async () => {
-    const ring = await new SimRing(9, { nodes: 3 }).found();
+    const ring = await new SimRing(9, { nodes: 3 }).bootstrap();
     const actors = async (): Promise<number> => {
       const context = String(await ring.run(0, 'DYN.CONTEXT', 'GET', 'busy'));
       return ((await ring.run(0, 'DYN.CONTEXT', 'DESCRIBE', context)) as unknown[]).length;

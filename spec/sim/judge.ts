@@ -12,13 +12,13 @@
  *   scan   a complete scan returns every key that existed throughout, and no key twice
  */
 import { coversDot } from '../../lib/model/causal/version-vector.ts';
-import { operationsIn } from './dots.ts';
-import { OrderJudge } from './order.ts';
-import { isOverlaid } from './overlaid.ts';
-import type { Plan } from './plan.ts';
-import { isError, shown, writtenBy } from './requests.ts';
+import { operationIdsIn } from './dots.ts';
+import { ReadYourWritesChecker } from './order.ts';
+import { isOverwrittenInBatch } from './overlaid.ts';
+import type { SimPlan } from './plan.ts';
+import { formatReply, isError, keysWrittenBy } from './requests.ts';
 import { isHarmless } from './ring-changes.ts';
-import type { History, Referee, Running } from './running.ts';
+import type { CheckerContext, OperationHistory, TrackedOperation } from './running.ts';
 
 /** Errors that are legitimate in a healthy ring. Some plans skew the clocks by seconds. */
 const healthyErrors =
@@ -27,12 +27,12 @@ const healthyErrors =
 /** Time allowed for peers to see a newly joined node as up. */
 const servesWithinMs = 600;
 /** Time within which even the slowest disk completes a write. */
-const diskPatienceMs = 5000;
+const maxDiskDelayMs = 5000;
 
-export class Judge {
-  readonly #referee: Referee;
-  readonly #history: History;
-  readonly #order: OrderJudge;
+export class ReplyChecker {
+  readonly #checks: CheckerContext;
+  readonly #history: OperationHistory;
+  readonly #order: ReadYourWritesChecker;
   readonly #isHealthy: boolean;
   readonly #w: number;
   readonly #hasClockFaults: boolean;
@@ -40,24 +40,24 @@ export class Judge {
   /** For each key, the values that an acknowledged compare-and-set has replaced. */
   readonly #exchanged = new Map<string, Set<unknown>>();
 
-  constructor(referee: Referee, history: History, plan: Plan) {
-    this.#referee = referee;
+  constructor(checks: CheckerContext, history: OperationHistory, plan: SimPlan) {
+    this.#checks = checks;
     this.#history = history;
     [, , this.#w] = plan.quorum;
     this.#hasClockFaults = plan.actions.some(({ fault }) => fault.kind === 'clock');
     this.#hasSlowDisks = plan.actions.some(({ fault }) => fault.kind === 'slow-disk');
-    this.#order = new OrderJudge(referee, history);
+    this.#order = new ReadYourWritesChecker(checks, history);
     const { lose, loseAnswer, repeat, delay } = plan.chaos;
     this.#isHealthy =
       plan.actions.every(({ fault }) => isHarmless(fault)) &&
       lose + loseAnswer + repeat + delay === 0;
   }
 
-  judge(running: Running): void {
+  check(running: TrackedOperation): void {
     const { state, reply } = running;
-    if (isError(reply)) this.#judgeError(running, reply);
-    else if (state === 'acknowledged') this.#judgeSuccess(running);
-    if (state === 'refused') this.#judgeRefusal(running);
+    if (isError(reply)) this.#checkError(running, reply);
+    else if (state === 'acknowledged') this.#checkSuccess(running);
+    if (state === 'refused') this.#checkRefusal(running);
   }
 
   /**
@@ -65,134 +65,142 @@ export class Judge {
    * contexts are exempt: their transactions run on the receiving node, and conflicts become
    * siblings.
    */
-  judgeExchange({ operation, r, w, tracks }: Running, seen: unknown): void {
+  checkExchange({ operation, r, w, tracks }: TrackedOperation, seen: unknown): void {
     if (tracks) return;
     const { key, id } = operation;
     const values = this.#exchanged.get(key) ?? new Set();
-    const n = this.#referee.layouts.mostN;
-    const isSure = this.#isHealthy && !this.#history.anyFlush && r + w > n && 2 * w > n;
+    const n = this.#checks.layouts.maxN;
+    const isGuaranteed = this.#isHealthy && !this.#history.anyFlush && r + w > n && 2 * w > n;
     if (
-      isSure &&
+      isGuaranteed &&
       values.has(seen) &&
       this.#history.changesOf(key).every(({ w: other }) => 2 * other > n)
     ) {
-      this.#referee.complain(
+      this.#checks.reportViolation(
         'watch',
-        `#${id} is the second operation to replace ${shown(seen)} in ${key}`,
+        `#${id} is the second operation to replace ${formatReply(seen)} in ${key}`,
       );
     }
     values.add(seen);
     this.#exchanged.set(key, values);
   }
 
-  #judgeError({ operation, hindered }: Running, reply: string): void {
+  #checkError({ operation, isStalled }: TrackedOperation, reply: string): void {
     const { id, kind } = operation;
-    if (this.#isHealthy && !hindered && !healthyErrors.test(reply) && !this.#isNew(reply)) {
-      this.#referee.complain('I22', `#${id} ${kind} failed in a healthy ring: ${reply}`);
+    if (
+      this.#isHealthy &&
+      !isStalled &&
+      !healthyErrors.test(reply) &&
+      !this.#isCausedByJoin(reply)
+    ) {
+      this.#checks.reportViolation('I22', `#${id} ${kind} failed in a healthy ring: ${reply}`);
     }
-    if (reply.startsWith('-BADCONTEXT')) this.#referee.complain('I9', `#${id}: ${reply}`);
+    if (reply.startsWith('-BADCONTEXT')) this.#checks.reportViolation('I9', `#${id}: ${reply}`);
   }
 
   /**
    * True for an availability error just after a join. New members take a moment to start serving,
    * some quorums depend on them, and some plans use very short timeouts.
    */
-  #isNew(reply: string): boolean {
-    const { layouts, ring } = this.#referee;
-    const isLate = /^-(UNAVAILABLE|CLUSTERDOWN|UNCERTAIN)/.test(reply);
-    return isLate && ring.time.nowMs - layouts.grewAtMs < servesWithinMs;
+  #isCausedByJoin(reply: string): boolean {
+    const { layouts, ring } = this.#checks;
+    const isUnavailable = /^-(UNAVAILABLE|CLUSTERDOWN|UNCERTAIN)/.test(reply);
+    return isUnavailable && ring.time.nowMs - layouts.grewAtMs < servesWithinMs;
   }
 
   /** Checks that a refused operation has stored nothing so far. The ledger catches later writes. */
-  #judgeRefusal(running: Running): void {
+  #checkRefusal(running: TrackedOperation): void {
     const { operation } = running;
-    const { ledger, complain } = this.#referee;
-    for (const key of writtenBy(operation)) {
-      const [write] = ledger.historyOf(key).of(operation.id);
+    const { ledger, reportViolation } = this.#checks;
+    for (const key of keysWrittenBy(operation)) {
+      const [write] = ledger.historyOf(key).writesOf(operation.id);
       if (write !== undefined) {
-        complain('I15', `#${operation.id} was refused but wrote '${write.text}' to ${key}`);
+        reportViolation('I15', `#${operation.id} was refused but wrote '${write.text}' to ${key}`);
       }
     }
-    if (operation.kind === 'rename' || operation.kind === 'copy') this.#judgeNoCopy(running);
+    if (operation.kind === 'rename' || operation.kind === 'copy') this.#checkNoCopy(running);
   }
 
   /** Checks that a refused RENAME or COPY did not write its destination. */
-  #judgeNoCopy(running: Running): void {
+  #checkNoCopy(running: TrackedOperation): void {
     const { key, other, id } = running.operation;
-    const { ledger, complain } = this.#referee;
+    const { ledger, reportViolation } = this.#checks;
     const others = this.#history.changesOf(other).filter((change) => {
-      return change !== running && change.endedAtMs >= running.begunAtMs;
+      return change !== running && change.endedAtMs >= running.startedAtMs;
     });
     if (others.length > 0) return;
-    const copy = ledger.historyOf(other).writes.find(({ text, foundAtMs }) => {
-      return foundAtMs > running.begunAtMs && text !== '' && this.#wasIn(key, text);
+    const copy = ledger.historyOf(other).writes.find(({ text, firstSeenAtMs }) => {
+      return firstSeenAtMs > running.startedAtMs && text !== '' && this.#wasIn(key, text);
     });
     if (copy !== undefined) {
-      complain('I15', `#${id} was refused but wrote '${copy.text}' to ${other}`);
+      reportViolation('I15', `#${id} was refused but wrote '${copy.text}' to ${other}`);
     }
   }
 
   #wasIn(key: string, text: string): boolean {
-    return this.#referee.ledger.historyOf(key).writes.some((write) => write.text === text);
+    return this.#checks.ledger.historyOf(key).writes.some((write) => write.text === text);
   }
 
-  #judgeSuccess(running: Running): void {
+  #checkSuccess(running: TrackedOperation): void {
     const { operation, reply } = running;
     const { key, other, kind } = operation;
     switch (kind) {
       case 'get':
-        this.#judgeRead(running, key, typeof reply === 'string' ? [reply] : []);
-        this.#judgeShown(running, reply);
-        this.#order.judgeRead(running, key, typeof reply === 'string' ? reply : undefined);
+        this.#checkRead(running, key, typeof reply === 'string' ? [reply] : []);
+        this.#checkValue(running, reply);
+        this.#order.checkRead(running, key, typeof reply === 'string' ? reply : undefined);
         break;
       case 'mget':
         for (const [at, value] of (reply as (string | null)[]).entries()) {
           const name = at === 0 ? key : other;
-          this.#judgeRead(running, name, value === null ? [] : [value]);
-          this.#order.judgeRead(running, name, value ?? undefined);
+          this.#checkRead(running, name, value === null ? [] : [value]);
+          this.#order.checkRead(running, name, value ?? undefined);
         }
         break;
       case 'dyn-get':
-        this.#judgeRead(running, key, (reply as [string, string[]])[1]);
+        this.#checkRead(running, key, (reply as [string, string[]])[1]);
         break;
       case 'dyn-del':
-        this.#judgeRemoval(running);
+        this.#checkRemoval(running);
         break;
       case 'incr':
-        this.#order.judgeCount(running);
+        this.#order.checkCounter(running);
         break;
       case 'wait':
-        this.#judgeWait(running, Number(reply));
+        this.#checkWait(running, Number(reply));
         break;
       case 'scan':
       case 'keys':
-        this.#judgeScan(running, reply as string[]);
+        this.#checkScan(running, reply as string[]);
         break;
       default:
-        for (const name of writtenBy(operation)) this.#judgeWrite(running, name);
+        for (const name of keysWrittenBy(operation)) this.#checkWrite(running, name);
         break;
     }
   }
 
-  #judgeRead(running: Running, key: string, values: readonly string[]): void {
+  #checkRead(running: TrackedOperation, key: string, values: readonly string[]): void {
     const { id } = running.operation;
-    const { complain, copies, layouts } = this.#referee;
-    for (const operation of values.flatMap(operationsIn)) {
+    const { reportViolation, copies, layouts } = this.#checks;
+    for (const operation of values.flatMap(operationIdsIn)) {
       const state = this.#history.stateOf(operation);
       if (state === undefined || state === 'refused') {
-        complain(
+        reportViolation(
           'I15',
           `#${id} read the value of operation #${operation}, which is ${state ?? 'unknown'}`,
         );
       }
     }
-    const hinted = new Set([...running.hinted, ...copies.hintHolders(key)]);
-    const able = [...running.reached].filter((node) => {
+    const hinted = new Set([...running.hintHolders, ...copies.hintHolders(key)]);
+    const eligible = [...running.reachable].filter((node) => {
       return hinted.has(node) || layouts.ownersOf(key).includes(node);
     });
     const r = Math.min(running.r, running.n);
-    if (able.length < r && key === running.operation.key) {
-      complain('reads', `#${id} was answered by at most ${able.length} of ${r} replicas`);
+    if (eligible.length < r && key === running.operation.key) {
+      reportViolation(
+        'reads',
+        `#${id} was answered by at most ${eligible.length} of ${r} replicas`,
+      );
     }
   }
 
@@ -200,49 +208,58 @@ export class Judge {
    * Checks that a returned value was written and has not expired, allowing for clock skew. Expiry
    * is not checked in runs with clock faults.
    */
-  #judgeShown({ operation, begunAtMs, robbed }: Running, reply: unknown): void {
-    const { ledger, ring, complain } = this.#referee;
+  #checkValue(
+    { operation, startedAtMs, nodesWithDataLoss }: TrackedOperation,
+    reply: unknown,
+  ): void {
+    const { ledger, ring, reportViolation } = this.#checks;
     if (typeof reply !== 'string') return;
     const writes = ledger.historyOf(operation.key).writes.filter(({ text }) => text === reply);
-    if (writes.length === 0 && robbed.size === 0) {
-      complain(
+    if (writes.length === 0 && nodesWithDataLoss.size === 0) {
+      reportViolation(
         'I26',
-        `#${operation.id} read ${shown(reply)} from ${operation.key}, which was never written`,
+        `#${operation.id} read ${formatReply(reply)} from ${operation.key}, which was never written`,
       );
     }
     if (this.#hasClockFaults) return;
     const { nowMs, wallMs } = ring.time;
-    const overMs = wallMs - (nowMs - begunAtMs) - ring.clockErrorMs;
-    const isOver = writes.every(({ expireAtMs }) => expireAtMs > 0 && expireAtMs < overMs);
-    if (writes.length > 0 && isOver) {
-      complain(
+    const expiryCutoffMs = wallMs - (nowMs - startedAtMs) - ring.clockErrorMs;
+    const isExpired = writes.every(
+      ({ expireAtMs }) => expireAtMs > 0 && expireAtMs < expiryCutoffMs,
+    );
+    if (writes.length > 0 && isExpired) {
+      reportViolation(
         'I16',
-        `#${operation.id} read the expired value ${shown(reply)} from ${operation.key}`,
+        `#${operation.id} read the expired value ${formatReply(reply)} from ${operation.key}`,
       );
     }
   }
 
-  #judgeWrite(running: Running, key: string): void {
+  #checkWrite(running: TrackedOperation, key: string): void {
     const { id } = running.operation;
-    const { ledger, copies, transitions, complain, mark } = this.#referee;
-    const writes = ledger.historyOf(key).of(id);
+    const { ledger, copies, transitions, reportViolation, mark } = this.#checks;
+    const writes = ledger.historyOf(key).writesOf(id);
     if (writes.some(({ madeInHint }) => madeInHint)) mark('write coordinated by a fallback');
     if (this.#history.isFlushed(writes)) return;
-    if (writes.length === 0 && isOverlaid(ledger, this.#history, id, key)) {
+    if (writes.length === 0 && isOverwrittenInBatch(ledger, this.#history, id, key)) {
       mark('acknowledged as replaced within one write');
       return;
     }
     if (writes.length === 0 && this.#hasSlowDisks) {
-      this.#judgeUnseen(id, key);
+      this.#checkWriteLater(id, key);
       return;
     }
     const counts = writes.map((write) => {
-      return new Set([...copies.holders(key, write), ...running.robbed]).size;
+      return new Set([...copies.holders(key, write), ...running.nodesWithDataLoss]).size;
     });
-    const most = Math.max(0, ...counts);
+    const replicaCount = Math.max(0, ...counts);
     const w = Math.min(running.w, running.n);
-    if (most < w) complain('I1', `#${id} was acknowledged with ${most} of ${w} copies of ${key}`);
-    transitions.acknowledged(running, key, writes);
+    if (replicaCount < w)
+      reportViolation(
+        'I1',
+        `#${id} was acknowledged with ${replicaCount} of ${w} copies of ${key}`,
+      );
+    transitions.checkAcknowledged(running, key, writes);
   }
 
   /**
@@ -250,74 +267,81 @@ export class Judge {
    * W disks first, but the original must eventually reach its coordinator's disk unless the process
    * exits.
    */
-  #judgeUnseen(id: number, key: string): void {
-    const { ring, ledger, complain, mark } = this.#referee;
-    const livesOf = (): number => ring.machines.reduce((sum, { lives }) => sum + lives, 0);
-    const lives = livesOf();
+  #checkWriteLater(id: number, key: string): void {
+    const { ring, ledger, reportViolation, mark } = this.#checks;
+    const countIncarnations = (): number =>
+      ring.machines.reduce((sum, { incarnation }) => sum + incarnation, 0);
+    const lives = countIncarnations();
     mark('acknowledged write superseded before reaching a disk');
-    ring.time.timers().after(diskPatienceMs, () => {
-      if (ledger.historyOf(key).of(id).length > 0 || livesOf() !== lives) return;
-      if (isOverlaid(ledger, this.#history, id, key)) return;
-      complain('I1', `#${id} on ${key} was acknowledged but never reached a disk`);
+    ring.time.timers().after(maxDiskDelayMs, () => {
+      if (ledger.historyOf(key).writesOf(id).length > 0 || countIncarnations() !== lives) return;
+      if (isOverwrittenInBatch(ledger, this.#history, id, key)) return;
+      reportViolation('I1', `#${id} on ${key} was acknowledged but never reached a disk`);
     });
   }
 
-  #judgeRemoval(running: Running): void {
+  #checkRemoval(running: TrackedOperation): void {
     const { id, key } = running.operation;
     const context = running.removal;
-    const { copies, complain } = this.#referee;
+    const { copies, reportViolation } = this.#checks;
     if (context.length === 0) return;
-    const aware = new Set([...copies.aware(key, context), ...running.robbed]).size;
+    const deletedCount = new Set([
+      ...copies.nodesWithDelete(key, context),
+      ...running.nodesWithDataLoss,
+    ]).size;
     const w = Math.min(running.w, running.n);
-    if (aware < w)
-      complain('I1', `delete #${id} was acknowledged while on only ${aware} of ${w} nodes`);
+    if (deletedCount < w)
+      reportViolation(
+        'I1',
+        `delete #${id} was acknowledged while on only ${deletedCount} of ${w} nodes`,
+      );
   }
 
-  #judgeWait({ operation, connection }: Running, count: number): void {
-    const { ledger, copies, complain, layouts } = this.#referee;
-    const { mostN } = layouts;
-    if (count > mostN - 1)
-      complain('WAIT', `#${operation.id} reported ${count} other replicas with N = ${mostN}`);
-    if (this.#history.anyRobbed || this.#history.anyFlush) return;
+  #checkWait({ operation, connection }: TrackedOperation, count: number): void {
+    const { ledger, copies, reportViolation, layouts } = this.#checks;
+    const { maxN } = layouts;
+    if (count > maxN - 1)
+      reportViolation('WAIT', `#${operation.id} reported ${count} other replicas with N = ${maxN}`);
+    if (this.#history.anyDataLoss || this.#history.anyFlush) return;
     for (const key of ledger.keys.keys()) {
       const history = ledger.historyOf(key);
       for (const change of this.#history.changesOf(key)) {
         if (change.connection !== connection || change.state !== 'acknowledged') continue;
-        if (change.operation.id > operation.id || !writtenBy(change.operation).includes(key))
+        if (change.operation.id > operation.id || !keysWrittenBy(change.operation).includes(key))
           continue;
         const held = history
-          .of(change.operation.id)
-          .filter(({ dot }) => !coversDot(history.forgotten, dot))
+          .writesOf(change.operation.id)
+          .filter(({ dot }) => !coversDot(history.purged, dot))
           .map((write) => copies.holders(key, write).length);
-        const most = Math.max(0, ...held);
-        if (held.length > 0 && most < count + 1) {
+        const replicaCount = Math.max(0, ...held);
+        if (held.length > 0 && replicaCount < count + 1) {
           const written = `#${change.operation.id} on ${key}`;
-          complain(
+          reportViolation(
             'WAIT',
-            `#${operation.id} reported ${count} other replicas, but ${written} is on ${most} nodes`,
+            `#${operation.id} reported ${count} other replicas, but ${written} is on ${replicaCount} nodes`,
           );
         }
       }
     }
   }
 
-  #judgeScan({ operation }: Running, found: readonly string[]): void {
-    const { complain, copies, layouts, mark } = this.#referee;
+  #checkScan({ operation }: TrackedOperation, found: readonly string[]): void {
+    const { reportViolation, copies, layouts, mark } = this.#checks;
     const { id } = operation;
     const names = new Set(found);
     mark('complete scan');
     if (names.size < found.length)
-      complain('scan', `#${id} returned a key twice: ${found.join(' ')}`);
+      reportViolation('scan', `#${id} returned a key twice: ${found.join(' ')}`);
     for (const key of this.#history.anyFlush ? [] : this.#history.coldKeys) {
       if (names.has(key)) continue;
       const owners = layouts.ownersOf(key).filter((node) => copies.isHeldBy(node, key));
       if (owners.length >= this.#w)
-        complain('scan', `#${id} missed ${key}, which is on ${owners.length} owners`);
+        reportViolation('scan', `#${id} missed ${key}, which is on ${owners.length} owners`);
     }
     for (const key of names) {
       const isKnown = this.#history.coldKeys.includes(key);
       if (!isKnown && this.#history.changesOf(key).length === 0) {
-        complain('I15', `#${id} returned ${key}, which was never written`);
+        reportViolation('I15', `#${id} returned ${key}, which was never written`);
       }
     }
   }

@@ -4,19 +4,24 @@ import { simulateBootstrap } from './bootstrap.ts';
 import { simulateCarts } from './carts.ts';
 import { simulateDatabases } from './databases.ts';
 import { simulateLinear } from './linear.ts';
-import { linearPlanOf, type Trouble, troubleOf, troubles } from './linear-plan.ts';
+import {
+  createLinearPlan,
+  type LinearScenario,
+  linearScenarioOf,
+  linearScenarios,
+} from './linear-plan.ts';
 import { simulateOverwrites } from './overwrites.ts';
-import { planOf } from './plan.ts';
+import { createPlan } from './plan.ts';
 import { simulateQueues } from './queues.ts';
 import { changesRing } from './ring-changes.ts';
 import { simulateSessions } from './sessions.ts';
-import { type Outcome, simulate } from './simulate.ts';
-import { type SizeName, sizeOf, sizes } from './sizes.ts';
+import { type SimOutcome, simulate } from './simulate.ts';
+import { type PlanSizeName, planSizeOf, planSizes } from './sizes.ts';
 import { simulateTransfers } from './transfers.ts';
 
-type LinearKind = 'linear' | `linear-${Trouble}`;
+type LinearKind = 'linear' | `linear-${LinearScenario}`;
 /** Workloads that generate their own scenario from any seed. */
-const errands = {
+const workloads = {
   amnesia: simulateAmnesia,
   bootstrap: simulateBootstrap,
   carts: simulateCarts,
@@ -26,17 +31,17 @@ const errands = {
   sessions: simulateSessions,
   transfers: simulateTransfers,
 } as const;
-type ErrandKind = keyof typeof errands;
-export type PlanKind = SizeName | 'changing' | ErrandKind | LinearKind;
+type WorkloadKind = keyof typeof workloads;
+export type PlanKind = PlanSizeName | 'changing' | WorkloadKind | LinearKind;
 
 const linearKinds: readonly LinearKind[] = [
   'linear',
-  ...troubles.map((trouble) => `linear-${trouble}` as const),
+  ...linearScenarios.map((fault) => `linear-${fault}` as const),
 ];
 export const planKinds: readonly PlanKind[] = [
-  ...(Object.keys(sizes) as SizeName[]),
+  ...(Object.keys(planSizes) as PlanSizeName[]),
   'changing',
-  ...(Object.keys(errands) as ErrandKind[]),
+  ...(Object.keys(workloads) as WorkloadKind[]),
   ...linearKinds,
 ];
 
@@ -45,17 +50,17 @@ export function isLinear(kind: PlanKind | undefined): boolean {
 }
 
 export function isOfKind(seed: number, kind: PlanKind): boolean {
-  if (kind === 'linear' || isErrand(kind)) return true;
-  if (isLinear(kind)) return kind === `linear-${troubleOf(seed)}`;
-  if (kind !== 'changing') return sizeOf(seed) === kind;
-  return sizeOf(seed) !== 'small' && changesRing(planOf(seed));
+  if (kind === 'linear' || isWorkload(kind)) return true;
+  if (isLinear(kind)) return kind === `linear-${linearScenarioOf(seed)}`;
+  if (kind !== 'changing') return planSizeOf(seed) === kind;
+  return planSizeOf(seed) !== 'small' && changesRing(createPlan(seed));
 }
 
-export function simulateSeed(seed: number, kind: PlanKind | undefined): Promise<Outcome> {
-  if (isErrand(kind)) return errands[kind](seed);
-  return isLinear(kind) ? simulateLinear(linearPlanOf(seed)) : simulate(planOf(seed));
+export function simulateSeed(seed: number, kind: PlanKind | undefined): Promise<SimOutcome> {
+  if (isWorkload(kind)) return workloads[kind](seed);
+  return isLinear(kind) ? simulateLinear(createLinearPlan(seed)) : simulate(createPlan(seed));
 }
 
-function isErrand(kind: PlanKind | undefined): kind is ErrandKind {
-  return kind !== undefined && kind in errands;
+function isWorkload(kind: PlanKind | undefined): kind is WorkloadKind {
+  return kind !== undefined && kind in workloads;
 }

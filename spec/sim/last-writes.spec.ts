@@ -5,7 +5,7 @@ import { SimRing } from './sim-ring.ts';
 
 describe('a write whose coordinator crashes while logging it', () => {
   it('reaches the next coordinator, so that a second LMOVE moves the next item', async () => {
-    const ring = await new SimRing(49, { nodes: 3 }).found();
+    const ring = await new SimRing(49, { nodes: 3 }).bootstrap();
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', '{q}wait')) as readonly string[];
     const [first = 0, other = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     await ring.run(other, 'RPUSH', '{q}wait', 'one', 'two');

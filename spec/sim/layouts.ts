@@ -31,19 +31,19 @@ interface Adopted {
   readonly by: string;
 }
 
-export interface LayoutsOptions {
-  complain(invariant: string, text: string): void;
+export interface LayoutTrackerOptions {
+  reportViolation(invariant: string, text: string): void;
   mark(name: string): void;
   /** Called when the first node switches its reads to this layout. */
-  isRead(layout: Layout): void;
+  onFirstRead(layout: Layout): void;
 }
 
 /** Maximum sync time of a healthy disk. A node uses a layout only after syncing it. */
 const syncedWithinMs = 10;
 
-export class Layouts {
+export class LayoutTracker {
   readonly #ring: SimRing;
-  readonly #options: LayoutsOptions;
+  readonly #options: LayoutTrackerOptions;
   /** Every layout adopted so far, by version. */
   readonly #adopted = new Map<number, Adopted>();
   readonly #tables = new WeakMap<Buffer, StoredRingTable>();
@@ -54,40 +54,40 @@ export class Layouts {
    */
   readonly #oldest = new Map<string, number>();
   /** When each layout was first submitted to each disk, keyed by host and version. */
-  readonly #handedAtMs = new Map<string, number>();
+  readonly #submittedAtMs = new Map<string, number>();
   #settled: Layout | undefined;
   /** The highest layout version that any node has used for reads. */
-  #read = 0;
+  #readVersion = 0;
   /** When the most recent layout that added members was first adopted. */
   grewAtMs = Number.NEGATIVE_INFINITY;
   /** The highest replication factor of any layout so far. */
-  mostN = 1;
+  maxN = 1;
 
-  constructor(ring: SimRing, options: LayoutsOptions) {
+  constructor(ring: SimRing, options: LayoutTrackerOptions) {
     this.#ring = ring;
     this.#options = options;
   }
 
   /** Inspects a batch that a member, or a clone of one, is about to write. */
-  note(host: string, changes: readonly RowChange[]): void {
+  observeBatch(host: string, changes: readonly RowChange[]): void {
     for (const { key, row } of changes) {
       if (row === undefined || key[0] !== keyFamilies.meta) continue;
       const name = mapKey(key);
-      if (name === ballotName) this.#noteBallot(row);
+      if (name === ballotName) this.#observeBallot(row);
       if (!ringRows.includes(name)) continue;
-      const { layouts, reading } = tableIn(row);
+      const { layouts, reading } = decodeTable(row);
       const isNew = !this.#adopted.has(layouts.at(-1)?.version ?? 0);
       if (isNew && layouts.length > 2) this.#options.mark('layout change superseded');
       for (const layout of layouts) {
         this.#adopt(host, layout);
         const at = `${host} ${layout.version}`;
-        if (!this.#handedAtMs.has(at)) this.#handedAtMs.set(at, this.#ring.time.nowMs);
+        if (!this.#submittedAtMs.has(at)) this.#submittedAtMs.set(at, this.#ring.time.nowMs);
       }
       this.#oldest.set(host, layouts[0]?.version ?? 0);
       const layout = layouts.find(({ version }) => version === reading);
-      if (layout === undefined || reading <= this.#read) continue;
-      this.#read = reading;
-      this.#options.isRead(layout);
+      if (layout === undefined || reading <= this.#readVersion) continue;
+      this.#readVersion = reading;
+      this.#options.onFirstRead(layout);
     }
   }
 
@@ -130,7 +130,7 @@ export class Layouts {
   }
 
   /** The lowest replication factor among the layouts in use. */
-  get leastN(): number {
+  get minN(): number {
     if (this.#settled !== undefined) return this.#settled.n;
     return Math.min(...this.#tablesNow().flatMap(({ layouts }) => layouts.map(({ n }) => n)));
   }
@@ -145,8 +145,8 @@ export class Layouts {
   }
 
   #isSynced(node: number, { version }: Layout): boolean {
-    const handedAtMs = this.#handedAtMs.get(`${this.#ring.at(node).host} ${version}`) ?? 0;
-    return this.#ring.time.nowMs > handedAtMs + syncedWithinMs;
+    const submittedAtMs = this.#submittedAtMs.get(`${this.#ring.at(node).host} ${version}`) ?? 0;
+    return this.#ring.time.nowMs > submittedAtMs + syncedWithinMs;
   }
 
   /**
@@ -160,8 +160,8 @@ export class Layouts {
   }
 
   /** True if any layout adopted so far satisfies the predicate. */
-  wasEver(holds: (layout: Layout) => boolean): boolean {
-    return [...this.#adopted.values()].some(({ layout }) => holds(layout));
+  someAdopted(predicate: (layout: Layout) => boolean): boolean {
+    return [...this.#adopted.values()].some(({ layout }) => predicate(layout));
   }
 
   /**
@@ -173,7 +173,7 @@ export class Layouts {
 
   idOf(node: number): string | undefined {
     const row = this.#ring.at(node).disk.rows.get(nodeRow);
-    return row && remembered(this.#ids, row, idIn);
+    return row && memoized(this.#ids, row, decodeNodeId);
   }
 
   /** Returns the newest layout table on the node's disk. */
@@ -182,7 +182,7 @@ export class Layouts {
     let newest: StoredRingTable | undefined;
     for (const name of ringRows) {
       const row = rows.get(name);
-      const table = row && remembered(this.#tables, row, tableIn);
+      const table = row && memoized(this.#tables, row, decodeTable);
       if ((table?.generation ?? 0) > (newest?.generation ?? 0)) newest = table;
     }
     return newest;
@@ -215,7 +215,7 @@ export class Layouts {
     return [...this.#ring.machines.keys()].find((node) => this.idOf(node) === id);
   }
 
-  #noteBallot(row: Buffer): void {
+  #observeBallot(row: Buffer): void {
     const { promised } = decodeBallotState(row.subarray(rowBodyStart, rowBodyEnd(row)));
     if (promised.round > 1) this.#options.mark('a ballot in several rounds');
   }
@@ -223,29 +223,33 @@ export class Layouts {
   #adopt(host: string, layout: Layout): void {
     const bytes = encodeLayout(layout);
     const known = this.#adopted.get(layout.version);
-    if (known === undefined) this.#first(host, layout, bytes);
+    if (known === undefined) this.#recordNewLayout(host, layout, bytes);
     else if (!known.bytes.equals(bytes)) {
       const text = `${host} adopted a layout ${layout.version} that differs from the one on ${known.by}`;
-      this.#options.complain('I12', text);
+      this.#options.reportViolation('I12', text);
     }
   }
 
-  #checkPlaces({ version, n, owners, members, partitions }: Layout): void {
+  #checkPlacement({ version, n, owners, members, partitions }: Layout): void {
     for (let at = 0; at < partitions; at += 1) {
-      const places = new Set(owners.subarray(n * at, n * (at + 1)));
-      if (places.size === n && [...places].every((index) => members[index] !== undefined)) continue;
-      const text = `partition ${at} of layout ${version} has ${places.size} of ${n} owners`;
-      this.#options.complain('I7', text);
+      const distinctOwners = new Set(owners.subarray(n * at, n * (at + 1)));
+      if (
+        distinctOwners.size === n &&
+        [...distinctOwners].every((index) => members[index] !== undefined)
+      )
+        continue;
+      const text = `partition ${at} of layout ${version} has ${distinctOwners.size} of ${n} owners`;
+      this.#options.reportViolation('I7', text);
       return;
     }
   }
 
-  #first(host: string, layout: Layout, bytes: Buffer): void {
+  #recordNewLayout(host: string, layout: Layout, bytes: Buffer): void {
     const { version, members, n } = layout;
     const before = this.#adopted.get(version - 1)?.layout.members;
     this.#adopted.set(version, { layout, bytes, by: host, atMs: this.#ring.time.nowMs });
-    this.mostN = Math.max(this.mostN, n);
-    this.#checkPlaces(layout);
+    this.maxN = Math.max(this.maxN, n);
+    this.#checkPlacement(layout);
     this.#ring.trace.add(host, `layout ${version}: n ${n}, ${members.length} members`);
     const joined = before === undefined ? [] : members.filter((id) => !before.includes(id));
     if (joined.length > 0) this.grewAtMs = this.#ring.time.nowMs;
@@ -255,16 +259,16 @@ export class Layouts {
 }
 
 /** Caches a decoded row by buffer identity, which is safe because rows are immutable. */
-function remembered<T>(known: WeakMap<Buffer, T>, row: Buffer, read: (row: Buffer) => T): T {
+function memoized<T>(known: WeakMap<Buffer, T>, row: Buffer, read: (row: Buffer) => T): T {
   const value = known.get(row) ?? read(row);
   known.set(row, value);
   return value;
 }
 
-function idIn(row: Buffer): string {
+function decodeNodeId(row: Buffer): string {
   return row.subarray(rowBodyStart + 1, rowBodyEnd(row)).toString('hex');
 }
 
-function tableIn(row: Buffer): StoredRingTable {
+function decodeTable(row: Buffer): StoredRingTable {
   return decodeStoredRingTable(row.subarray(rowBodyStart, rowBodyEnd(row)));
 }

@@ -31,18 +31,18 @@ import { isRowIntact, rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/
 import type { RowChange } from '../../lib/storage/engine/storage.ts';
 import { FlushTimestamps, flushMetaName } from '../../lib/storage/records/flush-stamps.ts';
 import { decodeRecordRow, type StoredRecord } from '../../lib/storage/records/stored-record.ts';
-import { contentOf, dotName, KeyHistory, type KnownWrite } from './dots.ts';
+import { formatDot, KeyHistory, type KnownWrite, siblingContent } from './dots.ts';
 import type { SimStorage } from './sim-storage.ts';
 
 /** The ledger's view of client operations: their state and the versions that they may supersede. */
-export interface Issued {
+export interface IssuedOperations {
   /** Returns undefined if no such operation has started. */
   stateOf(operation: number): 'open' | 'acknowledged' | 'refused' | 'uncertain' | undefined;
   /** Returns the causal context if the operation is a DYN.PUT. */
   contextOf(operation: number): VersionVector | undefined;
   /** True if the operation must produce at most one write. */
   writesOnce(operation: number): boolean;
-  incrementsBegun(key: string): number;
+  incrementsStarted(key: string): number;
 }
 
 const hintTargetBytes = 20;
@@ -53,10 +53,10 @@ export interface WatchedMachine {
   readonly host: string;
   readonly disk: SimStorage;
   /** True once the machine is no longer part of the ring. */
-  isOut?(): boolean;
+  hasLeft?(): boolean;
 }
 
-interface Watched {
+interface DiskState {
   readonly node: string;
   readonly disk: SimStorage;
   /** The disk's open count at the last observed batch, used to detect a reopen. */
@@ -66,9 +66,9 @@ interface Watched {
    * timestamp may have been lost locally and later restored by peers.
    */
   floor: Timestamp;
-  lastStamp: Timestamp;
+  lastTimestamp: Timestamp;
   /** The value of `lastTimestamp` before the current batch. */
-  stampBefore: Timestamp;
+  timestampBeforeBatch: Timestamp;
 }
 
 export interface LedgerOptions {
@@ -77,20 +77,20 @@ export interface LedgerOptions {
   /** True if the node may delete its whole record of the key. */
   mayDrop(host: string, key: string, record: Record): boolean;
   /** Called when a node deletes a hint, whose data must by then be on another node. */
-  handedOver(host: string, hint: string, record: Record): void;
+  onHintDeleted(host: string, hint: string, record: Record): void;
   /** Called when a node prunes entries from a version vector. */
-  pruned(host: string, key: string, gone: VersionVector): void;
+  onPruned(host: string, key: string, prunedDots: VersionVector): void;
   /** Called when a node is about to store a sibling that it has not seen before. */
-  appears(where: string, history: KeyHistory, sibling: Sibling): void;
-  complain(invariant: string, text: string): void;
+  onNewSibling(where: string, history: KeyHistory, sibling: Sibling): void;
+  reportViolation(invariant: string, text: string): void;
   /** Records that the run reached a rare state, for coverage. */
   mark(name: string): void;
 }
 
-export class Ledger {
-  readonly #issued: Issued;
+export class WriteLedger {
+  readonly #issued: IssuedOperations;
   readonly #crc32: (bytes: Uint8Array, seed?: number) => number;
-  readonly #complain: (invariant: string, text: string) => void;
+  readonly #reportViolation: (invariant: string, text: string) => void;
   readonly #options: LedgerOptions;
   /** The write history of each client key. */
   readonly keys = new Map<string, KeyHistory>();
@@ -108,31 +108,39 @@ export class Ledger {
   flushedUpTo: Timestamp = 0;
 
   constructor(
-    issued: Issued,
+    issued: IssuedOperations,
     crc32: (bytes: Uint8Array, seed?: number) => number,
     options: LedgerOptions,
   ) {
     this.#issued = issued;
     this.#crc32 = crc32;
     this.#options = options;
-    this.#complain = options.complain;
+    this.#reportViolation = options.reportViolation;
   }
 
   watch(
-    { host, disk, isOut }: WatchedMachine,
-    heard: (changes: readonly RowChange[]) => void,
+    { host, disk, hasLeft }: WatchedMachine,
+    onBatch: (changes: readonly RowChange[]) => void,
   ): void {
-    const watched = { node: host, disk, openings: 0, floor: 0, lastStamp: 0, stampBefore: 0 };
+    const watched = {
+      node: host,
+      disk,
+      openings: 0,
+      floor: 0,
+      lastTimestamp: 0,
+      timestampBeforeBatch: 0,
+    };
     disk.onBatch = (changes) => {
-      if (isOut?.() === true) return;
-      if (disk.isMisframed) this.#complain('I21', `${host} kept writing after a failed batch`);
-      heard(changes);
-      if (watched.openings !== disk.openings) {
-        watched.openings = disk.openings;
+      if (hasLeft?.() === true) return;
+      if (disk.isMisframed)
+        this.#reportViolation('I21', `${host} kept writing after a failed batch`);
+      onBatch(changes);
+      if (watched.openings !== disk.openCount) {
+        watched.openings = disk.openCount;
         // The disk may have lost the most recent ceiling.
-        watched.floor = Math.max(this.#ceilingOf(disk), watched.lastStamp);
+        watched.floor = Math.max(this.#ceilingOf(disk), watched.lastTimestamp);
       }
-      this.#batch(watched, changes);
+      this.#checkBatch(watched, changes);
     };
   }
 
@@ -175,13 +183,13 @@ export class Ledger {
     return decodeRecordRow(row);
   }
 
-  #batch(watched: Watched, changes: readonly RowChange[]): void {
+  #checkBatch(watched: DiskState, changes: readonly RowChange[]): void {
     const newer = new Map<string, Buffer | undefined>();
     // Timestamps may be out of order within a batch: a transaction can write A, B and A again.
-    watched.stampBefore = watched.lastStamp;
+    watched.timestampBeforeBatch = watched.lastTimestamp;
     for (const { key, row } of changes) {
       const family = key[0];
-      if (family === keyFamilies.meta) this.#flush(mapKey(key), row);
+      if (family === keyFamilies.meta) this.#recordFlush(mapKey(key), row);
       if (family !== keyFamilies.data && family !== keyFamilies.hint) continue;
       const name = mapKey(key);
       const before = newer.has(name) ? newer.get(name) : watched.disk.rows.get(name);
@@ -189,31 +197,31 @@ export class Ledger {
       const [old, next] = [this.decode(name, before), this.decode(name, row)];
       const isRepair = before !== undefined && old === undefined && next !== undefined;
       if (isRepair) this.#options.mark('corrupt record repaired');
-      this.#change(watched, name, old, next);
+      this.#checkChange(watched, name, old, next);
     }
   }
 
-  #noteHint(name: string): void {
+  #recordHint(name: string): void {
     const names = this.#hints.get(dataName(name)) ?? new Set();
     names.add(name);
     this.#hints.set(dataName(name), names);
   }
 
-  #flush(name: string, row: Buffer | undefined): void {
+  #recordFlush(name: string, row: Buffer | undefined): void {
     if (name !== flushName || row === undefined) return;
     const stamps = FlushTimestamps.decode(row.subarray(rowBodyStart, rowBodyEnd(row)));
     this.flushedUpTo = Math.max(this.flushedUpTo, stamps.of(0));
   }
 
-  #change(
-    watched: Watched,
+  #checkChange(
+    watched: DiskState,
     name: string,
     before: StoredRecord | undefined,
     after: StoredRecord | undefined,
   ): void {
-    const key = clientKey(name);
+    const key = clientKeyOfRow(name);
     this.#names.set(key, name.startsWith('h') ? dataName(name) : name);
-    if (name.startsWith('h')) this.#noteHint(name);
+    if (name.startsWith('h')) this.#recordHint(name);
     const history = this.historyOf(key);
     const old = before?.record ?? emptyRecord;
     const next = after?.record ?? emptyRecord;
@@ -223,17 +231,17 @@ export class Ledger {
     }
     const where = `${watched.node} ${name.startsWith('h') ? 'hint of ' : ''}${key}`;
     for (const sibling of next.siblings) {
-      if (!coversDot(old.vv, sibling.dot)) this.#options.appears(where, history, sibling);
+      if (!coversDot(old.vv, sibling.dot)) this.#options.onNewSibling(where, history, sibling);
       const known = history.find(sibling.dot);
-      if (known !== undefined && known.content !== contentOf(sibling)) {
-        this.#complain(
+      if (known !== undefined && known.content !== siblingContent(sibling)) {
+        this.#reportViolation(
           'I10',
-          `${where}: ${dotName(sibling.dot)} identifies both ${known.content} and ` +
-            `${contentOf(sibling)}`,
+          `${where}: ${formatDot(sibling.dot)} identifies both ${known.content} and ` +
+            `${siblingContent(sibling)}`,
         );
       }
       const write =
-        known ?? this.#discover(where, key, history.add(sibling, this.#options.nowMs()));
+        known ?? this.#checkNewWrite(where, key, history.add(sibling, this.#options.nowMs()));
       // A write from before the last reopen may have been lost here and restored by a peer. It is
       // then already known from that peer's disk, and is not a new local write.
       const isMine =
@@ -242,39 +250,42 @@ export class Ledger {
       if (isMine && !coversDot(old.vv, sibling.dot)) {
         write.host ??= watched.node;
         if (known === undefined) {
-          this.#issue(watched, where, write);
+          this.#checkTimestamp(watched, where, write);
           write.madeInHint = name.startsWith('h');
-          this.#countSiblings(where, write, [old, next]);
+          this.#checkSiblingLimit(where, write, [old, next]);
         }
-        if (write.claims === undefined) this.#make(where, history, write, [old, next]);
+        if (write.claims === undefined) this.#recordClaims(where, history, write, [old, next]);
       }
     }
     if (after === undefined) history.vanishedAtMs = this.#options.nowMs();
     if (after === undefined && name.startsWith('h')) {
-      this.#options.handedOver(watched.node, name, old);
+      this.#options.onHintDeleted(watched.node, name, old);
       return;
     }
     if (after === undefined && this.#options.mayDrop(watched.node, key, old)) return;
-    const gone = old.vv.filter(({ actor }) => next.vv.every((entry) => entry.actor !== actor));
-    if (gone.length > 0 && after !== undefined) this.#options.pruned(watched.node, key, gone);
+    const prunedDots = old.vv.filter(({ actor }) =>
+      next.vv.every((entry) => entry.actor !== actor),
+    );
+    if (prunedDots.length > 0 && after !== undefined)
+      this.#options.onPruned(watched.node, key, prunedDots);
     for (const { dot } of old.siblings) {
-      if (next.siblings.some((sibling) => dotName(sibling.dot) === dotName(dot))) continue;
+      if (next.siblings.some((sibling) => formatDot(sibling.dot) === formatDot(dot))) continue;
       const write = history.find(dot);
       if (write === undefined || write.order <= this.flushedUpTo) continue;
-      if (history.explains(write, next.vv)) continue;
-      this.#complain(
+      if (history.isSuperseded(write, next.vv)) continue;
+      this.#reportViolation(
         'I2',
-        `${where}: ${dotName(dot)} '${write.text}' was removed without being superseded`,
+        `${where}: ${formatDot(dot)} '${write.text}' was removed without being superseded`,
       );
     }
   }
 
   /** Checks a write when it first appears on any disk. */
-  #discover(where: string, key: string, write: KnownWrite): KnownWrite {
+  #checkNewWrite(where: string, key: string, write: KnownWrite): KnownWrite {
     for (const operation of write.operations) {
       const state = this.#issued.stateOf(operation);
       if (state === undefined || state === 'refused') {
-        this.#complain(
+        this.#reportViolation(
           'I15',
           `${where}: '${write.text}' was written by ${state ?? 'no'} operation`,
         );
@@ -284,21 +295,21 @@ export class Ledger {
     const isNew = write.order === write.dot.stamp && write.expireAtMs === 0;
     const last = write.operations.at(-1);
     if (new Set(write.operations).size < write.operations.length) {
-      this.#complain('I3', `${where}: '${write.text}' contains the same operation twice`);
+      this.#reportViolation('I3', `${where}: '${write.text}' contains the same operation twice`);
     }
     if (last !== undefined && isNew) {
       if (write.operations.length === 1) write.claims = this.#issued.contextOf(last);
       const same = this.historyOf(key)
-        .of(last)
+        .writesOf(last)
         .filter(({ order, dot, expireAtMs, operations }) => {
           return order === dot.stamp && expireAtMs === 0 && operations.at(-1) === last;
         });
       if (same.length > 1 && this.#issued.writesOnce(last)) {
-        this.#complain('I3', `${where}: operation ${last} made ${same.length} writes`);
+        this.#reportViolation('I3', `${where}: operation ${last} made ${same.length} writes`);
       }
     }
-    if (key.startsWith('counter') && Number(write.text) > this.#issued.incrementsBegun(key)) {
-      this.#complain(
+    if (key.startsWith('counter') && Number(write.text) > this.#issued.incrementsStarted(key)) {
+      this.#reportViolation(
         'I18',
         `${where}: counter value ${write.text} exceeds the number of increments sent`,
       );
@@ -307,7 +318,7 @@ export class Ledger {
   }
 
   /** Checks that a coordinator enforces the sibling limit (invariant I14). Merges may exceed it. */
-  #countSiblings(
+  #checkSiblingLimit(
     where: string,
     { operations }: KnownWrite,
     [old, next]: readonly [Record, Record],
@@ -316,9 +327,10 @@ export class Ledger {
     const context = this.#issued.contextOf(operations.at(-1) ?? -1);
     if (context === undefined) return;
     // The same batch may also contain siblings merged from other replicas.
-    const isAlone = next.siblings.filter(({ dot }) => !coversDot(old.vv, dot)).length === 1;
-    if (isAlone && after > Math.max(before, this.#options.siblingLimit)) {
-      this.#complain(
+    const isOnlyNewSibling =
+      next.siblings.filter(({ dot }) => !coversDot(old.vv, dot)).length === 1;
+    if (isOnlyNewSibling && after > Math.max(before, this.#options.siblingLimit)) {
+      this.#reportViolation(
         'I14',
         `${where}: a write raised the sibling count from ${before} to ${after}`,
       );
@@ -328,34 +340,34 @@ export class Ledger {
     }
   }
 
-  #issue(watched: Watched, where: string, { dot }: KnownWrite): void {
-    if (dot.stamp <= watched.stampBefore && !this.restored.has(watched.node)) {
-      this.#complain(
+  #checkTimestamp(watched: DiskState, where: string, { dot }: KnownWrite): void {
+    if (dot.stamp <= watched.timestampBeforeBatch && !this.restored.has(watched.node)) {
+      this.#reportViolation(
         'I25',
-        `${where}: timestamp ${dot.stamp} was issued after ${watched.stampBefore}`,
+        `${where}: timestamp ${dot.stamp} was issued after ${watched.timestampBeforeBatch}`,
       );
     }
-    watched.lastStamp = Math.max(watched.lastStamp, dot.stamp);
+    watched.lastTimestamp = Math.max(watched.lastTimestamp, dot.stamp);
   }
 
   /**
    * Records the versions that a write may supersede when its coordinator stores it, and checks I11.
    */
-  #make(
+  #recordClaims(
     where: string,
     history: KeyHistory,
     write: KnownWrite,
     [old, next]: readonly [Record, Record],
   ): void {
     const { actor } = write.dot;
-    const earlier = history.before(write.dot);
+    const earlier = history.previousDot(write.dot);
     const isKnown =
-      earlier === undefined || coversDot(joinVectors(old.vv, history.forgotten), earlier);
+      earlier === undefined || coversDot(joinVectors(old.vv, history.purged), earlier);
     if (!isKnown) {
-      this.#complain(
+      this.#reportViolation(
         'I11',
-        `${where}: ${dotName(write.dot)} was written without knowing the earlier ` +
-          `${dotName(earlier)} of its actor`,
+        `${where}: ${formatDot(write.dot)} was written without knowing the earlier ` +
+          `${formatDot(earlier)} of its actor`,
       );
     }
     const others = next.vv.filter((entry) => entry.actor !== actor);
@@ -365,13 +377,13 @@ export class Ledger {
 }
 
 /** Returns the client key of a data or hint row. */
-export function clientKey(name: string): string {
+export function clientKeyOfRow(name: string): string {
   const bytes = fromMapKey(name.startsWith('h') ? dataName(name) : name);
   return parseDataKey(bytes).key.toString('latin1');
 }
 
 /** Returns the id of a hint's target node. */
-export function targetOf(hint: string): string {
+export function hintTargetOf(hint: string): string {
   return Buffer.from(hint.slice(1, 1 + hintTargetBytes), 'latin1').toString('hex');
 }
 

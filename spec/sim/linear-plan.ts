@@ -3,12 +3,19 @@
  * two keys, and one kind of disturbance, which must not be visible in the replies.
  */
 import { type MixName, mixNames, type Request, RequestMix } from '../linearizability/mix.ts';
-import { type SeededRandom, stream } from './seeded-random.ts';
+import { randomStream, type SeededRandom } from './seeded-random.ts';
 
-export const troubles = ['healthy', 'crowd', 'pauses', 'restarts', 'clocks', 'distances'] as const;
-export type Trouble = (typeof troubles)[number];
+export const linearScenarios = [
+  'healthy',
+  'crowd',
+  'pauses',
+  'restarts',
+  'clocks',
+  'distances',
+] as const;
+export type LinearScenario = (typeof linearScenarios)[number];
 
-export interface Step {
+export interface LinearStep {
   readonly client: number;
   /** Delay after the previous reply. */
   readonly thinkMs: number;
@@ -24,26 +31,26 @@ export interface LinearAction {
 
 export interface LinearPlan {
   readonly seed: number;
-  readonly trouble: Trouble;
+  readonly trouble: LinearScenario;
   readonly mix: MixName;
   readonly appendfsync: 'always' | 'everysec';
   readonly offsetsMs: readonly number[];
   /** The node index of each client. */
   readonly clients: readonly number[];
-  readonly operations: readonly Step[];
+  readonly operations: readonly LinearStep[];
   readonly actions: readonly LinearAction[];
 }
 
 const nodes = 3;
 /** Maximum offset of a node's clock from the true time. */
-const offsetMsMax = 200;
+const maxOffsetMs = 200;
 /** Stays below the 800 ms of silence after which a node is marked down. */
-const pauseMsMax = 600;
+const maxPauseMs = 600;
 /** A pause of this length can get a node marked as suspect. */
 const suspectMs = 400;
 /** Added network latency, high enough that a node steps down as coordinator until it is removed. */
-export const farMs = 60;
-const thinkMsMax = [0, 1, 5, 30] as const;
+export const highLatencyMs = 60;
+const maxThinkMs = [0, 1, 5, 30] as const;
 /**
  * Mean client think times while nodes pause or restart. A client without think time soon blocks on
  * the unavailable node; slower clients still send requests after another node may have taken over.
@@ -52,13 +59,13 @@ const pacesMs = [8, 30, 120] as const;
 /** More concurrent requests than a node admits at once, on keys with different coordinators. */
 const crowd = { clients: 120, requests: 6, groups: 12 } as const;
 
-export function troubleOf(seed: number): Trouble {
-  return stream(seed, 'trouble').pick(troubles);
+export function linearScenarioOf(seed: number): LinearScenario {
+  return randomStream(seed, 'trouble').pick(linearScenarios);
 }
 
-export function linearPlanOf(seed: number): LinearPlan {
-  const random = stream(seed, 'linear plan');
-  const trouble = troubleOf(seed);
+export function createLinearPlan(seed: number): LinearPlan {
+  const random = randomStream(seed, 'linear plan');
+  const trouble = linearScenarioOf(seed);
   const isCrowd = trouble === 'crowd';
   const mix = isCrowd ? 'tallies' : random.pick(mixNames);
   const count = isCrowd ? crowd.clients : random.between(nodes, 2 * nodes);
@@ -66,26 +73,26 @@ export function linearPlanOf(seed: number): LinearPlan {
   const groups = Array.from({ length: isCrowd ? crowd.groups : 1 }, (_, at) => {
     return new RequestMix(random, mix, `${String.fromCharCode(97 + at)}${seed}`);
   });
-  const actions = drawActions(random, trouble);
+  const actions = randomActions(random, trouble);
   return {
     ...{ seed, trouble, mix, clients, actions },
     appendfsync: random.chance(0.5) ? 'always' : 'everysec',
     offsetsMs: Array.from({ length: nodes }, () =>
-      trouble === 'clocks' ? random.between(-offsetMsMax, offsetMsMax) : 0,
+      trouble === 'clocks' ? random.between(-maxOffsetMs, maxOffsetMs) : 0,
     ),
-    operations: drawSteps(random, clients, groups, actions),
+    operations: randomSteps(random, clients, groups, actions),
   };
 }
 
-function drawSteps(
+function randomSteps(
   random: SeededRandom,
   clients: readonly number[],
   groups: readonly RequestMix[],
   actions: readonly LinearAction[],
-): readonly Step[] {
+): readonly LinearStep[] {
   const endMs = Math.max(0, ...actions.map(({ atMs, forMs }) => atMs + forMs)) + 300;
   let count = random.between(5, 40);
-  let meanMs = random.pick(thinkMsMax) / 2;
+  let meanMs = random.pick(maxThinkMs) / 2;
   if (groups.length > 1) [count, meanMs] = [crowd.requests, 0];
   return clients.flatMap((_, client) => {
     if (actions.length > 0) {
@@ -100,7 +107,7 @@ function drawSteps(
   });
 }
 
-function drawActions(random: SeededRandom, trouble: Trouble): readonly LinearAction[] {
+function randomActions(random: SeededRandom, trouble: LinearScenario): readonly LinearAction[] {
   if (trouble === 'distances') {
     const forMs = random.between(1000, 2500);
     return [{ atMs: 100, forMs, kind: 'distance', node: random.below(nodes) }];
@@ -109,12 +116,16 @@ function drawActions(random: SeededRandom, trouble: Trouble): readonly LinearAct
   return Array.from({ length: random.between(1, 2) }).flatMap((_, at) => {
     const node = random.below(nodes);
     const atMs = 100 + at * 1500 + random.below(200);
-    const pause = { atMs, forMs: random.between(50, pauseMsMax), kind: 'pause', node } as const;
-    if (trouble === 'pauses') return [{ ...pause, forMs: random.between(suspectMs, pauseMsMax) }];
+    const pause = { atMs, forMs: random.between(50, maxPauseMs), kind: 'pause', node } as const;
+    if (trouble === 'pauses') return [{ ...pause, forMs: random.between(suspectMs, maxPauseMs) }];
     const restart = { atMs, forMs: random.between(0, 700), kind: 'restart', node } as const;
     // Pause another node during the restart, as if the two competed for CPU.
     const other = (node + random.between(1, nodes - 1)) % nodes;
-    const beside = { ...pause, atMs: atMs + restart.forMs + random.below(100), node: other };
-    return random.chance(0.5) ? [restart, beside] : [restart];
+    const concurrentPause = {
+      ...pause,
+      atMs: atMs + restart.forMs + random.below(100),
+      node: other,
+    };
+    return random.chance(0.5) ? [restart, concurrentPause] : [restart];
   });
 }

@@ -4,25 +4,25 @@
  */
 import { Deferred } from '../../lib/base/later.ts';
 import { DoubleReply } from '../../lib/redis/resp/reply.ts';
-import { judge, textOf } from '../linearizability/checker.ts';
-import { lineOf, type Reply } from '../linearizability/history.ts';
-import { type Connection, Recorder } from '../linearizability/recorder.ts';
-import { farMs, type LinearAction, type LinearPlan } from './linear-plan.ts';
-import { describe } from './requests.ts';
-import { type Shrunk, shrinkBy } from './shrink.ts';
+import { checkLinearizability, formatFinding } from '../linearizability/checker.ts';
+import { formatOperation, type Reply } from '../linearizability/history.ts';
+import { type Connection, HistoryRecorder } from '../linearizability/recorder.ts';
+import { highLatencyMs, type LinearAction, type LinearPlan } from './linear-plan.ts';
+import { describeError } from './requests.ts';
+import { type ShrinkResult, shrinkBy } from './shrink.ts';
 import type { SimConnection } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
-import type { Outcome } from './simulate.ts';
+import type { SimOutcome } from './simulate.ts';
 
 /** Generous time limit for all requests to complete. */
-const patienceMs = 20_000;
+const timeoutMs = 20_000;
 const reconnectMs = 5;
 /** Number of seeds with which each shrunken plan is tried. */
-const luckyMax = 12;
+const seedsPerCandidate = 12;
 /** Tolerated TTL error, which depends on how precisely the nodes agree on ring time. */
-const clockErrorMs = { exact: 2, apart: 10 };
+const clockErrorMs = { exact: 2, skewed: 10 };
 
-export async function simulateLinear(plan: LinearPlan): Promise<Outcome> {
+export async function simulateLinear(plan: LinearPlan): Promise<SimOutcome> {
   const { seed, trouble, mix, offsetsMs, appendfsync } = plan;
   const ring = new SimRing(seed, {
     nodes: offsetsMs.length,
@@ -31,16 +31,16 @@ export async function simulateLinear(plan: LinearPlan): Promise<Outcome> {
   });
   const failures: string[] = [];
   const unhandled = (error: unknown): void => {
-    failures.push(`fault: ${describe(error)}`);
+    failures.push(`fault: ${describeError(error)}`);
   };
   process.on('unhandledRejection', unhandled);
   const startedMs = ring.time.nowMs;
-  const recorder = new Recorder(() => ring.time.nowMs);
+  const recorder = new HistoryRecorder(() => ring.time.nowMs);
   try {
-    await ring.found();
-    const players = new Players(ring, plan, recorder);
-    for (const action of plan.actions) players.trouble(action);
-    await players.finish();
+    await ring.bootstrap();
+    const runner = new PlanRunner(ring, plan, recorder);
+    for (const action of plan.actions) runner.scheduleFault(action);
+    await runner.finish();
   } catch (error) {
     unhandled(error);
   } finally {
@@ -53,17 +53,17 @@ export async function simulateLinear(plan: LinearPlan): Promise<Outcome> {
     counts.set(name, (counts.get(name) ?? 0) + count);
     if (!hasFaults) failures.push(`refused: ${text}`);
   }
-  const { findings } = judge(recorder.operations, {
+  const { findings } = checkLinearizability(recorder.operations, {
     epochMs: ring.time.wallMs - ring.time.nowMs,
-    errorMs: trouble === 'clocks' ? clockErrorMs.apart : clockErrorMs.exact,
+    errorMs: trouble === 'clocks' ? clockErrorMs.skewed : clockErrorMs.exact,
     wallErrorMs: clockErrorMs.exact + Math.max(...offsetsMs.map(Math.abs)),
   });
   for (const finding of findings) {
     const name = `${finding.verdict}, ${trouble}, ${mix}`;
     counts.set(name, (counts.get(name) ?? 0) + 1);
-    failures.push(`${finding.verdict} (${trouble}, ${mix}): ${textOf(finding)}`);
+    failures.push(`${finding.verdict} (${trouble}, ${mix}): ${formatFinding(finding)}`);
   }
-  for (const operation of recorder.operations) ring.trace.mix(lineOf(operation));
+  for (const operation of recorder.operations) ring.trace.addToHash(formatOperation(operation));
   return {
     ...{ seed, failures, counts },
     trace: ring.trace.lines,
@@ -74,12 +74,12 @@ export async function simulateLinear(plan: LinearPlan): Promise<Outcome> {
 }
 
 /** Returns the smallest plan that fails in the same way, or undefined if the plan passes. */
-export function shrinkLinear(plan: LinearPlan): Promise<Shrunk<LinearPlan> | undefined> {
+export function shrinkLinear(plan: LinearPlan): Promise<ShrinkResult<LinearPlan> | undefined> {
   return shrinkBy(plan, {
     run: simulateLinear,
     // Removing a request changes all message timings, so try several seeds.
     variants: (one) =>
-      Array.from({ length: luckyMax }, (_, at) => ({ ...one, seed: one.seed + at })),
+      Array.from({ length: seedsPerCandidate }, (_, at) => ({ ...one, seed: one.seed + at })),
     simplifications: [
       (one) => ({ ...one, offsetsMs: one.offsetsMs.map(() => 0) }),
       (one) => ({ ...one, appendfsync: 'everysec' }),
@@ -89,39 +89,39 @@ export function shrinkLinear(plan: LinearPlan): Promise<Shrunk<LinearPlan> | und
 }
 
 /** Runs the clients of a plan and injects its faults. */
-class Players {
+class PlanRunner {
   readonly #ring: SimRing;
   readonly #plan: LinearPlan;
-  readonly #recorder: Recorder;
-  readonly #links = new Set<Link>();
+  readonly #recorder: HistoryRecorder;
+  readonly #links = new Set<ClientLink>();
   /** Number of scheduled faults that have not ended yet. */
-  #away = 0;
-  #playing = 0;
+  #pendingFaults = 0;
+  #activeClients = 0;
 
-  constructor(ring: SimRing, plan: LinearPlan, recorder: Recorder) {
+  constructor(ring: SimRing, plan: LinearPlan, recorder: HistoryRecorder) {
     this.#ring = ring;
     this.#plan = plan;
     this.#recorder = recorder;
-    for (const [client, node] of plan.clients.entries()) void this.#play(client, node);
+    for (const [client, node] of plan.clients.entries()) void this.#runClient(client, node);
   }
 
   async finish(): Promise<void> {
-    const isOver = (): boolean => this.#playing === 0 && this.#away === 0;
-    await this.#ring.until(isOver, patienceMs, 'every request is answered');
+    const isDone = (): boolean => this.#activeClients === 0 && this.#pendingFaults === 0;
+    await this.#ring.until(isDone, timeoutMs, 'every request is answered');
   }
 
-  trouble({ atMs, forMs, kind, node }: LinearAction): void {
-    this.#away += 1;
+  scheduleFault({ atMs, forMs, kind, node }: LinearAction): void {
+    this.#pendingFaults += 1;
     const timers = this.#ring.time.timers();
     timers.after(atMs, () => {
       if (kind === 'restart') {
         void this.#restart(node, forMs);
         return;
       }
-      const undo = kind === 'pause' ? this.#pause(node) : this.#move(node);
+      const undo = kind === 'pause' ? this.#pause(node) : this.#addLatency(node);
       timers.after(forMs, () => {
         undo();
-        this.#away -= 1;
+        this.#pendingFaults -= 1;
       });
     });
   }
@@ -131,11 +131,11 @@ class Players {
     return () => this.#ring.resume(node);
   }
 
-  #move(node: number): () => void {
+  #addLatency(node: number): () => void {
     const { network } = this.#ring;
     const { host } = this.#ring.at(node);
-    network.move(host, farMs);
-    return () => network.move(host, 0);
+    network.setExtraLatency(host, highLatencyMs);
+    return () => network.setExtraLatency(host, 0);
   }
 
   async #restart(node: number, forMs: number): Promise<void> {
@@ -143,12 +143,12 @@ class Players {
     for (const link of this.#links) if (link.node === node) link.close();
     await this.#sleep(forMs);
     await this.#ring.start(node);
-    this.#away -= 1;
+    this.#pendingFaults -= 1;
   }
 
-  async #play(client: number, node: number): Promise<void> {
-    this.#playing += 1;
-    let link: Link | undefined;
+  async #runClient(client: number, node: number): Promise<void> {
+    this.#activeClients += 1;
+    let link: ClientLink | undefined;
     for (const { client: own, thinkMs, request } of this.#plan.operations) {
       if (own !== client) continue;
       await this.#sleep(thinkMs);
@@ -157,12 +157,12 @@ class Players {
       this.#links.delete(link);
       link = undefined;
     }
-    this.#playing -= 1;
+    this.#activeClients -= 1;
   }
 
-  async #connect(node: number): Promise<Link> {
+  async #connect(node: number): Promise<ClientLink> {
     while (!this.#ring.at(node).isUp) await this.#sleep(reconnectMs);
-    const link = new Link(this.#ring, node);
+    const link = new ClientLink(this.#ring, node);
     this.#links.add(link);
     return link;
   }
@@ -177,7 +177,7 @@ class Players {
 const closed = new Error('the connection is closed');
 
 /** A client connection that closes when its node stops. */
-class Link implements Connection {
+class ClientLink implements Connection {
   readonly node: number;
   readonly #ring: SimRing;
   readonly #connection: SimConnection;
@@ -191,27 +191,27 @@ class Link implements Connection {
   }
 
   send(words: readonly string[]): Deferred<Reply> {
-    const answer = new Deferred<Reply>();
+    const result = new Deferred<Reply>();
     if (this.#isClosed) {
-      answer.reject(closed);
-      return answer;
+      result.reject(closed);
+      return result;
     }
-    this.#waiting.add(answer);
+    this.#waiting.add(result);
     this.#ring.at(this.node).deliver(() => {
       this.#connection.send(...words).listen(
         (reply) => {
-          this.#waiting.delete(answer);
-          answer.resolve(replyOf(reply));
+          this.#waiting.delete(result);
+          result.resolve(replyOf(reply));
         },
-        (error) => answer.reject(error),
+        (error) => result.reject(error),
       );
     });
-    return answer;
+    return result;
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const answer of this.#waiting) answer.reject(closed);
+    for (const result of this.#waiting) result.reject(closed);
     this.#waiting.clear();
   }
 }

@@ -8,26 +8,26 @@ const settleMs = 20_000;
 const directives = { quorum: '3 1 1' };
 
 /** Waits until all nodes return the same list, and returns it. */
-async function agreedList(ring: SimRing, key: string): Promise<readonly string[]> {
-  let shown: readonly string[] = [];
-  const areAgreed = async (): Promise<boolean> => {
+async function convergedList(ring: SimRing, key: string): Promise<readonly string[]> {
+  let latest: readonly string[] = [];
+  const allAgree = async (): Promise<boolean> => {
     const lists: string[] = [];
     for (const node of nodes) {
-      shown = (await ring.run(node, 'LRANGE', key, 0, -1)) as readonly string[];
-      lists.push(JSON.stringify(shown));
+      latest = (await ring.run(node, 'LRANGE', key, 0, -1)) as readonly string[];
+      lists.push(JSON.stringify(latest));
     }
-    return new Set(lists).size === 1 && Array.isArray(shown);
+    return new Set(lists).size === 1 && Array.isArray(latest);
   };
-  await ring.until(areAgreed, settleMs, 'all nodes show the same list');
-  return shown;
+  await ring.until(allAgree, settleMs, 'all nodes show the same list');
+  return latest;
 }
 
 describe('a list in a simulated ring', () => {
   it('keeps the items pushed on both sides of a partition, in chronological order', async () => {
-    const ring = await new SimRing(41, { nodes: 3, directives }).found();
+    const ring = await new SimRing(41, { nodes: 3, directives }).bootstrap();
     expect(await ring.run(1, 'RPUSH', 'queue', 'first')).to.equal(1);
     await ring.time.advance(500);
-    const mend = ring.split();
+    const heal = ring.isolateFirstNode();
     await ring.time.advance(3000);
     const pushed: string[] = [];
     for (let round = 0; round < 10; round += 1) {
@@ -36,15 +36,15 @@ describe('a list in a simulated ring', () => {
       pushed.push(`item ${round}`);
       await ring.time.advance(20);
     }
-    mend();
+    heal();
     await ring.time.advance(3000);
-    expect(await agreedList(ring, 'queue')).to.deep.equal(['first', ...pushed]);
+    expect(await convergedList(ring, 'queue')).to.deep.equal(['first', ...pushed]);
   });
 
   for (const loss of ['drop', 'flipBit'] as const) {
     for (const where of ['that is connected', 'that is cut off', 'that starts cut off'] as const) {
       it(`survives a push at an owner ${where} and has lost the items from its disk (${loss})`, async () => {
-        const ring = await new SimRing(43, { nodes: 3, directives }).found();
+        const ring = await new SimRing(43, { nodes: 3, directives }).bootstrap();
         const keys = Array.from({ length: 12 }, (_, at) => `queue ${at}`);
         for (const key of keys) {
           await ring.run(0, 'RPUSH', key, 'needed', 'done');
@@ -58,25 +58,25 @@ describe('a list in a simulated ring', () => {
         const lost = [...disk.rows].filter(([, row]) => row.includes('needed'));
         expect(lost).to.have.length(keys.length);
         for (const [name] of lost) disk[loss]((key) => key.toString('latin1') === name);
-        let mend = where === 'that starts cut off' ? ring.split() : () => {};
+        let heal = where === 'that starts cut off' ? ring.isolateFirstNode() : () => {};
         // With many keys on a slow disk, requests arrive before the startup check detects the loss.
         if (where === 'that starts cut off') disk.slowness = 200;
         await ring.time.run(ring.start(0));
         if (where === 'that is cut off') {
-          mend = ring.split();
+          heal = ring.isolateFirstNode();
           await ring.time.advance(15_000);
         }
-        const told: unknown[] = [];
-        for (const key of keys) told.push(await ring.run(0, 'RPUSH', key, 'new'));
-        mend();
+        const replies: unknown[] = [];
+        for (const key of keys) replies.push(await ring.run(0, 'RPUSH', key, 'new'));
+        heal();
         disk.slowness = 1;
         for (const [at, key] of keys.entries()) {
-          if (where === 'that is connected') expect(told[at], key).to.equal(2);
-          const items = typeof told[at] === 'number' ? ['needed', 'new'] : ['needed'];
-          expect(await agreedList(ring, key), `${key}: ${told[at]}`).to.deep.equal(items);
+          if (where === 'that is connected') expect(replies[at], key).to.equal(2);
+          const items = typeof replies[at] === 'number' ? ['needed', 'new'] : ['needed'];
+          expect(await convergedList(ring, key), `${key}: ${replies[at]}`).to.deep.equal(items);
         }
         await ring.time.advance(settleMs);
-        ring.split();
+        ring.isolateFirstNode();
         await ring.time.advance(3000);
         expect(await ring.run(0, 'LPOP', keys[0] ?? ''), 'the replica is repaired').to.equal(
           'needed',
@@ -86,25 +86,25 @@ describe('a list in a simulated ring', () => {
   }
 
   it('keeps both items when two sides of a partition insert at the same position', async () => {
-    const ring = await new SimRing(42, { nodes: 3, directives }).found();
+    const ring = await new SimRing(42, { nodes: 3, directives }).bootstrap();
     expect(await ring.run(1, 'RPUSH', 'list', 'a', 'z')).to.equal(2);
     await ring.time.advance(500);
-    const mend = ring.split();
+    const heal = ring.isolateFirstNode();
     await ring.time.advance(3000);
     const inserted = [0, 1].map((node) =>
       ring.run(node, 'LINSERT', 'list', 'BEFORE', 'z', `by ${node}`),
     );
     expect(await Promise.all(inserted)).to.deep.equal([3, 3]);
     expect(await ring.run(0, 'LPOP', 'list')).to.equal('a');
-    mend();
+    heal();
     await ring.time.advance(3000);
-    const [one, other, last, ...more] = await agreedList(ring, 'list');
+    const [one, other, last, ...more] = await convergedList(ring, 'list');
     expect([one, other].sort()).to.deep.equal(['by 0', 'by 1']);
     expect([last, ...more]).to.deep.equal(['z']);
   });
 
   it('bounds the tombstones of a queue that never empties, even while an owner is down', async () => {
-    const ring = await new SimRing(43, { nodes: 3 }).found();
+    const ring = await new SimRing(43, { nodes: 3 }).bootstrap();
     const items = (round: number): readonly string[] =>
       Array.from({ length: 400 }, (_, at) => `${round}:${at}`);
     // Elements of an earlier generation of the key must not block cleanup of the next.
@@ -133,6 +133,6 @@ describe('a list in a simulated ring', () => {
       10_000,
       'most tombstones are removed',
     );
-    expect(await agreedList(ring, 'queue')).to.deep.equal(items(30));
+    expect(await convergedList(ring, 'queue')).to.deep.equal(items(30));
   });
 });

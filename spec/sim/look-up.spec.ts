@@ -1,7 +1,7 @@
 /** Access to collections that far exceed the cache, on a single node and in a ring. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import type { Word } from './sim-connection.ts';
+import type { CommandArg } from './sim-connection.ts';
 import { SimNode } from './sim-node.ts';
 import { SimRing } from './sim-ring.ts';
 
@@ -16,7 +16,7 @@ const kinds = {
 /** Selects hash, set or sorted set commands by the first letter of the key. */
 const kindOf = (key: string) => kinds[key[0] as keyof typeof kinds];
 
-function fillOf(key: string, size: number): Word[] {
+function populateCommand(key: string, size: number): CommandArg[] {
   const { add } = kindOf(key);
   const more = range(size - 1).flatMap((at) => add(key, `e${at + 1}`, at + 1).slice(2));
   return [...add(key, 'e0', 0), ...more];
@@ -36,8 +36,8 @@ function countRows(ring: SimRing): { rows: number } {
     const cursorOf = disk.cursor.bind(disk);
     disk.cursor = (within) => {
       const cursor = cursorOf(within);
-      const next = async (most: number) => {
-        const rows = await cursor.next(most);
+      const next = async (limit: number) => {
+        const rows = await cursor.next(limit);
         count.rows += rows.length;
         return rows;
       };
@@ -49,7 +49,7 @@ function countRows(ring: SimRing): { rows: number } {
 
 const name = fc.constantFrom('e0', 'e1', 'new', 'newer');
 const small = fc.nat(3);
-const command = (...words: (string | fc.Arbitrary<Word>)[]): fc.Arbitrary<Word[]> =>
+const command = (...words: (string | fc.Arbitrary<CommandArg>)[]): fc.Arbitrary<CommandArg[]> =>
   fc.tuple(...words.map((word) => (typeof word === 'string' ? fc.constant(word) : word)));
 const [hash, anyKey] = [fc.constantFrom('h1', 'h2'), fc.constantFrom('h1', 'h2', 's', 'z')];
 
@@ -80,7 +80,7 @@ const request = fc.oneof(
   fc.array(byName, { maxLength: 3 }).map((some) => [['MULTI'], ...some, ['EXEC']]),
 );
 const pipeline = fc.array(request, { minLength: 4, maxLength: 12 }).map((all) => all.flat());
-const wholes = [
+const fullReads = [
   ['HGETALL', 'h1'],
   ['HGETALL', 'h2'],
   ['SCARD', 's'],
@@ -92,10 +92,10 @@ for (const nodes of [1, 3]) {
 
   describe(`uncached collections on ${nodes === 1 ? 'one node' : 'a ring'}`, () => {
     it('reads and writes single elements without loading the whole collection', async () => {
-      const ring = await new SimRing(1, options).found();
+      const ring = await new SimRing(1, options).bootstrap();
       const size = 300;
       const keys = range(4 * nodes).flatMap((at) => [`h${at}`, `s${at}`, `z${at}`]);
-      for (const key of keys) await ring.run(0, ...fillOf(key, size));
+      for (const key of keys) await ring.run(0, ...populateCommand(key, size));
       await restart(ring);
       const use = async (key: string, at: number, round: number): Promise<void> => {
         const { add, read } = kindOf(key);
@@ -110,9 +110,9 @@ for (const nodes of [1, 3]) {
     });
 
     it('caches a frequently used collection even after many others have filled the cache', async () => {
-      const ring = await new SimRing(2, options).found();
+      const ring = await new SimRing(2, options).bootstrap();
       const keys = range(40 * nodes).map((at) => `h${at}`);
-      for (const key of keys) await ring.run(0, ...fillOf(key, 100));
+      for (const key of keys) await ring.run(0, ...populateCommand(key, 100));
       await restart(ring);
       for (const key of keys.slice(1)) await ring.run(0, 'HLEN', key);
       for (const _ of range(100)) await ring.run(0, 'HGET', 'h0', 'e0');
@@ -124,21 +124,21 @@ for (const nodes of [1, 3]) {
     it('gives the same pipeline replies for uncached collections as for cached ones', async () => {
       const pipelines = fc.array(pipeline, { minLength: 2, maxLength: 4 });
       const property = fc.asyncProperty(fc.nat(), pipelines, async (seed, all) => {
-        const ring = await new SimRing(seed, options).found();
+        const ring = await new SimRing(seed, options).bootstrap();
         const warm = await new SimNode(seed).start();
         const session = warm.session();
-        const play = async (commands: readonly Word[][]): Promise<void> => {
+        const compare = async (commands: readonly CommandArg[][]): Promise<void> => {
           const connection = ring.connect(seed % nodes);
-          const answers = commands.map((words) => connection.send(...words));
+          const replies = commands.map((words) => connection.send(...words));
           for (const [at, words] of commands.entries()) {
             const expected = await warm.time.run(warm.begin(session, ...words));
-            expect(await ring.time.run(answers[at]), `${at}: ${words}`).to.deep.equal(expected);
+            expect(await ring.time.run(replies[at]), `${at}: ${words}`).to.deep.equal(expected);
           }
         };
-        await play(['h1', 'h2', 's', 'z'].map((key) => fillOf(key, 3)));
+        await compare(['h1', 'h2', 's', 'z'].map((key) => populateCommand(key, 3)));
         for (const commands of all) {
           await restart(ring);
-          await play([...commands, ...wholes]);
+          await compare([...commands, ...fullReads]);
         }
       });
       await fc.assert(property, { numRuns: 30 / nodes });

@@ -10,19 +10,19 @@ import type { SimRing } from './sim-ring.ts';
 export function loseRows(ring: SimRing, node: number, random: SeededRandom): number {
   const { disk, host } = ring.at(node);
   const others = ring.present.filter((other) => other !== node).map((other) => ring.at(other).disk);
-  const isSpare = ([name, row]: readonly [string, Buffer]): boolean =>
+  const isRedundant = ([name, row]: readonly [string, Buffer]): boolean =>
     name.startsWith('d') &&
     others.some(({ rows }) => {
       const copy = rows.get(name);
       return copy !== undefined && encodedRecordInRow(copy).equals(encodedRecordInRow(row));
     });
   const share = random.pick([0.2, 0.5, 1]);
-  const lost = [...disk.rows].filter(isSpare).filter(() => random.chance(share));
+  const lost = [...disk.rows].filter(isRedundant).filter(() => random.chance(share));
   const isFlipped = random.chance(0.5);
   for (const [name] of lost) {
-    const isIt = (key: Buffer): boolean => key.toString('latin1') === name;
-    if (isFlipped) disk.flipBit(isIt);
-    else disk.drop(isIt);
+    const isTarget = (key: Buffer): boolean => key.toString('latin1') === name;
+    if (isFlipped) disk.flipBit(isTarget);
+    else disk.drop(isTarget);
     ring.trace.add(host, `${isFlipped ? 'damaged' : 'lost'}: ${JSON.stringify(name.slice(8))}`);
   }
   return lost.length;

@@ -4,22 +4,22 @@ import { SimRing } from './sim-ring.ts';
 
 const months = 3;
 const nodes = 3;
-const lastingCount = 20;
+const permanentKeys = 20;
 const everyMs = 200;
-const awayMs = 8000;
-const changedMsMax = 120_000;
+const downMs = 8000;
+const changeTimeoutMs = 120_000;
 /** Time allowed for the owners to purge all dead records. */
-const restMsMax = 300_000;
+const purgeTimeoutMs = 300_000;
 
 /**
  * Starts background traffic through all live nodes: expiring sessions, deleted jobs and a counter.
  * Returns a function that stops it.
  */
-function traffic(ring: SimRing): () => void {
+function startTraffic(ring: SimRing): () => void {
   let count = 0;
-  let isOver = false;
+  let isStopped = false;
   const next = (): void => {
-    if (isOver) return;
+    if (isStopped) return;
     count += 1;
     const requests = [
       ['SET', `session:${count}`, 'x', 'PX', 1000 + (count % 9) * 1000],
@@ -34,61 +34,62 @@ function traffic(ring: SimRing): () => void {
   };
   next();
   return () => {
-    isOver = true;
+    isStopped = true;
   };
 }
 
-async function settled(ring: SimRing): Promise<void> {
+async function awaitStableLayout(ring: SimRing): Promise<void> {
   const isSettled = async (): Promise<boolean> => {
     const all = await Promise.all(ring.present.map((index) => ring.info(index)));
     return all.every(
       (info) => info.get('members') === `${all.length}` && info.get('ring_transition') === '0',
     );
   };
-  await ring.until(isSettled, changedMsMax, 'the layout is stable');
+  await ring.until(isSettled, changeTimeoutMs, 'the layout is stable');
 }
 
 /** Simulates a month of operations: a crash, a join, a leave, a flush and a clean restart. */
-async function month(ring: SimRing, count: number): Promise<void> {
+async function simulateMonth(ring: SimRing, count: number): Promise<void> {
   const [killed, restarted] = count % 2 === 0 ? [1, 2] : [2, 1];
   const guest = nodes + count;
   ring.crash(killed, 'process');
   const other = ring.session(0);
-  const ask = (...words: string[]) => ring.time.run(ring.begin(0, other, ...words));
-  await ask('SELECT', '1');
-  for (let at = 0; at < lastingCount; at += 1) await ask('SET', `flushed:${at}`, 'x');
-  await ring.time.advance(awayMs);
+  const send = (...words: string[]) => ring.time.run(ring.begin(0, other, ...words));
+  await send('SELECT', '1');
+  for (let at = 0; at < permanentKeys; at += 1) await send('SET', `flushed:${at}`, 'x');
+  await ring.time.advance(downMs);
   void ring.start(killed);
   await ring.time.run(ring.join(guest, [0]));
-  await settled(ring);
+  await awaitStableLayout(ring);
   expect(await ring.run(0, 'DYN.RING', 'LEAVE', `n${guest + 1}`)).to.equal('+OK');
-  expect(await ask('FLUSHDB')).to.equal('+OK');
+  expect(await send('FLUSHDB')).to.equal('+OK');
   ring.leave(guest);
-  await settled(ring);
+  await awaitStableLayout(ring);
   await ring.time.run(ring.stop(guest));
   await ring.time.run(ring.stop(restarted));
   await ring.time.run(ring.start(restarted));
-  await settled(ring);
+  await awaitStableLayout(ring);
 }
 
 describe('a ring after repeated crashes, membership changes and flushes', () => {
   it('retains only live records, with no tombstones or hints', async () => {
-    const ring = await new SimRing(41, { nodes, machines: nodes + months }).found();
-    const stop = traffic(ring);
-    for (let count = 0; count < months; count += 1) await month(ring, count);
+    const ring = await new SimRing(41, { nodes, machines: nodes + months }).bootstrap();
+    const stop = startTraffic(ring);
+    for (let count = 0; count < months; count += 1) await simulateMonth(ring, count);
     stop();
     const jobs = (await ring.run(0, 'KEYS', 'job:*')) as string[];
     for (const job of jobs) await ring.run(0, 'DEL', job);
-    for (let at = 0; at < lastingCount; at += 1) await ring.run(0, 'SET', `lasting:${at}`, 'x');
-    const found = async (): Promise<string[]> => {
+    for (let at = 0; at < permanentKeys; at += 1) await ring.run(0, 'SET', `lasting:${at}`, 'x');
+    const readCounts = async (): Promise<string[]> => {
       const all = await Promise.all(ring.present.map((index) => ring.info(index)));
       return all.map((info) =>
         ['records', 'tombstones', 'hints_pending'].map((field) => info.get(field)).join(),
       );
     };
-    const level = `${lastingCount + 1},0,0`;
-    const isLevel = async (): Promise<boolean> => (await found()).every((one) => one === level);
-    await ring.until(isLevel, restMsMax, 'only live records remain').catch(() => {});
-    expect(await found()).to.deep.equal([level, level, level]);
+    const expected = `${permanentKeys + 1},0,0`;
+    const isClean = async (): Promise<boolean> =>
+      (await readCounts()).every((one) => one === expected);
+    await ring.until(isClean, purgeTimeoutMs, 'only live records remain').catch(() => {});
+    expect(await readCounts()).to.deep.equal([expected, expected, expected]);
   });
 });

@@ -6,9 +6,9 @@
 import { collectionMutants } from './collection-mutants.ts';
 import type { PlanKind } from './kinds.ts';
 import { linearMutants } from './linear-mutants.ts';
-import { unitMutants } from './unit-mutants.ts';
+import { transactionMutants } from './unit-mutants.ts';
 
-export interface Edit {
+export interface MutantEdit {
   readonly file: string;
   /** The source text to replace, which must occur exactly once in the file. */
   readonly find: string;
@@ -22,7 +22,7 @@ export interface Mutant {
   readonly only?: PlanKind;
   /** Number of runs within which the bug must be detected. Defaults to `mutantRuns`. */
   readonly runs?: number;
-  readonly edits: readonly Edit[];
+  readonly edits: readonly MutantEdit[];
 }
 
 export const mutantRuns = 1000;
@@ -452,6 +452,6 @@ export const mutants: readonly Mutant[] = [
     ],
   },
   ...collectionMutants,
-  ...unitMutants,
+  ...transactionMutants,
   ...linearMutants,
 ];

@@ -1,104 +1,104 @@
 /** Injects the faults of a plan and reverts each one when its duration ends. */
-import type { Clients } from './clients.ts';
+import type { SimClients } from './clients.ts';
 import { DiskFaults } from './disk-faults.ts';
-import { Operators } from './operators.ts';
-import type { Action, Fault, Harm } from './plan.ts';
+import { SimOperators } from './operators.ts';
+import type { Fault, InfrastructureFault, ScheduledFault } from './plan.ts';
 import { isHarmless, isRingChange } from './ring-changes.ts';
-import type { Referee } from './running.ts';
+import type { CheckerContext } from './running.ts';
 
-const restartAgainMs = 500;
+const restartRetryMs = 500;
 /** Disk slowdown factor at which a commit takes tens of milliseconds. */
 const relapseSlowness = 20;
 /** Time allowed for the storage check after startup. */
-const trustMs = 150;
+const storageCheckMs = 150;
 
 export class Nemesis {
-  readonly #referee: Referee;
-  readonly #clients: Clients;
+  readonly #checks: CheckerContext;
+  readonly #clients: SimClients;
   readonly #disks: DiskFaults;
-  readonly operators: Operators;
+  readonly operators: SimOperators;
   /** Number of active faults that cut each directed link. */
   readonly #cuts = new Map<string, number>();
-  #isOver = false;
+  #isHealed = false;
   #active = 0;
-  #calmSinceMs = Number.NEGATIVE_INFINITY;
+  #faultFreeSinceMs = Number.NEGATIVE_INFINITY;
   /** Number of injected faults by kind. */
-  readonly done = new Map<string, number>();
+  readonly injected = new Map<string, number>();
 
-  constructor(referee: Referee, clients: Clients) {
-    this.#referee = referee;
+  constructor(checks: CheckerContext, clients: SimClients) {
+    this.#checks = checks;
     this.#clients = clients;
-    this.#disks = new DiskFaults(referee, clients);
-    this.operators = new Operators(referee, clients, {
+    this.#disks = new DiskFaults(checks, clients);
+    this.operators = new SimOperators(checks, clients, {
       kill: (node) => this.#kill(node, 'process'),
       start: (node) => this.#start(node),
       stop: (node, next) => this.#stop(node, next),
     });
   }
 
-  start(actions: readonly Action[]): void {
-    const timers = this.#referee.ring.time.timers();
+  start(actions: readonly ScheduledFault[]): void {
+    const timers = this.#checks.ring.time.timers();
     for (const { atMs, forMs, fault } of actions) {
       timers.after(atMs, () => {
-        if (this.#isOver) return;
-        this.#referee.ring.trace.add('nemesis', JSON.stringify(fault));
+        if (this.#isHealed) return;
+        this.#checks.ring.trace.add('nemesis', JSON.stringify(fault));
         const harm = isHarmless(fault) ? 0 : 1;
         this.#active += harm;
-        const undo = this.#strike(fault);
-        this.done.set(fault.kind, (this.done.get(fault.kind) ?? 0) + 1);
+        const undo = this.#inject(fault);
+        this.injected.set(fault.kind, (this.injected.get(fault.kind) ?? 0) + 1);
         timers.after(forMs, () => {
-          if (!this.#isOver) undo();
+          if (!this.#isHealed) undo();
           this.#active -= harm;
-          if (harm > 0) this.#calmSinceMs = this.#referee.ring.time.nowMs;
-          this.#clients.reshaped();
+          if (harm > 0) this.#faultFreeSinceMs = this.#checks.ring.time.nowMs;
+          this.#clients.onConnectivityChange();
         });
       });
     }
   }
 
   /** The time at which the last fault ended, or Infinity while a fault is active. */
-  get calmSinceMs(): number {
-    return this.#active > 0 ? Number.POSITIVE_INFINITY : this.#calmSinceMs;
+  get faultFreeSinceMs(): number {
+    return this.#active > 0 ? Number.POSITIVE_INFINITY : this.#faultFreeSinceMs;
   }
 
   /** Reverts all faults and injects no more. */
   heal(): void {
-    const { ring } = this.#referee;
-    this.#isOver = true;
+    const { ring } = this.#checks;
+    this.#isHealed = true;
     ring.trace.add('nemesis', 'heal');
     this.operators.heal();
     ring.machines.forEach((machine, node) => {
-      for (const other of ring.machines.keys()) ring.mend(node, other);
+      for (const other of ring.machines.keys()) ring.heal(node, other);
       machine.disk.slowness = 1;
       machine.disk.failBatches = 0;
       machine.disk.failReads = 0;
-      machine.disk.setRoom(Number.POSITIVE_INFINITY);
+      machine.disk.setFreeBytes(Number.POSITIVE_INFINITY);
       machine.offsetMs = 0;
       this.#resume(node);
       this.#keepUp(node);
     });
   }
 
-  #strike(fault: Fault): () => void {
-    const { ring, layouts, mark } = this.#referee;
-    const undone: (() => void)[] = [];
-    if (isRingChange(fault)) return this.operators.strike(fault);
-    for (const node of fault.nodes) undone.push(this.#strikeOne(fault, node));
-    if (fault.kind === 'power') this.#referee.copies.excuseLost();
+  #inject(fault: Fault): () => void {
+    const { ring, layouts, mark } = this.#checks;
+    const reverts: (() => void)[] = [];
+    if (isRingChange(fault)) return this.operators.apply(fault);
+    for (const node of fault.nodes) reverts.push(this.#injectAt(fault, node));
+    if (fault.kind === 'power') this.#checks.copies.excuseLost();
     if (fault.kind === 'cut' && layouts.isChanging)
       mark('network partition during a layout change');
-    if (fault.kind === 'cut') undone.push(this.#cut(fault.nodes, fault.others, fault.oneWay));
+    if (fault.kind === 'cut') reverts.push(this.#cut(fault.nodes, fault.others, fault.oneWay));
     if (fault.kind === 'reset') {
       for (const a of fault.nodes) for (const b of fault.others) ring.reset(a, b);
     }
     return () => {
-      for (const undo of undone) undo();
+      for (const undo of reverts) undo();
     };
   }
 
-  #strikeOne(fault: Harm, node: number): () => void {
-    const machine = this.#referee.ring.at(node);
-    if (!this.#referee.ring.isPresent(node)) return () => {};
+  #injectAt(fault: InfrastructureFault, node: number): () => void {
+    const machine = this.#checks.ring.at(node);
+    if (!this.#checks.ring.isPresent(node)) return () => {};
     switch (fault.kind) {
       case 'crash':
         this.#kill(node, 'process');
@@ -135,9 +135,9 @@ export class Nemesis {
           this.#start(node);
         };
       case 'full-disk':
-        machine.disk.setRoom(fault.roomBytes);
+        machine.disk.setFreeBytes(fault.roomBytes);
         return () => {
-          machine.disk.setRoom(Number.POSITIVE_INFINITY);
+          machine.disk.setFreeBytes(Number.POSITIVE_INFINITY);
           this.#start(node);
         };
       case 'wipe':
@@ -157,26 +157,26 @@ export class Nemesis {
   }
 
   #kill(node: number, kind: 'process' | 'power'): void {
-    const { ring, layouts, mark } = this.#referee;
+    const { ring, layouts, mark } = this.#checks;
     if (layouts.isChanging) mark('crash during a change');
     ring.crash(node, kind);
-    if (kind === 'power') this.#clients.robbed(node);
-    this.#clients.died(node);
+    if (kind === 'power') this.#clients.onDataLoss(node);
+    this.#clients.onCrash(node);
   }
 
   #stop(node: number, next: () => void = () => {}): void {
-    const { ring, complain } = this.#referee;
+    const { ring, reportViolation } = this.#checks;
     const machine = ring.at(node);
     if (!machine.isUp || machine.paused) return;
-    const life = machine.lives;
-    this.#clients.hindered(node);
+    const incarnation = machine.incarnation;
+    this.#clients.onStall(node);
     ring.stop(node).then(
       () => {
-        if (machine.lives !== life + 1) return;
-        this.#clients.died(node);
+        if (machine.incarnation !== incarnation + 1) return;
+        this.#clients.onCrash(node);
         next();
       },
-      (error: unknown) => complain('fault', `stop of n${node + 1}: ${error}`),
+      (error: unknown) => reportViolation('fault', `stop of n${node + 1}: ${error}`),
     );
   }
 
@@ -185,17 +185,17 @@ export class Nemesis {
    * and kills it.
    */
   #relapse(node: number, afterMs: number): void {
-    const { ring } = this.#referee;
+    const { ring } = this.#checks;
     const machine = ring.at(node);
-    const isVoid = (): boolean => this.#isOver || machine.lives !== life;
-    if (this.#isOver) return;
-    const life = machine.lives;
+    const isCancelled = (): boolean => this.#isHealed || machine.incarnation !== incarnation;
+    if (this.#isHealed) return;
+    const incarnation = machine.incarnation;
     this.#start(node, () => {
-      ring.time.timers().after(trustMs, () => {
-        if (!isVoid()) machine.disk.slowness = relapseSlowness;
+      ring.time.timers().after(storageCheckMs, () => {
+        if (!isCancelled()) machine.disk.slowness = relapseSlowness;
       });
-      ring.time.timers().after(trustMs + afterMs, () => {
-        if (isVoid()) return;
+      ring.time.timers().after(storageCheckMs + afterMs, () => {
+        if (isCancelled()) return;
         machine.disk.slowness = 1;
         this.#kill(node, 'process');
         this.#start(node);
@@ -221,48 +221,48 @@ export class Nemesis {
   }
 
   #pause(node: number): () => void {
-    const { ring } = this.#referee;
+    const { ring } = this.#checks;
     const machine = ring.at(node);
     if (!machine.isUp || machine.paused) return () => {};
-    const life = machine.lives;
+    const incarnation = machine.incarnation;
     ring.pause(node);
-    this.#clients.hindered(node);
+    this.#clients.onStall(node);
     return () => {
-      if (machine.lives === life) this.#resume(node);
+      if (machine.incarnation === incarnation) this.#resume(node);
     };
   }
 
   #resume(node: number): void {
-    const { ring } = this.#referee;
+    const { ring } = this.#checks;
     if (ring.at(node).paused) ring.resume(node);
   }
 
   /** Starts a node that is down, unless it is being removed from the ring. */
   #start(node: number, next: () => void = () => {}): void {
-    const { ring, copies } = this.#referee;
+    const { ring, copies } = this.#checks;
     const machine = ring.at(node);
     if (machine.state !== 'down' || copies.doomed.has(node)) return;
     const starting = ring.start(node);
-    this.#clients.reshaped();
+    this.#clients.onConnectivityChange();
     starting.then(
       () => {
-        this.#clients.reshaped();
+        this.#clients.onConnectivityChange();
         next();
       },
-      (error: unknown) => this.#referee.complain('fault', `start of n${node + 1}: ${error}`),
+      (error: unknown) => this.#checks.reportViolation('fault', `start of n${node + 1}: ${error}`),
     );
   }
 
   /** Keeps trying to start a node, which may fail to start or still be stopping. */
   #keepUp(node: number): void {
-    const { ring } = this.#referee;
+    const { ring } = this.#checks;
     if (ring.at(node).isUp || !ring.isPresent(node)) return;
     this.#start(node);
-    ring.time.timers().after(restartAgainMs, () => this.#keepUp(node));
+    ring.time.timers().after(restartRetryMs, () => this.#keepUp(node));
   }
 
   #cut(nodes: readonly number[], others: readonly number[], oneWay: boolean): () => void {
-    const { ring } = this.#referee;
+    const { ring } = this.#checks;
     const links = nodes.flatMap((a) => others.map((b) => [a, b] as const));
     const all = oneWay ? links : [...links, ...links.map(([a, b]) => [b, a] as const)];
     const count = ([a, b]: readonly [number, number], by: number): number => {
@@ -273,7 +273,7 @@ export class Nemesis {
     };
     for (const [a, b] of all) if (count([a, b], 1) === 1) ring.cut(a, b);
     return () => {
-      for (const [a, b] of all) if (count([a, b], -1) === 0) ring.mend(a, b);
+      for (const [a, b] of all) if (count([a, b], -1) === 0) ring.heal(a, b);
     };
   }
 }

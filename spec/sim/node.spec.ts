@@ -54,23 +54,23 @@ describe('a single node', () => {
       await run('SET', 'done', 'yes');
       return run('EXEC');
     };
-    const livesAndDies = async (): Promise<void> => {
+    const setAndExpire = async (): Promise<void> => {
       await node.run('SET', 'lock', 'x', 'PX', 50);
       await node.time.advance(20_000);
       expect((await infoOf(node, 'dynamo')).get('records')).to.equal(records);
     };
     let records = '0';
-    expect(await exec(livesAndDies)).to.equal('*nil');
+    expect(await exec(setAndExpire)).to.equal('*nil');
     expect(await exec(async () => {})).to.deep.equal(['+OK']);
     records = '1';
-    expect(await exec(livesAndDies)).to.equal('*nil');
+    expect(await exec(setAndExpire)).to.equal('*nil');
     await node.run('SET', 'lock', 'x');
     await node.run('DEL', 'lock');
-    const forgotten = () => node.time.advance(20_000);
-    expect(await exec(forgotten), 'a tombstone is purged during the WATCH').to.deep.equal(['+OK']);
+    const awaitPurge = () => node.time.advance(20_000);
+    expect(await exec(awaitPurge), 'a tombstone is purged during the WATCH').to.deep.equal(['+OK']);
     await node.run('SET', 'lock', 'x');
     await node.run('FLUSHALL');
-    expect(await exec(forgotten), 'flushed rows are reclaimed during the WATCH').to.deep.equal([
+    expect(await exec(awaitPurge), 'flushed rows are reclaimed during the WATCH').to.deep.equal([
       '+OK',
     ]);
   });
@@ -81,13 +81,13 @@ describe('a single node', () => {
         const node = await new SimNode(seed, { appendfsync: 'always' }).start();
         const random = new SeededRandom(seed);
         const acknowledged = new Map<string, number>();
-        const begun = new Map<string, number>();
-        for (let life = 0; life < 4; life += 1) {
+        const sent = new Map<string, number>();
+        for (let incarnation = 0; incarnation < 4; incarnation += 1) {
           for (let step = 0; step < 30; step += 1) {
             const key = `k${random.below(5)}`;
-            const value = life * 100 + step;
+            const value = incarnation * 100 + step;
             const written = node.begin(node.session(), 'SET', key, value);
-            begun.set(key, value);
+            sent.set(key, value);
             written.listen(
               (reply) => {
                 if (reply === '+OK') acknowledged.set(key, value);
@@ -100,7 +100,10 @@ describe('a single node', () => {
           await node.start();
           for (const [key, value] of acknowledged) {
             const found = Number(await node.run('GET', key));
-            expect(found, `${key} after crash ${life}`).to.be.within(value, begun.get(key) ?? 0);
+            expect(found, `${key} after crash ${incarnation}`).to.be.within(
+              value,
+              sent.get(key) ?? 0,
+            );
             acknowledged.set(key, found);
           }
         }
@@ -124,8 +127,8 @@ describe('a single node', () => {
     const session = node.session();
     const script = ['SET a 1', 'GET a', 'APPEND a 2', 'GET a', 'DEL a', 'GET a', 'INCR a', 'GET a'];
     const replies = script.map((line) => node.begin(session, ...line.split(' ')));
-    const answers = await node.time.run(Promise.all(replies));
-    expect(answers).to.deep.equal(['+OK', '1', 2, '12', 1, null, 1, '1']);
+    const results = await node.time.run(Promise.all(replies));
+    expect(results).to.deep.equal(['+OK', '1', 2, '12', 1, null, 1, '1']);
   });
 
   it('rolls back a failed write and the writes that depend on it, and reports errors', async () => {
@@ -177,7 +180,7 @@ describe('a single node', () => {
     const node = await new SimNode(5).start();
     await node.run('HSET', 'hash', 'field', 'old');
     await node.run('RPUSH', 'list', 'a', 'b');
-    node.disk.setRoom(0);
+    node.disk.setFreeBytes(0);
     expect(await node.run('SET', 'new', 'x'.repeat(5000))).to.match(/^-(UNCERTAIN|MISCONF) /);
     for (const change of ['HSET hash field new more 1', 'LPOP list', 'DEL hash', 'SADD set one']) {
       expect(await node.run(...change.split(' ')), change).to.match(/^-MISCONF /);
@@ -190,12 +193,12 @@ describe('a single node', () => {
   it('refuses writes, serves reads and loses no data while the disk is full', async () => {
     const node = await new SimNode(5).start();
     await node.run('SET', 'kept', 'value');
-    node.disk.setRoom(0);
+    node.disk.setFreeBytes(0);
     expect(await node.run('SET', 'new', 'x'.repeat(5000))).to.match(/^-(UNCERTAIN|MISCONF) /);
     expect(await node.run('SET', 'new', 'x')).to.match(/^-MISCONF /);
     expect(await node.run('GET', 'kept')).to.equal('value');
     expect((await infoOf(node, 'dynamo')).get('storage_state')).to.equal('fenced');
-    node.disk.setRoom(1e9);
+    node.disk.setFreeBytes(1e9);
     await node.time.advance(20_000);
     expect(await node.run('SET', 'later', '1')).to.equal('+OK');
     node.crash('process');
@@ -307,8 +310,8 @@ describe('a single node', () => {
     }
     const [, first] = seen[0] as string[];
     expect(Number(first)).to.be.at.least(1);
-    const told = ['degraded', first];
-    expect(seen).to.deep.equal([told, told, told, ['ok', '0']]);
+    const degraded = ['degraded', first];
+    expect(seen).to.deep.equal([degraded, degraded, degraded, ['ok', '0']]);
   });
 
   it('uses new actors after a crash and reuses the old ones after a clean stop', async () => {
@@ -490,18 +493,18 @@ describe('a single node', () => {
 
   it('keeps timestamps increasing when the clock steps back', async () => {
     const node = await new SimNode(13).start();
-    const stampOf = async (): Promise<number> => {
+    const latestTimestamp = async (): Promise<number> => {
       const context = String(await node.run('DYN.CONTEXT', 'GET', 'a'));
       const rows = (await node.run('DYN.CONTEXT', 'DESCRIBE', context)) as [string, number][];
       return Math.max(...rows.map(([, atMs]) => Number(atMs)));
     };
     await node.run('SET', 'a', '1');
-    const first = await stampOf();
+    const first = await latestTimestamp();
     node.crash('power');
     node.time.stepWall(-hourMs);
     await node.start();
     await node.run('SET', 'a', '2');
-    expect(await stampOf()).to.be.at.least(first);
+    expect(await latestTimestamp()).to.be.at.least(first);
     expect(await node.run('GET', 'a')).to.equal('2');
   });
 });
@@ -514,11 +517,11 @@ describe('a command on many uncached collections', () => {
     await node.stop();
     await node.start();
     await node.verified();
-    const open = { now: 0, most: 0 };
+    const open = { now: 0, peak: 0 };
     const cursorOf = node.disk.cursor.bind(node.disk);
     node.disk.cursor = (range) => {
       open.now += 1;
-      open.most = Math.max(open.most, open.now);
+      open.peak = Math.max(open.peak, open.now);
       const { next } = cursorOf(range);
       const close = async (): Promise<void> => {
         open.now -= 1;
@@ -526,6 +529,6 @@ describe('a command on many uncached collections', () => {
       return { next, close };
     };
     expect(await node.run('SUNION', ...keys)).to.have.members(keys);
-    expect(open.most).to.be.within(2, 110);
+    expect(open.peak).to.be.within(2, 110);
   });
 });

@@ -6,155 +6,155 @@
  *
  *   agreement  an acknowledged change appears in some layout, and a refused change in none
  */
-import type { Clients } from './clients.ts';
-import { Outsiders } from './outsiders.ts';
-import { ask, askRing, type Hands } from './people.ts';
-import { Removals } from './removals.ts';
+import type { SimClients } from './clients.ts';
+import { ForeignNodes } from './outsiders.ts';
+import { type ProcessControl, sendAdminCommand, sendRingCommand } from './people.ts';
+import { NodeRemovals } from './removals.ts';
 import { isError } from './requests.ts';
 import type { RingChange } from './ring-changes.ts';
-import type { Referee } from './running.ts';
+import type { CheckerContext } from './running.ts';
 
-const lookMs = 200;
+const pollMs = 200;
 
-interface Weighing {
+interface WeightChange {
   readonly id: string;
   readonly weight: number;
-  readonly said: 'yes' | 'no';
+  readonly accepted: 'yes' | 'no';
 }
 
-export class Operators {
-  readonly #referee: Referee;
-  readonly #clients: Clients;
-  readonly #hands: Hands;
-  readonly #removals: Removals;
-  readonly #outsiders: Outsiders;
-  readonly #weighings: Weighing[] = [];
+export class SimOperators {
+  readonly #checks: CheckerContext;
+  readonly #clients: SimClients;
+  readonly #processes: ProcessControl;
+  readonly #removals: NodeRemovals;
+  readonly #outsiders: ForeignNodes;
+  readonly #weightChanges: WeightChange[] = [];
   /** Nodes whose LEAVE has been accepted but has not finished. */
   readonly #leaving = new Set<number>();
   /** Pending undo functions. Each runs at most once. */
-  readonly #open = new Set<() => void>();
+  readonly #pendingUndos = new Set<() => void>();
 
-  constructor(referee: Referee, clients: Clients, hands: Hands) {
-    this.#referee = referee;
+  constructor(checks: CheckerContext, clients: SimClients, processes: ProcessControl) {
+    this.#checks = checks;
     this.#clients = clients;
-    this.#hands = hands;
-    this.#removals = new Removals(referee, clients, hands);
-    this.#outsiders = new Outsiders(referee, clients, hands);
+    this.#processes = processes;
+    this.#removals = new NodeRemovals(checks, clients, processes);
+    this.#outsiders = new ForeignNodes(checks, clients, processes);
   }
 
   /** Applies a change and returns a function that undoes it. */
-  strike(change: RingChange): () => void {
+  apply(change: RingChange): () => void {
     switch (change.kind) {
       case 'join':
         this.#join(change.nodes, change.seeds);
         return () => {};
       case 'weigh':
         for (const [at, node] of change.nodes.entries()) {
-          this.#weigh(node, change.target, change.weights[at] ?? 1);
+          this.#setWeight(node, change.target, change.weights[at] ?? 1);
         }
         return () => {};
       case 'leave':
         for (const node of change.nodes) this.#leave(node, change.at);
         return () => {};
       case 'remove':
-        return this.#toUndo(change.nodes.map((node) => this.#removals.remove(node, change)));
+        return this.#registerUndo(change.nodes.map((node) => this.#removals.remove(node, change)));
       case 'clone':
-        return this.#toUndo(
+        return this.#registerUndo(
           change.nodes.map((node) => this.#outsiders.clone(node, change.stopped)),
         );
       case 'stranger':
-        return this.#toUndo([this.#outsiders.admitStranger(change)]);
+        return this.#registerUndo([this.#outsiders.startForeignNode(change)]);
     }
   }
 
   heal(): void {
-    for (const undo of this.#open) undo();
+    for (const undo of this.#pendingUndos) undo();
   }
 
   /** Describes an accepted change that has not finished, if there is one. */
-  lack(): string | undefined {
+  unfinishedChange(): string | undefined {
     if (this.#removals.settle()) return 'a removal is in progress';
     const [node] = this.#leaving;
     return node === undefined ? undefined : `n${node + 1} has not left`;
   }
 
   check(): void {
-    const { layouts, complain } = this.#referee;
-    for (const { id, weight, said } of this.#weighings) {
-      const isSo = layouts.wasEver(({ members, weights }) => {
+    const { layouts, reportViolation } = this.#checks;
+    for (const { id, weight, accepted } of this.#weightChanges) {
+      const wasAdopted = layouts.someAdopted(({ members, weights }) => {
         return weights[members.indexOf(id)] === weight;
       });
-      if (isSo !== (said === 'yes')) {
-        complain(
+      if (wasAdopted !== (accepted === 'yes')) {
+        reportViolation(
           'agreement',
-          `weight ${weight}: acknowledged: ${said}, present in a layout: ${isSo}`,
+          `weight ${weight}: acknowledged: ${accepted}, present in a layout: ${wasAdopted}`,
         );
       }
     }
   }
 
-  #toUndo(undone: readonly (() => void)[]): () => void {
+  #registerUndo(reverts: readonly (() => void)[]): () => void {
     const undo = (): void => {
-      if (!this.#open.delete(undo)) return;
-      for (const one of undone) one();
+      if (!this.#pendingUndos.delete(undo)) return;
+      for (const one of reverts) one();
     };
-    this.#open.add(undo);
+    this.#pendingUndos.add(undo);
     return undo;
   }
 
   #join(nodes: readonly number[], seeds: readonly number[]): void {
-    const { ring, mark, complain } = this.#referee;
+    const { ring, mark, reportViolation } = this.#checks;
     for (const node of nodes) {
       const machine = ring.at(node);
       if (ring.isPresent(node) || machine.state !== 'down') continue;
       ring.join(node, seeds).then(
         () => {
-          this.#clients.reshaped();
+          this.#clients.onConnectivityChange();
           if (machine.isUp && this.#clients.open > 0) mark('join under load');
         },
-        (error: unknown) => complain('fault', `join of n${node + 1}: ${error}`),
+        (error: unknown) => reportViolation('fault', `join of n${node + 1}: ${error}`),
       );
     }
   }
 
-  #weigh(node: number, target: number, weight: number): void {
-    const { layouts, mark } = this.#referee;
+  #setWeight(node: number, target: number, weight: number): void {
+    const { layouts, mark } = this.#checks;
     const id = layouts.idOf(target);
     if (id === undefined) return;
-    askRing(this.#referee, node, ['WEIGHT', `n${target + 1}`, weight], (reply) => {
-      if (!isError(reply)) this.#weighings.push({ id, weight, said: 'yes' });
+    sendRingCommand(this.#checks, node, ['WEIGHT', `n${target + 1}`, weight], (reply) => {
+      if (!isError(reply)) this.#weightChanges.push({ id, weight, accepted: 'yes' });
       else if (reply.includes('another change is in progress')) {
         mark('change refused');
-        this.#weighings.push({ id, weight, said: 'no' });
+        this.#weightChanges.push({ id, weight, accepted: 'no' });
       }
     });
   }
 
   #leave(node: number, at: number): void {
-    const { ring, layouts } = this.#referee;
+    const { ring, layouts } = this.#checks;
     if (!ring.isPresent(node) || ring.present.length < 2) return;
     let isKnown = false;
-    const goes = (): void => {
+    const onAccepted = (): void => {
       isKnown = true;
       this.#leaving.add(node);
-      this.#seeOff(node);
+      this.#awaitDrained(node);
     };
-    askRing(this.#referee, at, ['LEAVE', `n${node + 1}`], (reply) => {
+    sendRingCommand(this.#checks, at, ['LEAVE', `n${node + 1}`], (reply) => {
       if (isKnown || !ring.isPresent(node)) return;
       if (isError(reply)) isKnown = true;
-      else goes();
+      else onAccepted();
     });
     const isMember = (): boolean =>
       layouts.newest?.members.includes(layouts.idOf(node) ?? '') === true;
     // The node that received LEAVE may crash before replying, so watch the layout as well.
     let wasMember = isMember();
-    const look = (): void => {
+    const poll = (): void => {
       if (isKnown || !ring.isPresent(node)) return;
-      if (wasMember && !isMember()) goes();
-      else ring.time.timers().after(lookMs, look);
+      if (wasMember && !isMember()) onAccepted();
+      else ring.time.timers().after(pollMs, poll);
       wasMember = isMember();
     };
-    ring.time.timers().after(lookMs, look);
+    ring.time.timers().after(pollMs, poll);
   }
 
   /**
@@ -162,33 +162,33 @@ export class Operators {
    * leaving keeps its redundant records, because the members no longer know it; that case is
    * recognized by its error reply.
    */
-  #seeOff(node: number): void {
-    const { ring, layouts } = this.#referee;
+  #awaitDrained(node: number): void {
+    const { ring, layouts } = this.#checks;
     if (!this.#leaving.has(node)) return;
     const id = layouts.idOf(node) ?? '';
-    const isOut = !layouts.isChanging && layouts.newest?.members.includes(id) === false;
+    const hasLeft = !layouts.isChanging && layouts.newest?.members.includes(id) === false;
     const { rows } = ring.at(node).disk;
     const isEmpty = [...rows.keys()].every((name) => !/^[dh]/.test(name));
-    if (isOut && isEmpty) {
-      this.#letGo(node);
+    if (hasLeft && isEmpty) {
+      this.#decommission(node);
       return;
     }
-    if (isOut) {
-      ask(this.#referee, node, ['DBSIZE'], (reply) => {
-        if (isError(reply) && reply.includes('has left its ring')) this.#letGo(node);
+    if (hasLeft) {
+      sendAdminCommand(this.#checks, node, ['DBSIZE'], (reply) => {
+        if (isError(reply) && reply.includes('has left its ring')) this.#decommission(node);
       });
     }
-    ring.time.timers().after(lookMs, () => this.#seeOff(node));
+    ring.time.timers().after(pollMs, () => this.#awaitDrained(node));
   }
 
-  #letGo(node: number): void {
-    const { ring, mark } = this.#referee;
+  #decommission(node: number): void {
+    const { ring, mark } = this.#checks;
     if (!this.#leaving.delete(node)) return;
     ring.trace.add('people', `n${node + 1} has left`);
     mark('a member left');
-    const canSaySo = ring.at(node).isUp && !this.#clients.cloned.has(node);
-    if (!canSaySo) this.#removals.removeLeaver(node);
+    const canAnnounceLeave = ring.at(node).isUp && !this.#clients.cloned.has(node);
+    if (!canAnnounceLeave) this.#removals.removeLeaver(node);
     ring.leave(node);
-    this.#hands.stop(node, () => {});
+    this.#processes.stop(node, () => {});
   }
 }

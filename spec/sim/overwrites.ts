@@ -10,10 +10,17 @@
  */
 import { encodeDump } from '../../lib/redis/rdb/dump.ts';
 import type { RdbValue } from '../../lib/redis/rdb/value.ts';
-import { aheadMs, type Errands, type Findings, runErrands, splitRing, tidyMs } from './errands.ts';
+import {
+  maxTimestampLeadMs,
+  reconcileMs,
+  ringOptionsFor,
+  runWorkload,
+  type WorkloadHarness,
+  type WorkloadResult,
+} from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
-import type { Word } from './sim-connection.ts';
-import type { Outcome } from './simulate.ts';
+import type { CommandArg } from './sim-connection.ts';
+import type { SimOutcome } from './simulate.ts';
 
 /** Long enough that no key expires during a run. */
 const ttlSeconds = '100000';
@@ -32,21 +39,21 @@ interface Key {
   readonly read: readonly string[];
   add(value: string): readonly string[];
   remove(value: string): readonly string[];
-  holding(values: readonly string[]): RdbValue;
+  toRdbValue(values: readonly string[]): RdbValue;
 }
 
 const hash = (name: string): Key => ({
   ...{ name, type: '+hash', read: ['HKEYS', name] },
   add: (value) => ['HSET', name, value, ''],
   remove: (value) => ['HDEL', name, value],
-  holding: (values) => ({ type: 'hash', fields: values.map((value) => [value, '']) }),
+  toRdbValue: (values) => ({ type: 'hash', fields: values.map((value) => [value, '']) }),
 });
 
 const list = (name: string): Key => ({
   ...{ name, type: '+list', read: ['LRANGE', name, '0', '-1'] },
   add: (value) => ['RPUSH', name, value],
   remove: (value) => ['LREM', name, '0', value],
-  holding: (items) => ({ type: 'list', items }),
+  toRdbValue: (items) => ({ type: 'list', items }),
 });
 
 /**
@@ -59,7 +66,7 @@ const quietKeys = [...[...'klm'].map(hash), ...[...'nop'].map(list)];
 const allKeys = [...keys, ...quietKeys];
 
 /** Time after which a partitioned node coordinates writes itself. */
-const aloneMs = 3000;
+const takeoverMs = 3000;
 
 interface Write {
   readonly key: string;
@@ -74,44 +81,50 @@ interface Write {
   readonly dump?: Write;
 }
 
-interface Shown {
+interface ObservedKey {
   readonly type: unknown;
   readonly text: unknown;
   readonly elements: unknown;
 }
 
-export function simulateOverwrites(seed: number): Promise<Outcome> {
-  const play = async (errands: Errands, random: SeededRandom): Promise<Findings> => {
-    const writers = new Writers(errands, random);
-    await errands.ring.time.run(writers.fill());
-    await errands.visit(random, (node, count) => writers.write(node, count));
-    if (random.chance(0.25)) await errands.ring.time.run(writers.emptyByHalf());
-    return { failures: await writers.judge(), counts: new Map([['overwrites', 1]]) };
+export function simulateOverwrites(seed: number): Promise<SimOutcome> {
+  const runScenario = async (
+    harness: WorkloadHarness,
+    random: SeededRandom,
+  ): Promise<WorkloadResult> => {
+    const workload = new OverwriteWorkload(harness, random);
+    await harness.ring.time.run(workload.populate());
+    await harness.runClients(random, (node, count) => workload.write(node, count));
+    if (random.chance(0.25)) await harness.ring.time.run(workload.emptyAtStaleOwner());
+    return { failures: await workload.check(), counts: new Map([['overwrites', 1]]) };
   };
-  return runErrands(seed, 'overwrites', play, { ...splitRing(seed), hasHints: seed % 4 < 2 });
+  return runWorkload(seed, 'overwrites', runScenario, {
+    ...ringOptionsFor(seed),
+    hasHints: seed % 4 < 2,
+  });
 }
 
-class Writers {
-  readonly #errands: Errands;
+class OverwriteWorkload {
+  readonly #harness: WorkloadHarness;
   readonly #random: SeededRandom;
   readonly #writes: Write[] = [];
   #values = 0;
 
-  constructor(errands: Errands, random: SeededRandom) {
-    this.#errands = errands;
+  constructor(harness: WorkloadHarness, random: SeededRandom) {
+    this.#harness = harness;
     this.#random = random;
   }
 
-  async fill(): Promise<void> {
+  async populate(): Promise<void> {
     for (const key of keys) await this.#send(0, key, this.#random.chance(0.15) ? 'RESTORE' : 'add');
   }
 
   async write(node: number, count: number): Promise<void> {
     const random = this.#random;
     for (let left = count; left > 0; left -= 1) {
-      await this.#errands.sleep(random.below(400));
-      await this.#errands.untilUp(node);
-      await this.#errands.ask(node, [['EXPIRE', random.pick(keys).name, ttlSeconds]]);
+      await this.#harness.sleep(random.below(400));
+      await this.#harness.untilUp(node);
+      await this.#harness.send(node, [['EXPIRE', random.pick(keys).name, ttlSeconds]]);
       const verb = random.chance(0.05) ? 'RESTORE' : random.pick(verbs);
       const key = random.pick(keys);
       await this.#send(node, key, verb);
@@ -123,19 +136,19 @@ class Writers {
    * Makes a node miss the first element of some keys and receive the second. The node is then
    * partitioned and its client removes the second element, which is the only one that it knows of.
    */
-  async emptyByHalf(): Promise<void> {
-    const errands = this.#errands;
-    const [late, other] = this.#random.chance(0.5) ? [0, 1] : [2, 0];
+  async emptyAtStaleOwner(): Promise<void> {
+    const harness = this.#harness;
+    const [stale, other] = this.#random.chance(0.5) ? [0, 1] : [2, 0];
     const sendAll = (node: number, verb: Write['verb']): Promise<unknown> =>
       Promise.all(quietKeys.map((key) => this.#send(node, key, verb)));
-    errands.cutOff([late], 2 * aloneMs);
-    await errands.sleep(aloneMs);
+    harness.isolate([stale], 2 * takeoverMs);
+    await harness.sleep(takeoverMs);
     await sendAll(other, 'add');
-    await errands.sleep(aloneMs + this.#random.below(2000));
+    await harness.sleep(takeoverMs + this.#random.below(2000));
     await sendAll(other, 'add');
-    errands.cutOff([late], 2 * aloneMs);
-    await errands.sleep(aloneMs);
-    await sendAll(late, 'remove');
+    harness.isolate([stale], 2 * takeoverMs);
+    await harness.sleep(takeoverMs);
+    await sendAll(stale, 'remove');
   }
 
   async #send(node: number, key: Key, verb: Write['verb']): Promise<void> {
@@ -143,74 +156,74 @@ class Writers {
     this.#values += 1;
     const last = this.#writes.findLast((one) => one.key === name && one.verb === 'add');
     const value = verb === 'remove' ? (last?.value ?? '') : `v${this.#values}`;
-    const fromMs = this.#errands.ring.time.nowMs;
+    const fromMs = this.#harness.ring.time.nowMs;
     const write: Write = { key: name, verb, value, fromMs, untilMs: never };
     const added: Write = { ...write, verb: 'add', value: `${value}+`, dump: write };
     const writes = verb === 'RESTORE' ? [write, added] : [write];
     this.#writes.push(...writes);
-    const [reply] = await this.#errands.ask(node, [wordsOf(key, write)]);
+    const [reply] = await this.#harness.send(node, [commandFor(key, write)]);
     if (isWrongType(reply)) this.#writes.splice(this.#writes.indexOf(write), 1);
     if (typeof reply !== 'number' && reply !== '+OK') return;
-    for (const one of writes) one.untilMs = this.#errands.ring.time.nowMs;
+    for (const one of writes) one.untilMs = this.#harness.ring.time.nowMs;
   }
 
-  async judge(): Promise<string[]> {
-    const ask = (node: number): Promise<string> => this.#answer(node);
-    await this.#errands.settled(ask);
-    await this.#errands.ring.time.advance(tidyMs);
-    const answer = await this.#errands.settled(ask);
-    if (answer === undefined) return ['C2: nodes differ'];
-    const shown = JSON.parse(answer) as readonly Shown[];
-    return allKeys.flatMap((key, at) => this.#judgeKey(key, shown[at] as Shown));
+  async check(): Promise<string[]> {
+    const ask = (node: number): Promise<string> => this.#readState(node);
+    await this.#harness.healAndConverge(ask);
+    await this.#harness.ring.time.advance(reconcileMs);
+    const result = await this.#harness.healAndConverge(ask);
+    if (result === undefined) return ['C2: nodes differ'];
+    const observed = JSON.parse(result) as readonly ObservedKey[];
+    return allKeys.flatMap((key, at) => this.#checkKey(key, observed[at] as ObservedKey));
   }
 
-  async #answer(node: number): Promise<string> {
-    const shown: Shown[] = [];
+  async #readState(node: number): Promise<string> {
+    const observed: ObservedKey[] = [];
     for (const { name, read } of allKeys) {
-      const looks = [['TYPE', name], ['GET', name], read];
-      const [type, text, elements] = await this.#errands.ask(node, looks);
-      shown.push({ type, text, elements });
+      const reads = [['TYPE', name], ['GET', name], read];
+      const [type, text, elements] = await this.#harness.send(node, reads);
+      observed.push({ type, text, elements });
     }
-    return JSON.stringify(shown);
+    return JSON.stringify(observed);
   }
 
-  #judgeKey(key: Key, shown: Shown): string[] {
-    const there = valuesOf(key, shown);
-    if (there === undefined)
-      return [`C2: inconsistent replies for ${key.name}: ${JSON.stringify(shown)}`];
+  #checkKey(key: Key, observed: ObservedKey): string[] {
+    const present = valuesOf(key, observed);
+    if (present === undefined)
+      return [`C2: inconsistent replies for ${key.name}: ${JSON.stringify(observed)}`];
     const writes = this.#writes.filter((write) => write.key === key.name);
     const failures: string[] = [];
     for (const write of writes.filter(({ verb }) => verb !== 'remove' && verb !== 'DEL')) {
       const others = writes.filter((other) => other !== write && other !== write.dump);
-      const count = there.filter((one) => `${one}`.split('.')[0] === write.value).length;
+      const count = present.filter((one) => `${one}`.split('.')[0] === write.value).length;
       if (count > 0) {
         if (count !== (write.verb === 'RESTORE' ? dumpCount : 1)) {
           failures.push(`C2: ${count} elements of ${JSON.stringify(write)}`);
         }
-        const by = this.#errands.doQuorumsOverlap && others.find((one) => mustCover(one, write));
+        const by = this.#harness.doQuorumsOverlap && others.find((one) => mustCover(one, write));
         if (by)
           failures.push(`C1: ${JSON.stringify(write)} survived the later ${JSON.stringify(by)}`);
         continue;
       }
-      const isHidden = write.verb === 'SET' && shown.type === key.type;
+      const isHidden = write.verb === 'SET' && observed.type === key.type;
       if (write.untilMs === never || isHidden) continue;
       if (!others.some((one) => mayCover(one, write))) {
-        failures.push(`C1: lost ${JSON.stringify(write)}, now ${shown.type}`);
+        failures.push(`C1: lost ${JSON.stringify(write)}, now ${observed.type}`);
       }
     }
     return failures;
   }
 }
 
-function wordsOf(key: Key, { verb, value }: Write): readonly Word[] {
+function commandFor(key: Key, { verb, value }: Write): readonly CommandArg[] {
   if (verb === 'add' || verb === 'remove') return key[verb](value);
   if (verb !== 'RESTORE') return verb === 'SET' ? [verb, key.name, value] : [verb, key.name];
   const values = Array.from({ length: dumpCount }, (_, at) => `${value}${padding}${at}`);
-  return [verb, key.name, 0, encodeDump(key.holding([...values, `${value}+`])), 'REPLACE'];
+  return [verb, key.name, 0, encodeDump(key.toRdbValue([...values, `${value}+`])), 'REPLACE'];
 }
 
 /** Returns the key's values, or undefined if the replies contradict each other. */
-function valuesOf(key: Key, { type, text, elements }: Shown): readonly unknown[] | undefined {
+function valuesOf(key: Key, { type, text, elements }: ObservedKey): readonly unknown[] | undefined {
   if (!Array.isArray(elements)) {
     return type === '+string' && isWrongType(elements) && !isWrongType(text) ? [text] : undefined;
   }
@@ -223,17 +236,18 @@ function valuesOf(key: Key, { type, text, elements }: Shown): readonly unknown[]
  * including any string that the collection was hiding.
  */
 function mayCover(later: Write, write: Write): boolean {
-  const isOfOther = later.verb === 'remove' && write.verb !== 'SET' && later.value !== write.value;
-  if (later.verb === 'add' || isOfOther) return false;
+  const removesOtherValue =
+    later.verb === 'remove' && write.verb !== 'SET' && later.value !== write.value;
+  if (later.verb === 'add' || removesOtherValue) return false;
   // Between a string and a concurrent string or tombstone, the higher timestamp wins.
-  return later.untilMs > write.fromMs - (write.verb === 'SET' ? aheadMs : 0);
+  return later.untilMs > write.fromMs - (write.verb === 'SET' ? maxTimestampLeadMs : 0);
 }
 
 function mustCover(later: Write, write: Write): boolean {
-  const isOfOther = later.verb === 'remove' && later.value !== write.value;
-  if (later.verb === 'add' || isOfOther || later.untilMs === never) return false;
+  const removesOtherValue = later.verb === 'remove' && later.value !== write.value;
+  if (later.verb === 'add' || removesOtherValue || later.untilMs === never) return false;
   const areStrings = later.verb === 'SET' && write.verb === 'SET';
-  return later.fromMs > write.untilMs + (areStrings ? aheadMs : 0);
+  return later.fromMs > write.untilMs + (areStrings ? maxTimestampLeadMs : 0);
 }
 
 function isWrongType(reply: unknown): boolean {

@@ -4,10 +4,10 @@ import { SimRing } from './sim-ring.ts';
 
 describe('a transaction that sets a key whose owners are all down', () => {
   it('does not block its own script from locking another key', async () => {
-    const ring = await new SimRing(63, { nodes: 5 }).found();
-    const keyWith = async (fits: (owners: string) => boolean): Promise<string> => {
+    const ring = await new SimRing(63, { nodes: 5 }).bootstrap();
+    const keyWith = async (matches: (owners: string) => boolean): Promise<string> => {
       for (let at = 0; at < 1000; at += 1) {
-        if (fits(`${await ring.run(0, 'DYN.RING', 'OWNERS', `k${at}`)}`)) return `k${at}`;
+        if (matches(`${await ring.run(0, 'DYN.RING', 'OWNERS', `k${at}`)}`)) return `k${at}`;
       }
       throw new Error('no key has such owners');
     };
@@ -16,10 +16,10 @@ describe('a transaction that sets a key whose owners are all down', () => {
     for (const node of [2, 3, 4]) ring.crash(node, 'process');
     await ring.time.advance(3000);
     const session = ring.session(0);
-    const ask = (...words: string[]) => ring.time.run(ring.begin(0, session, ...words));
-    await ask('MULTI');
-    await ask('SET', ownerless, 'text');
-    await ask('EVAL', "return redis.call('INCR', KEYS[1])", '1', healthy);
-    expect(await ask('EXEC')).to.deep.equal(['+OK', 1]);
+    const send = (...words: string[]) => ring.time.run(ring.begin(0, session, ...words));
+    await send('MULTI');
+    await send('SET', ownerless, 'text');
+    await send('EVAL', "return redis.call('INCR', KEYS[1])", '1', healthy);
+    expect(await send('EXEC')).to.deep.equal(['+OK', 1]);
   });
 });

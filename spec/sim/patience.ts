@@ -12,11 +12,11 @@
  *   calm      no faults
  */
 import { noChaos } from './chaos-transport.ts';
-import type { Action, Plan } from './plan.ts';
-import { type SeededRandom, stream } from './seeded-random.ts';
+import type { ScheduledFault, SimPlan } from './plan.ts';
+import { randomStream, type SeededRandom } from './seeded-random.ts';
 import type { Operation, OperationKind } from './workload.ts';
 
-const troubles = [
+const scenarios = [
   'absent',
   'absent',
   'apart',
@@ -34,20 +34,20 @@ const quorums = [
   [3, 1, 3],
 ] as const;
 /** Stays below one minute, after which nodes reject a message as too old. */
-const lateMsMax = 50_000;
+const maxDuplicateDelayMs = 50_000;
 /** Enough concurrent writes to trigger version vector pruning. */
-const crowd = 12;
+const manySiblings = 12;
 /** A TTL longer than the ring takes to purge a record. */
-const minutesMs = 200_000;
+const longTtlMs = 200_000;
 
-export function patientPlan(seed: number): Plan {
-  const random = stream(seed, 'patient plan');
+export function createLongPlan(seed: number): SimPlan {
+  const random = randomStream(seed, 'patient plan');
   const nodes = random.between(3, 4);
-  const trouble = random.pick(troubles);
+  const scenario = random.pick(scenarios);
   const deletedAtMs = random.between(3000, 20_000);
-  const againAtMs = deletedAtMs + random.between(100_000, 160_000);
+  const rewriteAtMs = deletedAtMs + random.between(100_000, 160_000);
   const zeros = Array.from({ length: nodes }, () => 0);
-  const isLate = trouble === 'late';
+  const isLate = scenario === 'late';
   return {
     seed,
     nodes,
@@ -60,62 +60,62 @@ export function patientPlan(seed: number): Plan {
     timeoutMs: 300,
     offsetsMs: random.chance(0.5) ? zeros : zeros.map(() => random.between(-2000, 2000)),
     drifts: zeros,
-    chaos: isLate ? { ...noChaos, repeat: 0.3, delayMaxMs: lateMsMax } : noChaos,
-    durationMs: againAtMs + random.between(20_000, 120_000),
+    chaos: isLate ? { ...noChaos, repeat: 0.3, delayMaxMs: maxDuplicateDelayMs } : noChaos,
+    durationMs: rewriteAtMs + random.between(20_000, 120_000),
     coldKeys: 0,
     clients: [],
-    operations: drawOperations(random, { nodes, deletedAtMs, againAtMs, trouble }),
-    actions: drawTrouble(random, trouble, nodes, deletedAtMs),
+    operations: randomOperations(random, { nodes, deletedAtMs, rewriteAtMs, scenario }),
+    actions: randomFaults(random, scenario, nodes, deletedAtMs),
   };
 }
 
-function drawTrouble(
+function randomFaults(
   random: SeededRandom,
-  trouble: (typeof troubles)[number],
+  scenario: (typeof scenarios)[number],
   nodes: number,
   deletedAtMs: number,
-): Action[] {
+): ScheduledFault[] {
   const [first = 0, second = 1] = random.shuffled([...Array(nodes).keys()]);
   const atMs = random.below(deletedAtMs);
   const forMs = random.between(100_000, 240_000);
-  if (trouble === 'absent') {
+  if (scenario === 'absent') {
     const kind = random.pick(['crash', 'stop', 'power'] as const);
     return [{ atMs, forMs, fault: { kind, nodes: [first] } }];
   }
-  if (trouble === 'back') {
+  if (scenario === 'back') {
     const fault = { kind: 'restore', nodes: [first], stopped: random.chance(0.5) } as const;
     return [{ atMs, forMs, fault }];
   }
-  if (trouble === 'early') {
+  if (scenario === 'early') {
     const fault = { kind: 'clock', nodes: [first], byMs: 3_600_000 } as const;
     return [{ atMs: deletedAtMs + 10_000, forMs, fault }];
   }
   const cut = { kind: 'cut', nodes: [first], others: [second], oneWay: false } as const;
-  if (trouble !== 'stranded') return trouble === 'apart' ? [{ atMs, forMs, fault: cut }] : [];
+  if (scenario !== 'stranded') return scenario === 'apart' ? [{ atMs, forMs, fault: cut }] : [];
   return [
     { atMs: 0, forMs, fault: cut },
     { atMs: 0, forMs: atMs, fault: { kind: 'stop', nodes: [second] } },
   ];
 }
 
-interface Course {
-  readonly trouble: (typeof troubles)[number];
+interface Timeline {
+  readonly scenario: (typeof scenarios)[number];
   readonly nodes: number;
   readonly deletedAtMs: number;
-  readonly againAtMs: number;
+  readonly rewriteAtMs: number;
 }
 
-function drawOperations(random: SeededRandom, course: Course) {
-  const { nodes, deletedAtMs, againAtMs } = course;
-  const isEarly = course.trouble === 'early';
+function randomOperations(random: SeededRandom, timeline: Timeline) {
+  const { nodes, deletedAtMs, rewriteAtMs } = timeline;
+  const isEarly = timeline.scenario === 'early';
   const drawn: Pick<Operation, 'atMs' | 'kind' | 'key' | 'context' | 'ttlMs'>[] = [];
   const add = (atMs: number, kind: OperationKind, key: string, context: Operation['context']) => {
     const ttlMs = random.pick([500, 5000, 20_000]);
-    drawn.push({ atMs, kind, key, context, ttlMs: isEarly ? minutesMs : ttlMs });
+    drawn.push({ atMs, kind, key, context, ttlMs: isEarly ? longTtlMs : ttlMs });
   };
   const write = (fromMs: number, forMs: number, key: string): void => {
     const many = key.startsWith('dyn') && random.chance(0.3);
-    for (let left = many ? crowd : random.between(1, 4); left > 0; left -= 1) {
+    for (let left = many ? manySiblings : random.between(1, 4); left > 0; left -= 1) {
       const kind = key.startsWith('dyn')
         ? 'dyn-put'
         : random.pick(['set', 'set', 'append'] as const);
@@ -133,8 +133,8 @@ function drawOperations(random: SeededRandom, course: Course) {
     write(0, deletedAtMs, key);
     remove(deletedAtMs + random.below(5000), key);
     if (random.chance(0.5)) continue;
-    write(againAtMs, 3000, key);
-    if (random.chance(0.5)) remove(againAtMs + 4000, key);
+    write(rewriteAtMs, 3000, key);
+    if (random.chance(0.5)) remove(rewriteAtMs + 4000, key);
   }
   const sorted = drawn.sort((a, b) => a.atMs - b.atMs);
   return sorted.map((operation, id): Operation => {

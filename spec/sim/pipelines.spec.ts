@@ -1,6 +1,6 @@
 /** Ordering of pipelined commands on a network with random delays. */
 import { expect } from 'chai';
-import { differencesOf } from './pipeline-runs.ts';
+import { findPipelineDifferences } from './pipeline-runs.ts';
 import { SimRing } from './sim-ring.ts';
 
 describe('pipelined commands on a whole collection', () => {
@@ -8,7 +8,7 @@ describe('pipelined commands on a whole collection', () => {
     const ring = await new SimRing(3, {
       nodes: 3,
       network: { delayMs: (random) => 1 + random.below(100) },
-    }).found();
+    }).bootstrap();
     const keys = Array.from({ length: 60 }, (_, at) => `hash ${at}`);
     await ring.time.run(
       Promise.all(keys.map((key) => ring.begin(1, ring.session(1), 'HSET', key, 'field', 1))),
@@ -22,15 +22,15 @@ describe('pipelined commands on a whole collection', () => {
       }
       await ring.time.advance(40);
     }
-    for (const ofKey of replies) {
-      expect(await ring.time.run(Promise.all(ofKey))).to.deep.equal([1, 1, 1, 1, 1]);
+    for (const keyReplies of replies) {
+      expect(await ring.time.run(Promise.all(keyReplies))).to.deep.equal([1, 1, 1, 1, 1]);
     }
   });
 });
 
 describe('a connection that tracks its contexts', () => {
   it('sees its own pipelined writes through commands that do not track contexts', async () => {
-    const ring = await new SimRing(3, { nodes: 1 }).found();
+    const ring = await new SimRing(3, { nodes: 1 }).bootstrap();
     const connection = ring.connect(0);
     const lines = ['DYN.CONTEXT TRACK ON', 'SET k a', 'SET k bb', 'STRLEN k', 'DEL k', 'EXISTS k'];
     const replies = lines.map((line) => connection.send(...line.split(' ')));
@@ -44,8 +44,8 @@ describe('pipelines in a ring without failures', () => {
 
   for (let seed = first; seed < first + runs; seed += 1) {
     it(`get the same replies as on a single node: seed ${seed}`, async () => {
-      const repeated = `PIPELINES_FROM=${seed} PIPELINES=1 npx mocha spec/sim/pipelines.spec.ts`;
-      expect(await differencesOf(seed), repeated).to.deep.equal([]);
+      const reproCommand = `PIPELINES_FROM=${seed} PIPELINES=1 npx mocha spec/sim/pipelines.spec.ts`;
+      expect(await findPipelineDifferences(seed), reproCommand).to.deep.equal([]);
     });
   }
 });

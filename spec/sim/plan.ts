@@ -4,23 +4,23 @@
  * plan alone. Each seed enables only some kinds of fault (swarm testing), because faults can mask
  * each other.
  */
-import type { Chaos } from './chaos-transport.ts';
+import type { MessageFaultRates } from './chaos-transport.ts';
 import { noChaos } from './chaos-transport.ts';
-import type { Damage } from './disk-faults.ts';
-import { patientPlan } from './patience.ts';
-import { drawChanges, type RingChange, type Shape } from './ring-changes.ts';
-import { type SeededRandom, stream } from './seeded-random.ts';
-import { type Size, sizeOf, sizes } from './sizes.ts';
+import type { DiskDamageKind } from './disk-faults.ts';
+import { createLongPlan } from './patience.ts';
+import { type RingChange, type RunShape, randomRingChanges } from './ring-changes.ts';
+import { randomStream, type SeededRandom } from './seeded-random.ts';
+import { type PlanSize, planSizeOf, planSizes } from './sizes.ts';
 import {
-  type ClientTraits,
-  drawOperations,
+  type ClientSettings,
+  generateOperations,
   type Operation,
+  pickWeighted,
   swarmRates,
-  weighted,
 } from './workload.ts';
 
 /** A machine, disk or network fault. */
-export type Harm =
+export type InfrastructureFault =
   | { readonly kind: 'crash' | 'stop' | 'pause'; readonly nodes: readonly number[] }
   /** A clean restart, followed shortly by a crash. */
   | { readonly kind: 'relapse'; readonly nodes: readonly number[]; readonly afterMs: number }
@@ -56,19 +56,19 @@ export type Harm =
    * Kills the process and damages its disk (disk-faults.ts). The node loses all records, one
    * record, one recent batch or the tail of its log, or has one bit flipped.
    */
-  | { readonly kind: Damage; readonly nodes: readonly number[] };
+  | { readonly kind: DiskDamageKind; readonly nodes: readonly number[] };
 
-export type Fault = Harm | RingChange;
-export type HarmKind = Harm['kind'];
+export type Fault = InfrastructureFault | RingChange;
+export type InfrastructureFaultKind = InfrastructureFault['kind'];
 
-export interface Action {
+export interface ScheduledFault {
   readonly atMs: number;
   /** Time until the fault is reverted. */
   readonly forMs: number;
   readonly fault: Fault;
 }
 
-export interface Plan {
+export interface SimPlan {
   readonly seed: number;
   /** Number of initial members. `join` actions add more. */
   readonly nodes: number;
@@ -82,14 +82,14 @@ export interface Plan {
   readonly timeoutMs: number;
   readonly offsetsMs: readonly number[];
   readonly drifts: readonly number[];
-  readonly chaos: Chaos;
+  readonly chaos: MessageFaultRates;
   readonly durationMs: number;
   /** Number of keys that are written to all owners before the run and never modified. */
   readonly coldKeys: number;
   /** Settings by client index. Clients without an entry use the defaults. */
-  readonly clients: readonly ClientTraits[];
+  readonly clients: readonly ClientSettings[];
   readonly operations: readonly Operation[];
-  readonly actions: readonly Action[];
+  readonly actions: readonly ScheduledFault[];
 }
 
 const quorums = [
@@ -107,7 +107,7 @@ const quorums = [
 ] as const;
 
 /** Relative frequency of each enabled kind of fault. Each seed scales it by a random factor. */
-const faultWeights: { readonly [kind in HarmKind]: number } = {
+const faultWeights: { readonly [kind in InfrastructureFaultKind]: number } = {
   crash: 3,
   stop: 2,
   relapse: 2,
@@ -127,18 +127,18 @@ const faultWeights: { readonly [kind in HarmKind]: number } = {
   'torn-tail': 1,
   restore: 1,
 };
-const faultKinds = Object.keys(faultWeights) as HarmKind[];
+const faultKinds = Object.keys(faultWeights) as InfrastructureFaultKind[];
 
-export function planOf(seed: number): Plan {
-  const name = sizeOf(seed);
-  if (name === 'patient') return patientPlan(seed);
-  const size: Size = sizes[name];
-  const random = stream(seed, 'plan');
-  const usual = {
-    nodes: random.between(...size.founders),
+export function createPlan(seed: number): SimPlan {
+  const name = planSizeOf(seed);
+  if (name === 'patient') return createLongPlan(seed);
+  const size: PlanSize = planSizes[name];
+  const random = randomStream(seed, 'plan');
+  const defaults = {
+    nodes: random.between(...size.initialNodes),
     durationMs: random.between(...size.durationMs),
   };
-  const shape = size.shape(stream(seed, 'shape'), usual);
+  const shape = size.shape(randomStream(seed, 'shape'), defaults);
   const { nodes, joins, durationMs, loadMs } = shape;
   const machines = nodes + joins;
   const clients = random.between(...size.clients);
@@ -147,8 +147,8 @@ export function planOf(seed: number): Plan {
   const flushes = random.chance(0.08);
   const scans = random.chance(0.2);
   // If every node is an owner, no partition ever moves.
-  const mayBe = shape.swings === undefined ? quorums : quorums.filter(([n]) => n < nodes);
-  const quorum = random.pick(mayBe);
+  const candidates = shape.swings === undefined ? quorums : quorums.filter(([n]) => n < nodes);
+  const quorum = random.pick(candidates);
   return {
     seed,
     nodes,
@@ -161,11 +161,11 @@ export function planOf(seed: number): Plan {
     timeoutMs: random.pick([100, 300, 500]),
     offsetsMs: Array.from({ length: machines }, () => (skewed ? random.between(-50, 50) : 0)),
     drifts: Array.from({ length: machines }, () => (skewed ? (random.unit() * 2 - 1) * 1e-4 : 0)),
-    chaos: random.chance(0.35) ? drawChaos(random) : noChaos,
+    chaos: random.chance(0.35) ? randomChaos(random) : noChaos,
     durationMs,
     coldKeys: scans || shape.changes ? random.between(3, 15) : 0,
-    clients: shape.changes ? [] : drawTraits(random, clients, Math.min(nodes, quorum[0])),
-    operations: drawOperations(stream(seed, 'workload'), {
+    clients: shape.changes ? [] : randomTraits(random, clients, Math.min(nodes, quorum[0])),
+    operations: generateOperations(randomStream(seed, 'workload'), {
       nodes: machines,
       durationMs: loadMs,
       clients,
@@ -175,30 +175,36 @@ export function planOf(seed: number): Plan {
       scans,
       rushAtMs: shape.swings?.backAtMs,
     }),
-    actions: drawAllActions(seed, size, shape, random.chance(shape.changes ? 0.5 : 0.2)),
+    actions: randomActions(seed, size, shape, random.chance(shape.changes ? 0.5 : 0.2)),
   };
 }
 
 /** Returns the number of machines that the plan needs, including joiners and request targets. */
-export function machinesOf({ nodes, actions, operations }: Plan): number {
+export function machineCount({ nodes, actions, operations }: SimPlan): number {
   const joiners = actions.flatMap(({ fault }) => {
     if (fault.kind === 'remove') return fault.heir ?? [];
     return fault.kind === 'join' ? fault.nodes : [];
   });
-  const asked = operations.map(({ node }) => node);
-  return Math.max(nodes, ...[...joiners, ...asked].map((node) => node + 1));
+  const targets = operations.map(({ node }) => node);
+  return Math.max(nodes, ...[...joiners, ...targets].map((node) => node + 1));
 }
 
-function drawAllActions(seed: number, size: Size, shape: Shape, calm: boolean): readonly Action[] {
+function randomActions(
+  seed: number,
+  size: PlanSize,
+  shape: RunShape,
+  isFaultFree: boolean,
+): readonly ScheduledFault[] {
   const { nodes, joins, durationMs } = shape;
-  const random = stream(seed, 'nemesis');
-  const isAlone = shape.long || shape.swings !== undefined;
-  const faults = calm || isAlone ? [] : drawActions(random, size, nodes + joins, durationMs);
-  const changes = drawChanges(stream(seed, 'changes'), shape);
+  const random = randomStream(seed, 'nemesis');
+  const hasOwnFaults = shape.long || shape.swings !== undefined;
+  const faults =
+    isFaultFree || hasOwnFaults ? [] : randomFaults(random, size, nodes + joins, durationMs);
+  const changes = randomRingChanges(randomStream(seed, 'changes'), shape);
   return [...faults, ...changes].sort((a, b) => a.atMs - b.atMs);
 }
 
-function drawTraits(random: SeededRandom, clients: number, n: number): readonly ClientTraits[] {
+function randomTraits(random: SeededRandom, clients: number, n: number): readonly ClientSettings[] {
   const [some, tracking] = [random.chance(0.2), random.chance(0.15)];
   return Array.from({ length: clients }, () => ({
     ...(some && random.chance(0.5) && { quorum: [random.between(1, n), random.between(1, n)] }),
@@ -206,8 +212,8 @@ function drawTraits(random: SeededRandom, clients: number, n: number): readonly 
   }));
 }
 
-function drawChaos(random: SeededRandom): Chaos {
-  const some = (most: number): number => (random.chance(0.5) ? random.unit() * most : 0);
+function randomChaos(random: SeededRandom): MessageFaultRates {
+  const some = (max: number): number => (random.chance(0.5) ? random.unit() * max : 0);
   return {
     lose: some(0.1),
     loseAnswer: some(0.1),
@@ -217,12 +223,12 @@ function drawChaos(random: SeededRandom): Chaos {
   };
 }
 
-function drawActions(
+function randomFaults(
   random: SeededRandom,
-  { faultsMs }: Size,
+  { faultsMs }: PlanSize,
   nodes: number,
   durationMs: number,
-): Action[] {
+): ScheduledFault[] {
   const enabled = faultKinds.filter(() => random.chance(0.3));
   if (enabled.length === 0) enabled.push(random.pick(faultKinds));
   const weights = enabled.map((kind) => {
@@ -232,11 +238,11 @@ function drawActions(
   return Array.from({ length: count }, () => {
     const atMs = random.below(durationMs);
     const forMs = random.pick(faultsMs);
-    return { atMs, forMs, fault: drawFault(random, weighted(random, weights), nodes) };
+    return { atMs, forMs, fault: randomFault(random, pickWeighted(random, weights), nodes) };
   });
 }
 
-function drawFault(random: SeededRandom, kind: HarmKind, nodes: number): Fault {
+function randomFault(random: SeededRandom, kind: InfrastructureFaultKind, nodes: number): Fault {
   const shuffled = random.shuffled(Array.from({ length: nodes }, (_, index) => index));
   const one = shuffled.slice(0, 1);
   switch (kind) {

@@ -8,19 +8,19 @@ import { join } from 'node:path';
 import { root } from '../support/root.ts';
 import { type Mutant, mutants } from './mutants.ts';
 
-export interface Planted {
+export interface MutatedSourceTree {
   readonly directory: string;
   remove(): Promise<void>;
 }
 
-export async function plantMutant(
+export async function applyMutant(
   name: string,
-  among: readonly Mutant[] = mutants,
-): Promise<Planted> {
-  const mutant = among.find((row) => row.name === name);
+  candidates: readonly Mutant[] = mutants,
+): Promise<MutatedSourceTree> {
+  const mutant = candidates.find((row) => row.name === name);
   if (mutant === undefined) {
     throw new Error(
-      `unknown mutant ${name}; available: ${among.map((row) => row.name).join(', ')}`,
+      `unknown mutant ${name}; available: ${candidates.map((row) => row.name).join(', ')}`,
     );
   }
   const directory = await mkdtemp(join(tmpdir(), 'redynamo-mutant-'));
@@ -30,7 +30,7 @@ export async function plantMutant(
       await cp(join(root, part), join(directory, part), { recursive: true });
     }
     await symlink(join(root, 'node_modules'), join(directory, 'node_modules'));
-    for (const edit of mutant.edits) await plant(directory, mutant, edit);
+    for (const edit of mutant.edits) await applyEdit(directory, mutant, edit);
   } catch (error) {
     await remove();
     throw error;
@@ -38,7 +38,7 @@ export async function plantMutant(
   return { directory, remove };
 }
 
-async function plant(
+async function applyEdit(
   directory: string,
   { name }: Mutant,
   { file, find, replace }: Mutant['edits'][number],

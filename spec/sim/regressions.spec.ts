@@ -35,11 +35,11 @@ describe('a hash emptied by both sides of a network partition while it was not c
   }
 
   beforeEach(async () => {
-    ring = await new SimRing(1, { nodes: 3, quorum: [3, 1, 1] }).found();
+    ring = await new SimRing(1, { nodes: 3, quorum: [3, 1, 1] }).bootstrap();
     [coordinator = 0] = await ownersOf(ring, 'cart');
     await ring.run(0, 'HSET', 'cart', 'milk', 1, 'bread', 1);
     await ring.time.advance(100);
-    const heal = ring.split();
+    const heal = ring.isolateFirstNode();
     await ring.time.advance(3000);
     expect(await ring.run(0, 'HDEL', 'cart', 'milk')).to.equal(1);
     expect(await ring.run(1, 'HDEL', 'cart', 'bread')).to.equal(1);
@@ -71,16 +71,16 @@ describe('a hash emptied by both sides of a network partition while it was not c
 describe('a transaction that waits for its leases during a layout change', () => {
   it('does not execute at a former owner, which has dropped the elements', async () => {
     const directives = { partitions: '16', 'request-timeout-ms': '60000' };
-    const ring = await new SimRing(1, { nodes: 3, machines: 4, directives }).found();
+    const ring = await new SimRing(1, { nodes: 3, machines: 4, directives }).bootstrap();
     const script = "return redis.call('HLEN', KEYS[1]) + redis.call('HLEN', KEYS[2])";
     const pairs = range(24).map((at) => [`left${at}`, `${37 * at}right`]);
     for (const key of pairs.flat()) await ring.run(0, 'HSET', key, 'field', 1);
-    ring.withheld.add(transactionKinds.acquireLease);
+    ring.droppedKinds.add(transactionKinds.acquireLease);
     const replies = pairs.map((keys, at) => ring.connect(at % 3).send('EVAL', script, 2, ...keys));
     await ring.time.run(ring.join(3, [0]));
     await ring.time.advance(10_000);
     expect(replies.filter(({ pending }) => pending)).to.have.length.above(5);
-    ring.withheld.clear();
+    ring.droppedKinds.clear();
     expect(await ring.time.run(Promise.all(replies))).to.deep.equal(pairs.map(() => 2));
     // Executing at a former owner would have copied the keys back to it.
     let records = 0;
@@ -94,11 +94,11 @@ describe('a corrupt string, with anti-entropy blocked', () => {
   let coordinator: number;
 
   beforeEach(async () => {
-    ring = await new SimRing(1, { nodes: 3, quorum: [3, 3, 2] }).found();
+    ring = await new SimRing(1, { nodes: 3, quorum: [3, 3, 2] }).bootstrap();
     [coordinator = 0] = await ownersOf(ring, 'counter');
     await ring.run(0, 'SET', 'counter', 41);
     await restart(ring);
-    for (const kind of Object.values(antiEntropyKinds)) ring.withheld.add(kind);
+    for (const kind of Object.values(antiEntropyKinds)) ring.droppedKinds.add(kind);
     const isRecord = (key: Buffer): boolean => /^d.*counter/s.test(key.toString('latin1'));
     expect(ring.at(coordinator).disk.flipBit(isRecord)).to.not.equal(undefined);
   });
@@ -124,7 +124,7 @@ describe('a member whose data directory was started twice', () => {
       observers.set(this, peer);
       return trustAgain.call(this, peer);
     };
-    const ring = await new SimRing(1, { nodes: 2 }).found();
+    const ring = await new SimRing(1, { nodes: 2 }).bootstrap();
     await ring.time.advance(10_000);
     expect(observers.size).to.equal(2);
     for (const [addresses, peer] of observers) {
@@ -142,7 +142,7 @@ describe('FLUSHALL at a node whose disk stalls', () => {
     const ring = await new SimRing(1, {
       nodes: 3,
       directives: { 'request-timeout-ms': '300' },
-    }).found();
+    }).bootstrap();
     ring.at(0).disk.batch = () => new Promise(() => undefined);
     const reply = ring.begin(0, ring.session(0), 'FLUSHALL');
     await ring.time.advance(400);
@@ -157,7 +157,7 @@ describe('a write in a ring with fewer members than W', () => {
   });
 
   it('carries the configured W, in case the ring grows while it is in flight', async () => {
-    const ring = await new SimRing(1, { nodes: 2, quorum: [3, 1, 3] }).found();
+    const ring = await new SimRing(1, { nodes: 2, quorum: [3, 1, 3] }).bootstrap();
     const requested: number[] = [];
     WriteCoordinator.prototype.overwrite = function (place, value, w) {
       requested.push(w);

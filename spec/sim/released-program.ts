@@ -4,11 +4,11 @@ import { Deferred } from '../../lib/base/later.ts';
 import type { Dispatch } from '../../lib/commands/core/dispatch.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { decodeReply } from '../../lib/redis/resp/reply-codec.ts';
-import { processPorts } from '../support/fake-ports.ts';
-import { releasedProgram } from '../support/released-build.ts';
-import type { Program } from './sim-machine.ts';
+import { createProcessDeps } from '../support/fake-ports.ts';
+import { buildRelease } from '../support/released-build.ts';
+import type { NodeRelease } from './sim-machine.ts';
 
-const frameBytesMax = 64 * 1024 * 1024;
+const maxFrameBytes = 64 * 1024 * 1024;
 const files = [
   'node',
   'config',
@@ -18,15 +18,15 @@ const files = [
 ] as const;
 
 /** Returns undefined if the git history of this checkout does not include the release. */
-export async function releasedNode(): Promise<Program | undefined> {
-  const entry = releasedProgram();
+export async function loadReleasedNode(): Promise<NodeRelease | undefined> {
+  const entry = buildRelease();
   if (entry === undefined) return undefined;
   const modules = await Promise.all(
     files.map((file) => import(join(dirname(entry), `${file}.js`))),
   );
   const { createNode, Config, PeerTransport, Session, encodeReply } = Object.assign({}, ...modules);
   // Convert replies through the peer encoding, which both versions share.
-  const translated = (reply: unknown): Reply => decodeReply(Buffer.from(encodeReply(reply)));
+  const translate = (reply: unknown): Reply => decodeReply(Buffer.from(encodeReply(reply)));
   return {
     async create(directives, { system, storage, sockets }) {
       const config = new Config();
@@ -36,20 +36,20 @@ export async function releasedNode(): Promise<Program | undefined> {
         secret: directives['peer-secret'],
         binds: [directives['node-name']],
         port: Number(directives['peer-port']),
-        frameBytesMax,
+        frameBytesMax: maxFrameBytes,
       });
-      const node = await createNode(config, { system, storage, transport, ...processPorts() });
+      const node = await createNode(config, { system, storage, transport, ...createProcessDeps() });
       const execute: Dispatch['execute'] = (session, args) => {
         const reply = node.dispatch.execute(session, args);
-        if (typeof reply?.then !== 'function') return translated(reply);
-        const answer = new Deferred<Reply>();
+        if (typeof reply?.then !== 'function') return translate(reply);
+        const result = new Deferred<Reply>();
         reply.then(
-          (value: unknown) => answer.resolve(translated(value)),
-          (error: unknown) => answer.reject(error),
+          (value: unknown) => result.resolve(translate(value)),
+          (error: unknown) => result.reject(error),
         );
-        return answer;
+        return result;
       };
-      const overlaps: Dispatch['overlaps'] = (...asked) => node.dispatch.overlaps(...asked);
+      const overlaps: Dispatch['overlaps'] = (...args) => node.dispatch.overlaps(...args);
       const prefetch: Dispatch['prefetch'] = (requests) => node.dispatch.prefetch(requests);
       const dispatch: Dispatch = {
         execute,

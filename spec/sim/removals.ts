@@ -9,172 +9,178 @@ import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { siblingKind } from '../../lib/model/causal/record.ts';
 import { encodeRecordRow } from '../../lib/storage/records/stored-record.ts';
 import { silentLog } from '../support/logs.ts';
-import type { Clients } from './clients.ts';
-import { askRing, type Hands, poison, type Status } from './people.ts';
+import type { SimClients } from './clients.ts';
+import {
+  type ProcessControl,
+  poisonValue,
+  type RingStatusReply,
+  sendRingCommand,
+} from './people.ts';
 import { isError } from './requests.ts';
 import type { RingChange } from './ring-changes.ts';
-import type { Referee } from './running.ts';
+import type { CheckerContext } from './running.ts';
 
 const { hashes } = createRealSystem(silentLog);
 
-const lookMs = 200;
-const askAgainMs = 500;
+const pollMs = 200;
+const retryMs = 500;
 /** Time after which a requested removal that has not been agreed is considered failed. */
-const agreedMs = 12_000;
+const agreementTimeoutMs = 12_000;
 /** A short polling interval, because a layout change may last only a few hundred milliseconds. */
-const lookAmidMs = 20;
+const fastPollMs = 20;
 
 type Removal = RingChange & { readonly kind: 'remove' };
 
-export class Removals {
-  readonly #referee: Referee;
-  readonly #clients: Clients;
-  readonly #hands: Hands;
+export class NodeRemovals {
+  readonly #checks: CheckerContext;
+  readonly #clients: SimClients;
+  readonly #processes: ProcessControl;
   /** Nodes that are meant to be removed but whose removal has not been observed yet. */
-  readonly #doubtful = new Set<number>();
+  readonly #pending = new Set<number>();
   /** Maps each failed node to its replacement. */
-  readonly #heirs = new Map<number, number>();
-  readonly #founders: number;
+  readonly #replacements = new Map<number, number>();
+  readonly #initialMembers: number;
   /** A requested removal may still take effect until this time. */
   #openUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(referee: Referee, clients: Clients, hands: Hands) {
-    this.#referee = referee;
+  constructor(checks: CheckerContext, clients: SimClients, processes: ProcessControl) {
+    this.#checks = checks;
     this.#clients = clients;
-    this.#hands = hands;
-    this.#founders = referee.ring.present.length;
+    this.#processes = processes;
+    this.#initialMembers = checks.ring.present.length;
   }
 
   /**
    * Retires the nodes that a layout has removed. Returns true if more removals may still complete.
    */
   settle(): boolean {
-    for (const node of this.#doubtful) if (this.#isRemoved(node)) this.#giveUp(node);
-    if (this.#doubtful.size === 0) return false;
-    if (this.#referee.ring.time.nowMs < this.#openUntilMs) return true;
-    for (const node of this.#doubtful) this.#disinherit(node);
+    for (const node of this.#pending) if (this.#isRemoved(node)) this.#retire(node);
+    if (this.#pending.size === 0) return false;
+    if (this.#checks.ring.time.nowMs < this.#openUntilMs) return true;
+    for (const node of this.#pending) this.#cancelReplacement(node);
     return false;
   }
 
   /** Cancels a replacement that never came up, so that the original node keeps its membership. */
-  #disinherit(node: number): void {
-    const { ring } = this.#referee;
-    const heir = this.#heirs.get(node);
+  #cancelReplacement(node: number): void {
+    const { ring } = this.#checks;
+    const heir = this.#replacements.get(node);
     if (heir === undefined || !ring.isPresent(heir) || ring.at(heir).isUp) return;
     ring.leave(heir);
-    this.#hands.kill(heir);
+    this.#processes.kill(heir);
   }
 
   /** Schedules the node's failure and removal. Returns a function that restarts its machine. */
   remove(node: number, { at, amid, heir }: Removal): () => void {
-    const { ring } = this.#referee;
-    let isOver = false;
-    let comeBack = (): void => {};
-    const look = (): void => {
-      if (isOver) return;
-      if ((!amid || this.#isAmidChange(node)) && this.#mayDie(node)) {
-        comeBack = this.#killForGood(node, at, heir);
-      } else ring.time.timers().after(amid ? lookAmidMs : lookMs, look);
+    const { ring } = this.#checks;
+    let isUndone = false;
+    let revive = (): void => {};
+    const poll = (): void => {
+      if (isUndone) return;
+      if ((!amid || this.#isNeededByChange(node)) && this.#isSafeToKill(node)) {
+        revive = this.#killAndRemove(node, at, heir);
+      } else ring.time.timers().after(amid ? fastPollMs : pollMs, poll);
     };
-    look();
+    poll();
     return () => {
-      isOver = true;
-      comeBack();
+      isUndone = true;
+      revive();
     };
   }
 
   /** Removes a leaving node that was shut down before announcing its departure, once it is down. */
   removeLeaver(node: number): void {
-    const { ring, layouts, mark } = this.#referee;
+    const { ring, layouts, mark } = this.#checks;
     const wanted = layouts.idOf(node) ?? '';
-    const look = (): void => {
+    const poll = (): void => {
       for (const at of ring.present) {
-        askRing(this.#referee, at, ['STATUS'], (reply) => {
+        sendRingCommand(this.#checks, at, ['STATUS'], (reply) => {
           if (isError(reply)) return;
-          const { members } = reply as Status;
+          const { members } = reply as RingStatusReply;
           if (!members.some(({ id, state }) => id === wanted && state === 'down')) return;
-          askRing(this.#referee, at, ['REMOVE', wanted], (said) => {
-            if (!isError(said)) mark('a dead leaver was removed');
+          sendRingCommand(this.#checks, at, ['REMOVE', wanted], (removeReply) => {
+            if (!isError(removeReply)) mark('a dead leaver was removed');
           });
         });
       }
-      if (!layouts.newest?.removed.includes(wanted)) ring.time.timers().after(agreedMs / 4, look);
+      if (!layouts.newest?.removed.includes(wanted))
+        ring.time.timers().after(agreementTimeoutMs / 4, poll);
     };
-    ring.time.timers().after(lookMs, look);
+    ring.time.timers().after(pollMs, poll);
   }
 
   /** True while a layout change that depends on the node is in progress. */
-  #isAmidChange(node: number): boolean {
-    const { layouts } = this.#referee;
+  #isNeededByChange(node: number): boolean {
+    const { layouts } = this.#checks;
     const id = layouts.idOf(node) ?? '';
     return layouts.isChanging && layouts.newest?.members.includes(id) === true;
   }
 
   /** True if the node is running and all its data also exists on other nodes. */
-  #mayDie(node: number): boolean {
-    const { ring, copies, ledger } = this.#referee;
+  #isSafeToKill(node: number): boolean {
+    const { ring, copies, ledger } = this.#checks;
     if (!ring.isPresent(node) || ring.at(node).state === 'down') return false;
-    return [...ledger.keys.keys()].every((key) => copies.isSpare(node, key));
+    return [...ledger.keys.keys()].every((key) => copies.isRedundant(node, key));
   }
 
   /** Kills the node, then removes or replaces it once the members see it as down. */
-  #killForGood(node: number, at: number, heir: number | undefined): () => void {
-    const { ring, copies } = this.#referee;
-    let isOver = false;
-    this.#hands.kill(node);
+  #killAndRemove(node: number, at: number, heir: number | undefined): () => void {
+    const { ring, copies } = this.#checks;
+    let isUndone = false;
+    this.#processes.kill(node);
     // From now on its data does not count as a replica.
     copies.doomed.add(node);
-    this.#clients.robbed(node);
-    this.#doubtful.add(node);
+    this.#clients.onDataLoss(node);
+    this.#pending.add(node);
     const { host } = ring.at(node);
     const next = (): void => {
-      if (this.#isRemoved(node)) this.#giveUp(node);
-      if (isOver || !this.#doubtful.has(node)) return;
-      askRing(this.#referee, at, ['STATUS'], (reply) => {
+      if (this.#isRemoved(node)) this.#retire(node);
+      if (isUndone || !this.#pending.has(node)) return;
+      sendRingCommand(this.#checks, at, ['STATUS'], (reply) => {
         if (isError(reply)) return;
-        const { members } = reply as Status;
+        const { members } = reply as RingStatusReply;
         if (!members.some(({ name, state }) => name === host && state === 'down')) return;
-        this.#openUntilMs = ring.time.nowMs + agreedMs;
-        if (heir === undefined) askRing(this.#referee, at, ['REMOVE', host], () => {});
-        else this.#appoint(heir, node, at);
+        this.#openUntilMs = ring.time.nowMs + agreementTimeoutMs;
+        if (heir === undefined) sendRingCommand(this.#checks, at, ['REMOVE', host], () => {});
+        else this.#startReplacement(heir, node, at);
       });
-      ring.time.timers().after(askAgainMs, next);
+      ring.time.timers().after(retryMs, next);
     };
     next();
     return () => {
-      isOver = true;
-      if (this.#isRemoved(node)) this.#giveUp(node);
+      isUndone = true;
+      if (this.#isRemoved(node)) this.#retire(node);
       copies.doomed.delete(node);
       this.#poison(node);
-      this.#hands.start(node);
+      this.#processes.start(node);
     };
   }
 
   /** Starts the replacement node, which retries until the ring admits it. */
-  #appoint(heir: number, node: number, at: number): void {
-    const { ring, complain } = this.#referee;
-    if (this.#heirs.has(node)) return;
-    this.#heirs.set(node, heir);
+  #startReplacement(heir: number, node: number, at: number): void {
+    const { ring, reportViolation } = this.#checks;
+    if (this.#replacements.has(node)) return;
+    this.#replacements.set(node, heir);
     ring.join(heir, [at], ring.at(node).host).then(
-      () => this.#clients.reshaped(),
+      () => this.#clients.onConnectivityChange(),
       (error: unknown) =>
-        complain('fault', `replacement of n${node + 1} by n${heir + 1}: ${error}`),
+        reportViolation('fault', `replacement of n${node + 1} by n${heir + 1}: ${error}`),
     );
   }
 
   #isRemoved(node: number): boolean {
-    const { layouts } = this.#referee;
+    const { layouts } = this.#checks;
     const id = layouts.idOf(node) ?? '';
-    return layouts.wasEver(({ removed }) => removed.includes(id));
+    return layouts.someAdopted(({ removed }) => removed.includes(id));
   }
 
   /** Excludes a removed node, and the data on its disk, from all further checks. */
-  #giveUp(node: number): void {
-    const { ring, mark } = this.#referee;
-    if (!this.#doubtful.delete(node)) return;
+  #retire(node: number): void {
+    const { ring, mark } = this.#checks;
+    if (!this.#pending.delete(node)) return;
     ring.trace.add('people', `n${node + 1} was removed`);
-    if (this.#heirs.has(node)) mark('a member was replaced');
-    else mark(node >= this.#founders ? 'a joiner was removed' : 'a member was removed');
+    if (this.#replacements.has(node)) mark('a member was replaced');
+    else mark(node >= this.#initialMembers ? 'a joiner was removed' : 'a member was removed');
     ring.leave(node);
   }
 
@@ -182,7 +188,7 @@ export class Removals {
    * Writes a poisoned record to a removed node's disk, to detect any member that accepts its data.
    */
   #poison(node: number): void {
-    const { ring } = this.#referee;
+    const { ring } = this.#checks;
     const { disk } = ring.at(node);
     if (ring.isPresent(node)) return;
     const name = [...disk.rows.keys()].find((row) => row.startsWith('d'));
@@ -193,7 +199,7 @@ export class Removals {
       order: dot.stamp,
       kind: siblingKind.value,
       expireAtMs: 0,
-      bytes: poison,
+      bytes: poisonValue,
     };
     const row = encodeRecordRow(
       fromMapKey(name),

@@ -1,14 +1,14 @@
 /** Converts simulated operations to Redis commands and classifies their replies. */
-import type { Word } from './sim-connection.ts';
+import type { CommandArg } from './sim-connection.ts';
 import type { Operation } from './workload.ts';
 
-export type State = 'open' | 'acknowledged' | 'refused' | 'uncertain';
+export type OperationState = 'open' | 'acknowledged' | 'refused' | 'uncertain';
 
 export const waitTimeoutMs = 50;
-export const rangePlaces = 4;
+export const setRangeOffsets = 4;
 
 /** Returns the command for an operation. Exchanges and scans build their own series of requests. */
-export function wordsOf(operation: Operation, context: string): readonly Word[] {
+export function commandFor(operation: Operation, context: string): readonly CommandArg[] {
   const { id, kind, key, other, ttlMs } = operation;
   const value = `v${id}.`;
   switch (kind) {
@@ -26,7 +26,7 @@ export function wordsOf(operation: Operation, context: string): readonly Word[] 
     case 'append':
       return [kind, key, `<${id}>`];
     case 'setrange':
-      return [kind, key, (id % rangePlaces) * 8, `<${String(id).padStart(6, '0')}>`];
+      return [kind, key, (id % setRangeOffsets) * 8, `<${String(id).padStart(6, '0')}>`];
     case 'expire':
       return ['pexpire', key, ttlMs];
     case 'mset':
@@ -53,7 +53,7 @@ export function wordsOf(operation: Operation, context: string): readonly Word[] 
 }
 
 /** Returns the keys to which the operation writes its unique value. */
-export function writtenBy({ kind, key, other }: Operation): readonly string[] {
+export function keysWrittenBy({ kind, key, other }: Operation): readonly string[] {
   switch (kind) {
     case 'set':
     case 'setnx':
@@ -71,7 +71,7 @@ export function writtenBy({ kind, key, other }: Operation): readonly string[] {
 }
 
 /** Returns all keys that the operation may modify or delete. */
-export function changedBy(operation: Operation): readonly string[] {
+export function keysChangedBy(operation: Operation): readonly string[] {
   const { kind, key, other } = operation;
   switch (kind) {
     case 'get':
@@ -95,11 +95,11 @@ export function changedBy(operation: Operation): readonly string[] {
 }
 
 /** Time allowed for a forwarded transaction, in multiples of the request timeout. */
-const roundsOfBatch = 4;
+const timeoutsPerTransaction = 4;
 
 /** Returns the time allowed for an operation, in multiples of the request timeout. */
-export function stepsOf({ kind, together }: Operation, tracks: boolean): number {
-  if (together === 'exec' || kind === 'msetnx') return roundsOfBatch;
+export function timeoutMultiplier({ kind, together }: Operation, tracks: boolean): number {
+  if (together === 'exec' || kind === 'msetnx') return timeoutsPerTransaction;
   switch (kind) {
     // With context tracking, keys are handled one at a time and deletes take the slot lock.
     case 'mget':
@@ -107,12 +107,12 @@ export function stepsOf({ kind, together }: Operation, tracks: boolean): number 
       return tracks ? 2 : 1;
     case 'del':
     case 'getdel':
-      return tracks ? roundsOfBatch : 1;
+      return tracks ? timeoutsPerTransaction : 1;
     case 'rename':
     case 'copy':
       return 3;
     case 'exchange':
-      return 2 + roundsOfBatch;
+      return 2 + timeoutsPerTransaction;
     default:
       return 1;
   }
@@ -122,17 +122,17 @@ export function isError(reply: unknown): reply is string {
   return typeof reply === 'string' && /^-[A-Z]/.test(reply);
 }
 
-export function stateFor({ kind }: Operation, reply: unknown): State {
+export function classifyReply({ kind }: Operation, reply: unknown): OperationState {
   if (isError(reply)) return reply.startsWith('-UNCERTAIN') ? 'uncertain' : 'refused';
-  const isNo = (kind === 'setnx' || kind === 'msetnx') && reply === 0;
-  return isNo || (kind === 'exchange' && reply === '*nil') ? 'refused' : 'acknowledged';
+  const isConditionUnmet = (kind === 'setnx' || kind === 'msetnx') && reply === 0;
+  return isConditionUnmet || (kind === 'exchange' && reply === '*nil') ? 'refused' : 'acknowledged';
 }
 
-export function shown(reply: unknown): string {
+export function formatReply(reply: unknown): string {
   const text = JSON.stringify(reply) ?? 'nothing';
   return text.length > 200 ? `${text.slice(0, 200)}...` : text;
 }
 
-export function describe(error: unknown): string {
+export function describeError(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }

@@ -28,7 +28,7 @@ async function restart(ring: SimRing): Promise<void> {
 for (const nodes of [1, 3]) {
   describe(`a transaction that is rerun, on ${nodes} node(s)`, () => {
     it('renames two large sets without losing concurrent additions to the first', async () => {
-      const ring = await new SimRing(1, { nodes }).found();
+      const ring = await new SimRing(1, { nodes }).bootstrap();
       for (const key of ['a', 'b']) await ring.run(0, 'SADD', key, ...numbers(1500));
       const connection = ring.connect(0);
       for (const line of ['MULTI', 'RENAME a x', 'RENAME b y']) connection.send(...line.split(' '));
@@ -40,7 +40,7 @@ for (const nodes of [1, 3]) {
     });
 
     it('applies connection and server commands only once', async () => {
-      const ring = await new SimRing(2, { nodes }).found();
+      const ring = await new SimRing(2, { nodes }).bootstrap();
       await ring.run(0, 'SET', 'cold', 'v');
       await restart(ring);
       await ring.run(0, 'ACL', 'SETUSER', 'u');
@@ -51,27 +51,27 @@ for (const nodes of [1, 3]) {
     });
 
     it('gives each script in the transaction different random numbers', async () => {
-      const ring = await new SimRing(4, { nodes }).found();
+      const ring = await new SimRing(4, { nodes }).bootstrap();
       const script = ['EVAL', 'return math.random(1, 1000000000)', 0];
       const replies = await exec(ring, [...numbers(10).map(() => script), ['KEYS', '*']]);
       expect(new Set((replies as unknown[]).slice(0, 10)).size).to.equal(10);
     });
 
     it("does not reuse an earlier run's reply when a script takes a different branch", async () => {
-      const ring = await new SimRing(5, { nodes }).found();
+      const ring = await new SimRing(5, { nodes }).bootstrap();
       const script = `if redis.call('exists', KEYS[1]) == 0 then return redis.call('keys', 'x') end
         return { 7, redis.call('incr', KEYS[2]) }`;
       for (const delayMs of [0, 0.1, 0.5, 1, 2, 3, 4, 6]) {
         await ring.run(0, 'DEL', 'flag', 'count');
-        const answer = ring.connect(0).send('EVAL', script, 2, 'flag', 'count');
+        const reply = ring.connect(0).send('EVAL', script, 2, 'flag', 'count');
         if (delayMs > 0) await ring.time.advance(delayMs);
         await ring.run(0, 'SET', 'flag', 1);
-        expect(await ring.time.run(answer), `${delayMs} ms`).to.be.deep.oneOf([[7, 1], []]);
+        expect(await ring.time.run(reply), `${delayMs} ms`).to.be.deep.oneOf([[7, 1], []]);
       }
     });
 
     it('never gives a script an earlier TIME than a script that committed before it', async () => {
-      const ring = await new SimRing(7, { nodes }).found();
+      const ring = await new SimRing(7, { nodes }).bootstrap();
       for (const at of numbers(40)) await ring.run(0, 'SADD', `cold${at}`, 1);
       await restart(ring);
       const script = `local time = redis.call('time') local now = time[1] * 1e6 + time[2]
@@ -88,7 +88,7 @@ for (const nodes of [1, 3]) {
     });
 
     it('shows MONITOR only the final run, including commands resolved in an earlier run', async () => {
-      const ring = await new SimRing(8, { nodes }).found();
+      const ring = await new SimRing(8, { nodes }).bootstrap();
       await ring.run(0, 'SADD', 'users', 'ann');
       await restart(ring);
       const monitor = ring.connect(0);
@@ -108,7 +108,7 @@ for (const nodes of [1, 3]) {
     });
 
     it('does not give a script the permissions of a later AUTH in the transaction', async () => {
-      const ring = await new SimRing(3, { nodes }).found();
+      const ring = await new SimRing(3, { nodes }).bootstrap();
       await ring.run(0, 'SET', 'cold', 1);
       await restart(ring);
       await ring.run(0, 'ACL', 'SETUSER', 'reader', 'on', 'nopass', '~*', '+@all', '-@write');
@@ -128,7 +128,7 @@ for (const nodes of [1, 3]) {
 }
 
 describe('a watched collection that was evicted from the cache', () => {
-  const crowdOut = async (ring: SimRing): Promise<void> => {
+  const evictAll = async (ring: SimRing): Promise<void> => {
     await pipeline(
       ring,
       0,
@@ -137,7 +137,10 @@ describe('a watched collection that was evicted from the cache', () => {
   };
 
   it('aborts EXEC if an element was removed after WATCH, but not if it was removed before', async () => {
-    const ring = await new SimRing(6, { nodes: 1, directives: { 'cache-bytes': '1mb' } }).found();
+    const ring = await new SimRing(6, {
+      nodes: 1,
+      directives: { 'cache-bytes': '1mb' },
+    }).bootstrap();
     const watchers: ReturnType<SimRing['connect']>[] = [];
     for (const key of ['before', 'since']) {
       await ring.run(0, 'HSET', key, 'a', 1, 'b', 2);
@@ -147,18 +150,18 @@ describe('a watched collection that was evicted from the cache', () => {
       await ring.run(0, 'HDEL', key, 'a');
       watchers.push(watcher);
     }
-    await crowdOut(ring);
-    const answers = watchers.map((watcher) => {
+    await evictAll(ring);
+    const replies = watchers.map((watcher) => {
       watcher.send('MULTI');
       return watcher.send('EXEC');
     });
-    expect(await ring.time.run(Promise.all(answers))).to.deep.equal([[], '*nil']);
+    expect(await ring.time.run(Promise.all(replies))).to.deep.equal([[], '*nil']);
   });
 });
 
 describe('WATCH on a collection that was deleted and recreated', () => {
   it('does not abort EXEC when only one owner has reloaded the collection from disk', async () => {
-    const ring = await new SimRing(75, { nodes: 3 }).found();
+    const ring = await new SimRing(75, { nodes: 3 }).bootstrap();
     const keyOf = async (prefix: string, node: number): Promise<string> => {
       for (let n = 0; ; n += 1) {
         const [name] = (await ring.run(0, 'DYN.RING', 'OWNERS', prefix + n)) as readonly string[];
@@ -168,8 +171,8 @@ describe('WATCH on a collection that was deleted and recreated', () => {
     const [set, count] = [await keyOf('set', 0), await keyOf('count', 1)];
     const client = ring.connect(1);
     const last = async (...lines: readonly string[]): Promise<unknown> => {
-      const answers = lines.map((line) => client.send(...line.split(' ')));
-      return (await ring.time.run(Promise.all(answers))).at(-1);
+      const replies = lines.map((line) => client.send(...line.split(' ')));
+      return (await ring.time.run(Promise.all(replies))).at(-1);
     };
     await last('MULTI', `SADD ${set} old`, `INCR ${count}`, 'EXEC');
     await last(`DEL ${set}`, `SADD ${set} x y`);
@@ -183,7 +186,7 @@ describe('WATCH on a collection that was deleted and recreated', () => {
 
 describe('a script that removes the first field of a hash and then accesses an undeclared key', () => {
   it('removes the same field when it is rerun', async () => {
-    const ring = await new SimRing(76, { nodes: 3 }).found();
+    const ring = await new SimRing(76, { nodes: 3 }).bootstrap();
     await ring.run(0, 'HSET', 'tasks', 'z', 1, 'a', 1, 'm', 1);
     const source = `local first = redis.call('HKEYS', KEYS[1])[1]
       redis.call('HDEL', KEYS[1], first)
@@ -195,13 +198,13 @@ describe('a script that removes the first field of a hash and then accesses an u
 
 describe('a script that accesses a different key on every run', () => {
   it('fails with TRYAGAIN, writes nothing and does not affect other pipelined scripts', async () => {
-    const ring = await new SimRing(77, { nodes: 3 }).found();
+    const ring = await new SimRing(77, { nodes: 3 }).bootstrap();
     await ring.run(0, 'SET', 'lock', 1, 'PX', 10_000_000);
     const source = `redis.call('INCR', KEYS[1])
       return redis.call('INCR', 'at:' .. redis.call('PTTL', KEYS[1]))`;
     const counts = ['EVAL', "return redis.call('INCR', KEYS[1])", 1, 'lock'];
-    const answers = await pipeline(ring, 0, [counts, counts, ['EVAL', source, 1, 'lock'], counts]);
-    expect(answers.join()).to.match(/^2,3,-TRYAGAIN .*,4$/);
+    const replies = await pipeline(ring, 0, [counts, counts, ['EVAL', source, 1, 'lock'], counts]);
+    expect(replies.join()).to.match(/^2,3,-TRYAGAIN .*,4$/);
     expect(await ring.run(0, 'KEYS', '*')).to.deep.equal(['lock']);
   });
 });
@@ -212,17 +215,17 @@ describe('a script that accesses many uncached keys', () => {
     for (const node of ring.present) await ring.run(node, 'CONFIG', 'RESETSTAT');
     const loop = `for i = 0, ${count - 1} do sum = sum + redis.call('hlen', 'h' .. i) ${work} end`;
     expect(await ring.run(0, 'EVAL', `local sum = 0 ${loop} return sum`, 0)).to.equal(count);
-    let looks = 0;
+    let lookups = 0;
     for (const node of ring.present) {
       const stats = await ring.info(node, 'stats');
-      looks += Number(stats.get('keyspace_hits')) + Number(stats.get('keyspace_misses'));
+      lookups += Number(stats.get('keyspace_hits')) + Number(stats.get('keyspace_misses'));
     }
-    return looks / count;
+    return lookups / count;
   }
 
   for (const nodes of [1, 3]) {
     it(`needs at most five runs even with heavy computation between keys, on ${nodes} node(s)`, async () => {
-      const ring = await new SimRing(6, { nodes }).found();
+      const ring = await new SimRing(6, { nodes }).bootstrap();
       for (const at of numbers(200)) await ring.run(0, 'HSET', `h${at}`, 'f', 'v');
       await restart(ring);
       expect(await runsFor(ring, 200, 'for j = 1, 10000 do end')).to.be.within(1, 5);
@@ -230,12 +233,12 @@ describe('a script that accesses many uncached keys', () => {
   }
 
   it('needs at most five runs as its keys gradually outgrow the cache', async () => {
-    const ring = await new SimRing(7, { nodes: 1 }).found();
-    let most = 0;
+    const ring = await new SimRing(7, { nodes: 1 }).bootstrap();
+    let maxRuns = 0;
     for (const at of numbers(500)) {
       await ring.run(0, 'HSET', `h${at}`, 'f', 'v');
-      if (at % 10 === 9) most = Math.max(most, await runsFor(ring, at + 1));
+      if (at % 10 === 9) maxRuns = Math.max(maxRuns, await runsFor(ring, at + 1));
     }
-    expect(most).to.be.within(2, 5);
+    expect(maxRuns).to.be.within(2, 5);
   });
 });

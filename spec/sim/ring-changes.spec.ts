@@ -1,13 +1,13 @@
 /** Scenario tests for membership and layout changes in a running ring. */
 import { expect } from 'chai';
-import { type Plan, planOf } from './plan.ts';
+import { createPlan, type SimPlan } from './plan.ts';
 import { changesRing } from './ring-changes.ts';
 import { SimRing } from './sim-ring.ts';
 import { SimStorage } from './sim-storage.ts';
 import { simulate } from './simulate.ts';
 
-const changedMsMax = 20_000;
-const healedMsMax = 30_000;
+const changeTimeoutMs = 20_000;
+const healTimeoutMs = 30_000;
 const runs = 12;
 
 interface Status {
@@ -26,9 +26,9 @@ function statusOf(ring: SimRing, node: number): Promise<Status> {
 }
 
 /** Waits until all nodes report this layout version, no change in progress and all members up. */
-async function settled(ring: SimRing, version: number): Promise<void> {
+async function awaitLayout(ring: SimRing, version: number): Promise<void> {
   const wanted = ring.present.map((node) => `${ring.at(node).host} up`).join();
-  const shown = async (): Promise<boolean> => {
+  const allAgree = async (): Promise<boolean> => {
     for (const node of ring.present) {
       if (!ring.at(node).isUp) return false;
       const status = await statusOf(ring, node);
@@ -39,13 +39,13 @@ async function settled(ring: SimRing, version: number): Promise<void> {
     return true;
   };
   await ring.until(
-    shown,
-    changedMsMax,
+    allAgree,
+    changeTimeoutMs,
     `all nodes report layout ${version} with members ${wanted}`,
   );
 }
 
-async function refuted(ring: SimRing): Promise<number[]> {
+async function refutationCounts(ring: SimRing): Promise<number[]> {
   const counts: number[] = [];
   for (const node of ring.present) {
     counts.push(Number((await ring.info(node)).get('suspicions_refuted')));
@@ -53,19 +53,19 @@ async function refuted(ring: SimRing): Promise<number[]> {
   return counts;
 }
 
-function cutApart(ring: SimRing, side: readonly number[], other: readonly number[]): () => void {
+function partition(ring: SimRing, side: readonly number[], other: readonly number[]): () => void {
   const links = side.flatMap((a) => other.flatMap((b) => [[a, b] as const, [b, a] as const]));
   for (const [a, b] of links) ring.cut(a, b);
   return () => {
-    for (const [a, b] of links) ring.mend(a, b);
+    for (const [a, b] of links) ring.heal(a, b);
   };
 }
 
 /** Returns `count` plans that include a ring change. */
-function changingPlans(count: number): Plan[] {
-  const plans: Plan[] = [];
+function changingPlans(count: number): SimPlan[] {
+  const plans: SimPlan[] = [];
   for (let seed = 2_000_000; plans.length < count; seed += 1) {
-    const plan = planOf(seed);
+    const plan = createPlan(seed);
     if (changesRing(plan)) plans.push(plan);
   }
   return plans;
@@ -73,16 +73,16 @@ function changingPlans(count: number): Plan[] {
 
 describe('ring changes', () => {
   it('adds a node under load without failing or losing a write', async () => {
-    const ring = await new SimRing(21, { nodes: 3, machines: 4 }).found();
+    const ring = await new SimRing(21, { nodes: 3, machines: 4 }).bootstrap();
     const session = ring.session(1);
     void ring.join(3, [0, 2]);
     let written = 0;
     for (; !ring.at(3).isUp || written < 200; written += 1) {
-      const answer = ring.begin(1, session, 'SET', `k${written}`, written);
-      expect(await ring.time.run(answer), `k${written}`).to.equal('+OK');
+      const reply = ring.begin(1, session, 'SET', `k${written}`, written);
+      expect(await ring.time.run(reply), `k${written}`).to.equal('+OK');
       await ring.time.advance(5);
     }
-    await settled(ring, 2);
+    await awaitLayout(ring, 2);
     const { members } = await statusOf(ring, 0);
     expect(members.map(({ partitions }) => partitions)).to.deep.equal([48, 48, 48, 48]);
     for (let at = 0; at < written; at += 1) {
@@ -90,54 +90,54 @@ describe('ring changes', () => {
     }
     await ring.until(
       async () => (await ring.run(2, 'DBSIZE')) === written,
-      changedMsMax,
+      changeTimeoutMs,
       'former owners have dropped their records',
     );
   });
 
   it('combines two nearly simultaneous joins into one layout change', async () => {
-    const ring = await new SimRing(22, { nodes: 3, machines: 5 }).found();
+    const ring = await new SimRing(22, { nodes: 3, machines: 5 }).bootstrap();
     void ring.join(3, [0]);
     await ring.time.advance(100);
     void ring.join(4, [1]);
-    await settled(ring, 2);
+    await awaitLayout(ring, 2);
   });
 
   it('drops a node from the membership even if it stops right after leaving', async () => {
-    const ring = await new SimRing(30, { nodes: 4 }).found();
+    const ring = await new SimRing(30, { nodes: 4 }).bootstrap();
     for (let at = 0; at < 200; at += 1) await ring.run(0, 'SET', `k${at}`, at);
     expect(await ring.run(0, 'DYN.RING', 'LEAVE', 'n4')).to.equal('+OK');
-    const isOut = async (): Promise<boolean> => {
+    const hasLeft = async (): Promise<boolean> => {
       const { version, transition } = await statusOf(ring, 3);
       return version === 2 && transition === 0;
     };
-    await ring.until(isOut, changedMsMax, 'n4 owns nothing');
+    await ring.until(hasLeft, changeTimeoutMs, 'n4 owns nothing');
     await ring.time.run(ring.stop(3));
     ring.leave(3);
-    await settled(ring, 2);
+    await awaitLayout(ring, 2);
     for (let at = 0; at < 200; at += 1)
       expect(await ring.run(1, 'GET', `k${at}`)).to.equal(`${at}`);
     await ring.time.run(ring.start(3));
     await ring.time.advance(5000);
     expect(await ring.run(3, 'GET', 'k1')).to.match(/^-CLUSTERDOWN this node has left its ring/);
-    await settled(ring, 2);
+    await awaitLayout(ring, 2);
   });
 
   it('transfers missed writes to the last member before the ring shrinks to it', async () => {
     const directives = { 'hint-quota-bytes': '0', partitions: '8' };
-    const ring = await new SimRing(31, { nodes: 3, directives }).found();
+    const ring = await new SimRing(31, { nodes: 3, directives }).bootstrap();
     const keys = Array.from({ length: 40 }, (_, at) => `k${at}`);
     await ring.time.run(ring.stop(2));
     for (const key of keys) await ring.run(0, 'INCRBY', key, 100);
     await ring.time.run(ring.start(2));
     for (const [node, name] of ['n1', 'n2'].entries()) {
       const leaves = async () => (await ring.run(node, 'DYN.RING', 'LEAVE', name)) === '+OK';
-      await ring.until(leaves, changedMsMax, `${name} begins to leave`);
-      const isOut = async (): Promise<boolean> => {
+      await ring.until(leaves, changeTimeoutMs, `${name} begins to leave`);
+      const hasLeft = async (): Promise<boolean> => {
         const { version, transition } = await statusOf(ring, 2);
         return version === node + 2 && transition === 0;
       };
-      await ring.until(isOut, changedMsMax, `${name} owns nothing`);
+      await ring.until(hasLeft, changeTimeoutMs, `${name} owns nothing`);
       ring.crash(node, 'power');
     }
     await ring.time.advance(2000);
@@ -145,14 +145,14 @@ describe('ring changes', () => {
   });
 
   it('grows from one node to three and survives the loss of the original node', async () => {
-    const ring = await new SimRing(23, { nodes: 1, machines: 3 }).found();
+    const ring = await new SimRing(23, { nodes: 1, machines: 3 }).bootstrap();
     for (let at = 0; at < 50; at += 1) {
       expect(await ring.run(0, 'SET', `k${at}`, at)).to.equal('+OK');
     }
     void ring.join(1, [0]);
-    await settled(ring, 2);
+    await awaitLayout(ring, 2);
     void ring.join(2, [0, 1]);
-    await settled(ring, 3);
+    await awaitLayout(ring, 3);
     expect(await ring.run(2, 'DYN.QUORUM')).to.deep.equal({ r: 2, w: 2, n: 3 });
     ring.crash(0, 'power');
     await ring.time.advance(1500);
@@ -163,42 +163,42 @@ describe('ring changes', () => {
   });
 
   it('refuses writes on a member that restarts with an empty disk', async () => {
-    const ring = await new SimRing(31, { nodes: 1, machines: 3 }).found();
+    const ring = await new SimRing(31, { nodes: 1, machines: 3 }).bootstrap();
     for (const joiner of [1, 2]) void ring.join(joiner, [0]);
-    await settled(ring, 2);
+    await awaitLayout(ring, 2);
     const { disk, host } = ring.at(0);
-    for (const awayMs of [100, 20_000]) {
+    for (const downMs of [100, 20_000]) {
       ring.crash(0, 'process');
-      await ring.time.advance(awayMs);
-      disk.copyOf(new SimStorage(ring.time.timers(), ring.time.stream('another disk')));
+      await ring.time.advance(downMs);
+      disk.copyFrom(new SimStorage(ring.time.timers(), ring.time.stream('another disk')));
       await ring.time.run(ring.start(0));
-      const answer = await ring.run(0, 'SET', 'k', 'v');
-      expect(answer).to.match(/^-CLUSTERDOWN this node has lost its data/);
-      expect(answer).to.contain(`--replace-node ${host}`);
+      const reply = await ring.run(0, 'SET', 'k', 'v');
+      expect(reply).to.match(/^-CLUSTERDOWN this node has lost its data/);
+      expect(reply).to.contain(`--replace-node ${host}`);
     }
   });
 
   it('does not warn about having more than N members during a node replacement', async () => {
-    const ring = await new SimRing(32, { nodes: 3, machines: 4 }).found();
+    const ring = await new SimRing(32, { nodes: 3, machines: 4 }).bootstrap();
     ring.crash(0, 'process');
     ring.leave(0);
     void ring.join(3, [1], 'n1');
-    await settled(ring, 2);
+    await awaitLayout(ring, 2);
     expect(ring.trace.lines.join('\n')).to.not.match(/more members than replicas/);
   });
 
   it('warns about hash tags only once the ring has more than N members', async () => {
-    const ring = await new SimRing(33, { nodes: 1, machines: 4 }).found();
+    const ring = await new SimRing(33, { nodes: 1, machines: 4 }).bootstrap();
     for (const node of [1, 2, 3]) {
       expect(ring.trace.lines.join('\n')).to.not.match(/more members than replicas/);
       void ring.join(node, [0]);
-      await settled(ring, node + 1);
+      await awaitLayout(ring, node + 1);
     }
     expect(ring.trace.lines.join('\n')).to.match(/more members than replicas/);
   });
 
   it('adopts a layout even if the first attempt to store it fails', async () => {
-    const ring = await new SimRing(28, { nodes: 3 }).found();
+    const ring = await new SimRing(28, { nodes: 3 }).bootstrap();
     const { disk } = ring.at(1);
     disk.failedBatches = 'lose';
     disk.onBatch = (changes) => {
@@ -207,20 +207,20 @@ describe('ring changes', () => {
       disk.failBatches = 1;
     };
     expect(await ring.run(0, 'DYN.RING', 'WEIGHT', 'n3', 2)).to.equal('+OK');
-    await settled(ring, 2);
+    await awaitLayout(ring, 2);
     expect(disk.onBatch).to.equal(undefined);
     ring.crash(1, 'process');
     await ring.startAll();
     expect(await ring.run(1, 'DYN.RING', 'WEIGHT', 'n3', 3)).to.equal('+OK');
-    await settled(ring, 3);
+    await awaitLayout(ring, 3);
   });
 
   it('unblocks a layout change when the dead joiner that it waits for is removed', async () => {
-    const ring = await new SimRing(29, { nodes: 3, machines: 5 }).found();
+    const ring = await new SimRing(29, { nodes: 3, machines: 5 }).bootstrap();
     void ring.join(3, [0]);
     await ring.until(
       async () => (await statusOf(ring, 0)).transition !== 0,
-      changedMsMax,
+      changeTimeoutMs,
       'a change has begun',
     );
     ring.crash(3, 'power');
@@ -230,77 +230,77 @@ describe('ring changes', () => {
     };
     await ring.until(
       async () => (await stateOf('n4')) === 'down',
-      changedMsMax,
+      changeTimeoutMs,
       'the joiner is marked down',
     );
     expect((await statusOf(ring, 1)).transition).to.not.equal(0);
     expect(await ring.run(1, 'DYN.RING', 'REMOVE', 'n4')).to.equal('+OK');
     ring.leave(3);
-    await settled(ring, 3);
+    await awaitLayout(ring, 3);
     void ring.join(4, [1]);
-    await settled(ring, 4);
+    await awaitLayout(ring, 4);
   });
 
-  for (const isSplit of [false, true]) {
-    const where = isSplit ? 'on both sides of a network partition' : 'simultaneously';
+  for (const isPartitioned of [false, true]) {
+    const where = isPartitioned ? 'on both sides of a network partition' : 'simultaneously';
     it(`accepts exactly one of two changes requested ${where}`, async () => {
-      const ring = await new SimRing(24, { nodes: 5 }).found();
-      const mend = isSplit ? cutApart(ring, [0, 1], [2, 3, 4]) : (): void => {};
-      const answers = await ring.time.run(
+      const ring = await new SimRing(24, { nodes: 5 }).bootstrap();
+      const heal = isPartitioned ? partition(ring, [0, 1], [2, 3, 4]) : (): void => {};
+      const replies = await ring.time.run(
         Promise.all(
           [0, 4].map((node, index) =>
             ring.begin(node, ring.session(node), 'DYN.RING', 'WEIGHT', 'n3', 2 + index),
           ),
         ),
       );
-      if (isSplit) {
-        expect(answers[0]).to.match(/^-UNAVAILABLE need 3 of 5 members to agree/);
-        expect(answers[1]).to.equal('+OK');
+      if (isPartitioned) {
+        expect(replies[0]).to.match(/^-UNAVAILABLE need 3 of 5 members to agree/);
+        expect(replies[1]).to.equal('+OK');
       } else {
-        expect(answers.filter((answer) => answer === '+OK').length).to.equal(1);
-        expect(answers.find((answer) => answer !== '+OK')).to.match(
+        expect(replies.filter((reply) => reply === '+OK').length).to.equal(1);
+        expect(replies.find((reply) => reply !== '+OK')).to.match(
           /^-ERR another change is in progress/,
         );
       }
-      mend();
-      await settled(ring, 2);
+      heal();
+      await awaitLayout(ring, 2);
       const weights = new Set<number | undefined>();
       for (const node of ring.present) {
         const { members } = await statusOf(ring, node);
         weights.add(members.find(({ name }) => name === 'n3')?.weight);
       }
-      expect([...weights]).to.deep.equal([2 + answers.indexOf('+OK')]);
+      expect([...weights]).to.deep.equal([2 + replies.indexOf('+OK')]);
     });
   }
 
   it('reconverges within 30 s after a two-minute partition, with at most one refutation per node', async () => {
-    const ring = await new SimRing(25, { nodes: 5 }).found();
-    const mend = cutApart(ring, [0, 1], [2, 3, 4]);
+    const ring = await new SimRing(25, { nodes: 5 }).bootstrap();
+    const heal = partition(ring, [0, 1], [2, 3, 4]);
     await ring.time.advance(120_000);
     const { members } = await statusOf(ring, 0);
     expect(members.map(({ state }) => state)).to.have.members(['up', 'up', 'down', 'down', 'down']);
-    mend();
-    await ring.time.advance(healedMsMax);
-    await settled(ring, 1);
-    for (const count of await refuted(ring)) expect(count).to.be.at.most(1);
+    heal();
+    await ring.time.advance(healTimeoutMs);
+    await awaitLayout(ring, 1);
+    for (const count of await refutationCounts(ring)) expect(count).to.be.at.most(1);
   });
 
   it('keeps a member that was paused for a minute', async () => {
-    const ring = await new SimRing(26, { nodes: 3 }).found();
+    const ring = await new SimRing(26, { nodes: 3 }).bootstrap();
     ring.pause(1);
     await ring.time.advance(60_000);
     expect((await statusOf(ring, 0)).members.map(({ state }) => state)).to.include('down');
     ring.resume(1);
-    await ring.time.advance(healedMsMax);
-    await settled(ring, 1);
-    expect(await refuted(ring)).to.deep.equal([0, 1, 0]);
+    await ring.time.advance(healTimeoutMs);
+    await awaitLayout(ring, 1);
+    expect(await refutationCounts(ring)).to.deep.equal([0, 1, 0]);
   });
 
   it('refuses writes on a node while a copy of its data directory is running', async () => {
-    const ring = await new SimRing(27, { nodes: 3 }).found();
+    const ring = await new SimRing(27, { nodes: 3 }).bootstrap();
     const copy = ring.clone(1);
     void copy.start();
-    await ring.until(() => copy.isUp, changedMsMax, 'the copy runs');
+    await ring.until(() => copy.isUp, changeTimeoutMs, 'the copy runs');
     await ring.time.advance(5000);
     expect(await ring.run(1, 'SET', 'k', 'v')).to.match(/^-/);
     expect(await ring.run(0, 'SET', 'k', 'v')).to.equal('+OK');
@@ -309,11 +309,11 @@ describe('ring changes', () => {
     await ring.startAll();
     await ring.time.advance(5000);
     expect(await ring.run(1, 'SET', 'k', 'w')).to.equal('+OK');
-    await settled(ring, 1);
+    await awaitLayout(ring, 1);
   });
 
   it('replies to every write in time while a clone of a member starts', async () => {
-    const ring = await new SimRing(1, { nodes: 5 }).found();
+    const ring = await new SimRing(1, { nodes: 5 }).bootstrap();
     await ring.time.run(ring.stop(1));
     const copy = ring.clone(1);
     await ring.time.run(ring.start(1));
@@ -334,19 +334,19 @@ describe('ring changes', () => {
   });
 
   it('serves collection commands on a joiner that has never reached a dead member', async () => {
-    const ring = await new SimRing(5, { nodes: 3, machines: 4 }).found();
+    const ring = await new SimRing(5, { nodes: 3, machines: 4 }).bootstrap();
     ring.cut(3, 2);
     ring.cut(2, 3);
     void ring.join(3, [0, 1]);
-    const isLetIn = async () => (await statusOf(ring, 0)).version > 1;
-    await ring.until(isLetIn, changedMsMax, 'the joiner is a member');
+    const isAdmitted = async () => (await statusOf(ring, 0)).version > 1;
+    await ring.until(isAdmitted, changeTimeoutMs, 'the joiner is a member');
     ring.crash(2, 'process');
-    await ring.until(() => ring.at(3).isUp, changedMsMax, 'the joiner accepts clients');
+    await ring.until(() => ring.at(3).isUp, changeTimeoutMs, 'the joiner accepts clients');
     expect(await ring.run(3, 'HSET', 'k', 'field', 'value')).to.equal(1);
   });
 
   it("does not discard a node's records because its clone has written more", async () => {
-    const ring = await new SimRing(28, { nodes: 2 }).found();
+    const ring = await new SimRing(28, { nodes: 2 }).bootstrap();
     await ring.run(0, 'SET', 'k', 'v');
     await ring.time.advance(1000);
     const copy = ring.clone(0);
@@ -355,11 +355,11 @@ describe('ring changes', () => {
     ring.cut(1, 0);
     void copy.start();
     await ring.time.run(ring.start(1));
-    await ring.until(() => copy.isUp, changedMsMax, 'the copy runs');
+    await ring.until(() => copy.isUp, changeTimeoutMs, 'the copy runs');
     for (let at = 0; at < 50; at += 1) await ring.run(1, 'SET', `k${at}`, 'v');
     await ring.time.advance(2000);
-    ring.mend(0, 1);
-    ring.mend(1, 0);
+    ring.heal(0, 1);
+    ring.heal(1, 0);
     await ring.time.advance(10_000);
     expect(ring.trace.lines.join('\n')).to.not.match(/deleted all local records/);
     expect(await ring.run(0, 'SET', 'k', 'v')).to.match(/two processes run as this node/);
@@ -368,9 +368,9 @@ describe('ring changes', () => {
   it('preserves all invariants under random joins, leaves and removals', async () => {
     for (const plan of changingPlans(runs)) {
       const { failures, trace } = await simulate(plan);
-      const story = failures.length === 0 ? '' : trace.slice(-60).join('\n');
+      const traceTail = failures.length === 0 ? '' : trace.slice(-60).join('\n');
       const repeat = `npm run sim -- --seed ${plan.seed}`;
-      expect(failures, `${repeat}\n${story}\n`).to.deep.equal([]);
+      expect(failures, `${repeat}\n${traceTail}\n`).to.deep.equal([]);
     }
   });
 });

@@ -3,7 +3,7 @@
  * directories and foreign nodes. Only some seeds include them, and those rings may start with a
  * single member. A few seeds get one long network partition or process pause instead.
  */
-import type { Action, Fault } from './plan.ts';
+import type { Fault, ScheduledFault } from './plan.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 export type RingChange =
@@ -48,7 +48,7 @@ export function isRingChange(fault: Fault): fault is RingChange {
   return kinds.includes(fault.kind);
 }
 
-export function changesRing({ actions }: { readonly actions: readonly Action[] }): boolean {
+export function changesRing({ actions }: { readonly actions: readonly ScheduledFault[] }): boolean {
   return actions.some(({ fault }) => isRingChange(fault));
 }
 
@@ -58,7 +58,7 @@ export function isHarmless({ kind }: Fault): boolean {
 }
 
 /** The outline of a run: initial ring size, later joins, duration and kinds of ring change. */
-export interface Shape {
+export interface RunShape {
   readonly nodes: number;
   readonly joins: number;
   readonly durationMs: number;
@@ -78,12 +78,12 @@ const changesChance = 0.12;
 const longChance = 0.004;
 const closeMs = 500;
 /** The initial weight of every node. Each requested weight is unique, so it can be traced. */
-export const usualWeight = 10;
+export const defaultWeight = 10;
 
-type Steady = Pick<Shape, 'nodes' | 'durationMs'>;
+type Steady = Pick<RunShape, 'nodes' | 'durationMs'>;
 
 /** Returns a run without ring changes. */
-export function steadyShape({ nodes, durationMs }: Steady): Shape {
+export function steadyShape({ nodes, durationMs }: Steady): RunShape {
   return {
     nodes,
     joins: 0,
@@ -96,13 +96,13 @@ export function steadyShape({ nodes, durationMs }: Steady): Shape {
 }
 
 /** Moves partitions away and back, leaving the old owners a few seconds to drop their data. */
-export function swingingShape(random: SeededRandom, steady: Steady): Shape {
+export function rebalancingShape(random: SeededRandom, steady: Steady): RunShape {
   const goAtMs = random.between(500, 2000);
   const backAtMs = goAtMs + random.between(4500, 7500);
   return { ...steadyShape(steady), changes: true, swings: { goAtMs, backAtMs } };
 }
 
-export function drawShape(random: SeededRandom, steady: Steady): Shape {
+export function randomShape(random: SeededRandom, steady: Steady): RunShape {
   const usual = steadyShape(steady);
   const kind = random.unit();
   if (kind < longChance) {
@@ -118,38 +118,38 @@ export function drawShape(random: SeededRandom, steady: Steady): Shape {
   return { ...usual, nodes, joins, durationMs, loadMs, changes: true, removes };
 }
 
-export function drawChanges(random: SeededRandom, shape: Shape): Action[] {
-  if (shape.long) return drawLong(random, shape);
-  if (shape.swings !== undefined) return drawSwing(random, shape.nodes, shape.swings);
+export function randomRingChanges(random: SeededRandom, shape: RunShape): ScheduledFault[] {
+  if (shape.long) return randomLongOutage(random, shape);
+  if (shape.swings !== undefined) return randomRebalance(random, shape.nodes, shape.swings);
   if (!shape.changes) return [];
   const { nodes, joins, durationMs } = shape;
   const machines = nodes + joins;
-  const actions: Action[] = [];
-  const add = (atMs: number, forMs: number, fault: Action['fault']): void => {
+  const actions: ScheduledFault[] = [];
+  const add = (atMs: number, forMs: number, fault: ScheduledFault['fault']): void => {
     actions.push({ atMs, forMs, fault });
   };
   const any = (count: number, of = machines): number[] =>
     random.shuffled(Array.from({ length: of }, (_, index) => index)).slice(0, count);
-  const sometime = (): number => random.below(durationMs * (shape.removes ? 0.3 : 0.7));
+  const randomTimeMs = (): number => random.below(durationMs * (shape.removes ? 0.3 : 0.7));
   const mayLeave = any(machines).filter((node) => nodes > 1 || node > 0);
   const leaves = !shape.removes && machines > 2 && random.chance(0.2);
   const leaver = leaves ? (mayLeave[0] ?? machines) : machines;
   const lost = joins > 0 && random.chance(0.35) ? nodes : random.below(nodes);
-  const gone = shape.removes ? lost : leaver;
-  let joinAtMs = sometime();
+  const departing = shape.removes ? lost : leaver;
+  let joinAtMs = randomTimeMs();
   for (let joiner = nodes; joiner < machines; joiner += 1) {
     // Exclude the departing node, because a joiner without a live seed never finds the ring.
-    const others = any(nodes, nodes).filter((node) => node !== gone);
+    const others = any(nodes, nodes).filter((node) => node !== departing);
     const seeds = others.slice(0, random.between(1, nodes));
     add(joinAtMs, 0, { kind: 'join', nodes: [joiner], seeds });
-    joinAtMs = random.chance(0.5) ? joinAtMs + random.below(closeMs) : sometime();
+    joinAtMs = random.chance(0.5) ? joinAtMs + random.below(closeMs) : randomTimeMs();
   }
   const soonAfterJoin = (): number =>
-    random.chance(0.5) ? joinAtMs + random.below(2000) : sometime();
+    random.chance(0.5) ? joinAtMs + random.below(2000) : randomTimeMs();
   for (let round = random.chance(0.5) ? random.between(1, 2) : 0; round > 0; round -= 1) {
-    const askedAt = any(random.between(1, 2));
-    const weights = askedAt.map((_, index) => 2 * round + index);
-    add(soonAfterJoin(), 0, { kind: 'weigh', nodes: askedAt, target: any(1)[0] ?? 0, weights });
+    const requesters = any(random.between(1, 2));
+    const weights = requesters.map((_, index) => 2 * round + index);
+    add(soonAfterJoin(), 0, { kind: 'weigh', nodes: requesters, target: any(1)[0] ?? 0, weights });
   }
   if (machines > 1 && random.chance(0.25)) {
     const [few, rest] = [any(1), any(machines)];
@@ -159,15 +159,15 @@ export function drawChanges(random: SeededRandom, shape: Shape): Action[] {
   }
   if (random.chance(0.2)) {
     const forMs = random.pick([1500, 4000, 6000]);
-    add(sometime(), forMs, { kind: 'clone', nodes: any(1), stopped: random.chance(0.5) });
+    add(randomTimeMs(), forMs, { kind: 'clone', nodes: any(1), stopped: random.chance(0.5) });
   }
   if (random.chance(0.15)) {
     const of = random.chance(0.5) ? 'ring' : 'name';
-    add(sometime(), 5000, { kind: 'stranger', nodes: any(1, nodes), of });
+    add(randomTimeMs(), 5000, { kind: 'stranger', nodes: any(1, nodes), of });
   }
   if (leaver < machines) {
     const at = any(2).find((node) => node !== leaver) ?? 0;
-    add(sometime(), 0, { kind: 'leave', nodes: [leaver], at });
+    add(randomTimeMs(), 0, { kind: 'leave', nodes: [leaver], at });
   }
   if (shape.removes) {
     const amid = lost === nodes || random.chance(0.5);
@@ -180,27 +180,27 @@ export function drawChanges(random: SeededRandom, shape: Shape): Action[] {
 }
 
 /** Typical time for all members to adopt a layout. */
-const agreedMs = 15;
+const adoptionMs = 15;
 
 /**
  * Raises one node's weight sharply and later lowers it, so that the other nodes lose partitions and
  * regain them. Either one of them is isolated at the first change and holds hints for former
  * owners, or slow disks delay the transfer back.
  */
-function drawSwing(
+function randomRebalance(
   random: SeededRandom,
   nodes: number,
-  { goAtMs, backAtMs }: NonNullable<Shape['swings']>,
-): Action[] {
+  { goAtMs, backAtMs }: NonNullable<RunShape['swings']>,
+): ScheduledFault[] {
   const [target = 0, ...others] = random.shuffled([...Array(nodes).keys()]);
-  const weigh = (atMs: number, weight: number): Action => {
+  const weigh = (atMs: number, weight: number): ScheduledFault => {
     const fault = { kind: 'weigh', nodes: [target], target, weights: [weight] } as const;
     return { atMs, forMs: 0, fault };
   };
-  const actions = [weigh(goAtMs, 8 * usualWeight), weigh(backAtMs, usualWeight + 1)];
+  const actions = [weigh(goAtMs, 8 * defaultWeight), weigh(backAtMs, defaultWeight + 1)];
   if (random.chance(0.7)) {
     const fault = { kind: 'slow-disk', nodes: [target, ...others], factor: 50 } as const;
-    return [...actions, { atMs: backAtMs + agreedMs, forMs: 2000, fault }];
+    return [...actions, { atMs: backAtMs + adoptionMs, forMs: 2000, fault }];
   }
   const rest = [target, ...others.slice(1)];
   const fault = { kind: 'cut', nodes: others.slice(0, 1), others: rest, oneWay: false } as const;
@@ -209,7 +209,7 @@ function drawSwing(
 }
 
 /** Returns one long network partition or pause, which starts after the initial client load. */
-function drawLong(random: SeededRandom, { nodes, durationMs }: Shape): Action[] {
+function randomLongOutage(random: SeededRandom, { nodes, durationMs }: RunShape): ScheduledFault[] {
   const all = random.shuffled(Array.from({ length: nodes }, (_, index) => index));
   const [atMs, forMs] = [4000, durationMs - 4500];
   if (random.chance(0.3)) {

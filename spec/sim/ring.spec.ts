@@ -2,15 +2,15 @@
 import { expect } from 'chai';
 import { noop } from '../../lib/base/later.ts';
 import { SeededRandom } from './seeded-random.ts';
-import { type RingOptions, SimRing } from './sim-ring.ts';
+import { SimRing, type SimRingOptions } from './sim-ring.ts';
 
 const tenSecondsMs = 10_000;
 
-function found(seed: number, options: RingOptions): Promise<SimRing> {
-  return new SimRing(seed, options).found();
+function found(seed: number, options: SimRingOptions): Promise<SimRing> {
+  return new SimRing(seed, options).bootstrap();
 }
 
-async function hintsOf(ring: SimRing): Promise<number> {
+async function countPendingHints(ring: SimRing): Promise<number> {
   let sum = 0;
   for (const node of ring.machines.keys()) {
     sum += Number((await ring.info(node)).get('hints_pending') ?? 0);
@@ -26,20 +26,20 @@ async function ownersOf(ring: SimRing, key: string): Promise<number[]> {
 /** Finds a key whose owners satisfy the predicate. */
 async function keyOwnedBy(
   ring: SimRing,
-  holds: (owners: readonly number[]) => boolean,
+  matches: (owners: readonly number[]) => boolean,
   name = 'k',
 ): Promise<string> {
   for (let at = 0; at < 2000; at += 1) {
-    if (holds(await ownersOf(ring, `${name}${at}`))) return `${name}${at}`;
+    if (matches(await ownersOf(ring, `${name}${at}`))) return `${name}${at}`;
   }
   throw new Error('no candidate key has such owners');
 }
 
-function cutApart(ring: SimRing, side: readonly number[], other: readonly number[]): () => void {
+function partition(ring: SimRing, side: readonly number[], other: readonly number[]): () => void {
   const links = side.flatMap((a) => other.flatMap((b) => [[a, b] as const, [b, a] as const]));
   for (const [a, b] of links) ring.cut(a, b);
   return () => {
-    for (const [a, b] of links) ring.mend(a, b);
+    for (const [a, b] of links) ring.heal(a, b);
   };
 }
 
@@ -63,12 +63,12 @@ describe('a simulated ring', () => {
   });
 
   it('refuses FLUSHDB on the side of a network partition that lacks a write quorum', async () => {
-    const ring = await new SimRing(82, { nodes: 3 }).found();
+    const ring = await new SimRing(82, { nodes: 3 }).bootstrap();
     await ring.run(1, 'SET', 'cart', 'milk');
-    const mend = ring.split();
+    const heal = ring.isolateFirstNode();
     await ring.time.advance(2000);
     expect(await ring.run(0, 'FLUSHDB')).to.match(/^-UNAVAILABLE need 2 replicas, 1 reachable/);
-    mend();
+    heal();
     await ring.time.advance(5000);
     for (const node of ring.present) expect(await ring.run(node, 'GET', 'cart')).to.equal('milk');
     expect(await ring.run(0, 'FLUSHDB')).to.equal('+OK');
@@ -94,7 +94,7 @@ describe('a simulated ring', () => {
   });
 
   it('refuses writes at a node with a skewed clock, so that none survives FLUSHALL', async () => {
-    const ring = await new SimRing(31, { nodes: 3 }).found();
+    const ring = await new SimRing(31, { nodes: 3 }).bootstrap();
     const machine = ring.at(1);
     await ring.time.run(ring.stop(1));
     machine.offsetMs = 30 * 86_400_000;
@@ -124,12 +124,12 @@ describe('a simulated ring', () => {
   for (const nodes of [2, 3]) {
     it(`does not timestamp writes with a clock that has just jumped, in a ring of ${nodes}`, async () => {
       // Lower W so that FLUSHALL succeeds with one of two nodes down.
-      const ring = await new SimRing(32, { nodes, quorum: [3, 2, nodes - 1] }).found();
+      const ring = await new SimRing(32, { nodes, quorum: [3, 2, nodes - 1] }).bootstrap();
       ring.at(1).offsetMs = 30 * 86_400_000;
       const keys = Array.from({ length: 30 }, (_, at) => `k${at}`);
       // Send all writes at once, before the next ping reveals the clock skew.
-      const answers = keys.map((key) => ring.connect(1).send('SET', key, 'x', 'EX', 60));
-      expect(new Set(await ring.time.run(Promise.all(answers)))).to.deep.equal(new Set(['+OK']));
+      const results = keys.map((key) => ring.connect(1).send('SET', key, 'x', 'EX', 60));
+      expect(new Set(await ring.time.run(Promise.all(results)))).to.deep.equal(new Set(['+OK']));
       for (const key of keys) expect(await ring.run(0, 'TTL', key), key).to.be.within(59, 60);
       ring.at(1).offsetMs = 0;
       ring.crash(1, 'process');
@@ -179,16 +179,16 @@ describe('a simulated ring', () => {
       const replaced: unknown[] = [];
       const race = async (racer: number): Promise<void> => {
         const connection = ring.connect(racer % 3);
-        const looksBefore = racer % 4 === 0;
-        if (looksBefore) void connection.send('WATCH', 'baton');
-        const before = looksBefore ? await connection.send('GET', 'baton') : undefined;
+        const usesWatch = racer % 4 === 0;
+        if (usesWatch) void connection.send('WATCH', 'baton');
+        const before = usesWatch ? await connection.send('GET', 'baton') : undefined;
         void connection.send('MULTI');
         void connection.send('GET', 'baton');
         void connection.send('SET', 'baton', `${racer}`);
         const reply = await connection.send('EXEC');
         if (!Array.isArray(reply)) return;
         expect(reply[1]).to.equal('+OK');
-        if (looksBefore) expect(reply[0]).to.equal(before);
+        if (usesWatch) expect(reply[0]).to.equal(before);
         replaced.push(reply[0]);
       };
       await ring.time.run(Promise.all(Array.from({ length: 20 }, (_, racer) => race(racer))));
@@ -200,13 +200,13 @@ describe('a simulated ring', () => {
   it('returns unique INCR results while one node restarts and another is paused', async () => {
     const ring = await found(5, { nodes: 3 });
     const key = await keyOwnedBy(ring, ([first]) => first === 0);
-    const told: unknown[] = [];
+    const results: unknown[] = [];
     const clients = ring.time.timers().every(5, () => {
       for (const node of ring.machines.keys()) {
         if (!ring.at(node).isUp) continue;
-        const answer = ring.connect(node).send('INCR', key);
-        answer.listen(
-          (number) => told.push(number),
+        const result = ring.connect(node).send('INCR', key);
+        result.listen(
+          (number) => results.push(number),
           () => undefined,
         );
       }
@@ -220,7 +220,7 @@ describe('a simulated ring', () => {
     await ring.time.advance(500);
     clients.cancel();
     await ring.time.advance(100);
-    const numbers = told.filter((one) => typeof one === 'number');
+    const numbers = results.filter((one) => typeof one === 'number');
     expect(numbers).to.have.length.above(100);
     expect(new Set(numbers).size).to.equal(numbers.length);
   });
@@ -229,24 +229,24 @@ describe('a simulated ring', () => {
     for (const late of [1, 2]) {
       const ring = await found(5, { nodes: 3 });
       const key = await keyOwnedBy(ring, ([first]) => first === 0);
-      const told: unknown[] = [];
+      const results: unknown[] = [];
       await ring.time.run(ring.stop(0));
-      const mend = cutApart(ring, [0], [late]);
+      const heal = partition(ring, [0], [late]);
       void ring.start(0);
       const clients = ring.time.timers().every(20, () => {
         for (const node of ring.machines.keys()) {
           if (!ring.at(node).isUp) continue;
-          const answer = ring.connect(node).send('INCR', key);
-          answer.listen((number) => told.push(number), noop);
+          const result = ring.connect(node).send('INCR', key);
+          result.listen((number) => results.push(number), noop);
         }
       });
       await ring.time.advance(1200);
-      mend();
+      heal();
       await ring.until(() => ring.at(0).isUp, 5000, 'the restarted node is up');
       await ring.time.advance(500);
       clients.cancel();
       await ring.time.advance(100);
-      const numbers = told.filter((one) => typeof one === 'number');
+      const numbers = results.filter((one) => typeof one === 'number');
       expect(numbers).to.have.length.above(150);
       expect(new Set(numbers).size, `late: ${late}`).to.equal(numbers.length);
     }
@@ -254,12 +254,12 @@ describe('a simulated ring', () => {
 
   it('returns unique INCR results while peer connections are reset', async () => {
     const ring = await found(1, { nodes: 3 });
-    const told: unknown[] = [];
+    const results: unknown[] = [];
     const clients = ring.time.timers().every(20, () => {
       for (const node of ring.machines.keys()) {
         for (const key of ['a', 'b', 'c']) {
-          const answer = ring.connect(node).send('INCR', key);
-          answer.listen((number) => told.push(`${key} ${number}`), noop);
+          const result = ring.connect(node).send('INCR', key);
+          result.listen((number) => results.push(`${key} ${number}`), noop);
         }
       }
     });
@@ -271,10 +271,10 @@ describe('a simulated ring', () => {
     clients.cancel();
     await ring.time.advance(100);
     // A request in flight on a broken link has an unknown outcome.
-    const numbers = told.filter((answer) => !`${answer}`.includes('UNCERTAIN'));
+    const numbers = results.filter((result) => !`${result}`.includes('UNCERTAIN'));
     expect(numbers).to.have.length.above(800);
     expect(new Set(numbers).size).to.equal(numbers.length);
-    expect(told.length - numbers.length).to.be.below(20);
+    expect(results.length - numbers.length).to.be.below(20);
   });
 
   it('restarts a node promptly even when earlier requests are rerouted to it', async () => {
@@ -300,19 +300,19 @@ describe('a simulated ring', () => {
 
   it('accepts writes on both sides of a network partition once peers are marked down', async () => {
     const ring = await found(9, { nodes: 5 });
-    cutApart(ring, [0, 1], [2, 3, 4]);
+    partition(ring, [0, 1], [2, 3, 4]);
     const connections = [0, 2].map((node) => ring.connect(node));
     const written: PromiseLike<unknown>[] = [];
-    const beganMs = ring.time.nowMs;
+    const startedMs = ring.time.nowMs;
     for (let count = 0; count < 300; count += 1) {
       for (const connection of connections) {
         written.push(connection.send('SET', `k${written.length}`, 'x'));
       }
       await ring.time.advance(5);
     }
-    const answers = await ring.time.run(Promise.all(written));
-    expect(new Set(answers)).to.deep.equal(new Set(['+OK']));
-    expect(ring.time.nowMs - beganMs).to.be.below(2000);
+    const results = await ring.time.run(Promise.all(written));
+    expect(new Set(results)).to.deep.equal(new Set(['+OK']));
+    expect(ring.time.nowMs - startedMs).to.be.below(2000);
   });
 
   it('keeps a later SET when an earlier one reaches its coordinator late', async () => {
@@ -358,7 +358,7 @@ describe('a simulated ring', () => {
 
   it('keeps a transaction atomic when all nodes lose power at any point during it', async () => {
     const ring = await found(4, { nodes: 3 });
-    const halves: string[] = [];
+    const partialCommits: string[] = [];
     for (let afterMs = 0.5; afterMs < 12; afterMs += 0.5) {
       const keys: string[] = [];
       for (const first of [0, 1]) {
@@ -374,9 +374,9 @@ describe('a simulated ring', () => {
       await ring.startAll();
       for (const [node, key] of keys.entries()) await ring.run(node, 'APPEND', key, 'later');
       const found = await Promise.all(keys.map((key) => ring.run(2, 'GET', key)));
-      if (new Set(found).size > 1) halves.push(`${afterMs} ms: ${found}`);
+      if (new Set(found).size > 1) partialCommits.push(`${afterMs} ms: ${found}`);
     }
-    expect(halves).to.deep.equal([]);
+    expect(partialCommits).to.deep.equal([]);
   });
 
   it('applies multi-key writes on a context-tracking connection, including after DEL', async () => {
@@ -401,7 +401,7 @@ describe('a simulated ring', () => {
   it("returns UNAVAILABLE rather than CROSSSLOT when a key's owners are unreachable", async () => {
     const ring = await found(4, { nodes: 4 });
     const key = await keyOwnedBy(ring, (owners) => !owners.includes(0));
-    cutApart(ring, [0], [1, 2, 3]);
+    partition(ring, [0], [1, 2, 3]);
     await ring.time.advance(3000);
     for (const words of [
       ['ZADD', key, '1', 'a'],
@@ -416,9 +416,9 @@ describe('a simulated ring', () => {
   it('serves requests through an isolated node soon after its partition heals', async () => {
     const ring = await found(4, { nodes: 3 });
     for (const forMs of [4100, 4700, 5300, 5900]) {
-      const mend = cutApart(ring, [0], [1, 2]);
+      const heal = partition(ring, [0], [1, 2]);
       await ring.time.advance(forMs);
-      mend();
+      heal();
       await ring.time.advance(1500);
       expect(await ring.run(0, 'INCR', 'count'), `${forMs} ms`).to.be.a('number');
     }
@@ -442,7 +442,7 @@ describe('a simulated ring', () => {
   it('grants SET NX to exactly one of twenty racing clients', async () => {
     const ring = await found(4, { nodes: 3 });
     for (let race = 0; race < 20; race += 1) {
-      const answers = await ring.time.run(
+      const results = await ring.time.run(
         Promise.all(
           Array.from({ length: 20 }, (_, index) => {
             return ring.begin(
@@ -456,7 +456,7 @@ describe('a simulated ring', () => {
           }),
         ),
       );
-      expect(answers.filter((answer) => answer === '+OK').length).to.equal(1);
+      expect(results.filter((result) => result === '+OK').length).to.equal(1);
     }
   });
 
@@ -473,7 +473,7 @@ describe('a simulated ring', () => {
       expect(await ring.run(other, 'INCR', 'n')).to.equal(1);
       await ring.startAll();
       await ring.until(
-        async () => (await hintsOf(ring)) === 0,
+        async () => (await countPendingHints(ring)) === 0,
         tenSecondsMs,
         'all hints are delivered',
       );
@@ -490,15 +490,19 @@ describe('a simulated ring', () => {
 
   it('accepts writes on both sides of a network partition and merges them afterwards', async () => {
     const ring = await found(7, { nodes: 5 });
-    const [few, many] = [
+    const [minority, majority] = [
       [0, 1],
       [2, 3, 4],
     ];
-    const far = await keyOwnedBy(ring, (owners) => owners.every((owner) => many.includes(owner)));
-    const shared = await keyOwnedBy(ring, (owners) => owners.some((owner) => few.includes(owner)));
+    const far = await keyOwnedBy(ring, (owners) =>
+      owners.every((owner) => majority.includes(owner)),
+    );
+    const shared = await keyOwnedBy(ring, (owners) =>
+      owners.some((owner) => minority.includes(owner)),
+    );
     expect(await ring.run(3, 'SET', far, 'old')).to.equal('+OK');
     await ring.time.advance(500);
-    const mend = cutApart(ring, few, many);
+    const heal = partition(ring, minority, majority);
     await ring.time.advance(2000);
     expect(await ring.run(0, 'GET', far)).to.match(/^-UNAVAILABLE /);
     expect(await ring.run(4, 'GET', far)).to.equal('old');
@@ -510,8 +514,12 @@ describe('a simulated ring', () => {
       .that.match(/^[^-]/);
     expect(await ring.run(1, 'SET', 'left-only', 'l')).to.equal('+OK');
     expect(await ring.run(2, 'SET', 'right-only', 'r')).to.equal('+OK');
-    mend();
-    await ring.until(async () => (await hintsOf(ring)) === 0, 20_000, 'all hints are delivered');
+    heal();
+    await ring.until(
+      async () => (await countPendingHints(ring)) === 0,
+      20_000,
+      'all hints are delivered',
+    );
     for (const node of ring.machines.keys()) {
       const [, values] = (await ring.run(node, 'DYN.GET', shared)) as [string, string[]];
       expect([...values].sort()).to.deep.equal(['left', 'right']);
@@ -521,18 +529,20 @@ describe('a simulated ring', () => {
 
   it('refuses a write under quorum-strict when too few owners are reachable', async () => {
     const ring = await found(8, { nodes: 5, directives: { 'quorum-strict': 'yes' } });
-    const [few, many] = [
+    const [minority, majority] = [
       [0, 1],
       [2, 3, 4],
     ];
-    const far = await keyOwnedBy(ring, (owners) => owners.every((owner) => many.includes(owner)));
-    const mend = cutApart(ring, few, many);
+    const far = await keyOwnedBy(ring, (owners) =>
+      owners.every((owner) => majority.includes(owner)),
+    );
+    const heal = partition(ring, minority, majority);
     const early = await ring.run(0, 'SET', far, 'x');
     expect(early).to.match(/^-(UNAVAILABLE|UNCERTAIN) /);
     await ring.time.advance(2000);
     expect(await ring.run(0, 'SET', far, 'x')).to.match(/^-UNAVAILABLE /);
     expect(await ring.run(4, 'SET', far, 'y')).to.equal('+OK');
-    mend();
+    heal();
     await ring.time.advance(5000);
     expect(await ring.run(0, 'GET', far)).to.equal('y');
   });
@@ -540,16 +550,16 @@ describe('a simulated ring', () => {
   it('loses no acknowledged write when all nodes lose power with appendfsync always', async () => {
     const ring = await found(9, { nodes: 3, directives: { appendfsync: 'always' } });
     const acknowledged = new Map<string, string>();
-    const begun: unknown[] = [];
+    const inFlight: unknown[] = [];
     for (let at = 0; at < 60; at += 1) {
-      const answer = ring.begin(at % 3, ring.session(at % 3), 'SET', `k${at}`, `v${at}`);
-      answer.listen(
+      const result = ring.begin(at % 3, ring.session(at % 3), 'SET', `k${at}`, `v${at}`);
+      result.listen(
         (reply) => {
           if (reply === '+OK') acknowledged.set(`k${at}`, `v${at}`);
         },
         () => undefined,
       );
-      begun.push(answer);
+      inFlight.push(result);
       await ring.time.advance(1);
     }
     for (const node of ring.machines.keys()) ring.crash(node, 'power');
@@ -561,10 +571,10 @@ describe('a simulated ring', () => {
   });
 
   it('restarts promptly under client load after all nodes crash', async () => {
-    const ring = await new SimRing(31, { nodes: 5 }).found();
+    const ring = await new SimRing(31, { nodes: 5 }).bootstrap();
     for (let round = 0; round < 8; round += 1) {
       for (const node of ring.present) ring.crash(node, 'process');
-      const began = ring.time.nowMs;
+      const startedMs = ring.time.nowMs;
       for (const node of ring.present) void ring.start(node);
       let count = 0;
       const allUp = async (): Promise<boolean> => {
@@ -575,7 +585,7 @@ describe('a simulated ring', () => {
         return ring.present.every((node) => ring.at(node).isUp);
       };
       await ring.until(allUp, 10_000, 'all nodes are up');
-      expect(ring.time.nowMs - began, `round ${round}`).to.be.below(3000);
+      expect(ring.time.nowMs - startedMs, `round ${round}`).to.be.below(3000);
     }
   });
 });

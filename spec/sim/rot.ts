@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import type { SimRing } from './sim-ring.ts';
 
-export async function runAll(
+export async function runCommands(
   ring: SimRing,
   node: number,
   lines: readonly string[],
@@ -12,7 +12,7 @@ export async function runAll(
   return replies;
 }
 
-export function flipRow(ring: SimRing, node: number, name: string | undefined): void {
+export function corruptRow(ring: SimRing, node: number, name: string | undefined): void {
   const flipped = ring.at(node).disk.flipBit((key) => key.toString('latin1') === name);
   expect(flipped).to.not.equal(undefined);
 }
@@ -25,7 +25,7 @@ export function lastRowOf(ring: SimRing, node: number, key: string): string | un
     .at(-1);
 }
 
-export async function restart(ring: SimRing, node: number): Promise<void> {
+export async function restartNode(ring: SimRing, node: number): Promise<void> {
   await ring.time.run(ring.stop(node));
   await ring.time.run(ring.start(node));
   expect(ring.at(node).startError).to.equal(undefined);

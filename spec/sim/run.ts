@@ -24,21 +24,21 @@
  * `sometimes.ts`.
  */
 
-import { parseOptions, refuse } from '../support/script-options.ts';
-import { Campaign, type Summary } from './campaign.ts';
+import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
+import { Campaign, type CampaignSummary } from './campaign.ts';
 import { isLinear, planKinds, simulateSeed } from './kinds.ts';
 import { shrinkLinear, simulateLinear } from './linear.ts';
-import { linearPlanOf } from './linear-plan.ts';
+import { createLinearPlan } from './linear-plan.ts';
 import { type Mutant, mutantRuns, mutants } from './mutants.ts';
-import { planOf } from './plan.ts';
-import { shrink, spaceTimeTable } from './shrink.ts';
-import { type Outcome, simulate } from './simulate.ts';
-import { enoughRuns, neverReached } from './sometimes.ts';
+import { createPlan } from './plan.ts';
+import { formatPlanTable, shrink } from './shrink.ts';
+import { type SimOutcome, simulate } from './simulate.ts';
+import { minRunsForCoverage, missingCoverageMarks } from './sometimes.ts';
 
 /** Number of runs between progress lines. */
 const runsPerLine = 1000;
-const traceLinesMax = 400;
-const tracesMax = 2;
+const maxTraceLines = 400;
+const maxTraces = 2;
 
 const { values } = parseOptions(import.meta.url, {
   seed: { type: 'string' },
@@ -54,106 +54,108 @@ const { values } = parseOptions(import.meta.url, {
 
 const first = Number(values.seed ?? 1);
 const only = planKinds.find((kind) => kind === values.only);
-if (values.only !== only) refuse(`--only takes one of ${planKinds.join(', ')}`);
+if (values.only !== only) exitWithUsageError(`--only takes one of ${planKinds.join(', ')}`);
 const runs = Number(values.runs ?? (values.seed === undefined ? 2000 : 1));
 
-const work = values.mutants ? huntMutants : values.shrink ? shrinkSeed : runSeeds;
+const work = values.mutants ? checkMutants : values.shrink ? shrinkSeed : runSeeds;
 process.exitCode = await work();
 
 async function runSeeds(): Promise<number> {
-  const failed: Outcome[] = [];
+  const failed: SimOutcome[] = [];
   let done = 0;
   const campaign = new Campaign({
     first,
     runs,
     mutant: values.mutant,
     only,
-    failuresMax: 10,
+    maxFailures: 10,
   });
   const summary = await campaign.run((outcome) => {
     if (values.hash) console.log(`seed ${outcome.seed} hash ${outcome.hash}`);
     if (values.trace && outcome.failures.length === 0) console.log(outcome.trace.join('\n'));
     if (outcome.failures.length > 0) {
       failed.push(outcome);
-      if (runs > runsPerLine) console.log(`seed ${outcome.seed}: ${headOf(outcome.failures)}`);
+      if (runs > runsPerLine) console.log(`seed ${outcome.seed}: ${firstLineOf(outcome.failures)}`);
     }
     done += 1;
     if (done % runsPerLine === 0 && done < runs)
       console.log(`${done} runs, ${failed.length} failed`);
   });
-  for (const outcome of failed.slice(0, tracesMax)) printTrace(outcome);
+  for (const outcome of failed.slice(0, maxTraces)) printTrace(outcome);
   for (const outcome of failed) printFailure(outcome);
   printSummary(summary);
-  const isWhole = values.mutant === undefined && values.only === undefined;
-  const missing = isWhole && runs >= enoughRuns && failed.length === 0;
-  const never = missing ? neverReached(summary.counts) : [];
-  for (const name of never) console.log(`never reached: ${name}`);
-  return failed.length + never.length > 0 ? 1 : 0;
+  const isUnfiltered = values.mutant === undefined && values.only === undefined;
+  const missing = isUnfiltered && runs >= minRunsForCoverage && failed.length === 0;
+  const unreached = missing ? missingCoverageMarks(summary.counts) : [];
+  for (const name of unreached) console.log(`never reached: ${name}`);
+  return failed.length + unreached.length > 0 ? 1 : 0;
 }
 
 async function shrinkSeed(): Promise<number> {
   if (isLinear(only)) return shrinkLinearSeed();
-  const small = await shrink(planOf(first));
-  if (small === undefined) {
+  const shrunk = await shrink(createPlan(first));
+  if (shrunk === undefined) {
     console.log(`seed ${first} does not fail`);
     return 0;
   }
-  const outcome = await simulate(small.plan);
+  const outcome = await simulate(shrunk.plan);
   printTrace(outcome);
-  console.log(`${spaceTimeTable(small.plan)}\n`);
-  if (values.json) console.log(`${JSON.stringify(small.plan)}\n`);
+  console.log(`${formatPlanTable(shrunk.plan)}\n`);
+  if (values.json) console.log(`${JSON.stringify(shrunk.plan)}\n`);
   printFailure(outcome);
-  console.log(`${small.runs} runs`);
+  console.log(`${shrunk.runs} runs`);
   return 1;
 }
 
 async function shrinkLinearSeed(): Promise<number> {
-  const small = await shrinkLinear(linearPlanOf(first));
-  if (small === undefined) {
+  const shrunk = await shrinkLinear(createLinearPlan(first));
+  if (shrunk === undefined) {
     console.log(`seed ${first} does not fail`);
     return 0;
   }
-  const { plan, runs: done } = small;
+  const { plan, runs: done } = shrunk;
   const { failures } = await simulateLinear(plan);
   if (values.json) console.log(`${JSON.stringify(plan)}\n`);
   console.log(`${failures.join('\n\n')}\n\n${plan.operations.length} requests, ${done} runs`);
   return 1;
 }
 
-async function huntMutants(): Promise<number> {
+async function checkMutants(): Promise<number> {
   const wanted = values.mutant?.split(',') ?? mutants.map(({ name }) => name);
-  const hunted = mutants.filter(({ name }) => wanted.includes(name));
+  const selected = mutants.filter(({ name }) => wanted.includes(name));
   let missed = 0;
-  for (const mutant of hunted) {
+  for (const mutant of selected) {
     const startMs = performance.now();
-    const found = await hunt(mutant);
+    const found = await detectMutant(mutant);
     if (found === undefined) missed += 1;
     const verdict =
-      found === undefined ? 'NOT FOUND' : `found by seed ${found.seed}: ${headOf(found.failures)}`;
+      found === undefined
+        ? 'NOT FOUND'
+        : `found by seed ${found.seed}: ${firstLineOf(found.failures)}`;
     const seconds = Math.round((performance.now() - startMs) / 1000);
     console.log(`${mutant.name.padEnd(5)} ${seconds} s, ${verdict.slice(0, 150)}`);
     console.log(`      ${mutant.why}`);
   }
-  console.log(`${hunted.length - missed} of ${hunted.length} mutants found`);
+  console.log(`${selected.length - missed} of ${selected.length} mutants found`);
   return missed > 0 ? 1 : 0;
 }
 
 /** Returns the first run that fails with the mutant and passes without it. */
-async function hunt({
+async function detectMutant({
   name,
   only = 'usual',
   runs: budget = mutantRuns,
-}: Mutant): Promise<Outcome | undefined> {
+}: Mutant): Promise<SimOutcome | undefined> {
   for (let left = budget, next = first; left > 0; ) {
-    const failed: Outcome[] = [];
-    const campaign = new Campaign({ first: next, runs: left, mutant: name, only, failuresMax: 1 });
+    const failed: SimOutcome[] = [];
+    const campaign = new Campaign({ first: next, runs: left, mutant: name, only, maxFailures: 1 });
     const summary = await campaign.run((outcome) => {
       if (outcome.failures.length > 0) failed.push(outcome);
     });
     for (const outcome of failed) {
       const { failures } = await simulateSeed(outcome.seed, only);
       if (failures.length === 0) return outcome;
-      console.log(`seed ${outcome.seed} fails without a mutant too: ${headOf(failures)}`);
+      console.log(`seed ${outcome.seed} fails without a mutant too: ${firstLineOf(failures)}`);
     }
     left -= summary.runs;
     next = Math.max(next, ...failed.map(({ seed }) => seed + 1));
@@ -163,17 +165,17 @@ async function hunt({
 }
 
 /** Returns the first line of the first failure, which may span many lines. */
-function headOf([first = '']: readonly string[]): string {
+function firstLineOf([first = '']: readonly string[]): string {
   return first.split('\n', 1)[0] ?? '';
 }
 
-function printTrace({ trace }: Outcome): void {
-  const shown = trace.slice(-traceLinesMax);
+function printTrace({ trace }: SimOutcome): void {
+  const shown = trace.slice(-maxTraceLines);
   if (shown.length < trace.length) console.log(`... ${trace.length - shown.length} lines before`);
   console.log(`${shown.join('\n')}\n`);
 }
 
-function printFailure({ seed, failures }: Outcome): void {
+function printFailure({ seed, failures }: SimOutcome): void {
   console.log(`seed ${seed} failed:`);
   for (const failure of failures.slice(0, 5)) console.log(`  ${failure}`);
   const mutant = values.mutant === undefined ? '' : ` --mutant ${values.mutant}`;
@@ -181,7 +183,14 @@ function printFailure({ seed, failures }: Outcome): void {
   console.log(`repeat: npm run sim --${kind} --seed ${seed}${mutant}\n`);
 }
 
-function printSummary({ runs: done, failed, events, wallMs, virtualMs, counts }: Summary): void {
+function printSummary({
+  runs: done,
+  failed,
+  events,
+  wallMs,
+  virtualMs,
+  counts,
+}: CampaignSummary): void {
   const names = [...counts.keys()].sort();
   for (const name of names) console.log(`${name.padEnd(24)} ${counts.get(name)}`);
   const rate = Math.round(events / (wallMs / 1000));

@@ -2,18 +2,18 @@
 
 import type { VersionVector } from '../../lib/model/causal/version-vector.ts';
 import type { Layout } from '../../lib/model/ring/layout.ts';
-import type { Copies } from './copies.ts';
-import type { Layouts } from './layouts.ts';
-import type { Ledger } from './ledger.ts';
-import type { State } from './requests.ts';
+import type { ReplicaInspector } from './copies.ts';
+import type { LayoutTracker } from './layouts.ts';
+import type { WriteLedger } from './ledger.ts';
+import type { OperationState } from './requests.ts';
 import type { SimConnection } from './sim-connection.ts';
 import type { SimRing } from './sim-ring.ts';
-import type { Transitions } from './transitions.ts';
+import type { LayoutChangeChecker } from './transitions.ts';
 import type { Operation } from './workload.ts';
 
-export interface Running {
+export interface TrackedOperation {
   readonly operation: Operation;
-  state: State;
+  state: OperationState;
   /** The node that is serving the operation. It changes between the pages of a scan. */
   node: number;
   readonly connection: SimConnection;
@@ -28,41 +28,41 @@ export interface Running {
   readonly removal: VersionVector;
   /** The layouts that each host used when the operation started, if a change was in progress. */
   readonly tables: ReadonlyMap<string, readonly Layout[]> | undefined;
-  readonly begunAtMs: number;
+  readonly startedAtMs: number;
   endedAtMs: number;
   reply: unknown;
   /** Nodes that were reachable at some point during the operation. */
-  readonly reached: Set<number>;
+  readonly reachable: Set<number>;
   /** Nodes that held hints for the key when the operation started. */
-  readonly hinted: readonly number[];
+  readonly hintHolders: readonly number[];
   /** Nodes that lost data during the operation, and so may have held its write. */
-  readonly robbed: Set<number>;
+  readonly nodesWithDataLoss: Set<number>;
   /** True if a fault, such as a pause, excuses a late reply. */
-  hindered: boolean;
+  isStalled: boolean;
 }
 
-export interface Referee {
+export interface CheckerContext {
   readonly ring: SimRing;
-  readonly ledger: Ledger;
-  readonly copies: Copies;
-  readonly layouts: Layouts;
-  readonly transitions: Transitions;
+  readonly ledger: WriteLedger;
+  readonly copies: ReplicaInspector;
+  readonly layouts: LayoutTracker;
+  readonly transitions: LayoutChangeChecker;
   /** Returns the time at which the last fault ended, or Infinity while a fault is active. */
-  calmSinceMs(): number;
-  complain(invariant: string, text: string): void;
+  faultFreeSinceMs(): number;
+  reportViolation(invariant: string, text: string): void;
   /** Records that the run reached a rare state, for coverage. */
   mark(name: string): void;
 }
 
 /** The checkers' view of the client operations. */
-export interface History {
-  stateOf(operation: number): State | undefined;
+export interface OperationHistory {
+  stateOf(operation: number): OperationState | undefined;
   /** Returns all operations that may have changed the key, in start order. */
-  changesOf(key: string): readonly Running[];
+  changesOf(key: string): readonly TrackedOperation[];
   isFlushed(writes: readonly { readonly order: number }[]): boolean;
   /** Keys that were written before the run and are never modified. */
   readonly coldKeys: readonly string[];
   /** True if any node has lost data that it had acknowledged. */
-  readonly anyRobbed: boolean;
+  readonly anyDataLoss: boolean;
   readonly anyFlush: boolean;
 }

@@ -9,8 +9,8 @@ import { brokenBuilds } from '../trials/faults/broken-builds.ts';
 import { Campaign } from './campaign.ts';
 import { simulateSeed } from './kinds.ts';
 import { mutants } from './mutants.ts';
-import { type Plan, planOf } from './plan.ts';
-import { type Outcome, simulate } from './simulate.ts';
+import { createPlan, type SimPlan } from './plan.ts';
+import { type SimOutcome, simulate } from './simulate.ts';
 
 const smokeRuns = 24;
 /**
@@ -30,17 +30,17 @@ const quickMutants = mutants.filter(({ name }) => firstSeeds.has(name));
  */
 const regressions = JSON.parse(
   readFileSync(join(root, 'spec/sim/regressions.json'), 'utf8'),
-) as readonly { readonly was: string; readonly plan: Plan }[];
+) as readonly { readonly was: string; readonly plan: SimPlan }[];
 
-function expectSound({ seed, failures, trace }: Outcome): void {
-  const story = failures.length === 0 ? '' : trace.slice(-60).join('\n');
-  expect(failures, `npm run sim -- --seed ${seed}\n${story}\n`).to.deep.equal([]);
+function expectNoViolations({ seed, failures, trace }: SimOutcome): void {
+  const traceTail = failures.length === 0 ? '' : trace.slice(-60).join('\n');
+  expect(failures, `npm run sim -- --seed ${seed}\n${traceTail}\n`).to.deep.equal([]);
 }
 
 describe('the ring simulator', () => {
   it('finds no invariant violation in random plans', async () => {
     for (let run = 0; run < smokeRuns; run += 1) {
-      expectSound(await simulate(planOf(1_000_000 + run)));
+      expectNoViolations(await simulate(createPlan(1_000_000 + run)));
     }
   });
 
@@ -60,15 +60,15 @@ describe('the ring simulator', () => {
 
   for (const { was, plan } of regressions) {
     it(`finds no violation in the regression plan for: ${was}`, async () => {
-      expectSound(await simulate(plan));
+      expectNoViolations(await simulate(plan));
     });
   }
 
   it('produces the same trace for a seed in two processes', async () => {
     const hashes: string[] = [];
-    await new Campaign({ first: 42, runs: 1, failuresMax: 1 }).run(({ hash }) => hashes.push(hash));
-    expect(hashes).to.deep.equal([(await simulate(planOf(42))).hash]);
-    expect(hashes).to.not.deep.equal([(await simulate(planOf(43))).hash]);
+    await new Campaign({ first: 42, runs: 1, maxFailures: 1 }).run(({ hash }) => hashes.push(hash));
+    expect(hashes).to.deep.equal([(await simulate(createPlan(42))).hash]);
+    expect(hashes).to.not.deep.equal([(await simulate(createPlan(43))).hash]);
   });
 
   it('can apply every mutant and broken build to the current source', () => {
@@ -83,8 +83,8 @@ describe('the ring simulator', () => {
   for (const { name, only = 'usual' } of quickMutants) {
     it(`detects mutant ${name}`, async () => {
       const first = firstSeeds.get(name) ?? 1;
-      const hunt = { first, runs: 400, mutant: name, only, failuresMax: 1, workers: 1 };
-      const { failed } = await new Campaign(hunt).run(() => undefined);
+      const options = { first, runs: 400, mutant: name, only, maxFailures: 1, workers: 1 };
+      const { failed } = await new Campaign(options).run(() => undefined);
       expect(failed).to.be.greaterThan(0);
     });
   }

@@ -30,7 +30,7 @@ const scans: readonly Scan[] = [
   },
 ];
 
-const staying = Array.from({ length: 700 }, (_, n) => `stays ${n}`);
+const permanent = Array.from({ length: 700 }, (_, n) => `stays ${n}`);
 const changes = fc.array(fc.tuple(fc.boolean(), fc.nat(400)), { minLength: 1, maxLength: 12 });
 
 describe('a scan of a collection', () => {
@@ -39,7 +39,7 @@ describe('a scan of a collection', () => {
       await fc.assert(
         fc.asyncProperty(fc.integer({ min: 5, max: 300 }), changes, async (count, between) => {
           const node = await new SimNode(1).start();
-          await node.run(...add(staying));
+          await node.run(...add(permanent));
           const seen = new Set<string>();
           let cursor = '0';
           let pages = 0;
@@ -56,9 +56,9 @@ describe('a scan of a collection', () => {
             node.crash('process');
             await node.start();
           } while (cursor !== '0');
-          expect(staying.filter((name) => !seen.has(name))).to.deep.equal([]);
-          const most = staying.length + between.length * pages;
-          expect(pages).to.be.at.most(Math.ceil(most / count) + 1);
+          expect(permanent.filter((name) => !seen.has(name))).to.deep.equal([]);
+          const maxElements = permanent.length + between.length * pages;
+          expect(pages).to.be.at.most(Math.ceil(maxElements / count) + 1);
         }),
         { numRuns: 4 },
       );

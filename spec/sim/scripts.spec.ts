@@ -3,7 +3,7 @@ import { SimRing } from './sim-ring.ts';
 
 describe('SCRIPT LOAD in a ring', () => {
   it('keeps a loaded script available across a rolling restart', async () => {
-    const ring = await new SimRing(45, { nodes: 3 }).found();
+    const ring = await new SimRing(45, { nodes: 3 }).bootstrap();
     const sha1 = String(await ring.run(0, 'SCRIPT', 'LOAD', 'return 7'));
     for (const node of ring.present) {
       ring.crash(node, 'process');
@@ -14,18 +14,18 @@ describe('SCRIPT LOAD in a ring', () => {
   });
 
   it('does not wait for a paused member that is marked down', async () => {
-    const ring = await new SimRing(46, { nodes: 3 }).found();
+    const ring = await new SimRing(46, { nodes: 3 }).bootstrap();
     ring.pause(2);
     await ring.time.advance(1200);
-    const beganMs = ring.time.nowMs;
+    const startedMs = ring.time.nowMs;
     const sha1 = String(await ring.run(0, 'SCRIPT', 'LOAD', 'return 7'));
     expect(await ring.run(1, 'SCRIPT', 'EXISTS', sha1, 'a'.repeat(40))).to.deep.equal([1, 0]);
-    expect(ring.time.nowMs - beganMs, 'simulated ms').to.be.below(100);
+    expect(ring.time.nowMs - startedMs, 'simulated ms').to.be.below(100);
   });
 });
 
 describe('a script that derives a key name from a nondeterministic reply', () => {
-  const chances = {
+  const scripts = {
     'the time': "local now = redis.call('TIME') return redis.call('INCR', now[1] .. now[2])",
     'a stream entry id': "return redis.call('INCR', redis.call('XADD', 'log', '*', 'a', 'b'))",
     'a random member': "return redis.call('INCR', 'of:' .. redis.call('SPOP', 'many'))",
@@ -33,13 +33,13 @@ describe('a script that derives a key name from a nondeterministic reply', () =>
       for _, one in ipairs(all) do redis.call('INCR', 'of:' .. one) end
       return redis.call('GET', 'of:' .. all[1])`,
   };
-  for (const [what, script] of Object.entries(chances)) {
-    it(`completes promptly when the key name depends on ${what}`, async () => {
-      const ring = await new SimRing(46, { nodes: 3 }).found();
+  for (const [source, script] of Object.entries(scripts)) {
+    it(`completes promptly when the key name depends on ${source}`, async () => {
+      const ring = await new SimRing(46, { nodes: 3 }).bootstrap();
       await ring.run(0, 'SADD', 'many', ...Array.from({ length: 2000 }, (_, member) => member));
-      const beganMs = ring.time.nowMs;
+      const startedMs = ring.time.nowMs;
       expect(Number(await ring.run(0, 'EVAL', script, 0))).to.equal(1);
-      expect(ring.time.nowMs - beganMs).to.be.below(200);
+      expect(ring.time.nowMs - startedMs).to.be.below(200);
     });
   }
 });

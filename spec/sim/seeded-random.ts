@@ -74,7 +74,7 @@ export class SeededRandom implements Random {
 }
 
 /** Returns the named random stream of a seed, by mixing the name's FNV-1a hash into the seed. */
-export function stream(seed: number, name: string): SeededRandom {
+export function randomStream(seed: number, name: string): SeededRandom {
   let hash = 0x811c9dc5;
   for (const char of name) hash = Math.imul(hash ^ char.charCodeAt(0), 0x01000193);
   const low = (seed ^ hash) >>> 0;

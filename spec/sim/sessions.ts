@@ -6,88 +6,88 @@
  *
  *   C3  expired fields are never returned or counted again, and later writes are visible
  */
-import { type Errands, type Findings, runErrands } from './errands.ts';
+import { runWorkload, type WorkloadHarness, type WorkloadResult } from './errands.ts';
 import type { SeededRandom } from './seeded-random.ts';
-import type { Outcome } from './simulate.ts';
+import type { SimOutcome } from './simulate.ts';
 
 /** Upper bound on the clock skew between nodes. */
 const slackMs = 100;
 /** How late a request with an unknown outcome may still take effect. */
-const doubtMs = 15_000;
+const uncertainWindowMs = 15_000;
 const fields = ['user', 'cart', 'seen', 'lang'];
 const ttlsMs = [500, 2000, 10_000];
 /** Delays between visits. The longest gives the nodes time to purge an expired session. */
-const awayMs = [100, 1000, 5000, 30_000, 200_000];
+const visitDelaysMs = [100, 1000, 5000, 30_000, 200_000];
 
-export function simulateSessions(seed: number): Promise<Outcome> {
-  return runErrands(seed, 'sessions', async (errands, random): Promise<Findings> => {
+export function simulateSessions(seed: number): Promise<SimOutcome> {
+  return runWorkload(seed, 'sessions', async (harness, random): Promise<WorkloadResult> => {
     const visitors = ['session:1', 'session:2', 'session:3'].map(
-      (key) => new Visitor(errands, random, key),
+      (key) => new Visitor(harness, random, key),
     );
-    const lasting = Promise.all(visitors.map((visitor) => visitor.run(random.between(4, 12))));
-    const trouble = troubles(errands, random, lasting);
-    await errands.ring.time.run(lasting);
-    await errands.ring.time.run(trouble);
+    const clientsDone = Promise.all(visitors.map((visitor) => visitor.run(random.between(4, 12))));
+    const faultsDone = injectFaults(harness, random, clientsDone);
+    await harness.ring.time.run(clientsDone);
+    await harness.ring.time.run(faultsDone);
     const failures = visitors.flatMap((visitor) => visitor.failures);
     return { failures, counts: new Map([['sessions', visitors.length]]) };
   });
 }
 
 /** Injects one fault after another until all clients have finished. */
-async function troubles(
-  errands: Errands,
+async function injectFaults(
+  harness: WorkloadHarness,
   random: SeededRandom,
-  lasting: Promise<unknown>,
+  clientsDone: Promise<unknown>,
 ): Promise<void> {
-  let isOver = false;
-  void lasting.then(() => {
-    isOver = true;
+  let isFinished = false;
+  void clientsDone.then(() => {
+    isFinished = true;
   });
-  while (!isOver) {
-    await errands.sleep(random.pick([500, 5000, 60_000]));
+  while (!isFinished) {
+    await harness.sleep(random.pick([500, 5000, 60_000]));
     const node = random.below(3);
     const forMs = random.pick([300, 3000, 20_000]);
     const kind = random.pick(['cut', 'crash', 'pause', 'restart'] as const);
-    const { isUp, paused } = errands.ring.at(node);
-    if (kind === 'cut') errands.cutOff([node], forMs);
+    const { isUp, paused } = harness.ring.at(node);
+    if (kind === 'cut') harness.isolate([node], forMs);
     else if (!isUp || paused) continue;
-    else if (kind === 'restart') errands.restart(node);
-    else errands[kind](node, forMs);
-    await errands.sleep(forMs);
+    else if (kind === 'restart') harness.restart(node);
+    else harness[kind](node, forMs);
+    await harness.sleep(forMs);
   }
 }
 
 /** A client that repeatedly updates one session through random nodes. */
 class Visitor {
   readonly failures: string[] = [];
-  readonly #errands: Errands;
+  readonly #harness: WorkloadHarness;
   readonly #random: SeededRandom;
   readonly #key: string;
   #values = 0;
   /** The first value of the key's current generation. All lower values have expired. */
-  #firstOfLife = 1;
+  #firstLiveValue = 1;
   /** The latest time at which the key may still exist. */
   #untilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(errands: Errands, random: SeededRandom, key: string) {
-    this.#errands = errands;
+  constructor(harness: WorkloadHarness, random: SeededRandom, key: string) {
+    this.#harness = harness;
     this.#random = random;
     this.#key = key;
   }
 
   async run(visits: number): Promise<void> {
     for (let left = visits; left > 0; left -= 1) {
-      await this.#errands.sleep(this.#random.pick(awayMs));
+      await this.#harness.sleep(this.#random.pick(visitDelaysMs));
       await this.#visit();
     }
   }
 
   async #visit(): Promise<void> {
-    const { time } = this.#errands.ring;
+    const { time } = this.#harness.ring;
     const node = this.#random.below(3);
-    await this.#errands.untilUp(node);
+    await this.#harness.untilUp(node);
     const isNew = time.nowMs > this.#untilMs;
-    if (isNew) this.#firstOfLife = this.#values + 1;
+    if (isNew) this.#firstLiveValue = this.#values + 1;
     const pairs = fields
       .filter(() => this.#random.chance(0.5))
       .flatMap((field) => {
@@ -95,27 +95,30 @@ class Visitor {
         return [field, `${this.#values}`];
       });
     const ttlMs = this.#random.pick(ttlsMs);
-    const replies = await this.#errands.ask(node, [
+    const replies = await this.#harness.send(node, [
       ['MULTI'],
       ['HSET', this.#key, 'id', '0', ...pairs],
       ['PEXPIRE', this.#key, `${ttlMs}`],
       ['HGETALL', this.#key],
       ['EXEC'],
     ]);
-    const answer = replies.at(-1);
-    const isDone = Array.isArray(answer) && answer.every((one) => !/^-/.test(String(one)));
-    this.#untilMs = Math.max(this.#untilMs, time.nowMs + ttlMs + (isDone ? slackMs : doubtMs));
+    const execReply = replies.at(-1);
+    const isDone = Array.isArray(execReply) && execReply.every((one) => !/^-/.test(String(one)));
+    this.#untilMs = Math.max(
+      this.#untilMs,
+      time.nowMs + ttlMs + (isDone ? slackMs : uncertainWindowMs),
+    );
     if (!isDone) return;
-    const [added, , shown] = answer as [number, number, Record<string, string>];
-    const old = Object.entries(shown).filter(
-      ([field, value]) => field !== 'id' && Number(value) < this.#firstOfLife,
+    const [added, , contents] = execReply as [number, number, Record<string, string>];
+    const old = Object.entries(contents).filter(
+      ([field, value]) => field !== 'id' && Number(value) < this.#firstLiveValue,
     );
     const count = 1 + pairs.length / 2;
-    if (old.length > 0 || (isNew && added !== count) || Object.keys(shown).length < count) {
-      const story = `${this.#key} at ${Math.round(time.nowMs)} ms through n${node + 1}`;
+    if (old.length > 0 || (isNew && added !== count) || Object.keys(contents).length < count) {
+      const location = `${this.#key} at ${Math.round(time.nowMs)} ms through n${node + 1}`;
       this.failures.push(
-        `C3: ${story}: HSET of ${count} fields returned ${added} and the hash contains ` +
-          `${JSON.stringify(shown)}, but values below ${this.#firstOfLife} have expired`,
+        `C3: ${location}: HSET of ${count} fields returned ${added} and the hash contains ` +
+          `${JSON.stringify(contents)}, but values below ${this.#firstLiveValue} have expired`,
       );
     }
   }

@@ -8,45 +8,45 @@ const settleMs = 20_000;
 const directives = { quorum: '3 1 1' };
 
 /** Runs `before`, partitions the ring, runs each side's commands and heals the partition. */
-async function afterSplit(
+async function afterPartition(
   seed: number,
   before: readonly string[],
   sides: readonly (readonly [node: number, command: string, answer: unknown])[],
 ): Promise<SimRing> {
-  const ring = await new SimRing(seed, { nodes: 3, directives }).found();
+  const ring = await new SimRing(seed, { nodes: 3, directives }).bootstrap();
   for (const command of before) await ring.run(1, ...command.split(' '));
   await ring.time.advance(500);
   const links = [1, 2].flatMap((other) => [[0, other] as const, [other, 0] as const]);
   for (const [a, b] of links) ring.cut(a, b);
   await ring.time.advance(3000);
-  for (const [node, command, answer] of sides) {
-    expect(await ring.run(node, ...command.split(' ')), command).to.deep.equal(answer);
+  for (const [node, command, reply] of sides) {
+    expect(await ring.run(node, ...command.split(' ')), command).to.deep.equal(reply);
     await ring.time.advance(20);
   }
-  for (const [a, b] of links) ring.mend(a, b);
+  for (const [a, b] of links) ring.heal(a, b);
   await ring.time.advance(3000);
   return ring;
 }
 
 /** Waits until all nodes give the same reply and returns it, sorted if it is an array. */
-async function agreed(ring: SimRing, ...command: string[]): Promise<unknown> {
-  let shown: unknown;
-  const areAgreed = async (): Promise<boolean> => {
-    const answers = new Set<string>();
+async function convergedReply(ring: SimRing, ...command: string[]): Promise<unknown> {
+  let latest: unknown;
+  const allAgree = async (): Promise<boolean> => {
+    const replies = new Set<string>();
     for (const node of nodes) {
-      const answer = await ring.run(node, ...command);
-      shown = Array.isArray(answer) ? answer.toSorted() : answer;
-      answers.add(JSON.stringify(shown));
+      const reply = await ring.run(node, ...command);
+      latest = Array.isArray(reply) ? reply.toSorted() : reply;
+      replies.add(JSON.stringify(latest));
     }
-    return answers.size === 1;
+    return replies.size === 1;
   };
-  await ring.until(areAgreed, settleMs, `all nodes give the same reply to ${command.join(' ')}`);
-  return shown;
+  await ring.until(allAgree, settleMs, `all nodes give the same reply to ${command.join(' ')}`);
+  return latest;
 }
 
 describe('sets and hashes after a network partition', () => {
   it('keep the members added on both sides', async () => {
-    const ring = await afterSplit(
+    const ring = await afterPartition(
       51,
       ['SADD cart bread'],
       [
@@ -56,12 +56,17 @@ describe('sets and hashes after a network partition', () => {
         [1, 'SCARD cart', 3],
       ],
     );
-    expect(await agreed(ring, 'SMEMBERS', 'cart')).to.deep.equal(['beer', 'bread', 'milk', 'wine']);
-    expect(await agreed(ring, 'SCARD', 'cart')).to.equal(4);
+    expect(await convergedReply(ring, 'SMEMBERS', 'cart')).to.deep.equal([
+      'beer',
+      'bread',
+      'milk',
+      'wine',
+    ]);
+    expect(await convergedReply(ring, 'SCARD', 'cart')).to.equal(4);
   });
 
   it('drop a member removed on one side unless the other side added it again', async () => {
-    const ring = await afterSplit(
+    const ring = await afterPartition(
       52,
       ['SADD cart bread milk beer', 'SADD other milk', 'ZADD ranks 1 a 2 b'],
       [
@@ -74,13 +79,13 @@ describe('sets and hashes after a network partition', () => {
         [1, 'ZADD ranks 1 a', 0],
       ],
     );
-    expect(await agreed(ring, 'SMEMBERS', 'cart')).to.deep.equal(['milk']);
-    expect(await agreed(ring, 'SMEMBERS', 'other')).to.deep.equal(['beer', 'milk']);
-    expect(await agreed(ring, 'ZRANGE', 'ranks', '0', '-1')).to.deep.equal(['a']);
+    expect(await convergedReply(ring, 'SMEMBERS', 'cart')).to.deep.equal(['milk']);
+    expect(await convergedReply(ring, 'SMEMBERS', 'other')).to.deep.equal(['beer', 'milk']);
+    expect(await convergedReply(ring, 'ZRANGE', 'ranks', '0', '-1')).to.deep.equal(['a']);
   });
 
   it('keep only the elements written concurrently with a DEL', async () => {
-    const ring = await afterSplit(
+    const ring = await afterPartition(
       53,
       ['SADD cart bread milk', 'HSET user name Ann age 30'],
       [
@@ -90,13 +95,13 @@ describe('sets and hashes after a network partition', () => {
         [0, 'EXISTS cart user', 0],
       ],
     );
-    expect(await agreed(ring, 'SMEMBERS', 'cart')).to.deep.equal(['beer']);
-    expect(await agreed(ring, 'HKEYS', 'user')).to.deep.equal(['name']);
-    expect(await agreed(ring, 'HGET', 'user', 'name')).to.equal('Bob');
+    expect(await convergedReply(ring, 'SMEMBERS', 'cart')).to.deep.equal(['beer']);
+    expect(await convergedReply(ring, 'HKEYS', 'user')).to.deep.equal(['name']);
+    expect(await convergedReply(ring, 'HGET', 'user', 'name')).to.equal('Bob');
   });
 
   it('keep the later value of a conflicting field, and fields written on only one side', async () => {
-    const ring = await afterSplit(
+    const ring = await afterPartition(
       54,
       ['HSET user name Ann age 30'],
       [
@@ -105,7 +110,7 @@ describe('sets and hashes after a network partition', () => {
         [1, 'HDEL user age', 1],
       ],
     );
-    expect(await agreed(ring, 'HKEYS', 'user')).to.deep.equal(['city', 'name']);
-    expect(await agreed(ring, 'HGET', 'user', 'name')).to.equal('Cleo');
+    expect(await convergedReply(ring, 'HKEYS', 'user')).to.deep.equal(['city', 'name']);
+    expect(await convergedReply(ring, 'HGET', 'user', 'name')).to.equal('Cleo');
   });
 });

@@ -4,26 +4,26 @@
  * input", 2002). The result is printed with one column per node.
  */
 import { noChaos } from './chaos-transport.ts';
-import { machinesOf, type Plan } from './plan.ts';
-import { type Outcome, simulate } from './simulate.ts';
+import { machineCount, type SimPlan } from './plan.ts';
+import { type SimOutcome, simulate } from './simulate.ts';
 import type { Operation } from './workload.ts';
 
-const runsMax = 1500;
+const maxRuns = 1500;
 const columnWidth = 24;
 
-export interface Shrunk<P> {
+export interface ShrinkResult<P> {
   readonly plan: P;
   readonly runs: number;
 }
 
 /** The lists in a plan from which items can be removed. */
-interface Parts {
+interface ShrinkablePlan {
   readonly actions: readonly unknown[];
   readonly operations: readonly unknown[];
 }
 
-interface Shrinking<P> {
-  run(plan: P): Promise<Pick<Outcome, 'failures'>>;
+interface ShrinkStrategy<P> {
+  run(plan: P): Promise<Pick<SimOutcome, 'failures'>>;
   /** Transformations that make a plan easier to understand. */
   readonly simplifications: readonly ((plan: P) => P)[];
   /**
@@ -34,20 +34,20 @@ interface Shrinking<P> {
 
 /** Returns the smallest plan that fails in the same way, or undefined if the plan passes. */
 export function shrink(
-  plan: Plan,
-  run: Shrinking<Plan>['run'] = simulate,
-): Promise<Shrunk<Plan> | undefined> {
+  plan: SimPlan,
+  run: ShrinkStrategy<SimPlan>['run'] = simulate,
+): Promise<ShrinkResult<SimPlan> | undefined> {
   return shrinkBy(plan, { run, simplifications });
 }
 
 /** Like `shrink`, for any type of plan. */
-export async function shrinkBy<P extends Parts>(
+export async function shrinkBy<P extends ShrinkablePlan>(
   plan: P,
-  by: Shrinking<P>,
-): Promise<Shrunk<P> | undefined> {
-  const { failures } = await by.run(plan);
+  strategy: ShrinkStrategy<P>,
+): Promise<ShrinkResult<P> | undefined> {
+  const { failures } = await strategy.run(plan);
   if (failures.length === 0) return undefined;
-  const shrinker = new Shrinker(plan, by, invariantOf(failures));
+  const shrinker = new Shrinker(plan, strategy, invariantOf(failures));
   await shrinker.run();
   return shrinker;
 }
@@ -55,10 +55,10 @@ export async function shrinkBy<P extends Parts>(
 /**
  * Each removes a feature that may be irrelevant: message faults, clock skew or trailing idle time.
  */
-const simplifications: readonly ((plan: Plan) => Plan)[] = [
+const simplifications: readonly ((plan: SimPlan) => SimPlan)[] = [
   (plan) => ({ ...plan, chaos: noChaos }),
   (plan) => {
-    const zeros = Array.from({ length: machinesOf(plan) }, () => 0);
+    const zeros = Array.from({ length: machineCount(plan) }, () => 0);
     return { ...plan, offsetsMs: zeros, drifts: zeros };
   },
   (plan) => {
@@ -71,20 +71,20 @@ function invariantOf([first]: readonly string[]): string | undefined {
   return first?.split(':')[0];
 }
 
-class Shrinker<P extends Parts> implements Shrunk<P> {
+class Shrinker<P extends ShrinkablePlan> implements ShrinkResult<P> {
   plan: P;
   runs = 1;
-  readonly #by: Shrinking<P>;
+  readonly #strategy: ShrinkStrategy<P>;
   readonly #invariant: string | undefined;
 
-  constructor(plan: P, by: Shrinking<P>, invariant: string | undefined) {
+  constructor(plan: P, strategy: ShrinkStrategy<P>, invariant: string | undefined) {
     this.plan = plan;
-    this.#by = by;
+    this.#strategy = strategy;
     this.#invariant = invariant;
   }
 
   async run(): Promise<void> {
-    for (let before = ''; before !== sizeOf(this.plan) && this.runs < runsMax; ) {
+    for (let before = ''; before !== sizeOf(this.plan) && this.runs < maxRuns; ) {
       before = sizeOf(this.plan);
       await this.#minimise(
         () => this.plan.actions,
@@ -94,7 +94,7 @@ class Shrinker<P extends Parts> implements Shrunk<P> {
         () => this.plan.operations,
         (operations) => ({ ...this.plan, operations }),
       );
-      for (const simplify of this.#by.simplifications) await this.#try(simplify(this.plan));
+      for (const simplify of this.#strategy.simplifications) await this.#try(simplify(this.plan));
     }
   }
 
@@ -103,10 +103,10 @@ class Shrinker<P extends Parts> implements Shrunk<P> {
     list: () => readonly unknown[],
     planWith: (items: readonly unknown[]) => P,
   ): Promise<void> {
-    for (let parts = 1; list().length > 0 && this.runs < runsMax; ) {
+    for (let parts = 1; list().length > 0 && this.runs < maxRuns; ) {
       const size = Math.ceil(list().length / parts);
       let found = false;
-      for (let at = 0; at < list().length && this.runs < runsMax; ) {
+      for (let at = 0; at < list().length && this.runs < maxRuns; ) {
         const rest = [...list().slice(0, at), ...list().slice(at + size)];
         if (await this.#try(planWith(rest))) found = true;
         else at += size;
@@ -117,9 +117,9 @@ class Shrinker<P extends Parts> implements Shrunk<P> {
   }
 
   async #try(plan: P): Promise<boolean> {
-    for (const variant of this.#by.variants?.(plan) ?? [plan]) {
+    for (const variant of this.#strategy.variants?.(plan) ?? [plan]) {
       this.runs += 1;
-      const { failures } = await this.#by.run(variant);
+      const { failures } = await this.#strategy.run(variant);
       if (invariantOf(failures) !== this.#invariant) continue;
       this.plan = variant;
       return true;
@@ -128,7 +128,7 @@ class Shrinker<P extends Parts> implements Shrunk<P> {
   }
 }
 
-function sizeOf({ operations, actions }: Parts): string {
+function sizeOf({ operations, actions }: ShrinkablePlan): string {
   return `${operations.length} ${actions.length}`;
 }
 
@@ -139,17 +139,21 @@ interface Row {
 }
 
 /** Formats a plan as a table in time order, with each event in the column of its node. */
-export function spaceTimeTable(plan: Plan): string {
+export function formatPlanTable(plan: SimPlan): string {
   const { operations, actions } = plan;
   const rows: Row[] = [
     ...operations.map(operationRow),
     ...actions.map(({ atMs, forMs, fault }) => {
-      const { kind, nodes: struck, ...more } = fault;
-      const facts = Object.entries(more).map(([name, value]) => `${name}=${value}`);
-      return { atMs, nodes: struck, text: [kind.toUpperCase(), `${forMs}ms`, ...facts].join(' ') };
+      const { kind, nodes: affected, ...more } = fault;
+      const details = Object.entries(more).map(([name, value]) => `${name}=${value}`);
+      return {
+        atMs,
+        nodes: affected,
+        text: [kind.toUpperCase(), `${forMs}ms`, ...details].join(' '),
+      };
     }),
   ].sort((a, b) => a.atMs - b.atMs);
-  const columns = [...Array(machinesOf(plan)).keys()];
+  const columns = [...Array(machineCount(plan)).keys()];
   const line = (time: string, cells: readonly string[]): string =>
     `${time.padStart(8)}  ${cells.map((cell) => cell.padEnd(columnWidth)).join('')}`.trimEnd();
   return [
@@ -157,10 +161,10 @@ export function spaceTimeTable(plan: Plan): string {
       'ms',
       columns.map((node) => `n${node + 1}`),
     ),
-    ...rows.map(({ atMs, nodes: struck, text }) =>
+    ...rows.map(({ atMs, nodes: affected, text }) =>
       line(
         String(atMs),
-        columns.map((node) => (struck.includes(node) ? text : '')),
+        columns.map((node) => (affected.includes(node) ? text : '')),
       ),
     ),
   ].join('\n');

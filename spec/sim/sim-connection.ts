@@ -8,13 +8,13 @@
  */
 import { Deferred } from '../../lib/base/later.ts';
 import type { Session } from '../../lib/commands/session/session.ts';
-import { plain } from '../support/fake-ports.ts';
+import { toPlainReply } from '../support/fake-ports.ts';
 import type { SimMachine } from './sim-machine.ts';
 
-export type Word = string | number | Buffer;
+export type CommandArg = string | number | Buffer;
 
-interface Place {
-  readonly answer: Deferred<unknown>;
+interface PendingRequest {
+  readonly result: Deferred<unknown>;
   readonly args: readonly Buffer[];
   reply: { readonly value: unknown } | { readonly error: unknown } | undefined;
 }
@@ -22,72 +22,72 @@ interface Place {
 export class SimConnection {
   readonly session: Session;
   readonly #machine: SimMachine;
-  readonly #life: number;
+  readonly #incarnation: number;
   /** Schedules `run` for a later event-loop tick of the machine. */
-  readonly #later: (run: () => void) => void;
+  readonly #defer: (run: () => void) => void;
   /** Requests that have not started yet. */
-  readonly #held: Place[] = [];
+  readonly #queued: PendingRequest[] = [];
   /** Started requests whose replies have not been delivered yet. */
-  readonly #places: Place[] = [];
-  #alone = false;
+  readonly #inFlight: PendingRequest[] = [];
+  #isExclusive = false;
 
-  constructor(machine: SimMachine, later: (run: () => void) => void) {
+  constructor(machine: SimMachine, defer: (run: () => void) => void) {
     this.#machine = machine;
-    this.#life = machine.lives;
-    this.#later = later;
+    this.#incarnation = machine.incarnation;
+    this.#defer = defer;
     this.session = machine.session();
   }
 
   /** Number of requests that are awaiting a reply. */
-  get open(): number {
-    return this.#held.length + this.#places.length;
+  get pendingCount(): number {
+    return this.#queued.length + this.#inFlight.length;
   }
 
   /** Sends a command. Replies are converted to plain data and resolve in request order. */
-  send(...words: readonly Word[]): Deferred<unknown> {
-    const answer = new Deferred<unknown>();
-    this.#held.push({ answer, args: words.map(bytesOf), reply: undefined });
+  send(...words: readonly CommandArg[]): Deferred<unknown> {
+    const result = new Deferred<unknown>();
+    this.#queued.push({ result, args: words.map(bytesOf), reply: undefined });
     this.#start();
-    return answer;
+    return result;
   }
 
   #start(): void {
-    if (this.#machine.lives !== this.#life || !this.#machine.isUp) return;
+    if (this.#machine.incarnation !== this.#incarnation || !this.#machine.isUp) return;
     const { dispatch } = this.#machine.running;
-    for (let next = this.#held[0]; next !== undefined; next = this.#held[0]) {
+    for (let next = this.#queued[0]; next !== undefined; next = this.#queued[0]) {
       const { args } = next;
-      const waits = this.#places.length > 0;
-      if (waits && (this.#alone || !dispatch.overlaps(this.session, args))) return;
-      this.#held.shift();
-      this.#places.push(next);
+      const waits = this.#inFlight.length > 0;
+      if (waits && (this.#isExclusive || !dispatch.overlaps(this.session, args))) return;
+      this.#queued.shift();
+      this.#inFlight.push(next);
       const reply = this.#machine.begin(this.session, args);
-      if (reply.pending) this.#alone = dispatch.overlaps(this.session, args) !== true;
+      if (reply.pending) this.#isExclusive = dispatch.overlaps(this.session, args) !== true;
       this.#await(next, reply);
       for (const bytes of args) bytes.fill('#');
     }
   }
 
-  #await(place: Place, reply: ReturnType<SimMachine['begin']>): void {
-    const fill = (filled: Place['reply']): void => {
-      place.reply = filled;
-      this.#leave();
+  #await(request: PendingRequest, reply: ReturnType<SimMachine['begin']>): void {
+    const complete = (outcome: PendingRequest['reply']): void => {
+      request.reply = outcome;
+      this.#deliverReplies();
     };
     reply.listen(
-      (value) => fill({ value: plain(value) }),
-      (error) => fill({ error }),
+      (value) => complete({ value: toPlainReply(value) }),
+      (error) => complete({ error }),
     );
   }
 
-  #leave(): void {
-    for (let first = this.#places[0]; first?.reply !== undefined; first = this.#places[0]) {
-      this.#places.shift();
-      if ('value' in first.reply) first.answer.resolve(first.reply.value);
-      else first.answer.reject(first.reply.error);
+  #deliverReplies(): void {
+    for (let first = this.#inFlight[0]; first?.reply !== undefined; first = this.#inFlight[0]) {
+      this.#inFlight.shift();
+      if ('value' in first.reply) first.result.resolve(first.reply.value);
+      else first.result.reject(first.reply.error);
     }
-    if (this.#held.length > 0) this.#later(() => this.#start());
+    if (this.#queued.length > 0) this.#defer(() => this.#start());
   }
 }
 
-function bytesOf(word: Word): Buffer {
+function bytesOf(word: CommandArg): Buffer {
   return Buffer.from(typeof word === 'number' ? String(word) : word);
 }

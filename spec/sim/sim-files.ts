@@ -16,7 +16,7 @@ export interface SimDisk {
   wait(): Promise<void>;
   freeBytes(): number;
   /** Throws a `full` error if the disk has no space for this many more bytes. */
-  takeRoom(bytes: number): void;
+  requireSpace(bytes: number): void;
 }
 
 interface SimLog {
@@ -57,7 +57,7 @@ export class SimFiles implements DataFiles {
   }
 
   async write(name: string, bytes: Buffer, sync: boolean): Promise<void> {
-    this.#disk.takeRoom(bytes.length);
+    this.#disk.requireSpace(bytes.length);
     const file = { bytes: ownedCopy(bytes), reservedBytes: 0 };
     await this.#disk.wait();
     if (sync) this.#durable.delete(name);
@@ -93,7 +93,7 @@ export class SimFiles implements DataFiles {
 
   async reserve(name: string, bytes: number): Promise<void> {
     const present = this.#files.get(name)?.reservedBytes ?? 0;
-    this.#disk.takeRoom(bytes - present);
+    this.#disk.requireSpace(bytes - present);
     await this.#disk.wait();
     this.#files.set(name, { bytes: Buffer.alloc(0), reservedBytes: bytes });
   }
@@ -108,7 +108,7 @@ export class SimFiles implements DataFiles {
     this.#logs.set(name, log);
     return {
       append: async (bytes) => {
-        this.#disk.takeRoom(bytes.length);
+        this.#disk.requireSpace(bytes.length);
         log.inFlight = ownedCopy(bytes);
         await this.#disk.wait();
         this.#append(name, log, log.inFlight);
@@ -140,7 +140,7 @@ export class SimFiles implements DataFiles {
   }
 
   /** Replaces all files with copies of another disk's files. */
-  copyOf(other: SimFiles): void {
+  copyFrom(other: SimFiles): void {
     this.#files.clear();
     this.#durable.clear();
     for (const [name, file] of other.#files)

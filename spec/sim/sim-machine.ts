@@ -16,7 +16,7 @@ import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
 import { Config } from '../../lib/server/config/config.ts';
 import { createNode, type Node } from '../../lib/server/node/node.ts';
 import type { Storage } from '../../lib/storage/engine/storage.ts';
-import { plain, processPorts } from '../support/fake-ports.ts';
+import { createProcessDeps, toPlainReply } from '../support/fake-ports.ts';
 import { silentLog } from '../support/logs.ts';
 import { SimStorage } from './sim-storage.ts';
 import type { VirtualTime } from './virtual-time.ts';
@@ -26,12 +26,12 @@ const { hashes } = createRealSystem(silentLog);
 const idle = { fd: -1, queryBytes: 0, outputBytes: 0, pendingReplies: 0, idleMs: 0 };
 
 /** A different release of the node, for mixed-version tests. */
-export interface Program {
-  create(directives: Readonly<Record<string, string>>, ports: ProgramPorts): Promise<Node>;
+export interface NodeRelease {
+  create(directives: Readonly<Record<string, string>>, deps: ReleaseDeps): Promise<Node>;
   session(id: number, host: string, nowMs: number): Session;
 }
 
-interface ProgramPorts {
+interface ReleaseDeps {
   readonly system: System;
   readonly storage: Storage;
   readonly sockets: Sockets;
@@ -52,7 +52,7 @@ export interface MachineOptions {
   /** Returns the machine's sockets, on which a different release builds its own transport. */
   sockets(): Sockets;
   /** Returns the release that the next process runs, or undefined for the current build. */
-  program(): Program | undefined;
+  program(): NodeRelease | undefined;
   log(text: string): void;
 }
 
@@ -64,14 +64,14 @@ export class SimMachine {
   /** The error with which the last start failed. */
   startError: unknown;
   /** Number of processes that have exited. Callbacks from earlier incarnations are ignored. */
-  lives = 0;
+  incarnation = 0;
   /** The pub/sub state of the latest process. */
   pubsub = new PubSub();
   readonly #time: VirtualTime;
   readonly #options: MachineOptions;
   readonly #speed: number;
   #node: Node | undefined;
-  #program: Program | undefined;
+  #program: NodeRelease | undefined;
   #paused = false;
   #waiting: (() => void)[] = [];
   #sessions = 0;
@@ -104,16 +104,16 @@ export class SimMachine {
     if (this.state !== 'down') throw new Error(`${this.host} is ${this.state}`);
     this.state = 'starting';
     this.startError = undefined;
-    const life = this.lives;
+    const startIncarnation = this.incarnation;
     this.#program = this.#options.program();
     try {
-      const node = await this.#create(this.#system(life));
-      if (life !== this.lives) return;
+      const node = await this.#create(this.#system(startIncarnation));
+      if (startIncarnation !== this.incarnation) return;
       this.#node = node;
       this.state = 'up';
       this.#options.log('up');
     } catch (error) {
-      if (life !== this.lives) return;
+      if (startIncarnation !== this.incarnation) return;
       this.startError = error;
       this.#options.log(`did not start: ${error}`);
       this.#end('process');
@@ -123,18 +123,18 @@ export class SimMachine {
   #create(system: System): Promise<Node> {
     const { directives, sockets, transport } = this.#options;
     const given = directives();
-    const ports = { system, storage: this.disk };
+    const deps = { system, storage: this.disk };
     if (this.#program !== undefined) {
-      return this.#program.create(given, { ...ports, sockets: sockets() });
+      return this.#program.create(given, { ...deps, sockets: sockets() });
     }
     const config = new Config();
     for (const [name, value] of Object.entries(given))
       config.applyDirective(name, value.split(' '));
     this.pubsub = new PubSub();
     return createNode(config, {
-      ...ports,
+      ...deps,
       transport: transport(system, config.text('cluster-name')),
-      ...processPorts(this.#clients),
+      ...createProcessDeps(this.#clients),
       pubsub: this.pubsub,
     });
   }
@@ -150,10 +150,10 @@ export class SimMachine {
 
   /** Stops the node cleanly, like SIGTERM. */
   async stop(): Promise<void> {
-    const life = this.lives;
+    const startIncarnation = this.incarnation;
     this.state = 'stopping';
     await this.running.stop();
-    if (life === this.lives) this.#end('process');
+    if (startIncarnation === this.incarnation) this.#end('process');
   }
 
   pause(): void {
@@ -183,8 +183,8 @@ export class SimMachine {
       session,
       use: () => idle,
       kill: () => {},
-      push: (message) => void messages.push(plain(message)),
-      pushAfterReplies: (message) => void messages.push(plain(message)),
+      push: (message) => void messages.push(toPlainReply(message)),
+      pushAfterReplies: (message) => void messages.push(toPlainReply(message)),
     });
     return session;
   }
@@ -196,17 +196,17 @@ export class SimMachine {
 
   /** Dispatches a request as the server would. `args` is borrowed for the current tick. */
   begin(session: Session, args: readonly Buffer[]): Deferred<Reply> {
-    const answer = new Deferred<Reply>();
+    const result = new Deferred<Reply>();
     const reply = this.running.dispatch.execute(session, args);
     // Copy the reply, which may be borrowed because the real server writes it in the same tick.
-    if (!isPromise(reply)) answer.resolve(kept(reply));
+    if (!isPromise(reply)) result.resolve(copyIfBorrowed(reply));
     else {
       reply.then(
-        (value) => answer.resolve(kept(value)),
-        (error: unknown) => answer.reject(error),
+        (value) => result.resolve(copyIfBorrowed(value)),
+        (error: unknown) => result.reject(error),
       );
     }
-    return answer;
+    return result;
   }
 
   /** Delivers an external event to the process, or queues it while the process is paused. */
@@ -220,7 +220,7 @@ export class SimMachine {
   }
 
   #end(kind: 'process' | 'power'): void {
-    this.lives += 1;
+    this.incarnation += 1;
     this.disk.crash(kind);
     this.#node = undefined;
     this.#clients = new ClientRegistry();
@@ -229,7 +229,7 @@ export class SimMachine {
     this.#waiting = [];
   }
 
-  #system(life: number): System {
+  #system(startIncarnation: number): System {
     const clock: Clock = {
       wallMs: () => Math.floor(this.#time.wallMs + this.#driftedMs + this.offsetMs),
       monotonicMs: () => this.#time.nowMs + this.#driftedMs,
@@ -238,20 +238,20 @@ export class SimMachine {
     const timers = this.#time.timersOf({
       speed: this.#speed,
       enter: (run) => {
-        if (life === this.lives) this.#enter(run);
+        if (startIncarnation === this.incarnation) this.#enter(run);
       },
     });
-    const random = this.#time.stream(`process ${this.host} ${life}`);
-    return { clock, timers, random, log: this.#log(life), hashes };
+    const random = this.#time.stream(`process ${this.host} ${startIncarnation}`);
+    return { clock, timers, random, log: this.#log(startIncarnation), hashes };
   }
 
   get #driftedMs(): number {
     return this.#time.nowMs * (this.#speed - 1);
   }
 
-  #log(life: number): Log {
+  #log(startIncarnation: number): Log {
     const write = (message: string, fields?: object): void => {
-      if (life !== this.lives) return;
+      if (startIncarnation !== this.incarnation) return;
       const more = fields === undefined ? '' : ` ${JSON.stringify(fields)}`;
       this.#options.log(`log: ${message}${more}`);
     };
@@ -259,6 +259,6 @@ export class SimMachine {
   }
 }
 
-function kept(reply: Reply): Reply {
+function copyIfBorrowed(reply: Reply): Reply {
   return reply instanceof Uint8Array ? ownedCopy(reply) : reply;
 }

@@ -5,7 +5,7 @@ import { SimNetwork } from './sim-network.ts';
 import { VirtualTime } from './virtual-time.ts';
 
 /** Records the bytes and events that one end of a connection receives. */
-class Ear implements SocketEvents {
+class RecordingEndpoint implements SocketEvents {
   text = '';
   events: string[] = [];
   socket: Socket | undefined;
@@ -19,33 +19,33 @@ class Ear implements SocketEvents {
   onClose(reason: string): void {
     this.events.push(reason);
   }
-  say(text: string): void {
+  send(text: string): void {
     this.socket?.write([Buffer.from(text, 'latin1')]);
   }
 }
 
-interface World {
+interface Harness {
   readonly time: VirtualTime;
   readonly network: SimNetwork;
-  readonly accepted: Ear[];
-  connect(port?: number): Ear;
+  readonly accepted: RecordingEndpoint[];
+  connect(port?: number): RecordingEndpoint;
 }
 
 /** Creates a network in which host `b` listens on port 5 and `connect` dials from host `a`. */
-async function world(seed = 1): Promise<World> {
+async function createHarness(seed = 1): Promise<Harness> {
   const time = new VirtualTime(seed, { shuffled: true });
   const network = new SimNetwork(time.timers(), time.stream('network'));
-  const accepted: Ear[] = [];
+  const accepted: RecordingEndpoint[] = [];
   await network.sockets('b').listen({ host: '0.0.0.0', port: 5 }, (socket) => {
-    const ear = new Ear();
-    ear.socket = socket;
-    accepted.push(ear);
-    return ear;
+    const endpoint = new RecordingEndpoint();
+    endpoint.socket = socket;
+    accepted.push(endpoint);
+    return endpoint;
   });
-  const connect = (port = 5): Ear => {
-    const ear = new Ear();
-    ear.socket = network.sockets('a').connect({ host: 'b', port }, ear);
-    return ear;
+  const connect = (port = 5): RecordingEndpoint => {
+    const endpoint = new RecordingEndpoint();
+    endpoint.socket = network.sockets('a').connect({ host: 'b', port }, endpoint);
+    return endpoint;
   };
   return { time, network, accepted, connect };
 }
@@ -57,18 +57,18 @@ describe('the simulated network', () => {
         fc.nat(),
         fc.array(fc.tuple(fc.boolean(), fc.string({ minLength: 1 }), fc.nat(3))),
         async (seed, words) => {
-          const { time, accepted, connect } = await world(seed);
+          const { time, accepted, connect } = await createHarness(seed);
           const near = connect();
           await time.advance(200);
           const [far] = accepted;
-          const said = { near: '', far: '' };
+          const sent = { near: '', far: '' };
           for (const [isNear, word, pauseMs] of words) {
-            (isNear ? near : far)?.say(word);
-            said[isNear ? 'near' : 'far'] += Buffer.from(word, 'latin1').toString('latin1');
+            (isNear ? near : far)?.send(word);
+            sent[isNear ? 'near' : 'far'] += Buffer.from(word, 'latin1').toString('latin1');
             await time.advance(pauseMs / 10);
           }
           await time.advance(200);
-          expect([near.text, far?.text]).to.deep.equal([said.far, said.near]);
+          expect([near.text, far?.text]).to.deep.equal([sent.far, sent.near]);
           near.socket?.destroy();
           await time.advance(200);
           expect([near.events, far?.events]).to.deep.equal([
@@ -82,53 +82,53 @@ describe('the simulated network', () => {
   });
 
   it('refuses connections to a port without a listener', async () => {
-    const { time, connect } = await world();
+    const { time, connect } = await createHarness();
     const near = connect(6);
     await time.advance(200);
     expect(near.events).to.deep.equal(['connection refused']);
   });
 
   it('overwrites a borrowed chunk when the next one is delivered', async () => {
-    const { time, accepted, connect } = await world();
+    const { time, accepted, connect } = await createHarness();
     const near = connect();
     await time.advance(200);
     const [far] = accepted;
-    let kept: Buffer = Buffer.alloc(0);
+    let firstChunk: Buffer = Buffer.alloc(0);
     if (far !== undefined) {
       far.onBytes = (bytes) => {
-        if (kept.length === 0) kept = bytes;
+        if (firstChunk.length === 0) firstChunk = bytes;
       };
     }
-    near.say('a');
+    near.send('a');
     await time.advance(200);
-    expect(kept.toString()).to.equal('a');
-    near.say('b');
+    expect(firstChunk.toString()).to.equal('a');
+    near.send('b');
     await time.advance(200);
-    expect(kept.toString()).to.not.equal('a');
+    expect(firstChunk.toString()).to.not.equal('a');
   });
 
   it('silently drops bytes on a one-way cut, and all later bytes on that connection', async () => {
-    const { time, network, accepted, connect } = await world();
+    const { time, network, accepted, connect } = await createHarness();
     const near = connect();
     await time.advance(200);
     const [far] = accepted;
-    near.say('under way');
+    near.send('under way');
     network.cut('a', 'b');
-    far?.say('the other way');
+    far?.send('the other way');
     await time.advance(1000);
-    network.mend('a', 'b');
-    near.say('behind');
+    network.heal('a', 'b');
+    near.send('behind');
     near.socket?.destroy();
     await time.advance(1000);
     expect([near.text, far?.text]).to.deep.equal(['the other way', '']);
     expect([near.events, far?.events]).to.deep.equal([['open'], []]);
-    far?.say('anybody?');
+    far?.send('anybody?');
     await time.advance(200);
     expect(far?.events).to.deep.equal(['connection reset']);
   });
 
   it('times out a connection attempt across a cut link', async () => {
-    const { time, network, connect } = await world();
+    const { time, network, connect } = await createHarness();
     network.cut('b', 'a');
     const near = connect();
     await time.advance(126_000);
@@ -138,19 +138,19 @@ describe('the simulated network', () => {
   });
 
   it('keeps a connection working if it was idle during a cut', async () => {
-    const { time, network, accepted, connect } = await world();
+    const { time, network, accepted, connect } = await createHarness();
     const near = connect();
     await time.advance(200);
     network.cut('a', 'b');
     await time.advance(1000);
-    network.mendAll();
-    near.say('still here');
+    network.healAll();
+    near.send('still here');
     await time.advance(200);
     expect(accepted[0]?.text).to.equal('still here');
   });
 
   it('resets both sides of a connection', async () => {
-    const { time, network, accepted, connect } = await world();
+    const { time, network, accepted, connect } = await createHarness();
     const near = connect();
     await time.advance(200);
     network.reset('a', 'b');
@@ -162,11 +162,11 @@ describe('the simulated network', () => {
   });
 
   it('queues connections and bytes for a paused machine and delivers them on resume', async () => {
-    const { time, network, accepted, connect } = await world();
+    const { time, network, accepted, connect } = await createHarness();
     network.pause('b');
     const near = connect();
     await time.advance(200);
-    for (let count = 0; count < 10; count += 1) near.say(String(count));
+    for (let count = 0; count < 10; count += 1) near.send(String(count));
     await time.advance(10_000);
     expect(near.events).to.deep.equal(['open']);
     expect(accepted).to.deep.equal([]);
@@ -178,10 +178,10 @@ describe('the simulated network', () => {
   it('delivers a random prefix of the bytes in flight from a crashed machine', async () => {
     const lengths = new Set<number>();
     for (let seed = 1; seed < 60; seed += 1) {
-      const { time, network, accepted, connect } = await world(seed);
+      const { time, network, accepted, connect } = await createHarness(seed);
       const near = connect();
       await time.advance(200);
-      for (let count = 0; count < 5; count += 1) accepted[0]?.say(String(count));
+      for (let count = 0; count < 5; count += 1) accepted[0]?.send(String(count));
       network.crash('b');
       await time.advance(200);
       expect('01234'.startsWith(near.text)).to.equal(true);

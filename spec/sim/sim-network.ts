@@ -31,7 +31,7 @@ type Accept = (socket: Socket) => SocketEvents;
 type Event = 'open' | 'close' | 'reset' | 'refused';
 
 interface Item {
-  readonly what: Event | Buffer;
+  readonly payload: Event | Buffer;
   isDue: boolean;
 }
 
@@ -41,7 +41,7 @@ interface Listening {
   readonly accept: Accept;
 }
 
-const chunkBytesMax = 64 * 1024;
+const maxChunkBytes = 64 * 1024;
 /** One chunk in this many is split in two. */
 const splitOneIn = 8;
 /** Number of unread bytes that the kernel socket buffers can hold. */
@@ -60,10 +60,10 @@ const endReasons = {
 class Machine {
   readonly name: string;
   listeners: readonly Listening[] = [];
-  readonly ends = new Set<End>();
+  readonly ends = new Set<Endpoint>();
   isPaused = false;
   /** Additional one-way latency of this machine's links. */
-  farMs = 0;
+  extraLatencyMs = 0;
   /** Events to deliver when the paused process resumes. */
   waiting: (() => void)[] = [];
   lastChunk: Buffer | undefined;
@@ -89,7 +89,7 @@ class Pipe {
 }
 
 /** One end of a connection, as the process sees it. */
-class End implements Socket {
+class Endpoint implements Socket {
   readonly machine: Machine;
   readonly remoteHost: string;
   readonly isLoopback: boolean;
@@ -97,8 +97,8 @@ class End implements Socket {
   readonly #out: Pipe;
   /** Undefined before the process accepts the connection and after it is closed. */
   events: SocketEvents | undefined;
-  other: End | undefined;
-  isGone = false;
+  other: Endpoint | undefined;
+  isClosed = false;
   connectTimer: Timer | undefined;
 
   constructor(network: SimNetwork, out: Pipe, loopback: boolean) {
@@ -119,19 +119,19 @@ class End implements Socket {
   }
 
   write(parts: readonly Buffer[]): void {
-    if (this.isGone) return;
+    if (this.isClosed) return;
     for (const part of parts) this.#network.send(this, part);
   }
 
   destroy(): void {
-    if (this.isGone) return;
-    this.leave();
+    if (this.isClosed) return;
+    this.detach();
     this.#network.sendItem(this, 'close');
   }
 
   /** Detaches the socket from its process, which receives no further events. */
-  leave(): void {
-    this.isGone = true;
+  detach(): void {
+    this.isClosed = true;
     this.events = undefined;
     this.connectTimer?.cancel();
     this.machine.ends.delete(this);
@@ -158,7 +158,7 @@ export class SimNetwork {
     this.#timers = timers;
     this.#random = random;
     this.#loopback = options.loopback ?? true;
-    this.#delayMs = options.delayMs ?? longTailed;
+    this.#delayMs = options.delayMs ?? longTailDelayMs;
   }
 
   /** Returns the socket interface for processes on the given host. */
@@ -191,7 +191,7 @@ export class SimNetwork {
     }
   }
 
-  mend(from: string, to: string): void {
+  heal(from: string, to: string): void {
     this.#cuts.delete(`${from}>${to}`);
   }
 
@@ -208,7 +208,7 @@ export class SimNetwork {
     }
   }
 
-  mendAll(): void {
+  healAll(): void {
     this.#cuts.clear();
   }
 
@@ -219,14 +219,14 @@ export class SimNetwork {
       [b, a],
     ] as const) {
       for (const end of [...this.#machine(near).ends]) {
-        if (end.remoteHost === far) this.#breakOff(end);
+        if (end.remoteHost === far) this.#resetEndpoint(end);
       }
     }
   }
 
   /** Sets the additional one-way latency between this host and all others. */
-  move(host: string, farMs: number): void {
-    this.#machine(host).farMs = farMs;
+  setExtraLatency(host: string, extraLatencyMs: number): void {
+    this.#machine(host).extraLatencyMs = extraLatencyMs;
   }
 
   pause(host: string): void {
@@ -248,7 +248,7 @@ export class SimNetwork {
     machine.isPaused = false;
     machine.waiting = [];
     for (const end of [...machine.ends]) {
-      end.leave();
+      end.detach();
       const { items } = end.out;
       const kept = this.#random.below(items.length + 1);
       if (!end.out.isBroken && this.#random.below(2) === 0) items.length = kept;
@@ -256,10 +256,10 @@ export class SimNetwork {
     }
   }
 
-  send(end: End, bytes: Buffer): void {
+  send(end: Endpoint, bytes: Buffer): void {
     this.sentBytes += bytes.length;
     for (let at = 0; at < bytes.length; ) {
-      let upTo = Math.min(bytes.length, at + chunkBytesMax);
+      let upTo = Math.min(bytes.length, at + maxChunkBytes);
       if (upTo - at > 1 && this.#random.below(splitOneIn) === 0) {
         upTo = at + 1 + this.#random.below(upTo - at - 1);
       }
@@ -268,16 +268,16 @@ export class SimNetwork {
     }
   }
 
-  sendItem(end: End, what: Event | Buffer): void {
+  sendItem(end: Endpoint, payload: Event | Buffer): void {
     const pipe = end.out;
-    if (typeof what !== 'string') pipe.bytes += what.length;
+    if (typeof payload !== 'string') pipe.bytes += payload.length;
     if (this.#isCut(pipe)) this.#break(pipe);
     if (pipe.isBroken) return;
-    const item = { what, isDue: false };
+    const item = { payload, isDue: false };
     pipe.items.push(item);
     const { from, to } = pipe;
-    const farMs = from === to ? 0 : from.farMs + to.farMs;
-    this.#timers.after(farMs + this.#delayMs(this.#random), () => {
+    const extraLatencyMs = from === to ? 0 : from.extraLatencyMs + to.extraLatencyMs;
+    this.#timers.after(extraLatencyMs + this.#delayMs(this.#random), () => {
       item.isDue = true;
       this.#deliver(end);
     });
@@ -295,12 +295,12 @@ export class SimNetwork {
   }
 
   /** Delivers the first item if it is due, coalesced with any due data directly behind it. */
-  #deliver(from: End): void {
+  #deliver(from: Endpoint): void {
     const { items } = from.out;
     const to = from.other;
     if (items[0]?.isDue !== true || to === undefined) return;
     if (this.#holds.has(`${from.machine.name}>${to.machine.name}`)) return;
-    if (to.isGone) this.#deliverToNobody(from);
+    if (to.isClosed) this.#deliverToClosed(from);
     else if (to.machine.isPaused) to.machine.waiting.push(() => this.#deliver(from));
     else if (to.events !== undefined) {
       this.#deliverTo(to, items);
@@ -308,30 +308,32 @@ export class SimNetwork {
     }
   }
 
-  #deliverTo(to: End, items: Item[]): void {
-    const what = items.shift()?.what;
-    if (what === 'open') {
+  #deliverTo(to: Endpoint, items: Item[]): void {
+    const payload = items.shift()?.payload;
+    if (payload === 'open') {
       to.connectTimer?.cancel();
       to.events?.onOpen();
-    } else if (typeof what === 'string') this.#tellEnd(to, endReasons[what]);
-    else if (what !== undefined) {
-      const bytes = [what];
-      for (let next = items[0]; next?.isDue && typeof next.what !== 'string'; next = items[0]) {
-        bytes.push(next.what);
+    } else if (typeof payload === 'string') this.#notifyClosed(to, endReasons[payload]);
+    else if (payload !== undefined) {
+      const bytes = [payload];
+      for (let next = items[0]; next?.isDue && typeof next.payload !== 'string'; next = items[0]) {
+        bytes.push(next.payload);
         items.shift();
       }
-      this.#hand(to, bytes.length === 1 ? what : Buffer.concat(bytes));
+      this.#deliverChunk(to, bytes.length === 1 ? payload : Buffer.concat(bytes));
     }
   }
 
-  #deliverToNobody(from: End): void {
+  #deliverToClosed(from: Endpoint): void {
     const { items } = from.out;
-    const expectsSomebody = items.some(({ what }) => typeof what !== 'string' || what === 'open');
+    const needsReset = items.some(
+      ({ payload }) => typeof payload !== 'string' || payload === 'open',
+    );
     items.length = 0;
-    if (expectsSomebody) this.#answerReset(from);
+    if (needsReset) this.#sendReset(from);
   }
 
-  #hand(end: End, chunk: Buffer): void {
+  #deliverChunk(end: Endpoint, chunk: Buffer): void {
     const { machine, events, other } = end;
     if (other !== undefined) other.out.bytes -= chunk.length;
     machine.lastChunk?.fill(poison);
@@ -339,25 +341,25 @@ export class SimNetwork {
     events?.onBytes(chunk);
   }
 
-  #tellEnd(end: End, reason: string): void {
+  #notifyClosed(end: Endpoint, reason: string): void {
     const { events } = end;
-    end.leave();
+    end.detach();
     events?.onClose(reason);
   }
 
   /** Sends a reset, as a kernel does when it receives data for an unknown connection. */
-  #answerReset(end: End): void {
+  #sendReset(end: Endpoint): void {
     const { from, to } = end.out;
     if (this.#cuts.has(`${to.name}>${from.name}`)) return;
-    this.#timers.after(this.#delayMs(this.#random), () => this.#breakOff(end));
+    this.#timers.after(this.#delayMs(this.#random), () => this.#resetEndpoint(end));
   }
 
   /** Resets one end of a connection and notifies its process in a later tick. */
-  #breakOff(end: End): void {
+  #resetEndpoint(end: Endpoint): void {
     this.#break(end.out);
     this.#timers.soon(() =>
       this.#enter(end.machine, () => {
-        if (!end.isGone) this.#tellEnd(end, 'connection reset');
+        if (!end.isClosed) this.#notifyClosed(end, 'connection reset');
       }),
     );
   }
@@ -378,17 +380,17 @@ export class SimNetwork {
 
   #connect(from: Machine, { host, port }: PeerAddress, events: SocketEvents): Socket {
     const to = host === '127.0.0.1' || host === 'localhost' ? from : this.#machine(host);
-    const near = new End(this, new Pipe(from, to), this.#loopback);
-    const far = new End(this, new Pipe(to, from), this.#loopback);
+    const near = new Endpoint(this, new Pipe(from, to), this.#loopback);
+    const far = new Endpoint(this, new Pipe(to, from), this.#loopback);
     near.events = events;
     near.other = far;
     far.other = near;
     near.connectTimer = this.#timers.after(connectTimeoutMs, () =>
-      this.#enter(from, () => this.#tellEnd(near, 'connect timed out')),
+      this.#enter(from, () => this.#notifyClosed(near, 'connect timed out')),
     );
     if (this.#isCut(near.out)) {
       this.#break(near.out);
-      far.leave();
+      far.detach();
     } else {
       this.#timers.after(this.#delayMs(this.#random), () => this.#admit(near, far, port));
     }
@@ -396,20 +398,20 @@ export class SimNetwork {
   }
 
   /** Completes the handshake, which the kernel does even while the process is paused. */
-  #admit(near: End, far: End, port: number): void {
-    if (near.isGone || far.isGone || this.#isCut(near.out)) {
-      far.leave();
+  #admit(near: Endpoint, far: Endpoint, port: number): void {
+    if (near.isClosed || far.isClosed || this.#isCut(near.out)) {
+      far.detach();
       return;
     }
     const listening = far.machine.listeners.find((one) => one.port === port);
     if (listening === undefined) {
       this.sendItem(far, 'refused');
-      far.leave();
+      far.detach();
       return;
     }
     this.sendItem(far, 'open');
     this.#enter(far.machine, () => {
-      if (far.isGone) return;
+      if (far.isClosed) return;
       far.events = listening.accept(far);
       this.#timers.soon(() => this.#deliver(near));
     });
@@ -428,7 +430,7 @@ export class SimNetwork {
   }
 }
 
-function longTailed(random: Random): number {
+function longTailDelayMs(random: Random): number {
   const usualMs = 0.1 + random.below(4000) / 10_000;
   return random.below(100) > 0 ? usualMs : usualMs * (10 + random.below(90));
 }

@@ -10,7 +10,7 @@ import { Session } from '../../lib/commands/session/session.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { Config } from '../../lib/server/config/config.ts';
 import { createNode, type Node } from '../../lib/server/node/node.ts';
-import { plain, processPorts } from '../support/fake-ports.ts';
+import { createProcessDeps, toPlainReply } from '../support/fake-ports.ts';
 import { silentLog } from '../support/logs.ts';
 import { SimNetwork } from './sim-network.ts';
 import { SimStorage } from './sim-storage.ts';
@@ -28,7 +28,7 @@ export class SimNode {
   readonly #network: SimNetwork;
   #node: Node | undefined;
   /** Incremented when the process exits, so that its timers no longer fire. */
-  #life = 0;
+  #incarnation = 0;
   #sessions = 0;
 
   constructor(seed: number, directives: Readonly<Record<string, string>> = {}) {
@@ -41,13 +41,13 @@ export class SimNode {
   }
 
   async start(): Promise<this> {
-    const life = this.#life;
-    const system = { ...this.time.system(() => life === this.#life), hashes };
+    const incarnation = this.#incarnation;
+    const system = { ...this.time.system(() => incarnation === this.#incarnation), hashes };
     const starting = createNode(this.config, {
       system,
       storage: this.disk,
       transport: this.#transport(system),
-      ...processPorts(),
+      ...createProcessDeps(),
     });
     this.#node = await this.time.run(starting);
     return this;
@@ -55,7 +55,7 @@ export class SimNode {
 
   /** Kills the process. With `power`, unsynced data may be lost. `start` recovers from the disk. */
   crash(kind: 'process' | 'power'): void {
-    this.#life += 1;
+    this.#incarnation += 1;
     this.disk.crash(kind);
     this.#network.crash(host);
     this.#node = undefined;
@@ -63,7 +63,7 @@ export class SimNode {
 
   async stop(): Promise<void> {
     await this.time.run(this.#running.stop());
-    this.#life += 1;
+    this.#incarnation += 1;
     this.#node = undefined;
   }
 
@@ -81,11 +81,11 @@ export class SimNode {
   /** Starts a command without advancing virtual time. */
   begin(session: Session, ...words: readonly Word[]): Deferred<unknown> {
     const args = words.map((word) => (Buffer.isBuffer(word) ? word : Buffer.from(String(word))));
-    const answer = new Deferred<unknown>();
+    const result = new Deferred<unknown>();
     const reply = this.execute(session, args);
-    if (isPromise(reply)) reply.then((value) => answer.resolve(plain(value)));
-    else answer.resolve(plain(reply));
-    return answer;
+    if (isPromise(reply)) reply.then((value) => result.resolve(toPlainReply(value)));
+    else result.resolve(toPlainReply(reply));
+    return result;
   }
 
   /** Dispatches a request as the server would. `args` is borrowed. */

@@ -7,15 +7,15 @@ import type { System } from '../../lib/base/runtime/ports.ts';
 import { PeerTransport } from '../../lib/cluster/transport/peer-transport.ts';
 import type { Session } from '../../lib/commands/session/session.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
-import { plain } from '../support/fake-ports.ts';
-import { type Chaos, ChaosTransport, noChaos } from './chaos-transport.ts';
-import { SimConnection, type Word } from './sim-connection.ts';
-import { type Program, SimMachine } from './sim-machine.ts';
+import { toPlainReply } from '../support/fake-ports.ts';
+import { ChaosTransport, type MessageFaultRates, noChaos } from './chaos-transport.ts';
+import { type CommandArg, SimConnection } from './sim-connection.ts';
+import { type NodeRelease, SimMachine } from './sim-machine.ts';
 import { SimNetwork, type SimNetworkOptions } from './sim-network.ts';
 import { Trace } from './trace.ts';
 import { VirtualTime } from './virtual-time.ts';
 
-export interface RingOptions {
+export interface SimRingOptions {
   /** Number of initial members. A single node is started without seeds. */
   readonly nodes: number;
   /** Total number of machines. Those beyond `nodes` can be added with `join`. */
@@ -28,16 +28,16 @@ export interface RingOptions {
   /**
    * Returns the release that a machine runs at its next start, or undefined for the current build.
    */
-  program?(index: number): Program | undefined;
+  program?(index: number): NodeRelease | undefined;
 }
 
 const peerPort = 17_000;
-const frameBytesMax = 64 * 1024 * 1024;
-const foundingMsMax = 60_000;
+const maxFrameBytes = 64 * 1024 * 1024;
+const bootstrapTimeoutMs = 60_000;
 /** `until` polls less often after this long, since it must be waiting for slow background work. */
 const shortWaitMs = 10_000;
 /** Maximum error that a clock drift of 1e-4 accumulates in the longest run. */
-const driftMsMax = 50;
+const maxDriftMs = 50;
 /** Maps fragments of log messages to the coverage marks that they indicate. */
 const marks: readonly (readonly [text: string, mark: string])[] = [
   ['storage reopened', 'fence entered and left'],
@@ -53,16 +53,16 @@ export class SimRing {
   readonly machines: readonly SimMachine[];
   readonly trace: Trace;
   /** The current fault rates for peer requests. */
-  chaos: Chaos = noChaos;
+  chaos: MessageFaultRates = noChaos;
   /** Peer message kinds to drop, for example to hold back background work. */
-  readonly withheld = new Set<number>();
+  readonly droppedKinds = new Set<number>();
   /** Called when the run reaches a rare state. */
   onMark: (name: string) => void = () => {};
   /** Clones and foreign nodes. */
   readonly outsiders = new Set<SimMachine>();
   /** Additional directives by host. They apply from the next start of that machine. */
   readonly reconfigured = new Map<string, Readonly<Record<string, string>>>();
-  readonly #options: RingOptions;
+  readonly #options: SimRingOptions;
   /** Indexes of the machines that are members or are joining. */
   readonly #present: Set<number>;
   readonly #seeds = new Map<string, readonly string[]>();
@@ -71,17 +71,17 @@ export class SimRing {
   /** Directed links that are cut. */
   readonly #cuts = new Set<string>();
 
-  constructor(seed: number, options: RingOptions) {
+  constructor(seed: number, options: SimRingOptions) {
     this.time = new VirtualTime(seed, { shuffled: true });
     this.trace = new Trace(() => this.time.nowMs);
-    const chance = this.time.stream('network');
-    this.network = new SimNetwork(this.time.timers(), chance, options.network);
+    const random = this.time.stream('network');
+    this.network = new SimNetwork(this.time.timers(), random, options.network);
     this.#options = options;
     const { nodes, machines = nodes } = options;
     const hosts = Array.from({ length: machines }, (_, index) => `n${index + 1}`);
-    const founders = hosts.slice(0, nodes);
-    this.#present = new Set(founders.keys());
-    for (const host of founders) this.#seeds.set(host, nodes > 1 ? founders : []);
+    const initialHosts = hosts.slice(0, nodes);
+    this.#present = new Set(initialHosts.keys());
+    for (const host of initialHosts) this.#seeds.set(host, nodes > 1 ? initialHosts : []);
     this.machines = hosts.map((host, index) => {
       return this.#machine(host, index, () => this.#directives(host, host));
     });
@@ -93,16 +93,16 @@ export class SimRing {
   }
 
   /** True if all members are up, ignoring any that are starting for the first time. */
-  get isWhole(): boolean {
+  get allUp(): boolean {
     return this.present.every((index) => {
-      const { isUp, lives } = this.at(index);
-      return isUp || lives === 0;
+      const { isUp, incarnation } = this.at(index);
+      return isUp || incarnation === 0;
     });
   }
 
   /** An upper bound on the difference between any two clocks. */
   get clockErrorMs(): number {
-    return 2 * Math.max(...this.machines.map(({ offsetMs }) => Math.abs(offsetMs))) + driftMsMax;
+    return 2 * Math.max(...this.machines.map(({ offsetMs }) => Math.abs(offsetMs))) + maxDriftMs;
   }
 
   isPresent(index: number): boolean {
@@ -115,7 +115,7 @@ export class SimRing {
   }
 
   /** Starts the initial members and waits until they have formed a ring. */
-  async found(): Promise<this> {
+  async bootstrap(): Promise<this> {
     await this.startAll();
     return this;
   }
@@ -127,11 +127,11 @@ export class SimRing {
     for (const machine of down) void this.#run(machine);
     await this.until(
       () => down.every(({ isUp, startError }) => isUp || startError !== undefined),
-      foundingMsMax,
+      bootstrapTimeoutMs,
       'all nodes serve clients',
     );
     for (const { startError } of down) if (startError !== undefined) throw startError;
-    await this.until(() => this.#allSeeAll(), foundingMsMax, 'all nodes see each other');
+    await this.until(() => this.#allSeeAll(), bootstrapTimeoutMs, 'all nodes see each other');
   }
 
   at(index: number): SimMachine {
@@ -158,14 +158,14 @@ export class SimRing {
     // The clone keeps the original's number, so `c3` can be traced back to `n3`.
     const name = host.replace('n', 'c');
     const copy = this.#machine(name, index, () => this.#directives(name, host));
-    copy.disk.copyOf(disk);
+    copy.disk.copyFrom(disk);
     this.trace.add(name, `is a copy of ${host}`);
     this.outsiders.add(copy);
     return copy;
   }
 
   /** Creates a machine that does not belong to this ring. */
-  stranger(directives: () => Readonly<Record<string, string>>): SimMachine {
+  createForeignMachine(directives: () => Readonly<Record<string, string>>): SimMachine {
     const host = 'x1';
     const machine = this.#machine(host, 0, () => ({
       ...this.#directives(host, host),
@@ -195,9 +195,10 @@ export class SimRing {
   async stop(index: number): Promise<void> {
     const machine = this.at(index);
     this.trace.add(machine.host, 'stop');
-    const life = machine.lives;
+    const startIncarnation = machine.incarnation;
     await machine.stop();
-    if (machine.lives === life + 1 && machine.state === 'down') this.network.crash(machine.host);
+    if (machine.incarnation === startIncarnation + 1 && machine.state === 'down')
+      this.network.crash(machine.host);
   }
 
   start(index: number): Promise<void> {
@@ -207,10 +208,11 @@ export class SimRing {
   }
 
   async #run(machine: SimMachine): Promise<void> {
-    const { lives } = machine;
+    const { incarnation } = machine;
     await machine.start();
     // Close the sockets of a process that failed to start.
-    if (machine.lives === lives + 1 && machine.state === 'down') this.network.crash(machine.host);
+    if (machine.incarnation === incarnation + 1 && machine.state === 'down')
+      this.network.crash(machine.host);
   }
 
   pause(index: number): void {
@@ -233,20 +235,20 @@ export class SimRing {
     this.network.cut(this.at(from).host, this.at(to).host);
   }
 
-  mend(from: number, to: number): void {
+  heal(from: number, to: number): void {
     if (!this.#cuts.delete(`${from} ${to}`)) return;
-    this.network.mend(this.at(from).host, this.at(to).host);
+    this.network.heal(this.at(from).host, this.at(to).host);
   }
 
   /**
    * Partitions the first of three nodes from the others. Returns a function that heals the
    * partition.
    */
-  split(): () => void {
+  isolateFirstNode(): () => void {
     const links = [1, 2].flatMap((other) => [[0, other] as const, [other, 0] as const]);
     for (const [from, to] of links) this.cut(from, to);
     return () => {
-      for (const [from, to] of links) this.mend(from, to);
+      for (const [from, to] of links) this.heal(from, to);
     };
   }
 
@@ -255,7 +257,7 @@ export class SimRing {
   }
 
   /** Returns the nodes that are reachable from a node, directly or indirectly, including itself. */
-  reach(from: number): Set<number> {
+  reachableFrom(from: number): Set<number> {
     const reached = new Set([from]);
     for (const a of reached) {
       this.machines.forEach((machine, b) => {
@@ -277,15 +279,15 @@ export class SimRing {
     return this.at(index).session();
   }
 
-  begin(index: number, session: Session, ...words: readonly Word[]): Deferred<unknown> {
+  begin(index: number, session: Session, ...words: readonly CommandArg[]): Deferred<unknown> {
     const args = words.map((word) => (Buffer.isBuffer(word) ? word : Buffer.from(String(word))));
     return this.at(index)
       .begin(session, args)
-      .then((reply: Reply) => plain(reply));
+      .then((reply: Reply) => toPlainReply(reply));
   }
 
   /** Runs a command on a new session and returns the reply as plain data. */
-  run(index: number, ...words: readonly Word[]): Promise<unknown> {
+  run(index: number, ...words: readonly CommandArg[]): Promise<unknown> {
     return this.time.run(this.begin(index, this.session(index), ...words));
   }
 
@@ -301,15 +303,15 @@ export class SimRing {
 
   /** Advances time until `condition` is true, and throws after `withinMs`. */
   async until(
-    holds: () => boolean | Promise<boolean>,
+    condition: () => boolean | Promise<boolean>,
     withinMs: number,
-    what: string,
+    description: string,
   ): Promise<void> {
     const startMs = this.time.nowMs;
-    while (!(await holds())) {
+    while (!(await condition())) {
       const waitedMs = this.time.nowMs - startMs;
       if (waitedMs >= withinMs)
-        throw new Error(`timed out after ${withinMs} ms waiting until ${what}`);
+        throw new Error(`timed out after ${withinMs} ms waiting until ${description}`);
       await this.time.advance(waitedMs < shortWaitMs ? 20 : 500);
     }
   }
@@ -370,12 +372,12 @@ export class SimRing {
       secret: 'sim',
       binds: [host],
       port: peerPort,
-      maxFrameBytes: frameBytesMax,
+      maxFrameBytes,
     });
-    const chance = this.time.stream(`chaos ${host} ${this.time.nowMs}`);
-    return new ChaosTransport(inner, system.timers, chance, {
+    const random = this.time.stream(`chaos ${host} ${this.time.nowMs}`);
+    return new ChaosTransport(inner, system.timers, random, {
       chaos: () => this.chaos,
-      withheld: this.withheld,
+      withheld: this.droppedKinds,
       mark: (name) => this.onMark(name),
     });
   }

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { type StorageRig, storageContract } from '../contract/storage-contract.ts';
+import { type StorageHarness, storageContract } from '../contract/storage-contract.ts';
 import { storeContract } from '../contract/store-contract.ts';
 import { SimStorage } from './sim-storage.ts';
 import { VirtualTime } from './virtual-time.ts';
 
-async function simRig(): Promise<StorageRig> {
+async function createHarness(): Promise<StorageHarness> {
   const time = new VirtualTime(1);
   const storage = new SimStorage(time.timers(), time.random);
   return {
@@ -16,8 +16,8 @@ async function simRig(): Promise<StorageRig> {
   };
 }
 
-storageContract('SimStorage', simRig);
-storeContract('SimStorage', simRig);
+storageContract('SimStorage', createHarness);
+storeContract('SimStorage', createHarness);
 
 describe('a simulated disk', () => {
   it('copies its current rows and files to a disk that later writes do not affect', async () => {
@@ -28,7 +28,7 @@ describe('a simulated disk', () => {
     await time.run(disk.open());
     await time.run(disk.batch([{ key, row: Buffer.from('row') }], false));
     await time.run(disk.files.write('marker', Buffer.from('nonce'), true));
-    copy.copyOf(disk);
+    copy.copyFrom(disk);
     await time.run(disk.batch([{ key: later, row: Buffer.from('row') }], true));
     expect((await time.run(copy.open())).created).to.equal(false);
     expect([...copy.rows.keys()]).to.deep.equal(['dkey']);

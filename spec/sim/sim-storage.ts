@@ -29,23 +29,23 @@ interface LoggedBatch {
   readonly bytes: number;
   synced: boolean;
   /** True if recovery will drop this batch. */
-  doomed: boolean;
+  unrecoverable: boolean;
 }
 
 /** Number of recent batches that stay in the log, where they can be damaged. */
 const logBatches = 32;
-const openRoomBytes = 4096;
+const openSpaceBytes = 4096;
 
 export interface SimStorageOptions {
   /** Maximum latency of one call. */
-  readonly delayMaxMs?: number;
+  readonly maxDelayMs?: number;
 }
 
 export class SimStorage implements StorageEngine {
   readonly files: SimFiles;
   readonly #timers: Timers;
   readonly #random: Random;
-  readonly #delayMaxMs: number;
+  readonly #maxDelayMs: number;
   #base = new SortedMap();
   #log: LoggedBatch[] = [];
   #view = new SortedMap();
@@ -54,7 +54,7 @@ export class SimStorage implements StorageEngine {
   #created = false;
   #slowCalls = 0;
   /** Incremented by a crash, so that calls started before it never complete. */
-  #life = 0;
+  #incarnation = 0;
   #isOpen = false;
   #inFlight: { readonly batch: LoggedBatch } | undefined;
   #misframed = false;
@@ -76,18 +76,18 @@ export class SimStorage implements StorageEngine {
   /** Latency multiplier for all calls. */
   slowness = 1;
   /** Number of successful opens, including reopens after a failed batch. */
-  openings = 0;
+  openCount = 0;
   /** Called before every batch is written, whether or not the write succeeds. */
   onBatch: ((changes: readonly RowChange[]) => void) | undefined;
 
   constructor(timers: Timers, random: Random, options: SimStorageOptions = {}) {
     this.#timers = timers;
     this.#random = random;
-    this.#delayMaxMs = options.delayMaxMs ?? 2;
+    this.#maxDelayMs = options.maxDelayMs ?? 2;
     this.files = new SimFiles(random, {
       wait: () => this.#wait(),
       freeBytes: () => this.#budgetBytes - this.#usedBytes(),
-      takeRoom: (bytes) => this.#takeRoom(bytes),
+      requireSpace: (bytes) => this.#requireSpace(bytes),
     });
   }
 
@@ -100,7 +100,7 @@ export class SimStorage implements StorageEngine {
         this.failOpens -= 1;
         throw new StoreError('cannot-open', 'simulated');
       }
-      this.#takeRoom(openRoomBytes);
+      this.#requireSpace(openSpaceBytes);
     } catch (error) {
       this.#isOpen = false;
       throw error;
@@ -108,7 +108,7 @@ export class SimStorage implements StorageEngine {
     this.#recover();
     // A real engine moves the recovered log into its tables, which makes it durable.
     for (const batch of this.#log) batch.synced = true;
-    this.openings += 1;
+    this.openCount += 1;
     this.#historyBytes = 0;
     const notes = { created: !this.#created, dropped: this.#notes };
     this.#created = true;
@@ -153,7 +153,7 @@ export class SimStorage implements StorageEngine {
       return this.#failBatch(batch);
     }
     try {
-      this.#takeRoom(batch.bytes);
+      this.#requireSpace(batch.bytes);
     } catch (error) {
       this.#misframed = true;
       await this.#wait();
@@ -164,7 +164,7 @@ export class SimStorage implements StorageEngine {
     this.#inFlight = undefined;
     if (this.loseBatches > 0) {
       this.loseBatches -= 1;
-      batch.doomed = true;
+      batch.unrecoverable = true;
     }
     this.#append(batch);
     if (sync) for (const earlier of this.#log) earlier.synced = true;
@@ -173,10 +173,10 @@ export class SimStorage implements StorageEngine {
 
   async sync(): Promise<void> {
     this.#assertOpen();
-    const life = this.#life;
+    const incarnation = this.#incarnation;
     const written = [...this.#log];
     await this.#wait();
-    this.#assertAlive(life);
+    this.#assertAlive(incarnation);
     for (const batch of written) batch.synced = true;
     this.#mergeOldest();
   }
@@ -189,11 +189,11 @@ export class SimStorage implements StorageEngine {
   snapshot(): Snapshot {
     this.#assertOpen();
     const view = this.#view.freeze();
-    const life = this.#life;
+    const incarnation = this.#incarnation;
     return {
       get: async (key) => {
         await this.#wait();
-        this.#assertAlive(life);
+        this.#assertAlive(incarnation);
         const row = view.get(mapKey(key));
         return row === undefined ? undefined : ownedCopy(row);
       },
@@ -237,7 +237,7 @@ export class SimStorage implements StorageEngine {
 
   /** Simulates a process crash or a power failure. */
   crash(kind: 'process' | 'power'): void {
-    this.#life += 1;
+    this.#incarnation += 1;
     this.#isOpen = false;
     if (this.#inFlight !== undefined && this.#random.below(2) === 0) {
       this.#append(this.#inFlight.batch);
@@ -263,7 +263,7 @@ export class SimStorage implements StorageEngine {
   damageLog(
     where: 'middle' | 'tail',
     noticed: boolean,
-    mayBecome: (name: string, row: Buffer | undefined) => boolean = () => true,
+    canRevertTo: (name: string, row: Buffer | undefined) => boolean = () => true,
   ): boolean {
     const { length } = this.#log;
     if (length < 3) return false;
@@ -274,7 +274,7 @@ export class SimStorage implements StorageEngine {
     const found = this.#recovered(left);
     const names = this.#log.flatMap(({ changes }) => changes.map(([name]) => name));
     const changed = names.filter((name) => found.get(name) !== this.#view.get(name));
-    if (!changed.every((name) => mayBecome(name, found.get(name)))) return false;
+    if (!changed.every((name) => canRevertTo(name, found.get(name)))) return false;
     this.#log = left;
     this.#recover();
     if (noticed) this.#notes.push('simulated: dropping 100 bytes; Corruption: checksum mismatch');
@@ -282,12 +282,12 @@ export class SimStorage implements StorageEngine {
   }
 
   /** Copies another disk's current contents, like `cp -r`. This storage must not be open. */
-  copyOf(other: SimStorage): void {
+  copyFrom(other: SimStorage): void {
     this.#base = other.#base.copy();
     this.#log = other.#log.map((batch) => ({ ...batch }));
     this.#created = other.#created;
     this.#baseBytes = other.#baseBytes;
-    this.files.copyOf(other.files);
+    this.files.copyFrom(other.files);
     this.#recover();
   }
 
@@ -316,7 +316,7 @@ export class SimStorage implements StorageEngine {
   }
 
   /** Sets the amount of free disk space. */
-  setRoom(bytes: number): void {
+  setFreeBytes(bytes: number): void {
     this.#budgetBytes = this.#usedBytes() + bytes;
   }
 
@@ -329,7 +329,7 @@ export class SimStorage implements StorageEngine {
   syncedRow(name: string): Buffer | undefined {
     for (let at = this.#log.length - 1; at >= 0; at -= 1) {
       const batch = this.#log[at];
-      if (batch === undefined || !batch.synced || batch.doomed) continue;
+      if (batch === undefined || !batch.synced || batch.unrecoverable) continue;
       const change = batch.changes.findLast(([key]) => key === name);
       if (change !== undefined) return change[1];
     }
@@ -350,19 +350,19 @@ export class SimStorage implements StorageEngine {
 
   #recovered(log: readonly LoggedBatch[] = this.#log): SortedMap {
     const found = this.#base.copy();
-    for (const batch of log) if (!batch.doomed) apply(found, batch);
+    for (const batch of log) if (!batch.unrecoverable) apply(found, batch);
     return found;
   }
 
   /** Drops the unrecoverable batches and rebuilds the view. */
   #recover(): void {
-    this.#log = this.#log.filter((batch) => !batch.doomed);
+    this.#log = this.#log.filter((batch) => !batch.unrecoverable);
     this.#view = this.#recovered();
     this.#misframed = false;
   }
 
   #append(batch: LoggedBatch): void {
-    batch.doomed ||= this.#misframed;
+    batch.unrecoverable ||= this.#misframed;
     this.#log.push(batch);
     this.#historyBytes += batch.bytes;
     apply(this.#view, batch);
@@ -371,7 +371,7 @@ export class SimStorage implements StorageEngine {
   /** Merges old synced batches into the base. Unrecoverable batches stay in the log. */
   #mergeOldest(): void {
     while (this.#log.length > logBatches) {
-      const index = this.#log.findIndex((batch) => !batch.doomed);
+      const index = this.#log.findIndex((batch) => !batch.unrecoverable);
       const oldest = this.#log[index];
       if (oldest === undefined || !oldest.synced) return;
       this.#log.splice(index, 1);
@@ -386,13 +386,18 @@ export class SimStorage implements StorageEngine {
       this.failedBatches === 'keep' ||
       (this.failedBatches === 'random' && this.#random.below(2) === 0);
     // The batch is invisible until a reopen, when LevelDB replays its log.
-    if (kept) this.#log.push({ ...batch, doomed: this.#misframed });
+    if (kept) this.#log.push({ ...batch, unrecoverable: this.#misframed });
     this.#misframed = true;
     throw new StoreError('io', 'simulated write error');
   }
 
   #rewrite(name: string, row: Buffer | undefined): void {
-    const batch: LoggedBatch = { changes: [[name, row]], bytes: 0, synced: true, doomed: false };
+    const batch: LoggedBatch = {
+      changes: [[name, row]],
+      bytes: 0,
+      synced: true,
+      unrecoverable: false,
+    };
     for (const map of [this.#base, this.#view]) apply(map, batch);
     for (const [index, old] of this.#log.entries()) {
       const changes = old.changes.filter(([key]) => key !== name);
@@ -406,18 +411,18 @@ export class SimStorage implements StorageEngine {
     return sum;
   }
 
-  #takeRoom(bytes: number): void {
+  #requireSpace(bytes: number): void {
     if (this.#usedBytes() + bytes > this.#budgetBytes) throw new StoreError('full');
   }
 
   #cursorOf(view: FrozenMap, range: KeyRange): Cursor {
-    const life = this.#life;
+    const incarnation = this.#incarnation;
     const names = view.range(mapKey(range.from), mapKey(range.to));
     if (range.reverse === true) names.reverse();
     let at = 0;
     const next = async (count: number): Promise<readonly StorageEntry[]> => {
       await this.#wait();
-      this.#assertAlive(life);
+      this.#assertAlive(incarnation);
       const page: StorageEntry[] = [];
       for (; at < names.length && page.length < count; at += 1) {
         const name = names[at] ?? '';
@@ -439,8 +444,8 @@ export class SimStorage implements StorageEngine {
     if (!this.#isOpen) throw new StoreError('closed');
   }
 
-  #assertAlive(life: number): void {
-    if (life !== this.#life || !this.#isOpen) throw new StoreError('closed');
+  #assertAlive(incarnation: number): void {
+    if (incarnation !== this.#incarnation || !this.#isOpen) throw new StoreError('closed');
   }
 
   /** True if the disk is slowed down or a slowed call is still in flight. */
@@ -450,14 +455,14 @@ export class SimStorage implements StorageEngine {
 
   /** Resolves after a random delay, or never if the process crashes first. */
   #wait(): Promise<void> {
-    const life = this.#life;
-    const delayMs = this.#random.below(this.#delayMaxMs * 1000 + 1) / 1000;
+    const incarnation = this.#incarnation;
+    const delayMs = this.#random.below(this.#maxDelayMs * 1000 + 1) / 1000;
     const slow = this.slowness > 1 ? 1 : 0;
     this.#slowCalls += slow;
-    return new Promise((settle) => {
+    return new Promise((resolve) => {
       this.#timers.after(delayMs * this.slowness, () => {
         this.#slowCalls -= slow;
-        if (life === this.#life) settle();
+        if (incarnation === this.#incarnation) resolve();
       });
     });
   }
@@ -469,7 +474,7 @@ function logged(changes: readonly RowChange[]): LoggedBatch {
     bytes += key.length + (row?.length ?? 0);
     return [mapKey(key), row === undefined ? undefined : ownedCopy(row)] as const;
   });
-  return { changes: copies, bytes, synced: false, doomed: false };
+  return { changes: copies, bytes, synced: false, unrecoverable: false };
 }
 
 function apply(map: SortedMap, batch: LoggedBatch): void {

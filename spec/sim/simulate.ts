@@ -8,28 +8,28 @@ import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import type { Layout } from '../../lib/model/ring/layout.ts';
 import { silentLog } from '../support/logs.ts';
 import { noChaos } from './chaos-transport.ts';
-import { Clients } from './clients.ts';
-import { awaitEqual, checkConverged, checkUsable, readEverything } from './convergence.ts';
-import { Copies } from './copies.ts';
-import { Forgetting } from './forgetting.ts';
-import { checkHandedOver } from './handovers.ts';
-import { Layouts } from './layouts.ts';
-import { Ledger } from './ledger.ts';
+import { SimClients } from './clients.ts';
+import { awaitConvergence, checkConverged, checkUsable, readAllKeys } from './convergence.ts';
+import { ReplicaInspector } from './copies.ts';
+import { PurgeChecker } from './forgetting.ts';
+import { checkHintHandoff } from './handovers.ts';
+import { LayoutTracker } from './layouts.ts';
+import { WriteLedger } from './ledger.ts';
 import { checkMembership } from './membership.ts';
 import { Nemesis } from './nemesis.ts';
-import { machinesOf, type Plan } from './plan.ts';
-import { usualWeight } from './ring-changes.ts';
-import type { Referee } from './running.ts';
+import { machineCount, type SimPlan } from './plan.ts';
+import { defaultWeight } from './ring-changes.ts';
+import type { CheckerContext } from './running.ts';
 import { SimRing } from './sim-ring.ts';
-import { hasPromptTables, Transitions } from './transitions.ts';
-import { checkTrees } from './tree-check.ts';
+import { LayoutChangeChecker, layoutsMatchDisk } from './transitions.ts';
+import { checkMerkleTrees } from './tree-check.ts';
 
 const { hashes } = createRealSystem(silentLog);
-const livenessMsMax = 120_000;
+const maxLivenessMs = 120_000;
 /** Maximum time between all owners confirming a record and a former owner deleting its copy. */
-const saidMs = 500;
+const confirmationWindowMs = 500;
 
-export interface Outcome {
+export interface SimOutcome {
   readonly seed: number;
   /** Violations in the form `I2: text`. The first is usually the root cause. */
   readonly failures: readonly string[];
@@ -43,10 +43,10 @@ export interface Outcome {
 
 class Stopped extends Error {}
 
-export async function simulate(plan: Plan): Promise<Outcome> {
-  const ring = ringOf(plan);
+export async function simulate(plan: SimPlan): Promise<SimOutcome> {
+  const ring = createRing(plan);
   const failures: string[] = [];
-  const complain = (invariant: string, text: string): void => {
+  const reportViolation = (invariant: string, text: string): void => {
     failures.push(`${invariant}: ${text}`);
     ring.trace.add('!!', `${invariant}: ${text}`);
   };
@@ -55,9 +55,9 @@ export async function simulate(plan: Plan): Promise<Outcome> {
     marks.set(name, (marks.get(name) ?? 0) + 1);
   };
   ring.onMark = mark;
-  const clients = new Clients(plan);
-  const isPrompt = hasPromptTables(plan);
-  const ledger = new Ledger(clients, hashes.crc32, {
+  const clients = new SimClients(plan);
+  const isPrompt = layoutsMatchDisk(plan);
+  const ledger = new WriteLedger(clients, hashes.crc32, {
     siblingLimit: plan.siblingLimit,
     nowMs: () => ring.time.nowMs,
     mayDrop: (host, key, record) => {
@@ -65,85 +65,88 @@ export async function simulate(plan: Plan): Promise<Outcome> {
       // A clone's data does not count as a replica.
       if (node < 0) return true;
       // A node restored from a backup discards its data and rebuilds, if it has peers.
-      if (ledger.restored.has(host) && layouts.leastN > 1) return true;
-      const isSpare = (owners: readonly number[]): boolean =>
-        !owners.includes(node) && (clients.anyRobbed || copies.areOn(owners, key, record));
+      if (ledger.restored.has(host) && layouts.minN > 1) return true;
+      const isRedundant = (owners: readonly number[]): boolean =>
+        !owners.includes(node) && (clients.anyDataLoss || copies.isSyncedOn(owners, key, record));
       const newest = isPrompt ? undefined : layouts.newest;
       const owners = newest ? layouts.ownersIn(newest, key) : layouts.ownersOf(key);
       const isOwner = newest ? owners.includes(node) : layouts.isOwner(node, key);
-      if (isOwner) return forgetting.reap(host, key, record) || ledger.copied.has(host);
+      if (isOwner) return purges.reap(host, key, record) || ledger.copied.has(host);
       mark('dropped by an old owner');
       // The owners may instead have confirmed the record just before the latest layout was chosen.
       return (
-        isSpare(owners) ||
-        layouts.newestWithin(saidMs).some((one) => isSpare(layouts.ownersIn(one, key)))
+        isRedundant(owners) ||
+        layouts
+          .newestWithin(confirmationWindowMs)
+          .some((one) => isRedundant(layouts.ownersIn(one, key)))
       );
     },
-    handedOver: (host, hint, record) => {
-      checkHandedOver(parties, clients, { host, hint, record });
+    onHintDeleted: (host, hint, record) => {
+      checkHintHandoff(deps, clients, { host, hint, record });
     },
-    pruned: (host, key, gone) => forgetting.prune(host, key, gone),
-    appears: (where, history, sibling) => forgetting.appears(where, history, sibling),
-    complain,
+    onPruned: (host, key, gone) => purges.prune(host, key, gone),
+    onNewSibling: (where, history, sibling) => purges.appears(where, history, sibling),
+    reportViolation,
     mark,
   });
-  const isRead = (layout: Layout): void => transitions.isRead(layout);
-  const layouts = new Layouts(ring, { complain, mark, isRead });
-  const copies = new Copies(ring, ledger, plan.appendfsync === 'always');
-  const forgetting = new Forgetting({ ring, ledger, copies, complain, mark });
-  const isCalm = Object.values(plan.chaos).every((value) => value === 0);
-  const calmSinceMs = (): number => (isCalm ? nemesis.calmSinceMs : Number.POSITIVE_INFINITY);
-  const parties = { ring, ledger, copies, layouts, calmSinceMs, complain, mark };
-  const transitions = new Transitions(parties, plan);
-  const referee: Referee = { ...parties, transitions };
-  const nemesis = new Nemesis(referee, clients);
+  const onFirstRead = (layout: Layout): void => transitions.onFirstRead(layout);
+  const layouts = new LayoutTracker(ring, { reportViolation, mark, onFirstRead });
+  const copies = new ReplicaInspector(ring, ledger, plan.appendfsync === 'always');
+  const purges = new PurgeChecker({ ring, ledger, copies, reportViolation, mark });
+  const hasNoMessageFaults = Object.values(plan.chaos).every((value) => value === 0);
+  const faultFreeSinceMs = (): number =>
+    hasNoMessageFaults ? nemesis.faultFreeSinceMs : Number.POSITIVE_INFINITY;
+  const deps = { ring, ledger, copies, layouts, faultFreeSinceMs, reportViolation, mark };
+  const transitions = new LayoutChangeChecker(deps, plan);
+  const checks: CheckerContext = { ...deps, transitions };
+  const nemesis = new Nemesis(checks, clients);
   for (const [node, machine] of ring.machines.entries()) {
     const { host, disk } = machine;
     ledger.watch({ host, disk, isOut: () => isOut(ring, node) }, (changes) => {
-      layouts.note(host, changes);
+      layouts.observeBatch(host, changes);
       for (const { key, row } of changes) {
-        ring.trace.mix(key);
-        if (row !== undefined) ring.trace.mix(row);
+        ring.trace.addToHash(key);
+        if (row !== undefined) ring.trace.addToHash(row);
       }
     });
   }
-  const unhandled = (error: unknown): void => complain('fault', describe(error));
+  const unhandled = (error: unknown): void => reportViolation('fault', describeError(error));
   process.on('unhandledRejection', unhandled);
   const check = (): void => {
     if (failures.length > 0) throw new Stopped();
   };
   try {
-    await ring.found();
-    await clients.start(referee);
+    await ring.bootstrap();
+    await clients.start(checks);
     ring.chaos = plan.chaos;
     nemesis.start(plan.actions);
-    await passing(ring, plan.durationMs, check);
+    await advanceWithChecks(ring, plan.durationMs, check);
     ring.chaos = noChaos;
     nemesis.heal();
-    clients.reshaped();
-    const endMs = ring.time.nowMs + livenessMsMax;
-    await checkMembership(referee, nemesis, plan);
+    clients.onConnectivityChange();
+    const endMs = ring.time.nowMs + maxLivenessMs;
+    await checkMembership(checks, nemesis, plan);
     check();
-    await converge(referee, clients, () => {
+    await converge(checks, clients, () => {
       check();
       return ring.time.nowMs < endMs;
     });
-    await awaitEqual(referee);
+    await awaitConvergence(checks);
     check();
-    await readEverything(referee);
+    await readAllKeys(checks);
     check();
-    await checkConverged(referee, clients, plan);
+    await checkConverged(checks, clients, plan);
     check();
-    await checkUsable(referee, clients, plan);
+    await checkUsable(checks, clients, plan);
     // Skip this after data loss: a damaged record's Merkle leaf is corrected only when it is read.
     const node = ring.present[plan.seed % ring.present.length];
-    if (node !== undefined && !clients.anyRobbed) await checkTrees(referee, node);
+    if (node !== undefined && !clients.anyDataLoss) await checkMerkleTrees(checks, node);
   } catch (error) {
-    if (!(error instanceof Stopped)) complain('fault', describe(error));
+    if (!(error instanceof Stopped)) reportViolation('fault', describeError(error));
   } finally {
     process.off('unhandledRejection', unhandled);
   }
-  const counts = await gather(ring, clients, nemesis, marks);
+  const counts = await collectCounts(ring, clients, nemesis, marks);
   return {
     seed: plan.seed,
     failures,
@@ -155,17 +158,17 @@ export async function simulate(plan: Plan): Promise<Outcome> {
   };
 }
 
-function ringOf(plan: Plan): SimRing {
+function createRing(plan: SimPlan): SimRing {
   const [n, r, w] = plan.quorum;
   return new SimRing(plan.seed, {
     nodes: plan.nodes,
-    machines: machinesOf(plan),
+    machines: machineCount(plan),
     quorum: plan.quorumByDb ? [n, 1, 1] : plan.quorum,
     offsetsMs: plan.offsetsMs,
     drifts: plan.drifts,
     directives: {
       partitions: String(plan.partitions),
-      weight: String(usualWeight),
+      weight: String(defaultWeight),
       appendfsync: plan.appendfsync,
       'request-timeout-ms': String(plan.timeoutMs),
       'quorum-strict': plan.strict ? 'yes' : 'no',
@@ -177,15 +180,19 @@ function ringOf(plan: Plan): SimRing {
 
 /** True if the node has left the ring or was removed. */
 function isOut(ring: SimRing, node: number): boolean {
-  return !ring.isPresent(node) && ring.at(node).lives > 0;
+  return !ring.isPresent(node) && ring.at(node).incarnation > 0;
 }
 
-function describe(error: unknown): string {
+function describeError(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }
 
 /** Advances time by `durationMs`, calling `check` every 50 ms. */
-async function passing(ring: SimRing, durationMs: number, check: () => void): Promise<void> {
+async function advanceWithChecks(
+  ring: SimRing,
+  durationMs: number,
+  check: () => void,
+): Promise<void> {
   const endMs = ring.time.nowMs + durationMs;
   while (ring.time.nowMs < endMs) {
     await ring.time.advance(Math.min(50, endMs - ring.time.nowMs));
@@ -195,11 +202,11 @@ async function passing(ring: SimRing, durationMs: number, check: () => void): Pr
 
 /** Waits until all nodes are up, all requests are done and no hints remain (I4, I6, I14). */
 async function converge(
-  { ring, copies, layouts, ledger, complain }: Referee,
-  clients: Clients,
-  goesOn: () => boolean,
+  { ring, copies, layouts, ledger, reportViolation }: CheckerContext,
+  clients: SimClients,
+  shouldContinue: () => boolean,
 ): Promise<void> {
-  const lacks = async (): Promise<string | undefined> => {
+  const findProblem = async (): Promise<string | undefined> => {
     if (clients.open > 0) return `${clients.open} operations are still in flight`;
     for (const node of ring.present) {
       const { isUp, host, startError } = ring.at(node);
@@ -209,29 +216,30 @@ async function converge(
         return `${host} does not see all members as up`;
       if (info.get('storage_state') === 'fenced') return `${host} is fenced`;
       if (Number(info.get('hints_pending')) > 0) return `${host} holds hints`;
-      const alien = [...ledger.keys.keys()].find((key) => {
+      const unownedKey = [...ledger.keys.keys()].find((key) => {
         return !layouts.isOwner(node, key) && copies.isHeldBy(node, key);
       });
-      if (alien !== undefined) return `${host} holds ${alien}, which it does not own`;
+      if (unownedKey !== undefined) return `${host} holds ${unownedKey}, which it does not own`;
     }
-    return copies.hints() > 0 ? `${copies.hints()} hints are on the disks` : undefined;
+    return copies.countHints() > 0 ? `${copies.countHints()} hints are on the disks` : undefined;
   };
-  let lack = await lacks();
-  while (lack !== undefined && goesOn()) {
+  let problem = await findProblem();
+  while (problem !== undefined && shouldContinue()) {
     await ring.time.advance(200);
-    lack = await lacks();
+    problem = await findProblem();
   }
-  if (lack !== undefined) complain('I6', `${lack}, ${livenessMsMax} ms after everything healed`);
+  if (problem !== undefined)
+    reportViolation('I6', `${problem}, ${maxLivenessMs} ms after everything healed`);
 }
 
-async function gather(
+async function collectCounts(
   ring: SimRing,
-  clients: Clients,
+  clients: SimClients,
   nemesis: Nemesis,
   marks: ReadonlyMap<string, number>,
 ): Promise<ReadonlyMap<string, number>> {
-  const counts = new Map<string, number>([...Object.entries(clients.ends), ...marks]);
-  for (const [kind, count] of nemesis.done) counts.set(`fault ${kind}`, count);
+  const counts = new Map<string, number>([...Object.entries(clients.outcomeCounts), ...marks]);
+  for (const [kind, count] of nemesis.injected) counts.set(`fault ${kind}`, count);
   const wanted = ['writes_sloppy', 'writes_uncertain', 'hints_delivered', 'read_repairs'];
   const more = [
     'forwards',

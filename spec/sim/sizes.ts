@@ -3,15 +3,15 @@
  * and about a second of load. Small runs find more bugs per CPU second. The larger ones cover
  * behaviour that needs more time, more members or ring changes.
  */
-import { drawShape, type Shape, steadyShape, swingingShape } from './ring-changes.ts';
-import { type SeededRandom, stream } from './seeded-random.ts';
+import { type RunShape, randomShape, rebalancingShape, steadyShape } from './ring-changes.ts';
+import { randomStream, type SeededRandom } from './seeded-random.ts';
 
 type Range = readonly [from: number, to: number];
 
-export interface Size {
+export interface PlanSize {
   /** Fraction of all seeds that have this size. */
   readonly share: number;
-  readonly founders: Range;
+  readonly initialNodes: Range;
   readonly durationMs: Range;
   readonly clients: Range;
   readonly operations: Range;
@@ -20,25 +20,25 @@ export interface Size {
   /** The possible fault durations. */
   readonly faultsMs: readonly number[];
   /** Chooses the ring changes for a run. */
-  shape(random: SeededRandom, steady: Pick<Shape, 'nodes' | 'durationMs'>): Shape;
+  shape(random: SeededRandom, steady: Pick<RunShape, 'nodes' | 'durationMs'>): RunShape;
 }
 
-const usual: Size = {
+const usual: PlanSize = {
   share: 0.084,
-  founders: [3, 5],
+  initialNodes: [3, 5],
   durationMs: [2500, 8000],
   clients: [2, 5],
   operations: [60, 250],
   keys: [1, 4],
   partitions: 64,
   faultsMs: [30, 200, 700, 2000, 5000],
-  shape: drawShape,
+  shape: randomShape,
 };
 
-export const sizes = {
+export const planSizes = {
   small: {
     share: 0.9,
-    founders: [3, 3],
+    initialNodes: [3, 3],
     durationMs: [200, 1200],
     clients: [2, 3],
     operations: [8, 40],
@@ -51,7 +51,7 @@ export const sizes = {
   large: {
     ...usual,
     share: 0.01,
-    founders: [5, 6],
+    initialNodes: [5, 6],
     durationMs: [10_000, 40_000],
     clients: [2, 8],
     operations: [60, 600],
@@ -59,24 +59,24 @@ export const sizes = {
   swinging: {
     ...usual,
     share: 0.003,
-    founders: [4, 5],
+    initialNodes: [4, 5],
     durationMs: [10_000, 14_000],
     clients: [12, 20],
     operations: [400, 600],
     keys: [30, 40],
-    shape: swingingShape,
+    shape: rebalancingShape,
   },
   /** Long-running plans, which are generated separately in patience.ts. */
   patient: { ...usual, share: 0.003 },
-} as const satisfies { readonly [name: string]: Size };
+} as const satisfies { readonly [name: string]: PlanSize };
 
-export type SizeName = keyof typeof sizes;
+export type PlanSizeName = keyof typeof planSizes;
 
-export function sizeOf(seed: number): SizeName {
-  let left = stream(seed, 'size').unit();
-  for (const [name, { share }] of Object.entries(sizes)) {
+export function planSizeOf(seed: number): PlanSizeName {
+  let left = randomStream(seed, 'size').unit();
+  for (const [name, { share }] of Object.entries(planSizes)) {
     left -= share;
-    if (left < 0) return name as SizeName;
+    if (left < 0) return name as PlanSizeName;
   }
   return 'small';
 }

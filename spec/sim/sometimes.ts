@@ -2,7 +2,7 @@
  * Rare states that a long campaign must reach at least once, to show that it exercised the code for
  * them. Each entry names a counter that the runs collect.
  */
-export const sometimes: readonly string[] = [
+export const requiredCoverageMarks: readonly string[] = [
   'write coordinated by a fallback',
   'writes_sloppy',
   'hints_delivered',
@@ -50,8 +50,8 @@ export const sometimes: readonly string[] = [
 ];
 
 /** A campaign with at least this many runs must reach every required mark. */
-export const enoughRuns = 20_000;
+export const minRunsForCoverage = 20_000;
 
-export function neverReached(counts: ReadonlyMap<string, number>): string[] {
-  return sometimes.filter((name) => (counts.get(name) ?? 0) === 0);
+export function missingCoverageMarks(counts: ReadonlyMap<string, number>): string[] {
+  return requiredCoverageMarks.filter((name) => (counts.get(name) ?? 0) === 0);
 }

@@ -13,7 +13,7 @@ const keys = [...'abcdefghijkl'];
 /**
  * Longer than the period after a node goes up or down in which coordinators read from all owners.
  */
-const calmMs = 15_000;
+const settleMs = 15_000;
 
 const namesOf = (count: number): readonly string[] =>
   Array.from({ length: count }, (_, at) => `${at}`);
@@ -22,19 +22,19 @@ describe('a coordinator with a stale or missing record of a key', () => {
   let ring: SimRing;
 
   beforeEach(async () => {
-    ring = await new SimRing(93, { nodes: 3, machines: 4, directives }).found();
+    ring = await new SimRing(93, { nodes: 3, machines: 4, directives }).bootstrap();
     for (const kind of [coordinatorKinds.transfer, ...Object.values(antiEntropyKinds)])
-      ring.withheld.add(kind);
+      ring.droppedKinds.add(kind);
   });
 
   /** Runs `action` while the first node is down. */
-  async function without(action: () => Promise<unknown>): Promise<void> {
+  async function whileFirstNodeDown(action: () => Promise<unknown>): Promise<void> {
     await ring.time.advance(2000);
     ring.crash(0, 'process');
     await ring.time.advance(2000);
     await action();
     await ring.startAll();
-    await ring.time.advance(calmMs);
+    await ring.time.advance(settleMs);
   }
 
   async function keyOwnedBy(owners: string): Promise<string> {
@@ -55,14 +55,14 @@ describe('a coordinator with a stale or missing record of a key', () => {
 
   async function removeOneDuringJoin(): Promise<void> {
     await ring.time.run(ring.join(3, [1]));
-    await ring.time.advance(calmMs);
+    await ring.time.advance(settleMs);
     for (const key of keys) expect(await ring.run(1, 'SREM', key, '7')).to.equal(1);
     await ring.time.advance(15_000);
   }
 
   it('does not restart a counter from zero when a second owner has lost the record', async () => {
     const counters = namesOf(40);
-    await without(async () => {
+    await whileFirstNodeDown(async () => {
       for (const key of counters) await ring.run(1, 'INCRBY', key, 100);
     });
     await ring.time.run(ring.stop(1));
@@ -71,7 +71,7 @@ describe('a coordinator with a stale or missing record of a key', () => {
       disk.drop((key) => key.toString('latin1') === name);
     }
     await ring.time.run(ring.start(1));
-    await ring.time.advance(calmMs);
+    await ring.time.advance(settleMs);
     for (const key of counters) expect(await ring.run(0, 'INCR', key), key).to.equal(101);
   });
 
@@ -82,9 +82,9 @@ describe('a coordinator with a stale or missing record of a key', () => {
   });
 
   it('does not count itself toward the read quorum while bootstrapping', async () => {
-    await without(makeCopies);
+    await whileFirstNodeDown(makeCopies);
     await ring.time.run(ring.join(3, [1]));
-    await ring.time.advance(calmMs);
+    await ring.time.advance(settleMs);
     const session = ring.session(3);
     await ring.time.run(ring.begin(3, session, 'DYN.CONTEXT', 'TRACK', 'ON'));
     for (const key of keys) {
@@ -95,7 +95,7 @@ describe('a coordinator with a stale or missing record of a key', () => {
   it('does not return a large collection that was deleted while it was down', async () => {
     const key = await keyOwnedBy('n1');
     await ring.run(1, 'SADD', key, ...namesOf(5000));
-    await without(async () => expect(await ring.run(1, 'DEL', key)).to.equal(1));
+    await whileFirstNodeDown(async () => expect(await ring.run(1, 'DEL', key)).to.equal(1));
     // The remaining peer is the one from which the node fetched the elements at startup.
     await ring.time.run(ring.stop(1));
     expect(await ring.run(0, 'SCARD', key)).to.equal(0);
@@ -104,7 +104,9 @@ describe('a coordinator with a stale or missing record of a key', () => {
   it('does not pop items from a queue that was emptied while it was down', async () => {
     const key = await keyOwnedBy('n1');
     await ring.run(1, 'RPUSH', key, 'a', 'b');
-    await without(async () => expect(await ring.run(1, 'LPOP', key, 2)).to.have.length(2));
+    await whileFirstNodeDown(async () =>
+      expect(await ring.run(1, 'LPOP', key, 2)).to.have.length(2),
+    );
     expect(await ring.run(1, 'LPOP', key)).to.equal(null);
   });
 
@@ -112,7 +114,7 @@ describe('a coordinator with a stale or missing record of a key', () => {
     const key = await keyOwnedBy('n1');
     await ring.run(1, 'HSET', key, 'a', 1);
     await ring.run(1, 'EXPIRE', key, 6);
-    await without(async () => expect(await ring.run(1, 'PERSIST', key)).to.equal(1));
+    await whileFirstNodeDown(async () => expect(await ring.run(1, 'PERSIST', key)).to.equal(1));
     expect(await ring.run(1, 'DYN.PUT', key, '', 'v')).to.match(/^-WRONGTYPE/);
     expect(await ring.run(1, 'HGET', key, 'a')).to.equal('1');
   });
@@ -120,21 +122,21 @@ describe('a coordinator with a stale or missing record of a key', () => {
   it('does not resurrect an expired hash on a DYN.PUT whose context was read after the expiry', async () => {
     const key = await keyOwnedBy('n1');
     let context = '';
-    await without(async () => {
+    await whileFirstNodeDown(async () => {
       await ring.run(1, 'HSET', key, 'token', 'secret');
       await ring.run(1, 'PEXPIRE', key, 100);
       await ring.time.advance(500);
       [context] = (await ring.run(1, 'DYN.GET', key)) as [string];
     });
     await ring.run(1, 'DYN.PUT', key, context, 'v');
-    ring.withheld.clear();
+    ring.droppedKinds.clear();
     await ring.time.advance(130_000);
     expect(await ring.run(1, 'GET', key)).to.equal('v');
   });
 
   it('does not pop from a list hidden by a string when its peer has only the string', async () => {
     const key = await keyOwnedBy('n1,n2');
-    const part = async (...pairs: readonly (readonly [number, number])[]): Promise<void> => {
+    const setCuts = async (...pairs: readonly (readonly [number, number])[]): Promise<void> => {
       for (const from of [0, 1, 2]) {
         for (const to of [0, 1, 2].filter((at) => at !== from)) {
           ring[pairs.some((pair) => pair.includes(from) && pair.includes(to)) ? 'cut' : 'mend'](
@@ -143,31 +145,31 @@ describe('a coordinator with a stale or missing record of a key', () => {
           );
         }
       }
-      await ring.time.advance(calmMs);
+      await ring.time.advance(settleMs);
     };
-    await part([0, 1]);
+    await setCuts([0, 1]);
     for (const line of ['RPUSH $ x', 'LLEN $', 'DEL $', 'LLEN $']) {
       await ring.run(0, ...line.replace('$', key).split(' '));
     }
-    await part([0, 2], [1, 2]);
+    await setCuts([0, 2], [1, 2]);
     expect(await ring.run(0, 'RPUSH', key, 'a', 'b')).to.equal(2);
-    await part([0, 1], [0, 2]);
+    await setCuts([0, 1], [0, 2]);
     expect(await ring.run(1, 'SET', key, 'v')).to.equal('+OK');
-    await part([0, 1]);
+    await setCuts([0, 1]);
     expect(await ring.run(0, 'LPOP', key)).to.match(/^-WRONGTYPE/);
   });
 
   it('does not return items that other owners have already popped and purged', async () => {
     const key = await keyOwnedBy('n2,n1');
     await ring.run(1, 'RPUSH', key, 'old', 'older');
-    const mend = ring.split();
+    const heal = ring.isolateFirstNode();
     for (const name of namesOf(30)) {
       await ring.run(1, 'RPUSH', key, name);
       await ring.run(1, 'LPOP', key);
     }
-    await ring.time.advance(calmMs);
-    mend();
-    await ring.time.advance(calmMs);
+    await ring.time.advance(settleMs);
+    heal();
+    await ring.time.advance(settleMs);
     await ring.time.run(ring.stop(1));
     expect(await ring.run(0, 'LRANGE', key, 0, -1)).to.deep.equal(['28', '29']);
   });

@@ -38,28 +38,29 @@ const requests: readonly ((n: number) => string)[] = [
 ];
 const everyMs = 40;
 /** Maximum acceptable latency, in simulated time. */
-const patienceMs = 250;
+const maxLatencyMs = 250;
 
 class Clients {
-  readonly complaints: string[] = [];
+  readonly problems: string[] = [];
   answered = 0;
   readonly #ring: SimRing;
   #sent = 0;
-  #isOver = false;
+  #isStopped = false;
 
   constructor(ring: SimRing) {
     this.#ring = ring;
     ring.time.timers().every(everyMs, () => {
-      for (const node of this.#isOver ? [] : ring.present) if (ring.at(node).isUp) this.#send(node);
+      for (const node of this.#isStopped ? [] : ring.present)
+        if (ring.at(node).isUp) this.#send(node);
     });
   }
 
   /** Stops sending and waits for the outstanding replies. */
   async end(): Promise<void> {
-    this.#isOver = true;
-    await this.#ring.time.advance(10 * patienceMs);
+    this.#isStopped = true;
+    await this.#ring.time.advance(10 * maxLatencyMs);
     if (this.answered < this.#sent)
-      this.complaints.push(`${this.#sent - this.answered} requests have no reply`);
+      this.problems.push(`${this.#sent - this.answered} requests have no reply`);
   }
 
   #send(node: number): void {
@@ -75,19 +76,19 @@ class Clients {
         ? [['EVAL', script, '1', key]]
         : request.split('|').map((one) => one.split(' '));
     for (const [index, words] of lines.entries()) {
-      const answer = this.#ring.begin(node, session, ...words);
+      const result = this.#ring.begin(node, session, ...words);
       if (index < lines.length - 1) {
-        answer.then(undefined, () => undefined);
+        result.then(undefined, () => undefined);
         continue;
       }
-      const note = (reply: unknown): void => {
+      const record = (reply: unknown): void => {
         this.answered += 1;
         const tookMs = time.nowMs - fromMs;
         const isError = /^-[A-Z]/.test(String(reply)) || reply instanceof Error;
-        if (!isError && tookMs <= patienceMs) return;
-        this.complaints.push(`n${node + 1} ${request}: ${reply} after ${tookMs.toFixed(0)} ms`);
+        if (!isError && tookMs <= maxLatencyMs) return;
+        this.problems.push(`n${node + 1} ${request}: ${reply} after ${tookMs.toFixed(0)} ms`);
       };
-      answer.then(note, note);
+      result.then(record, record);
     }
   }
 }
@@ -110,15 +111,15 @@ const plans: Readonly<Record<string, (ring: SimRing) => Promise<void>>> = {
 };
 
 describe('clients of a ring', () => {
-  for (const [what, run] of Object.entries(plans)) {
-    it(`see no errors or slow replies ${what}`, async () => {
-      const ring = await new SimRing(51, { nodes: 4, machines: 5 }).found();
+  for (const [scenario, run] of Object.entries(plans)) {
+    it(`see no errors or slow replies ${scenario}`, async () => {
+      const ring = await new SimRing(51, { nodes: 4, machines: 5 }).bootstrap();
       await ring.run(0, 'XGROUP', 'CREATE', 'stream', 'workers', '0', 'MKSTREAM');
       await ring.time.advance(2000);
       const clients = new Clients(ring);
       await run(ring);
       await clients.end();
-      expect(clients.complaints).to.deep.equal([]);
+      expect(clients.problems).to.deep.equal([]);
       expect(clients.answered).to.be.above(4 * requests.length);
     });
   }

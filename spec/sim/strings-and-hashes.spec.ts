@@ -10,17 +10,17 @@ const healedMs = 10_000;
  * Creates the keys with `make`, partitions the ring, runs `first` on the isolated node and `second`
  * on the other side, and then heals the partition.
  */
-async function afterSplit(first: string, second: string, make = ['HSET']): Promise<SimRing> {
-  const ring = await new SimRing(81, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
+async function afterPartition(first: string, second: string, make = ['HSET']): Promise<SimRing> {
+  const ring = await new SimRing(81, { nodes: 3, directives: { quorum: '3 1 1' } }).bootstrap();
   for (const key of keys) await ring.run(0, ...make.toSpliced(1, 0, key), 'old', 1);
   await ring.time.advance(500);
-  const mend = ring.split();
+  const heal = ring.isolateFirstNode();
   await ring.time.advance(3000);
   for (const [node, line] of [first, second].entries()) {
     for (const key of keys) await ring.run(node, ...line.replace('KEY', key).split(' '));
   }
   await ring.time.advance(500);
-  mend();
+  heal();
   await ring.time.advance(healedMs);
   return ring;
 }
@@ -34,7 +34,7 @@ async function expectEverywhere(ring: SimRing, command: string, expected: unknow
 describe('a string written over a hash on one side of a network partition', () => {
   const set = 'SET KEY string';
   for (const inOrder of [(other: string) => [set, other], (other: string) => [other, set]]) {
-    const healed = (other: string) => afterSplit(...(inOrder(other) as [string, string]));
+    const healed = (other: string) => afterPartition(...(inOrder(other) as [string, string]));
 
     it(`loses to a field added concurrently on the other side: ${inOrder('HSET').join(', ')}`, async () => {
       const ring = await healed('HSET KEY new 1');
@@ -56,7 +56,7 @@ describe('a string written over a hash on one side of a network partition', () =
 
 describe('a stream deleted on one side of a network partition', () => {
   it('stays deleted even if the other side set a TTL', async () => {
-    const ring = await afterSplit('DEL KEY', 'EXPIRE KEY 5000', ['XADD', '*']);
+    const ring = await afterPartition('DEL KEY', 'EXPIRE KEY 5000', ['XADD', '*']);
     await expectEverywhere(ring, 'EXISTS', 0);
   });
 });
@@ -64,7 +64,7 @@ describe('a stream deleted on one side of a network partition', () => {
 describe('a string written over a hash by an owner that has just restarted', () => {
   it('also replaces the fields that the owner missed, even with R = W = 1', async () => {
     const directives = { quorum: '3 1 1', 'hint-quota-bytes': '0' };
-    const ring = await new SimRing(84, { nodes: 3, directives }).found();
+    const ring = await new SimRing(84, { nodes: 3, directives }).bootstrap();
     const many = Array.from({ length: 20 }, (_, at) => `key${at}`);
     for (const key of many) await ring.run(0, 'HSET', key, 'old', 1);
     await ring.time.advance(500);
@@ -80,7 +80,7 @@ describe('a string written over a hash by an owner that has just restarted', () 
 
 describe('a string written over a hash while two owners are down', () => {
   it('replaces the hash on those owners when they return', async () => {
-    const ring = await new SimRing(82, { nodes: 5 }).found();
+    const ring = await new SimRing(82, { nodes: 5 }).bootstrap();
     const many = Array.from({ length: 40 }, (_, at) => `key${at}`);
     for (const key of many) await ring.run(0, 'HSET', key, 'old', 1);
     await ring.time.advance(500);
@@ -99,7 +99,7 @@ describe('a string written over a hash while two owners are down', () => {
 describe('a string written over an expired hash', () => {
   for (const nodes of [1, 3]) {
     it(`persists without resurrecting the hash, on ${nodes} node(s)`, async () => {
-      const ring = await new SimRing(83, { nodes }).found();
+      const ring = await new SimRing(83, { nodes }).bootstrap();
       const writes = [['SET'], ['SETNX'], ['APPEND'], ['GETSET'], ['DYN.PUT', '']] as const;
       for (const [verb, ...context] of writes) {
         await ring.run(0, 'HSET', verb, 'old', 1);
@@ -119,7 +119,7 @@ describe('a string written over an expired hash', () => {
 describe('DYN.DEL on a hash', () => {
   for (const nodes of [1, 3]) {
     it(`refuses a live hash and does not resurrect an expired one, on ${nodes} node(s)`, async () => {
-      const ring = await new SimRing(93, { nodes }).found();
+      const ring = await new SimRing(93, { nodes }).bootstrap();
       await ring.run(0, 'HSET', 'session', 'token', 'secret');
       await ring.run(0, 'PEXPIRE', 'session', 100);
       const early = (await ring.run(0, 'DYN.CONTEXT', 'GET', 'session')) as string;
@@ -140,11 +140,11 @@ describe('a SET that reaches its quorum through a fallback node', () => {
     const ring = await new SimRing(93, {
       ...{ nodes: 5, directives: { partitions: '8' } },
       network: { delayMs: (random) => 1 + random.below(4) },
-    }).found();
+    }).bootstrap();
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', '{k}')) as readonly string[];
     const [first = 0, second = 0, third = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     const keys = Array.from({ length: 20 }, (_, at) => `{k}${at}`);
-    for (const kind of Object.values(antiEntropyKinds)) ring.withheld.add(kind);
+    for (const kind of Object.values(antiEntropyKinds)) ring.droppedKinds.add(kind);
     const link = (how: 'cut' | 'mend'): void => {
       for (const other of ring.present.filter((at) => at !== first)) {
         ring[how](first, other);
@@ -161,7 +161,7 @@ describe('a SET that reaches its quorum through a fallback node', () => {
     const isBack = async () => (await ring.info(first)).get('members_up') === '4';
     await ring.until(isBack, 20_000, 'the first owner sees the others');
     for (const key of keys) expect(await ring.run(third, 'SET', key, 'v')).to.equal('+OK');
-    ring.withheld.clear();
+    ring.droppedKinds.clear();
     await ring.startAll();
     await ring.time.advance(130_000);
     for (const key of keys) expect(await ring.run(third, 'GET', key), key).to.equal('v');

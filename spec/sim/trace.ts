@@ -18,7 +18,7 @@ export class Trace {
   }
 
   /** Adds data to the hash without logging it. */
-  mix(text: string | Buffer): void {
+  addToHash(text: string | Buffer): void {
     this.#hash.update(text);
   }
 

@@ -76,7 +76,7 @@ for (const nodes of [1, 4]) {
     let ring: SimRing;
 
     before(async () => {
-      ring = await new SimRing(3, { nodes }).found();
+      ring = await new SimRing(3, { nodes }).bootstrap();
       // The tracking table is cleared when its last client leaves.
       for (const node of ring.present) await (await connect(ring, node)).send(on);
     });
@@ -119,7 +119,7 @@ describe('the tracking table', () => {
   let ring: SimRing;
 
   beforeEach(async () => {
-    ring = await new SimRing(3, { nodes: 1 }).found();
+    ring = await new SimRing(3, { nodes: 1 }).bootstrap();
   });
 
   async function totals(): Promise<number[]> {

@@ -15,13 +15,16 @@ import { rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/row.ts';
 import { FlushTimestamps, flushMetaName } from '../../lib/storage/records/flush-stamps.ts';
 import { parseRecordKey } from '../../lib/storage/records/place.ts';
 import { silentLog } from '../support/logs.ts';
-import type { Referee } from './running.ts';
+import type { CheckerContext } from './running.ts';
 
 const { hashes } = createRealSystem(silentLog);
 const { crc32 } = hashes;
 
 /** Stops the node, which saves its Merkle trees, and verifies them. */
-export async function checkTrees({ ring, complain, mark }: Referee, node: number): Promise<void> {
+export async function checkMerkleTrees(
+  { ring, reportViolation, mark }: CheckerContext,
+  node: number,
+): Promise<void> {
   await ring.time.run(ring.stop(node));
   const { disk, host } = ring.at(node);
   const names = [...disk.rows.keys()];
@@ -37,26 +40,26 @@ export async function checkTrees({ ring, complain, mark }: Referee, node: number
       .at(-1) ?? '';
   const sums = decodeBatchRow(fromMapKey(last), disk.rows.get(last) ?? Buffer.alloc(0), crc32);
   if (identity === undefined || sums === undefined) return;
-  const [saved, found] = [new MerkleTrees(), new MerkleTrees()];
-  for (const trees of [saved, found]) trees.init(decodeIdentity(identity).ringKey, true);
-  const shelf = { files: disk.files, crc32, log: silentLog };
-  await ring.time.run(restoreMerkleTrees(shelf, saved, sums, true));
+  const [saved, rebuilt] = [new MerkleTrees(), new MerkleTrees()];
+  for (const trees of [saved, rebuilt]) trees.init(decodeIdentity(identity).ringKey, true);
+  const deps = { files: disk.files, crc32, log: silentLog };
+  await ring.time.run(restoreMerkleTrees(deps, saved, sums, true));
   if (!saved.complete) return;
   const flushed = FlushTimestamps.decode(metaOf(flushMetaName) ?? Buffer.alloc(0));
-  found.beginRecount();
+  rebuilt.beginRecount();
   for (const name of names.filter((one) => one.startsWith('d'))) {
     const place = parseRecordKey(fromMapKey(name));
-    found.found(
+    rebuilt.found(
       place,
       place.storageKey,
       disk.rows.get(name) ?? Buffer.alloc(0),
       flushed.of(place.db),
     );
   }
-  found.endRecount();
+  rebuilt.endRecount();
   mark('Merkle trees checked');
-  if (!leavesOf(saved).equals(leavesOf(found))) {
-    complain('I19', `the Merkle trees of ${host} do not match its records`);
+  if (!leavesOf(saved).equals(leavesOf(rebuilt))) {
+    reportViolation('I19', `the Merkle trees of ${host} do not match its records`);
   }
 }
 

@@ -1,7 +1,7 @@
 /** Mutants for transactions and scripts. */
 import type { Mutant } from './mutants.ts';
 
-export const unitMutants: readonly Mutant[] = [
+export const transactionMutants: readonly Mutant[] = [
   {
     name: 'U1',
     why: 'a transaction is stored in two batches, so a crash can leave half of it',

@@ -7,8 +7,8 @@
 import type { Clock, Random, System, Timer, Timers } from '../../lib/base/runtime/ports.ts';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { silentLog } from '../support/logs.ts';
-import { type Event, EventHeap } from './event-heap.ts';
-import { SeededRandom, stream } from './seeded-random.ts';
+import { EventHeap, type ScheduledEvent } from './event-heap.ts';
+import { randomStream, SeededRandom } from './seeded-random.ts';
 
 export interface VirtualTimeOptions {
   /** If true, simultaneous events run in random order instead of scheduling order. */
@@ -26,7 +26,7 @@ export interface TimersOptions {
 }
 
 /** Number of `setImmediate` callbacks to schedule at a time. */
-const turnsABatch = 32;
+const ticksPerBatch = 32;
 
 export class VirtualTime {
   readonly random: SeededRandom;
@@ -60,7 +60,7 @@ export class VirtualTime {
 
   /** Returns a new random stream. The same name always yields the same sequence. */
   stream(name: string): SeededRandom {
-    return stream(this.#seed, name);
+    return randomStream(this.#seed, name);
   }
 
   /** Returns timers that fire only while `alive` returns true, or always if it is omitted. */
@@ -90,24 +90,24 @@ export class VirtualTime {
       );
       return timer;
     };
-    const turns: (() => void)[] = [];
-    const nextTurn = (): void => enter(() => turns.shift()?.());
+    const immediates: (() => void)[] = [];
+    const runNextImmediate = (): void => enter(() => immediates.shift()?.());
     return {
       after: (delayMs, run) => at(this.#nowMs + Math.max(0, delayMs) / speed, run),
       // These callbacks run in FIFO order, as with `setImmediate`.
       soon: (run) => {
-        turns.push(run);
-        this.#at(this.#nowMs, nextTurn);
+        immediates.push(run);
+        this.#at(this.#nowMs, runNextImmediate);
       },
       every: (periodMs, run) => {
         let next: Timer;
-        const again = (): void => {
+        const reschedule = (): void => {
           next = at(this.#nowMs + periodMs / speed, () => {
-            again();
+            reschedule();
             run();
           });
         };
-        again();
+        reschedule();
         return { cancel: () => next.cancel() };
       },
     };
@@ -141,7 +141,7 @@ export class VirtualTime {
       settled = true;
     };
     Promise.resolve(work).then(mark, mark);
-    await this.#turns(() => {
+    await this.#runTicks(() => {
       if (settled) return true;
       if (this.#step()) return false;
       throw new Error('nothing is left to happen, and the work has not ended');
@@ -152,7 +152,7 @@ export class VirtualTime {
   /** Runs all events that are due within `durationMs`. */
   async advance(durationMs: number): Promise<void> {
     const untilMs = this.#nowMs + durationMs;
-    await this.#turns(() => {
+    await this.#runTicks(() => {
       const next = this.#next();
       if (next === undefined || next.atMs > untilMs) return true;
       this.#step();
@@ -162,35 +162,35 @@ export class VirtualTime {
   }
 
   /** Calls `tick` until it returns true, draining the microtask queue before each call. */
-  #turns(turn: () => boolean): Promise<void> {
+  #runTicks(tick: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
-      let over = false;
+      let isDone = false;
       let left = 0;
-      const one = (): void => {
+      const onImmediate = (): void => {
         left -= 1;
-        if (over) return;
+        if (isDone) return;
         try {
-          over = turn();
+          isDone = tick();
         } catch (error) {
-          over = true;
+          isDone = true;
           reject(error);
         }
-        if (over) resolve();
+        if (isDone) resolve();
         else if (left === 0) batch();
       };
       const batch = (): void => {
-        left = turnsABatch;
-        for (let count = 0; count < turnsABatch; count += 1) setImmediate(one);
+        left = ticksPerBatch;
+        for (let count = 0; count < ticksPerBatch; count += 1) setImmediate(onImmediate);
       };
       batch();
     });
   }
 
-  #at(atMs: number, run: () => void): Event {
+  #at(atMs: number, run: () => void): ScheduledEvent {
     return this.#push(atMs, this.#ties?.u32() ?? 0, run);
   }
 
-  #push(atMs: number, tie: number, run: () => void): Event {
+  #push(atMs: number, tie: number, run: () => void): ScheduledEvent {
     const event = { atMs, tie, order: this.#order, run, cancelled: false };
     this.#order += 1;
     this.#events.push(event);
@@ -199,7 +199,7 @@ export class VirtualTime {
 
   #step(): boolean {
     if (this.#next() === undefined) return false;
-    const event = this.#events.shift() as Event;
+    const event = this.#events.shift() as ScheduledEvent;
     this.#nowMs = Math.max(this.#nowMs, event.atMs);
     this.eventsRun += 1;
     event.run();
@@ -207,7 +207,7 @@ export class VirtualTime {
   }
 
   /** Returns the next event, discarding cancelled events without spending a tick on them. */
-  #next(): Event | undefined {
+  #next(): ScheduledEvent | undefined {
     while (this.#events.first?.cancelled === true) this.#events.shift();
     return this.#events.first;
   }

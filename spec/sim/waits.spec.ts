@@ -9,12 +9,12 @@ type Request = readonly [string, ...(string | number)[]];
 
 /** Longer than the slowest round trip of the simulated network. */
 const waitMs = 500;
-const setting = "redis.call('SET', KEYS[1] or ARGV[1], 1)";
+const setScript = "redis.call('SET', KEYS[1] or ARGV[1], 1)";
 const library = `#!lua name=waits
 redis.register_function('put', function(keys) return redis.call('SET', keys[1], 1) end)`;
 
 /** Requests for each kind of write. The key initially holds a list. */
-const ways: { readonly [way: string]: (key: string) => readonly Request[] } = {
+const writeKinds: { readonly [writeKind: string]: (key: string) => readonly Request[] } = {
   SET: (key) => [['SET', key, 1]],
   MSETNX: (key) => [['MSETNX', `${key}:a`, 1, `${key}:b`, 2]],
   DEL: (key) => [['DEL', key]],
@@ -29,9 +29,9 @@ const ways: { readonly [way: string]: (key: string) => readonly Request[] } = {
   XADD: (key) => [['XADD', `${key}:new`, '*', 'f', 1]],
   PFADD: (key) => [['PFADD', `${key}:new`, 1]],
   'a transaction': (key) => [['MULTI'], ['SET', key, 1], ['EXEC']],
-  'a script': (key) => [['EVAL', setting, 1, key]],
-  'a script that declares no key': (key) => [['EVAL', setting, 0, key]],
-  'a script in a transaction': (key) => [['MULTI'], ['EVAL', setting, 1, key], ['EXEC']],
+  'a script': (key) => [['EVAL', setScript, 1, key]],
+  'a script that declares no key': (key) => [['EVAL', setScript, 0, key]],
+  'a script in a transaction': (key) => [['MULTI'], ['EVAL', setScript, 1, key], ['EXEC']],
   'a function': (key) => [['FCALL', 'put', 1, key]],
 };
 
@@ -43,7 +43,7 @@ function clientAt(ring: SimRing, node: number): (request: Request) => Promise<un
 describe('WAIT in a ring with a node down', () => {
   let ring: SimRing;
   before(async () => {
-    ring = await new SimRing(47, { nodes: 3 }).found();
+    ring = await new SimRing(47, { nodes: 3 }).bootstrap();
     await ring.run(0, 'FUNCTION', 'LOAD', library);
     ring.crash(2, 'process');
     await ring.time.advance(5000);
@@ -58,10 +58,10 @@ describe('WAIT in a ring with a node down', () => {
     }
   });
 
-  for (const [way, requests] of Object.entries(ways)) {
-    it(`counts one replica when the first write of the connection is ${way}`, async () => {
+  for (const [writeKind, requests] of Object.entries(writeKinds)) {
+    it(`counts one replica when the first write of the connection is ${writeKind}`, async () => {
       for (const node of [0, 1]) {
-        const key = `key of ${way}`;
+        const key = `key of ${writeKind}`;
         await ring.run(node, 'FLUSHALL');
         await ring.run(node, 'RPUSH', key, 1, 2);
         const run = clientAt(ring, node);
@@ -74,7 +74,7 @@ describe('WAIT in a ring with a node down', () => {
 
 describe('WAIT after a collection update', () => {
   it('counts a replica only once it has the new element, not just the key', async () => {
-    const ring = await new SimRing(48, { nodes: 3 }).found();
+    const ring = await new SimRing(48, { nodes: 3 }).bootstrap();
     const owners = (await ring.run(0, 'DYN.RING', 'OWNERS', 'cart')) as readonly string[];
     const [first = 0, second = 0, third = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     const run = clientAt(ring, second);
@@ -83,13 +83,16 @@ describe('WAIT after a collection update', () => {
     ring.cut(first, third);
     await run(['SADD', 'cart', 'bread']);
     expect(await run(['WAIT', 2, waitMs])).to.equal(1);
-    ring.mend(first, third);
+    ring.heal(first, third);
     expect(await run(['WAIT', 2, 30_000])).to.equal(2);
   });
 });
 
 describe('WAIT after writing more keys than a connection tracks', () => {
-  async function crowded(ring: SimRing, node: number): Promise<ReturnType<typeof clientAt>> {
+  async function clientWithManyWrites(
+    ring: SimRing,
+    node: number,
+  ): Promise<ReturnType<typeof clientAt>> {
     const run = clientAt(ring, node);
     const pairs = Array.from({ length: maxWrittenKeys + 1 }, (_, at) => [`key ${at}`, at]);
     expect(await run(['MSET', ...pairs.flat()])).to.equal('+OK');
@@ -103,32 +106,35 @@ describe('WAIT after writing more keys than a connection tracks', () => {
 
   for (const nodes of [3, 5]) {
     it(`counts a lagging replica only once it has the latest write (${nodes} nodes)`, async () => {
-      const ring = await new SimRing(49, { nodes }).found();
+      const ring = await new SimRing(49, { nodes }).bootstrap();
       const [first = 0, second = 0, third = 0] = await ownersOf(ring, 'last');
-      const run = await crowded(ring, second);
-      ring.withheld.add(antiEntropyKinds.roots);
+      const run = await clientWithManyWrites(ring, second);
+      ring.droppedKinds.add(antiEntropyKinds.roots);
       await ring.time.advance(1000);
       ring.cut(first, third);
       await run(['SET', 'last', 1]);
       expect(await run(['WAIT', 2, waitMs])).to.equal(1);
-      ring.mend(first, third);
-      ring.withheld.clear();
+      ring.heal(first, third);
+      ring.droppedKinds.clear();
       expect(await run(['WAIT', 2, 60_000])).to.equal(2);
     });
   }
 
   it('does not count owners that match each other while the write exists only as hints', async () => {
-    const ring = await new SimRing(50, { nodes: 5 }).found();
+    const ring = await new SimRing(50, { nodes: 5 }).bootstrap();
     const owners = await ownersOf(ring, 'last');
-    const run = await crowded(ring, [0, 1, 2, 3, 4].find((node) => !owners.includes(node)) ?? 0);
+    const run = await clientWithManyWrites(
+      ring,
+      [0, 1, 2, 3, 4].find((node) => !owners.includes(node)) ?? 0,
+    );
     await ring.time.advance(1000);
     for (const owner of owners) await ring.time.run(ring.stop(owner));
     await ring.time.advance(5000);
     expect(await run(['SET', 'last', 1])).to.equal('+OK');
-    ring.withheld.add(coordinatorKinds.replicate).add(coordinatorKinds.replicateAll);
+    ring.droppedKinds.add(coordinatorKinds.replicate).add(coordinatorKinds.replicateAll);
     await ring.time.run(Promise.all(owners.map((owner) => ring.start(owner))));
     expect(await run(['WAIT', 2, 10_000])).to.equal(1);
-    ring.withheld.clear();
+    ring.droppedKinds.clear();
     expect(await run(['WAIT', 2, 120_000])).to.equal(2);
   });
 });

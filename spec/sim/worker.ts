@@ -1,11 +1,11 @@
 /** Simulator worker process. Runs the seeds that its parent sends and reports each outcome. */
-import type { Order, Report } from './campaign.ts';
+import type { WorkerReport, WorkerRequest } from './campaign.ts';
 import { simulateSeed } from './kinds.ts';
 
-process.on('message', ({ seed, kind }: Order) => {
+process.on('message', ({ seed, kind }: WorkerRequest) => {
   simulateSeed(seed, kind).then(
     (outcome) => {
-      const report: Report = { ...outcome, counts: [...outcome.counts] };
+      const report: WorkerReport = { ...outcome, counts: [...outcome.counts] };
       process.send?.(report);
     },
     (error: unknown) => {

@@ -52,7 +52,7 @@ export interface Operation {
 }
 
 /** Settings that a client applies to each of its connections. */
-export interface ClientTraits {
+export interface ClientSettings {
   /** R and W, as set with DYN.QUORUM. */
   readonly quorum?: readonly [r: number, w: number];
   /** True if the client enables DYN.CONTEXT TRACK. */
@@ -72,7 +72,7 @@ export type KeyRole =
 
 type Weights = readonly (readonly [OperationKind, number])[];
 
-const rushMs = 400;
+const burstMs = 400;
 
 type RoleWeights = { readonly [role in KeyRole]: Weights };
 
@@ -154,13 +154,18 @@ export function roleOf(key: string): KeyRole {
  * Roles whose keys may be combined in one operation. The checks for all other roles assume that no
  * other workload writes to their keys.
  */
-const open: readonly KeyRole[] = ['mixed', 'plain'];
+const combinableRoles: readonly KeyRole[] = ['mixed', 'plain'];
 /** Operations that are never grouped, because each must wait for its own replies. */
-const alone: readonly OperationKind[] = ['exchange', 'scan', 'keys', 'flush'];
+const ungroupedKinds: readonly OperationKind[] = ['exchange', 'scan', 'keys', 'flush'];
 /** Operations that are never sent inside MULTI/EXEC. */
-const outside: readonly OperationKind[] = [...alone, 'wait', 'rename', 'copy'];
+const nonTransactionalKinds: readonly OperationKind[] = [
+  ...ungroupedKinds,
+  'wait',
+  'rename',
+  'copy',
+];
 
-export interface Load {
+export interface WorkloadOptions {
   readonly nodes: number;
   readonly durationMs: number;
   readonly clients: number;
@@ -172,7 +177,7 @@ export interface Load {
   readonly rushAtMs?: number | undefined;
 }
 
-export function drawOperations(random: SeededRandom, load: Load): Operation[] {
+export function generateOperations(random: SeededRandom, load: WorkloadOptions): Operation[] {
   // Blind writes supersede nothing, so their siblings survive until the partition moves back.
   const isBlind = load.rushAtMs !== undefined && random.chance(0.7);
   const keys = Array.from({ length: load.keys }, (_, index) => {
@@ -187,14 +192,15 @@ export function drawOperations(random: SeededRandom, load: Load): Operation[] {
   const { durationMs, rushAtMs } = load;
   const times = Array.from({ length: count }, () => {
     if (rushAtMs === undefined || random.chance(0.5)) return random.below(durationMs);
-    return rushAtMs + random.below(rushMs);
+    return rushAtMs + random.below(burstMs);
   });
   const operations: Operation[] = [];
   for (const [group, atMs] of times.sort((a, b) => a - b).entries()) {
     const first = drawKind(random, load, weights, random.pick(keys));
-    const together = random.chance(batched) && !outside.includes(first.kind) ? 'exec' : 'pipeline';
-    const grows = together === 'exec' || random.chance(pipelined);
-    const size = grows && !alone.includes(first.kind) ? random.between(2, 5) : 1;
+    const together =
+      random.chance(batched) && !nonTransactionalKinds.includes(first.kind) ? 'exec' : 'pipeline';
+    const isGroup = together === 'exec' || random.chance(pipelined);
+    const size = isGroup && !ungroupedKinds.includes(first.kind) ? random.between(2, 5) : 1;
     const shared = { atMs, group, together, client: random.below(load.clients) } as const;
     const node = random.below(load.nodes);
     // A transaction must not write a key twice: only the last value is stored, so the checker would
@@ -244,13 +250,13 @@ interface Kind {
 
 function drawKind(
   random: SeededRandom,
-  { flushes, scans }: Load,
+  { flushes, scans }: WorkloadOptions,
   weights: RoleWeights,
   key: string,
 ): Kind {
   if (flushes && random.chance(0.01)) return { key, kind: 'flush' };
   if (scans && random.chance(0.08)) return { key, kind: random.chance(0.7) ? 'scan' : 'keys' };
-  return { key, kind: weighted(random, weights[roleOf(key)]) };
+  return { key, kind: pickWeighted(random, weights[roleOf(key)]) };
 }
 
 /** Picks a follow-up operation for a group, usually on the same key. */
@@ -269,22 +275,24 @@ function drawNext(
   },
 ): Kind {
   const key = random.chance(0.8) ? last : random.pick(keys);
-  const kind = weighted(random, weights[roleOf(key)]);
-  const refused = together === 'exec' ? outside : alone;
-  return { key, kind: refused.includes(kind) ? 'get' : kind };
+  const kind = pickWeighted(random, weights[roleOf(key)]);
+  const excluded = together === 'exec' ? nonTransactionalKinds : ungroupedKinds;
+  return { key, kind: excluded.includes(kind) ? 'get' : kind };
 }
 
 /** Picks a second key whose role is compatible with the role of `key`. */
 function drawOther(random: SeededRandom, keys: readonly string[], key: string): string {
   const role = roleOf(key);
   const spare = role === 'moved' ? 'moved99' : role === 'tag' ? 'tag{t}99' : 'plain99';
-  const fits = (name: string): boolean => {
-    return open.includes(role) ? open.includes(roleOf(name)) : roleOf(name) === role;
+  const isCompatible = (name: string): boolean => {
+    return combinableRoles.includes(role)
+      ? combinableRoles.includes(roleOf(name))
+      : roleOf(name) === role;
   };
-  return random.pick([...keys.filter((name) => name !== key && fits(name)), spare]);
+  return random.pick([...keys.filter((name) => name !== key && isCompatible(name)), spare]);
 }
 
-export function weighted<T>(random: SeededRandom, items: readonly (readonly [T, number])[]): T {
+export function pickWeighted<T>(random: SeededRandom, items: readonly (readonly [T, number])[]): T {
   let at = random.unit() * items.reduce((sum, [, weight]) => sum + weight, 0);
   for (const [item, weight] of items) {
     at -= weight;

@@ -5,11 +5,11 @@
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { keyEventsOf } from './key-events.ts';
-import { describeWith, useRedis, useServer } from './server-process.ts';
+import { captureKeyEvents } from './key-events.ts';
+import { describeIfInstalled, useRedis, useServer } from './server-process.ts';
 import { type Protocol, transcribe } from './transcript.ts';
 
-export interface Comparison {
+export interface RedisComparison {
   /**
    * Scripts in the notation of `transcript.ts`. Each starts with an empty db 0 and new connections.
    */
@@ -19,7 +19,7 @@ export interface Comparison {
   /**
    * Maps a request, as written in a scenario, to the reason why its replies are expected to differ.
    */
-  readonly meantToDiffer?: ReadonlyMap<string, string>;
+  readonly knownDifferences?: ReadonlyMap<string, string>;
   /**
    * Keyspace notification classes to compare. Both servers must emit the same events in the same
    * order for each key.
@@ -28,33 +28,33 @@ export interface Comparison {
 }
 
 /** Sorts notifications by channel, because commands on different keys may be reordered. */
-function byChannel(messages: readonly string[]): readonly string[] {
+function sortByChannel(messages: readonly string[]): readonly string[] {
   const channelOf = (message: string): string => message.split('\r\n')[5] ?? '';
   return messages.toSorted((a, b) => channelOf(a).localeCompare(channelOf(b)));
 }
 
 const protocols: readonly Protocol[] = [2, 3];
 
-export function compareWithRedis(title: string, comparison: Comparison): void {
-  const { scenarios, random, events, meantToDiffer = new Map<string, string>() } = comparison;
+export function compareWithRedis(title: string, comparison: RedisComparison): void {
+  const { scenarios, random, events, knownDifferences = new Map<string, string>() } = comparison;
   const reasonOf = (entry: string): string | undefined =>
-    meantToDiffer.get(entry.slice(0, entry.indexOf(' -> ')));
-  const alike = (entries: readonly string[]): string[] =>
+    knownDifferences.get(entry.slice(0, entry.indexOf(' -> ')));
+  const maskDifferences = (entries: readonly string[]): string[] =>
     entries.map((entry) => reasonOf(entry) ?? entry);
 
-  describeWith('redis-server', `${title} compared with redis-server`, () => {
+  describeIfInstalled('redis-server', `${title} compared with redis-server`, () => {
     const server = useServer('--enable-debug-command', 'yes');
     const redis = useRedis();
     beforeEach(async () => {
       for (const port of [redis().port, server().port]) await transcribe(port, 2, 'FLUSHALL');
     });
 
-    for (const [name, dialogue] of Object.entries(scenarios)) {
+    for (const [name, script] of Object.entries(scenarios)) {
       for (const protocol of protocols) {
         it(`${name} (RESP${protocol})`, async () => {
-          const theirs = await transcribe(redis().port, protocol, dialogue);
-          const ours = await transcribe(server().port, protocol, dialogue);
-          expect(alike(ours)).to.deep.equal(alike(theirs));
+          const theirs = await transcribe(redis().port, protocol, script);
+          const ours = await transcribe(server().port, protocol, script);
+          expect(maskDifferences(ours)).to.deep.equal(maskDifferences(theirs));
           for (const [index, entry] of ours.entries()) {
             if (reasonOf(entry) === undefined) continue;
             expect(entry, 'expected a known difference, but the replies match').to.not.equal(
@@ -66,9 +66,9 @@ export function compareWithRedis(title: string, comparison: Comparison): void {
 
       if (events === undefined) continue;
       it(`${name} (keyspace notifications)`, async () => {
-        const theirs = await keyEventsOf(redis().port, dialogue, `K${events}`);
-        const ours = await keyEventsOf(server().port, dialogue, `K${events}`);
-        expect(byChannel(ours)).to.deep.equal(byChannel(theirs));
+        const theirs = await captureKeyEvents(redis().port, script, `K${events}`);
+        const ours = await captureKeyEvents(server().port, script, `K${events}`);
+        expect(sortByChannel(ours)).to.deep.equal(sortByChannel(theirs));
       });
     }
 
@@ -76,9 +76,9 @@ export function compareWithRedis(title: string, comparison: Comparison): void {
     it('gives the same replies as Redis to random command sequences', async () => {
       await fc.assert(
         fc.asyncProperty(random, fc.constantFrom(...protocols), async (lines, protocol) => {
-          const dialogue = ['FLUSHALL', ...lines].join('\n');
-          const theirs = await transcribe(redis().port, protocol, dialogue);
-          expect(await transcribe(server().port, protocol, dialogue)).to.deep.equal(theirs);
+          const script = ['FLUSHALL', ...lines].join('\n');
+          const theirs = await transcribe(redis().port, protocol, script);
+          expect(await transcribe(server().port, protocol, script)).to.deep.equal(theirs);
         }),
         { numRuns: 150 },
       );

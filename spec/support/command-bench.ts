@@ -4,26 +4,26 @@
  */
 import { expect } from 'chai';
 import type { Session } from '../../lib/commands/session/session.ts';
-import { Frame, plain } from './fake-ports.ts';
+import { FakeNode, toPlainReply } from './fake-ports.ts';
 import type { MemoryCoordinator } from './memory-coordinator.ts';
 
 export type Argument = string | number | Buffer;
 
-export class CommandBench {
-  readonly frame: Frame;
+export class CommandHarness {
+  readonly node: FakeNode;
   readonly session: Session;
 
   constructor(options: { readonly n?: number } = {}) {
-    this.frame = new Frame(options);
-    this.session = this.frame.connect();
+    this.node = new FakeNode(options);
+    this.session = this.node.connect();
   }
 
   get coordinator(): MemoryCoordinator {
-    return this.frame.coordinator;
+    return this.node.coordinator;
   }
 
   get nowMs(): number {
-    return this.frame.time.wallMs();
+    return this.node.time.wallMs();
   }
 
   run(...args: readonly Argument[]): Promise<unknown> {
@@ -32,18 +32,20 @@ export class CommandBench {
 
   async runOn(session: Session, ...args: readonly Argument[]): Promise<unknown> {
     const request = args.map((arg) => (Buffer.isBuffer(arg) ? Buffer.from(arg) : bytesOf(arg)));
-    const reply = this.frame.dispatcher.execute(session, request);
+    const reply = this.node.dispatcher.execute(session, request);
     setImmediate(() => {
       for (const bytes of request) bytes.fill('#');
     });
-    return plain(await reply);
+    return toPlainReply(await reply);
   }
 
   /** Runs each command line and asserts its reply. `""` stands for an empty argument. */
-  async answers(script: readonly (readonly [line: string, answer: unknown])[]): Promise<void> {
-    for (const [line, answer] of script) {
+  async expectReplies(
+    script: readonly (readonly [line: string, answer: unknown])[],
+  ): Promise<void> {
+    for (const [line, expected] of script) {
       const words = line.split(' ').map((word) => (word === '""' ? '' : word));
-      expect(await this.run(...words), line).to.deep.equal(answer);
+      expect(await this.run(...words), line).to.deep.equal(expected);
     }
   }
 }

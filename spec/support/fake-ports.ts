@@ -50,7 +50,7 @@ import { Config } from '../../lib/server/config/config.ts';
 import { SimFiles } from '../sim/sim-files.ts';
 import { ManualTime } from './manual-time.ts';
 import { MemoryCoordinator } from './memory-coordinator.ts';
-import { MemoryUnits } from './memory-units.ts';
+import { MemoryTransactions } from './memory-units.ts';
 
 const selfId = '1'.repeat(40);
 
@@ -70,7 +70,7 @@ class FakeClient implements Client {
   }
 
   push(message: Reply): void {
-    this.messages.push(plain(message));
+    this.messages.push(toPlainReply(message));
   }
 
   pushAfterReplies(message: Reply): void {
@@ -99,7 +99,7 @@ const processView: ProcessView = {
 };
 
 /** Creates the ACL users defined by the configuration. */
-export function usersOf(settings: Config): UserRegistry {
+export function createUsers(settings: Config): UserRegistry {
   return new UserRegistry(settings, new ManualTime().system(), aclCatalogue);
 }
 
@@ -107,10 +107,10 @@ export function usersOf(settings: Config): UserRegistry {
  * Creates the process-level dependencies of a simulated node. Simulated clients call the dispatcher
  * directly.
  */
-export function processPorts(clients = new ClientRegistry()) {
+export function createProcessDeps(clients = new ClientRegistry()) {
   return {
     clients,
-    users: usersOf(new Config()),
+    users: createUsers(new Config()),
     traffic: clients,
     pubsub: new PubSub(),
     version: '0.0.0',
@@ -122,14 +122,14 @@ export function processPorts(clients = new ClientRegistry()) {
 }
 
 /** A node that serves the full command table without sockets or a disk. */
-export class Frame {
+export class FakeNode {
   readonly time = new ManualTime();
   readonly settings = new Config();
   readonly longWaits = new WaitTracker(this.time);
   readonly coordinator: MemoryCoordinator;
-  readonly units: MemoryUnits;
+  readonly units: MemoryTransactions;
   readonly dispatcher: Dispatcher;
-  readonly ports: CommandDeps;
+  readonly deps: CommandDeps;
   readonly clients: FakeClient[] = [];
   readonly pubsub = new PubSub();
   readonly traffic: TrafficCounters = {
@@ -148,11 +148,11 @@ export class Frame {
   );
   /** Stubs that tests of ring changes replace. */
   readonly changes: { -readonly [Name in keyof RingChanges]: RingChanges[Name] } = {
-    join: noChange,
-    leave: noChange,
-    weight: noChange,
-    remove: noChange,
-    plan: noChange,
+    join: failRingChange,
+    leave: failRingChange,
+    weight: failRingChange,
+    remove: failRingChange,
+    plan: failRingChange,
   };
   keysInSlot: KeyspaceDeps['keysInSlot'] = () => 0;
   /** When set, the node rejects commands with this error. */
@@ -183,15 +183,15 @@ export class Frame {
       this.settings.applyDirective(name, words);
     const wallMs = () => this.time.wallMs();
     this.coordinator = options.coordinator ?? new MemoryCoordinator({ wallMs, n: options.n ?? 1 });
-    this.units = new MemoryUnits(this.coordinator, wallMs);
-    this.ports = this.#makePorts();
-    this.dispatcher = new Dispatcher(this.coordinator, this.ports, options.rows ?? commandTable);
+    this.units = new MemoryTransactions(this.coordinator, wallMs);
+    this.deps = this.#createDeps();
+    this.dispatcher = new Dispatcher(this.coordinator, this.deps, options.rows ?? commandTable);
   }
 
   connect(localAddress = '127.0.0.1:6379'): Session {
     const id = this.clients.length + 1;
     const session = new Session(id, `127.0.0.1:${50_000 + id}`, localAddress, this.#nowMs);
-    this.ports.connections.users.resetSession(session);
+    this.deps.connections.users.resetSession(session);
     this.clients.push(new FakeClient(session));
     return session;
   }
@@ -216,27 +216,27 @@ export class Frame {
    * array, or undefined for no reply.
    */
   async run(session: Session, line: string, ...args: readonly string[]): Promise<unknown> {
-    return plain(await this.start(session, line, ...args));
+    return toPlainReply(await this.start(session, line, ...args));
   }
 
   /** Like `run`, but throws unless the reply is synchronous. */
-  now(session: Session, line: string, ...args: readonly string[]): unknown {
+  runSync(session: Session, line: string, ...args: readonly string[]): unknown {
     const reply = this.start(session, line, ...args);
     if (isPromise(reply)) throw new Error(`${line} did not reply synchronously`);
-    return plain(reply);
+    return toPlainReply(reply);
   }
 
   get #nowMs(): number {
     return this.time.monotonicMs();
   }
 
-  #makePorts(): CommandDeps {
+  #createDeps(): CommandDeps {
     const { clients } = this;
     const system = this.time.system();
     const files = new SimFiles(system.random, {
       wait: async () => {},
       freeBytes: () => 0,
-      takeRoom: noop,
+      requireSpace: noop,
     });
     return {
       system,
@@ -294,7 +294,7 @@ export class Frame {
         stalledSince: () => false,
       },
       connections: {
-        users: usersOf(this.settings),
+        users: createUsers(this.settings),
         clients: {
           startIdsAfter: noop,
           all: () => clients,
@@ -335,27 +335,28 @@ export class Frame {
   }
 }
 
-function noChange(): never {
+function failRingChange(): never {
   throw new Error('unexpected ring change');
 }
 
-export function plain(reply: Reply): unknown {
+export function toPlainReply(reply: Reply): unknown {
   if (reply instanceof ErrorReply) return `-${reply.text}`;
   if (reply instanceof SimpleString) return `+${reply.text}`;
   if (reply instanceof NullArray) return '*nil';
   if (reply instanceof NoReply) return undefined;
-  if (reply instanceof PreparedReply) return plain(reply.reply);
+  if (reply instanceof PreparedReply) return toPlainReply(reply.reply);
   if (reply instanceof Verbatim) return reply.text;
   if (reply instanceof Bulk) return reply.text;
-  if (reply instanceof SetReply || reply instanceof PushReply) return reply.items.map(plain);
-  if (reply instanceof ReplySequence) return reply.replies.map(plain);
+  if (reply instanceof SetReply || reply instanceof PushReply) return reply.items.map(toPlainReply);
+  if (reply instanceof ReplySequence) return reply.replies.map(toPlainReply);
   if (reply instanceof MapReply) {
     return Object.fromEntries(
-      reply.entries.map(([key, value]) => [String(plain(key)), plain(value)]),
+      reply.entries.map(([key, value]) => [String(toPlainReply(key)), toPlainReply(value)]),
     );
   }
-  if (reply instanceof PairsReply || reply instanceof GroupedReply) return reply.entries.map(plain);
+  if (reply instanceof PairsReply || reply instanceof GroupedReply)
+    return reply.entries.map(toPlainReply);
   if (Buffer.isBuffer(reply)) return reply.toString('latin1');
-  if (Array.isArray(reply)) return reply.map((item: Reply) => plain(item));
+  if (Array.isArray(reply)) return reply.map((item: Reply) => toPlainReply(item));
   return reply;
 }

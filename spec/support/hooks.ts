@@ -11,9 +11,14 @@ import { killAll, removeDirectories } from './server-process.ts';
 const seed = process.env['SEED'] ?? '1';
 
 /** Node.js handle types that would keep the test process alive. */
-const lasting = new Set(['TCPServerWrap', 'TCPSocketWrap', 'PipeConnectWrap', 'ProcessWrap']);
-const closingMsMax = 2000;
-const lookMs = 10;
+const keepAliveHandles = new Set([
+  'TCPServerWrap',
+  'TCPSocketWrap',
+  'PipeConnectWrap',
+  'ProcessWrap',
+]);
+const maxClosingMs = 2000;
+const pollMs = 10;
 
 export const mochaHooks: RootHookObject = {
   beforeAll() {
@@ -24,14 +29,14 @@ export const mochaHooks: RootHookObject = {
     const running = killAll();
     removeDirectories();
     // Handles that were just closed may take a few ticks to disappear.
-    for (let ms = 0; ms < closingMsMax && openHandles().length > 0; ms += lookMs) {
-      await delay(lookMs);
+    for (let ms = 0; ms < maxClosingMs && openHandles().length > 0; ms += pollMs) {
+      await delay(pollMs);
     }
-    const left = [...running, ...openHandles()];
-    if (left.length > 0) throw new Error(`leaked processes or handles: ${left.join(', ')}`);
+    const leaked = [...running, ...openHandles()];
+    if (leaked.length > 0) throw new Error(`leaked processes or handles: ${leaked.join(', ')}`);
   },
 };
 
 function openHandles(): string[] {
-  return process.getActiveResourcesInfo().filter((kind) => lasting.has(kind));
+  return process.getActiveResourcesInfo().filter((kind) => keepAliveHandles.has(kind));
 }

@@ -10,7 +10,7 @@ export const silentLog: Log = {
 };
 
 /** Records log lines as `level message fields` and lets tests wait for a matching line. */
-export class LogBook implements Log {
+export class RecordingLog implements Log {
   readonly lines: string[] = [];
   #waiting: { readonly pattern: RegExp; readonly done: Deferred<string> }[] = [];
 

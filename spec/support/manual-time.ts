@@ -14,7 +14,7 @@ interface Entry {
 /** A manually advanced clock whose wall time and monotonic time are always equal. */
 export class ManualTime implements Clock, Timers {
   /** Number of calls to `soon`. */
-  turns = 0;
+  ticks = 0;
   #nowMs = 1_767_225_600_000;
   readonly #entries = new Set<Entry>();
 
@@ -38,19 +38,19 @@ export class ManualTime implements Clock, Timers {
 
   every(periodMs: number, run: () => void): Timer {
     let next: Timer;
-    const again = (): void => {
+    const scheduleNext = (): void => {
       next = this.after(periodMs, () => {
-        again();
+        scheduleNext();
         run();
       });
     };
-    again();
+    scheduleNext();
     return { cancel: () => next.cancel() };
   }
 
   /** Schedules `run` on the real event loop. */
   soon(run: () => void): void {
-    this.turns += 1;
+    this.ticks += 1;
     setImmediate(run);
   }
 
@@ -75,7 +75,7 @@ export class ManualTime implements Clock, Timers {
   }
 
   /** Simulates a process pause by advancing the clock without firing any timers. */
-  standStill(forMs: number): void {
+  stall(forMs: number): void {
     this.#nowMs += forMs;
   }
 

@@ -41,7 +41,7 @@ export interface MemoryCoordinatorOptions {
 }
 
 export class MemoryCoordinator implements Coordinator {
-  late = false;
+  asyncReplies = false;
   /** If set, each operation waits for the returned promise before it executes. */
   lag: ((path: AccessPath) => PromiseLike<void>) | undefined;
   /**
@@ -51,10 +51,13 @@ export class MemoryCoordinator implements Coordinator {
   readonly coordinators = new Map<string, string>();
   readonly held = new Map<string, number>();
   /** Maps a key (latin1) to the error with which operations on it fail. */
-  readonly refuse = new Map<string, Error>();
+  readonly keyErrors = new Map<string, Error>();
   /** The options of every operation so far, so that tests can assert on R, W and the context. */
-  readonly asked: { readonly r?: number; readonly w?: number; readonly context?: VersionVector }[] =
-    [];
+  readonly recordedOptions: {
+    readonly r?: number;
+    readonly w?: number;
+    readonly context?: VersionVector;
+  }[] = [];
   readonly #records = new Map<number, Map<string, Record>>();
   readonly #clock = new HybridClock(0);
   readonly #wallMs: () => number;
@@ -78,9 +81,9 @@ export class MemoryCoordinator implements Coordinator {
   }
 
   readRecord(db: number, key: Buffer, options: ReadOptions = {}): MaybePromise<Record> {
-    this.asked.push(options);
-    const kept = ownedCopy(key);
-    return this.#answer(kept, 'read', () => this.#record(db, kept));
+    this.recordedOptions.push(options);
+    const ownedKey = ownedCopy(key);
+    return this.#execute(ownedKey, 'read', () => this.#record(db, ownedKey));
   }
 
   update(
@@ -89,23 +92,23 @@ export class MemoryCoordinator implements Coordinator {
     update: Update,
     options: WriteOptions = {},
   ): MaybePromise<UpdateResult> {
-    this.asked.push(options);
+    this.recordedOptions.push(options);
     const owned = 'bytes' in update ? { ...update, bytes: ownedCopy(update.bytes) } : update;
     const limits = { maxStringBytes: 512 * 1024 * 1024, siblingLimit: 100 };
-    const kept = ownedCopy(key);
-    return this.#answer(kept, isBlindSet(update) ? 'overwrite' : 'change', () => {
-      const decision = executeUpdate(this.#current(db, kept), owned, limits, options.context);
-      return this.#store(db, kept, decision);
+    const ownedKey = ownedCopy(key);
+    return this.#execute(ownedKey, isBlindSet(update) ? 'overwrite' : 'change', () => {
+      const decision = executeUpdate(this.#current(db, ownedKey), owned, limits, options.context);
+      return this.#store(db, ownedKey, decision);
     });
   }
 
   put(db: number, key: Buffer, request: PutRequest): MaybePromise<VersionVector> {
-    this.asked.push(request);
+    this.recordedOptions.push(request);
     const value = request.value && ownedCopy(request.value);
-    const kept = ownedCopy(key);
-    return this.#answer(kept, 'context', () => {
-      const decision = executePut(this.#current(db, kept), { ...request, value }, 100);
-      return this.#store(db, kept, decision).vv;
+    const ownedKey = ownedCopy(key);
+    return this.#execute(ownedKey, 'context', () => {
+      const decision = executePut(this.#current(db, ownedKey), { ...request, value }, 100);
+      return this.#store(db, ownedKey, decision).vv;
     });
   }
 
@@ -124,20 +127,20 @@ export class MemoryCoordinator implements Coordinator {
     const start = Number(cursor) / scanCursorStep;
     const end = start + count;
     const next = end < keys.length ? BigInt(end * scanCursorStep) : 0n;
-    return this.#later(() => ({ cursor: next, keys: keys.slice(start, end) }));
+    return this.#deliver(() => ({ cursor: next, keys: keys.slice(start, end) }));
   }
 
   randomKey(db: number): MaybePromise<Buffer | undefined> {
-    return this.#later(() => this.#visibleKeys(db)[0]);
+    return this.#deliver(() => this.#visibleKeys(db)[0]);
   }
 
   counts(db: number): MaybePromise<DatabaseCounts> {
-    return this.#later(() => ({ keys: this.#visibleKeys(db).length, expires: 0 }));
+    return this.#deliver(() => ({ keys: this.#visibleKeys(db).length, expires: 0 }));
   }
 
   flush(dbs: readonly number[]): MaybePromise<void> {
     for (const db of dbs) this.#records.delete(db);
-    return this.#later(() => undefined);
+    return this.#deliver(() => undefined);
   }
 
   coordinatorOf(_db: number, keys: readonly Buffer[]): KeysCoordinator {
@@ -147,7 +150,7 @@ export class MemoryCoordinator implements Coordinator {
   }
 
   countReplicas(_db: number, key: Buffer): MaybePromise<number> {
-    return this.#answer(key, 'read', () => this.held.get(mapKey(key)) ?? this.#n);
+    return this.#execute(key, 'read', () => this.held.get(mapKey(key)) ?? this.#n);
   }
 
   countSlotReplicas(slots: readonly number[]): readonly number[] {
@@ -175,15 +178,17 @@ export class MemoryCoordinator implements Coordinator {
 
   /** Returns the current state of a key for use in a transaction. */
   open(db: number, key: Buffer): StoredKey {
-    const error = this.refuse.get(mapKey(key));
+    const error = this.keyErrors.get(mapKey(key));
     if (error !== undefined && !isUncertain(error)) throw error;
     return this.#current(db, key);
   }
 
   /** Stores the records atomically. */
-  keep(records: readonly { readonly db: number; readonly key: Buffer; readonly record: Record }[]) {
+  storeAll(
+    records: readonly { readonly db: number; readonly key: Buffer; readonly record: Record }[],
+  ) {
     for (const { key } of records) {
-      const error = this.refuse.get(mapKey(key));
+      const error = this.keyErrors.get(mapKey(key));
       if (error !== undefined) throw error;
     }
     for (const { db, key, record } of records) {
@@ -193,7 +198,7 @@ export class MemoryCoordinator implements Coordinator {
   }
 
   committed(): MaybePromise<void> {
-    return this.#later(() => undefined);
+    return this.#deliver(() => undefined);
   }
 
   #record(db: number, key: Buffer): Record {
@@ -228,22 +233,22 @@ export class MemoryCoordinator implements Coordinator {
       .sort(Buffer.compare);
   }
 
-  #answer<T>(key: Buffer, path: AccessPath, run: () => T): MaybePromise<T> {
-    const error = this.refuse.get(mapKey(key));
+  #execute<T>(key: Buffer, path: AccessPath, run: () => T): MaybePromise<T> {
+    const error = this.keyErrors.get(mapKey(key));
     const runOrFail = () => {
       if (error !== undefined) throw error;
       return run();
     };
     return this.lag === undefined
-      ? this.#later(runOrFail)
+      ? this.#deliver(runOrFail)
       : Promise.resolve(this.lag(path)).then(runOrFail);
   }
 
   /**
    * Executes `run` immediately. With `asyncReplies`, the result is delayed as if by a disk write.
    */
-  #later<T>(run: () => T): MaybePromise<T> {
-    if (!this.late) return run();
+  #deliver<T>(run: () => T): MaybePromise<T> {
+    if (!this.asyncReplies) return run();
     const answer = new Deferred<T>();
     try {
       const value = run();

@@ -14,17 +14,17 @@ import type { MemoryCoordinator } from './memory-coordinator.ts';
 
 const locator = new KeyLocator(Buffer.alloc(16, 7));
 
-export class MemoryUnits implements TransactionManager {
+export class MemoryTransactions implements TransactionManager {
   /** Keys (latin1) that behave as cache misses: a transaction must load them first. */
-  readonly cold = new Set<string>();
+  readonly uncachedKeys = new Set<string>();
   /** Number of times a transaction body has been executed. */
   runs = 0;
   /** Treats every transaction as cross-shard, as can happen in a ring with more than N members. */
-  isOff = false;
+  isCrossShard = false;
   /**
    * If set, the next transaction calls this hook and is rerouted as if its keys had changed owners.
    */
-  ownersChange: (() => void) | undefined;
+  onOwnersChange: (() => void) | undefined;
   readonly #data: MemoryCoordinator;
   readonly #wallMs: () => number;
 
@@ -34,7 +34,7 @@ export class MemoryUnits implements TransactionManager {
   }
 
   nodeFor(db: number, keys: readonly Buffer[]): KeysCoordinator {
-    return this.isOff ? 'several' : this.#data.coordinatorOf(db, keys);
+    return this.isCrossShard ? 'several' : this.#data.coordinatorOf(db, keys);
   }
 
   haveCommonOwner(): boolean {
@@ -42,7 +42,7 @@ export class MemoryUnits implements TransactionManager {
   }
 
   mayRunHere(): boolean {
-    return !this.isOff;
+    return !this.isCrossShard;
   }
 
   run<T>(
@@ -50,14 +50,14 @@ export class MemoryUnits implements TransactionManager {
     body: (unit: Transaction) => T,
     elsewhere?: () => MaybePromise<T>,
   ): MaybePromise<T> {
-    const { ownersChange } = this;
-    if (ownersChange !== undefined && elsewhere !== undefined) {
-      this.ownersChange = undefined;
-      ownersChange();
+    const { onOwnersChange } = this;
+    if (onOwnersChange !== undefined && elsewhere !== undefined) {
+      this.onOwnersChange = undefined;
+      onOwnersChange();
       return Promise.resolve().then(elsewhere);
     }
     const data = this.#data;
-    data.asked.push({ ...(r !== undefined && { r }), ...(w !== undefined && { w }) });
+    data.recordedOptions.push({ ...(r !== undefined && { r }), ...(w !== undefined && { w }) });
     const places = keys.map(({ db, key }) => locator.locate(db, key));
     return new TransactionRunner(
       {
@@ -75,12 +75,12 @@ export class MemoryUnits implements TransactionManager {
           return turn((place) => {
             const { db, key } = keyOf(place);
             const isLoaded = loaded.some(({ id }) => id === place.id);
-            if (this.cold.has(key.toString('latin1')) && !isLoaded) return undefined;
+            if (this.uncachedKeys.has(key.toString('latin1')) && !isLoaded) return undefined;
             return new StagedRecord(place, undefined, data.open(db, key));
           });
         },
         commit: ({ changed }) => {
-          data.keep(changed.map(({ recordKey, record }) => ({ ...keyOf(recordKey), record })));
+          data.storeAll(changed.map(({ recordKey, record }) => ({ ...keyOf(recordKey), record })));
           return data.committed();
         },
       },

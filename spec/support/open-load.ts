@@ -2,19 +2,19 @@
  * Open-loop load generator. Requests are sent on schedule whether or not earlier requests have
  * completed, so a stall shows in the latency of every request that was due during it.
  */
-import { type Connection, errorWord, type Sample } from './steady-load.ts';
+import { errorPrefix, type RequestSample, type WorkloadClient } from './steady-load.ts';
 
 const tickMs = 2;
 
 /** Issues requests at a fixed rate. */
-export class Stream {
-  readonly beganMs: number = performance.now();
+export class RequestStream {
+  readonly startMs: number = performance.now();
   readonly #perSecond: number;
-  readonly #ask: (index: number, dueMs: number) => Promise<unknown>;
-  readonly #openMost: number;
+  readonly #send: (index: number, dueMs: number) => Promise<unknown>;
+  readonly #maxInFlight: number;
   readonly #timer: NodeJS.Timeout;
   #sent = 0;
-  #open = 0;
+  #inFlight = 0;
 
   /**
    * `send` must not reject. Its `dueMs` is relative to the start of the stream. Sending pauses
@@ -23,12 +23,12 @@ export class Stream {
    */
   constructor(
     perSecond: number,
-    ask: (index: number, dueMs: number) => Promise<unknown>,
-    openMost: number = Number.POSITIVE_INFINITY,
+    send: (index: number, dueMs: number) => Promise<unknown>,
+    maxInFlight: number = Number.POSITIVE_INFINITY,
   ) {
     this.#perSecond = perSecond;
-    this.#ask = ask;
-    this.#openMost = openMost;
+    this.#send = send;
+    this.#maxInFlight = maxInFlight;
     this.#timer = setInterval(() => this.#sendDue(), tickMs);
   }
 
@@ -37,29 +37,29 @@ export class Stream {
   }
 
   get nowMs(): number {
-    return performance.now() - this.beganMs;
+    return performance.now() - this.startMs;
   }
 
   /** Stops sending and waits for the outstanding replies. */
   async stop(): Promise<void> {
     clearInterval(this.#timer);
-    while (this.#open > 0) await new Promise((resolve) => setTimeout(resolve, tickMs));
+    while (this.#inFlight > 0) await new Promise((resolve) => setTimeout(resolve, tickMs));
   }
 
   #sendDue(): void {
     for (;;) {
       const dueMs = (this.#sent * 1000) / this.#perSecond;
-      if (dueMs > this.nowMs || this.#open >= this.#openMost) return;
-      this.#open += 1;
-      void this.#ask(this.#sent, dueMs).finally(() => {
-        this.#open -= 1;
+      if (dueMs > this.nowMs || this.#inFlight >= this.#maxInFlight) return;
+      this.#inFlight += 1;
+      void this.#send(this.#sent, dueMs).finally(() => {
+        this.#inFlight -= 1;
       });
       this.#sent += 1;
     }
   }
 }
 
-export interface OpenLoadOptions {
+export interface OpenLoopLoadOptions {
   readonly connections: number;
   readonly perSecond: number;
   /** Number of keys to read and write, named `old:0`, `old:1` and so on. */
@@ -67,17 +67,17 @@ export interface OpenLoadOptions {
 }
 
 /** A GET/SET workload that only measures latency. Use `steady-load.ts` to check the replies. */
-export class OpenLoad {
-  readonly samples: Sample[] = [];
-  readonly #connections: readonly Connection[];
-  readonly #options: OpenLoadOptions;
+export class OpenLoopLoad {
+  readonly samples: RequestSample[] = [];
+  readonly #connections: readonly WorkloadClient[];
+  readonly #options: OpenLoopLoadOptions;
   readonly #textOf: (key: string) => string;
-  readonly #stream: Stream;
+  readonly #stream: RequestStream;
 
   constructor(
-    nodes: readonly { connect(): Connection }[],
+    nodes: readonly { connect(): WorkloadClient }[],
     textOf: (key: string) => string,
-    options: OpenLoadOptions,
+    options: OpenLoopLoadOptions,
   ) {
     this.#options = options;
     this.#textOf = textOf;
@@ -86,7 +86,7 @@ export class OpenLoad {
       if (connection === undefined) throw new Error('the workload needs at least one node');
       return connection;
     });
-    this.#stream = new Stream(options.perSecond, (index, dueMs) => this.#send(index, dueMs));
+    this.#stream = new RequestStream(options.perSecond, (index, dueMs) => this.#send(index, dueMs));
   }
 
   get nowMs(): number {
@@ -104,9 +104,9 @@ export class OpenLoad {
     const connection = this.#connections[node];
     const key = `old:${Math.floor(Math.random() * this.#options.keysCount)}`;
     const command = index % 2 === 0 ? 'GET' : 'SET';
-    const answer =
+    const reply =
       command === 'GET' ? connection?.get(key) : connection?.set(key, this.#textOf(key));
-    const error = await Promise.resolve(answer).then(() => '', errorWord);
+    const error = await Promise.resolve(reply).then(() => '', errorPrefix);
     this.samples.push({ command, node, atMs, ms: this.nowMs - atMs, error });
   }
 }

@@ -11,28 +11,28 @@ import { createSocket, type Socket } from 'node:dgram';
 import { createServer } from 'node:net';
 
 const host = '127.0.0.1';
-const portMin = 11_000;
-const portMax = 21_000;
+const minPort = 11_000;
+const maxPort = 21_000;
 /** A node's peer port is its client port plus this offset. */
 export const peerPortOffset = 10_000;
 
 /**
  * Reserves `count` consecutive free ports whose peer ports are also free, and returns the first.
  */
-export async function freePorts(count: number): Promise<number> {
+export async function reservePorts(count: number): Promise<number> {
   for (;;) {
-    const first = portMin + Math.floor(Math.random() * (portMax - portMin - count));
+    const first = minPort + Math.floor(Math.random() * (maxPort - minPort - count));
     const ports = Array.from({ length: count }, (_, index) => first + index);
-    const marks = await Promise.all(ports.map(mark));
+    const reservations = await Promise.all(ports.map(reservePort));
     const all = ports.flatMap((port) => [port, port + peerPortOffset]);
     const areFree = (await Promise.all(all.map(canListen))).every((isFree) => isFree);
-    if (areFree && marks.every((socket) => socket !== undefined)) return first;
-    for (const socket of marks) socket?.close();
+    if (areFree && reservations.every((socket) => socket !== undefined)) return first;
+    for (const socket of reservations) socket?.close();
   }
 }
 
 /** Returns the UDP socket that reserves `port`, or undefined if the port is already reserved. */
-function mark(port: number): Promise<Socket | undefined> {
+function reservePort(port: number): Promise<Socket | undefined> {
   return new Promise((resolve) => {
     const socket = createSocket('udp4').unref();
     socket.on('error', () => resolve(undefined));

@@ -92,9 +92,9 @@ export class RawClient {
   }
 
   /** Waits for `delimiter` and consumes all bytes up to and including it. */
-  async receiveUntil(mark: string): Promise<Buffer> {
-    await this.#until(() => this.received.includes(mark));
-    return this.#takeBytes(this.received.indexOf(mark) + mark.length);
+  async receiveUntil(delimiter: string): Promise<Buffer> {
+    await this.#until(() => this.received.includes(delimiter));
+    return this.#takeBytes(this.received.indexOf(delimiter) + delimiter.length);
   }
 
   /** The bytes received but not yet consumed by `receive`. */

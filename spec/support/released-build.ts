@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:f
 import { delimiter, join } from 'node:path';
 import { root } from './root.ts';
 
-const firstRelease = '5394cea';
+const oldestRelease = '5394cea';
 export const previousRelease = '52c81810';
 const tools = join(root, 'node_modules', '.bin');
 const program = join('dist', 'main.js');
@@ -15,7 +15,7 @@ const program = join('dist', 'main.js');
 /**
  * Returns the path of the release's entry script, or undefined if this checkout lacks the commit.
  */
-export function releasedProgram(commit: string = firstRelease): string | undefined {
+export function buildRelease(commit: string = oldestRelease): string | undefined {
   // Build under `node_modules` so that the release can resolve its dependencies.
   const home = join(root, 'node_modules', '.cache', `redynamo-${commit}`);
   if (existsSync(join(home, program))) return join(home, program);
@@ -26,7 +26,7 @@ export function releasedProgram(commit: string = firstRelease): string | undefin
     return undefined;
   }
   mkdirSync(building, { recursive: true });
-  const isBundled = commit !== firstRelease;
+  const isBundled = commit !== oldestRelease;
   const parts = ['lib', 'package.json', 'tsconfig.json', ...(isBundled ? ['scripts'] : [])];
   const archive = git('archive', '--format=tar', commit, ...parts);
   execFileSync('tar', ['-x', '-C', building], { input: archive });

@@ -11,21 +11,21 @@ const itemsPerCount: ReadonlyMap<string, number> = new Map([
   ['%', 2],
   ['|', 2],
 ]);
-const bulkMarks = '$=!';
+const bulkTypes = '$=!';
 
 /** Returns the end offset of the reply that starts at `from`, or -1 if the reply is incomplete. */
-export function frameEnd(bytes: Buffer, from: number): number {
+export function findFrameEnd(bytes: Buffer, from: number): number {
   const lineEnd = bytes.indexOf(crlf, from);
   if (lineEnd === -1) return -1;
-  const mark = String.fromCharCode(bytes[from] ?? 0);
+  const type = String.fromCharCode(bytes[from] ?? 0);
   const count = Number(bytes.toString('latin1', from + 1, lineEnd));
   let end = lineEnd + crlf.length;
-  if (bulkMarks.includes(mark)) {
+  if (bulkTypes.includes(type)) {
     if (count >= 0) end += count + crlf.length;
     return end <= bytes.length ? end : -1;
   }
-  const items = (itemsPerCount.get(mark) ?? 0) * count;
-  for (let item = 0; item < items && end !== -1; item += 1) end = frameEnd(bytes, end);
+  const items = (itemsPerCount.get(type) ?? 0) * count;
+  for (let item = 0; item < items && end !== -1; item += 1) end = findFrameEnd(bytes, end);
   return end;
 }
 
@@ -33,7 +33,11 @@ export function frameEnd(bytes: Buffer, from: number): number {
 export function splitFrames(bytes: Buffer): { frames: Buffer[]; rest: Buffer } {
   const frames: Buffer[] = [];
   let at = 0;
-  for (let end = frameEnd(bytes, at); end !== -1 && at < bytes.length; end = frameEnd(bytes, at)) {
+  for (
+    let end = findFrameEnd(bytes, at);
+    end !== -1 && at < bytes.length;
+    end = findFrameEnd(bytes, at)
+  ) {
     frames.push(bytes.subarray(at, end));
     at = end;
   }

@@ -5,15 +5,20 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import { freePorts, peerPortOffset } from './ports.ts';
-import { type Child, type Exit, spawnRedynamo, temporaryDirectory } from './server-process.ts';
+import { peerPortOffset, reservePorts } from './ports.ts';
+import {
+  type Child,
+  createTempDirectory,
+  type ExitResult,
+  spawnRedynamo,
+} from './server-process.ts';
 
 export interface RingOptions {
   readonly nodes: number;
   /** Command-line directives for every node. */
   readonly directives?: readonly string[];
   /** Returns additional directives for the node at `index`. */
-  readonly own?: (index: number) => readonly string[];
+  readonly nodeDirectives?: (index: number) => readonly string[];
   /** Returns a wrapper command for the node, such as `env` or `ip netns exec`. */
   readonly prefix?: (index: number) => readonly string[];
   /** Returns the node's entry script. Called at every start; defaults to the current build. */
@@ -49,7 +54,7 @@ const pollMs = 25;
 /**
  * Poll interval as a fraction of the elapsed time, so that polling does not slow long operations.
  */
-const pollShare = 0.05;
+const pollFraction = 0.05;
 
 export class RingNode {
   readonly name: string;
@@ -69,7 +74,7 @@ export class RingNode {
     this.peerHost = peerHost?.(index) ?? this.host;
     this.port = port;
     this.peerPort = port + peerPortOffset;
-    this.dir = join(temporaryDirectory(), this.name);
+    this.dir = join(createTempDirectory(), this.name);
     this.#prefix = prefix?.(index) ?? [];
     this.#program = () => program?.(index);
   }
@@ -95,8 +100,8 @@ export class RingNode {
   spawn(directives: readonly string[]): void {
     const own = ['--node-name', this.name, '--bind', this.host, '--dir', this.dir];
     const ports = ['--port', String(this.port), '--peer-port', String(this.peerPort)];
-    const reached = this.peerHost === this.host ? [] : ['--announce-host', this.peerHost];
-    const args = [...own, ...ports, ...reached, ...directives];
+    const announce = this.peerHost === this.host ? [] : ['--announce-host', this.peerHost];
+    const args = [...own, ...ports, ...announce, ...directives];
     this.#child = spawnRedynamo(args, this.#prefix, this.#program());
   }
 
@@ -143,7 +148,7 @@ export class RingNode {
     return {
       version: Number(status.get('version')),
       transition: Number(status.get('transition')),
-      members: (status.get('members') as unknown[]).map(memberOf),
+      members: (status.get('members') as unknown[]).map(parseMember),
     };
   }
 
@@ -165,7 +170,7 @@ export class RingProcess {
   readonly #options: RingOptions;
 
   static async start(options: RingOptions): Promise<RingProcess> {
-    const first = await freePorts(options.nodes);
+    const first = await reservePorts(options.nodes);
     const nodes = Array.from(
       { length: options.nodes },
       (_, index) => new RingNode(index, first + index, options),
@@ -173,18 +178,18 @@ export class RingProcess {
     const ring = new RingProcess(nodes, options);
     for (const [index, node] of nodes.entries()) await options.prepare?.(node, index);
     for (const [index] of nodes.entries()) ring.#spawn(index);
-    await ring.allUp();
+    await ring.waitUntilAllUp();
     return ring;
   }
 
   /** Starts a non-member node with the ring's nodes as its seeds. The caller must kill it. */
-  static async spawnStranger(
+  static async spawnNonMember(
     { seeds, nodes }: RingProcess,
     directives: readonly string[],
   ): Promise<RingNode> {
-    const stranger = new RingNode(nodes.length, await freePorts(1), { nodes: 1 });
-    stranger.spawn(['--seeds', seeds, ...directives]);
-    return stranger;
+    const node = new RingNode(nodes.length, await reservePorts(1), { nodes: 1 });
+    node.spawn(['--seeds', seeds, ...directives]);
+    return node;
   }
 
   private constructor(nodes: RingNode[], options: RingOptions) {
@@ -209,7 +214,7 @@ export class RingProcess {
   /** Starts a new node with the existing nodes as seeds. Does not wait for it to join. */
   async add(): Promise<RingNode> {
     const index = this.#nodes.length;
-    const node = new RingNode(index, await freePorts(1), this.#options);
+    const node = new RingNode(index, await reservePorts(1), this.#options);
     await this.#options.prepare?.(node, index);
     this.#nodes.push(node);
     this.#spawn(index);
@@ -217,7 +222,7 @@ export class RingProcess {
   }
 
   /** Waits until no other node lists this node as a member or has a layout change in progress. */
-  async without({ name }: RingNode, timeoutMs: number = startTimeoutMs): Promise<void> {
+  async waitForRemoval({ name }: RingNode, timeoutMs: number = startTimeoutMs): Promise<void> {
     const others = this.#nodes.filter((node) => node.name !== name);
     const isGone = async (): Promise<boolean> => {
       const all = await Promise.all(others.map((node) => node.status()));
@@ -231,7 +236,7 @@ export class RingProcess {
   /** Decommissions a node with DYN.RING LEAVE, waits for the handoff, then stops and deletes it. */
   async leave(node: RingNode, timeoutMs: number = startTimeoutMs): Promise<void> {
     await this.node(node === this.#nodes[0] ? 1 : 0).client.call('DYN.RING', 'LEAVE', node.name);
-    await this.without(node, timeoutMs);
+    await this.waitForRemoval(node, timeoutMs);
     await this.drop(node);
   }
 
@@ -245,24 +250,25 @@ export class RingProcess {
   /** Restarts a stopped node on its existing directory and waits until it accepts commands. */
   async restart(index: number, ...extra: readonly string[]): Promise<void> {
     this.#spawn(index, extra);
-    await this.answers(index);
+    await this.waitUntilReady(index);
   }
 
   /** Restarts all nodes without seeds, so they must use the peer addresses stored on disk. */
   async restartAllWithoutSeeds(): Promise<void> {
     for (const [index, node] of this.nodes.entries()) node.spawn(this.#directives(index));
-    await this.allUp();
+    await this.waitUntilAllUp();
   }
 
-  async killAll(signal: NodeJS.Signals = 'SIGKILL'): Promise<readonly Exit[]> {
+  async killAll(signal: NodeJS.Signals = 'SIGKILL'): Promise<readonly ExitResult[]> {
     for (const node of this.nodes) node.disconnect();
     return Promise.all(this.nodes.map(({ child }) => child.kill(signal)));
   }
 
-  async answers(index: number): Promise<void> {
+  async waitUntilReady(index: number): Promise<void> {
     const node = this.node(index);
     await until(`${node.name} accepts commands`, async () => {
-      if (node.child.process.exitCode !== null) throw new Ended(`${node.name}: ${node.log}`);
+      if (node.child.process.exitCode !== null)
+        throw new NodeExitedError(`${node.name}: ${node.log}`);
       return (await node.client.ping()) === 'PONG';
     });
   }
@@ -271,9 +277,9 @@ export class RingProcess {
    * Waits until every node accepts commands and sees all peers as up, according to both gossip and
    * its own heartbeats.
    */
-  async allUp(): Promise<void> {
+  async waitUntilAllUp(): Promise<void> {
     for (const [index, node] of this.nodes.entries()) {
-      await this.answers(index);
+      await this.waitUntilReady(index);
       await until(`${node.name} sees all members up`, async () => {
         const members = await node.members();
         const isUp = members.every(({ state }) => state === 'up');
@@ -284,7 +290,7 @@ export class RingProcess {
   }
 
   /** Waits until all nodes report the same layout, no change in progress and every member up. */
-  async settled(timeoutMs: number = startTimeoutMs): Promise<RingStatus> {
+  async waitUntilStable(timeoutMs: number = startTimeoutMs): Promise<RingStatus> {
     let found: RingStatus | undefined;
     await until(
       'the ring is stable',
@@ -293,8 +299,8 @@ export class RingProcess {
         const [first] = all;
         const isSame = all.every((one) => JSON.stringify(one) === JSON.stringify(first));
         const isUp = first?.members.every(({ state }) => state === 'up');
-        const isWhole = first?.members.length === this.nodes.length && isUp === true;
-        if (isSame && isWhole && first?.transition === 0) found = first;
+        const isComplete = first?.members.length === this.nodes.length && isUp === true;
+        if (isSame && isComplete && first?.transition === 0) found = first;
         return found !== undefined;
       },
       timeoutMs,
@@ -304,7 +310,7 @@ export class RingProcess {
   }
 
   /** Waits until no node has pending hints. */
-  async hintsDelivered(timeoutMs: number = startTimeoutMs): Promise<void> {
+  async waitForHintDelivery(timeoutMs: number = startTimeoutMs): Promise<void> {
     for (const node of this.nodes) {
       const isEmpty = async () => (await node.info('hints_pending')) === '0';
       await until(`the hints of ${node.name} are delivered`, isEmpty, timeoutMs);
@@ -324,42 +330,42 @@ export class RingProcess {
   }
 
   #directives(index: number): string[] {
-    const { directives = [], own } = this.#options;
-    return [...directives, ...(own?.(index) ?? [])];
+    const { directives = [], nodeDirectives } = this.#options;
+    return [...directives, ...(nodeDirectives?.(index) ?? [])];
   }
 }
 
 /** Returns the value of a numeric INFO field on each node. */
-export function infoOf(nodes: readonly RingNode[], field: string): Promise<number[]> {
+export function readInfoField(nodes: readonly RingNode[], field: string): Promise<number[]> {
   return Promise.all(nodes.map(async (node) => Number(await node.info(field))));
 }
 
 /** Thrown when a node has exited. Makes `until` stop polling. */
-class Ended extends Error {}
+class NodeExitedError extends Error {}
 
 /** Polls with backoff until `condition` returns true. A thrown error counts as false. */
 export async function until(
-  what: string,
-  isSo: () => Promise<boolean>,
+  description: string,
+  condition: () => Promise<boolean>,
   timeoutMs: number = startTimeoutMs,
-  share: number = pollShare,
+  share: number = pollFraction,
 ): Promise<void> {
-  const beganMs = performance.now();
+  const startMs = performance.now();
   let last: unknown;
   for (;;) {
-    const waitedMs = performance.now() - beganMs;
+    const waitedMs = performance.now() - startMs;
     if (waitedMs >= timeoutMs) break;
     try {
-      if (await isSo()) return;
+      if (await condition()) return;
       last = undefined;
     } catch (error) {
-      if (error instanceof Ended) throw error;
+      if (error instanceof NodeExitedError) throw error;
       last = error;
     }
     const pauseMs = Math.max(pollMs, waitedMs * share);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
-  throw new Error(`timed out after ${timeoutMs} ms waiting until ${what}`, { cause: last });
+  throw new Error(`timed out after ${timeoutMs} ms waiting until ${description}`, { cause: last });
 }
 
 /**
@@ -389,7 +395,7 @@ function asMap(reply: unknown): Map<string, unknown> {
   return new Map(pairs);
 }
 
-function memberOf(row: unknown): MemberStatus {
+function parseMember(row: unknown): MemberStatus {
   const member = asMap(row);
   return {
     name: String(member.get('name')),

@@ -2,11 +2,11 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-function topOf(directory: string): string {
-  return existsSync(join(directory, 'package.json')) ? directory : topOf(dirname(directory));
+function findRoot(directory: string): string {
+  return existsSync(join(directory, 'package.json')) ? directory : findRoot(dirname(directory));
 }
 
-export const root = topOf(import.meta.dirname);
+export const root = findRoot(import.meta.dirname);
 
 /** Arguments that let node run TypeScript files. */
-export const runsTypeScript = ['--import', join(root, 'scripts/typescript.mjs')] as const;
+export const typeScriptNodeArgs = ['--import', join(root, 'scripts/typescript.mjs')] as const;

@@ -17,24 +17,24 @@ export function parseOptions<const O extends Options>(
   allowPositionals = false,
 ): Parsed<O> {
   if (process.argv.includes('--help')) {
-    console.log(manualOf(script));
+    console.log(readHelpText(script));
     process.exit(0);
   }
   try {
     return parseArgs({ options, allowPositionals }) as Parsed<O>;
   } catch (error) {
     const [problem = ''] = (error as Error).message.split('. ');
-    return refuse(`${problem}\n\n${manualOf(script)}`);
+    return exitWithUsageError(`${problem}\n\n${readHelpText(script)}`);
   }
 }
 
 /** Prints a usage error and exits with status 2. */
-export function refuse(text: string): never {
+export function exitWithUsageError(text: string): never {
   console.error(text);
   process.exit(2);
 }
 
-function manualOf(script: string): string {
+function readHelpText(script: string): string {
   const source = readFileSync(fileURLToPath(script), 'utf8');
   const [, text = ''] = /\/\*\*\n(.*?)\n \*\//s.exec(source) ?? [];
   return text.replace(/^ \* ?/gm, '');

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { freePorts } from './ports.ts';
+import { reservePorts } from './ports.ts';
 import { root } from './root.ts';
 
 /**
@@ -37,7 +37,7 @@ export function removeDirectories(): void {
 }
 
 /** Exit status and output of a process. If a signal killed it, `code` is the signal name. */
-export interface Exit {
+export interface ExitResult {
   readonly code: number | NodeJS.Signals | null;
   readonly stdout: string;
   readonly stderr: string;
@@ -46,7 +46,7 @@ export interface Exit {
 /** A child process and its captured output. */
 export class Child {
   readonly process: ChildProcess;
-  readonly exited: Promise<Exit>;
+  readonly exited: Promise<ExitResult>;
   stdout = '';
   stderr = '';
 
@@ -69,41 +69,41 @@ export class Child {
   }
 
   /** Waits for stdout to match `pattern` and returns the match. Kills the process on timeout. */
-  said(pattern: RegExp, timeoutMs = startTimeoutMs): Promise<RegExpExecArray> {
+  waitForOutput(pattern: RegExp, timeoutMs = startTimeoutMs): Promise<RegExpExecArray> {
     return new Promise((resolve, reject) => {
-      const look = (): void => {
+      const checkOutput = (): void => {
         const match = pattern.exec(this.stdout);
         if (match === null) return;
-        settle();
+        cleanUp();
         resolve(match);
       };
       const fail = (reason: string): void => {
-        settle();
+        cleanUp();
         this.process.kill('SIGKILL');
         reject(
           new Error(`${reason} before the output matched ${pattern}\n${this.stdout}${this.stderr}`),
         );
       };
       const timer = setTimeout(() => fail('timed out'), timeoutMs);
-      const settle = (): void => {
+      const cleanUp = (): void => {
         clearTimeout(timer);
-        this.process.stdout?.off('data', look);
+        this.process.stdout?.off('data', checkOutput);
       };
-      this.process.stdout?.on('data', look);
+      this.process.stdout?.on('data', checkOutput);
       void this.exited.then(({ code }) => fail(`the process exited (${code})`));
-      look();
+      checkOutput();
     });
   }
 
-  kill(signal: NodeJS.Signals): Promise<Exit> {
+  kill(signal: NodeJS.Signals): Promise<ExitResult> {
     this.process.kill(signal);
     return this.exited;
   }
 
-  #exit(code: Exit['code'] | string): Exit {
+  #exit(code: ExitResult['code'] | string): ExitResult {
     alive.delete(this.process);
     const known = typeof code === 'string' && !code.startsWith('SIG') ? null : code;
-    return { code: known as Exit['code'], stdout: this.stdout, stderr: this.stderr };
+    return { code: known as ExitResult['code'], stdout: this.stdout, stderr: this.stderr };
   }
 }
 
@@ -112,7 +112,7 @@ export function run(
   command: string,
   args: readonly string[],
   input?: string | Buffer,
-): Promise<Exit> {
+): Promise<ExitResult> {
   return new Child(command, args, input).exited;
 }
 
@@ -131,12 +131,12 @@ export function spawnRedynamo(
 }
 
 /** Runs `redynamo ...args` and waits for it to exit. */
-export function runRedynamo(...args: readonly string[]): Promise<Exit> {
+export function runRedynamo(...args: readonly string[]): Promise<ExitResult> {
   return spawnRedynamo(args).exited;
 }
 
 /** Creates a directory that is deleted when the test process exits. */
-export function temporaryDirectory(): string {
+export function createTempDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), 'redynamo-spec-'));
   directories.add(directory);
   return directory;
@@ -161,7 +161,7 @@ export class ServerProcess {
   }
 
   static async #launch(conf: string, args: readonly string[]): Promise<ServerProcess> {
-    const dir = temporaryDirectory();
+    const dir = createTempDirectory();
     const line = conf === '' ? args : [conf, ...args];
     const { child, port } = await launch(dir, line);
     return new ServerProcess(dir, child, port, line);
@@ -186,12 +186,12 @@ export class ServerProcess {
     return this.#child;
   }
 
-  kill(signal: NodeJS.Signals): Promise<Exit> {
+  kill(signal: NodeJS.Signals): Promise<ExitResult> {
     return this.#child.kill(signal);
   }
 
   /** Shuts the server down cleanly. */
-  stop(): Promise<Exit> {
+  stop(): Promise<ExitResult> {
     return this.kill('SIGTERM');
   }
 
@@ -219,7 +219,9 @@ async function launch(
 ): Promise<{ child: Child; port: number }> {
   const base = ['--port', '0', '--bind', '127.0.0.1', '--dir', dir];
   const child = spawnRedynamo([...args, ...base]);
-  const [, port] = await child.said(/"port":(\d+)[^\n]*"msg":"ready to accept connections"/);
+  const [, port] = await child.waitForOutput(
+    /"port":(\d+)[^\n]*"msg":"ready to accept connections"/,
+  );
   return { child, port: Number(port) };
 }
 
@@ -230,13 +232,13 @@ export class RealRedis {
   readonly #dir: string;
 
   static async start(...args: readonly string[]): Promise<RealRedis> {
-    const dir = temporaryDirectory();
-    const port = await freePorts(1);
+    const dir = createTempDirectory();
+    const port = await reservePorts(1);
     const child = new Child('redis-server', [
       ...['--port', String(port), '--bind', '127.0.0.1', '--dir', dir],
       ...['--save', '', '--appendonly', 'no', '--enable-debug-command', 'yes', ...args],
     ]);
-    await child.said(/Ready to accept connections/);
+    await child.waitForOutput(/Ready to accept connections/);
     return new RealRedis(port, child, dir);
   }
 
@@ -261,7 +263,7 @@ interface Removable {
 }
 
 /** Starts one process that all tests in the enclosing `describe` share. */
-function use<T extends Removable>(start: () => Promise<T>): () => T {
+function useProcess<T extends Removable>(start: () => Promise<T>): () => T {
   let started: T | undefined;
   before(async () => {
     started = await start();
@@ -276,12 +278,12 @@ function use<T extends Removable>(start: () => Promise<T>): () => T {
 
 /** Starts a Redynamo server for the tests in the enclosing `describe`. */
 export function useServer(...args: readonly string[]): () => ServerProcess {
-  return use(() => ServerProcess.start(...args));
+  return useProcess(() => ServerProcess.start(...args));
 }
 
 /** Starts a redis-server for the tests in the enclosing `describe`. */
 export function useRedis(...args: readonly string[]): () => RealRedis {
-  return use(() => RealRedis.start(...args));
+  return useProcess(() => RealRedis.start(...args));
 }
 
 const probes: { readonly [tool: string]: readonly [string, ...string[]] } = {
@@ -301,7 +303,7 @@ export function isInstalled(tool: string): boolean {
 }
 
 /** Like `describe`, but reports the suite as skipped if `tool` is not installed. */
-export function describeWith(tool: string, title: string, body: () => void): void {
+export function describeIfInstalled(tool: string, title: string, body: () => void): void {
   if (isInstalled(tool)) describe(title, body);
   else describe(title, () => void it(`skipped: ${tool} is not installed`));
 }

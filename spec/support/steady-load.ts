@@ -7,7 +7,7 @@
 export type LoadCommand = 'SET' | 'GET' | 'INCR' | 'DEL' | 'DYN.PUT';
 
 /** The client methods that the workload needs. Both standalone and cluster clients provide them. */
-export interface Connection {
+export interface WorkloadClient {
   set(key: string, value: string): Promise<unknown>;
   get(key: string): Promise<string | null>;
   del(key: string): Promise<number>;
@@ -16,7 +16,7 @@ export interface Connection {
   disconnect(): void;
 }
 
-export interface Sample {
+export interface RequestSample {
   readonly command: LoadCommand;
   /** Index of the node that the client is connected to. */
   readonly node: number;
@@ -41,36 +41,36 @@ export interface LoadOptions {
 const valueBytes = 200;
 
 /** Error prefixes that guarantee that the write was not applied. */
-export const refusals: ReadonlySet<string> = new Set([
+export const rejectionPrefixes: ReadonlySet<string> = new Set([
   ...['UNAVAILABLE', 'CLUSTERDOWN', 'MISCONF', 'TOOMANYSIBLINGS', 'ERR', 'BUSY'],
 ]);
 
-export function contentOf(key: string): string {
+export function valueForKey(key: string): string {
   return `value of ${key}`.padEnd(valueBytes, '.');
 }
 
 export class SteadyLoad {
-  readonly samples: Sample[] = [];
+  readonly samples: RequestSample[] = [];
   /** Replies that are inconsistent with every possible order of the writes. */
-  readonly wrong: string[] = [];
+  readonly wrongReplies: string[] = [];
   readonly #clients: readonly LoadClient[];
   readonly #options: LoadOptions;
-  readonly #beganMs = performance.now();
-  #isOver = false;
+  readonly #startMs = performance.now();
+  #isStopped = false;
   #workers: Promise<unknown> = Promise.resolve();
 
-  constructor(nodes: readonly { connect(): Connection }[], options: LoadOptions) {
+  constructor(nodes: readonly { connect(): WorkloadClient }[], options: LoadOptions) {
     this.#options = options;
     this.#clients = Array.from({ length: options.connections }, (_, index) => {
       const node = index % nodes.length;
       const connection = nodes[node]?.connect();
       if (connection === undefined) throw new Error('the workload needs at least one node');
-      return new LoadClient(`${options.name ?? 'c'}${index}`, node, connection, this.wrong);
+      return new LoadClient(`${options.name ?? 'c'}${index}`, node, connection, this.wrongReplies);
     });
   }
 
   get nowMs(): number {
-    return performance.now() - this.#beganMs;
+    return performance.now() - this.#startMs;
   }
 
   /** Keys whose DEL was acknowledged. */
@@ -98,14 +98,14 @@ export class SteadyLoad {
 
   /** Stops sending, waits for the outstanding replies and disconnects. */
   async stop(): Promise<void> {
-    this.#isOver = true;
+    this.#isStopped = true;
     await this.#workers;
     for (const { connection } of this.#clients) connection.disconnect();
   }
 
   async #work(client: LoadClient): Promise<void> {
     const { commands, everyMs } = this.#options;
-    while (!this.#isOver) {
+    while (!this.#isStopped) {
       const command = commands[Math.floor(Math.random() * commands.length)] ?? 'GET';
       const atMs = this.nowMs;
       const error = await client.run(command);
@@ -118,21 +118,21 @@ export class SteadyLoad {
 
 class LoadClient {
   readonly node: number;
-  readonly connection: Connection;
+  readonly connection: WorkloadClient;
   readonly keys: string[] = [];
   readonly deleted: string[] = [];
   readonly counter: { readonly key: string; least: number; most: number };
   readonly #name: string;
-  readonly #wrong: string[];
+  readonly #wrongReplies: string[];
   #written = 0;
   #context = '';
 
-  constructor(name: string, node: number, connection: Connection, wrong: string[]) {
+  constructor(name: string, node: number, connection: WorkloadClient, wrongReplies: string[]) {
     this.#name = name;
     this.node = node;
     this.connection = connection;
     this.counter = { key: `${name}:counter`, least: 0, most: 0 };
-    this.#wrong = wrong;
+    this.#wrongReplies = wrongReplies;
   }
 
   /** Runs one command and returns its error prefix, or an empty string on success. */
@@ -141,7 +141,7 @@ class LoadClient {
       await this.#send(command);
       return '';
     } catch (error) {
-      return errorWord(error);
+      return errorPrefix(error);
     }
   }
 
@@ -165,7 +165,7 @@ class LoadClient {
   async #set(): Promise<void> {
     this.#written += 1;
     const key = `${this.#name}:${this.#written}`;
-    await this.connection.set(key, contentOf(key));
+    await this.connection.set(key, valueForKey(key));
     this.keys.push(key);
   }
 
@@ -173,7 +173,7 @@ class LoadClient {
     const key = this.keys[Math.floor(Math.random() * this.keys.length)];
     if (key === undefined) return;
     const found = await this.connection.get(key);
-    if (found !== contentOf(key)) this.#wrong.push(`GET ${key} answered ${found}`);
+    if (found !== valueForKey(key)) this.#wrongReplies.push(`GET ${key} answered ${found}`);
   }
 
   async #delete(): Promise<void> {
@@ -182,7 +182,7 @@ class LoadClient {
     await this.connection.del(key);
     this.deleted.push(key);
     const found = await this.connection.get(key);
-    if (found !== null) this.#wrong.push(`GET ${key} answered ${found} after DEL`);
+    if (found !== null) this.#wrongReplies.push(`GET ${key} answered ${found} after DEL`);
   }
 
   /** Writes with the context of the previous write, so that siblings do not accumulate. */
@@ -198,33 +198,33 @@ class LoadClient {
       this.counter.least += 1;
       const { least, most } = this.counter;
       if (found < least || found > most) {
-        this.#wrong.push(`INCR answered ${found}, not ${least}..${most}`);
+        this.#wrongReplies.push(`INCR answered ${found}, not ${least}..${most}`);
       }
     } catch (error) {
-      if (refusals.has(errorWord(error))) this.counter.most -= 1;
+      if (rejectionPrefixes.has(errorPrefix(error))) this.counter.most -= 1;
       throw error;
     }
   }
 }
 
 /** Returns the prefix of an error reply, such as UNCERTAIN, or CONNECTION if the error has none. */
-export function errorWord(error: unknown): string {
+export function errorPrefix(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
   return /^([A-Z]+) /.exec(text)?.[1] ?? 'CONNECTION';
 }
 
 /** Returns the latency in milliseconds at the given quantile (0 to 1). */
-export function percentile(samples: readonly Sample[], share: number): number {
+export function percentile(samples: readonly RequestSample[], quantile: number): number {
   const sorted = samples.map(({ ms }) => ms).sort((a, b) => a - b);
-  return sorted[Math.floor(sorted.length * share)] ?? 0;
+  return sorted[Math.floor(sorted.length * quantile)] ?? 0;
 }
 
-export function slowest(samples: readonly Sample[]): number {
+export function maxLatencyMs(samples: readonly RequestSample[]): number {
   return samples.reduce((worst, { ms }) => Math.max(worst, ms), 0);
 }
 
 /** Counts the failures by command and error prefix, as lines such as `SET UNCERTAIN x 3`. */
-export function errorsOf(samples: readonly Sample[]): string[] {
+export function summarizeErrors(samples: readonly RequestSample[]): string[] {
   const counts = new Map<string, number>();
   for (const { command, error } of samples) {
     if (error === '') continue;

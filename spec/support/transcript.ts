@@ -32,15 +32,15 @@ const replyTimeoutMs = 60_000;
 export async function transcribe(
   port: number,
   protocol: Protocol,
-  dialogue: string,
+  script: string,
 ): Promise<string[]> {
   const connections = new Map<string, RawClient>();
   const entries: string[] = [];
   try {
-    for (const lines of segments(parse(dialogue))) {
+    for (const lines of groupIntoPipelines(parse(script))) {
       const [first] = lines;
       if (first?.text.startsWith('sleep ')) await delay(Number(first.text.slice(6)));
-      else entries.push(...(await play(await connectionOf(first?.connection ?? ''), lines)));
+      else entries.push(...(await runPipeline(await connectionOf(first?.connection ?? ''), lines)));
     }
   } finally {
     for (const connection of connections.values()) await connection.close();
@@ -50,32 +50,38 @@ export async function transcribe(
   async function connectionOf(name: string): Promise<RawClient> {
     const known = connections.get(name);
     if (known !== undefined) return known;
-    const made = await RawClient.connect(port, { undecoded: true });
-    connections.set(name, made);
+    const created = await RawClient.connect(port, { undecoded: true });
+    connections.set(name, created);
     if (protocol === 3) {
-      made.send(encodeRequest('HELLO', 3));
-      await repliesOf(made, 1);
+      created.send(encodeRequest('HELLO', 3));
+      await readReplies(created, 1);
     }
-    return made;
+    return created;
   }
 }
 
-async function play(connection: RawClient, lines: readonly Line[]): Promise<string[]> {
+async function runPipeline(connection: RawClient, lines: readonly Line[]): Promise<string[]> {
   connection.send(Buffer.concat(lines.map(({ words }) => encodeRequest(...words))));
-  const answered = lines.filter(({ mark }) => mark !== '~');
-  const replies = await repliesOf(connection, answered.length);
-  const entries = answered.map((line, index) => `${line.text} -> ${shown(line, replies[index])}`);
-  const surplus = replies.slice(answered.length).map((reply) => `surplus: ${escaped(reply)}`);
+  const expectingReply = lines.filter(({ mark }) => mark !== '~');
+  const replies = await readReplies(connection, expectingReply.length);
+  const entries = expectingReply.map(
+    (line, index) => `${line.text} -> ${formatReply(line, replies[index])}`,
+  );
+  const surplus = replies
+    .slice(expectingReply.length)
+    .map((reply) => `surplus: ${escapeBytes(reply)}`);
   return [...entries, ...surplus];
 }
 
 /** Reads `count` replies, or fewer if the connection closes or times out. */
-async function repliesOf(connection: RawClient, count: number): Promise<Buffer[]> {
+async function readReplies(connection: RawClient, count: number): Promise<Buffer[]> {
   const frames: Buffer[] = [];
   let bytes: Buffer = Buffer.alloc(0);
   const deadline = setTimeout(() => connection.socket.destroy(), replyTimeoutMs);
   while (frames.length < count && !connection.socket.destroyed) {
-    const more = await connection.receive(Math.max(1, connection.received.length)).catch(nothing);
+    const more = await connection
+      .receive(Math.max(1, connection.received.length))
+      .catch(emptyBuffer);
     const { frames: found, rest } = splitFrames(Buffer.concat([bytes, more]));
     frames.push(...found);
     bytes = rest;
@@ -84,11 +90,11 @@ async function repliesOf(connection: RawClient, count: number): Promise<Buffer[]
   return frames;
 }
 
-function nothing(): Buffer {
+function emptyBuffer(): Buffer {
   return Buffer.alloc(0);
 }
 
-function segments(lines: readonly Line[]): Line[][] {
+function groupIntoPipelines(lines: readonly Line[]): Line[][] {
   const found: Line[][] = [];
   for (const line of lines) {
     const last = found.at(-1);
@@ -99,8 +105,8 @@ function segments(lines: readonly Line[]): Line[][] {
   return found;
 }
 
-function parse(dialogue: string): Line[] {
-  return dialogue
+function parse(script: string): Line[] {
+  return script
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '')
@@ -112,9 +118,9 @@ function parse(dialogue: string): Line[] {
 }
 
 /** Formats a reply as text, normalized according to the line's `?` or `@` marker. */
-function shown({ mark, words }: Line, reply: Buffer | undefined): string {
+function formatReply({ mark, words }: Line, reply: Buffer | undefined): string {
   if (reply === undefined) return 'no reply, connection closed';
-  const text = escaped(reply);
+  const text = escapeBytes(reply);
   if (/^ttl$/i.test(`${words[0]}`)) {
     return text.replace(/(?<=^:)\d+/, (seconds) => `${Math.ceil(Number(seconds) / 10) * 10}`);
   }
@@ -123,6 +129,6 @@ function shown({ mark, words }: Line, reply: Buffer | undefined): string {
   return text;
 }
 
-function escaped(bytes: Buffer): string {
+function escapeBytes(bytes: Buffer): string {
   return JSON.stringify(bytes.toString('latin1')).slice(1, -1);
 }

@@ -8,103 +8,111 @@ import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 import { type RingNode, type RingProcess, until } from '../support/ring-process.ts';
 import { Child, isInstalled } from '../support/server-process.ts';
-import { errorsOf, SteadyLoad, slowest } from '../support/steady-load.ts';
-import type { Lab } from './lab.ts';
-import { lostOf } from './lost.ts';
-import { pick, type Report, sleep, type Trial } from './trial.ts';
+import { maxLatencyMs, SteadyLoad, summarizeErrors } from '../support/steady-load.ts';
+import type { TrialHarness } from './lab.ts';
+import { findLostWrites } from './lost.ts';
+import { pickRandom, sleep, type Trial, type TrialReport } from './trial.ts';
 
 const nodesCount = 5;
 const loops = 20;
 const kills = 10;
-const calmMs = 1000;
+const settleMs = 1000;
 const downMs = 5000;
 const rounds = 3;
 const keysOfVictim = 50;
-const movedMs = 6000;
+const failoverMs = 6000;
 /**
  * node-redis refreshes the slot map on the first reconnection attempt that is at least 5 s after
  * the initial one. With its backoff, that is 5.1 to 6.5 s after the kill. If the map were still
  * stale then, recovery would take 10 s.
  */
-const nodeRedisMovedMs = 7000;
+const nodeRedisFailoverMs = 7000;
 const attemptEveryMs = 100;
-const patienceMs = 30_000;
+const timeoutMs = 30_000;
 const directives = ['--cluster-enabled', 'yes', '--quorum', '3', '2', '2'];
 
-export const clusterClients: Trial = {
+export const clusterClientsTrial: Trial = {
   name: 'cluster-clients',
   summary: 'ioredis, node-redis and redis-py cluster clients while their coordinator is killed',
 
-  async run(report: Report, lab: Lab) {
+  async run(report: TrialReport, lab: TrialHarness) {
     const ring = await lab.start({ nodes: nodesCount, directives });
     await ioredis(report, ring);
-    await moving(report, ring, { name: 'node-redis', write: nodeRedis, limitMs: nodeRedisMovedMs });
+    await measureFailover(report, ring, {
+      name: 'node-redis',
+      write: nodeRedis,
+      limitMs: nodeRedisFailoverMs,
+    });
     if (isInstalled('python3-redis')) {
-      await moving(report, ring, { name: 'redis-py', write: redisPy, limitMs: movedMs });
-    } else report.note('skipping redis-py: python3-redis is not installed');
+      await measureFailover(report, ring, {
+        name: 'redis-py',
+        write: redisPy,
+        limitMs: failoverMs,
+      });
+    } else report.log('skipping redis-py: python3-redis is not installed');
   },
 };
 
-async function ioredis(report: Report, ring: RingProcess): Promise<void> {
+async function ioredis(report: TrialReport, ring: RingProcess): Promise<void> {
   const { host, port } = ring.node(0);
   const connect = (): Cluster => new Cluster([{ host, port }]);
-  const load = new SteadyLoad([{ connect: single(connect()) }], {
+  const load = new SteadyLoad([{ connect: shareClient(connect()) }], {
     connections: loops,
     everyMs: 0,
     commands: ['SET', 'GET'],
   });
   load.start();
   for (let kill = 1; kill <= kills; kill += 1) {
-    await sleep(calmMs);
-    const [name] = await ring.node(0).ownersOf(pick(load.acknowledged));
+    await sleep(settleMs);
+    const [name] = await ring.node(0).ownersOf(pickRandom(load.acknowledged));
     const fromMs = load.nowMs;
-    const fate = await killedAndBack(ring, nodeOf(ring, name));
+    const timings = await killAndRestart(ring, nodeOf(ring, name));
     const meanwhile = load.samples.filter(({ atMs, ms }) => atMs + ms >= fromMs);
-    report.note(
-      `ioredis, kill ${kill} of ${name}: ${fate}; ${meanwhile.length} operations, ` +
-        `slowest ${slowest(meanwhile).toFixed(0)} ms, errors: ${errorsOf(meanwhile).join() || 0}`,
+    report.log(
+      `ioredis, kill ${kill} of ${name}: ${timings}; ${meanwhile.length} operations, ` +
+        `slowest ${maxLatencyMs(meanwhile).toFixed(0)} ms, errors: ${summarizeErrors(meanwhile).join() || 0}`,
     );
   }
-  await sleep(calmMs);
+  await sleep(settleMs);
   await load.stop();
-  const { samples, wrong, acknowledged } = load;
-  report.none(
+  const { samples, wrongReplies, acknowledged } = load;
+  report.checkNone(
     `ioredis: no error in ${samples.length} operations, ${kills} kills`,
-    errorsOf(samples),
+    summarizeErrors(samples),
   );
-  report.note(`slowest ${slowest(samples).toFixed(0)} ms`);
-  report.none('ioredis: all replies are correct', wrong);
-  const lost = await lostOf(ring, acknowledged);
-  report.none(`ioredis: none of ${acknowledged.length} acknowledged writes is lost`, lost);
+  report.log(`slowest ${maxLatencyMs(samples).toFixed(0)} ms`);
+  report.checkNone('ioredis: all replies are correct', wrongReplies);
+  const lost = await findLostWrites(ring, acknowledged);
+  report.checkNone(`ioredis: none of ${acknowledged.length} acknowledged writes is lost`, lost);
 }
 
 /**
  * Kills the node, waits up to `downMs` for its slots to be reassigned, restarts it and waits for
  * the ring to recover. Returns a summary of the timings.
  */
-async function killedAndBack(ring: RingProcess, victim: RingNode): Promise<string> {
+async function killAndRestart(ring: RingProcess, victim: RingNode): Promise<string> {
   const index = ring.nodes.indexOf(victim);
-  const beganMs = performance.now();
+  const startMs = performance.now();
   await victim.kill('SIGKILL');
   const other = ring.node((index + 1) % nodesCount);
   const hasMoved = async () => !(await mastersOf(other)).has(victim.port);
   const moved = await until('the slots of the dead node are reassigned', hasMoved, downMs).then(
-    () => `its slots moved after ${(performance.now() - beganMs).toFixed(0)} ms`,
+    () => `its slots moved after ${(performance.now() - startMs).toFixed(0)} ms`,
     () => `its slots had not moved after ${downMs} ms`,
   );
-  const againMs = performance.now();
+  const restartMs = performance.now();
   await ring.restart(index);
-  await back(ring);
-  return `${moved}, back ${(performance.now() - againMs).toFixed(0)} ms after its restart`;
+  await waitForRecovery(ring);
+  return `${moved}, back ${(performance.now() - restartMs).toFixed(0)} ms after its restart`;
 }
 
-async function back(ring: RingProcess): Promise<void> {
+async function waitForRecovery(ring: RingProcess): Promise<void> {
   for (const node of ring.nodes) {
     const isUp = async () => (await node.info('members_up')) === String(nodesCount);
     await until(`${node.name} sees all members up`, isUp);
   }
-  await ring.settled();
-  await ring.hintsDelivered();
+  await ring.waitUntilStable();
+  await ring.waitForHintDelivery();
 }
 
 interface Client {
@@ -122,8 +130,8 @@ interface Client {
  * killed: without it, redis-py 4.3 (Debian 12) cannot refresh the map of any Redis Cluster (`cannot
  * pickle '_thread.lock'`). Version 8.1 is not affected.
  */
-async function moving(
-  report: Report,
+async function measureFailover(
+  report: TrialReport,
   ring: RingProcess,
   { name, limitMs, write }: Client,
 ): Promise<void> {
@@ -137,7 +145,7 @@ async function moving(
     found.push(await write(victim, seed, keys));
     await victim.kill('SIGKILL');
     await ring.restart(ring.nodes.indexOf(victim));
-    await back(ring);
+    await waitForRecovery(ring);
   }
   const shown = found.map((ms) => ms.toFixed(0)).join(', ');
   report.check(
@@ -157,10 +165,10 @@ async function nodeRedis(
   cluster.on('error', () => {});
   await cluster.connect();
   await Promise.all(keys.map((key) => cluster.set(key, 'before')));
-  const beganMs = performance.now();
+  const startMs = performance.now();
   await victim.kill('SIGKILL');
   const written = new Set<string>();
-  while (written.size < keys.length && performance.now() - beganMs < patienceMs) {
+  while (written.size < keys.length && performance.now() - startMs < timeoutMs) {
     for (const key of keys) {
       if (written.has(key)) continue;
       cluster.set(key, 'after').then(
@@ -170,7 +178,7 @@ async function nodeRedis(
     }
     await sleep(attemptEveryMs);
   }
-  const ms = performance.now() - beganMs;
+  const ms = performance.now() - startMs;
   cluster.destroy();
   return ms;
 }
@@ -188,7 +196,7 @@ r = RedisCluster(host='${host}', port=${port})
 for key in keys: r.set(key, 'before')
 os.kill(${victim.pid}, signal.SIGKILL)
 began = time.monotonic()
-while keys and time.monotonic() - began < ${patienceMs / 1000}:
+while keys and time.monotonic() - began < ${timeoutMs / 1000}:
     try:
         r.set(keys[-1], 'after')
         keys.pop()
@@ -224,6 +232,6 @@ async function mastersOf({ client }: RingNode): Promise<Set<unknown>> {
 }
 
 /** Returns a factory that shares one client among all workload loops. */
-function single<T>(client: T): () => T {
+function shareClient<T>(client: T): () => T {
   return () => client;
 }

@@ -4,31 +4,31 @@
  * expire. Tombstones written while an owner is down must be purged once it returns or is removed,
  * and the keys must stay deleted in both cases.
  */
-import { infoOf, type RingNode, type RingProcess, until } from '../support/ring-process.ts';
+import { type RingNode, type RingProcess, readInfoField, until } from '../support/ring-process.ts';
 import { SteadyLoad } from '../support/steady-load.ts';
-import type { Lab } from './lab.ts';
-import { lastingUnequalOf } from './lost.ts';
-import { type Report, sleep, type Trial, times } from './trial.ts';
+import type { TrialHarness } from './lab.ts';
+import { waitForConvergence } from './lost.ts';
+import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
 
 const nodesCount = 4;
 const downMs = 60_000;
-const equalTimeoutMs = 120_000;
+const convergenceTimeoutMs = 120_000;
 const quietMs = 70_000;
 const expiringCount = 10_000;
 const deletedCount = 10_000;
 /**
  * Purging takes agreement among the owners plus a 90 s grace period, and runs every few seconds.
  */
-const forgetTimeoutMs = 300_000;
-const awayMs = 110_000;
+const purgeTimeoutMs = 300_000;
+const ownerDownMs = 110_000;
 const returnedMs = 10_000;
-const askedAtOnce = 50;
+const concurrency = 50;
 
-export const heal: Trial = {
+export const healTrial: Trial = {
   name: 'heal',
   summary: 'anti-entropy after a minute of downtime without hints, expiry, and tombstone purging',
 
-  async run(report: Report, lab: Lab) {
+  async run(report: TrialReport, lab: TrialHarness) {
     const directives = ['--hint-quota-bytes', '0'];
     const ring = await lab.start({ nodes: nodesCount, directives });
     const commands = ['SET', 'SET', 'DYN.PUT', 'DEL', 'INCR'] as const;
@@ -38,7 +38,7 @@ export const heal: Trial = {
     await ring.node(3).kill('SIGKILL');
     await sleep(downMs);
     await ring.restart(3);
-    const beganMs = performance.now();
+    const startMs = performance.now();
     await sleep(2000);
     await load.stop();
     const keys = [
@@ -47,21 +47,21 @@ export const heal: Trial = {
       ...load.counters.map(({ key }) => key),
       ...load.counters.map(({ key }) => key.replace('counter', 'dyn')),
     ];
-    const unequal = await lastingUnequalOf(ring, keys, equalTimeoutMs);
-    const seconds = ((performance.now() - beganMs) / 1000).toFixed(1);
-    report.none(`the replicas of ${keys.length} keys converge`, unequal);
-    report.note(
+    const unequal = await waitForConvergence(ring, keys, convergenceTimeoutMs);
+    const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
+    report.checkNone(`the replicas of ${keys.length} keys converge`, unequal);
+    report.log(
       `${seconds} s after the restart, ${await sumOf(ring, 'sync_records_sent')} records sent`,
     );
-    await expire(report, ring);
-    await forget(report, ring);
-    await giveUp(report, ring);
+    await checkExpiry(report, ring);
+    await checkPurgeAfterReturn(report, ring);
+    await checkPurgeAfterRemoval(report, ring);
   },
 };
 
 /** Checks that expiring keys cause no anti-entropy transfers in an idle ring. */
-async function expire(report: Report, ring: RingProcess): Promise<void> {
-  await times(expiringCount, askedAtOnce, async (index) => {
+async function checkExpiry(report: TrialReport, ring: RingProcess): Promise<void> {
+  await runConcurrently(expiringCount, concurrency, async (index) => {
     const { client } = ring.node(index % nodesCount);
     await client.set(`short:${index}`, 'x', 'PX', 1000 + (index % 30) * 1000);
   });
@@ -77,50 +77,53 @@ async function expire(report: Report, ring: RingProcess): Promise<void> {
 }
 
 /** Checks that tombstones are kept while an owner is down and purged after it returns. */
-async function forget(report: Report, ring: RingProcess): Promise<void> {
-  const keys = await deletedWithout(ring, 3, 'gone');
+async function checkPurgeAfterReturn(report: TrialReport, ring: RingProcess): Promise<void> {
+  const keys = await deleteWhileDown(ring, 3, 'gone');
   const before = await sumOf(ring, 'tombstones_reaped', 3);
-  await sleep(awayMs);
+  await sleep(ownerDownMs);
   const early = (await sumOf(ring, 'tombstones_reaped', 3)) - before;
   report.check(early === 0, 'no tombstone is purged while an owner is down', `${early} records`);
   await ring.restart(3);
-  await checkForgotten(report, ring, 'after the owner returns');
-  report.none('the keys stay deleted on every node', await present(ring.nodes, keys));
+  await checkPurged(report, ring, 'after the owner returns');
+  report.checkNone('the keys stay deleted on every node', await findExisting(ring.nodes, keys));
 }
 
 /**
  * Checks that tombstones are purged once a dead owner is removed, and that restarting it on its old
  * disk does not resurrect the keys.
  */
-async function giveUp(report: Report, ring: RingProcess): Promise<void> {
-  const keys = await deletedWithout(ring, 3, 'given-up');
+async function checkPurgeAfterRemoval(report: TrialReport, ring: RingProcess): Promise<void> {
+  const keys = await deleteWhileDown(ring, 3, 'given-up');
   const former = ring.node(3);
   const others = ring.nodes.slice(0, 3);
   await until('DYN.RING REMOVE succeeds', async () => {
     await ring.node(0).client.call('DYN.RING', 'REMOVE', former.name);
     return true;
   });
-  await checkForgotten(report, ring, 'after the owner is removed', 3);
+  await checkPurged(report, ring, 'after the owner is removed', 3);
   await ring.restart(3).catch(() => {});
   await sleep(returnedMs);
-  report.none('the keys stay deleted when the removed node restarts', await present(others, keys));
-  const answer = await former.client.get(keys[0] ?? '').catch(String);
+  report.checkNone(
+    'the keys stay deleted when the removed node restarts',
+    await findExisting(others, keys),
+  );
+  const reply = await former.client.get(keys[0] ?? '').catch(String);
   report.check(
-    /CLUSTERDOWN|ECONN|closed/i.test(`${answer}`),
+    /CLUSTERDOWN|ECONN|closed/i.test(`${reply}`),
     'the removed node rejects clients',
-    `${answer}`,
+    `${reply}`,
   );
 }
 
 /** Writes keys while all nodes are up, kills node `index`, deletes the keys and returns them. */
-async function deletedWithout(
+async function deleteWhileDown(
   ring: RingProcess,
   index: number,
   name: string,
 ): Promise<readonly string[]> {
   const keys = Array.from({ length: deletedCount }, (_, at) => `${name}:${at}`);
   const each = (run: (node: RingNode, key: string) => Promise<unknown>) =>
-    times(keys.length, askedAtOnce, async (at) => {
+    runConcurrently(keys.length, concurrency, async (at) => {
       await run(ring.node(at % index), keys[at] ?? '');
     });
   await each(({ client }, key) => client.set(key, 'x'));
@@ -130,22 +133,22 @@ async function deletedWithout(
   return keys;
 }
 
-async function checkForgotten(
-  report: Report,
+async function checkPurged(
+  report: TrialReport,
   ring: RingProcess,
   when: string,
   count?: number,
 ): Promise<void> {
-  const beganMs = performance.now();
+  const startMs = performance.now();
   const dead = (): Promise<number> => sumOf(ring, 'tombstones', count);
-  const isForgotten = async (): Promise<boolean> => (await dead()) === 0;
-  await until('the tombstones are purged', isForgotten, forgetTimeoutMs).catch(() => {});
-  const seconds = ((performance.now() - beganMs) / 1000).toFixed(0);
+  const isPurged = async (): Promise<boolean> => (await dead()) === 0;
+  await until('the tombstones are purged', isPurged, purgeTimeoutMs).catch(() => {});
+  const seconds = ((performance.now() - startMs) / 1000).toFixed(0);
   const left = await dead();
   report.check(left === 0, `tombstones are purged ${when}`, `${left} left after ${seconds} s`);
 }
 
-async function present(
+async function findExisting(
   nodes: readonly RingNode[],
   keys: readonly string[],
 ): Promise<readonly string[]> {
@@ -156,6 +159,6 @@ async function present(
 }
 
 async function sumOf({ nodes }: RingProcess, field: string, count = nodes.length): Promise<number> {
-  const values = await infoOf(nodes.slice(0, count), field);
+  const values = await readInfoField(nodes.slice(0, count), field);
   return values.reduce((sum, value) => sum + value, 0);
 }

@@ -5,8 +5,8 @@
  */
 import { type RingProcess, until } from '../support/ring-process.ts';
 import { type Closable, type Job, type JobLibrary, jobLibraries } from './job-libraries.ts';
-import type { Lab } from './lab.ts';
-import { pick, type Report, sleep, type Trial, times } from './trial.ts';
+import type { TrialHarness } from './lab.ts';
+import { pickRandom, runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
 
 const jobs: readonly Job[] = Array.from({ length: 10_000 }, (_, index) => ({
   name: `j${index}`,
@@ -14,13 +14,13 @@ const jobs: readonly Job[] = Array.from({ length: 10_000 }, (_, index) => ({
   delayMs: index % 10 === 0 ? 2000 : 0,
 }));
 const jobByName = new Map(jobs.map((job) => [job.name, job]));
-const addsTogether = 12;
-const addAgainMs = 100;
-const addTriesMax = 100;
-const busyWorker = 5;
+const addConcurrency = 12;
+const addRetryMs = 100;
+const maxAddTries = 100;
+const busyConcurrency = 5;
 const doneWithinMs = 300_000;
 /** Time to wait at the end so that stalled jobs are retried. */
-const afterwardsMs = 12_000;
+const stalledRetryWaitMs = 12_000;
 const directives = ['--close-on-uncertain', 'yes'];
 
 /** One execution of a job. */
@@ -51,14 +51,14 @@ class Application {
     const producers = this.#ring.nodes.map((node) => this.#library.producer(node));
     this.#open.push(...producers);
     const add = (job: Job, left: number): Promise<unknown> =>
-      pick(producers)
+      pickRandom(producers)
         .add(job)
         .catch(async (error: unknown) => {
           if (left === 1) throw error;
-          await sleep(addAgainMs);
+          await sleep(addRetryMs);
           return add(job, left - 1);
         });
-    await times(jobs.length, addsTogether, async (index) => {
+    await runConcurrently(jobs.length, addConcurrency, async (index) => {
       const job = jobs[index] as Job;
       this.dueAtMs.set(job.name, Date.now() + job.delayMs);
       await add(job, tries);
@@ -76,9 +76,9 @@ class Application {
   }
 
   /** Waits until `count` distinct jobs have run. Returns normally on timeout. */
-  async reach(count: number): Promise<void> {
-    const isSo = async (): Promise<boolean> => this.done.size >= count;
-    await until(`${count} jobs have run`, isSo, doneWithinMs, 0).catch(() => {});
+  async waitForJobs(count: number): Promise<void> {
+    const isReached = async (): Promise<boolean> => this.done.size >= count;
+    await until(`${count} jobs have run`, isReached, doneWithinMs, 0).catch(() => {});
   }
 
   async close(): Promise<void> {
@@ -100,7 +100,7 @@ class Application {
   }
 
   /** Undelayed jobs that a worker ran after a less urgent job. */
-  get overtaken(): readonly string[] {
+  get outOfOrder(): readonly string[] {
     const reached = new Map<number, number>();
     return this.runs.flatMap(({ name, worker }) => {
       const { priority, delayMs } = jobByName.get(name) as Job;
@@ -112,56 +112,56 @@ class Application {
   }
 }
 
-async function whileAllAreUp(report: Report, application: Application): Promise<void> {
+async function runHealthy(report: TrialReport, application: Application): Promise<void> {
   await application.produce(1);
   application.work(1);
-  await application.reach(jobs.length);
+  await application.waitForJobs(jobs.length);
   await application.close();
-  report.none('no job runs twice', application.repeated);
-  report.none('each worker receives jobs in priority order', application.overtaken);
+  report.checkNone('no job runs twice', application.repeated);
+  report.checkNone('each worker receives jobs in priority order', application.outOfOrder);
 }
 
-async function overKills(
-  report: Report,
+async function runWithKills(
+  report: TrialReport,
   application: Application,
   ring: RingProcess,
 ): Promise<void> {
   const killInTurn = async (): Promise<void> => {
     for (const [index, node] of ring.nodes.entries()) {
-      await application.reach((jobs.length * (index + 1)) / (ring.nodes.length + 2));
+      await application.waitForJobs((jobs.length * (index + 1)) / (ring.nodes.length + 2));
       await node.kill();
-      report.note(`${node.name} killed after ${application.done.size} jobs`);
+      report.log(`${node.name} killed after ${application.done.size} jobs`);
       await ring.restart(index);
-      await ring.allUp();
+      await ring.waitUntilAllUp();
     }
   };
-  application.work(busyWorker);
-  await Promise.all([application.produce(addTriesMax), killInTurn()]);
-  await application.reach(jobs.length);
-  await sleep(afterwardsMs);
+  application.work(busyConcurrency);
+  await Promise.all([application.produce(maxAddTries), killInTurn()]);
+  await application.waitForJobs(jobs.length);
+  await sleep(stalledRetryWaitMs);
   await application.close();
-  report.note(`ran twice: ${application.repeated.join(' ') || 'none'}`);
+  report.log(`ran twice: ${application.repeated.join(' ') || 'none'}`);
 }
 
 const settings = [
-  { name: '1', nodes: 1, summary: 'on one node', run: whileAllAreUp },
-  { name: '3', nodes: 3, summary: 'on three nodes', run: whileAllAreUp },
-  { name: 'kills', nodes: 3, summary: 'while each of three nodes is killed', run: overKills },
+  { name: '1', nodes: 1, summary: 'on one node', run: runHealthy },
+  { name: '3', nodes: 3, summary: 'on three nodes', run: runHealthy },
+  { name: 'kills', nodes: 3, summary: 'while each of three nodes is killed', run: runWithKills },
 ];
 
-export function trialsOf(library: JobLibrary): readonly Trial[] {
+export function createJobTrials(library: JobLibrary): readonly Trial[] {
   return settings.map(({ name, nodes, summary, run }) => ({
     name: `${library.name}-${name}`,
     summary: `${jobs.length} jobs ${summary}`,
 
-    async run(report: Report, lab: Lab) {
+    async run(report: TrialReport, lab: TrialHarness) {
       const ring = await lab.start({ nodes, directives });
       const application = new Application(library, ring);
       await run(report, application, ring);
-      report.none('no job is lost', application.lost);
-      report.none('no delayed job runs early', application.early);
+      report.checkNone('no job is lost', application.lost);
+      report.checkNone('no delayed job runs early', application.early);
     },
   }));
 }
 
-export const jobTrials: readonly Trial[] = jobLibraries.flatMap(trialsOf);
+export const jobTrials: readonly Trial[] = jobLibraries.flatMap(createJobTrials);

@@ -3,37 +3,39 @@ import { spawnSync } from 'node:child_process';
 import { type RingOptions, RingProcess } from '../support/ring-process.ts';
 import { isInstalled } from '../support/server-process.ts';
 import { DiskImages } from './disk-images.ts';
-import { hostOf, prefixOf } from './namespaces.ts';
+import { namespaceAddress, namespacePrefix } from './namespaces.ts';
 import { PeerLinks } from './peer-links.ts';
 import { WallClocks } from './wall-clocks.ts';
 
-export type Equipment = 'links' | 'cables' | 'disks' | 'clocks';
+export type FaultFixture = 'links' | 'cables' | 'disks' | 'clocks';
 
 const isRoot = process.getuid?.() === 0;
 const none = { lack: '', isThere: (): boolean => true };
-const needs: Readonly<Record<Equipment, { readonly lack: string; isThere(): boolean }>> = {
-  links: none,
-  clocks: none,
-  cables: { lack: 'needs root and iproute2', isThere: () => isRoot && isInstalled('ip') },
-  disks: {
-    lack: 'needs root, e2fsprogs and loop devices',
-    isThere: () => isRoot && isInstalled('mkfs.ext4') && spawnSync('losetup', ['-f']).status === 0,
-  },
-};
+const prerequisites: Readonly<Record<FaultFixture, { readonly lack: string; isThere(): boolean }>> =
+  {
+    links: none,
+    clocks: none,
+    cables: { lack: 'needs root and iproute2', isThere: () => isRoot && isInstalled('ip') },
+    disks: {
+      lack: 'needs root, e2fsprogs and loop devices',
+      isThere: () =>
+        isRoot && isInstalled('mkfs.ext4') && spawnSync('losetup', ['-f']).status === 0,
+    },
+  };
 
 /** Lists the prerequisites of the given fixtures that this machine does not meet. */
-export function lacksOf(wanted: readonly Equipment[] = []): readonly string[] {
-  return wanted.flatMap((one) => (needs[one].isThere() ? [] : [needs[one].lack]));
+export function missingPrerequisites(wanted: readonly FaultFixture[] = []): readonly string[] {
+  return wanted.flatMap((one) => (prerequisites[one].isThere() ? [] : [prerequisites[one].lack]));
 }
 
-export class Lab {
+export class TrialHarness {
   readonly #hasCables: boolean;
   readonly #links: PeerLinks | undefined;
   readonly #disks: DiskImages | undefined;
   readonly #clocks: WallClocks | undefined;
   #ring: RingProcess | undefined;
 
-  constructor(wanted: readonly Equipment[] = []) {
+  constructor(wanted: readonly FaultFixture[] = []) {
     this.#hasCables = wanted.includes('cables');
     this.#links = wanted.includes('links') ? new PeerLinks() : undefined;
     this.#disks = wanted.includes('disks') ? new DiskImages() : undefined;
@@ -43,15 +45,17 @@ export class Lab {
   /** Creates a ring, replacing the previous one if there is any. */
   async start(options: RingOptions): Promise<RingProcess> {
     await this.#ring?.remove();
-    const far = this.#hasCables ? ['--peer-secret', 'trial', '--protected-mode', 'no'] : [];
+    const remoteDirectives = this.#hasCables
+      ? ['--peer-secret', 'trial', '--protected-mode', 'no']
+      : [];
     const ring = await RingProcess.start({
       ...options,
-      directives: [...far, ...(options.directives ?? [])],
+      directives: [...remoteDirectives, ...(options.directives ?? [])],
       prefix: (index) => [
-        ...(this.#hasCables ? prefixOf(index) : []),
+        ...(this.#hasCables ? namespacePrefix(index) : []),
         ...(this.#clocks?.prefixOf(index) ?? []),
       ],
-      ...(this.#hasCables && { host: hostOf }),
+      ...(this.#hasCables && { host: namespaceAddress }),
       ...(this.#links !== undefined && { peerHost: PeerLinks.hostOf }),
       prepare: async (node, index) => {
         this.#disks?.prepare(node);
@@ -65,19 +69,19 @@ export class Lab {
   }
 
   get ring(): RingProcess {
-    return given(this.#ring);
+    return required(this.#ring);
   }
 
   get links(): PeerLinks {
-    return given(this.#links);
+    return required(this.#links);
   }
 
   get disks(): DiskImages {
-    return given(this.#disks);
+    return required(this.#disks);
   }
 
   get clocks(): WallClocks {
-    return given(this.#clocks);
+    return required(this.#clocks);
   }
 
   async close(): Promise<void> {
@@ -89,7 +93,7 @@ export class Lab {
   }
 }
 
-function given<T>(thing: T | undefined): T {
-  if (thing === undefined) throw new Error('the trial did not set up this fixture');
-  return thing;
+function required<T>(value: T | undefined): T {
+  if (value === undefined) throw new Error('the trial did not set up this fixture');
+  return value;
 }

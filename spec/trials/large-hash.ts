@@ -3,10 +3,10 @@
  * and the latency of DEL.
  */
 import type { RingNode, RingProcess } from '../support/ring-process.ts';
-import { below, type Commands, compareCosts, msOf } from './costs.ts';
-import type { Lab } from './lab.ts';
-import { type Report, type Trial, times } from './trial.ts';
-import { memoryOf } from './vitals.ts';
+import { compareCosts, type MeasuredCommands, measureMs, randomBelow } from './costs.ts';
+import type { TrialHarness } from './lab.ts';
+import { runConcurrently, type Trial, type TrialReport } from './trial.ts';
+import { readMemoryMb } from './vitals.ts';
 
 /** The shared hash tag gives both keys the same coordinator, so their latencies are comparable. */
 const large = '{hash}large';
@@ -14,17 +14,17 @@ const small = '{hash}small';
 const sizes = { [large]: 1_000_000, [small]: 10 } as const;
 type Hash = keyof typeof sizes;
 
-const fieldsTogetherMax = 1000;
+const maxFieldsPerBatch = 1000;
 const value = 'x'.repeat(20);
-const deleteMsMax = 10;
+const maxDeleteMs = 10;
 /**
  * Memory budget: `cache-bytes`, half as much again for collections, and the node's fixed overhead.
  */
-const memoryMbMax = 256 + 128 + 140;
+const maxMemoryMb = 256 + 128 + 140;
 
-const field = (hash: Hash): string => `field:${below(sizes[hash])}`;
+const field = (hash: Hash): string => `field:${randomBelow(sizes[hash])}`;
 
-const commands: Commands<Hash> = {
+const commands: MeasuredCommands<Hash> = {
   HSET: (client, hash) => client.hset(hash, field(hash), value),
   HGET: (client, hash) => client.hget(hash, field(hash)),
   HLEN: (client, hash) => client.hlen(hash),
@@ -36,26 +36,26 @@ const commands: Commands<Hash> = {
 };
 
 async function fill({ client }: RingNode, hash: Hash): Promise<void> {
-  const length = Math.min(sizes[hash], fieldsTogetherMax);
-  await times(sizes[hash] / length, 2, async (index) => {
+  const length = Math.min(sizes[hash], maxFieldsPerBatch);
+  await runConcurrently(sizes[hash] / length, 2, async (index) => {
     const pairs = Array.from({ length }, (_, at) => [`field:${index * length + at}`, value]);
     await client.call('HSET', hash, ...pairs.flat());
   });
 }
 
-async function checkEnd(report: Report, ring: RingProcess): Promise<void> {
+async function checkMemoryAndDelete(report: TrialReport, ring: RingProcess): Promise<void> {
   const { client } = ring.node(0);
-  const mostMb = Math.max(...ring.nodes.map(({ pid }) => memoryOf(pid)));
+  const peakMb = Math.max(...ring.nodes.map(({ pid }) => readMemoryMb(pid)));
   report.check(
-    mostMb <= memoryMbMax,
-    `each node uses at most ${memoryMbMax} MB`,
-    mostMb.toFixed(0),
+    peakMb <= maxMemoryMb,
+    `each node uses at most ${maxMemoryMb} MB`,
+    peakMb.toFixed(0),
   );
   report.check((await client.hlen(large)) === sizes[large], 'no field is missing');
   // Warm up the DEL code path before timing it.
   await client.del(small);
-  const tookMs = await msOf(() => client.del(large));
-  report.check(tookMs < deleteMsMax, `DEL takes under ${deleteMsMax} ms`, tookMs.toFixed(1));
+  const tookMs = await measureMs(() => client.del(large));
+  report.check(tookMs < maxDeleteMs, `DEL takes under ${maxDeleteMs} ms`, tookMs.toFixed(1));
   const left = await Promise.all(ring.nodes.map((node) => node.client.hlen(large)));
   report.check(
     left.every((count) => count === 0),
@@ -67,12 +67,12 @@ export const largeHashTrials: readonly Trial[] = [1, 3].map((nodes) => ({
   name: `large-hash-${nodes}`,
   summary: `a hash of ${sizes[large]} fields is used and deleted`,
 
-  async run(report: Report, lab: Lab) {
+  async run(report: TrialReport, lab: TrialHarness) {
     const ring = await lab.start({ nodes });
     const node = ring.node(0);
     await fill(node, large);
     await fill(node, small);
     await compareCosts(report, node.client, commands, [large, small]);
-    await checkEnd(report, ring);
+    await checkMemoryAndDelete(report, ring);
   },
 }));

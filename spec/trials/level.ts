@@ -3,22 +3,29 @@
  * rate limiters, and queues that are filled and drained. Removed data must have no lasting cost, so
  * resource use and latency must stop growing by the third minute.
  */
-import { Stream } from '../support/open-load.ts';
-import type { Connection } from '../support/steady-load.ts';
-import type { Lab } from './lab.ts';
-import { type Report, sleep, type Trial, type Wish } from './trial.ts';
-import { checkLevel, lineOf, medianOf, type Vitals, vitalsHead, vitalsOf } from './vitals.ts';
+import { RequestStream } from '../support/open-load.ts';
+import type { WorkloadClient } from '../support/steady-load.ts';
+import type { TrialHarness } from './lab.ts';
+import { sleep, type Trial, type TrialOptions, type TrialReport } from './trial.ts';
+import {
+  checkUsageIsStable,
+  formatUsageRow,
+  medianUsage,
+  type ResourceUsage,
+  sampleResourceUsage,
+  usageTableHeader,
+} from './vitals.ts';
 
 const defaultRate = 5000;
-const lifeMs = 10_000;
+const ttlMs = 10_000;
 /**
  * Limit on outstanding requests. A slow machine gets a lower rate, which the first column reports.
  */
-const openMost = 2000;
-const lookEveryMs = 10_000;
+const maxInFlight = 2000;
+const sampleIntervalMs = 10_000;
 /** Samples per minute. The third minute is compared with the last. */
-const looksEach = 6;
-const levelAfter = 3 * looksEach;
+const samplesPerMinute = 6;
+const warmupSamples = 3 * samplesPerMinute;
 const defaultMinutes = 10;
 const value = 'x'.repeat(100);
 /** Allowance for noise in p99 latency, on top of a 25% margin. */
@@ -27,70 +34,74 @@ const slackMs = 5;
 interface Traffic {
   readonly name: string;
   readonly summary: string;
-  readonly ask: (client: Connection, index: number) => Promise<unknown>;
+  readonly request: (client: WorkloadClient, index: number) => Promise<unknown>;
 }
 
 const shortLived: Traffic = {
   name: 'short-lived',
-  summary: `new keys per second with a TTL of ${lifeMs / 1000} s`,
-  ask: (client, index) => client.call('SET', `short:${index}`, value, 'PX', `${lifeMs}`),
+  summary: `new keys per second with a TTL of ${ttlMs / 1000} s`,
+  request: (client, index) => client.call('SET', `short:${index}`, value, 'PX', `${ttlMs}`),
 };
 
 const queue: Traffic = {
   name: 'queue',
   summary: 'list items pushed and popped per second',
-  ask: async (client) => {
+  request: async (client) => {
     await client.call('LPUSH', 'queue', value);
     await client.call('RPOP', 'queue');
   },
 };
 
-function lasting({ name, summary, ask }: Traffic, nodes: number): Trial {
+function createTrial({ name, summary, request }: Traffic, nodes: number): Trial {
   return {
     name: `${name}-${nodes}`,
     summary: `${defaultRate} ${summary}, ${nodes} nodes (--rate)`,
 
-    async run(report: Report, lab: Lab, { minutes = defaultMinutes, rate = defaultRate }: Wish) {
+    async run(
+      report: TrialReport,
+      lab: TrialHarness,
+      { minutes = defaultMinutes, rate = defaultRate }: TrialOptions,
+    ) {
       const ring = await lab.start({ nodes });
       const clients = ring.nodes.map((node) => node.connect());
       const errors = new Map<string, number>();
-      let waitsMs: number[] = [];
+      let latenciesMs: number[] = [];
       const send = async (index: number): Promise<void> => {
         const client = clients[index % nodes];
-        const beganMs = performance.now();
+        const startMs = performance.now();
         if (client === undefined) return;
-        await ask(client, index).catch((error) =>
+        await request(client, index).catch((error) =>
           errors.set(`${error}`, (errors.get(`${error}`) ?? 0) + 1),
         );
-        waitsMs.push(performance.now() - beganMs);
+        latenciesMs.push(performance.now() - startMs);
       };
-      const stream = new Stream(rate, send, openMost);
-      const rows: Vitals[] = [];
-      const slowMs: number[] = [];
+      const stream = new RequestStream(rate, send, maxInFlight);
+      const rows: ResourceUsage[] = [];
+      const p99Samples: number[] = [];
       let sentBefore = 0;
-      console.log(vitalsHead);
-      while (rows.length < minutes * looksEach) {
-        await sleep((rows.length + 1) * lookEveryMs - stream.nowMs);
-        const row = await vitalsOf(ring.nodes);
+      console.log(usageTableHeader);
+      while (rows.length < minutes * samplesPerMinute) {
+        await sleep((rows.length + 1) * sampleIntervalMs - stream.nowMs);
+        const row = await sampleResourceUsage(ring.nodes);
         rows.push(row);
-        const p99Ms = slowestOf(waitsMs);
-        slowMs.push(p99Ms);
-        waitsMs = [];
-        const sent = ((stream.sent - sentBefore) * 1000) / lookEveryMs;
+        const p99Ms = computeP99(latenciesMs);
+        p99Samples.push(p99Ms);
+        latenciesMs = [];
+        const sent = ((stream.sent - sentBefore) * 1000) / sampleIntervalMs;
         sentBefore = stream.sent;
         const moment = `${rows.length * 10} s, ${sent.toFixed(0)} per second, p99 ${p99Ms.toFixed(0)} ms`;
-        console.log(lineOf(moment, row));
+        console.log(formatUsageRow(moment, row));
       }
       await stream.stop();
-      report.none(
+      report.checkNone(
         `all ${stream.sent} requests succeed`,
         [...errors].map(([text, count]) => `${count} times ${text}`),
       );
-      const third = rows.slice(levelAfter - looksEach, levelAfter);
-      checkLevel(report, medianOf(third), medianOf(rows.slice(-looksEach)));
+      const third = rows.slice(warmupSamples - samplesPerMinute, warmupSamples);
+      checkUsageIsStable(report, medianUsage(third), medianUsage(rows.slice(-samplesPerMinute)));
       // Use the best sample of each minute to filter out noise.
-      const before = Math.min(...slowMs.slice(levelAfter - looksEach, levelAfter));
-      const after = Math.min(...slowMs.slice(-looksEach));
+      const before = Math.min(...p99Samples.slice(warmupSamples - samplesPerMinute, warmupSamples));
+      const after = Math.min(...p99Samples.slice(-samplesPerMinute));
       const found = `${before.toFixed(0)} -> ${after.toFixed(0)}`;
       report.check(after <= before * 1.25 + slackMs, 'p99 latency (ms) is stable', found);
       for (const client of clients) client.disconnect();
@@ -98,12 +109,12 @@ function lasting({ name, summary, ask }: Traffic, nodes: number): Trial {
   };
 }
 
-function slowestOf(waitsMs: readonly number[]): number {
-  const sorted = waitsMs.toSorted((a, b) => a - b);
+function computeP99(latenciesMs: readonly number[]): number {
+  const sorted = latenciesMs.toSorted((a, b) => a - b);
   return sorted[Math.floor(sorted.length * 0.99)] ?? 0;
 }
 
-export const levelTrials: readonly Trial[] = [
-  ...[1, 3].map((nodes) => lasting(shortLived, nodes)),
-  ...[1, 3].map((nodes) => lasting(queue, nodes)),
+export const steadyStateTrials: readonly Trial[] = [
+  ...[1, 3].map((nodes) => createTrial(shortLived, nodes)),
+  ...[1, 3].map((nodes) => createTrial(queue, nodes)),
 ];

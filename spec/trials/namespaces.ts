@@ -8,12 +8,12 @@ import { spawnSync } from 'node:child_process';
 
 const hub = 'redynamo-hub';
 const hubAddress = '10.77.0.254';
-const whole = 'br0';
-const apart = 'br1';
+const mainBridge = 'br0';
+const isolatedBridge = 'br1';
 /** Both bridges share a MAC address, so a node's ARP entry for the hub stays valid on either. */
 const hubMac = '02:00:00:00:00:fe';
 
-export function hostOf(index: number): string {
+export function namespaceAddress(index: number): string {
   return `10.77.0.${index + 1}`;
 }
 
@@ -21,7 +21,7 @@ export function hostOf(index: number): string {
 export const hubPrefix: readonly string[] = ['ip', 'netns', 'exec', hub];
 
 /** Returns the command prefix for running in a node's namespace. */
-export function prefixOf(index: number): string[] {
+export function namespacePrefix(index: number): string[] {
   return ['ip', 'netns', 'exec', nameOf(index)];
 }
 
@@ -35,21 +35,21 @@ function ip(line: string): void {
 }
 
 /** Creates the namespaces, replacing any left over from an earlier run. Requires root. */
-export function makeNamespaces(count: number): void {
+export function createNamespaces(count: number): void {
   removeNamespaces(count);
   ip(`netns add ${hub}`);
   ip(`-n ${hub} link set lo up`);
-  for (const bridge of [whole, apart]) {
+  for (const bridge of [mainBridge, isolatedBridge]) {
     ip(`-n ${hub} link add ${bridge} address ${hubMac} type bridge`);
     ip(`-n ${hub} link set ${bridge} up`);
   }
-  ip(`-n ${hub} addr add ${hubAddress}/24 dev ${whole}`);
+  ip(`-n ${hub} addr add ${hubAddress}/24 dev ${mainBridge}`);
   for (let index = 0; index < count; index += 1) {
     const name = nameOf(index);
     ip(`netns add ${name}`);
     ip(`-n ${hub} link add ve${index} type veth peer name eth0 netns ${name}`);
-    ip(`-n ${hub} link set ve${index} master ${whole} up`);
-    ip(`-n ${name} addr add ${hostOf(index)}/24 dev eth0`);
+    ip(`-n ${hub} link set ve${index} master ${mainBridge} up`);
+    ip(`-n ${name} addr add ${namespaceAddress(index)}/24 dev eth0`);
     ip(`-n ${name} link set eth0 up`);
     ip(`-n ${name} link set lo up`);
   }
@@ -63,16 +63,16 @@ export function removeNamespaces(count: number): void {
 }
 
 /** Partitions the given nodes from the rest of the ring. */
-export function cut(nodes: readonly number[]): void {
+export function partitionNodes(nodes: readonly number[]): void {
   for (const index of nodes) {
-    ip(`-n ${hub} link set ve${index} master ${apart}`);
-    ip(`-n ${hub} route add ${hostOf(index)}/32 dev ${apart} src ${hubAddress}`);
+    ip(`-n ${hub} link set ve${index} master ${isolatedBridge}`);
+    ip(`-n ${hub} route add ${namespaceAddress(index)}/32 dev ${isolatedBridge} src ${hubAddress}`);
   }
 }
 
-export function mend(nodes: readonly number[]): void {
+export function reconnectNodes(nodes: readonly number[]): void {
   for (const index of nodes) {
-    ip(`-n ${hub} route del ${hostOf(index)}/32 dev ${apart}`);
-    ip(`-n ${hub} link set ve${index} master ${whole}`);
+    ip(`-n ${hub} route del ${namespaceAddress(index)}/32 dev ${isolatedBridge}`);
+    ip(`-n ${hub} link set ve${index} master ${mainBridge}`);
   }
 }

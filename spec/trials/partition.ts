@@ -5,36 +5,39 @@
  * write must be readable.
  */
 import type { RingNode, RingProcess } from '../support/ring-process.ts';
-import { contentOf, errorWord } from '../support/steady-load.ts';
-import type { Lab } from './lab.ts';
-import { pick, type Report, sleep, type Trial, times } from './trial.ts';
+import { errorPrefix, valueForKey } from '../support/steady-load.ts';
+import type { TrialHarness } from './lab.ts';
+import { pickRandom, runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
 
 const nodesCount = 5;
-const few = [0, 1];
-const many = [2, 3, 4];
+const minority = [0, 1];
+const majority = [2, 3, 4];
 const keysCount = 500;
-const together = 16;
-const strictAnswerMs = 1000;
+const concurrency = 16;
+const maxStrictReplyMs = 1000;
 /** Time allowed for nodes to detect that their peers are unreachable. */
-const noticeMs = 1500;
+const detectionMs = 1500;
 
 interface Side {
   readonly name: string;
   readonly members: readonly number[];
 }
 const sides: readonly Side[] = [
-  { name: 'two', members: few },
-  { name: 'three', members: many },
+  { name: 'two', members: minority },
+  { name: 'three', members: majority },
 ];
 
-export const partition: Trial = {
+export const partitionTrial: Trial = {
   name: 'partition',
   summary: 'a 2/3 network partition and recovery, with sloppy and strict quorums',
-  equipment: ['links'],
+  fixtures: ['links'],
 
-  async run(report: Report, lab: Lab) {
-    for (const [isStrict, check] of Object.entries({ no: sloppy, yes: strict })) {
-      report.note(`quorum-strict ${isStrict}`);
+  async run(report: TrialReport, lab: TrialHarness) {
+    for (const [isStrict, check] of Object.entries({
+      no: checkSloppyQuorum,
+      yes: checkStrictQuorum,
+    })) {
+      report.log(`quorum-strict ${isStrict}`);
       const directives = ['--quorum', '3', '2', '2', '--quorum-strict', isStrict];
       await lab.start({ nodes: nodesCount, directives });
       await check(report, lab);
@@ -47,13 +50,13 @@ class Outcomes {
   readonly #counts = new Map<string, number>();
   slowestMs = 0;
 
-  async of(work: Promise<unknown>): Promise<string> {
-    const beganMs = performance.now();
+  async record(work: Promise<unknown>): Promise<string> {
+    const startMs = performance.now();
     const word = await work.then(
       () => 'ok',
-      (error: unknown) => errorWord(error),
+      (error: unknown) => errorPrefix(error),
     );
-    this.slowestMs = Math.max(this.slowestMs, performance.now() - beganMs);
+    this.slowestMs = Math.max(this.slowestMs, performance.now() - startMs);
     this.#counts.set(word, (this.#counts.get(word) ?? 0) + 1);
     return word;
   }
@@ -71,66 +74,75 @@ class Outcomes {
   }
 }
 
-async function sloppy(report: Report, { ring, links }: Lab): Promise<void> {
+async function checkSloppyQuorum(
+  report: TrialReport,
+  { ring, links }: TrialHarness,
+): Promise<void> {
   const acknowledged = await writeThrough(ring, [0, 1, 2, 3, 4], 'before', new Outcomes());
   report.check(acknowledged.length === keysCount, 'the healthy ring accepts every write');
-  links.between(few, many, { isCut: true });
+  links.setBetween(minority, majority, { isCut: true });
   for (const { name, members } of sides) {
     const first = new Outcomes();
     acknowledged.push(...(await writeThrough(ring, members, `first-${name}`, first)));
-    report.note(`${name}-node side, SETs immediately after the partition: ${first}`);
+    report.log(`${name}-node side, SETs immediately after the partition: ${first}`);
   }
-  await sleep(noticeMs);
+  await sleep(detectionMs);
   for (const side of sides) {
     const later = new Outcomes();
     const written = await writeThrough(ring, side.members, `during-${side.name}`, later);
-    report.none(`the ${side.name}-node side accepts every write`, later.except('ok'));
-    report.note(`SETs: ${later}`);
+    report.checkNone(`the ${side.name}-node side accepts every write`, later.except('ok'));
+    report.log(`SETs: ${later}`);
     await checkReads(report, ring, side, acknowledged.slice(0, keysCount));
     await checkReads(report, ring, side, written);
     acknowledged.push(...written);
-    await times(keysCount / 10, together, async (index) => {
-      const { client } = ring.node(pick(side.members));
+    await runConcurrently(keysCount / 10, concurrency, async (index) => {
+      const { client } = ring.node(pickRandom(side.members));
       await client.call('DYN.PUT', `sibling:${index}`, '', side.name);
     });
   }
-  links.between(few, many);
-  await healed(report, ring, acknowledged);
+  links.setBetween(minority, majority);
+  await checkRecovery(report, ring, acknowledged);
   await checkSiblings(report, ring);
 }
 
-async function strict(report: Report, { ring, links }: Lab): Promise<void> {
+async function checkStrictQuorum(
+  report: TrialReport,
+  { ring, links }: TrialHarness,
+): Promise<void> {
   const acknowledged = await writeThrough(ring, [0, 1, 2, 3, 4], 'before', new Outcomes());
-  links.between(few, many, { isCut: true });
+  links.setBetween(minority, majority, { isCut: true });
   for (const { name, members } of sides) {
     for (const moment of ['at once', 'later'] as const) {
-      const within = new Outcomes();
-      const without = new Outcomes();
-      await times(keysCount, together, async (index) => {
+      const withQuorum = new Outcomes();
+      const withoutQuorum = new Outcomes();
+      await runConcurrently(keysCount, concurrency, async (index) => {
         const key = `strict-${name}-${moment}:${index}`;
-        const node = ring.node(pick(members));
+        const node = ring.node(pickRandom(members));
         const owners = await ownersOf(node, key);
         const reachable = owners.filter((owner) => members.includes(owner)).length;
-        const outcomes = reachable >= 2 ? within : without;
-        const word = await outcomes.of(node.client.set(key, contentOf(key)));
+        const outcomes = reachable >= 2 ? withQuorum : withoutQuorum;
+        const word = await outcomes.record(node.client.set(key, valueForKey(key)));
         if (word === 'ok') acknowledged.push(key);
       });
       const title = `${name}-node side, ${moment}`;
-      report.note(`${title}: with two owners ${within}; with fewer ${without}`);
-      const refused = without.except('UNAVAILABLE', 'UNCERTAIN');
-      report.none(`${title}: writes without W owners fail with UNAVAILABLE or UNCERTAIN`, refused);
+      report.log(`${title}: with two owners ${withQuorum}; with fewer ${withoutQuorum}`);
+      const refused = withoutQuorum.except('UNAVAILABLE', 'UNCERTAIN');
+      report.checkNone(
+        `${title}: writes without W owners fail with UNAVAILABLE or UNCERTAIN`,
+        refused,
+      );
       report.check(
-        without.slowestMs < strictAnswerMs,
-        `${title}: writes fail within ${strictAnswerMs} ms`,
-        without.slowestMs.toFixed(0),
+        withoutQuorum.slowestMs < maxStrictReplyMs,
+        `${title}: writes fail within ${maxStrictReplyMs} ms`,
+        withoutQuorum.slowestMs.toFixed(0),
       );
       if (moment === 'later')
-        report.none(`${title}: writes with W owners succeed`, within.except('ok'));
-      else await sleep(noticeMs);
+        report.checkNone(`${title}: writes with W owners succeed`, withQuorum.except('ok'));
+      else await sleep(detectionMs);
     }
   }
-  links.between(few, many);
-  await healed(report, ring, acknowledged);
+  links.setBetween(minority, majority);
+  await checkRecovery(report, ring, acknowledged);
 }
 
 /** Writes keys through the given nodes and returns the keys that were acknowledged. */
@@ -141,43 +153,47 @@ async function writeThrough(
   outcomes: Outcomes,
 ): Promise<string[]> {
   const acknowledged: string[] = [];
-  await times(keysCount, together, async (index) => {
+  await runConcurrently(keysCount, concurrency, async (index) => {
     const key = `${prefix}:${index}`;
-    const { client } = ring.node(pick(members));
-    if ((await outcomes.of(client.set(key, contentOf(key)))) === 'ok') acknowledged.push(key);
+    const { client } = ring.node(pickRandom(members));
+    if ((await outcomes.record(client.set(key, valueForKey(key)))) === 'ok') acknowledged.push(key);
   });
   return acknowledged;
 }
 
 /** Checks that each read returns the written value or UNAVAILABLE, never nil or another value. */
 async function checkReads(
-  report: Report,
+  report: TrialReport,
   ring: RingProcess,
   { name, members }: Side,
   keys: readonly string[],
 ): Promise<void> {
   const wrong: string[] = [];
-  const answered = new Map<string, number>();
-  await times(keys.length, together, async (index) => {
+  const replyCounts = new Map<string, number>();
+  await runConcurrently(keys.length, concurrency, async (index) => {
     const key = keys[index] ?? '';
-    const node = ring.node(pick(members));
+    const node = ring.node(pickRandom(members));
     const owners = (await ownersOf(node, key)).filter((owner) => members.includes(owner)).length;
-    const found = await node.client.get(key).catch(errorWord);
-    const kind = found === contentOf(key) ? 'value' : String(found);
+    const found = await node.client.get(key).catch(errorPrefix);
+    const kind = found === valueForKey(key) ? 'value' : String(found);
     if (kind !== 'value' && kind !== 'UNAVAILABLE') wrong.push(`GET ${key}: ${found}`);
     const row = `${owners} owners reachable: ${kind}`;
-    answered.set(row, (answered.get(row) ?? 0) + 1);
+    replyCounts.set(row, (replyCounts.get(row) ?? 0) + 1);
   });
   const prefix = keys[0]?.split(':')[0] ?? '';
-  report.note(`${prefix} read by ${name}: ${[...answered].map((a) => a.join(' x ')).join(', ')}`);
-  report.none(`the ${name}-node side returns ${prefix} keys or UNAVAILABLE, never nil`, wrong);
+  report.log(`${prefix} read by ${name}: ${[...replyCounts].map((a) => a.join(' x ')).join(', ')}`);
+  report.checkNone(`the ${name}-node side returns ${prefix} keys or UNAVAILABLE, never nil`, wrong);
 }
 
-async function healed(report: Report, ring: RingProcess, keys: readonly string[]): Promise<void> {
-  const beganMs = performance.now();
-  await ring.allUp();
-  await ring.hintsDelivered();
-  const ms = performance.now() - beganMs;
+async function checkRecovery(
+  report: TrialReport,
+  ring: RingProcess,
+  keys: readonly string[],
+): Promise<void> {
+  const startMs = performance.now();
+  await ring.waitUntilAllUp();
+  await ring.waitForHintDelivery();
+  const ms = performance.now() - startMs;
   report.check(
     true,
     'all hints are delivered after the partition heals',
@@ -185,19 +201,19 @@ async function healed(report: Report, ring: RingProcess, keys: readonly string[]
   );
   for (const { name, client } of ring.nodes) {
     const found = await client.mget([...keys]);
-    const lost = keys.filter((key, at) => found[at] !== contentOf(key));
-    report.none(`${name} reads all ${keys.length} acknowledged writes`, lost);
+    const lost = keys.filter((key, at) => found[at] !== valueForKey(key));
+    report.checkNone(`${name} reads all ${keys.length} acknowledged writes`, lost);
   }
 }
 
-async function checkSiblings(report: Report, ring: RingProcess): Promise<void> {
-  const odd: string[] = [];
+async function checkSiblings(report: TrialReport, ring: RingProcess): Promise<void> {
+  const violations: string[] = [];
   for (let index = 0; index < keysCount / 10; index += 1) {
-    const reply = await pick(ring.nodes).client.call('DYN.GET', `sibling:${index}`);
+    const reply = await pickRandom(ring.nodes).client.call('DYN.GET', `sibling:${index}`);
     const [, values] = reply as [string, string[]];
-    if ([...values].sort().join() !== 'three,two') odd.push(`sibling:${index} is ${values}`);
+    if ([...values].sort().join() !== 'three,two') violations.push(`sibling:${index} is ${values}`);
   }
-  report.none('concurrent DYN.PUTs on both sides become siblings', odd);
+  report.checkNone('concurrent DYN.PUTs on both sides become siblings', violations);
 }
 
 /** Returns the node indexes of the key's owners in preference order. */

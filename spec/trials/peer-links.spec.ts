@@ -56,9 +56,9 @@ describe('the peer link proxy', () => {
     const socket = await dial();
     await links.identify([{ info: async () => idOf(0) }, { info: async () => idOf(1) }]);
     links.set(0, 1, { isCut: true });
-    let heard = '';
+    let received = '';
     socket.on('data', (chunk) => {
-      heard += chunk;
+      received += chunk;
     });
     const other = await new Promise<Socket>((resolve) => {
       server.once('connection', resolve);
@@ -70,10 +70,10 @@ describe('the peer link proxy', () => {
     // Once data has arrived in the open direction, the blocked data would have had time to arrive
     // too.
     await once(other, 'data');
-    expect(heard).to.equal('');
+    expect(received).to.equal('');
     links.set(0, 1);
     await once(socket, 'data');
-    expect(heard).to.equal('held');
+    expect(received).to.equal('held');
   });
 
   it('resets the selected connections on request', async () => {

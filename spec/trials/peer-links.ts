@@ -14,23 +14,23 @@ import type { RingNode } from '../support/ring-process.ts';
 import { sleep } from './trial.ts';
 
 /** Impairments applied to one direction of a link. */
-export interface Condition {
+export interface LinkCondition {
   readonly isCut?: boolean;
   readonly delayMs?: number;
   readonly bytesPerSecond?: number;
 }
 
-const clear: Condition = {};
+const healthy: LinkCondition = {};
 /** Offset of the node id in the first handshake message, after the magic, version and nonce. */
-const idAt = 5 + nonceBytes;
+const idOffset = 5 + nonceBytes;
 const idBytes = 20;
 /** The proxy stops reading from the sender while more than this many bytes are buffered. */
-const heldBytesMax = 256 * 1024;
-const lookMs = 5;
+const maxBufferedBytes = 256 * 1024;
+const pollMs = 5;
 
 export class PeerLinks {
   readonly #indexes = new Map<string, number>();
-  readonly #conditions = new Map<string, Condition>();
+  readonly #conditions = new Map<string, LinkCondition>();
   readonly #servers: Server[] = [];
   readonly #links = new Set<Link>();
 
@@ -61,12 +61,12 @@ export class PeerLinks {
   }
 
   /** Sets the condition for traffic from node `from` to node `to`. */
-  set(from: number, to: number, condition: Condition = clear): void {
+  set(from: number, to: number, condition: LinkCondition = healthy): void {
     this.#conditions.set(`${from}>${to}`, condition);
   }
 
   /** Sets the condition in both directions on every link between the two groups. */
-  between(ones: readonly number[], others: readonly number[], condition?: Condition): void {
+  setBetween(ones: readonly number[], others: readonly number[], condition?: LinkCondition): void {
     for (const one of ones) {
       for (const other of others) {
         this.set(one, other, condition);
@@ -76,9 +76,9 @@ export class PeerLinks {
   }
 
   /** Resets every connection for which `matches` returns true. */
-  reset(isMeant: (from: number, to: number) => boolean): void {
+  reset(matches: (from: number, to: number) => boolean): void {
     for (const { dialler, to, sockets } of this.#links) {
-      if (!isMeant(this.#indexOf(dialler), to)) continue;
+      if (!matches(this.#indexOf(dialler), to)) continue;
       for (const socket of sockets) socket.resetAndDestroy();
     }
   }
@@ -91,14 +91,14 @@ export class PeerLinks {
   async #accept(dialler: Socket, target: Socket, to: number): Promise<void> {
     const sockets = [dialler, target] as const;
     for (const socket of sockets) socket.on('error', () => socket.destroy());
-    const hello = await firstBytes(dialler, idAt + idBytes);
-    const id = hello.toString('hex', idAt, idAt + idBytes);
+    const hello = await readAtLeast(dialler, idOffset + idBytes);
+    const id = hello.toString('hex', idOffset, idOffset + idBytes);
     const link = { dialler: id, to, sockets };
     this.#links.add(link);
     target.once('close', () => this.#links.delete(link));
     dialler.unshift(hello);
-    void carry(dialler, target, () => this.#conditionOf(this.#indexOf(id), to));
-    void carry(target, dialler, () => this.#conditionOf(to, this.#indexOf(id)));
+    void forward(dialler, target, () => this.#conditionOf(this.#indexOf(id), to));
+    void forward(target, dialler, () => this.#conditionOf(to, this.#indexOf(id)));
   }
 
   /** Resolves a node id on every use, because links are established before the ids are known. */
@@ -106,8 +106,8 @@ export class PeerLinks {
     return this.#indexes.get(id) ?? -1;
   }
 
-  #conditionOf(from: number, to: number): Condition {
-    return this.#conditions.get(`${from}>${to}`) ?? clear;
+  #conditionOf(from: number, to: number): LinkCondition {
+    return this.#conditions.get(`${from}>${to}`) ?? healthy;
   }
 }
 
@@ -121,25 +121,25 @@ interface Link {
 /**
  * Waits for any of the given events. There is no need to list `error`, because `close` follows it.
  */
-function firstOf(socket: Socket, events: readonly string[]): Promise<void> {
+function waitForAny(socket: Socket, events: readonly string[]): Promise<void> {
   return new Promise((resolve) => {
-    const heard = (): void => {
-      for (const event of events) socket.off(event, heard);
+    const onEvent = (): void => {
+      for (const event of events) socket.off(event, onEvent);
       resolve();
     };
-    for (const event of events) socket.on(event, heard);
+    for (const event of events) socket.on(event, onEvent);
   });
 }
 
 /** Reads at least `count` bytes, or fewer if the socket closes first. */
-async function firstBytes(socket: Socket, count: number): Promise<Buffer> {
+async function readAtLeast(socket: Socket, count: number): Promise<Buffer> {
   const chunks: Buffer[] = [];
   while (!socket.readableEnded && !socket.destroyed) {
     const chunk = socket.read() as Buffer | null;
     if (chunk !== null) chunks.push(chunk);
     const bytes = Buffer.concat(chunks);
     if (bytes.length >= count) return bytes;
-    await firstOf(socket, ['readable', 'close']);
+    await waitForAny(socket, ['readable', 'close']);
   }
   return Buffer.concat(chunks);
 }
@@ -148,44 +148,48 @@ async function firstBytes(socket: Socket, count: number): Promise<Buffer> {
  * Forwards data from one socket to the other under the current condition, then propagates the
  * close.
  */
-async function carry(from: Socket, to: Socket, condition: () => Condition): Promise<void> {
-  const held: { readonly chunk: Buffer; readonly atMs: number }[] = [];
-  let heldBytes = 0;
+async function forward(from: Socket, to: Socket, condition: () => LinkCondition): Promise<void> {
+  const buffered: { readonly chunk: Buffer; readonly atMs: number }[] = [];
+  let bufferedBytes = 0;
   let wake = (): void => {};
   from.on('data', (chunk: Buffer) => {
-    held.push({ chunk, atMs: performance.now() });
-    heldBytes += chunk.length;
-    if (heldBytes > heldBytesMax) from.pause();
+    buffered.push({ chunk, atMs: performance.now() });
+    bufferedBytes += chunk.length;
+    if (bufferedBytes > maxBufferedBytes) from.pause();
     wake();
   });
   from.on('close', () => wake());
-  while (held.length > 0 || !from.destroyed) {
-    const next = held.shift();
+  while (buffered.length > 0 || !from.destroyed) {
+    const next = buffered.shift();
     if (next === undefined) {
       await new Promise<void>((resolve) => {
         wake = resolve;
       });
       continue;
     }
-    await passage(next.atMs, next.chunk.length, condition);
+    await waitForDelivery(next.atMs, next.chunk.length, condition);
     if (to.destroyed) break;
-    if (!to.write(next.chunk)) await firstOf(to, ['drain', 'close']);
-    heldBytes -= next.chunk.length;
-    if (heldBytes <= heldBytesMax) from.resume();
+    if (!to.write(next.chunk)) await waitForAny(to, ['drain', 'close']);
+    bufferedBytes -= next.chunk.length;
+    if (bufferedBytes <= maxBufferedBytes) from.resume();
   }
-  while (condition().isCut) await sleep(lookMs);
+  while (condition().isCut) await sleep(pollMs);
   from.destroy();
   to.destroy();
 }
 
 /** Waits until a chunk sent at `atMs` is due for delivery under the current condition. */
-async function passage(atMs: number, bytes: number, condition: () => Condition): Promise<void> {
+async function waitForDelivery(
+  atMs: number,
+  bytes: number,
+  condition: () => LinkCondition,
+): Promise<void> {
   const { bytesPerSecond } = condition();
   if (bytesPerSecond !== undefined) await sleep((bytes / bytesPerSecond) * 1000);
   for (;;) {
     const { isCut, delayMs = 0 } = condition();
     const leftMs = atMs + delayMs - performance.now();
     if (isCut !== true && leftMs <= 0) return;
-    await sleep(isCut === true ? lookMs : leftMs);
+    await sleep(isCut === true ? pollMs : leftMs);
   }
 }

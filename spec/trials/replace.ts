@@ -4,11 +4,11 @@
  * writes must continue.
  */
 import { type RingNode, type RingProcess, until } from '../support/ring-process.ts';
-import { contentOf, errorsOf, SteadyLoad } from '../support/steady-load.ts';
-import type { Lab } from './lab.ts';
-import { checkCounters, lostOf } from './lost.ts';
-import { timed } from './timed.ts';
-import { type Report, sleep, type Trial, times } from './trial.ts';
+import { SteadyLoad, summarizeErrors, valueForKey } from '../support/steady-load.ts';
+import type { TrialHarness } from './lab.ts';
+import { checkCounters, findLostWrites } from './lost.ts';
+import { timeRingChange } from './timed.ts';
+import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
 
 const keysCount = 20_000;
 const nodesCount = 4;
@@ -18,51 +18,52 @@ const kills = 3;
 /** The only permitted error: the coordinator died while an increment was in flight. */
 const uncertain = 'INCR UNCERTAIN';
 const changeTimeoutMs = 300_000;
-const calmMs = 3000;
+const settleMs = 3000;
 
-export const replace: Trial = {
+export const replaceTrial: Trial = {
   name: 'replace',
   summary: 'replaces one of four nodes, removes another, and kills a joining node three times',
 
-  async run(report: Report, lab: Lab) {
+  async run(report: TrialReport, lab: TrialHarness) {
     const dead = `n${nodesCount}`;
-    const own = (index: number) => (index === nodesCount ? ['--replace-node', dead] : []);
-    const ring = await lab.start({ nodes: nodesCount, own });
+    const nodeDirectives = (index: number) =>
+      index === nodesCount ? ['--replace-node', dead] : [];
+    const ring = await lab.start({ nodes: nodesCount, nodeDirectives });
     const keys = Array.from({ length: keysCount }, (_, index) => `old:${index}`);
-    await times(keysCount, 50, async (index) => {
+    await runConcurrently(keysCount, 50, async (index) => {
       const key = keys[index] ?? '';
-      await ring.node(0).client.set(key, contentOf(key));
+      await ring.node(0).client.set(key, valueForKey(key));
     });
     const commands = ['SET', 'GET', 'INCR'] as const;
     const survivors = ring.nodes.slice(0, 2);
     const load = new SteadyLoad(survivors, { connections, everyMs, commands }).start();
-    await sleep(calmMs);
+    await sleep(settleMs);
 
     const replaced = ring.node(nodesCount - 1);
     await replaced.kill();
-    await timed(report, load, `${replaced.name} is replaced`, async () => {
+    await timeRingChange(report, load, `${replaced.name} is replaced`, async () => {
       await ring.add();
-      await ring.without(replaced, changeTimeoutMs);
+      await ring.waitForRemoval(replaced, changeTimeoutMs);
       await ring.drop(replaced);
-      return ring.settled(changeTimeoutMs);
+      return ring.waitUntilStable(changeTimeoutMs);
     });
-    await sleep(calmMs);
+    await sleep(settleMs);
 
     const removed = ring.node(2);
     await removed.kill();
-    await timed(report, load, `${removed.name} is removed`, async () => {
+    await timeRingChange(report, load, `${removed.name} is removed`, async () => {
       await until('DYN.RING REMOVE succeeds', async () => {
         await ring.node(0).client.call('DYN.RING', 'REMOVE', removed.name);
         return true;
       });
-      await ring.without(removed, changeTimeoutMs);
+      await ring.waitForRemoval(removed, changeTimeoutMs);
       await ring.drop(removed);
-      return ring.settled(changeTimeoutMs);
+      return ring.waitUntilStable(changeTimeoutMs);
     });
-    await sleep(calmMs);
+    await sleep(settleMs);
 
     const joining = await ring.add();
-    await timed(report, load, `${joining.name} joins, killed ${kills} times`, async () => {
+    await timeRingChange(report, load, `${joining.name} joins, killed ${kills} times`, async () => {
       for (let count = 1; count <= kills; count += 1) {
         const least = (keysCount * count) / (kills + 2);
         const hasSome = async () => Number(await joining.info('records')) >= least;
@@ -77,21 +78,24 @@ export const replace: Trial = {
         );
         await ring.restart(ring.nodes.indexOf(joining));
       }
-      return ring.settled(changeTimeoutMs);
+      return ring.waitUntilStable(changeTimeoutMs);
     });
-    await sleep(calmMs);
+    await sleep(settleMs);
 
     await load.stop();
     const { samples } = load;
     const certain = samples.filter(({ command, error }) => `${command} ${error}` !== uncertain);
-    report.none(
+    report.checkNone(
       `no error other than ${uncertain} in ${samples.length} operations`,
-      errorsOf(certain),
+      summarizeErrors(certain),
     );
-    report.none('all replies are correct', load.wrong);
-    await ring.hintsDelivered();
+    report.checkNone('all replies are correct', load.wrongReplies);
+    await ring.waitForHintDelivery();
     const all = [...keys, ...load.acknowledged];
-    report.none(`none of ${all.length} acknowledged writes is lost`, await lostOf(ring, all));
+    report.checkNone(
+      `none of ${all.length} acknowledged writes is lost`,
+      await findLostWrites(ring, all),
+    );
     await checkCounters(report, ring, load);
   },
 };

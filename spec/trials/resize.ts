@@ -4,113 +4,115 @@
  * latency. The only permitted effect on clients is slightly higher latency.
  */
 import { median } from '../../bench/table.ts';
-import { OpenLoad } from '../support/open-load.ts';
-import { infoOf, type RingNode, type RingProcess, until } from '../support/ring-process.ts';
-import { contentOf, errorsOf, percentile, SteadyLoad } from '../support/steady-load.ts';
-import type { Lab } from './lab.ts';
-import { lostOf } from './lost.ts';
-import { type Report, sleep, type Trial, times } from './trial.ts';
+import { OpenLoopLoad } from '../support/open-load.ts';
+import { type RingNode, type RingProcess, readInfoField, until } from '../support/ring-process.ts';
+import { percentile, SteadyLoad, summarizeErrors, valueForKey } from '../support/steady-load.ts';
+import type { TrialHarness } from './lab.ts';
+import { findLostWrites } from './lost.ts';
+import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
 
 const keysCount = 100_000;
 const connections = 20;
 const commands = ['SET', 'GET', 'GET', 'GET', 'DYN.PUT', 'DEL', 'INCR'] as const;
 const probeMs = 5000;
 /** Request rate as a fraction of the measured capacity. */
-const share = 1 / 3;
+const loadFraction = 1 / 3;
 const windowMs = 10_000;
 /** Number of baseline windows measured before the first change and after each change. */
 const windows = 3;
 /** Time allowed for disk activity to die down after a change. */
-const calmMs = 5000;
-const slowerMost = 2;
-const movesMost = 1.05;
+const settleMs = 5000;
+const maxSlowdown = 2;
+const maxMoveRatio = 1.05;
 const changeTimeoutMs = 180_000;
 const spaceTimeoutMs = 120_000;
 
-interface Stretch {
+interface Interval {
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-export const resize: Trial = {
+export const resizeTrial: Trial = {
   name: 'resize',
   summary: `3 -> 4 -> 6 -> 3 nodes with ${keysCount} keys under steady load`,
 
-  async run(report: Report, lab: Lab) {
+  async run(report: TrialReport, lab: TrialHarness) {
     const ring = await lab.start({ nodes: 3 });
     const keys = Array.from({ length: keysCount }, (_, index) => `old:${index}`);
-    await times(keysCount, 100, async (index, worker) => {
+    await runConcurrently(keysCount, 100, async (index, worker) => {
       const key = keys[index] ?? '';
-      await ring.node(worker % 3).client.set(key, contentOf(key));
+      await ring.node(worker % 3).client.set(key, valueForKey(key));
     });
-    const perSecond = (await capacityOf(ring)) * share;
-    report.note(`${Math.round(perSecond)} operations per second`);
+    const perSecond = (await measureCapacity(ring)) * loadFraction;
+    report.log(`${Math.round(perSecond)} operations per second`);
     const everyMs = (connections / (perSecond / 2)) * 1000;
     const load = new SteadyLoad(ring.nodes, { connections, everyMs, commands }).start();
-    const clock = new OpenLoad(ring.nodes, contentOf, {
+    const latencyProbe = new OpenLoopLoad(ring.nodes, valueForKey, {
       connections,
       perSecond: perSecond / 2,
       keysCount,
     });
-    const rests: Stretch[] = [];
-    const rest = async (): Promise<void> => {
-      await sleep(calmMs);
-      const fromMs = clock.nowMs;
+    const baselines: Interval[] = [];
+    const baseline = async (): Promise<void> => {
+      await sleep(settleMs);
+      const fromMs = latencyProbe.nowMs;
       await sleep(windows * windowMs);
-      rests.push({ fromMs, toMs: clock.nowMs });
+      baselines.push({ fromMs, toMs: latencyProbe.nowMs });
     };
-    await rest();
-    const bytesBefore = await infoOf(ring.nodes.slice(0, 3), 'storage_bytes');
-    const changes: Stretch[] = [];
+    await baseline();
+    const bytesBefore = await readInfoField(ring.nodes.slice(0, 3), 'storage_bytes');
+    const changes: Interval[] = [];
     const change = async (what: string, run: () => Promise<unknown>): Promise<void> => {
-      const fromMs = clock.nowMs;
+      const fromMs = latencyProbe.nowMs;
       await run();
-      changes.push({ fromMs, toMs: clock.nowMs });
-      const seconds = ((clock.nowMs - fromMs) / 1000).toFixed(1);
-      const p99 = p99Of(clock, { fromMs, toMs: clock.nowMs }).toFixed(1);
-      report.note(`${what}: ${seconds} s, p99 ${p99} ms`);
-      await rest();
+      changes.push({ fromMs, toMs: latencyProbe.nowMs });
+      const seconds = ((latencyProbe.nowMs - fromMs) / 1000).toFixed(1);
+      const p99 = p99Of(latencyProbe, { fromMs, toMs: latencyProbe.nowMs }).toFixed(1);
+      report.log(`${what}: ${seconds} s, p99 ${p99} ms`);
+      await baseline();
     };
     await checkMoves(report, ring.node(0), ['JOIN', 'n4']);
     await change('a fourth node joins', async () => {
       await ring.add();
-      await ring.settled(changeTimeoutMs);
+      await ring.waitUntilStable(changeTimeoutMs);
     });
     await change('two more nodes join', async () => {
       await ring.add();
       await ring.add();
-      await ring.settled(changeTimeoutMs);
+      await ring.waitUntilStable(changeTimeoutMs);
     });
     await checkSpace(report, ring.nodes.slice(0, 3), bytesBefore);
     for (const leaver of [5, 4, 3].map((index) => ring.node(index))) {
       await checkMoves(report, ring.node(0), ['LEAVE', leaver.name]);
       await change(`${leaver.name} leaves`, () => ring.leave(leaver, changeTimeoutMs));
     }
-    await Promise.all([load.stop(), clock.stop()]);
-    reportTimes(report, clock, rests, changes);
-    const served = [...load.samples, ...clock.samples].filter(({ command }) => {
+    await Promise.all([load.stop(), latencyProbe.stop()]);
+    reportLatency(report, latencyProbe, baselines, changes);
+    const served = [...load.samples, ...latencyProbe.samples].filter(({ command }) => {
       return command === 'SET' || command === 'GET';
     });
-    report.none(`all ${served.length} SETs and GETs succeed`, errorsOf(served));
-    report.none('all replies are correct', load.wrong);
+    report.checkNone(`all ${served.length} SETs and GETs succeed`, summarizeErrors(served));
+    report.checkNone('all replies are correct', load.wrongReplies);
     const others = load.samples.filter(({ command }) => command !== 'SET' && command !== 'GET');
-    report.note(`the other ${others.length} operations: ${errorsOf(others).join() || 'no error'}`);
+    report.log(
+      `the other ${others.length} operations: ${summarizeErrors(others).join() || 'no error'}`,
+    );
     const written = [...keys, ...load.acknowledged];
-    report.none(
+    report.checkNone(
       `none of ${written.length} acknowledged writes is lost`,
-      await lostOf(ring, written),
+      await findLostWrites(ring, written),
     );
-    report.none(
+    report.checkNone(
       `none of ${load.deleted.length} deleted keys reappears`,
-      await foundOf(ring, load.deleted),
+      await findExistingKeys(ring, load.deleted),
     );
-    const { transition } = await ring.settled();
+    const { transition } = await ring.waitUntilStable();
     report.check(transition === 0, 'ring_transition is 0 at the end', transition);
   },
 };
 
 /** Measures the throughput, in operations per second, of clients with no think time. */
-async function capacityOf(ring: RingProcess): Promise<number> {
+async function measureCapacity(ring: RingProcess): Promise<number> {
   const options = { name: 'probe', connections: 50, everyMs: 0, commands };
   const load = new SteadyLoad(ring.nodes, options).start();
   await sleep(probeMs);
@@ -120,14 +122,14 @@ async function capacityOf(ring: RingProcess): Promise<number> {
 }
 
 async function checkMoves(
-  report: Report,
+  report: TrialReport,
   node: RingNode,
   change: readonly string[],
 ): Promise<void> {
   const plan = (await node.client.call('DYN.RING', 'PLAN', ...change)) as unknown[];
   const [moves, least] = [Number(plan[1]), Number(plan[3])];
   report.check(
-    moves <= least * movesMost,
+    moves <= least * maxMoveRatio,
     `${change.join(' ')} moves close to the minimum number of partitions`,
     `${moves}, minimum ${least}`,
   );
@@ -138,16 +140,16 @@ async function checkMoves(
  * though clients keep adding keys.
  */
 async function checkSpace(
-  report: Report,
+  report: TrialReport,
   nodes: readonly RingNode[],
   before: readonly number[],
 ): Promise<void> {
   const isSmaller = async (): Promise<boolean> =>
-    (await infoOf(nodes, 'storage_bytes')).every((bytes, at) => bytes < (before[at] ?? 0));
+    (await readInfoField(nodes, 'storage_bytes')).every((bytes, at) => bytes < (before[at] ?? 0));
   await until('disk usage has decreased', isSmaller, spaceTimeoutMs).catch(() => {});
   const megabytes = (bytes: readonly number[]): string =>
     bytes.map((one) => (one / 1e6).toFixed(1)).join(', ');
-  const now = await infoOf(nodes, 'storage_bytes');
+  const now = await readInfoField(nodes, 'storage_bytes');
   report.check(
     await isSmaller(),
     'the original nodes use less disk space',
@@ -155,14 +157,14 @@ async function checkSpace(
   );
 }
 
-function p99Of({ samples }: OpenLoad, { fromMs, toMs }: Stretch): number {
+function p99Of({ samples }: OpenLoopLoad, { fromMs, toMs }: Interval): number {
   return percentile(
     samples.filter(({ atMs }) => atMs >= fromMs && atMs < toMs),
     0.99,
   );
 }
 
-function windowsOf({ fromMs, toMs }: Stretch): Stretch[] {
+function windowsOf({ fromMs, toMs }: Interval): Interval[] {
   const count = Math.max(1, Math.floor((toMs - fromMs) / windowMs));
   const eachMs = (toMs - fromMs) / count;
   return Array.from({ length: count }, (_, at) => {
@@ -175,34 +177,34 @@ function windowsOf({ fromMs, toMs }: Stretch): Stretch[] {
  * nodes share one machine, so a larger ring is slower even when stable. Each change is therefore
  * compared with the slower of its two baselines.
  */
-function reportTimes(
-  report: Report,
-  load: OpenLoad,
-  rests: readonly Stretch[],
-  changes: readonly Stretch[],
+function reportLatency(
+  report: TrialReport,
+  load: OpenLoopLoad,
+  baselines: readonly Interval[],
+  changes: readonly Interval[],
 ): void {
-  const p99s = (stretch: Stretch): number[] => windowsOf(stretch).map((one) => p99Of(load, one));
-  const still = rests.map((rest) => median(p99s(rest)));
+  const p99s = (interval: Interval): number[] => windowsOf(interval).map((one) => p99Of(load, one));
+  const baselineP99s = baselines.map((baseline) => median(p99s(baseline)));
   const busy = changes.map(p99s);
   const text = (values: readonly number[]): string => values.map((ms) => ms.toFixed(1)).join(' ');
-  report.note(`baseline p99, before the first change and after each: ${text(still)} ms`);
-  report.note(`p99 per 10 s window during the changes: ${busy.map(text).join(' | ')} ms`);
+  report.log(`baseline p99, before the first change and after each: ${text(baselineP99s)} ms`);
+  report.log(`p99 per 10 s window during the changes: ${busy.map(text).join(' | ')} ms`);
   const factors = busy.flatMap((values, at) => {
-    const atRest = Math.max(still[at] ?? 0, still[at + 1] ?? 0);
+    const atRest = Math.max(baselineP99s[at] ?? 0, baselineP99s[at + 1] ?? 0);
     return values.map((ms) => ms / atRest);
   });
   const factor = median(factors);
   report.check(
-    factor <= slowerMost,
-    `the median p99 during changes is at most ${slowerMost} times the baseline`,
+    factor <= maxSlowdown,
+    `the median p99 during changes is at most ${maxSlowdown} times the baseline`,
     `x ${factor.toFixed(2)}`,
   );
 }
 
 /** Returns the given keys that still exist. */
-async function foundOf(ring: RingProcess, keys: readonly string[]): Promise<string[]> {
+async function findExistingKeys(ring: RingProcess, keys: readonly string[]): Promise<string[]> {
   const found: string[] = [];
-  await times(keys.length, 50, async (index) => {
+  await runConcurrently(keys.length, 50, async (index) => {
     const key = keys[index] ?? '';
     const { client } = ring.node(index % ring.nodes.length);
     if ((await client.exists(key)) > 0) found.push(key);

@@ -4,7 +4,7 @@
  *
  *   npm run trial -- NAME [--minutes n]   run a trial and print `kept` or `BROKEN` for each check;
  *                                         without a name, list the trials
- *   npm run months                        run the `months` soak test
+ *   npm run months                        run the `soakTrial` soak test
  *   npm run faults -- [FAULT ...]         run the given faults (default: all) and print a table
  *     --minutes n                         duration of each fault
  *     --list                              list the faults
@@ -13,30 +13,40 @@
  *     --build NAME                        test a deliberately broken build (broken-builds.ts)
  *     --as-one-redis FAULT                run the linearizability trial `as-one-redis-FAULT`
  */
-import { parseOptions, refuse } from '../support/script-options.ts';
-import { asOneRedisTrials } from './as-one-redis.ts';
-import { clusterClients } from './cluster-clients.ts';
-import { catalogue } from './faults/catalogue.ts';
+import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
+import { linearizabilityTrials } from './as-one-redis.ts';
+import { clusterClientsTrial } from './cluster-clients.ts';
+import { allFaults } from './faults/catalogue.ts';
 import { runFaults, type SuiteOptions } from './faults/suite.ts';
-import { grow } from './grow.ts';
-import { heal } from './heal.ts';
+import { growTrial } from './grow.ts';
+import { healTrial } from './heal.ts';
 import { jobTrials } from './jobs.ts';
-import { Lab, lacksOf } from './lab.ts';
+import { missingPrerequisites, TrialHarness } from './lab.ts';
 import { largeHashTrials } from './large-hash.ts';
 import { leaderboardTrials } from './leaderboard.ts';
-import { levelTrials } from './level.ts';
-import { months } from './months.ts';
-import { partition } from './partition.ts';
-import { refill } from './refill.ts';
-import { replace } from './replace.ts';
-import { resize } from './resize.ts';
-import { Report, type Trial } from './trial.ts';
-import { twoOperators } from './two-operators.ts';
-import { zones } from './zones.ts';
+import { steadyStateTrials } from './level.ts';
+import { soakTrial } from './months.ts';
+import { partitionTrial } from './partition.ts';
+import { rebuildTrial } from './refill.ts';
+import { replaceTrial } from './replace.ts';
+import { resizeTrial } from './resize.ts';
+import { type Trial, TrialReport } from './trial.ts';
+import { twoOperatorsTrial } from './two-operators.ts';
+import { zonesTrial } from './zones.ts';
 
 const trials: readonly Trial[] = [
-  ...[grow, resize, replace, refill, heal, zones, partition, twoOperators, clusterClients],
-  ...[months, ...levelTrials, ...jobTrials, ...asOneRedisTrials],
+  ...[
+    growTrial,
+    resizeTrial,
+    replaceTrial,
+    rebuildTrial,
+    healTrial,
+    zonesTrial,
+    partitionTrial,
+    twoOperatorsTrial,
+    clusterClientsTrial,
+  ],
+  ...[soakTrial, ...steadyStateTrials, ...jobTrials, ...linearizabilityTrials],
   ...[...largeHashTrials, ...leaderboardTrials],
 ];
 /** Maps former trial names to the trials that replaced them. */
@@ -60,25 +70,30 @@ const { values, positionals } = parseOptions(
   true,
 );
 const options: SuiteOptions = {
-  ...{ minutes: above0('minutes'), rate: above0('rate'), pairs: above0('pairs') },
+  ...{
+    minutes: parsePositive('minutes'),
+    rate: parsePositive('rate'),
+    pairs: parsePositive('pairs'),
+  },
   ...{ seed: Number(values.seed), isReported: values.report, build: values.build },
 };
 
-process.exit((await isKept()) ? 0 : 1);
+process.exit((await runSelected()) ? 0 : 1);
 
-function above0(option: 'minutes' | 'rate' | 'pairs'): number | undefined {
+function parsePositive(option: 'minutes' | 'rate' | 'pairs'): number | undefined {
   const text = values[option];
-  if (text !== undefined && !(Number(text) > 0)) refuse(`--${option} must be a positive number`);
+  if (text !== undefined && !(Number(text) > 0))
+    exitWithUsageError(`--${option} must be a positive number`);
   return text === undefined ? undefined : Number(text);
 }
 
-async function isKept(): Promise<boolean> {
-  const trouble = values['as-one-redis'];
-  const [first, ...rest] = trouble === undefined ? positionals : [`as-one-redis-${trouble}`];
+async function runSelected(): Promise<boolean> {
+  const fault = values['as-one-redis'];
+  const [first, ...rest] = fault === undefined ? positionals : [`as-one-redis-${fault}`];
   const trial = trials.find(({ name }) => name === (aliases[first ?? ''] ?? first));
   if (trial === undefined && first === undefined) return list('trial', trials);
   if (trial !== undefined) return runTrial(trial);
-  if (values.list) return list('faults', catalogue);
+  if (values.list) return list('faults', allFaults);
   const names = first === 'faults' ? rest : positionals;
   return runFaults(names, options);
 }
@@ -89,15 +104,15 @@ function list(script: string, rows: readonly { name: string; summary: string }[]
   return true;
 }
 
-async function runTrial({ name, summary, equipment, run }: Trial): Promise<boolean> {
+async function runTrial({ name, summary, fixtures, run }: Trial): Promise<boolean> {
   console.log(`${name}: ${summary}`);
-  const lacks = lacksOf(equipment);
-  if (lacks.length > 0) throw new Error(lacks.join(', '));
-  const report = new Report();
-  const lab = new Lab(equipment);
-  const beganMs = performance.now();
+  const missing = missingPrerequisites(fixtures);
+  if (missing.length > 0) throw new Error(missing.join(', '));
+  const report = new TrialReport();
+  const harness = new TrialHarness(fixtures);
+  const startMs = performance.now();
   try {
-    await run(report, lab, options);
+    await run(report, harness, options);
   } catch (error) {
     report.check(
       false,
@@ -105,8 +120,8 @@ async function runTrial({ name, summary, equipment, run }: Trial): Promise<boole
       error instanceof Error ? error.stack : error,
     );
   }
-  await lab.close();
-  const seconds = ((performance.now() - beganMs) / 1000).toFixed(0);
+  await harness.close();
+  const seconds = ((performance.now() - startMs) / 1000).toFixed(0);
   console.log(`${name}: ${report.violations} checks failed, ${seconds} s`);
   return report.violations === 0;
 }

@@ -5,34 +5,34 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RingNode } from '../support/ring-process.ts';
-import type { Report } from './trial.ts';
+import type { TrialReport } from './trial.ts';
 
-interface Measure {
+interface Metric {
   /** Allowance for noise, such as uncollected garbage or uncompacted tables. */
   readonly slack: number;
   of(node: RingNode): number | Promise<number>;
 }
 
-const info = (field: string, slack: number): Measure => ({
+const info = (field: string, slack: number): Metric => ({
   slack,
   of: async (node) => Number(await node.info(field)),
 });
 
-const measures = {
+const metrics = {
   'disk MB': { slack: 24, of: ({ dir }) => bytesIn(dir) / 1e6 },
   'MANIFEST KB': { slack: 2048, of: ({ dir }) => bytesIn(dir, 'MANIFEST') / 1e3 },
-  'memory MB': { slack: 48, of: ({ pid }) => memoryOf(pid) },
+  'memory MB': { slack: 48, of: ({ pid }) => readMemoryMb(pid) },
   records: info('records', 1000),
   tombstones: info('tombstones', 1000),
   hints: info('hints_pending', 100),
   actors: { slack: 3, of: actorsOf },
-} satisfies Readonly<Record<string, Measure>>;
+} satisfies Readonly<Record<string, Metric>>;
 
-type Title = keyof typeof measures;
-const titles = Object.keys(measures) as readonly Title[];
+type Title = keyof typeof metrics;
+const titles = Object.keys(metrics) as readonly Title[];
 
 /** Largest growth factor that still counts as stable. */
-const shareMost = 1.25;
+const maxGrowthFactor = 1.25;
 
 /**
  * The key whose version vector size is measured. Trials that use it write it continuously through
@@ -40,34 +40,34 @@ const shareMost = 1.25;
  */
 export const busyKey = 'busy';
 
-export type Vitals = Readonly<Record<Title, number>>;
+export type ResourceUsage = Readonly<Record<Title, number>>;
 
-function vitalsBy(of: (title: Title) => number): Vitals {
-  return Object.fromEntries(titles.map((title) => [title, of(title)])) as Vitals;
+function buildUsage(of: (title: Title) => number): ResourceUsage {
+  return Object.fromEntries(titles.map((title) => [title, of(title)])) as ResourceUsage;
 }
 
 /** Returns the maximum of each metric across the nodes. */
-export async function vitalsOf(nodes: readonly RingNode[]): Promise<Vitals> {
+export async function sampleResourceUsage(nodes: readonly RingNode[]): Promise<ResourceUsage> {
   const found = new Map<Title, number>();
   for (const title of titles) {
-    const values = await Promise.all(nodes.map((node) => measures[title].of(node)));
+    const values = await Promise.all(nodes.map((node) => metrics[title].of(node)));
     found.set(title, Math.max(...values));
   }
-  return vitalsBy((title) => found.get(title) ?? 0);
+  return buildUsage((title) => found.get(title) ?? 0);
 }
 
 /** Returns the median of each metric, which filters out spikes caused by compaction. */
-export function medianOf(rows: readonly Vitals[]): Vitals {
-  return vitalsBy((title) => {
+export function medianUsage(rows: readonly ResourceUsage[]): ResourceUsage {
+  return buildUsage((title) => {
     const values = rows.map((row) => row[title]).sort((a, b) => a - b);
     return values[Math.floor(values.length / 2)] ?? 0;
   });
 }
 
 /** Header of a Markdown table with one row per sample. */
-export const vitalsHead = `${cells(['', ...titles])}\n${cells(['', ...titles].map(() => '---'))}`;
+export const usageTableHeader = `${cells(['', ...titles])}\n${cells(['', ...titles].map(() => '---'))}`;
 
-export function lineOf(moment: string, row: Vitals): string {
+export function formatUsageRow(moment: string, row: ResourceUsage): string {
   return cells([moment, ...titles.map((title) => row[title].toFixed(0))]);
 }
 
@@ -75,12 +75,16 @@ function cells(texts: readonly string[]): string {
   return `| ${texts.join(' | ')} |`;
 }
 
-export function checkLevel(report: Report, before: Vitals, after: Vitals): void {
+export function checkUsageIsStable(
+  report: TrialReport,
+  before: ResourceUsage,
+  after: ResourceUsage,
+): void {
   for (const title of titles) {
     const [from, to] = [before[title], after[title]];
     const found = `${from.toFixed(0)} -> ${to.toFixed(0)}`;
-    const most = from * shareMost + measures[title].slack;
-    report.check(to <= most, `${title} is stable`, found);
+    const limit = from * maxGrowthFactor + metrics[title].slack;
+    report.check(to <= limit, `${title} is stable`, found);
   }
 }
 
@@ -103,7 +107,7 @@ async function actorsOf({ client }: RingNode): Promise<number> {
 }
 
 /** Returns the anonymous resident memory of a process in MB, which excludes mapped files. */
-export function memoryOf(pid: number): number {
+export function readMemoryMb(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(/^RssAnon:\s+(\d+) kB/m.exec(status)?.[1]) / 1000;
 }

@@ -3,8 +3,8 @@
  * a replica in each zone, and every node must own its weighted share to within one partition.
  */
 import { slotCount, slotOf } from '../../lib/model/ring/slots.ts';
-import type { Lab } from './lab.ts';
-import type { Report, Trial } from './trial.ts';
+import type { TrialHarness } from './lab.ts';
+import type { Trial, TrialReport } from './trial.ts';
 
 const zoneNames = ['a', 'b', 'c'];
 const weights = [1, 2];
@@ -15,47 +15,51 @@ const replicas = 3;
 const zoneOf = (index: number): string => zoneNames[index % zoneNames.length] ?? '';
 const weightOf = (index: number): number => weights[Math.floor(index / zoneNames.length)] ?? 1;
 
-export const zones: Trial = {
+export const zonesTrial: Trial = {
   name: 'zones',
   summary: `${zoneNames.length} zones of two nodes, weights ${weights.join(' and ')}`,
 
-  async run(report: Report, lab: Lab) {
+  async run(report: TrialReport, lab: TrialHarness) {
     const ring = await lab.start({
       nodes: nodesCount,
-      own: (index) => ['--zone', zoneOf(index), '--weight', String(weightOf(index))],
+      nodeDirectives: (index) => ['--zone', zoneOf(index), '--weight', String(weightOf(index))],
     });
-    const { version, members } = await ring.settled();
+    const { version, members } = await ring.waitUntilStable();
     report.check(version === 1, 'all nodes are in the initial layout', `layout ${version}`);
-    const whole = members.reduce((sum, { weight }) => sum + weight, 0);
-    const odd: string[] = [];
+    const totalWeight = members.reduce((sum, { weight }) => sum + weight, 0);
+    const violations: string[] = [];
     for (const { name, zone, weight, partitions: owned, first } of members) {
-      const share = (partitions * replicas * weight) / whole;
-      const firstShare = (partitions * weight) / whole;
-      report.note(
+      const share = (partitions * replicas * weight) / totalWeight;
+      const firstShare = (partitions * weight) / totalWeight;
+      report.log(
         `${name} zone ${zone} weight ${weight}: ${owned} partitions (${share.toFixed(1)}), ` +
           `first for ${first} (${firstShare.toFixed(1)})`,
       );
-      if (Math.abs(owned - share) >= 1) odd.push(`${name} has ${owned}, not ${share.toFixed(1)}`);
+      if (Math.abs(owned - share) >= 1)
+        violations.push(`${name} has ${owned}, not ${share.toFixed(1)}`);
       if (Math.abs(first - firstShare) >= 1)
-        odd.push(`${name} is the preferred coordinator of ${first} partitions`);
+        violations.push(`${name} is the preferred coordinator of ${first} partitions`);
     }
-    report.none('each node owns and coordinates its weighted share, to within one partition', odd);
+    report.checkNone(
+      'each node owns and coordinates its weighted share, to within one partition',
+      violations,
+    );
 
     const zoneAt = new Map(members.map(({ name, zone }) => [name, zone]));
     const narrow: string[] = [];
-    for (const [partition, key] of keyOfEach()) {
+    for (const [partition, key] of keyPerPartition()) {
       const owners = await ring.node(0).ownersOf(key);
       const found = new Set(owners.map((name) => zoneAt.get(name)));
       if (owners.length !== replicas || found.size !== zoneNames.length) {
         narrow.push(`partition ${partition} has owners ${owners} in zones ${[...found]}`);
       }
     }
-    report.none(`each of ${partitions} partitions has a replica in every zone`, narrow);
+    report.checkNone(`each of ${partitions} partitions has a replica in every zone`, narrow);
   },
 };
 
 /** Returns one key for each partition. */
-function keyOfEach(): ReadonlyMap<number, string> {
+function keyPerPartition(): ReadonlyMap<number, string> {
   const found = new Map<number, string>();
   for (let count = 0; found.size < partitions; count += 1) {
     const key = `key:${count}`;

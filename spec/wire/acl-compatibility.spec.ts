@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
 import { useRing } from '../support/ring-process.ts';
-import { runRedynamo, ServerProcess, temporaryDirectory } from '../support/server-process.ts';
+import { createTempDirectory, runRedynamo, ServerProcess } from '../support/server-process.ts';
 
-const shown = (reply: RawReply): unknown => {
+const normalizeReply = (reply: RawReply): unknown => {
   if (reply instanceof Error) return reply.message.split(' ')[0];
-  return Array.isArray(reply) ? reply.map(shown) : reply;
+  return Array.isArray(reply) ? reply.map(normalizeReply) : reply;
 };
 
 /** Sends each request on one new connection and checks its reply, or the code of its error. */
@@ -16,7 +16,9 @@ async function check(port: number, ...steps: readonly [string, unknown][]): Prom
   const client = await RawClient.connect(port);
   try {
     for (const [request, expected] of steps) {
-      expect(shown(await client.command(...request.split(' '))), request).to.deep.equal(expected);
+      expect(normalizeReply(await client.command(...request.split(' '))), request).to.deep.equal(
+        expected,
+      );
     }
   } finally {
     await client.close();
@@ -27,7 +29,7 @@ describe('an ACL file', () => {
   let server: ServerProcess;
   let path: string;
   before(async () => {
-    path = join(temporaryDirectory(), 'users.acl');
+    path = join(createTempDirectory(), 'users.acl');
     writeFileSync(path, '');
     server = await ServerProcess.start('--aclfile', path);
   });
@@ -126,7 +128,7 @@ describe('an ACL file', () => {
   it('warns once about a DYN command that bypasses a rule', async () => {
     await load('user w1 +@all -del\nuser w2 +@all -del -dyn.del\nuser w3 +dyn.put\nuser w4 +@read');
     await check(server.port, ['ACL SETUSER w5 (+@all -@string)', 'OK']);
-    await server.child.said(/"user":"w5".*\n/, 10_000);
+    await server.child.waitForOutput(/"user":"w5".*\n/, 10_000);
     const warnings = server.child.stdout
       .match(/^.*"user":"w\d".*$/gm)
       ?.map((line) => JSON.parse(line));
@@ -142,7 +144,7 @@ describe('access control in the configuration', () => {
   afterEach(() => server?.remove());
 
   it('survives CONFIG REWRITE with unusual names and bytes', async () => {
-    const path = join(temporaryDirectory(), 'redynamo.conf');
+    const path = join(createTempDirectory(), 'redynamo.conf');
     writeFileSync(
       path,
       'user >a on nopass "(~à)\\n+get)"\nuser "b on >x\u00a0y"\nrename-command echo Écho\n',
@@ -171,7 +173,7 @@ describe('ACL rules in a ring', () => {
   const ring = useRing({ nodes: 2 });
 
   it('apply to scripts that run on another node', async () => {
-    await ring().allUp();
+    await ring().waitUntilAllUp();
     for (const { port } of ring().nodes) {
       await check(
         port,

@@ -78,7 +78,7 @@ describe('backups', () => {
   it('include the transaction that contains the BGSAVE', async () => {
     for (const line of ['MULTI', 'BGSAVE SCHEDULE', 'SET key committed']) await run(line);
     expect(await run('EXEC')).to.deep.equal(['Background saving scheduled', 'OK']);
-    await server.child.said(/saved the dump file/);
+    await server.child.waitForOutput(/saved the dump file/);
     expect(read('dump.rdb')).to.include('committed');
   });
 

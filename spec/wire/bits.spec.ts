@@ -1,7 +1,7 @@
 /** Compares BITOP and BITFIELD with redis-server. */
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
-import { line } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-dialogue.ts';
 
 const { raw } = String;
 
@@ -103,17 +103,17 @@ const value = fc.oneof(
 const overflow = fc.constantFrom('OVERFLOW WRAP', 'OVERFLOW SAT', 'OVERFLOW FAIL');
 const part = fc.oneof(
   overflow,
-  line(['GET', type, offset]),
-  line(['SET', type, offset, value]),
-  line(['INCRBY', type, offset, value]),
+  arbitraryCommand(['GET', type, offset]),
+  arbitraryCommand(['SET', type, offset, value]),
+  arbitraryCommand(['INCRBY', type, offset, value]),
 );
 const operator = fc.constantFrom('AND', 'OR', 'XOR', 'NOT');
 const random = fc.array(
   fc.oneof(
-    line(['BITFIELD', key, fc.array(part, { minLength: 1, maxLength: 5 })]),
-    line(['BITOP', operator, key, fc.array(key, { minLength: 1, maxLength: 3 })]),
-    line(['GET', key]),
-    line(['SETBIT', key, fc.nat(100).map(String), '1']),
+    arbitraryCommand(['BITFIELD', key, fc.array(part, { minLength: 1, maxLength: 5 })]),
+    arbitraryCommand(['BITOP', operator, key, fc.array(key, { minLength: 1, maxLength: 3 })]),
+    arbitraryCommand(['GET', key]),
+    arbitraryCommand(['SETBIT', key, fc.nat(100).map(String), '1']),
   ),
   { minLength: 1, maxLength: 40, size: 'max' },
 );

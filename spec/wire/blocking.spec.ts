@@ -9,8 +9,8 @@ const { raw } = String;
 /**
  * Wraps the pending reply in an object, because an async function would await a returned promise.
  */
-interface Begun {
-  readonly answer: Promise<unknown>;
+interface BlockedRequest {
+  readonly reply: Promise<unknown>;
 }
 
 compareWithRedis('Blocking commands', {
@@ -80,16 +80,19 @@ describe('blocked clients in a ring', () => {
   const waiting: Redis[] = [];
 
   /** Runs a command on a new connection and waits until the client is blocked. */
-  async function waits(at: number, run: (client: Redis) => Promise<unknown>): Promise<Begun> {
+  async function blockClient(
+    at: number,
+    run: (client: Redis) => Promise<unknown>,
+  ): Promise<BlockedRequest> {
     const node = ring().node(at % 3);
     const blocked = async (): Promise<number> =>
       Number(/blocked_clients:(\d+)/.exec(await node.client.info('clients'))?.[1]);
     const before = await blocked();
     const client = node.connect();
     waiting.push(client);
-    const answer = run(client);
+    const reply = run(client);
     await until('the client is blocked', async () => (await blocked()) > before);
-    return { answer };
+    return { reply };
   }
 
   afterEach(() => {
@@ -97,16 +100,16 @@ describe('blocked clients in a ring', () => {
   });
 
   it('receive one element each, in the order they blocked, across all nodes', async () => {
-    const answers: Promise<unknown>[] = [];
+    const replies: Promise<unknown>[] = [];
     for (let at = 0; at < 6; at += 1) {
-      const { answer } = await waits(at, (client) => client.blpop('queue', 30));
-      answers.push(answer);
+      const { reply } = await blockClient(at, (client) => client.blpop('queue', 30));
+      replies.push(reply);
     }
     for (let at = 0; at < 6; at += 1) {
       await ring()
         .node(at % 3)
         .client.rpush('queue', `job${at}`);
-      expect(await answers[at]).to.deep.equal(['queue', `job${at}`]);
+      expect(await replies[at]).to.deep.equal(['queue', `job${at}`]);
     }
     expect(await ring().node(0).client.exists('queue')).to.equal(0);
   });
@@ -115,30 +118,30 @@ describe('blocked clients in a ring', () => {
     const groups = ['a', 'b', 'c', 'd'];
     const { client } = ring().node(0);
     for (const group of groups) await client.xgroup('CREATE', 'news', group, '$', 'MKSTREAM');
-    const answers: Promise<unknown>[] = [];
+    const replies: Promise<unknown>[] = [];
     for (const [at, group] of groups.entries()) {
-      const { answer } = await waits(at, (consumer) =>
+      const { reply } = await blockClient(at, (consumer) =>
         consumer.xreadgroup('GROUP', group, 'c', 'BLOCK', 5000, 'STREAMS', 'news', '>'),
       );
-      answers.push(answer);
+      replies.push(reply);
     }
     await client.xadd('news', '1-1', 'n', '1');
-    for (const answer of answers) {
-      expect(await answer).to.deep.equal([['news', [['1-1', ['n', '1']]]]]);
+    for (const reply of replies) {
+      expect(await reply).to.deep.equal([['news', [['1-1', ['n', '1']]]]]);
     }
   });
 
   it('are served by the new coordinator after the old one is killed', async () => {
     const [first] = await ring().node(0).ownersOf('left');
     const at = [0, 1, 2].find((index) => ring().node(index).name !== first) ?? 0;
-    const { answer } = await waits(at, (client) => client.brpop('left', 60));
+    const { reply } = await blockClient(at, (client) => client.brpop('left', 60));
     // When this LLEN returns, the blocked client's last pop attempt has completed.
     await ring().node(at).client.llen('left');
     const dying = [0, 1, 2].find((index) => ring().node(index).name === first) ?? 0;
     await ring().node(dying).kill();
     const push = (): Promise<number> => ring().node(at).client.rpush('left', 'item');
     await until('an item is pushed', async () => (await push()) > 0);
-    expect(await answer).to.deep.equal(['left', 'item']);
+    expect(await reply).to.deep.equal(['left', 'item']);
   });
 });
 
@@ -150,12 +153,12 @@ describe('a blocked client on a single node', () => {
     const { client } = node;
     const waiting = node.connect();
     await client.set('target', 'text');
-    const answer = waiting.blmove('source', 'target', 'LEFT', 'LEFT', 0).catch(String);
+    const reply = waiting.blmove('source', 'target', 'LEFT', 'LEFT', 0).catch(String);
     await until('the client is blocked', async () =>
       /blocked_clients:1/.test(await client.info('clients')),
     );
     await client.rpush('source', 'item');
-    expect(await answer).to.contain('WRONGTYPE');
+    expect(await reply).to.contain('WRONGTYPE');
     expect(await client.lrange('source', 0, -1)).to.deep.equal(['item']);
     waiting.disconnect();
   });
@@ -164,14 +167,14 @@ describe('a blocked client on a single node', () => {
     const node = ring().node(0);
     const { client } = node;
     const waiting = node.connect();
-    const answer = waiting.blmove('from', 'to', 'LEFT', 'LEFT', 0).catch(String);
+    const reply = waiting.blmove('from', 'to', 'LEFT', 'LEFT', 0).catch(String);
     await until('the client is blocked', async () =>
       /blocked_clients:1/.test(await client.info('clients')),
     );
     await client.zadd('from', 1, 'member');
     await client.del('from');
     await client.rpush('from', 'item');
-    expect(await answer).to.equal('item');
+    expect(await reply).to.equal('item');
     waiting.disconnect();
   });
 
@@ -208,7 +211,7 @@ describe('a blocked client on a single node', () => {
     for (const request of requests) {
       await client.del('first', 'second');
       const [name = '', ...args] = request.split(' ');
-      const answer = waiting.call(name, ...args);
+      const reply = waiting.call(name, ...args);
       await until('the client is blocked', async () =>
         /blocked_clients:1/.test(await client.info('clients')),
       );
@@ -216,7 +219,7 @@ describe('a blocked client on a single node', () => {
       if (name.startsWith('BL')) await client.rpush('second', 'it');
       else if (name.startsWith('BZ')) await client.zadd('second', 1, 'it');
       else await client.xadd('second', '1-1', 'it', '');
-      expect(JSON.stringify(await answer), request).to.match(/second.*it/);
+      expect(JSON.stringify(await reply), request).to.match(/second.*it/);
     }
     waiting.disconnect();
   });
@@ -228,12 +231,12 @@ describe('a blocked client on a single node', () => {
     for (let round = 0; round < 5; round += 1) {
       await client.zadd('board', 1, 'member');
       await client.zpopmin('board');
-      const answer = waiting.bzpopmin('board', 5);
+      const reply = waiting.bzpopmin('board', 5);
       await until('the client is blocked', async () =>
         /blocked_clients:1/.test(await client.info('clients')),
       );
       await client.zadd('board', 1, 'member');
-      expect(await answer).to.deep.equal(['board', 'member', '1']);
+      expect(await reply).to.deep.equal(['board', 'member', '1']);
     }
     waiting.disconnect();
   });

@@ -23,10 +23,10 @@ describe('BullMQ', () => {
       { connection, concurrency: 3 },
     );
     const errors: string[] = [];
-    const note = ({ message }: Error): unknown => errors.push(message);
-    queue.on('error', note);
-    events.on('error', note);
-    worker.on('error', note);
+    const recordError = ({ message }: Error): unknown => errors.push(message);
+    queue.on('error', recordError);
+    events.on('error', recordError);
+    worker.on('error', recordError);
     try {
       await events.waitUntilReady();
       const numbers = [1, 2, 3, 4, 5, 6];

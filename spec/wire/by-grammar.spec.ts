@@ -4,9 +4,9 @@
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { describeWith, useRedis, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
 import { type Protocol, transcribe } from '../support/transcript.ts';
-import { allThatIsThere, grammarDialogue, oneOfEachType } from './by-grammar.ts';
+import { createKeysScript, randomCommandsFromSyntax, readAllKeysScript } from './by-grammar.ts';
 
 /**
  * Request prefixes: each command is sent directly, or called from a script using RESP2 or RESP3.
@@ -21,13 +21,13 @@ const callers = [
  * first.
  */
 const readsArgumentsFirst = /^(EVAL ".*" 0 )?(GETEX|BITCOUNT|BITPOS|XGROUP) /;
-const ofTheKey = / -> (\$-1|_|:0|:-1|-WRONGTYPE .*|-ERR The XGROUP .*)\\r\\n$/;
+const keyStateReply = / -> (\$-1|_|:0|:-1|-WRONGTYPE .*|-ERR The XGROUP .*)\\r\\n$/;
 
-function isMeant(theirs: string, ours: string): boolean {
-  return readsArgumentsFirst.test(ours) && ofTheKey.test(theirs) && / -> -ERR /.test(ours);
+function isKnownDifference(theirs: string, ours: string): boolean {
+  return readsArgumentsFirst.test(ours) && keyStateReply.test(theirs) && / -> -ERR /.test(ours);
 }
 
-describeWith('redis-server', 'Requests generated from the command syntax', () => {
+describeIfInstalled('redis-server', 'Requests generated from the command syntax', () => {
   const server = useServer();
   const redis = useRedis();
 
@@ -35,17 +35,22 @@ describeWith('redis-server', 'Requests generated from the command syntax', () =>
     const protocol = fc.constantFrom<Protocol>(2, 3);
     const caller = fc.constantFrom(...callers);
     await fc.assert(
-      fc.asyncProperty(grammarDialogue, protocol, caller, async (lines, version, called) => {
-        const requests = lines.map((line) => line.replace(/^@?/, (mark) => mark + called));
-        const dialogue = ['FLUSHALL', oneOfEachType, ...requests, allThatIsThere].join('\n');
-        const theirs = await transcribe(redis().port, version, dialogue);
-        const ours = await transcribe(server().port, version, dialogue);
-        const judged = ours.map((entry, at) => {
-          const other = theirs[at] ?? '';
-          return isMeant(other, entry) ? other : entry;
-        });
-        expect(judged).to.deep.equal(theirs);
-      }),
+      fc.asyncProperty(
+        randomCommandsFromSyntax,
+        protocol,
+        caller,
+        async (lines, version, called) => {
+          const requests = lines.map((line) => line.replace(/^@?/, (mark) => mark + called));
+          const script = ['FLUSHALL', createKeysScript, ...requests, readAllKeysScript].join('\n');
+          const theirs = await transcribe(redis().port, version, script);
+          const ours = await transcribe(server().port, version, script);
+          const normalized = ours.map((entry, at) => {
+            const other = theirs[at] ?? '';
+            return isKnownDifference(other, entry) ? other : entry;
+          });
+          expect(normalized).to.deep.equal(theirs);
+        },
+      ),
       { numRuns: 60 },
     );
   });

@@ -10,7 +10,7 @@ import { parseSyntax, type SyntaxArgument } from '../../lib/commands/server/synt
 const { raw } = String;
 
 /** Setup script that creates a key of each type. The keys `x` and `y` are left unset. */
-export const oneOfEachType = raw`
+export const createKeysScript = raw`
   SET s "Hello World"
   SET n 10
   HSET h a 1 b x "" 2.5
@@ -86,19 +86,19 @@ function wordsOf(argument: SyntaxArgument, form: Form): Words {
       .array(once, { minLength: form.repeats, maxLength: form.repeats })
       .map((all) => all.flat());
   }
-  if (type === 'oneof') return behind(token, fc.oneof(...parts.map((it) => wordsOf(it, form))));
-  if (type === 'block') return behind(token, sequence(parts, form));
+  if (type === 'oneof') return withToken(token, fc.oneof(...parts.map((it) => wordsOf(it, form))));
+  if (type === 'block') return withToken(token, sequence(parts, form));
   if (type === 'pure-token') return word(token ?? name).map((found) => [found]);
   if (name === 'numkeys')
     return fc.constantFrom([`${form.repeats}`], [`${form.repeats}`], ['0'], ['x']);
   const [, values = text] = placeholders.find(([pattern]) => pattern.test(name)) ?? [];
-  return behind(
+  return withToken(
     token,
     (type === 'key' ? form.key : values).map((value) => [value]),
   );
 }
 
-function behind(token: string | undefined, words: Words): Words {
+function withToken(token: string | undefined, words: Words): Words {
   if (token === undefined) return words;
   return fc.tuple(word(token), words).map(([first, rest]) => [first, ...rest]);
 }
@@ -126,29 +126,29 @@ function sequence(parts: readonly SyntaxArgument[], form: Form): Words {
 }
 
 /** Sometimes drops, duplicates or appends one argument. */
-function perhapsWrong(words: Words): Words {
+function maybeMalformed(words: Words): Words {
   const change = fc.constantFrom('none', 'none', 'none', 'none', 'drop', 'double', 'add');
   return fc.tuple(words, change, fc.nat(9), text).map(([all, how, at, more]) => {
-    const place = at % Math.max(1, all.length);
-    if (how === 'drop') return all.toSpliced(place, 1);
-    if (how === 'double') return all.toSpliced(place, 0, ...all.slice(place, place + 1));
+    const index = at % Math.max(1, all.length);
+    if (how === 'drop') return all.toSpliced(index, 1);
+    if (how === 'double') return all.toSpliced(index, 0, ...all.slice(index, index + 1));
     return how === 'add' ? [...all, more] : all;
   });
 }
 
 const groups = 'string bitmap hash set list sorted-set stream geo'.split(' ');
-const also = 'exists type touch del unlink persist rename renamenx copy move'.split(' ');
+const extraCommands = 'exists type touch del unlink persist rename renamenx copy move'.split(' ');
 /**
  * Commands with random or time-dependent replies, plus SETBIT and SETRANGE, which could create huge
  * strings.
  */
-const leftOut = /^(.*rand.*|spop|xinfo|xpending|xautoclaim|xclaim|.*scan|lcs|setbit|setrange)$/;
+const excluded = /^(.*rand.*|spop|xinfo|xpending|xautoclaim|xclaim|.*scan|lcs|setbit|setrange)$/;
 /** Commands whose reply order is unspecified. */
 const unordered = /^(smembers|sunion|sinter|sdiff|hgetall|hkeys|hvals)$/;
 
 const rows = commandTable
-  .filter(({ group, name }) => groups.includes(group) || also.includes(name))
-  .filter(({ name, flags }) => !leftOut.test(name) && !flags.includes('blocking'))
+  .filter(({ group, name }) => groups.includes(group) || extraCommands.includes(name))
+  .filter(({ name, flags }) => !excluded.test(name) && !flags.includes('blocking'))
   .flatMap(({ name, group, syntax, subcommands = [] }) =>
     subcommands.length === 0
       ? [{ name, group, syntax }]
@@ -161,7 +161,7 @@ const request = fc
   .chain(([{ name, group, syntax }, repeats]) => {
     const own = fc.constantFrom(...(keysOfType[group] ?? 'snhluvzgt'));
     const key = fc.oneof({ arbitrary: own, weight: 3 }, anyKey);
-    const words = perhapsWrong(sequence(parseSyntax(syntax), { repeats, key }));
+    const words = maybeMalformed(sequence(parseSyntax(syntax), { repeats, key }));
     const start = `${unordered.test(name) ? '@' : ''}${name.toUpperCase()}`;
     return words.map((found) => [start, ...found].join(' '));
   })
@@ -169,14 +169,14 @@ const request = fc
   .filter((line) => !/^XADD.* \*( |$)/.test(line));
 
 /** Random command sequences to run after `createKeysScript`. */
-export const grammarDialogue: fc.Arbitrary<string[]> = fc.array(request, {
+export const randomCommandsFromSyntax: fc.Arbitrary<string[]> = fc.array(request, {
   minLength: 10,
   maxLength: 40,
   size: 'max',
 });
 
 /** A script that reads every key, for comparing the final state. */
-export const allThatIsThere = [...'snhluvzgtpxy']
+export const readAllKeysScript = [...'snhluvzgtpxy']
   .flatMap((name) => [
     ...[`TYPE ${name}`, `GET ${name}`, `@HGETALL ${name}`, `LRANGE ${name} 0 -1`],
     ...[`@SMEMBERS ${name}`, `ZRANGE ${name} 0 -1 WITHSCORES`, `XRANGE ${name} - +`],

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { type ConnectionOptions, connect } from 'node:tls';
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { freePorts } from '../support/ports.ts';
+import { reservePorts } from '../support/ports.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { root } from '../support/root.ts';
-import { type Child, spawnRedynamo, temporaryDirectory } from '../support/server-process.ts';
+import { type Child, createTempDirectory, spawnRedynamo } from '../support/server-process.ts';
 
 const pathOf = (name: string): string => join(root, 'spec/support/certificates/clients', name);
 const read = (name: string): string => readFileSync(pathOf(name), 'utf8');
@@ -33,7 +33,7 @@ describe('TLS client certificates', () => {
   let wasResumed = false;
 
   before(async () => {
-    port = await freePorts(2);
+    port = await reservePorts(2);
     const options = Object.entries(defaults).flatMap(([name, value]) => [`--${name}`, value]);
     const ports = ['--tls-port', String(port), '--port', String(port + 1)];
     server = spawnRedynamo([
@@ -42,9 +42,9 @@ describe('TLS client certificates', () => {
       '--bind',
       '127.0.0.1',
       '--dir',
-      temporaryDirectory(),
+      createTempDirectory(),
     ]);
-    await server.said(/ready to accept connections/);
+    await server.waitForOutput(/ready to accept connections/);
     admin = await RawClient.connect(port + 1);
   });
   after(async () => {
@@ -107,7 +107,7 @@ describe('TLS client certificates', () => {
   }
 
   it('are verified against the current hashed names of the CA directory', async () => {
-    const dir = temporaryDirectory();
+    const dir = createTempDirectory();
     await set({ 'tls-ca-cert-file': '', 'tls-ca-cert-dir': dir });
     expect(await whoAmI('valid')).to.equal('refused');
     for (const name of ['root.crt', 'other.crt']) writeFileSync(join(dir, name), read(name));
@@ -122,7 +122,7 @@ describe('TLS client certificates', () => {
   });
 
   it('are verified against all readable files of a directory without hashed names', async () => {
-    const dir = temporaryDirectory();
+    const dir = createTempDirectory();
     writeFileSync(join(dir, 'ca.pem'), read('root.crt'));
     symlinkSync('missing', join(dir, 'old.pem'));
     await set({ 'tls-ca-cert-file': '', 'tls-ca-cert-dir': dir });
@@ -130,7 +130,7 @@ describe('TLS client certificates', () => {
   });
 
   it('need a CA bundle in which every certificate is intact', async () => {
-    const path = join(temporaryDirectory(), 'bundle.pem');
+    const path = join(createTempDirectory(), 'bundle.pem');
     const [first, second] = [read('other.crt'), read('root.crt')];
     await fc.assert(
       fc.asyncProperty(fc.integer({ min: 28, max: second.length - 3 }), async (length) => {
@@ -175,7 +175,7 @@ describe('TLS client certificates', () => {
   });
 
   it('work with a server key whose passphrase is not UTF-8', async () => {
-    const path = join(temporaryDirectory(), 'server.key');
+    const path = join(createTempDirectory(), 'server.key');
     const passphrase = Buffer.from('voilà', 'latin1');
     writeFileSync(
       path,

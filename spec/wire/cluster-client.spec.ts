@@ -5,8 +5,8 @@ import { createCluster } from 'redis';
 import { slotOf } from '../../lib/model/ring/slots.ts';
 import { until, useRing } from '../support/ring-process.ts';
 import {
-  describeWith,
-  type Exit,
+  describeIfInstalled,
+  type ExitResult,
   RealRedis,
   run,
   ServerProcess,
@@ -34,11 +34,11 @@ describe('a ring in Redis Cluster mode', () => {
     });
     afterEach(() => cluster.disconnect());
 
-    async function onMasters<T>(ask: (node: Redis) => Promise<T>): Promise<T[]> {
-      return Promise.all(cluster.nodes('master').map(ask));
+    async function onMasters<T>(query: (node: Redis) => Promise<T>): Promise<T[]> {
+      return Promise.all(cluster.nodes('master').map(query));
     }
 
-    async function scanned(node: Redis): Promise<string[]> {
+    async function scanAll(node: Redis): Promise<string[]> {
       const found: string[] = [];
       for await (const page of node.scanStream({ match: 's:*', count: 20 })) found.push(...page);
       return found;
@@ -102,14 +102,14 @@ describe('a ring in Redis Cluster mode', () => {
     it('finds each key exactly once with SCAN, KEYS and DBSIZE across all masters', async () => {
       const keys = keysOf('s').sort();
       await Promise.all(keys.map((key) => cluster.set(key, key)));
-      expect((await onMasters(scanned)).flat().sort()).to.deep.equal(keys);
+      expect((await onMasters(scanAll)).flat().sort()).to.deep.equal(keys);
       expect((await onMasters((node) => node.keys('*'))).flat().sort()).to.deep.equal(keys);
       await until('the counts add up', async () => {
         const counts = await onMasters((node) => node.dbsize());
         return counts.reduce((sum, count) => sum + count, 0) === keysCount;
       });
       for (const node of cluster.nodes('master')) {
-        const own = await scanned(node);
+        const own = await scanAll(node);
         expect(await node.info('keyspace')).to.include(`db0:keys=${own.length},expires=0`);
         expect(await node.randomkey()).to.be.oneOf(own);
         const slot = slotOf(Buffer.from(own[0] ?? ''));
@@ -142,7 +142,7 @@ describe('a ring in Redis Cluster mode', () => {
     }
   });
 
-  describeWith('python3-redis', 'redis-py RedisCluster', () => {
+  describeIfInstalled('python3-redis', 'redis-py RedisCluster', () => {
     it('writes, reads, scans and deletes keys across the cluster', async () => {
       const script = `
 from redis.cluster import RedisCluster
@@ -162,12 +162,12 @@ for replicas in (False, True):
     });
   });
 
-  describeWith('redis-cli', 'redis-cli', () => {
+  describeIfInstalled('redis-cli', 'redis-cli', () => {
     /** Matches ANSI colour codes, which redis-cli prints even when its output is not a terminal. */
     const colours = new RegExp(`${String.fromCharCode(27)}\\[[0-9;]*m`, 'g');
 
-    async function printed(...args: readonly string[]): Promise<string> {
-      const exit: Exit = await run('redis-cli', args);
+    async function runCli(...args: readonly string[]): Promise<string> {
+      const exit: ExitResult = await run('redis-cli', args);
       expect(exit.code, exit.stdout + exit.stderr).to.equal(0);
       return exit.stdout.replaceAll(colours, '');
     }
@@ -177,14 +177,14 @@ for replicas in (False, True):
     it('-c is never redirected to another node', async () => {
       for (const { port } of ring().nodes) {
         for (const key of ['x', 'y', 'z']) {
-          expect(await printed('-c', '-p', `${port}`, 'SET', key, key)).to.equal('OK\n');
+          expect(await runCli('-c', '-p', `${port}`, 'SET', key, key)).to.equal('OK\n');
         }
       }
-      expect(await printed('-c', '-p', `${seed().port}`, 'GET', 'z')).to.equal('z\n');
+      expect(await runCli('-c', '-p', `${seed().port}`, 'GET', 'z')).to.equal('z\n');
     });
 
     it('--cluster check reports that all slots are covered and all nodes agree', async () => {
-      const text = await printed('--cluster', 'check', address());
+      const text = await runCli('--cluster', 'check', address());
       expect(text).to.include('[OK] All nodes agree about slots configuration.');
       expect(text).to.include('[OK] All 16384 slots covered.');
       expect(text).not.to.include('[ERR]').and.not.include('[WARNING]');
@@ -193,19 +193,19 @@ for replicas in (False, True):
     it('--cluster info counts the keys of all masters', async () => {
       await Promise.all(keysOf('c').map((key) => ring().node(1).client.set(key, key)));
       await until('the counts add up', async () =>
-        (await printed('--cluster', 'info', address())).includes(
+        (await runCli('--cluster', 'info', address())).includes(
           `[OK] ${keysCount} keys in 3 masters.`,
         ),
       );
     });
 
     it('--cluster call runs the command on every node', async () => {
-      const text = await printed('--cluster', 'call', address(), 'PING');
+      const text = await runCli('--cluster', 'call', address(), 'PING');
       for (const { port } of ring().nodes) expect(text).to.include(`127.0.0.1:${port}: PONG`);
     });
   });
 
-  describeWith('redis-benchmark', 'redis-benchmark --cluster', () => {
+  describeIfInstalled('redis-benchmark', 'redis-benchmark --cluster', () => {
     it('benchmarks SET, GET and INCR without errors', async () => {
       const size = ['-n', '2000', '-c', '10', '-r', '1000', '-t', 'set,get,incr', '--csv'];
       const args = ['--cluster', '-p', `${seed().port}`, ...size];
@@ -254,7 +254,7 @@ for replicas in (False, True):
  * Commands for a single-node cluster that owns all slots. Ids, ports and times are masked before
  * comparing.
  */
-const dialogue = `
+const clusterCommands = `
 CLUSTER SLOTS
 CLUSTER SHARDS
 CLUSTER NODES
@@ -304,7 +304,7 @@ FUNCTION DELETE one
 FUNCTION DELETE one
 `;
 
-describeWith(
+describeIfInstalled(
   'redis-server',
   'a single node in Redis Cluster mode, compared with redis-server',
   () => {
@@ -328,7 +328,7 @@ describeWith(
       for (const { port } of [redis, server]) await transcribe(port, 2, 'FLUSHALL');
     });
 
-    const alike = (entries: readonly string[], port: number): string[] =>
+    const normalize = (entries: readonly string[], port: number): string[] =>
       entries.map((entry) =>
         entry
           .replace(/(?<![0-9a-f])[0-9a-f]{40}(?![0-9a-f])/g, 'ID')
@@ -340,8 +340,14 @@ describeWith(
 
     for (const protocol of [2, 3] satisfies Protocol[]) {
       it(`returns byte-identical replies in RESP${protocol}`, async () => {
-        const theirs = alike(await transcribe(redis.port, protocol, dialogue), redis.port);
-        const ours = alike(await transcribe(server.port, protocol, dialogue), announcedPort);
+        const theirs = normalize(
+          await transcribe(redis.port, protocol, clusterCommands),
+          redis.port,
+        );
+        const ours = normalize(
+          await transcribe(server.port, protocol, clusterCommands),
+          announcedPort,
+        );
         expect(ours).to.deep.equal(theirs);
       });
     }

@@ -6,10 +6,10 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
-import { freePorts } from '../support/ports.ts';
+import { reservePorts } from '../support/ports.ts';
 import { until } from '../support/ring-process.ts';
 import { root } from '../support/root.ts';
-import { Child, temporaryDirectory } from '../support/server-process.ts';
+import { Child, createTempDirectory } from '../support/server-process.ts';
 
 const entry = join(root, 'dist', 'local-ring', 'main.js');
 
@@ -25,10 +25,10 @@ function start(...args: readonly string[]): Child {
  * Retries a request until it succeeds, as a client would; a rejected request was not applied. With
  * one of three nodes dead, a brief stall of another is enough to cause a rejection.
  */
-async function answerTo<T>(send: () => Promise<T>): Promise<T> {
-  const answers: T[] = [];
-  await until('the request succeeds', async () => answers.push(await send()) > 0);
-  return answers[0] as T;
+async function retryUntilSuccess<T>(send: () => Promise<T>): Promise<T> {
+  const replies: T[] = [];
+  await until('the request succeeds', async () => replies.push(await send()) > 0);
+  return replies[0] as T;
 }
 
 function isAlive(pid: number): boolean {
@@ -48,8 +48,8 @@ describe('npm run cluster', () => {
   let port = 0;
   let line: readonly string[] = [];
   before(async () => {
-    dir = temporaryDirectory();
-    port = await freePorts(3);
+    dir = createTempDirectory();
+    port = await reservePorts(3);
     line = ['3', '--port', String(port), '--dir', dir, '--requirepass', 'a b'];
   });
   afterEach(() => Promise.all(started.splice(0).map((child) => child.kill('SIGTERM'))));
@@ -60,7 +60,7 @@ describe('npm run cluster', () => {
 
   it('starts a ring that serves every key on every node, and stops all processes on SIGINT', async () => {
     const cluster = start(...line);
-    await cluster.said(/^ready: .*\n(?: {2}.*\n){5}/m);
+    await cluster.waitForOutput(/^ready: .*\n(?: {2}.*\n){5}/m);
     const pids = pidsIn(cluster.stdout);
     expect(pids).to.have.lengthOf(3);
     expect(pids.every(isAlive)).to.equal(true);
@@ -80,14 +80,14 @@ describe('npm run cluster', () => {
 
   it('restarts the existing ring and keeps running when one node dies', async () => {
     const cluster = start(...line);
-    await cluster.said(/^ready: .*\n(?: {2}.*\n){5}/m);
+    await cluster.waitForOutput(/^ready: .*\n(?: {2}.*\n){5}/m);
     const pids = pidsIn(cluster.stdout);
     process.kill(pids[1] ?? 0, 'SIGKILL');
-    await cluster.said(new RegExp(`^n2 ended \\(SIGKILL\\), pid ${pids[1]}$`, 'm'));
+    await cluster.waitForOutput(new RegExp(`^n2 ended \\(SIGKILL\\), pid ${pids[1]}$`, 'm'));
     const client = connect(2);
-    const values = await answerTo(() => client.mget('key0', 'key1', 'key2'));
+    const values = await retryUntilSuccess(() => client.mget('key0', 'key1', 'key2'));
     expect(values).to.deep.equal(['0', '1', '2']);
-    expect(await answerTo(() => client.set('key0', 'after'))).to.equal('OK');
+    expect(await retryUntilSuccess(() => client.set('key0', 'after'))).to.equal('OK');
     client.disconnect();
     const { code, stderr } = await cluster.kill('SIGTERM');
     expect({ code, stderr }).to.deep.equal({ code: 0, stderr: '' });
@@ -96,7 +96,7 @@ describe('npm run cluster', () => {
 
   it('starts a ring whose default user is disabled', async () => {
     const cluster = start(...line, '--user', 'default off', '--user', 'app on >x +@all');
-    await cluster.said(/^ready: /m);
+    await cluster.waitForOutput(/^ready: /m);
     const app = new Redis({ port, username: 'app', password: 'x' });
     expect(await app.acl('WHOAMI')).to.equal('app');
     app.disconnect();
@@ -104,7 +104,7 @@ describe('npm run cluster', () => {
   });
 
   it('exits with a one-line error when it cannot start', async () => {
-    const busy = await listening(port + 1);
+    const busy = await occupyPort(port + 1);
     const lines: readonly (readonly [readonly string[], RegExp])[] = [
       [[], /^cluster: how many nodes\? .*\n$/],
       [['3', '--quorum', '2 9 1'], /^cluster: bad value for 'quorum': .*\n$/],
@@ -123,7 +123,7 @@ describe('npm run cluster', () => {
   });
 });
 
-function listening(port: number): Promise<Server> {
+function occupyPort(port: number): Promise<Server> {
   return new Promise((resolve, reject) => {
     const server = createServer();
     server.on('error', reject);

@@ -11,11 +11,11 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { freePorts } from '../support/ports.ts';
+import { reservePorts } from '../support/ports.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { until } from '../support/ring-process.ts';
 import { root } from '../support/root.ts';
-import { type Child, spawnRedynamo, temporaryDirectory } from '../support/server-process.ts';
+import { type Child, createTempDirectory, spawnRedynamo } from '../support/server-process.ts';
 
 const example = (name: string): string => readFileSync(join(root, 'conf', name), 'utf8');
 const ready = /ready to accept connections/;
@@ -35,11 +35,11 @@ describe('the examples in conf/', () => {
 
   it('compose.yaml configures three nodes that form a ring', async () => {
     const compose = example('compose.yaml');
-    const first = await freePorts(3);
+    const first = await reservePorts(3);
     const here = (text: string): string =>
       text.replaceAll(/\bn(\d):16379/g, (_, node) => `127.0.0.1:${first + Number(node) + 9999}`);
     const [, content = ''] = /content: \|\n((?: {6}.*\n)+)/.exec(compose) ?? [];
-    const conf = join(temporaryDirectory(), 'ring.conf');
+    const conf = join(createTempDirectory(), 'ring.conf');
     writeFileSync(conf, here(content.replaceAll(/\$\{.*?\}/g, 'secret')));
 
     const commands = [...compose.matchAll(/command: \[(.*)\]/g)].map(([, words = '']) =>
@@ -48,13 +48,13 @@ describe('the examples in conf/', () => {
     expect(commands).to.have.length(3);
     const nodes = commands.map((command, index) => {
       const ports = ['--port', `${first + index}`, '--peer-port', `${first + index + 10_000}`];
-      const place = ['--bind', '127.0.0.1', '--dir', temporaryDirectory()];
+      const location = ['--bind', '127.0.0.1', '--dir', createTempDirectory()];
       const reached = command.map((word, at) =>
         command[at - 1] === '--announce-host' ? 'localhost' : word,
       );
-      return spawn([...reached, ...ports, ...place]);
+      return spawn([...reached, ...ports, ...location]);
     });
-    await Promise.all(nodes.map((node) => node.said(ready)));
+    await Promise.all(nodes.map((node) => node.waitForOutput(ready)));
     const client = await RawClient.connect(first);
     await client.command('AUTH', 'secret');
     await until('all members are up', async () =>
@@ -64,7 +64,7 @@ describe('the examples in conf/', () => {
   });
 
   it('entrypoint.sh accepts the same arguments as the Redis container image', () => {
-    const dir = realpathSync(temporaryDirectory());
+    const dir = realpathSync(createTempDirectory());
     mkdirSync(join(dir, 'data'));
     const conf = (name: string, text: string): string => {
       writeFileSync(join(dir, name), text);
@@ -94,17 +94,20 @@ describe('the examples in conf/', () => {
   });
 
   it('keeps links and modes of rewritten files under the umask of redynamo.service', async () => {
-    const [links, files] = [temporaryDirectory(), temporaryDirectory()];
+    const [links, files] = [createTempDirectory(), createTempDirectory()];
     const expected = { conf: 'aclfile', acl: 'user default' };
     for (const name of Object.keys(expected)) {
       writeFileSync(join(files, name), '');
       chmodSync(join(files, name), 0o640);
       symlinkSync(join(files, name), join(links, name));
     }
-    const port = await freePorts(1);
+    const port = await reservePorts(1);
     const args = [join(links, 'conf'), '--aclfile', join(links, 'acl'), '--port', String(port)];
     const umask = ['sh', '-c', 'umask 077 && exec "$@"', 'sh'];
-    await spawn([...args, '--bind', '127.0.0.1', '--dir', temporaryDirectory()], umask).said(ready);
+    await spawn(
+      [...args, '--bind', '127.0.0.1', '--dir', createTempDirectory()],
+      umask,
+    ).waitForOutput(ready);
     const client = await RawClient.connect(port);
     await client.command('CONFIG', 'REWRITE');
     await client.command('ACL', 'SAVE');
@@ -117,10 +120,10 @@ describe('the examples in conf/', () => {
 
   it('redynamo.service notifies systemd when the server is ready and when it is stopping', async () => {
     const [, start = ''] = /^ExecStart=redynamo (.*)$/m.exec(example('redynamo.service')) ?? [];
-    const dir = temporaryDirectory();
-    const heard = join(dir, 'heard');
+    const dir = createTempDirectory();
+    const notificationsFile = join(dir, 'heard');
     const notify = join(dir, 'systemd-notify');
-    writeFileSync(notify, `#!/bin/sh\necho "$@" >>${heard}\n`);
+    writeFileSync(notify, `#!/bin/sh\necho "$@" >>${notificationsFile}\n`);
     chmodSync(notify, 0o755);
     const args = start
       .replace('/etc/redynamo.conf', join(root, 'conf', 'redynamo.conf'))
@@ -128,8 +131,8 @@ describe('the examples in conf/', () => {
       .split(' ');
     const manager = ['env', `PATH=${dir}:${process.env['PATH']}`, `NOTIFY_SOCKET=${dir}/socket`];
     const child = spawn([...args, '--port', '0', '--bind', '127.0.0.1'], manager);
-    await child.said(ready);
-    const lines = (): string => readFileSync(heard, 'utf8');
+    await child.waitForOutput(ready);
+    const lines = (): string => readFileSync(notificationsFile, 'utf8');
     await until('READY=1', async () => lines() === 'READY=1\n');
     expect(await child.kill('SIGTERM')).to.include({ code: 0 });
     await until('STOPPING=1', async () => lines() === 'READY=1\nSTOPPING=1\n');

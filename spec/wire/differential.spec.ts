@@ -6,13 +6,13 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { RawClient } from '../support/raw-client.ts';
-import { describeWith, useRedis, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
 import { type Protocol, transcribe } from '../support/transcript.ts';
-import { meantToDiffer } from './meant-to-differ.ts';
-import { randomDialogue } from './random-dialogue.ts';
-import { inputs, scenarios } from './scenarios.ts';
+import { knownDifferences } from './meant-to-differ.ts';
+import { randomCommands } from './random-dialogue.ts';
+import { rawProtocolInputs, scenarios } from './scenarios.ts';
 
-describeWith('redis-server', 'Redynamo compared with redis-server', () => {
+describeIfInstalled('redis-server', 'Redynamo compared with redis-server', () => {
   const server = useServer('--enable-debug-command', 'yes');
   const redis = useRedis();
   beforeEach(async () => {
@@ -21,11 +21,11 @@ describeWith('redis-server', 'Redynamo compared with redis-server', () => {
 
   for (const protocol of [2, 3] satisfies Protocol[]) {
     describe(`returns byte-identical replies in RESP${protocol}`, () => {
-      for (const [title, dialogue] of Object.entries(scenarios)) {
+      for (const [title, script] of Object.entries(scenarios)) {
         it(title, async () => {
-          const theirs = await transcribe(redis().port, protocol, dialogue);
-          const ours = await transcribe(server().port, protocol, dialogue);
-          expect(without(ours)).to.deep.equal(without(theirs));
+          const theirs = await transcribe(redis().port, protocol, script);
+          const ours = await transcribe(server().port, protocol, script);
+          expect(maskDifferences(ours)).to.deep.equal(maskDifferences(theirs));
           for (const [index, entry] of ours.entries()) {
             if (reasonOf(entry))
               expect(entry, 'expected a known difference, but the replies match').to.not.equal(
@@ -38,10 +38,10 @@ describeWith('redis-server', 'Redynamo compared with redis-server', () => {
   }
 
   describe('handles raw protocol input identically', () => {
-    for (const [title, input] of Object.entries(inputs)) {
+    for (const [title, input] of Object.entries(rawProtocolInputs)) {
       it(title, async () => {
-        const theirs = await answerTo(redis().port, input);
-        expect(await answerTo(server().port, input)).to.equal(theirs);
+        const theirs = await sendRaw(redis().port, input);
+        expect(await sendRaw(server().port, input)).to.equal(theirs);
       });
     }
   });
@@ -58,10 +58,10 @@ describeWith('redis-server', 'Redynamo compared with redis-server', () => {
 
   it('gives the same replies as Redis to random command sequences', async () => {
     await fc.assert(
-      fc.asyncProperty(randomDialogue, fc.constantFrom<Protocol>(2, 3), async (lines, protocol) => {
-        const dialogue = ['FLUSHALL', ...lines].join('\n');
-        const theirs = await transcribe(redis().port, protocol, dialogue);
-        expect(await transcribe(server().port, protocol, dialogue)).to.deep.equal(theirs);
+      fc.asyncProperty(randomCommands, fc.constantFrom<Protocol>(2, 3), async (lines, protocol) => {
+        const script = ['FLUSHALL', ...lines].join('\n');
+        const theirs = await transcribe(redis().port, protocol, script);
+        expect(await transcribe(server().port, protocol, script)).to.deep.equal(theirs);
       }),
       { numRuns: 150 },
     );
@@ -86,14 +86,14 @@ async function infoOf(port: number): Promise<Map<string, string>> {
 }
 
 function reasonOf(entry: string): string | undefined {
-  return meantToDiffer.get(entry.slice(0, entry.indexOf(' -> ')));
+  return knownDifferences.get(entry.slice(0, entry.indexOf(' -> ')));
 }
 
-function without(entries: readonly string[]): string[] {
+function maskDifferences(entries: readonly string[]): string[] {
   return entries.map((entry) => reasonOf(entry) ?? entry);
 }
 
-async function answerTo(port: number, input: string): Promise<string> {
+async function sendRaw(port: number, input: string): Promise<string> {
   const client = await RawClient.connect(port, { undecoded: true });
   client.send(Buffer.from(input, 'latin1'));
   client.end();

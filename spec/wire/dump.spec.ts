@@ -1,14 +1,14 @@
 /** DUMP and RESTORE move every type between redis-server and Redynamo, and back. */
 import { expect } from 'chai';
 import { ListpackWriter } from '../../lib/redis/rdb/listpack-writer.ts';
-import { payload, string, ziplist, zipmap } from '../redis/rdb/old-encodings.ts';
+import { dumpPayload, rdbString, ziplist, zipmap } from '../redis/rdb/old-encodings.ts';
 import { compareWithRedis } from '../support/beside-redis.ts';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
-import { describeWith, useRedis, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
 
 const long = 'abcdefgh'.repeat(100);
 const scores = ['ZRANGE', 'k', '0', '-1', 'WITHSCORES'];
-const aboutStreams = [
+const streamInfoCommands = [
   ['XINFO', 'STREAM', 'k', 'FULL'],
   ['XINFO', 'STREAM', 'k'],
   ['XINFO', 'GROUPS', 'k'],
@@ -128,7 +128,7 @@ const keys: { readonly [title: string]: readonly (readonly (string | number)[])[
   ],
 };
 
-describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo', () => {
+describeIfInstalled('redis-server', 'DUMP and RESTORE between redis-server and Redynamo', () => {
   const server = useServer();
   const redis = useRedis('--list-max-listpack-size', '-1');
   let theirs: RawClient;
@@ -147,10 +147,10 @@ describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo
       const dump = bytesOf(await theirs.command('DUMP', 'k'));
       expect(String(await ours.command('RESTORE', 'k', 0, dump))).to.equal('OK');
       const read = commands.at(-1) ?? [];
-      const asked = title.includes('a stream') ? [read, ...aboutStreams] : [read];
-      for (const command of asked) {
-        expect(alike(await ours.command(...command))).to.equal(
-          alike(await theirs.command(...command)),
+      const reads = title.includes('a stream') ? [read, ...streamInfoCommands] : [read];
+      for (const command of reads) {
+        expect(normalize(await ours.command(...command))).to.equal(
+          normalize(await theirs.command(...command)),
         );
       }
       const back = bytesOf(await ours.command('DUMP', 'k'));
@@ -163,9 +163,9 @@ describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo
       );
       if (!title.includes('a stream')) return;
       await theirs.command('RENAME', 'back', 'k');
-      for (const command of asked) {
-        expect(alike(await theirs.command(...command))).to.equal(
-          alike(await ours.command(...command)),
+      for (const command of reads) {
+        expect(normalize(await theirs.command(...command))).to.equal(
+          normalize(await ours.command(...command)),
         );
       }
     });
@@ -179,18 +179,18 @@ describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo
     const sent = ['MIGRATE', '127.0.0.1', server().port, '', 0, 5000, 'KEYS', 'k', 's'];
     expect(String(await theirs.command(...sent))).to.equal('OK');
     expect(await theirs.command('EXISTS', 'k', 's')).to.equal(0);
-    expect(alike(await ours.command('HGETALL', 'k'))).to.equal('["a","1"]');
+    expect(normalize(await ours.command('HGETALL', 'k'))).to.equal('["a","1"]');
     expect(await ours.command('TTL', 's')).to.be.within(900, 1000);
   });
 
   /** Payloads in the encodings of older Redis versions, which redis-server 7 also accepts. */
   const fields = ['a', '1', 'long', 'x'.repeat(250)] as const;
-  const old: readonly (readonly [string, Buffer, readonly string[]])[] = [
+  const legacyPayloads: readonly (readonly [string, Buffer, readonly string[]])[] = [
     [
       'a hash encoded as a zipmap',
-      payload(
+      dumpPayload(
         9,
-        string(
+        rdbString(
           zipmap([
             ['a', '1'],
             ['b', ''],
@@ -199,18 +199,26 @@ describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo
       ),
       ['HGETALL', 'k'],
     ],
-    ['a hash encoded as a ziplist', payload(13, string(ziplist(...fields))), ['HGETALL', 'k']],
-    ['a sorted set encoded as a ziplist', payload(12, string(ziplist('a', 1, 'b', '1.5'))), scores],
+    [
+      'a hash encoded as a ziplist',
+      dumpPayload(13, rdbString(ziplist(...fields))),
+      ['HGETALL', 'k'],
+    ],
+    [
+      'a sorted set encoded as a ziplist',
+      dumpPayload(12, rdbString(ziplist('a', 1, 'b', '1.5'))),
+      scores,
+    ],
     [
       'a sorted set with scores stored as text',
-      payload(3, Buffer.from('\x02\x01a\x031.5\x01b\xff', 'latin1')),
+      dumpPayload(3, Buffer.from('\x02\x01a\x031.5\x01b\xff', 'latin1')),
       scores,
     ],
     [
       'a list encoded as a ziplist',
-      payload(
+      dumpPayload(
         10,
-        string(
+        rdbString(
           ziplist(
             ...[0, 12, 13, -1, 127, -129, 32_767, 40_000, -8_000_000, 8_400_000, 2 ** 31 - 1],
             ...[2n ** 40n, -(2n ** 63n), '', 'x'.repeat(300), 'after', 'y'.repeat(20_000), 'end'],
@@ -221,24 +229,27 @@ describeWith('redis-server', 'DUMP and RESTORE between redis-server and Redynamo
     ],
     [
       'a quicklist of ziplists',
-      payload(14, Buffer.concat([Buffer.of(2), string(ziplist(1, 'b')), string(ziplist('c'))])),
+      dumpPayload(
+        14,
+        Buffer.concat([Buffer.of(2), rdbString(ziplist(1, 'b')), rdbString(ziplist('c'))]),
+      ),
       ['LRANGE', 'k', '0', '-1'],
     ],
     [
       'consumer groups without an entries-read counter',
-      payload(15, oldStream()),
+      dumpPayload(15, oldStream()),
       ['XINFO', 'GROUPS', 'k'],
     ],
   ];
-  for (const [title, dump, read] of old) {
+  for (const [title, dump, read] of legacyPayloads) {
     it(`restores ${title}`, async () => {
-      const answers: string[] = [];
+      const replies: string[] = [];
       for (const client of [theirs, ours]) {
         await client.command('FLUSHALL');
         expect(String(await client.command('RESTORE', 'k', 0, dump))).to.equal('OK');
-        answers.push(alike(await client.command(...read)));
+        replies.push(normalize(await client.command(...read)));
       }
-      expect(answers[1]).to.equal(answers[0]);
+      expect(replies[1]).to.equal(replies[0]);
     });
   }
 });
@@ -255,10 +266,16 @@ function oldStream(): Buffer {
   }
   const first = Buffer.alloc(16);
   first[7] = first[15] = 1;
-  const places = [0, 0, 1, 1, 1, 2, 1, 3, 2, 0];
-  const groups = [0, 2, 4, 6, 8].flatMap((at) => [1, 0x61 + at, ...places.slice(at, at + 2), 0, 0]);
+  const lastIds = [0, 0, 1, 1, 1, 2, 1, 3, 2, 0];
+  const groups = [0, 2, 4, 6, 8].flatMap((at) => [
+    1,
+    0x61 + at,
+    ...lastIds.slice(at, at + 2),
+    0,
+    0,
+  ]);
   const rest = Buffer.from([3, 1, 3, 5, ...groups]);
-  return Buffer.concat([Buffer.of(1), string(first), string(entries.done()), rest]);
+  return Buffer.concat([Buffer.of(1), rdbString(first), rdbString(entries.done()), rest]);
 }
 
 /** Returns the source of a library whose functions all return the library's name. */
@@ -270,7 +287,7 @@ function library(name: string, ...functions: readonly string[]): string {
   return [`#!lua name=${name}`, filler, ...lines].join('\n');
 }
 
-describeWith('redis-server', 'FUNCTION DUMP and FUNCTION RESTORE', () => {
+describeIfInstalled('redis-server', 'FUNCTION DUMP and FUNCTION RESTORE', () => {
   const redis = useRedis();
   const server = useServer();
   let theirs: RawClient;
@@ -313,33 +330,36 @@ describeWith('redis-server', 'FUNCTION DUMP and FUNCTION RESTORE', () => {
     const dump = bytesOf(await theirs.command('FUNCTION', 'DUMP'));
     await clear(theirs);
     const empty = bytesOf(await theirs.command('FUNCTION', 'DUMP'));
-    const string = payload(0, Buffer.from([1, 0x76]));
-    const told: string[][] = [];
+    const string = dumpPayload(0, Buffer.from([1, 0x76]));
+    const results: string[][] = [];
     for (const client of [theirs, ours]) {
-      const answers: string[] = [];
+      const replies: string[] = [];
       for (const present of [library('other', 'x'), library('one', 'x'), library('other', 'A')]) {
         for (const policy of [[], ['append'], ['REPLACE'], ['flush'], ['x'], ['flush', 'x']]) {
           for (const given of [dump, empty, string, dump.subarray(1), '']) {
             await clear(client, present);
-            answers.push(String(await client.command('FUNCTION', 'RESTORE', given, ...policy)));
+            replies.push(String(await client.command('FUNCTION', 'RESTORE', given, ...policy)));
             const calls = ['a', 'b', 'x'].map((name) => client.command('FCALL', name, 0));
-            answers.push((await Promise.all(calls)).map(String).join());
+            replies.push((await Promise.all(calls)).map(String).join());
           }
         }
       }
-      told.push(answers);
+      results.push(replies);
     }
-    expect(told[1]).to.deep.equal(told[0]);
+    expect(results[1]).to.deep.equal(results[0]);
   });
 });
 
 /** Serializes a reply for comparison, omitting radix tree statistics and idle times. */
-function alike(reply: RawReply): string {
+function normalize(reply: RawReply): string {
   if (reply instanceof Error) return reply.message;
-  return JSON.stringify(reply, shown).replaceAll(/"(radix-tree-(keys|nodes)|idle)",\d+/g, '');
+  return JSON.stringify(reply, bufferReplacer).replaceAll(
+    /"(radix-tree-(keys|nodes)|idle)",\d+/g,
+    '',
+  );
 }
 
-function shown(_: string, value: unknown): unknown {
+function bufferReplacer(_: string, value: unknown): unknown {
   const { type, data } = (value ?? {}) as { type?: string; data?: number[] };
   return type === 'Buffer' ? Buffer.from(data ?? []).toString('latin1') : value;
 }

@@ -60,30 +60,30 @@ describe('durability', () => {
       { make: ['SADD', 'a', 'b'], remove: 'SREM', looks: ['SISMEMBER', 'SMISMEMBER'] },
       { make: ['ZADD', '1', 'a', '2.5', 'b'], remove: 'ZREM', looks: ['ZSCORE', 'ZMSCORE'] },
     ];
-    const questions: string[][] = [];
+    const lookups: string[][] = [];
     for (const { make, remove, looks } of kinds) {
       const [command = '', ...elements] = make;
       for (const look of looks) {
-        for (const fate of ['kept', 'less', 'deleted', 'again', 'over', 'text']) {
+        for (const state of ['kept', 'less', 'deleted', 'again', 'over', 'text']) {
           // Use a separate key for each case, so that no case finds data cached by another.
-          const key = `${look}:${fate}`;
+          const key = `${look}:${state}`;
           await first.command(command, key, ...elements);
-          if (fate === 'less') await first.command(remove, key, 'b');
-          if (fate === 'deleted' || fate === 'again') await first.command('DEL', key);
-          if (fate === 'again') await first.command(command, key, ...elements.slice(0, -1), 'c');
-          if (fate === 'over') await first.command('PEXPIREAT', key, '1');
-          if (fate === 'text') await first.command('SET', key, 'a');
-          questions.push([look, key, 'b'], [look, key, 'a'], [look, key, 'none']);
+          if (state === 'less') await first.command(remove, key, 'b');
+          if (state === 'deleted' || state === 'again') await first.command('DEL', key);
+          if (state === 'again') await first.command(command, key, ...elements.slice(0, -1), 'c');
+          if (state === 'over') await first.command('PEXPIREAT', key, '1');
+          if (state === 'text') await first.command('SET', key, 'a');
+          lookups.push([look, key, 'b'], [look, key, 'a'], [look, key, 'none']);
         }
       }
     }
-    const answers = (client: RawClient): Promise<readonly RawReply[]> =>
-      Promise.all(questions.map((question) => client.command(...(question as [string]))));
-    const before = await answers(first);
+    const runLookups = (client: RawClient): Promise<readonly RawReply[]> =>
+      Promise.all(lookups.map((lookup) => client.command(...(lookup as [string]))));
+    const before = await runLookups(first);
     expect(before).to.deep.include.members(['22', '2.5', 1, 0, null]);
     await server.stop();
     await server.restart();
-    expect(await answers(await RawClient.connect(server.port))).to.deep.equal(before);
+    expect(await runLookups(await RawClient.connect(server.port))).to.deep.equal(before);
     await server.remove();
   });
 

@@ -49,12 +49,12 @@ describe('DYN commands on a real server', () => {
     await client.command('SET', 'a', '1');
     await client.command('SET', 'b', '2');
     const { context } = await siblingsOf('a');
-    const ofB = (await siblingsOf('b')).context;
-    const spoiled = Array.from({ length: context.length }, (_, at) => {
+    const otherKeyContext = (await siblingsOf('b')).context;
+    const corrupted = Array.from({ length: context.length }, (_, at) => {
       const other = context[at] === 'A' ? 'B' : 'A';
       return `${context.slice(0, at)}${other}${context.slice(at + 1)}`;
     });
-    for (const wrong of [ofB, 'x', context.slice(1), `${context}A`, ...spoiled]) {
+    for (const wrong of [otherKeyContext, 'x', context.slice(1), `${context}A`, ...corrupted]) {
       const reply = await client.command('DYN.PUT', 'a', wrong, 'bad');
       expect(reply, wrong).to.be.an('error');
       expect(`${reply}`).to.match(/^(ReplyError|Error): BADCONTEXT /);
@@ -121,11 +121,11 @@ describe('DYN commands on a real server', () => {
 
   it('DYN.GET FIELD returns values without a context, including in MULTI and scripts', async () => {
     await client.command('HSET', 'a', 'f', '1');
-    const look = ['DYN.GET', 'a', 'FIELD', 'f'];
-    expect(await client.command(...look)).to.deep.equal([null, ['1']]);
+    const lookup = ['DYN.GET', 'a', 'FIELD', 'f'];
+    expect(await client.command(...lookup)).to.deep.equal([null, ['1']]);
     await client.command('MULTI');
     await client.command('HSET', 'a', 'f', '2');
-    await client.command(...look);
+    await client.command(...lookup);
     await client.command('DYN.EXPLAIN', 'a', 'FIELD', 'f');
     const [, shown, explained] = (await client.command('EXEC')) as RawReply[];
     expect(shown).to.deep.equal([null, ['2']]);

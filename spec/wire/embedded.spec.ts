@@ -6,22 +6,22 @@ import { expect } from 'chai';
 import { type Directives, type RedynamoNode, start } from '../../lib/index.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { root } from '../support/root.ts';
-import { run, temporaryDirectory } from '../support/server-process.ts';
+import { createTempDirectory, run } from '../support/server-process.ts';
 
 const nodes: RedynamoNode[] = [];
 
-async function begin(directives: Directives = {}): Promise<RedynamoNode> {
+async function startNode(directives: Directives = {}): Promise<RedynamoNode> {
   const node = await start({
     port: 0,
     bind: '127.0.0.1',
-    dir: temporaryDirectory(),
+    dir: createTempDirectory(),
     ...directives,
   });
   nodes.push(node);
   return node;
 }
 
-async function ask(node: RedynamoNode, ...words: readonly string[]): Promise<unknown> {
+async function send(node: RedynamoNode, ...words: readonly string[]): Promise<unknown> {
   const client = await RawClient.connect(node.port);
   const reply = await client.command(...words);
   await client.close();
@@ -48,7 +48,7 @@ if (cluster.isPrimary) {
   for (const worker of [cluster.fork(), cluster.fork()]) worker.on('message', add);
 } else {
   const { start } = await import('${join(root, 'dist/index.js')}');
-  const dir = '${temporaryDirectory()}/' + process.pid;
+  const dir = '${createTempDirectory()}/' + process.pid;
   const node = await start({ port: 0, bind: '127.0.0.1', dir });
   process.send(node.port);
   process.send(node.peerPort);
@@ -62,52 +62,52 @@ describe('an embedded node', () => {
   });
 
   it('aborts a script at lua-time-limit, unless the limit is 0', async () => {
-    const node = await begin({ 'lua-time-limit': 1 });
+    const node = await startNode({ 'lua-time-limit': 1 });
     const long = ['EVAL', 'for i = 1, 2e7 do end return 7', '0'];
-    expect(String(await ask(node, ...long))).to.match(/ran for more than 1 ms; it was aborted/);
-    expect(await ask(node, 'CONFIG', 'SET', 'lua-time-limit', '0')).to.equal('OK');
-    expect(await ask(node, ...long)).to.equal(7);
+    expect(String(await send(node, ...long))).to.match(/ran for more than 1 ms; it was aborted/);
+    expect(await send(node, 'CONFIG', 'SET', 'lua-time-limit', '0')).to.equal('OK');
+    expect(await send(node, ...long)).to.equal(7);
   });
 
   it('is isolated from other nodes in the process and keeps its data across restarts', async () => {
-    const dir = temporaryDirectory();
-    const [one, two] = await Promise.all([begin({ dir }), begin()]);
-    expect(await ask(one, 'SET', 'a', '1')).to.equal('OK');
-    expect(await ask(two, 'GET', 'a')).to.equal(null);
+    const dir = createTempDirectory();
+    const [one, two] = await Promise.all([startNode({ dir }), startNode()]);
+    expect(await send(one, 'SET', 'a', '1')).to.equal('OK');
+    expect(await send(two, 'GET', 'a')).to.equal(null);
     await one.stop();
-    expect(await ask(await begin({ dir }), 'GET', 'a')).to.equal('1');
+    expect(await send(await startNode({ dir }), 'GET', 'a')).to.equal('1');
   });
 
   it('forms a ring with another embedded node', async () => {
-    const one = await begin({ quorum: [3, 2, 2] });
-    await ask(one, 'SET', 'a', '1');
-    const two = await begin({ seeds: `127.0.0.1:${one.peerPort}` });
-    expect(await ask(two, 'GET', 'a')).to.equal('1');
-    const status = JSON.stringify(await ask(two, 'DYN.RING', 'STATUS'));
+    const one = await startNode({ quorum: [3, 2, 2] });
+    await send(one, 'SET', 'a', '1');
+    const two = await startNode({ seeds: `127.0.0.1:${one.peerPort}` });
+    expect(await send(two, 'GET', 'a')).to.equal('1');
+    const status = JSON.stringify(await send(two, 'DYN.RING', 'STATUS'));
     expect(status).to.include(String(one.port)).and.include(String(two.port));
-    expect(await ask(one, 'INFO', 'server')).to.include(`tcp_port:${one.port}\r\n`);
+    expect(await send(one, 'INFO', 'server')).to.include(`tcp_port:${one.port}\r\n`);
   });
 
   it('accepts configuration directives as options', async () => {
-    const node = await begin({ 'protected-mode': false, 'cache-bytes': '8mb', maxclients: 33 });
+    const node = await startNode({ 'protected-mode': false, 'cache-bytes': '8mb', maxclients: 33 });
     const words = ['protected-mode', 'cache-bytes', 'maxclients'];
-    expect(await ask(node, 'CONFIG', 'GET', ...words)).to.have.members([
+    expect(await send(node, 'CONFIG', 'GET', ...words)).to.have.members([
       ...['protected-mode', 'no', 'cache-bytes', '8388608', 'maxclients', '33'],
     ]);
   });
 
   it('accepts an array of ACL users', async () => {
     const user = ['default off', 'app on >secret ~* +@all'];
-    const node = await begin({ user });
-    expect(await ask(node, 'PING'))
+    const node = await startNode({ user });
+    expect(await send(node, 'PING'))
       .to.be.an('error')
       .with.property('message', 'NOAUTH Authentication required.');
-    expect(await ask(node, 'AUTH', 'app', 'secret')).to.equal('OK');
+    expect(await send(node, 'AUTH', 'app', 'secret')).to.equal('OK');
   });
 
   it('rejects invalid options with a clear error and releases the data directory', async () => {
-    const dir = temporaryDirectory();
-    const other = await begin();
+    const dir = createTempDirectory();
+    const other = await startNode();
     for (const [directives, line] of [
       [{ prot: 1 }, /^unknown directive 'prot'$/],
       [{ prot: 1, maxmemory: '2gb' }, /'prot'\n.*'maxmemory 2gb' is not supported/],
@@ -119,15 +119,15 @@ describe('an embedded node', () => {
       const given =
         typeof directives === 'string'
           ? start(directives as never)
-          : begin(directives as Directives);
+          : startNode(directives as Directives);
       const failure = await failureOf(given);
       expect(failure).to.be.an('error').with.property('message').that.matches(line);
     }
-    expect(await ask(await begin({ dir }), 'PING')).to.equal('PONG');
+    expect(await send(await startNode({ dir }), 'PING')).to.equal('PONG');
   });
 
   it('keeps real time when the host program installs fake timers', async () => {
-    const node = await begin();
+    const node = await startNode();
     const client = await RawClient.connect(node.port);
     await client.command('SET', 'a', '1', 'EX', '100');
     const { setTimeout, setInterval, setImmediate, Date: trueDate } = globalThis;
@@ -144,20 +144,20 @@ describe('an embedded node', () => {
   });
 
   it('works when a test environment replaces the global Uint8Array', async () => {
-    const node = await begin();
-    await ask(node, 'SET', 'a', '1');
+    const node = await startNode();
+    await send(node, 'SET', 'a', '1');
     const { Uint8Array: trueArray } = globalThis;
     globalThis.Uint8Array = class extends trueArray {} as typeof trueArray;
     try {
-      expect(await ask(node, 'GET', 'a')).to.equal('1');
-      expect(await ask(node, 'EVAL', "return redis.call('GET', 'a')", '0')).to.equal('1');
+      expect(await send(node, 'GET', 'a')).to.equal('1');
+      expect(await send(node, 'EVAL', "return redis.call('GET', 'a')", '0')).to.equal('1');
     } finally {
       globalThis.Uint8Array = trueArray;
     }
   });
 
   it('listens on separate ports in each node:cluster worker', async () => {
-    const file = join(temporaryDirectory(), 'workers.mjs');
+    const file = join(createTempDirectory(), 'workers.mjs');
     writeFileSync(file, workers);
     const exit = await run(process.execPath, [file]);
     expect(exit).to.include({ code: 0, stderr: '' });
@@ -174,8 +174,8 @@ describe('an embedded node', () => {
     };
     Object.assign(handles, { sync: fail, datasync: fail });
     try {
-      const node = await begin({ appendfsync: 'always' });
-      expect(await ask(node, 'SET', 'a', '1')).to.equal('OK');
+      const node = await startNode({ appendfsync: 'always' });
+      expect(await send(node, 'SET', 'a', '1')).to.equal('OK');
       await node.stop();
     } finally {
       Object.assign(handles, { sync, datasync });
@@ -183,13 +183,13 @@ describe('an embedded node', () => {
   });
 
   it('stops on SHUTDOWN without exiting the host process', async () => {
-    const dir = temporaryDirectory();
-    const node = await begin({ dir });
+    const dir = createTempDirectory();
+    const node = await startNode({ dir });
     const client = await RawClient.connect(node.port);
     client.send('SHUTDOWN\r\n');
     await client.readUntilClosed();
     await node.stop();
-    await begin({ dir });
+    await startNode({ dir });
   });
 
   it('installs no process event handlers and logs to the configured file', async () => {
@@ -203,8 +203,8 @@ describe('an embedded node', () => {
     ];
     const listeners = (): readonly number[] => events.map((event) => process.listenerCount(event));
     const before = listeners();
-    const logfile = join(temporaryDirectory(), 'node.log');
-    await begin({ logfile });
+    const logfile = join(createTempDirectory(), 'node.log');
+    await startNode({ logfile });
     expect(listeners()).to.deep.equal(before);
     expect(readFileSync(logfile, 'utf8')).to.include('founded a ring');
   });

@@ -1,7 +1,7 @@
 /** Compares every hash command with redis-server, including errors and boundary values. */
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
-import { line } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-dialogue.ts';
 
 const { raw } = String;
 
@@ -259,21 +259,21 @@ const fields = fc.array(field, { minLength: 1, maxLength: 4 });
 /** Field order is ignored, because fields reloaded from disk are returned in name order. */
 const random = fc.array(
   fc.oneof(
-    { arbitrary: line(['HSET', key, pairs]), weight: 6 },
-    line(['HMSET', key, pairs]),
-    line(['HSETNX', key, field, value]),
-    line([fc.constantFrom('HGET', 'HEXISTS', 'HSTRLEN'), key, field]),
-    line([fc.constantFrom('HMGET', 'HDEL'), key, fields]),
-    line([fc.constantFrom('@HGETALL', '@HKEYS', '@HVALS', 'HLEN'), key]),
-    line(['HINCRBY', key, field, value]),
-    line(['HINCRBYFLOAT', key, field, value]),
-    line(['@HRANDFIELD', key, '100', fc.constantFrom('', 'WITHVALUES')]),
-    line(['@HSCAN', key, '0', fc.constantFrom('', 'MATCH f')]),
-    line([fc.constantFrom('DEL', 'TYPE', 'GET', 'SCARD', 'TTL', 'PERSIST'), key]),
-    line(['EXPIRE', key, '1000']),
-    line(['SET', key, value]),
-    line(['SADD', key, 'x']),
-    line([fc.constantFrom('MULTI', '@EXEC', 'DISCARD')]),
+    { arbitrary: arbitraryCommand(['HSET', key, pairs]), weight: 6 },
+    arbitraryCommand(['HMSET', key, pairs]),
+    arbitraryCommand(['HSETNX', key, field, value]),
+    arbitraryCommand([fc.constantFrom('HGET', 'HEXISTS', 'HSTRLEN'), key, field]),
+    arbitraryCommand([fc.constantFrom('HMGET', 'HDEL'), key, fields]),
+    arbitraryCommand([fc.constantFrom('@HGETALL', '@HKEYS', '@HVALS', 'HLEN'), key]),
+    arbitraryCommand(['HINCRBY', key, field, value]),
+    arbitraryCommand(['HINCRBYFLOAT', key, field, value]),
+    arbitraryCommand(['@HRANDFIELD', key, '100', fc.constantFrom('', 'WITHVALUES')]),
+    arbitraryCommand(['@HSCAN', key, '0', fc.constantFrom('', 'MATCH f')]),
+    arbitraryCommand([fc.constantFrom('DEL', 'TYPE', 'GET', 'SCARD', 'TTL', 'PERSIST'), key]),
+    arbitraryCommand(['EXPIRE', key, '1000']),
+    arbitraryCommand(['SET', key, value]),
+    arbitraryCommand(['SADD', key, 'x']),
+    arbitraryCommand([fc.constantFrom('MULTI', '@EXEC', 'DISCARD')]),
   ),
   { minLength: 1, maxLength: 60, size: 'max' },
 );

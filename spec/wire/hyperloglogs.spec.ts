@@ -3,8 +3,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { describeWith, RealRedis, useServer } from '../support/server-process.ts';
-import { line } from './random-dialogue.ts';
+import { describeIfInstalled, RealRedis, useServer } from '../support/server-process.ts';
+import { arbitraryCommand } from './random-dialogue.ts';
 
 const { raw } = String;
 
@@ -75,13 +75,13 @@ const scenarios = {
 const key = fc.constantFrom('a', 'b', 'c');
 /** PFCOUNT runs on a copy of the key, because Redis caches the count inside the string. */
 const step = fc.oneof(
-  line([
+  arbitraryCommand([
     'PFADD',
     key,
     fc.array(fc.nat(100_000).map(String), { minLength: 1, maxLength: 200, size: 'max' }),
   ]),
-  line(['PFMERGE', key, key, key]),
-  line(['GET', key]),
+  arbitraryCommand(['PFMERGE', key, key, key]),
+  arbitraryCommand(['GET', key]),
   key.map((name) => [`COPY ${name} t REPLACE`, 'PFCOUNT t']),
   fc.tuple(key, key).map(([one, other]) => `PFCOUNT ${one} ${other}`),
 );
@@ -91,7 +91,7 @@ const random = fc
 
 compareWithRedis('HyperLogLogs', { scenarios, random });
 
-describeWith('redis-server', 'a growing HyperLogLog', () => {
+describeIfInstalled('redis-server', 'a growing HyperLogLog', () => {
   const server = useServer();
   it('stays byte-identical to Redis through the change from sparse to dense encoding', async () => {
     const redis = await RealRedis.start();
@@ -100,14 +100,14 @@ describeWith('redis-server', 'a growing HyperLogLog', () => {
     );
     for (let from = 0; from < 20_000; from += from < 3000 ? 50 : 1000) {
       const elements = Array.from({ length: from < 3000 ? 50 : 1000 }, (_, at) => `e${from + at}`);
-      const answers: unknown[] = [];
+      const results: unknown[] = [];
       for (const client of clients) {
         const added = await client.command('PFADD', 'k', ...elements);
         const bytes = await client.command('GET', 'k');
         await client.command('COPY', 'k', 't', 'REPLACE');
-        answers.push({ from, added, bytes, count: await client.command('PFCOUNT', 't') });
+        results.push({ from, added, bytes, count: await client.command('PFCOUNT', 't') });
       }
-      expect(answers[1]).to.deep.equal(answers[0]);
+      expect(results[1]).to.deep.equal(results[0]);
     }
     for (const client of clients) await client.close();
     await redis.remove();

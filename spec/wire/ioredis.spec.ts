@@ -76,9 +76,9 @@ describe('ioredis', () => {
         expect(replies?.slice(0, 1000).map(([, n]) => n)).to.deep.equal(
           Array.from({ length: 1000 }, (_, n) => n + 1),
         );
-        const [ok, mistake, value] = replies?.slice(1000) ?? [];
+        const [ok, failure, value] = replies?.slice(1000) ?? [];
         expect(ok).to.deep.equal([null, 'OK']);
-        expect(mistake?.[0]?.message).to.equal('ERR value is not an integer or out of range');
+        expect(failure?.[0]?.message).to.equal('ERR value is not an integer or out of range');
         expect(value).to.deep.equal([null, 'x']);
       });
 

@@ -5,7 +5,7 @@ import { compareWithRedis } from '../support/beside-redis.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { until } from '../support/ring-process.ts';
 import { useServer } from '../support/server-process.ts';
-import { line } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-dialogue.ts';
 
 const { raw } = String;
 
@@ -286,37 +286,41 @@ const expiry = fc.constantFrom('1000', '-1', '2000 NX', '2000 XX');
 /** Random commands that keep changing the types of a few keys and read their full contents. */
 const random = fc.array(
   fc.oneof(
-    line(['SET', key, word]),
-    line(['APPEND', key, word]),
-    line(['HSET', key, word, word]),
-    line(['HDEL', key, words]),
-    line(['@HGETALL', key]),
-    line(['SADD', key, words]),
-    line(['SREM', key, words]),
-    line(['@SMEMBERS', key]),
-    line(['RPUSH', key, words]),
-    line(['LPOP', key, fc.constantFrom('', '2')]),
-    line(['LRANGE', key, '0 -1']),
-    line(['ZADD', key, fc.nat(9).map(String), word]),
-    line(['ZREM', key, words]),
-    line(['ZRANGE', key, '0 -1 WITHSCORES']),
-    line(['XADD', key, fc.nat(30).map((at) => `${at}-1`), word, word]),
-    line(['XRANGE', key, '- +']),
-    line(['RENAME', key, key]),
-    line(['RENAMENX', key, key]),
-    line(['COPY', key, key, option]),
-    line(['MOVE', key, fc.constantFrom('0', '1')]),
-    line(['SELECT', fc.constantFrom('0', '0', '1')]),
-    line(['DEL', key]),
-    line(['TYPE', key]),
-    line(['EXPIRE', key, expiry]),
-    line(['PERSIST', key]),
-    line(['GETDEL', key]),
-    line(['MGET', key, key]),
-    line(['SORT', key, 'ALPHA', fc.constantFrom('', 'STORE a')]),
+    arbitraryCommand(['SET', key, word]),
+    arbitraryCommand(['APPEND', key, word]),
+    arbitraryCommand(['HSET', key, word, word]),
+    arbitraryCommand(['HDEL', key, words]),
+    arbitraryCommand(['@HGETALL', key]),
+    arbitraryCommand(['SADD', key, words]),
+    arbitraryCommand(['SREM', key, words]),
+    arbitraryCommand(['@SMEMBERS', key]),
+    arbitraryCommand(['RPUSH', key, words]),
+    arbitraryCommand(['LPOP', key, fc.constantFrom('', '2')]),
+    arbitraryCommand(['LRANGE', key, '0 -1']),
+    arbitraryCommand(['ZADD', key, fc.nat(9).map(String), word]),
+    arbitraryCommand(['ZREM', key, words]),
+    arbitraryCommand(['ZRANGE', key, '0 -1 WITHSCORES']),
+    arbitraryCommand(['XADD', key, fc.nat(30).map((at) => `${at}-1`), word, word]),
+    arbitraryCommand(['XRANGE', key, '- +']),
+    arbitraryCommand(['RENAME', key, key]),
+    arbitraryCommand(['RENAMENX', key, key]),
+    arbitraryCommand(['COPY', key, key, option]),
+    arbitraryCommand(['MOVE', key, fc.constantFrom('0', '1')]),
+    arbitraryCommand(['SELECT', fc.constantFrom('0', '0', '1')]),
+    arbitraryCommand(['DEL', key]),
+    arbitraryCommand(['TYPE', key]),
+    arbitraryCommand(['EXPIRE', key, expiry]),
+    arbitraryCommand(['PERSIST', key]),
+    arbitraryCommand(['GETDEL', key]),
+    arbitraryCommand(['MGET', key, key]),
+    arbitraryCommand(['SORT', key, 'ALPHA', fc.constantFrom('', 'STORE a')]),
     fc.constantFrom('DBSIZE', 'MULTI', 'EXEC', 'DISCARD', 'UNWATCH', 'FLUSHDB'),
-    line(['WATCH', key]),
-    line([fc.constantFrom('b: HSET', 'b: SADD', 'b: DEL'), key, fc.constantFrom('', 'x y')]),
+    arbitraryCommand(['WATCH', key]),
+    arbitraryCommand([
+      fc.constantFrom('b: HSET', 'b: SADD', 'b: DEL'),
+      key,
+      fc.constantFrom('', 'x y'),
+    ]),
   ),
   { minLength: 1, maxLength: 60, size: 'max' },
 );
@@ -325,14 +329,14 @@ compareWithRedis('the keyspace', { scenarios, random });
 
 describe('a client blocked in BLPOP', () => {
   const server = useServer();
-  const ways: { readonly [title: string]: readonly string[] } = {
+  const cases: { readonly [title: string]: readonly string[] } = {
     RENAME: ['RENAME source k'],
     COPY: ['COPY source k'],
     MOVE: ['SELECT 1', 'RPUSH k x', 'MOVE k 0', 'SELECT 0'],
     'SORT and STORE': ['SORT source ALPHA STORE k'],
     'a transaction': ['MULTI', 'DEL k', 'RENAME source k', 'EXEC'],
   };
-  for (const [title, requests] of Object.entries(ways)) {
+  for (const [title, requests] of Object.entries(cases)) {
     it(`is woken when the list is created by ${title}`, async () => {
       const [writer, reader] = await Promise.all(
         [1, 2].map(() => RawClient.connect(server().port)),

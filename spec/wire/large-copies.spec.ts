@@ -149,7 +149,11 @@ async function addMany(client: Redis, key: string): Promise<void> {
 }
 
 /** Adds members one at a time until `work` settles, and returns the acknowledged members. */
-async function addingDuring(work: Promise<unknown>, client: Redis, key: string): Promise<string[]> {
+async function addMembersDuring(
+  work: Promise<unknown>,
+  client: Redis,
+  key: string,
+): Promise<string[]> {
   const added: string[] = [];
   let isDone = false;
   const end = (): void => {
@@ -169,7 +173,7 @@ async function expectNothingLost(client: Redis, work: () => Promise<unknown>): P
   await addMany(client, 'live');
   await addMany(client, 'next');
   const other = client.duplicate();
-  const added = await addingDuring(work(), other, 'next');
+  const added = await addMembersDuring(work(), other, 'next');
   other.disconnect();
   expect(added).to.have.length.above(0);
   expect(await client.scard('live')).to.be.within(count, count + added.length);
@@ -227,9 +231,9 @@ describe('renaming or restoring a large collection', () => {
   it('wakes clients that are blocked on the destination key', async () => {
     await client.eval("for i = 1, 3000 do redis.call('rpush', KEYS[1], i) end", 1, 'jobs');
     const workers = [client.duplicate(), client.duplicate()];
-    const taken = workers.map((worker) => worker.blpop('queue', 0));
+    const pops = workers.map((worker) => worker.blpop('queue', 0));
     await client.rename('jobs', 'queue');
-    expect((await Promise.all(taken)).map((one) => one?.[1]).sort()).to.deep.equal(['1', '2']);
+    expect((await Promise.all(pops)).map((one) => one?.[1]).sort()).to.deep.equal(['1', '2']);
     for (const worker of workers) worker.disconnect();
   });
 
@@ -259,7 +263,7 @@ describe('a node that is killed while it renames a large collection', () => {
         () => true,
         () => false,
       );
-      await new Promise((settle) => setTimeout(settle, tookMs * share));
+      await new Promise((resolve) => setTimeout(resolve, tookMs * share));
       await server.kill('SIGKILL');
       const isDone = await renamed;
       await server.restart();

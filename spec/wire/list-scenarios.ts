@@ -268,7 +268,7 @@ export const listScenarios: { readonly [title: string]: string } = {
 };
 
 /** Runs every list-modifying command, for comparing keyspace notifications. */
-export const listChanges = raw`
+export const listWritesScript = raw`
   RPUSH a 1 2 3 4 5 6
   LPUSH a 0
   LPUSHX a 0
@@ -330,7 +330,7 @@ const commands: readonly (readonly Part[])[] = [
 ];
 
 /** Random command sequences on a few lists. */
-export const listDialogue: fc.Arbitrary<string[]> = fc.array(
+export const randomListCommands: fc.Arbitrary<string[]> = fc.array(
   fc.oneof(
     ...commands.map((parts) =>
       fc

@@ -15,7 +15,7 @@ import { maxU48 } from '../../lib/base/bytes.ts';
 import { finishDump } from '../../lib/redis/rdb/dump.ts';
 import { RdbWriter } from '../../lib/redis/rdb/rdb-writer.ts';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
-import { snapshotOf } from '../redis/rdb/keyspace-snapshot.ts';
+import { snapshotKeyspace } from '../redis/rdb/keyspace-snapshot.ts';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { useRing } from '../support/ring-process.ts';
 import { root } from '../support/root.ts';
@@ -75,7 +75,7 @@ function itLoadsFixtures(
         const supported = all.filter((line) => !line.includes('"unsupported:'));
         const option = supported.length < all.length ? 'SKIPUNSUPPORTED' : '';
         expect(await ask(`DYN.LOAD ${option}`)).to.equal(supported.length);
-        expect(await snapshotOf(node().port)).to.deep.equal(supported);
+        expect(await snapshotKeyspace(node().port)).to.deep.equal(supported);
         expect(await ask('FCALL answer 0')).to.equal(42);
       });
     }
@@ -101,7 +101,7 @@ describe('DYN.LOAD', () => {
       .and.include('"unsupported:vectors" in database 0 (module type vectorset)');
     expect(await ask('DBSIZE')).to.equal(0);
     await ask('DYN.LOAD SKIPUNSUPPORTED');
-    await server().child.said(/skipped the unsupported key .*unsupported:vectors/);
+    await server().child.waitForOutput(/skipped the unsupported key .*unsupported:vectors/);
   });
 
   it('treats extreme expiry times as Redis does', async () => {

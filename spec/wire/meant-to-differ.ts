@@ -9,7 +9,7 @@ const helpFromTable = 'the help text is generated from the command table';
 const ownLimits = 'the error states the limits of this server, which differ from those of Redis';
 const everyNodeWrites = 'there are no read-only replicas';
 
-export const meantToDiffer: ReadonlyMap<string, string> = new Map([
+export const knownDifferences: ReadonlyMap<string, string> = new Map([
   ['GETEX missing EX 0', argumentsFirst],
   ['BITCOUNT missing 0', argumentsFirst],
   ['BITCOUNT missing 0 x', argumentsFirst],

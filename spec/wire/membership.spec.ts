@@ -7,18 +7,18 @@ import { once } from 'node:events';
 import { cpSync, rmSync } from 'node:fs';
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
-import { freePorts } from '../support/ports.ts';
+import { reservePorts } from '../support/ports.ts';
 import { RingNode, until } from '../support/ring-process.ts';
-import { contentOf } from '../support/steady-load.ts';
+import { valueForKey } from '../support/steady-load.ts';
 
 const keys = Array.from({ length: 100 }, (_, index) => `member:${index}`);
 
 /** A group of nodes on consecutive ports that tests start individually. */
-class Crew {
+class NodeGroup {
   readonly nodes: readonly RingNode[];
 
-  static async of(count: number): Promise<Crew> {
-    return new Crew(count, await freePorts(count));
+  static async create(count: number): Promise<NodeGroup> {
+    return new NodeGroup(count, await reservePorts(count));
   }
 
   private constructor(count: number, first: number) {
@@ -33,7 +33,7 @@ class Crew {
   }
 
   /** Starts a node without seeds, so that it creates its own ring. */
-  found(index: number, ...directives: readonly string[]): void {
+  bootstrap(index: number, ...directives: readonly string[]): void {
     this.at(index).spawn(directives);
   }
 
@@ -49,7 +49,7 @@ class Crew {
   /**
    * Waits until exactly these nodes form a ring, all are up, and no layout change is in progress.
    */
-  async areOne(...indexes: readonly number[]): Promise<void> {
+  async waitForRing(...indexes: readonly number[]): Promise<void> {
     const names = indexes.map((index) => this.at(index).name).sort();
     for (const index of indexes) {
       const node = this.at(index);
@@ -62,7 +62,7 @@ class Crew {
     }
   }
 
-  async end(): Promise<void> {
+  async remove(): Promise<void> {
     for (const node of this.nodes) {
       node.disconnect();
       if (node.isStarted) await node.kill('SIGKILL');
@@ -79,7 +79,7 @@ function outcome(client: Redis, ...words: readonly string[]): Promise<string> {
     .then(String, (error: unknown) => (error instanceof Error ? error.message : String(error)));
 }
 
-async function refusal(node: RingNode, pattern: RegExp, ...words: readonly string[]) {
+async function waitForError(node: RingNode, pattern: RegExp, ...words: readonly string[]) {
   await until(`${node.name} replies with ${pattern}\n${node.log}`, async () =>
     pattern.test(await outcome(node.client, ...words)),
   );
@@ -88,42 +88,42 @@ async function refusal(node: RingNode, pattern: RegExp, ...words: readonly strin
 const library = "#!lua name=own\nredis.register_function('own', function() return 1 end)";
 
 describe('a ring that grows from a single node', () => {
-  let crew: Crew;
+  let group: NodeGroup;
 
   before(async () => {
-    crew = await Crew.of(5);
-    crew.found(0);
-    const { client } = crew.at(0);
+    group = await NodeGroup.create(5);
+    group.bootstrap(0);
+    const { client } = group.at(0);
     await until('the first node is up', async () => (await client.ping()) === 'PONG');
-    await Promise.all(keys.map((key) => client.set(key, contentOf(key))));
-    crew.join(1);
-    crew.join(2);
-    await crew.areOne(0, 1, 2);
+    await Promise.all(keys.map((key) => client.set(key, valueForKey(key))));
+    group.join(1);
+    group.join(2);
+    await group.waitForRing(0, 1, 2);
   });
 
-  after(() => crew.end());
+  after(() => group.remove());
 
   async function expectKeys(...indexes: readonly number[]): Promise<void> {
     for (const index of indexes) {
-      const found = await crew.at(index).client.mget(keys);
-      expect(found, crew.at(index).name).to.deep.equal(keys.map(contentOf));
+      const found = await group.at(index).client.mget(keys);
+      expect(found, group.at(index).name).to.deep.equal(keys.map(valueForKey));
     }
   }
 
   it('replicates the existing data to the nodes that join', async () => {
     await expectKeys(0, 1, 2);
-    const held = await Promise.all(keys.map((key) => crew.at(2).local(key)));
-    expect(held).to.deep.equal(keys.map((key) => [contentOf(key)]));
-    expect(await crew.at(1).client.set('later', 'x')).to.equal('OK');
-    expect(await crew.at(2).client.get('later')).to.equal('x');
-    expect(await crew.at(1).client.get('missing')).to.equal(null);
+    const held = await Promise.all(keys.map((key) => group.at(2).local(key)));
+    expect(held).to.deep.equal(keys.map((key) => [valueForKey(key)]));
+    expect(await group.at(1).client.set('later', 'x')).to.equal('OK');
+    expect(await group.at(2).client.get('later')).to.equal('x');
+    expect(await group.at(1).client.get('missing')).to.equal(null);
   });
 
   it('lets a flushed node join without disconnecting ordinary clients or flushing the ring', async () => {
-    const newcomer = crew.at(3);
-    crew.found(3);
+    const newcomer = group.at(3);
+    group.bootstrap(3);
     await until('the newcomer is up', async () => (await newcomer.client.ping()) === 'PONG');
-    const words = ['DYN.RING', 'JOIN', '127.0.0.1', String(crew.at(1).peerPort)];
+    const words = ['DYN.RING', 'JOIN', '127.0.0.1', String(group.at(1).peerPort)];
     const { client } = newcomer;
     const ended: unknown[] = [];
     client.on('close', () => ended.push('close'));
@@ -140,14 +140,14 @@ describe('a ring that grows from a single node', () => {
       /blocked_clients:1/.test(await client.info('clients')),
     );
     await cache.call('CLIENT', 'TRACKING', 'ON');
-    const forgot = once(cache, 'close');
+    const cacheClosed = once(cache, 'close');
     expect(await outcome(client, ...words)).to.equal('OK');
     expect(await waited, 'blocked clients are released when the node joins').to.match(
       /^UNBLOCKED /,
     );
-    await forgot;
+    await cacheClosed;
     for (const other of [worker, cache]) other.disconnect();
-    await crew.areOne(0, 1, 2, 3);
+    await group.waitForRing(0, 1, 2, 3);
     await expectKeys(0, 3);
     expect(await client.get('own')).to.equal(null);
     expect(ended).to.deep.equal([]);
@@ -155,82 +155,84 @@ describe('a ring that grows from a single node', () => {
   });
 
   it('accepts exactly one of two concurrent ring changes', async () => {
-    const before = Number(await crew.at(0).info('ring_version'));
+    const before = Number(await group.at(0).info('ring_version'));
     const outcomes = await Promise.all([
-      outcome(crew.at(0).client, 'DYN.RING', 'WEIGHT', 'n1', '2'),
-      outcome(crew.at(2).client, 'DYN.RING', 'WEIGHT', 'n2', '2'),
+      outcome(group.at(0).client, 'DYN.RING', 'WEIGHT', 'n1', '2'),
+      outcome(group.at(2).client, 'DYN.RING', 'WEIGHT', 'n2', '2'),
     ]);
     expect(outcomes.sort()).to.deep.equal(['ERR another change is in progress', 'OK']);
-    await crew.areOne(0, 1, 2, 3);
+    await group.waitForRing(0, 1, 2, 3);
     for (const index of [0, 1, 2, 3]) {
-      expect(Number(await crew.at(index).info('ring_version'))).to.equal(before + 1);
+      expect(Number(await group.at(index).info('ring_version'))).to.equal(before + 1);
     }
     await expectKeys(0, 3);
   });
 
   it('loses no data when a member leaves, and the former member rejects clients', async () => {
-    expect(await outcome(crew.at(1).client, 'DYN.RING', 'LEAVE', 'n4')).to.equal('OK');
-    await crew.areOne(0, 1, 2);
-    await refusal(crew.at(3), /^CLUSTERDOWN this node has left its ring/, 'GET', 'x');
-    await crew.at(3).kill('SIGTERM');
+    expect(await outcome(group.at(1).client, 'DYN.RING', 'LEAVE', 'n4')).to.equal('OK');
+    await group.waitForRing(0, 1, 2);
+    await waitForError(group.at(3), /^CLUSTERDOWN this node has left its ring/, 'GET', 'x');
+    await group.at(3).kill('SIGTERM');
     await expectKeys(0, 1, 2);
   });
 
   it('rejects DYN.RING JOIN from a node with a different cluster-name', async () => {
-    const stranger = crew.at(4);
-    crew.found(4, '--cluster-name', 'other');
+    const stranger = group.at(4);
+    group.bootstrap(4, '--cluster-name', 'other');
     await until(
       'the node with the other cluster-name is up',
       async () => (await stranger.client.ping()) === 'PONG',
     );
-    const words = ['DYN.RING', 'JOIN', '127.0.0.1', String(crew.at(0).peerPort)];
+    const words = ['DYN.RING', 'JOIN', '127.0.0.1', String(group.at(0).peerPort)];
     expect(await outcome(stranger.client, ...words)).to.equal(
-      `ERR no node with this cluster-name is reachable at ${crew.seed(0)}`,
+      `ERR no node with this cluster-name is reachable at ${group.seed(0)}`,
     );
     expect(await stranger.client.set('still', 'fine')).to.equal('OK');
     await stranger.kill('SIGTERM');
-    await crew.areOne(0, 1, 2);
+    await group.waitForRing(0, 1, 2);
   });
 
   it('makes a joining node exit with status 1 if its partition count differs', async () => {
-    rmSync(crew.at(4).dir, { recursive: true, force: true });
-    crew.join(4, '--partitions', '64');
-    const { code, stderr, stdout } = await crew.at(4).child.exited;
+    rmSync(group.at(4).dir, { recursive: true, force: true });
+    group.join(4, '--partitions', '64');
+    const { code, stderr, stdout } = await group.at(4).child.exited;
     expect(code).to.equal(1);
     expect(stderr + stdout).to.match(/partitions is 64 .* created with 1024/);
   });
 
   it('rejects writes on both processes when a data directory is cloned', async () => {
-    const [original, copy] = [crew.at(2), crew.at(4)];
+    const [original, copy] = [group.at(2), group.at(4)];
     await original.kill('SIGTERM');
     rmSync(copy.dir, { recursive: true, force: true });
     cpSync(original.dir, copy.dir, { recursive: true });
-    crew.join(2);
-    await crew.areOne(0, 1, 2);
+    group.join(2);
+    await group.waitForRing(0, 1, 2);
     copy.spawn([]);
     const twin = /^CLUSTERDOWN two processes run as this node/;
-    for (const node of [original, copy]) await refusal(node, twin, 'SET', 'a', '1');
-    expect(await crew.at(0).client.set('a', '1'), 'other nodes still accept writes').to.equal('OK');
+    for (const node of [original, copy]) await waitForError(node, twin, 'SET', 'a', '1');
+    expect(await group.at(0).client.set('a', '1'), 'other nodes still accept writes').to.equal(
+      'OK',
+    );
     for (const node of [original, copy]) await node.kill('SIGTERM');
-    crew.join(2);
-    await crew.areOne(0, 1, 2);
+    group.join(2);
+    await group.waitForRing(0, 1, 2);
     expect(await original.client.set('a', '2')).to.equal('OK');
     await expectKeys(0, 1, 2);
   });
 
   it('detects that the first node lost its disk, and readmits it with --replace-node', async () => {
-    const founder = crew.at(0);
-    await founder.kill('SIGKILL');
-    rmSync(founder.dir, { recursive: true, force: true });
-    crew.found(0);
+    const firstNode = group.at(0);
+    await firstNode.kill('SIGKILL');
+    rmSync(firstNode.dir, { recursive: true, force: true });
+    group.bootstrap(0);
     const text = /^CLUSTERDOWN this node has lost its data: .* --replace-node n1$/;
-    await refusal(founder, text, 'GET', 'member:1');
-    await refusal(founder, text, 'SET', 'member:1', 'x');
-    expect(await crew.at(1).client.get('member:1')).to.equal(contentOf('member:1'));
-    await founder.kill('SIGTERM');
-    rmSync(founder.dir, { recursive: true, force: true });
-    founder.spawn(['--seeds', crew.seed(1), '--replace-node', 'n1']);
-    await crew.areOne(0, 1, 2);
+    await waitForError(firstNode, text, 'GET', 'member:1');
+    await waitForError(firstNode, text, 'SET', 'member:1', 'x');
+    expect(await group.at(1).client.get('member:1')).to.equal(valueForKey('member:1'));
+    await firstNode.kill('SIGTERM');
+    rmSync(firstNode.dir, { recursive: true, force: true });
+    firstNode.spawn(['--seeds', group.seed(1), '--replace-node', 'n1']);
+    await group.waitForRing(0, 1, 2);
     await expectKeys(0, 1, 2);
   });
 });

@@ -1,14 +1,14 @@
 /** Tests the HTTP endpoints used by monitoring systems and load balancers. */
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
-import { freePorts } from '../support/ports.ts';
+import { reservePorts } from '../support/ports.ts';
 import { ServerProcess } from '../support/server-process.ts';
 
 describe('the metrics port', () => {
   let server: ServerProcess;
   let port = 0;
   before(async () => {
-    port = await freePorts(1);
+    port = await reservePorts(1);
     server = await ServerProcess.start('--metrics-port', String(port));
   });
   after(() => server?.remove());

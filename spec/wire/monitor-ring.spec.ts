@@ -13,7 +13,7 @@ describe('MONITOR in a ring', () => {
    * Sends `ECHO end` as a sentinel and returns the client commands that the monitor reported before
    * it.
    */
-  async function shown(monitor: RawClient, port: number): Promise<readonly string[]> {
+  async function readMonitored(monitor: RawClient, port: number): Promise<readonly string[]> {
     const last = await RawClient.connect(port);
     await last.command('ECHO', 'end');
     const requests: string[] = [];
@@ -33,17 +33,18 @@ describe('MONITOR in a ring', () => {
     for (const monitor of monitors) expect(await monitor.command('MONITOR')).to.equal('OK');
     const client = await RawClient.connect(ports[0] ?? 0);
     const expected: string[] = [];
-    const ask = async (...args: readonly string[]): Promise<void> => {
+    const send = async (...args: readonly string[]): Promise<void> => {
       expect(await client.command(...args)).not.to.be.instanceOf(Error);
       expected.push(args.map((argument) => `"${argument}"`).join(' '));
     };
     for (const key of keys) {
-      for (const args of [['MULTI'], ['SET', key, 'v'], ['GET', key], ['EXEC']]) await ask(...args);
-      await ask('APPEND', key, 'w');
-      await ask('EVAL', "return redis.call('GET', KEYS[1])", '1', key);
+      for (const args of [['MULTI'], ['SET', key, 'v'], ['GET', key], ['EXEC']])
+        await send(...args);
+      await send('APPEND', key, 'w');
+      await send('EVAL', "return redis.call('GET', KEYS[1])", '1', key);
     }
     const [first, ...others] = await Promise.all(
-      monitors.map((monitor, at) => shown(monitor, ports[at] ?? 0)),
+      monitors.map((monitor, at) => readMonitored(monitor, ports[at] ?? 0)),
     );
     expect(first).to.deep.equal(expected);
     expect(others).to.deep.equal([[], []]);
@@ -65,7 +66,7 @@ describe('MONITOR in a ring', () => {
       expect(await client.command('EXEC')).to.equal(null);
     }
     const each = (key: string) => [`"WATCH" "${key}"`, '"MULTI"', '"EXEC"'];
-    expect(await shown(monitor, port)).to.deep.equal(keys.flatMap(each));
+    expect(await readMonitored(monitor, port)).to.deep.equal(keys.flatMap(each));
     await Promise.all([monitor, client, rival].map((one) => one.close()));
   });
 });

@@ -6,7 +6,7 @@ import { cpSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { root } from '../support/root.ts';
-import { run, temporaryDirectory } from '../support/server-process.ts';
+import { createTempDirectory, run } from '../support/server-process.ts';
 
 const application = `
 import { type RedynamoNode, start } from 'redynamo';
@@ -43,10 +43,10 @@ const notBuilt = /^redynamo is not built, .*: npm ci && npm prune --omit=dev\n$/
 const generatedFolders = new Set(['node_modules', 'dist', 'coverage', 'data', '.git']);
 
 describe('the npm package', () => {
-  const folder = temporaryDirectory();
+  const folder = createTempDirectory();
 
   /** Runs a command in the application folder, asserts that it succeeds and returns its stdout. */
-  async function succeeds(...words: readonly string[]): Promise<string> {
+  async function runOrFail(...words: readonly string[]): Promise<string> {
     const exit = await run('sh', ['-c', 'cd "$0" && exec "$@"', folder, ...words]);
     expect(exit.code, `${words.join(' ')}\n${exit.stdout}${exit.stderr}`).to.equal(0);
     return exit.stdout;
@@ -54,43 +54,43 @@ describe('the npm package', () => {
 
   /** Returns a PATH with a stub `npm ci` that works without the network. */
   async function fakeInstaller(): Promise<string> {
-    const bin = temporaryDirectory();
-    const npm = (await succeeds('sh', '-c', 'command -v npm')).trim();
+    const bin = createTempDirectory();
+    const npm = (await runOrFail('sh', '-c', 'command -v npm')).trim();
     const install = `[ "$1" = ci ] && exec ln -s ${join(root, 'node_modules')} node_modules`;
     writeFileSync(join(bin, 'npm'), `#!/bin/sh\n${install}\nexec ${npm} "$@"\n`, { mode: 0o755 });
     return `${bin}:${process.env['PATH']}`;
   }
 
   before(async () => {
-    const checkout = temporaryDirectory();
+    const checkout = createTempDirectory();
     const isSource = (path: string): boolean => !generatedFolders.has(path.slice(root.length + 1));
     cpSync(root, checkout, { recursive: true, filter: isSource });
     const bare = await run('sh', ['-c', `cd ${checkout} && sh scripts/prepare.sh`]);
     expect(bare, 'without the compiler').to.include({ code: 0, stdout: '' });
     expect(bare.stderr).to.match(notBuilt);
     const start = ['npm', 'start', '--silent', '--prefix', checkout, '--', '--version'];
-    const started = await succeeds('env', `PATH=${await fakeInstaller()}`, ...start);
+    const started = await runOrFail('env', `PATH=${await fakeInstaller()}`, ...start);
     expect(started, 'npm start in a fresh clone').to.match(/^redynamo \d/);
     unlinkSync(join(checkout, 'node_modules'));
-    const packed = await succeeds('env', `PATH=${await fakeInstaller()}`, 'npm', 'pack', checkout);
+    const packed = await runOrFail('env', `PATH=${await fakeInstaller()}`, 'npm', 'pack', checkout);
     writeFileSync(join(folder, 'package.json'), '{}');
     const quiet = ['--prefer-offline', '--no-audit', '--no-fund', '--silent'];
-    await succeeds('npm', 'install', ...quiet, packed.trim().split('\n').at(-1) ?? '');
+    await runOrFail('npm', 'install', ...quiet, packed.trim().split('\n').at(-1) ?? '');
   });
 
   it('installs the redynamo executable', async () => {
-    expect(await succeeds('node_modules/.bin/redynamo', '--version')).to.match(/^redynamo \d/);
+    expect(await runOrFail('node_modules/.bin/redynamo', '--version')).to.match(/^redynamo \d/);
   });
 
   it('can be imported as an ES module and lets the process exit after stop()', async () => {
     writeFileSync(join(folder, 'application.mjs'), javascript);
-    await succeeds('node', 'application.mjs');
+    await runOrFail('node', 'application.mjs');
   });
 
   it('can be required from CommonJS, including in a Jest-style sandbox', async () => {
     for (const [name, text] of Object.entries({ commonJs, likeJest })) {
       writeFileSync(join(folder, `${name}.cjs`), text);
-      await succeeds('node', `${name}.cjs`);
+      await runOrFail('node', `${name}.cjs`);
     }
   });
 
@@ -98,9 +98,9 @@ describe('the npm package', () => {
     writeFileSync(join(folder, 'application.mjs'), javascript);
     const bundler = join(root, 'node_modules', '.bin', 'esbuild');
     const others = ['classic-level', 'pino', 'prom-client'].map((name) => `--external:${name}`);
-    const way = ['--bundle', '--platform=node', '--format=esm', '--outfile=bundled.mjs'];
-    await succeeds(bundler, 'application.mjs', ...way, ...others);
-    await succeeds('node', 'bundled.mjs');
+    const flags = ['--bundle', '--platform=node', '--format=esm', '--outfile=bundled.mjs'];
+    await runOrFail(bundler, 'application.mjs', ...flags, ...others);
+    await runOrFail('node', 'bundled.mjs');
   });
 
   for (const [module, resolution] of [
@@ -111,9 +111,9 @@ describe('the npm package', () => {
       writeFileSync(join(folder, 'application.mts'), application);
       const compiler = join(root, 'node_modules', '.bin', 'tsc');
       const strict = ['--strict', '--noEmit', '--target', 'es2022', '--types', ''];
-      const way = ['--module', module, '--moduleResolution', resolution];
+      const flags = ['--module', module, '--moduleResolution', resolution];
       writeFileSync(join(folder, 'common.cts'), common);
-      await succeeds(compiler, ...strict, ...way, 'application.mts', 'common.cts');
+      await runOrFail(compiler, ...strict, ...flags, 'application.mts', 'common.cts');
     });
   }
 });

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { RawClient } from '../support/raw-client.ts';
 import { useRing } from '../support/ring-process.ts';
-import { describeWith, useRedis, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
 
 const key = fc.nat(29).map((at) => `k${at}`);
 const request: fc.Arbitrary<readonly string[]> = fc.oneof(
@@ -33,7 +33,7 @@ const request: fc.Arbitrary<readonly string[]> = fc.oneof(
 );
 
 /** Multi-key collection commands. `N` is replaced by a random number. */
-const onSeveral = fc
+const multiKeyRequest = fc
   .tuple(
     fc.constantFrom(
       ...['RPUSH a N', 'LMOVE a b LEFT RIGHT', 'RPOPLPUSH b a', 'LMPOP 2 b a LEFT', 'LLEN b'],
@@ -44,31 +44,32 @@ const onSeveral = fc
   )
   .map(([line, number]) => [line.replaceAll(/\bN\b/g, `${number}`)]);
 
-async function answers(port: number, lines: readonly string[]): Promise<string> {
+async function runPipeline(port: number, lines: readonly string[]): Promise<string> {
   const client = await RawClient.connect(port, { undecoded: true });
   client.send(`${lines.join('\r\n')}\r\nQUIT\r\n`);
   return (await client.readUntilClosed()).toString();
 }
 
-describeWith('redis-server', 'pipelined transactions', () => {
+describeIfInstalled('redis-server', 'pipelined transactions', () => {
   const server = useServer();
   const redis = useRedis();
 
   const strings = Array.from({ length: 30 }, (_, at) => `SET k${at} ${at}`);
   const collections = ['RPUSH a 1 2', 'RPUSH b 3', 'SADD s 1', 'SADD t 2', 'ZADD y 1 1'];
-  for (const [what, one, filling] of [
+  for (const [what, one, setup] of [
     ['rows', request, strings],
-    ['collections', onSeveral, collections],
+    ['collections', multiKeyRequest, collections],
   ] as const) {
     it(`return the same replies as redis-server when ${what} must be loaded from disk`, async () => {
       const pipelines = fc.array(one, { minLength: 30, maxLength: 60 });
       await fc.assert(
         fc.asyncProperty(pipelines, async (requests) => {
-          for (const { port } of [redis(), server()]) await answers(port, ['FLUSHALL', ...filling]);
+          for (const { port } of [redis(), server()])
+            await runPipeline(port, ['FLUSHALL', ...setup]);
           await server().stop();
           await server().restart();
-          const theirs = await answers(redis().port, requests.flat());
-          expect(await answers(server().port, requests.flat())).to.equal(theirs);
+          const theirs = await runPipeline(redis().port, requests.flat());
+          expect(await runPipeline(server().port, requests.flat())).to.equal(theirs);
         }),
         { numRuns: 4, endOnFailure: true },
       );
@@ -77,16 +78,16 @@ describeWith('redis-server', 'pipelined transactions', () => {
 
   it('are grouped into shared storage commits', async () => {
     const batches = async (): Promise<number> =>
-      Number(/storage_batches:(\d+)/.exec(await answers(server().port, ['INFO']))?.[1]);
+      Number(/storage_batches:(\d+)/.exec(await runPipeline(server().port, ['INFO']))?.[1]);
     const moves = new Array<string>(200).fill('RPOPLPUSH round round');
     const before = await batches();
-    await answers(server().port, ['RPUSH round 1 2', ...moves]);
+    await runPipeline(server().port, ['RPUSH round 1 2', ...moves]);
     expect((await batches()) - before).to.be.below(moves.length);
   });
 });
 
 /** Commands that create, read and delete keys of several types. */
-const onAnyType = fc
+const mixedTypeRequest = fc
   .tuple(
     fc.constantFrom(
       ...['HSET k f 1', 'HGETALL k', 'HDEL k f', 'RPUSH k a b', 'LRANGE k 0 -1', 'LPOP k'],
@@ -106,19 +107,19 @@ const onAnyType = fc
   )
   .map(([line, name]) => line.replace(' k', ` ${name}`));
 
-describeWith('redis-server', 'pipelines in a ring', () => {
+describeIfInstalled('redis-server', 'pipelines in a ring', () => {
   const ring = useRing({ nodes: 3, directives: ['--request-timeout-ms', '10000'] });
   const redis = useRedis();
 
   it('return the same replies as redis-server for any mix of data types', async () => {
     await fc.assert(
       fc.asyncProperty(
-        fc.array(onAnyType, { minLength: 4, maxLength: 20, size: 'max' }),
+        fc.array(mixedTypeRequest, { minLength: 4, maxLength: 20, size: 'max' }),
         fc.nat(2),
         async (lines, at) => {
           const requests = ['DEL one other', ...lines];
-          const theirs = await answers(redis().port, requests);
-          const ours = await answers(ring().node(at).port, requests);
+          const theirs = await runPipeline(redis().port, requests);
+          const ours = await runPipeline(ring().node(at).port, requests);
           expect(ours.slice(ours.indexOf('\n'))).to.equal(theirs.slice(theirs.indexOf('\n')));
         },
       ),

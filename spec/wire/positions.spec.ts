@@ -1,7 +1,7 @@
 /** Compares every geo command with redis-server, including errors and boundary values. */
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
-import { line } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-dialogue.ts';
 
 const { raw } = String;
 
@@ -184,15 +184,31 @@ const options = fc.constantFrom('', 'WITHCOORD', 'WITHHASH', 'WITHDIST', 'COUNT 
 const random = fc.array(
   fc.oneof(
     {
-      arbitrary: line(['GEOADD g', position, member, position, member, position, member]),
+      arbitrary: arbitraryCommand([
+        'GEOADD g',
+        position,
+        member,
+        position,
+        member,
+        position,
+        member,
+      ]),
       weight: 6,
     },
-    line(['GEORADIUS g', position, kilometres, 'km', options]),
-    line(['GEORADIUSBYMEMBER g', member, kilometres, 'km', options]),
-    line(['GEOSEARCH g FROMLONLAT', position, 'BYBOX', kilometres, kilometres, 'km', options]),
-    line(['GEOPOS g', member, member]),
-    line(['GEOHASH g', member]),
-    line(['GEODIST g', member, member, 'km']),
+    arbitraryCommand(['GEORADIUS g', position, kilometres, 'km', options]),
+    arbitraryCommand(['GEORADIUSBYMEMBER g', member, kilometres, 'km', options]),
+    arbitraryCommand([
+      'GEOSEARCH g FROMLONLAT',
+      position,
+      'BYBOX',
+      kilometres,
+      kilometres,
+      'km',
+      options,
+    ]),
+    arbitraryCommand(['GEOPOS g', member, member]),
+    arbitraryCommand(['GEOHASH g', member]),
+    arbitraryCommand(['GEODIST g', member, member, 'km']),
   ),
   { minLength: 1, maxLength: 60, size: 'max' },
 );

@@ -2,11 +2,11 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { freePorts } from '../support/ports.ts';
+import { reservePorts } from '../support/ports.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { until } from '../support/ring-process.ts';
 import { root } from '../support/root.ts';
-import { type Child, spawnRedynamo, temporaryDirectory } from '../support/server-process.ts';
+import { type Child, createTempDirectory, spawnRedynamo } from '../support/server-process.ts';
 
 const secrets = [
   ...['--requirepass', '--sesame à', '--MasterAuth=sesame', '--tls-key-file-pass sesame'],
@@ -19,8 +19,8 @@ describe('the process list', () => {
   let dir: string;
   let args: string[];
   beforeEach(async () => {
-    port = await freePorts(1);
-    dir = temporaryDirectory();
+    port = await reservePorts(1);
+    dir = createTempDirectory();
     args = [...secrets, '--dir', dir, '--port', String(port)];
   });
   afterEach(() => child.kill('SIGTERM'));
@@ -45,7 +45,7 @@ describe('the process list', () => {
       [...args, '--bind', '127.0.0.1'],
       ['sh', join(root, 'conf/entrypoint.sh')],
     );
-    await child.said(/ready to accept connections/);
+    await child.waitForOutput(/ready to accept connections/);
     await expectMasked(child.process.pid);
   });
 
@@ -72,7 +72,7 @@ describe('the process list', () => {
 
   it('shows no secret of a local ring or its nodes', async () => {
     child = spawnRedynamo(['1', ...args], [], join(root, 'dist/local-ring/main.js'));
-    const [, pid] = await child.said(/pid (\d+) +redis-cli/);
+    const [, pid] = await child.waitForOutput(/pid (\d+) +redis-cli/);
     await expectMasked(child.process.pid);
     await expectMasked(pid);
   });

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { RawClient } from '../support/raw-client.ts';
 import {
-  type Exit,
+  createTempDirectory,
+  type ExitResult,
   runRedynamo,
   ServerProcess,
-  temporaryDirectory,
   useServer,
 } from '../support/server-process.ts';
 
@@ -25,27 +25,33 @@ describe('the server process', () => {
 
   describe('startup errors (one line on stderr, exit code 1)', () => {
     it('rejects an unknown directive', async () => {
-      expectRefusal(await runRedynamo('--no-such-thing', '1'), /unknown directive.*no-such-thing/);
+      expectStartupError(
+        await runRedynamo('--no-such-thing', '1'),
+        /unknown directive.*no-such-thing/,
+      );
     });
 
     it('rejects an invalid directive value', async () => {
-      expectRefusal(await runRedynamo('--appendfsync', 'sometimes'), /'appendfsync'.*everysec/);
+      expectStartupError(
+        await runRedynamo('--appendfsync', 'sometimes'),
+        /'appendfsync'.*everysec/,
+      );
     });
 
     it('reports the file and line number of an invalid configuration line', async () => {
-      const conf = join(temporaryDirectory(), 'bad.conf');
+      const conf = join(createTempDirectory(), 'bad.conf');
       writeFileSync(conf, '# fine\nport 0\nmaxclients many\n');
-      expectRefusal(await runRedynamo(conf), /bad\.conf:3: .*'maxclients'/);
+      expectStartupError(await runRedynamo(conf), /bad\.conf:3: .*'maxclients'/);
     });
 
     it('rejects a configuration file that does not exist', async () => {
-      expectRefusal(await runRedynamo('/nowhere/at-all.conf'), /\/nowhere\/at-all\.conf/);
+      expectStartupError(await runRedynamo('/nowhere/at-all.conf'), /\/nowhere\/at-all\.conf/);
     });
 
     it('rejects a seed that is not host:port', async () => {
-      const dir = temporaryDirectory();
+      const dir = createTempDirectory();
       const seeds = await runRedynamo('--port', '0', '--dir', dir, '--seeds', 'somewhere');
-      expectRefusal(seeds, /bad value for 'seeds': expected host:port, got 'somewhere'/);
+      expectStartupError(seeds, /bad value for 'seeds': expected host:port, got 'somewhere'/);
     });
 
     describe('while another server is running', () => {
@@ -53,13 +59,16 @@ describe('the server process', () => {
 
       it('fails to start on a port that is in use', async () => {
         const line = ['--port', String(server().port), '--bind', '127.0.0.1'];
-        const exit = await runRedynamo(...line, '--dir', temporaryDirectory());
-        expectRefusal(exit, new RegExp(`127\\.0\\.0\\.1:${server().port}: the port is in use`));
+        const exit = await runRedynamo(...line, '--dir', createTempDirectory());
+        expectStartupError(
+          exit,
+          new RegExp(`127\\.0\\.0\\.1:${server().port}: the port is in use`),
+        );
       });
 
       it('fails to start on a data directory that another process is using', async () => {
         const exit = await runRedynamo('--port', '0', '--bind', '127.0.0.1', '--dir', server().dir);
-        expectRefusal(exit, /another process/);
+        expectStartupError(exit, /another process/);
         const client = await RawClient.connect(server().port);
         expect(await client.command('PING')).to.equal('PONG');
         await client.close();
@@ -71,7 +80,7 @@ describe('the server process', () => {
       await server.stop();
       const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', server.dir];
       const exit = await runRedynamo(...line, '--partitions', '8');
-      expectRefusal(exit, /partitions is 8 .* created with 4/);
+      expectStartupError(exit, /partitions is 8 .* created with 4/);
       await server.restart('--partitions', '4');
       await server.remove();
     });
@@ -80,11 +89,11 @@ describe('the server process', () => {
   describe('clean shutdown (exit code 0, nothing on stderr)', () => {
     for (const signal of ['SIGTERM', 'SIGINT'] satisfies NodeJS.Signals[]) {
       it(`stops on ${signal} and keeps its data`, () =>
-        stopsWith(async (server) => void server.kill(signal)));
+        expectCleanStop(async (server) => void server.kill(signal)));
     }
 
     it('stops on SHUTDOWN and keeps its data', () =>
-      stopsWith(async (_, client) => client.send('SHUTDOWN\r\n')));
+      expectCleanStop(async (_, client) => client.send('SHUTDOWN\r\n')));
 
     it('stops while a client is still sending commands', async () => {
       const server = await ServerProcess.start();
@@ -109,7 +118,7 @@ describe('the server process', () => {
   });
 
   it('reads a configuration file and lets the command line override it', async () => {
-    const dir = temporaryDirectory();
+    const dir = createTempDirectory();
     const conf = join(dir, 'redynamo.conf');
     writeFileSync(conf, '# mine\nmaxclients 33\n\ntimeout 44\n');
     const server = await ServerProcess.startWithConf(conf, '--maxclients', '55');
@@ -124,13 +133,13 @@ describe('the server process', () => {
 
 const noAuth = 'NOAUTH Authentication required.';
 
-function expectRefusal(exit: Exit, line: RegExp): void {
+function expectStartupError(exit: ExitResult, line: RegExp): void {
   expect(exit.code).to.equal(1);
   expect(exit.stderr).to.match(line);
   expect(exit.stderr.trimEnd().split('\n')).to.have.length(1);
 }
 
-async function stopsWith(
+async function expectCleanStop(
   stop: (server: ServerProcess, client: RawClient) => Promise<void>,
 ): Promise<void> {
   const server = await ServerProcess.start('--appendfsync', 'no');

@@ -24,7 +24,7 @@ describe('protocol', () => {
     return Promise.all(Array.from({ length: count }, open));
   }
 
-  async function pingOfAnother(): Promise<void> {
+  async function pingOtherClient(): Promise<void> {
     expect(await other.command('PING')).to.equal('PONG');
   }
 
@@ -32,12 +32,12 @@ describe('protocol', () => {
     other = await RawClient.connect(server().port);
   });
   afterEach(async () => {
-    await pingOfAnother();
+    await pingOtherClient();
     await other.close();
     for (const client of opened.splice(0)) await client.close();
   });
 
-  const mistakes: readonly (readonly [title: string, input: string, text: string])[] = [
+  const protocolErrors: readonly (readonly [title: string, input: string, text: string])[] = [
     ['a non-numeric array length', '*x\r\n', 'invalid multibulk length'],
     ['an array length above 2147483647', '*2147483648\r\n', 'invalid multibulk length'],
     ['an argument that is not a bulk string', '*1\r\n+PING\r\n', "expected '$', got '+'"],
@@ -48,7 +48,7 @@ describe('protocol', () => {
     ['an unterminated inline request', 'x'.repeat(70_000), 'too big inline request'],
     ['unbalanced quotes', 'SET a "b\r\n', 'unbalanced quotes in request'],
   ];
-  for (const [title, input, text] of mistakes) {
+  for (const [title, input, text] of protocolErrors) {
     it(`rejects ${title}, closes the connection and ignores later commands`, async () => {
       const client = await open();
       client.send(Buffer.concat([encodeRequest('SET', 'before', title), Buffer.from(input)]));
@@ -65,7 +65,7 @@ describe('protocol', () => {
     client.socket.pause();
     client.send('*x\r\n');
     for (let n = 0; n < 64; n += 1) client.send(Buffer.alloc(mebibyte, 'x'));
-    await pingOfAnother();
+    await pingOtherClient();
     client.socket.resume();
     await client.readUntilClosed();
   });
@@ -146,7 +146,7 @@ describe('protocol', () => {
     }
     for (const client of await openMany(50))
       client.send('*2147483647\r\n$4\r\nMGET\r\n$1\r\na\r\n');
-    await pingOfAnother();
+    await pingOtherClient();
     expect(residentBytes() - beforeBytes).to.be.lessThan(60 * mebibyte);
   });
 
@@ -178,7 +178,7 @@ describe('protocol', () => {
       client.send('GET large\r\n'.repeat(100));
     }
     // Each PING gives the server another event-loop tick in which it could buffer more replies.
-    for (let turn = 0; turn < 100; turn += 1) await pingOfAnother();
+    for (let tick = 0; tick < 100; tick += 1) await pingOtherClient();
     expect(residentBytes() - beforeBytes).to.be.lessThan(256 * mebibyte);
     for (const client of clients) {
       client.socket.resume();
@@ -203,9 +203,9 @@ describe('protocol', () => {
     client.send(encodeRequest('SET', 'huge', value));
     expect(`${await client.receive(5)}`).to.equal('+OK\r\n');
     client.send(encodeRequest('GET', 'huge'));
-    const head = `$${value.length}\r\n`;
-    const reply = await client.receive(head.length + value.length + 2);
-    expect(reply.subarray(head.length, -2).equals(value)).to.equal(true);
+    const header = `$${value.length}\r\n`;
+    const reply = await client.receive(header.length + value.length + 2);
+    expect(reply.subarray(header.length, -2).equals(value)).to.equal(true);
     await other.command('DEL', 'huge');
   });
 
@@ -219,9 +219,9 @@ describe('protocol', () => {
     const refused = await open();
     expect(`${await refused.readUntilClosed()}`).to.equal('-ERR max number of clients reached\r\n');
     await other.command('CONFIG', 'SET', 'maxclients', '10000');
-    const taken = await open();
-    taken.send('PING\r\n');
-    expect(`${await taken.receive(7)}`).to.equal('+PONG\r\n');
+    const accepted = await open();
+    accepted.send('PING\r\n');
+    expect(`${await accepted.receive(7)}`).to.equal('+PONG\r\n');
   });
 
   describe('before authentication', () => {
@@ -259,7 +259,7 @@ describe('protocol', () => {
       client.socket.pause();
       const beforeBytes = residentBytes();
       client.send('GET a\r\n'.repeat(1_000_000));
-      await pingOfAnother();
+      await pingOtherClient();
       expect(residentBytes() - beforeBytes).to.be.lessThan(60 * mebibyte);
     });
   });

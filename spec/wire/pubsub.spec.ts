@@ -7,15 +7,15 @@ import { BasicClientSideCache, createClient } from 'redis';
 import { splitInline } from '../../lib/redis/resp/inline.ts';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { until, useRing } from '../support/ring-process.ts';
-import { describeWith, run, useRedis, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, run, useRedis, useServer } from '../support/server-process.ts';
 import { type Protocol, transcribe } from '../support/transcript.ts';
 
 /**
  * Runs a script and records what every connection receives after each line. A line consists of a
  * one-letter connection name and requests separated by `;`.
  */
-async function observe(port: number, protocol: Protocol, dialogue: string): Promise<string[]> {
-  const lines = dialogue
+async function observe(port: number, protocol: Protocol, script: string): Promise<string[]> {
+  const lines = script
     .trim()
     .split('\n')
     .map((line) => line.trim());
@@ -28,7 +28,7 @@ async function observe(port: number, protocol: Protocol, dialogue: string): Prom
     }
     const seen: string[] = [];
     /** Connections inside MULTI, where a marker PING would be queued. */
-    const inBatch = new Set<string>();
+    const inMulti = new Set<string>();
     for (const [at, line] of ['- start', ...lines].entries()) {
       const requests = line.slice(2).split(' ; ');
       const words = requests.map((request) => splitInline(Buffer.from(request)) ?? []);
@@ -36,14 +36,14 @@ async function observe(port: number, protocol: Protocol, dialogue: string): Prom
       clients.get(line.slice(0, 1))?.send(sent);
       // Ping the sender first. Once it has replied, any resulting messages have been sent to the
       // others.
-      if (line.endsWith(' MULTI')) inBatch.add(line.slice(0, 1));
-      else if (/ (EXEC|RESET)$/.test(line)) inBatch.delete(line.slice(0, 1));
+      if (line.endsWith(' MULTI')) inMulti.add(line.slice(0, 1));
+      else if (/ (EXEC|RESET)$/.test(line)) inMulti.delete(line.slice(0, 1));
       const order = [...clients].sort(([a], [b]) => Number(b === line[0]) - Number(a === line[0]));
       for (const [name, client] of order) {
-        if (inBatch.has(name)) continue;
+        if (inMulti.has(name)) continue;
         client.send(encodeRequest('PING', `mark ${at}`));
         const bytes = await client.receiveUntil(`mark ${at}\r\n`);
-        const text = alike(line, bytes.toString('latin1'));
+        const text = normalize(line, bytes.toString('latin1'));
         if (at > 0) seen.push(`${line} | ${name}: ${JSON.stringify(text)}`);
       }
     }
@@ -170,13 +170,13 @@ const events = `
     a SET k v`;
 
 /** Masks timestamps, durations and client addresses. */
-function alike(line: string, text: string): string {
+function normalize(line: string, text: string): string {
   const shown = text.replaceAll(/\d+\.\d{6} \[(\d+) 127[\d.:]+\]/g, 'TIME [$1 ADDRESS]');
   if (!/SLOWLOG GET|HISTOGRAM/.test(line)) return shown;
   return shown.replaceAll(/:\d+\r\n/g, ':N\r\n').replaceAll(/127[\d.:]+/g, 'ADDRESS');
 }
 
-const dialogues: Readonly<Record<string, string>> = {
+const scenarios: Readonly<Record<string, string>> = {
   'channels and patterns': `
     a SUBSCRIBE one two one
     a SUBSCRIBE one
@@ -336,7 +336,7 @@ const dialogues: Readonly<Record<string, string>> = {
     a COMMAND INFO monitor slowlog|get slowlog|len slowlog|reset latency|latest latency|reset`,
 };
 
-describeWith('redis-server', 'pub/sub compared with redis-server', () => {
+describeIfInstalled('redis-server', 'pub/sub compared with redis-server', () => {
   const server = useServer();
   const redis = useRedis();
 
@@ -345,10 +345,10 @@ describeWith('redis-server', 'pub/sub compared with redis-server', () => {
   });
 
   for (const protocol of [2, 3] satisfies Protocol[]) {
-    for (const [title, dialogue] of Object.entries(dialogues)) {
+    for (const [title, script] of Object.entries(scenarios)) {
       it(`sends identical bytes in RESP${protocol}: ${title}`, async () => {
-        const theirs = await observe(redis().port, protocol, dialogue);
-        expect(await observe(server().port, protocol, dialogue)).to.deep.equal(theirs);
+        const theirs = await observe(redis().port, protocol, script);
+        expect(await observe(server().port, protocol, script)).to.deep.equal(theirs);
       });
     }
   }
@@ -393,34 +393,38 @@ describe('pub/sub in a ring with real client libraries', function () {
   const portOf = (node: number): number => ring().node(node).port;
 
   it('delivers messages to ioredis and node-redis subscribers on different nodes', async () => {
-    const heard: string[] = [];
+    const messages: string[] = [];
     const [first, second] = [new Redis(portOf(0)), createClient({ socket: { port: portOf(1) } })];
     second.on('error', () => {});
     await second.connect();
-    first.on('pmessage', (_pattern, channel, message) => heard.push(`${channel} ${message}`));
+    first.on('pmessage', (_pattern, channel, message) => messages.push(`${channel} ${message}`));
     await first.psubscribe('news:*');
-    await second.subscribe('news:2', (message, channel) => heard.push(`${channel} ${message}`));
+    await second.subscribe('news:2', (message, channel) => messages.push(`${channel} ${message}`));
     const publisher = ring().node(2).client;
     expect(await publisher.publish('news:1', 'a')).to.equal(1);
     expect(await publisher.publish('news:2', 'b')).to.equal(2);
-    await until('all messages have arrived', async () => heard.length === 3);
-    expect(heard.sort()).to.deep.equal(['news:1 a', 'news:2 b', 'news:2 b']);
+    await until('all messages have arrived', async () => messages.length === 3);
+    expect(messages.sort()).to.deep.equal(['news:1 a', 'news:2 b', 'news:2 b']);
     first.disconnect();
     second.destroy();
   });
 
   it('counts only the channels and patterns of local subscribers in INFO', async () => {
-    const [first, second, far] = [new Redis(portOf(2)), new Redis(portOf(2)), new Redis(portOf(1))];
+    const [first, second, remote] = [
+      new Redis(portOf(2)),
+      new Redis(portOf(2)),
+      new Redis(portOf(1)),
+    ];
     const counts = async (): Promise<string> => {
       const stats = await ring().node(2).client.info('stats');
       return `${stats.match(/pubsub\w+:\d+/g)}`;
     };
-    await Promise.all([first.subscribe('a', 'b'), second.subscribe('b'), far.subscribe('c')]);
+    await Promise.all([first.subscribe('a', 'b'), second.subscribe('b'), remote.subscribe('c')]);
     await second.psubscribe('d*');
     expect(await counts()).to.equal('pubsub_channels:2,pubsub_patterns:1,pubsubshard_channels:0');
     await first.unsubscribe();
     expect(await counts()).to.equal('pubsub_channels:1,pubsub_patterns:1,pubsubshard_channels:0');
-    for (const client of [first, second, far]) client.disconnect();
+    for (const client of [first, second, remote]) client.disconnect();
     await until('the subscription counts are zero', async () => !/:[1-9]/.test(await counts()));
   });
 
@@ -442,7 +446,7 @@ describe('pub/sub in a ring with real client libraries', function () {
     client.destroy();
   });
 
-  describeWith('python3-redis', 'redis-py', () => {
+  describeIfInstalled('python3-redis', 'redis-py', () => {
     it('receives published messages and keyspace notifications', async () => {
       const script = `
 import redis

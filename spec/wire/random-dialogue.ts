@@ -95,12 +95,12 @@ const commands: readonly (readonly Part[])[] = [
 ];
 
 /** Random command lines in the notation of `support/transcript.ts`. */
-export const randomDialogue: fc.Arbitrary<string[]> = fc.array(
-  fc.oneof(...commands.map((parts) => line(parts))),
+export const randomCommands: fc.Arbitrary<string[]> = fc.array(
+  fc.oneof(...commands.map((parts) => arbitraryCommand(parts))),
   { minLength: 1, maxLength: 60, size: 'max' },
 );
 
-export function line(parts: readonly Part[]): fc.Arbitrary<string> {
+export function arbitraryCommand(parts: readonly Part[]): fc.Arbitrary<string> {
   return fc
     .tuple(...parts.map((part) => (typeof part === 'string' ? fc.constant(part) : part)))
     .map((words) => words.flat().filter(Boolean).join(' '));

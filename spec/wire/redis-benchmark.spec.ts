@@ -1,8 +1,8 @@
 /** Tests that the default suite of redis-benchmark 7 runs cleanly. */
 import { expect } from 'chai';
-import { describeWith, run, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, run, useServer } from '../support/server-process.ts';
 
-describeWith('redis-benchmark', 'redis-benchmark', () => {
+describeIfInstalled('redis-benchmark', 'redis-benchmark', () => {
   const server = useServer();
   const tests =
     'PING_INLINE PING_MBULK SET GET INCR LPUSH RPUSH LPOP RPOP SADD HSET SPOP ZADD ZPOPMIN LPUSH ' +

@@ -1,16 +1,22 @@
 /** Compatibility tests with redis-cli 7, including its scanning and diagnostic modes. */
 import { expect } from 'chai';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
-import { Child, describeWith, type Exit, run, useServer } from '../support/server-process.ts';
+import {
+  Child,
+  describeIfInstalled,
+  type ExitResult,
+  run,
+  useServer,
+} from '../support/server-process.ts';
 
-describeWith('redis-cli', 'redis-cli', () => {
+describeIfInstalled('redis-cli', 'redis-cli', () => {
   const server = useServer();
 
-  function cli(args: readonly string[], input?: string | Buffer): Promise<Exit> {
+  function cli(args: readonly string[], input?: string | Buffer): Promise<ExitResult> {
     return run('redis-cli', ['-p', String(server().port), ...args], input);
   }
 
-  async function printed(args: readonly string[], input?: string | Buffer): Promise<string> {
+  async function cliOutput(args: readonly string[], input?: string | Buffer): Promise<string> {
     const exit = await cli(args, input);
     expect(exit).to.include({ code: 0, stderr: '' });
     return exit.stdout;
@@ -23,53 +29,57 @@ describeWith('redis-cli', 'redis-cli', () => {
   });
 
   it('runs a command given on the command line', async () => {
-    expect(await printed(['SET', 'a', 'b c'])).to.equal('OK\n');
-    expect(await printed(['GET', 'a'])).to.equal('b c\n');
-    expect(await printed(['--no-raw', 'GET', 'missing'])).to.equal('(nil)\n');
-    expect(await printed(['DEL', 'a'])).to.equal('1\n');
-    expect(await printed(['-n', '5', 'DBSIZE'])).to.equal('0\n');
+    expect(await cliOutput(['SET', 'a', 'b c'])).to.equal('OK\n');
+    expect(await cliOutput(['GET', 'a'])).to.equal('b c\n');
+    expect(await cliOutput(['--no-raw', 'GET', 'missing'])).to.equal('(nil)\n');
+    expect(await cliOutput(['DEL', 'a'])).to.equal('1\n');
+    expect(await cliOutput(['-n', '5', 'DBSIZE'])).to.equal('0\n');
   });
 
   it('runs commands from standard input and prints errors', async () => {
-    const text = await printed([], 'SET n 1\nINCR n\nFOO bar\nDEL n\n');
+    const text = await cliOutput([], 'SET n 1\nINCR n\nFOO bar\nDEL n\n');
     expect(text).to.equal(
       "OK\n2\nERR unknown command 'FOO', with args beginning with: 'bar' \n\n1\n",
     );
   });
 
   it('uses RESP3 with -3 and prints maps', async () => {
-    expect(await printed(['-3', '--no-raw', 'CONFIG', 'GET', 'maxclients'])).to.equal(
+    expect(await cliOutput(['-3', '--no-raw', 'CONFIG', 'GET', 'maxclients'])).to.equal(
       '1# "maxclients" => "10000"\n',
     );
-    expect(await printed(['-3', '--no-raw', 'DYN.QUORUM'])).to.match(/"r" => \(integer\) 1/);
+    expect(await cliOutput(['-3', '--no-raw', 'DYN.QUORUM'])).to.match(/"r" => \(integer\) 1/);
   });
 
   it('fetches command help with COMMAND DOCS', async () => {
-    const text = await printed(['COMMAND', 'DOCS', 'set', 'dyn.put']);
+    const text = await cliOutput(['COMMAND', 'DOCS', 'set', 'dyn.put']);
     expect(text).to.include('Set the string value of a key').and.include('dyn.put');
   });
 
   it('lists every key with --scan', async () => {
-    const names = (await printed(['--scan', '--pattern', 'key:*'])).trim().split('\n');
+    const names = (await cliOutput(['--scan', '--pattern', 'key:*'])).trim().split('\n');
     expect(new Set(names).size).to.equal(300);
     expect(names).to.have.length(300);
   });
 
   it('finds the biggest keys with --bigkeys and --memkeys', async () => {
-    expect(await printed(['--bigkeys'])).to.match(/Biggest string found '"key:299"' has 300 bytes/);
-    expect(await printed(['--memkeys'])).to.match(/Biggest string found '"key:299"' has \d+ bytes/);
+    expect(await cliOutput(['--bigkeys'])).to.match(
+      /Biggest string found '"key:299"' has 300 bytes/,
+    );
+    expect(await cliOutput(['--memkeys'])).to.match(
+      /Biggest string found '"key:299"' has \d+ bytes/,
+    );
   });
 
   it('bulk-loads keys with --pipe', async () => {
     const requests = Array.from({ length: 5000 }, (_, n) => encodeRequest('SET', `p:${n}`, n));
-    const text = await printed(['-n', '2', '--pipe'], Buffer.concat(requests));
+    const text = await cliOutput(['-n', '2', '--pipe'], Buffer.concat(requests));
     expect(text).to.match(/errors: 0, replies: 5000/);
-    expect(await printed(['-n', '2', 'DBSIZE'])).to.equal('5000\n');
-    expect(await printed(['-n', '2', 'GET', 'p:4999'])).to.equal('4999\n');
+    expect(await cliOutput(['-n', '2', 'DBSIZE'])).to.equal('5000\n');
+    expect(await cliOutput(['-n', '2', 'GET', 'p:4999'])).to.equal('4999\n');
   });
 
   it('measures latency with --latency', async () => {
-    const text = await printed(['--latency', '-i', '0.2']);
+    const text = await cliOutput(['--latency', '-i', '0.2']);
     expect(text).to.match(/^\d+ \d+ \d+\.\d+ \d+\n$/);
   });
 
@@ -77,7 +87,7 @@ describeWith('redis-cli', 'redis-cli', () => {
     const args = ['-p', `${server().port}`, '--stat', '-i', '0.05'];
     const child = new Child('redis-cli', args);
     const line = /\n(?:\d+ +[\d.]+[BKMG] +\d+ +\d+ +\d+ \(\+\d+\) +\d+ *\n?){3}/;
-    await child.said(line);
+    await child.waitForOutput(line);
     await child.kill('SIGTERM');
   });
 
@@ -88,14 +98,14 @@ describeWith('redis-cli', 'redis-cli', () => {
   });
 
   it('reads and resolves siblings with DYN.GET and DYN.PUT', async () => {
-    const context = (await printed(['DYN.CONTEXT', 'GET', 'cart'])).trim();
-    await printed(['DYN.PUT', 'cart', context, 'milk']);
-    await printed(['DYN.PUT', 'cart', context, 'bread']);
-    expect(await printed(['GET', 'cart'])).to.equal('bread\n');
-    const [merged = '', ...siblings] = (await printed(['DYN.GET', 'cart'])).trim().split('\n');
+    const context = (await cliOutput(['DYN.CONTEXT', 'GET', 'cart'])).trim();
+    await cliOutput(['DYN.PUT', 'cart', context, 'milk']);
+    await cliOutput(['DYN.PUT', 'cart', context, 'bread']);
+    expect(await cliOutput(['GET', 'cart'])).to.equal('bread\n');
+    const [merged = '', ...siblings] = (await cliOutput(['DYN.GET', 'cart'])).trim().split('\n');
     expect(siblings).to.deep.equal(['bread', 'milk']);
-    await printed(['DYN.PUT', 'cart', merged, 'bread,milk']);
-    const shown = (await printed(['DYN.GET', 'cart'])).trim().split('\n');
+    await cliOutput(['DYN.PUT', 'cart', merged, 'bread,milk']);
+    const shown = (await cliOutput(['DYN.GET', 'cart'])).trim().split('\n');
     expect(shown.slice(1)).to.deep.equal(['bread,milk']);
   });
 });

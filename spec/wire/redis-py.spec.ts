@@ -3,7 +3,7 @@
  * prints nothing on success.
  */
 import { expect } from 'chai';
-import { describeWith, run, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, run, useServer } from '../support/server-process.ts';
 
 const scripts: { readonly [rule: string]: string } = {
   'connects, sets and gets': `
@@ -83,13 +83,13 @@ try:
 finally: inside.config_set('requirepass', '')`,
 };
 
-describeWith('python3-redis', 'redis-py', () => {
+describeIfInstalled('python3-redis', 'redis-py', () => {
   const server = useServer();
 
   for (const [rule, script] of Object.entries(scripts)) {
     it(rule, async () => {
-      const head = `import redis\nport = ${server().port}\nr = redis.Redis(port=port)\nr.flushall()`;
-      const exit = await run('/usr/bin/python3', ['-W', 'ignore', '-'], `${head}${script}\n`);
+      const preamble = `import redis\nport = ${server().port}\nr = redis.Redis(port=port)\nr.flushall()`;
+      const exit = await run('/usr/bin/python3', ['-W', 'ignore', '-'], `${preamble}${script}\n`);
       expect(exit).to.deep.equal({ code: 0, stdout: '', stderr: '' });
     });
   }

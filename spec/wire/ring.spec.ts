@@ -2,17 +2,22 @@
 import { expect } from 'chai';
 import { RawClient } from '../support/raw-client.ts';
 import { RingProcess, until, useRing } from '../support/ring-process.ts';
-import { contentOf, errorsOf, refusals, SteadyLoad } from '../support/steady-load.ts';
+import {
+  rejectionPrefixes,
+  SteadyLoad,
+  summarizeErrors,
+  valueForKey,
+} from '../support/steady-load.ts';
 
 const load = { connections: 10, everyMs: 10, commands: ['SET', 'SET', 'GET', 'GET'] } as const;
 
 /** Returns, for each key, the number of nodes that hold its expected value. */
-async function copies(ring: RingProcess, keys: readonly string[]): Promise<number[]> {
+async function countReplicas(ring: RingProcess, keys: readonly string[]): Promise<number[]> {
   const held = keys.map(() => 0);
   for (const node of ring.nodes) {
     const found = await Promise.all(keys.map((key) => node.local(key)));
     for (const [at, values] of found.entries()) {
-      if (values?.[0] === contentOf(keys[at] ?? '')) held[at] = (held[at] ?? 0) + 1;
+      if (values?.[0] === valueForKey(keys[at] ?? '')) held[at] = (held[at] ?? 0) + 1;
     }
   }
   return held;
@@ -21,9 +26,9 @@ async function copies(ring: RingProcess, keys: readonly string[]): Promise<numbe
 /**
  * Waits until each key has exactly `count` replicas, since replication continues after the reply.
  */
-function allHeld(ring: RingProcess, keys: readonly string[], count: number): Promise<void> {
+function waitForReplicas(ring: RingProcess, keys: readonly string[], count: number): Promise<void> {
   return until(`each key is on ${count} nodes`, async () => {
-    const held = await copies(ring, keys);
+    const held = await countReplicas(ring, keys);
     return held.every((found) => found === count);
   });
 }
@@ -31,19 +36,19 @@ function allHeld(ring: RingProcess, keys: readonly string[], count: number): Pro
 async function writeKeys(ring: RingProcess, count: number, prefix: string): Promise<string[]> {
   const keys = Array.from({ length: count }, (_, index) => `${prefix}:${index}`);
   await Promise.all(
-    keys.map((key, at) => ring.node(at % ring.nodes.length).client.set(key, contentOf(key))),
+    keys.map((key, at) => ring.node(at % ring.nodes.length).client.set(key, valueForKey(key))),
   );
   return keys;
 }
 
 /** Waits until the workload has received the given number of additional successful replies. */
-async function goesOn({ samples }: SteadyLoad, answers = 300): Promise<void> {
+async function waitForProgress({ samples }: SteadyLoad, replies = 300): Promise<void> {
   const from = samples.length;
-  const answered = () => samples.slice(from).filter(({ error }) => error === '');
-  await until(`${answers} more requests succeed`, async () => answered().length >= answers);
+  const succeeded = () => samples.slice(from).filter(({ error }) => error === '');
+  await until(`${replies} more requests succeed`, async () => succeeded().length >= replies);
 }
 
-function seesUp(ring: RingProcess, at: number, count: number): Promise<void> {
+function waitForMembersUp(ring: RingProcess, at: number, count: number): Promise<void> {
   const { name } = ring.node(at);
   return until(`${name} sees ${count} members up`, async () => {
     return Number(await ring.node(at).info('members_up')) === count;
@@ -56,9 +61,9 @@ describe('a ring of three processes', () => {
   it('accepts any key on any node and replicates it to all three', async () => {
     const keys = await writeKeys(ring(), 500, 'three');
     for (const { client } of ring().nodes) {
-      expect(await client.mget(keys)).to.deep.equal(keys.map(contentOf));
+      expect(await client.mget(keys)).to.deep.equal(keys.map(valueForKey));
     }
-    await allHeld(ring(), keys, 3);
+    await waitForReplicas(ring(), keys, 3);
   });
 
   it('gives every node all partitions and makes it coordinator of a third of them', async () => {
@@ -74,8 +79,8 @@ describe('a ring of three processes', () => {
     const race = (round: number) =>
       ring().nodes.map(({ client }, at) => client.set(`race:${round}`, at, 'NX'));
     for (let round = 0; round < 50; round += 1) {
-      const answers = await Promise.all(race(round));
-      expect(answers.filter((answer) => answer === 'OK')).to.have.lengthOf(1);
+      const replies = await Promise.all(race(round));
+      expect(replies.filter((reply) => reply === 'OK')).to.have.lengthOf(1);
     }
   });
 
@@ -117,9 +122,9 @@ describe('a ring that is restarted node by node', () => {
       const isServing = async () => (await ring().node(index).info('serving')) === '1';
       await until(`n${index + 1} is serving`, isServing);
       await work.stop();
-      const refused = work.samples.filter(({ error }) => refusals.has(error));
-      expect(errorsOf(refused)).to.deep.equal([]);
-      expect(work.wrong).to.deep.equal([]);
+      const refused = work.samples.filter(({ error }) => rejectionPrefixes.has(error));
+      expect(summarizeErrors(refused)).to.deep.equal([]);
+      expect(work.wrongReplies).to.deep.equal([]);
     }
   });
 
@@ -141,48 +146,48 @@ describe('a ring of five processes', () => {
   const ring = useRing({ nodes: 5 });
 
   it('stores each key on exactly three nodes', async () => {
-    await allHeld(ring(), await writeKeys(ring(), 300, 'five'), 3);
+    await waitForReplicas(ring(), await writeKeys(ring(), 300, 'five'), 3);
   });
 
   it('keeps serving on the other nodes when one is killed, and catches it up after its restart', async () => {
     const work = new SteadyLoad(ring().nodes, { ...load, name: 'kill' }).start();
-    await goesOn(work);
+    await waitForProgress(work);
     await ring().node(2).kill('SIGKILL');
-    await seesUp(ring(), 0, 4);
-    await goesOn(work);
+    await waitForMembersUp(ring(), 0, 4);
+    await waitForProgress(work);
     await work.stop();
     await ring().restart(2);
     const others = work.samples.filter(({ node }) => node !== 2);
-    expect(errorsOf(others)).to.deep.equal([]);
-    expect(work.wrong).to.deep.equal([]);
-    await ring().hintsDelivered();
-    await ring().allUp();
-    await allHeld(ring(), work.acknowledged, 3);
+    expect(summarizeErrors(others)).to.deep.equal([]);
+    expect(work.wrongReplies).to.deep.equal([]);
+    await ring().waitForHintDelivery();
+    await ring().waitUntilAllUp();
+    await waitForReplicas(ring(), work.acknowledged, 3);
   });
 
   it('keeps serving on the other nodes when one is paused, and catches it up when it resumes', async () => {
     const work = new SteadyLoad(ring().nodes, { ...load, name: 'pause' }).start();
-    await goesOn(work);
+    await waitForProgress(work);
     await ring().node(1).kill('SIGSTOP');
-    await seesUp(ring(), 0, 4);
-    await goesOn(work);
+    await waitForMembersUp(ring(), 0, 4);
+    await waitForProgress(work);
     await ring().node(1).kill('SIGCONT');
     await work.stop();
     const others = work.samples.filter(({ node }) => node !== 1);
-    expect(errorsOf(others)).to.deep.equal([]);
-    expect(work.wrong).to.deep.equal([]);
-    await ring().hintsDelivered();
-    await allHeld(ring(), work.acknowledged, 3);
+    expect(summarizeErrors(others)).to.deep.equal([]);
+    expect(work.wrongReplies).to.deep.equal([]);
+    await ring().waitForHintDelivery();
+    await waitForReplicas(ring(), work.acknowledged, 3);
   });
 
   it('recovers its membership and every acknowledged write after all nodes are killed', async () => {
     const work = new SteadyLoad(ring().nodes, { ...load, name: 'kill-all', everyMs: 0 }).start();
-    await goesOn(work);
+    await waitForProgress(work);
     await ring().killAll('SIGKILL');
     await work.stop();
     await ring().restartAllWithoutSeeds();
     const found = await ring().node(4).client.mget(work.acknowledged);
-    expect(found).to.deep.equal(work.acknowledged.map(contentOf));
+    expect(found).to.deep.equal(work.acknowledged.map(valueForKey));
   });
 });
 
@@ -198,14 +203,14 @@ describe('a ring of two processes', () => {
       const { client } = ring.node(survivor);
       for (let index = 0; index < 50; index += 1) {
         const key = `two:${dead}:${index}`;
-        expect(await client.set(key, contentOf(key))).to.equal('OK');
-        expect(await client.get(key)).to.equal(contentOf(key));
+        expect(await client.set(key, valueForKey(key))).to.equal('OK');
+        expect(await client.get(key)).to.equal(valueForKey(key));
         keys.push(key);
       }
       await ring.restart(dead);
-      await ring.hintsDelivered();
-      await ring.allUp();
-      await allHeld(ring, keys, 2);
+      await ring.waitForHintDelivery();
+      await ring.waitUntilAllUp();
+      await waitForReplicas(ring, keys, 2);
     }
     await ring.remove();
   });
@@ -231,7 +236,7 @@ describe('a peer port with a secret', () => {
   ] as const) {
     it(`rejects a node with ${what} and logs the reason on both sides`, async () => {
       const node = ring().node(0);
-      const stranger = await RingProcess.spawnStranger(ring(), directives);
+      const stranger = await RingProcess.spawnNonMember(ring(), directives);
       await until(
         'both nodes log the reason',
         async () => reason.test(node.log) && reason.test(stranger.log),

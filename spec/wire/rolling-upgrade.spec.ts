@@ -1,7 +1,7 @@
 /** A ring is upgraded from the previous release, one node at a time. The tests run in order. */
 import { expect } from 'chai';
 import { RawClient } from '../support/raw-client.ts';
-import { previousRelease, releasedProgram } from '../support/released-build.ts';
+import { buildRelease, previousRelease } from '../support/released-build.ts';
 import { type RingNode, RingProcess, until } from '../support/ring-process.ts';
 
 /** For each type, a write that adds item number `n`, and a read that counts the items. */
@@ -45,13 +45,13 @@ describe('a rolling upgrade from the previous release', () => {
   }
 
   before(async function () {
-    const previous = releasedProgram(previousRelease);
+    const previous = buildRelease(previousRelease);
     if (previous === undefined) this.skip();
     ring = await RingProcess.start({
       nodes: 3,
       program: (index) => (index < upgraded ? undefined : previous),
     });
-    await ring.settled();
+    await ring.waitUntilStable();
     for (let index = 0; tags.size < 3; index += 1) {
       const [owner = ''] = await ring.node(0).ownersOf(`{${index}}`);
       tags.set(owner, `{${index}}`);
@@ -70,7 +70,7 @@ describe('a rolling upgrade from the previous release', () => {
         await ring.node(count - 1).kill('SIGTERM');
         upgraded = count;
         await ring.restart(count - 1);
-        await ring.allUp();
+        await ring.waitUntilAllUp();
         for (const node of ring.nodes.slice(0, count)) {
           const isInformed = async () => Number(await node.info('members_outdated')) === 3 - count;
           await until(`${node.name} knows the version of each member`, isInformed);

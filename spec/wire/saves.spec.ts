@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
 import { useRing } from '../support/ring-process.ts';
-import { describeWith, useRedis, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
 
 const long = 'x'.repeat(70_000);
 const library = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)";
@@ -46,7 +46,7 @@ const reads: readonly (readonly (string | number)[])[] = [
   ['DBSIZE'],
 ];
 
-async function ask(
+async function sendAll(
   port: number,
   requests: readonly (readonly (string | number)[])[],
 ): Promise<readonly RawReply[]> {
@@ -57,8 +57,8 @@ async function ask(
   return replies;
 }
 
-async function only(port: number, ...request: readonly (string | number)[]): Promise<RawReply> {
-  return (await ask(port, [request]))[0] ?? null;
+async function send(port: number, ...request: readonly (string | number)[]): Promise<RawReply> {
+  return (await sendAll(port, [request]))[0] ?? null;
 }
 
 const messageOf = (reply: RawReply): string => (reply instanceof Error ? reply.message : '');
@@ -68,40 +68,40 @@ describe('SAVE and DYN.LOAD', () => {
 
   it('round-trip all data, and overwrite existing keys only with REPLACE', async () => {
     const { port } = server();
-    await ask(port, writes);
-    const expected = await ask(port, reads);
-    expect(await only(port, 'SAVE')).to.equal('OK');
-    await only(port, 'FLUSHALL');
-    await only(port, 'SET', 'text', 'another');
-    expect(await only(port, 'DYN.LOAD')).to.equal(10);
-    expect(await only(port, 'GET', 'text')).to.equal('another');
-    expect(await only(port, 'DYN.LOAD', 'REPLACE')).to.equal(11);
-    expect(await ask(port, reads)).to.deep.equal(expected);
+    await sendAll(port, writes);
+    const expected = await sendAll(port, reads);
+    expect(await send(port, 'SAVE')).to.equal('OK');
+    await send(port, 'FLUSHALL');
+    await send(port, 'SET', 'text', 'another');
+    expect(await send(port, 'DYN.LOAD')).to.equal(10);
+    expect(await send(port, 'GET', 'text')).to.equal('another');
+    expect(await send(port, 'DYN.LOAD', 'REPLACE')).to.equal(11);
+    expect(await sendAll(port, reads)).to.deep.equal(expected);
   });
 
   it('load nothing from a corrupt file', async () => {
     const { port, dir } = server();
-    await only(port, 'SET', 'text', 'v');
-    await only(port, 'SAVE');
-    await only(port, 'FLUSHALL');
+    await send(port, 'SET', 'text', 'v');
+    await send(port, 'SAVE');
+    await send(port, 'FLUSHALL');
     const file = join(dir, 'dump.rdb');
     const bytes = readFileSync(file);
     for (const damaged of [bytes.subarray(0, -20), Buffer.from('noise')]) {
       writeFileSync(file, damaged);
-      expect(messageOf(await only(port, 'DYN.LOAD'))).to.match(/^ERR nothing was loaded: /);
-      expect(await only(port, 'DBSIZE')).to.equal(0);
+      expect(messageOf(await send(port, 'DYN.LOAD'))).to.match(/^ERR nothing was loaded: /);
+      expect(await send(port, 'DBSIZE')).to.equal(0);
     }
   });
 
   it('refuse to overwrite a file that is not an RDB dump', async () => {
     const { port, dir } = server();
     writeFileSync(join(dir, 'notes.txt'), 'mine');
-    await only(port, 'CONFIG', 'SET', 'dbfilename', 'notes.txt');
-    expect(messageOf(await only(port, 'SAVE'))).to.match(/^ERR notes.txt is there and is no dump/);
+    await send(port, 'CONFIG', 'SET', 'dbfilename', 'notes.txt');
+    expect(messageOf(await send(port, 'SAVE'))).to.match(/^ERR notes.txt is there and is no dump/);
     expect(readFileSync(join(dir, 'notes.txt'), 'utf8')).to.equal('mine');
-    expect(messageOf(await only(port, 'CONFIG', 'SET', 'dbfilename', '../x'))).to.match(/a path/);
-    await only(port, 'CONFIG', 'SET', 'dbfilename', 'missing.rdb');
-    expect(messageOf(await only(port, 'DYN.LOAD'))).to.match(/^ERR there is no file missing.rdb/);
+    expect(messageOf(await send(port, 'CONFIG', 'SET', 'dbfilename', '../x'))).to.match(/a path/);
+    await send(port, 'CONFIG', 'SET', 'dbfilename', 'missing.rdb');
+    expect(messageOf(await send(port, 'DYN.LOAD'))).to.match(/^ERR there is no file missing.rdb/);
   });
 });
 
@@ -111,16 +111,16 @@ describe('BGSAVE', () => {
   it('saves the data of the whole ring in the background', async () => {
     const [first, second] = ring().nodes;
     const port = first?.port ?? 0;
-    await ask(port, writes);
-    const expected = await ask(port, reads);
-    const before = Number(await only(port, 'LASTSAVE'));
+    await sendAll(port, writes);
+    const expected = await sendAll(port, reads);
+    const before = Number(await send(port, 'LASTSAVE'));
     expect(before).to.be.above(1.7e9);
-    expect(await only(port, 'BGSAVE')).to.equal('Background saving started');
+    expect(await send(port, 'BGSAVE')).to.equal('Background saving started');
     const file = join(first?.dir ?? '', 'dump.rdb');
-    while (!existsSync(file)) await only(port, 'PING');
-    await only(port, 'FLUSHALL');
-    expect(await only(port, 'DYN.LOAD')).to.equal(11);
-    expect(await ask(second?.port ?? 0, reads)).to.deep.equal(expected);
+    while (!existsSync(file)) await send(port, 'PING');
+    await send(port, 'FLUSHALL');
+    expect(await send(port, 'DYN.LOAD')).to.equal(11);
+    expect(await sendAll(second?.port ?? 0, reads)).to.deep.equal(expected);
   });
 });
 
@@ -130,34 +130,34 @@ describe('SAVE in Redis Cluster mode', () => {
   it('includes the keys of all masters', async () => {
     const port = ring().nodes[0]?.port ?? 0;
     const keys = Array.from({ length: 100 }, (_, n) => `k${n}`);
-    await only(port, 'MSET', ...keys.flatMap((key) => [key, key]));
-    await only(port, 'SAVE');
-    await only(port, 'FLUSHALL');
-    expect(await only(port, 'DYN.LOAD')).to.equal(keys.length);
-    expect(await only(port, 'MGET', ...keys)).to.deep.equal(keys);
+    await send(port, 'MSET', ...keys.flatMap((key) => [key, key]));
+    await send(port, 'SAVE');
+    await send(port, 'FLUSHALL');
+    expect(await send(port, 'DYN.LOAD')).to.equal(keys.length);
+    expect(await send(port, 'MGET', ...keys)).to.deep.equal(keys);
   });
 });
 
-describeWith('redis-server', 'a dump file', () => {
+describeIfInstalled('redis-server', 'a dump file', () => {
   const server = useServer();
   const redis = useRedis();
 
   it('transfers all data to redis-server and back', async () => {
     const { port, dir } = server();
     const file = join(dir, 'dump.rdb');
-    const [, redisDir] = (await only(redis().port, 'CONFIG', 'GET', 'dir')) as string[];
+    const [, redisDir] = (await send(redis().port, 'CONFIG', 'GET', 'dir')) as string[];
     const redisFile = join(redisDir ?? '', 'dump.rdb');
-    await ask(port, writes);
-    const expected = await ask(port, reads);
-    await only(port, 'SAVE');
+    await sendAll(port, writes);
+    const expected = await sendAll(port, reads);
+    await send(port, 'SAVE');
     copyFileSync(file, redisFile);
-    expect(await only(redis().port, 'DEBUG', 'RELOAD', 'NOSAVE')).to.equal('OK');
-    expect(await ask(redis().port, reads)).to.deep.equal(expected);
-    await only(redis().port, 'SAVE');
+    expect(await send(redis().port, 'DEBUG', 'RELOAD', 'NOSAVE')).to.equal('OK');
+    expect(await sendAll(redis().port, reads)).to.deep.equal(expected);
+    await send(redis().port, 'SAVE');
     copyFileSync(redisFile, file);
-    await only(port, 'FLUSHALL');
-    await only(port, 'FUNCTION', 'FLUSH');
-    expect(await only(port, 'DYN.LOAD')).to.equal(11);
-    expect(await ask(port, reads)).to.deep.equal(expected);
+    await send(port, 'FLUSHALL');
+    await send(port, 'FUNCTION', 'FLUSH');
+    expect(await send(port, 'DYN.LOAD')).to.equal(11);
+    expect(await sendAll(port, reads)).to.deep.equal(expected);
   });
 });

@@ -6,7 +6,7 @@
 const { raw } = String;
 
 /** Requests to pass to COMMAND GETKEYS and COMMAND GETKEYSANDFLAGS. */
-const whatKeys = [
+const getKeysRequests = [
   ...['GET a', 'SET a 1', 'SET a get', 'SET a 1 GET', 'MSET a 1 b 2', 'DEL a b', 'EXISTS a'],
   ...['BITFIELD a GET u8 0', 'BITFIELD a GET u8 0 SET u8 0 1', 'PFCOUNT a b', 'BITOP NOT a b'],
   ...['LMOVE a b LEFT RIGHT', 'LMPOP 2 a b LEFT', 'BLMPOP 0 1 a LEFT', 'SINTERCARD 1 a'],
@@ -1298,7 +1298,7 @@ export const scenarios: { readonly [title: string]: string } = {
     SLAVEOF no one
     MEMORY PURGE
     BGREWRITEAOF`,
-  'COMMAND GETKEYS and GETKEYSANDFLAGS': whatKeys
+  'COMMAND GETKEYS and GETKEYSANDFLAGS': getKeysRequests
     .flatMap((request) => [`COMMAND GETKEYS ${request}`, `COMMAND GETKEYSANDFLAGS ${request}`])
     .join('\n'),
   'an unknown command returns an error and keeps the connection open': raw`
@@ -1516,7 +1516,7 @@ export const scenarios: { readonly [title: string]: string } = {
  * Raw protocol input. The client sends it unchanged, half-closes the connection and reads the
  * replies.
  */
-export const inputs: { readonly [title: string]: string } = {
+export const rawProtocolInputs: { readonly [title: string]: string } = {
   'inline requests': 'PING\r\nSET a 1\nGET a\r\n',
   'inline quotes': 'SET a "x\\x41\\n\\"y"\r\nGET a\r\nSET \'it\\\'s\' b\r\nGET "it\'s"\r\n',
   'unbalanced quotes': 'SET a "x\r\nPING\r\n',

@@ -18,7 +18,7 @@ for (const nodes of [1, 3]) {
     /**
      * Returns the total number of key lookups on all nodes, including those of speculative runs.
      */
-    async function looks(): Promise<number> {
+    async function countLookups(): Promise<number> {
       const stats = await Promise.all(ring().nodes.map(({ client }) => client.info('stats')));
       const counts = [...stats.join('').matchAll(/keyspace_(?:hits|misses):(\d+)/g)];
       return counts.reduce((sum, [, count]) => sum + Number(count), 0);
@@ -38,9 +38,9 @@ for (const nodes of [1, 3]) {
       it(`is not re-executed once for every key that it loads: ${kind}`, async () => {
         const loop = forEachKey(kind, `sum = sum + redis.call(${read})`);
         const script = `local sum = 0 ${loop} return sum`;
-        const before = await looks();
+        const before = await countLookups();
         expect(await ring().node(0).client.eval(script, 0)).to.equal(1275);
-        expect(((await looks()) - before) / 50, 'runs').to.be.within(1, 5);
+        expect(((await countLookups()) - before) / 50, 'runs').to.be.within(1, 5);
       });
     }
   });

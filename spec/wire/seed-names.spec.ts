@@ -4,8 +4,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { freePorts, peerPortOffset } from '../support/ports.ts';
-import { type Child, spawnRedynamo, temporaryDirectory } from '../support/server-process.ts';
+import { peerPortOffset, reservePorts } from '../support/ports.ts';
+import { type Child, createTempDirectory, spawnRedynamo } from '../support/server-process.ts';
 
 const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
 
@@ -33,19 +33,21 @@ describe('a seed name with three addresses', () => {
 
   for (const directive of ['--bootstrap yes', '--bootstrap-expect 3']) {
     it(`yields one ring with ${directive}`, async () => {
-      const port = await freePorts(1);
+      const port = await reservePorts(1);
       nodes = hosts.map((host) => {
-        const dir = temporaryDirectory();
+        const dir = createTempDirectory();
         const resolver = join(dir, 'resolver.cjs');
         writeFileSync(resolver, mockResolver(host));
         const line = `--bind ${host} --port ${port} --seeds nodes.test:${port + peerPortOffset}`;
         const args = [...`${line} ${directive}`.split(' '), '--dir', dir];
         return spawnRedynamo(args, ['env', `NODE_OPTIONS=--require "${resolver}"`]);
       });
-      await Promise.all(nodes.map((node) => node.said(/ready to accept connections/)));
-      const foundings = nodes.flatMap(({ stdout }) => stdout.match(/.*founded a ring.*/g) ?? []);
-      expect(foundings).to.have.length(1);
-      expect(foundings[0]).to.include('"members":3');
+      await Promise.all(nodes.map((node) => node.waitForOutput(/ready to accept connections/)));
+      const bootstrapLines = nodes.flatMap(
+        ({ stdout }) => stdout.match(/.*founded a ring.*/g) ?? [],
+      );
+      expect(bootstrapLines).to.have.length(1);
+      expect(bootstrapLines[0]).to.include('"members":3');
     });
   }
 });

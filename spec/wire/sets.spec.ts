@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
 import { useServer } from '../support/server-process.ts';
 import { transcribe } from '../support/transcript.ts';
-import { line } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-dialogue.ts';
 
 const { raw } = String;
 
@@ -285,23 +285,23 @@ const keys = fc.array(key, { minLength: 1, maxLength: 3 });
 /** Uses only integer members, because Redis returns other sets in an unspecified order. */
 const random = fc.array(
   fc.oneof(
-    { arbitrary: line(['SADD', key, members]), weight: 6 },
-    line(['SREM', key, members]),
-    line(['SMOVE', key, key, member]),
-    line(['SMEMBERS', key]),
-    line(['SCARD', key]),
-    line(['SMISMEMBER', key, members]),
-    line(['SPOP', key, '100']),
-    line(['SRANDMEMBER', key, '100']),
-    line(['SSCAN', key, '0']),
-    line([fc.constantFrom('SINTER', 'SUNION', 'SDIFF'), keys]),
-    line([fc.constantFrom('SINTERSTORE', 'SUNIONSTORE', 'SDIFFSTORE'), key, keys]),
-    line(['SINTERCARD 2', key, key, fc.constantFrom('', 'LIMIT 1')]),
-    line([fc.constantFrom('DEL', 'TYPE', 'GET', 'HLEN', 'TTL'), key]),
-    line(['EXPIRE', key, '1000']),
-    line(['SET', key, 'v']),
-    line(['HSET', key, 'f v']),
-    line([fc.constantFrom('MULTI', 'EXEC', 'DISCARD')]),
+    { arbitrary: arbitraryCommand(['SADD', key, members]), weight: 6 },
+    arbitraryCommand(['SREM', key, members]),
+    arbitraryCommand(['SMOVE', key, key, member]),
+    arbitraryCommand(['SMEMBERS', key]),
+    arbitraryCommand(['SCARD', key]),
+    arbitraryCommand(['SMISMEMBER', key, members]),
+    arbitraryCommand(['SPOP', key, '100']),
+    arbitraryCommand(['SRANDMEMBER', key, '100']),
+    arbitraryCommand(['SSCAN', key, '0']),
+    arbitraryCommand([fc.constantFrom('SINTER', 'SUNION', 'SDIFF'), keys]),
+    arbitraryCommand([fc.constantFrom('SINTERSTORE', 'SUNIONSTORE', 'SDIFFSTORE'), key, keys]),
+    arbitraryCommand(['SINTERCARD 2', key, key, fc.constantFrom('', 'LIMIT 1')]),
+    arbitraryCommand([fc.constantFrom('DEL', 'TYPE', 'GET', 'HLEN', 'TTL'), key]),
+    arbitraryCommand(['EXPIRE', key, '1000']),
+    arbitraryCommand(['SET', key, 'v']),
+    arbitraryCommand(['HSET', key, 'f v']),
+    arbitraryCommand([fc.constantFrom('MULTI', 'EXEC', 'DISCARD')]),
   ),
   { minLength: 1, maxLength: 60, size: 'max' },
 );
@@ -317,8 +317,8 @@ describe('Random sampling with a negative count', () => {
     ['ZADD c 1 x', 'ZRANDMEMBER c -2000001 WITHSCORES'],
   ]) {
     it(`rejects a request for more than two million elements: ${pick}`, async () => {
-      const answers = await transcribe(server().port, 2, `${fill}\n${pick}`);
-      expect(answers.at(-1)).to.contain('at most 2000000 elements can be returned at once');
+      const replies = await transcribe(server().port, 2, `${fill}\n${pick}`);
+      expect(replies.at(-1)).to.contain('at most 2000000 elements can be returned at once');
     });
   }
 });

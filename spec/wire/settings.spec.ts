@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Redis, type RedisOptions } from 'ioredis';
-import { freePorts } from '../support/ports.ts';
+import { reservePorts } from '../support/ports.ts';
 import { RingProcess } from '../support/ring-process.ts';
 import { root } from '../support/root.ts';
 import { runRedynamo, ServerProcess, useServer } from '../support/server-process.ts';
@@ -116,7 +116,7 @@ describe('directives that clients can observe', () => {
   });
 
   it('announces the TLS port to TLS clients and the plain port to others', async () => {
-    const port = await freePorts(1);
+    const port = await reservePorts(1);
     const files = join(root, 'spec', 'support', 'certificates', 'server');
     const directives = [
       ...['--cluster-enabled', 'yes', '--tls-port', `${port}`, '--tls-auth-clients', 'no'],

@@ -7,8 +7,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { splitFrames } from '../support/resp-frames.ts';
-import { describeWith, useRedis, useServer } from '../support/server-process.ts';
-import { line } from './random-dialogue.ts';
+import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
+import { arbitraryCommand } from './random-dialogue.ts';
 
 const key = fc.constantFrom('a', 'b', 'c');
 const value = fc.constantFrom('1', '2', 'x');
@@ -35,11 +35,11 @@ const request = fc.oneof(
     ['BZPOPMIN', key, key, '0'],
     ['BLMPOP 0 1', key, end, 'COUNT 2'],
     ['BZMPOP 0 1', key, 'MAX'],
-  ].map((parts) => line(parts)),
+  ].map((parts) => arbitraryCommand(parts)),
 );
 const clientsCount = 4;
-const patienceMs = 10_000;
-const dialogue = fc.array(fc.tuple(fc.nat(clientsCount - 1), request), {
+const timeoutMs = 10_000;
+const randomSteps = fc.array(fc.tuple(fc.nat(clientsCount - 1), request), {
   minLength: 10,
   maxLength: 40,
   size: 'max',
@@ -49,23 +49,23 @@ const dialogue = fc.array(fc.tuple(fc.nat(clientsCount - 1), request), {
  * Waits for a condition. A timeout is not an error, because the next assertion shows what is
  * missing.
  */
-async function until(isSo: () => boolean): Promise<void> {
-  const endMs = performance.now() + patienceMs;
-  while (!isSo() && performance.now() < endMs) {
+async function until(condition: () => boolean): Promise<void> {
+  const endMs = performance.now() + timeoutMs;
+  while (!condition() && performance.now() < endMs) {
     await new Promise((resolve) => setImmediate(resolve));
   }
 }
 
 /** A RESP3 connection that records everything it receives. */
-class Listener {
+class RecordingClient {
   /** Number of requests sent. */
-  asked = 0;
+  sentCount = 0;
   readonly #client: RawClient;
 
-  static async connect(port: number): Promise<Listener> {
+  static async connect(port: number): Promise<RecordingClient> {
     const client = await RawClient.connect(port, { undecoded: true });
-    const listener = new Listener(client);
-    await listener.answer('HELLO 3');
+    const listener = new RecordingClient(client);
+    await listener.sendAndWait('HELLO 3');
     return listener;
   }
 
@@ -73,18 +73,18 @@ class Listener {
     this.#client = client;
   }
 
-  ask(text: string): void {
-    this.asked += 1;
+  send(text: string): void {
+    this.sentCount += 1;
     this.#client.send(encodeRequest(...text.split(' ')));
   }
 
-  async answer(text: string): Promise<void> {
-    this.ask(text);
+  async sendAndWait(text: string): Promise<void> {
+    this.send(text);
     await until(() => !this.isWaiting);
   }
 
   get isWaiting(): boolean {
-    return this.replies.length < this.asked;
+    return this.replies.length < this.sentCount;
   }
 
   get replies(): readonly string[] {
@@ -106,23 +106,23 @@ class Listener {
 }
 
 /** The clients of one freshly flushed server. */
-class Side {
-  readonly clients: readonly Listener[];
-  readonly #control: Listener;
+class ClientGroup {
+  readonly clients: readonly RecordingClient[];
+  readonly #control: RecordingClient;
 
-  static async begin(port: number): Promise<Side> {
-    const control = await Listener.connect(port);
-    await control.answer('FLUSHALL');
-    const clients: Listener[] = [];
+  static async connect(port: number): Promise<ClientGroup> {
+    const control = await RecordingClient.connect(port);
+    await control.sendAndWait('FLUSHALL');
+    const clients: RecordingClient[] = [];
     while (clients.length < clientsCount) {
-      const client = await Listener.connect(port);
-      await client.answer('CLIENT TRACKING ON');
+      const client = await RecordingClient.connect(port);
+      await client.sendAndWait('CLIENT TRACKING ON');
       clients.push(client);
     }
-    return new Side(clients, control);
+    return new ClientGroup(clients, control);
   }
 
-  private constructor(clients: readonly Listener[], control: Listener) {
+  private constructor(clients: readonly RecordingClient[], control: RecordingClient) {
     this.clients = clients;
     this.#control = control;
   }
@@ -132,12 +132,12 @@ class Side {
    * read the first before the request, and reply to the second in the same tick as the request.
    */
   async settle(): Promise<void> {
-    for (let round = 0; round < 3; round += 1) await this.#control.answer('PING');
+    for (let round = 0; round < 3; round += 1) await this.#control.sendAndWait('PING');
     await new Promise((resolve) => setImmediate(resolve));
   }
 
   /** Everything each client received, except the server-specific HELLO reply. */
-  get heard(): readonly (readonly string[])[] {
+  get received(): readonly (readonly string[])[] {
     return this.clients.map(({ replies, messages }) => [...replies.slice(1), ...messages]);
   }
 
@@ -146,23 +146,23 @@ class Side {
   }
 }
 
-describeWith('redis-server', 'Several clients', () => {
+describeIfInstalled('redis-server', 'Several clients', () => {
   const server = useServer();
   const redis = useRedis();
 
   it('receive the same replies, wakeups and invalidations as on redis-server', async () => {
     await fc.assert(
-      fc.asyncProperty(dialogue, async (steps) => {
-        const theirs = await Side.begin(redis().port);
-        const ours = await Side.begin(server().port);
+      fc.asyncProperty(randomSteps, async (steps) => {
+        const theirs = await ClientGroup.connect(redis().port);
+        const ours = await ClientGroup.connect(server().port);
         try {
           for (const [client, text] of steps) {
             if (theirs.clients[client]?.isWaiting) continue;
-            for (const { clients } of [theirs, ours]) clients[client]?.ask(text);
+            for (const { clients } of [theirs, ours]) clients[client]?.send(text);
             await theirs.settle();
             await ours.settle();
             await until(() => countOf(ours) >= countOf(theirs));
-            expect(ours.heard, text).to.deep.equal(theirs.heard);
+            expect(ours.received, text).to.deep.equal(theirs.received);
           }
         } finally {
           await theirs.close();
@@ -174,6 +174,6 @@ describeWith('redis-server', 'Several clients', () => {
   });
 });
 
-function countOf({ heard }: Side): number {
-  return heard.flat().length;
+function countOf({ received }: ClientGroup): number {
+  return received.flat().length;
 }

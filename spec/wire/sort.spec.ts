@@ -1,7 +1,7 @@
 /** Compares SORT and SORT_RO with redis-server. */
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
-import { line } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-dialogue.ts';
 
 const { raw } = String;
 
@@ -99,7 +99,7 @@ const scenarios = {
 
 const element = fc.oneof(fc.nat(30).map(String), fc.constantFrom('a', 'b', '""', '-1.5'));
 const key = fc.constantFrom('l', 's', 'z');
-const limit = line([
+const limit = arbitraryCommand([
   'LIMIT',
   fc.integer({ min: -2, max: 8 }).map(String),
   fc.integer({ min: -1, max: 6 }).map(String),
@@ -112,12 +112,12 @@ const option = fc.oneof(
 const by = fc.constantFrom('', 'ALPHA', 'BY w_*', 'BY h_*->a');
 const random = fc.array(
   fc.oneof(
-    line(['RPUSH l', fc.array(element, { minLength: 1, maxLength: 6 })]),
-    line(['SADD s', fc.array(element, { minLength: 1, maxLength: 6 })]),
-    line(['ZADD z', fc.nat(9).map(String), element]),
-    line(['SET', element.map((name) => `w_${name}`), fc.nat(9).map(String)]),
-    line(['HSET', element.map((name) => `h_${name}`), 'a', fc.nat(9).map(String)]),
-    line(['SORT', key, by, fc.array(option, { maxLength: 4 })]),
+    arbitraryCommand(['RPUSH l', fc.array(element, { minLength: 1, maxLength: 6 })]),
+    arbitraryCommand(['SADD s', fc.array(element, { minLength: 1, maxLength: 6 })]),
+    arbitraryCommand(['ZADD z', fc.nat(9).map(String), element]),
+    arbitraryCommand(['SET', element.map((name) => `w_${name}`), fc.nat(9).map(String)]),
+    arbitraryCommand(['HSET', element.map((name) => `h_${name}`), 'a', fc.nat(9).map(String)]),
+    arbitraryCommand(['SORT', key, by, fc.array(option, { maxLength: 4 })]),
     fc.constant('LRANGE d 0 -1'),
   ),
   { minLength: 1, maxLength: 40, size: 'max' },

@@ -2,20 +2,20 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
-import { keyEventsOf } from '../support/key-events.ts';
-import { describeWith, useRedis, useServer } from '../support/server-process.ts';
-import { line } from './random-dialogue.ts';
+import { captureKeyEvents } from '../support/key-events.ts';
+import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
+import { arbitraryCommand } from './random-dialogue.ts';
 
 const { raw } = String;
 
 /** Returns the lexicographic range commands for every pair of bounds. */
-function namedRanges(key: string): readonly string[] {
+function lexRangeCommands(key: string): readonly string[] {
   const bounds = ['-', '[a', '(b', '[c', '(d', '+'];
-  return bounds.flatMap((least) =>
-    bounds.flatMap((most) => [
-      `ZRANGEBYLEX ${key} ${least} ${most}`,
-      `ZREVRANGEBYLEX ${key} ${most} ${least}`,
-      `ZLEXCOUNT ${key} ${least} ${most}`,
+  return bounds.flatMap((min) =>
+    bounds.flatMap((max) => [
+      `ZRANGEBYLEX ${key} ${min} ${max}`,
+      `ZREVRANGEBYLEX ${key} ${max} ${min}`,
+      `ZLEXCOUNT ${key} ${min} ${max}`,
     ]),
   );
 }
@@ -222,8 +222,8 @@ const scenarios = {
   'lexicographic ranges over different scores': `
     ZADD a 1 a 2 b 3 c 4 d
     ZADD b 1 c 2 a 3 d 4 b
-    ${namedRanges('a').join('\n')}
-    ${namedRanges('b').join('\n')}
+    ${lexRangeCommands('a').join('\n')}
+    ${lexRangeCommands('b').join('\n')}
     ZREMRANGEBYLEX b [b [d
     ZRANGE b 0 -1`,
   'ZRANGESTORE and ZREMRANGE': raw`
@@ -502,37 +502,46 @@ const aggregate = fc.constantFrom('', 'AGGREGATE MIN', 'AGGREGATE MAX', 'AGGREGA
 
 const random = fc.array(
   fc.oneof(
-    { arbitrary: line(['ZADD', key, flags, scored.map((pairs) => pairs.flat())]), weight: 5 },
-    { arbitrary: line(['ZADD', key, scored.map((pairs) => pairs.flat())]), weight: 5 },
-    line(['ZINCRBY', key, score, member]),
-    line(['ZREM', key, member, member]),
-    line(['ZMSCORE', key, member, member]),
-    line([fc.constantFrom('ZRANK', 'ZREVRANK', 'ZSCORE'), key, member]),
-    line(['ZCARD', key]),
-    line([fc.constantFrom('ZRANGE', 'ZREVRANGE'), key, rank, rank, withScores]),
-    line(['ZRANGE', key, rank, rank, 'REV', withScores]),
-    line([
+    {
+      arbitrary: arbitraryCommand(['ZADD', key, flags, scored.map((pairs) => pairs.flat())]),
+      weight: 5,
+    },
+    { arbitrary: arbitraryCommand(['ZADD', key, scored.map((pairs) => pairs.flat())]), weight: 5 },
+    arbitraryCommand(['ZINCRBY', key, score, member]),
+    arbitraryCommand(['ZREM', key, member, member]),
+    arbitraryCommand(['ZMSCORE', key, member, member]),
+    arbitraryCommand([fc.constantFrom('ZRANK', 'ZREVRANK', 'ZSCORE'), key, member]),
+    arbitraryCommand(['ZCARD', key]),
+    arbitraryCommand([fc.constantFrom('ZRANGE', 'ZREVRANGE'), key, rank, rank, withScores]),
+    arbitraryCommand(['ZRANGE', key, rank, rank, 'REV', withScores]),
+    arbitraryCommand([
       ...[fc.constantFrom('ZRANGEBYSCORE', 'ZREVRANGEBYSCORE'), key],
       ...[scoreBound, scoreBound, limit, withScores],
     ]),
-    line(['ZRANGESTORE', key, key, scoreBound, scoreBound, 'BYSCORE', limit]),
-    line(['ZCOUNT', key, scoreBound, scoreBound]),
-    line(['ZREMRANGEBYRANK', key, rank, rank]),
-    line(['ZREMRANGEBYSCORE', key, scoreBound, scoreBound]),
-    line([fc.constantFrom('ZPOPMIN', 'ZPOPMAX'), key, fc.constantFrom('', '2')]),
-    line(['ZMPOP 2', key, key, fc.constantFrom('MIN', 'MAX'), fc.constantFrom('', 'COUNT 2')]),
-    line(['ZRANDMEMBER', key, '100', withScores]),
-    line(['ZSCAN', key, '0']),
-    line(['SADD s', member, member]),
-    line([fc.constantFrom('ZUNION', 'ZINTER'), keys, aggregate, withScores]),
-    line([fc.constantFrom('ZUNIONSTORE', 'ZINTERSTORE'), key, weighted, aggregate]),
-    line(['ZDIFF', keys, withScores]),
-    line([fc.constantFrom('ZUNIONSTORE', 'ZINTERSTORE'), key, keys, aggregate]),
-    line(['ZDIFFSTORE', key, keys]),
-    line(['ZINTERCARD', keys, fc.constantFrom('', 'LIMIT 1')]),
-    line([fc.constantFrom('DEL', 'TYPE', 'GET', 'TTL'), key]),
-    line(['SET', key, 'v']),
-    line([fc.constantFrom('MULTI', 'EXEC', 'DISCARD')]),
+    arbitraryCommand(['ZRANGESTORE', key, key, scoreBound, scoreBound, 'BYSCORE', limit]),
+    arbitraryCommand(['ZCOUNT', key, scoreBound, scoreBound]),
+    arbitraryCommand(['ZREMRANGEBYRANK', key, rank, rank]),
+    arbitraryCommand(['ZREMRANGEBYSCORE', key, scoreBound, scoreBound]),
+    arbitraryCommand([fc.constantFrom('ZPOPMIN', 'ZPOPMAX'), key, fc.constantFrom('', '2')]),
+    arbitraryCommand([
+      'ZMPOP 2',
+      key,
+      key,
+      fc.constantFrom('MIN', 'MAX'),
+      fc.constantFrom('', 'COUNT 2'),
+    ]),
+    arbitraryCommand(['ZRANDMEMBER', key, '100', withScores]),
+    arbitraryCommand(['ZSCAN', key, '0']),
+    arbitraryCommand(['SADD s', member, member]),
+    arbitraryCommand([fc.constantFrom('ZUNION', 'ZINTER'), keys, aggregate, withScores]),
+    arbitraryCommand([fc.constantFrom('ZUNIONSTORE', 'ZINTERSTORE'), key, weighted, aggregate]),
+    arbitraryCommand(['ZDIFF', keys, withScores]),
+    arbitraryCommand([fc.constantFrom('ZUNIONSTORE', 'ZINTERSTORE'), key, keys, aggregate]),
+    arbitraryCommand(['ZDIFFSTORE', key, keys]),
+    arbitraryCommand(['ZINTERCARD', keys, fc.constantFrom('', 'LIMIT 1')]),
+    arbitraryCommand([fc.constantFrom('DEL', 'TYPE', 'GET', 'TTL'), key]),
+    arbitraryCommand(['SET', key, 'v']),
+    arbitraryCommand([fc.constantFrom('MULTI', 'EXEC', 'DISCARD')]),
   ),
   { minLength: 1, maxLength: 60, size: 'max' },
 );
@@ -573,12 +582,12 @@ const changes = raw`
   GEOSEARCHSTORE d g FROMLONLAT 5 5 BYRADIUS 1 km
   GEORADIUS g 5 5 1 km STORE d`;
 
-describeWith('redis-server', 'Sorted set keyspace notifications', () => {
+describeIfInstalled('redis-server', 'Sorted set keyspace notifications', () => {
   const server = useServer();
   const redis = useRedis();
 
   it('match redis-server for sorted set and geo write commands', async () => {
-    const theirs = await keyEventsOf(redis().port, changes);
-    expect(await keyEventsOf(server().port, changes)).to.deep.equal(theirs);
+    const theirs = await captureKeyEvents(redis().port, changes);
+    expect(await captureKeyEvents(server().port, changes)).to.deep.equal(theirs);
   });
 });

@@ -12,16 +12,16 @@ describe('a stream in a ring', () => {
     const clients = [0, 1, 2].map((at) => ring().node(at).client);
     const [first] = clients as [Redis, ...Redis[]];
     await first.xgroup('CREATE', 's', 'g', '0', 'MKSTREAM');
-    const given: string[] = [];
+    const delivered: string[] = [];
     const consume = async (node: number): Promise<void> => {
       const consumer = new Redis(ring().node(node).port, '127.0.0.1');
       try {
-        while (given.length < entriesCount) {
+        while (delivered.length < entriesCount) {
           const reply = (await consumer.xreadgroup(
             ...(['GROUP', 'g', `c${node}`, 'COUNT', 7, 'BLOCK', 500, 'STREAMS', 's', '>'] as const),
           )) as [string, [string, string[]][]][] | null;
           const ids = reply?.[0]?.[1].map(([id]) => id) ?? [];
-          given.push(...ids);
+          delivered.push(...ids);
           if (ids.length > 0) expect(await consumer.xack('s', 'g', ...ids)).to.equal(ids.length);
         }
       } finally {
@@ -33,7 +33,7 @@ describe('a stream in a ring', () => {
       Array.from({ length: entriesCount }, (_, at) => clients[at % 3]?.xadd('s', '*', 'n', at)),
     );
     await consuming;
-    expect(given.toSorted()).to.deep.equal(added.toSorted());
+    expect(delivered.toSorted()).to.deep.equal(added.toSorted());
     for (const client of clients) {
       expect(await client.xlen('s')).to.equal(entriesCount);
       expect((await client.xpending('s', 'g'))[0]).to.equal(0);

@@ -1,10 +1,10 @@
 /** Stream scenarios for differential tests, in the format of `scenarios.ts`. */
 import fc from 'fast-check';
-import { line } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-dialogue.ts';
 
 const { raw } = String;
 
-export const entryScenarios: { readonly [title: string]: string } = {
+export const streamEntryScenarios: { readonly [title: string]: string } = {
   'XADD and the ids of entries': raw`
     XADD a 1-1 f v
     XADD a 1-1 f v
@@ -294,7 +294,7 @@ const mostlyTrimmed = `
     XINFO STREAM a
     TTL a`;
 
-export const groupScenarios: { readonly [title: string]: string } = {
+export const consumerGroupScenarios: { readonly [title: string]: string } = {
   'trimming most entries of a long stream': mostlyTrimmed,
   'XREAD options and errors': raw`
     XADD a 1-1 n 1
@@ -588,15 +588,23 @@ const claimOption = fc.constantFrom('FORCE', 'JUSTID', 'IDLE 5', 'RETRYCOUNT 3',
  * Random commands on short streams with consumer groups. Time-dependent replies are masked with
  * `?`.
  */
-export const streamDialogue: fc.Arbitrary<string[]> = fc.array(
+export const randomStreamCommands: fc.Arbitrary<string[]> = fc.array(
   fc.oneof(
-    { weight: 6, arbitrary: line(['XADD', key, trimming, newId, 'f v']) },
+    { weight: 6, arbitrary: arbitraryCommand(['XADD', key, trimming, newId, 'f v']) },
     {
       weight: 5,
-      arbitrary: line(['XREADGROUP GROUP', group, consumer, count, 'STREAMS', key, '>']),
+      arbitrary: arbitraryCommand([
+        'XREADGROUP GROUP',
+        group,
+        consumer,
+        count,
+        'STREAMS',
+        key,
+        '>',
+      ]),
     },
-    { weight: 3, arbitrary: line(['XGROUP CREATE', key, group, id, entriesRead]) },
-    { weight: 4, arbitrary: line(['XINFO GROUPS', key]) },
+    { weight: 3, arbitrary: arbitraryCommand(['XGROUP CREATE', key, group, id, entriesRead]) },
+    { weight: 4, arbitrary: arbitraryCommand(['XINFO GROUPS', key]) },
     ...[
       ['XADD', key, 'NOMKSTREAM', newId, 'f v g w'],
       ['XLEN', key],
@@ -626,7 +634,7 @@ export const streamDialogue: fc.Arbitrary<string[]> = fc.array(
       ['EXISTS', key],
       ['COPY a b REPLACE'],
       ['RENAME', key, key],
-    ].map((parts) => ({ weight: 1, arbitrary: line(parts) })),
+    ].map((parts) => ({ weight: 1, arbitrary: arbitraryCommand(parts) })),
   ),
   { minLength: 1, maxLength: 60, size: 'max' },
 );

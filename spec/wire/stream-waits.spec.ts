@@ -21,7 +21,7 @@ describe('clients blocked on a stream', () => {
   afterEach(() => {
     for (const redis of opened.splice(0)) redis.disconnect();
   });
-  const waiting = (count: number): Promise<void> =>
+  const waitForBlocked = (count: number): Promise<void> =>
     until(`${count} clients are blocked`, async () =>
       (await writer.info('clients')).includes(`blocked_clients:${count}\r`),
     );
@@ -31,12 +31,12 @@ describe('clients blocked on a stream', () => {
     const replies = [open(), open()].map((reader) =>
       reader.xread('BLOCK', 0, 'STREAMS', 'missing', 's', '$', '$'),
     );
-    await waiting(2);
+    await waitForBlocked(2);
     await writer.xadd('s', '2-1', 'n', 'new');
     for (const reply of await Promise.all(replies)) {
       expect(reply).to.deep.equal([['s', [['2-1', ['n', 'new']]]]]);
     }
-    await waiting(0);
+    await waitForBlocked(0);
   });
 
   it('receive one entry each, in the order they blocked, within a consumer group', async () => {
@@ -46,11 +46,11 @@ describe('clients blocked on a stream', () => {
       replies.push(
         open().xreadgroup('GROUP', 'g', consumer, 'COUNT', 1, 'BLOCK', 0, 'STREAMS', 's', '>'),
       );
-      await waiting(replies.length);
+      await waitForBlocked(replies.length);
     }
     await writer.xadd('s', '1-1', 'n', '1');
     expect(await replies[0]).to.deep.equal([['s', [['1-1', ['n', '1']]]]]);
-    await waiting(1);
+    await waitForBlocked(1);
     await writer.xadd('s', '2-1', 'n', '2');
     expect(await replies[1]).to.deep.equal([['s', [['2-1', ['n', '2']]]]]);
     expect(await writer.xpending('s', 'g')).to.deep.equal([
@@ -70,7 +70,7 @@ describe('clients blocked on a stream', () => {
     const replies = groups.map((group) =>
       open().xreadgroup('GROUP', group, 'c', 'BLOCK', 5000, 'STREAMS', 's', '>'),
     );
-    await waiting(groups.length);
+    await waitForBlocked(groups.length);
     await writer.xadd('s', '1-1', 'n', '1');
     for (const reply of await Promise.all(replies)) {
       expect(reply).to.deep.equal([['s', [['1-1', ['n', '1']]]]]);
@@ -95,15 +95,15 @@ describe('clients blocked on a stream', () => {
           .xreadgroup('GROUP', 'g', consumer, 'BLOCK', 5000, 'STREAMS', 's', '>')
           .then(String, String),
       );
-      await waiting(2);
+      await waitForBlocked(2);
       await writer.call(name, ...args);
-      for (const answer of await Promise.all(errors)) expect(answer).to.contain(error);
+      for (const reply of await Promise.all(errors)) expect(reply).to.contain(error);
     });
   }
 
   it('receive nil when the BLOCK timeout expires', async () => {
     expect(await open().xread('BLOCK', 1, 'STREAMS', 's', '0')).to.equal(null);
-    await waiting(0);
+    await waitForBlocked(0);
   });
 
   it('consume no elements after they disconnect', async () => {
@@ -117,9 +117,9 @@ describe('clients blocked on a stream', () => {
       for (const leave of ['end', 'destroy'] as const) {
         const client = await RawClient.connect(server().port);
         client.send(encodeRequest(...request));
-        await waiting(1);
+        await waitForBlocked(1);
         client.socket[leave]();
-        await waiting(0);
+        await waitForBlocked(0);
       }
     }
     await writer.rpush('list', 'item');

@@ -45,7 +45,7 @@ describe('a streamed MGET whose last key is unavailable', () => {
   }
 
   before(async () => {
-    await ring().settled();
+    await ring().waitUntilStable();
     keys.small = await keyOwnedBy('n1', 'small');
     keys.large = await keyOwnedBy('n1', 'large');
     keys.lost = await keyOwnedBy('n2', 'lost');

@@ -1,7 +1,11 @@
 import { compareWithRedis } from '../support/beside-redis.ts';
-import { entryScenarios, groupScenarios, streamDialogue } from './stream-scenarios.ts';
+import {
+  consumerGroupScenarios,
+  randomStreamCommands,
+  streamEntryScenarios,
+} from './stream-scenarios.ts';
 
 compareWithRedis('Streams', {
-  scenarios: { ...entryScenarios, ...groupScenarios },
-  random: streamDialogue,
+  scenarios: { ...streamEntryScenarios, ...consumerGroupScenarios },
+  random: randomStreamCommands,
 });

@@ -7,27 +7,20 @@ import { closeSync, constants, openSync, readFileSync, readSync, writeSync } fro
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { linesPerPeriod } from '../../lib/base/runtime/repetitions.ts';
-import { freePorts } from '../support/ports.ts';
+import { reservePorts } from '../support/ports.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { until } from '../support/ring-process.ts';
 import {
-  describeWith,
+  createTempDirectory,
+  describeIfInstalled,
   runRedynamo,
   ServerProcess,
   spawnRedynamo,
-  temporaryDirectory,
   useServer,
 } from '../support/server-process.ts';
 
 const loggedSignals = ['SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const;
-const unnoticedSignals = [
-  'SIGPIPE',
-  'SIGTTIN',
-  'SIGTTOU',
-  'SIGWINCH',
-  'SIGCHLD',
-  'SIGCONT',
-] as const;
+const ignoredSignals = ['SIGPIPE', 'SIGTTIN', 'SIGTTOU', 'SIGWINCH', 'SIGCHLD', 'SIGCONT'] as const;
 
 describe('signal handling and logging', () => {
   const server = useServer();
@@ -39,11 +32,12 @@ describe('signal handling and logging', () => {
 
   it('keeps running after signals used for job control and log rotation', async () => {
     const { child } = server();
-    for (const signal of [...loggedSignals, ...unnoticedSignals]) {
+    for (const signal of [...loggedSignals, ...ignoredSignals]) {
       child.process.kill(signal);
       expect(await client.command('PING'), signal).to.equal('PONG');
     }
-    for (const signal of loggedSignals) await child.said(new RegExp(`"signal":"${signal}"`));
+    for (const signal of loggedSignals)
+      await child.waitForOutput(new RegExp(`"signal":"${signal}"`));
     expect(child.stderr).to.equal('');
   });
 
@@ -57,9 +51,9 @@ describe('signal handling and logging', () => {
 
   it('closes an inspector that was opened during startup, as an early SIGUSR1 would do', async () => {
     const opens = "data:text/javascript,import{open}from'node:inspector';open(0)";
-    const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
+    const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', createTempDirectory()];
     const child = spawnRedynamo(line, ['env', `NODE_OPTIONS=--import=${opens}`]);
-    await child.said(/ready to accept connections/);
+    await child.waitForOutput(/ready to accept connections/);
     const [, port] = /ws:\/\/127.0.0.1:(\d+)/.exec(child.stderr) ?? [];
     expect(Number(port)).to.be.above(0);
     const refusal = await RawClient.connect(Number(port)).catch((error: unknown) => error);
@@ -70,7 +64,7 @@ describe('signal handling and logging', () => {
   it('rate-limits log messages about failed authentication', async () => {
     await client.command('CONFIG', 'SET', 'requirepass', 'secret');
     const guesses = Array.from({ length: 1000 }, (_, guess) => client.command('AUTH', `${guess}`));
-    for (const answer of await Promise.all(guesses)) expect(answer).to.be.an('error');
+    for (const reply of await Promise.all(guesses)) expect(reply).to.be.an('error');
     await client.command('AUTH', 'secret');
     await client.command('CONFIG', 'SET', 'requirepass', '');
     const lines = server().child.stdout.match(/client authentication failed/g);
@@ -89,9 +83,9 @@ describe('signal handling and logging', () => {
    * Starts a node with an unwritable log, and checks that it reports this on stderr and accepts
    * writes.
    */
-  async function startUnheard(args: readonly string[], prefix: readonly string[] = []) {
-    const port = await freePorts(1);
-    const line = ['--port', String(port), '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
+  async function startWithUnwritableLog(args: readonly string[], prefix: readonly string[] = []) {
+    const port = await reservePorts(1);
+    const line = ['--port', String(port), '--bind', '127.0.0.1', '--dir', createTempDirectory()];
     const child = spawnRedynamo([...line, ...args], prefix);
     if (child.process.stderr !== null) await once(child.process.stderr, 'data');
     expect(child.stderr).to.match(
@@ -105,14 +99,14 @@ describe('signal handling and logging', () => {
 
   it('starts and serves clients when the log file is on a full disk', async function () {
     if (process.platform !== 'linux') this.skip();
-    const child = await startUnheard(['--logfile', '/dev/full']);
+    const child = await startWithUnwritableLog(['--logfile', '/dev/full']);
     expect(await child.kill('SIGTERM')).to.include({ code: 0 });
   });
 
   it('starts and accepts clients when both stdout and stderr are on a full disk', async function () {
     if (process.platform !== 'linux') this.skip();
-    const port = await freePorts(1);
-    const line = ['--port', String(port), '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
+    const port = await reservePorts(1);
+    const line = ['--port', String(port), '--bind', '127.0.0.1', '--dir', createTempDirectory()];
     const child = spawnRedynamo(line, ['sh', '-c', 'exec "$@" >/dev/full 2>&1', 'sh']);
     const ended = child.exited.then(({ code }) => `exited with ${code}`);
     const served = until('the server accepts connections', () =>
@@ -126,7 +120,7 @@ describe('signal handling and logging', () => {
   });
 
   it('serves clients while its log pipe is full, and writes the buffered lines later', async () => {
-    const fifo = join(temporaryDirectory(), 'log');
+    const fifo = join(createTempDirectory(), 'log');
     execFileSync('mkfifo', [fifo]);
     const reader = openSync(fifo, constants.O_RDWR | constants.O_NONBLOCK);
     const isFull = (): boolean => {
@@ -138,7 +132,7 @@ describe('signal handling and logging', () => {
       }
     };
     while (!isFull());
-    const child = await startUnheard([], ['sh', '-c', 'exec "$@" >"$0"', fifo]);
+    const child = await startWithUnwritableLog([], ['sh', '-c', 'exec "$@" >"$0"', fifo]);
     let text = '';
     await until('the buffered log lines arrive', async () => {
       const page = Buffer.alloc(65_536);
@@ -151,7 +145,7 @@ describe('signal handling and logging', () => {
   });
 
   it('writes a fatal startup error to the log file, in case stderr is discarded', async () => {
-    const dir = temporaryDirectory();
+    const dir = createTempDirectory();
     const logfile = join(dir, 'log');
     const line = ['--port', String(server().port), '--bind', '127.0.0.1', '--dir', dir];
     const exit = await runRedynamo(...line, '--logfile', logfile);
@@ -162,7 +156,7 @@ describe('signal handling and logging', () => {
   });
 
   it('refuses to start when logfile is a directory', async () => {
-    const exit = await runRedynamo('--port', '0', '--logfile', temporaryDirectory());
+    const exit = await runRedynamo('--port', '0', '--logfile', createTempDirectory());
     expect(exit.code).to.equal(1);
     expect(exit.stderr).to.match(/^redynamo: bad value for 'logfile': EISDIR.*\n$/);
   });
@@ -182,9 +176,11 @@ describe('an unsupported Node.js version', () => {
 describe('the open file limit', () => {
   it('caps maxclients, and CONFIG SET reports the maximum', async () => {
     const limited = ['sh', '-c', 'ulimit -n 300 && exec "$@"', 'sh'];
-    const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
+    const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', createTempDirectory()];
     const child = spawnRedynamo(line, limited);
-    const [, port] = await child.said(/"port":(\d+)[^\n]*"msg":"ready to accept connections"/);
+    const [, port] = await child.waitForOutput(
+      /"port":(\d+)[^\n]*"msg":"ready to accept connections"/,
+    );
     expect(child.stdout).to.match(/"maxclients":172,"wanted":10000,"openFilesMax":300/);
     const client = await RawClient.connect(Number(port));
     expect(await client.command('CONFIG', 'GET', 'maxclients')).to.deep.equal([
@@ -202,13 +198,13 @@ describe('the open file limit', () => {
 
   it('causes a one-line error when it is too low for the server to start', async () => {
     const limited = ['sh', '-c', 'ulimit -n 22 && exec "$@"', 'sh'];
-    const exit = await spawnRedynamo(['--port', '0', '--dir', temporaryDirectory()], limited)
+    const exit = await spawnRedynamo(['--port', '0', '--dir', createTempDirectory()], limited)
       .exited;
     expect(exit.code).to.equal(1);
     expect(exit.stderr).to.match(/^redynamo: .*too many open files.*\n$/i);
   });
 
-  describeWith('prlimit', 'when file descriptors run out', () => {
+  describeIfInstalled('prlimit', 'when file descriptors run out', () => {
     const server = useServer();
 
     function setLimit(files: number): void {
@@ -222,11 +218,11 @@ describe('the open file limit', () => {
       setLimit(10);
       expect(await client.command('INFO')).to.include('used_memory:');
       server().child.process.kill('SIGHUP');
-      let answer = await client.command('SET', 'a', value);
-      for (let count = 0; count < 100 && answer === 'OK'; count += 1) {
-        answer = await client.command('SET', `${count}`, value);
+      let reply = await client.command('SET', 'a', value);
+      for (let count = 0; count < 100 && reply === 'OK'; count += 1) {
+        reply = await client.command('SET', `${count}`, value);
       }
-      expect(answer)
+      expect(reply)
         .to.be.an('error')
         .with.property('message')
         .that.matches(/^(MISCONF|UNCERTAIN)/);
@@ -246,9 +242,11 @@ describe('the open file limit', () => {
 describe('the container memory limit', () => {
   it('reduces cache-bytes to fit the available memory', async () => {
     const limit = 'data:text/javascript,process.constrainedMemory=()=>2**28';
-    const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', temporaryDirectory()];
+    const line = ['--port', '0', '--bind', '127.0.0.1', '--dir', createTempDirectory()];
     const child = spawnRedynamo(line, ['env', `NODE_OPTIONS=--import=${limit}`]);
-    const [, port] = await child.said(/"port":(\d+)[^\n]*"msg":"ready to accept connections"/);
+    const [, port] = await child.waitForOutput(
+      /"port":(\d+)[^\n]*"msg":"ready to accept connections"/,
+    );
     expect(child.stdout).to.include('cache-bytes was reduced to fit the memory');
     const client = await RawClient.connect(Number(port));
     expect(await client.command('CONFIG', 'GET', 'cache-bytes')).to.deep.equal([

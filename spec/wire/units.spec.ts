@@ -27,15 +27,15 @@ describe('transactions and scripts in a ring', () => {
     for (const account of accounts) await clientAt(0).set(account, 1000);
     const sums: number[] = [];
     const read = async (at: number): Promise<void> => {
-      const answers = await clientAt(at)
+      const replies = await clientAt(at)
         .multi(accounts.map((account) => ['get', account]))
         .exec();
-      sums.push((answers ?? []).reduce((sum, [, value]) => sum + Number(value), 0));
+      sums.push((replies ?? []).reduce((sum, [, value]) => sum + Number(value), 0));
     };
-    const turns = Array.from({ length: transfersCount }, (_, at) => at);
-    for (const first of turns.filter((at) => at % 6 === 0)) {
-      const together = turns.slice(first, first + 6).map((at) => transfer(clientAt(at), at));
-      await Promise.all([...together, read(first), read(first + 1)]);
+    const indexes = Array.from({ length: transfersCount }, (_, at) => at);
+    for (const first of indexes.filter((at) => at % 6 === 0)) {
+      const transfers = indexes.slice(first, first + 6).map((at) => transfer(clientAt(at), at));
+      await Promise.all([...transfers, read(first), read(first + 1)]);
     }
     expect(new Set(sums)).to.deep.equal(new Set([4000]));
   });
@@ -43,8 +43,8 @@ describe('transactions and scripts in a ring', () => {
   it('drain each concurrently pushed element exactly once when they read and then flush', async () => {
     const drains = [
       async (client: Redis): Promise<unknown> => {
-        const answers = await client.multi().lrange('queue', 0, -1).flushdb().exec();
-        return answers?.[0]?.[1];
+        const replies = await client.multi().lrange('queue', 0, -1).flushdb().exec();
+        return replies?.[0]?.[1];
       },
       (client: Redis) =>
         client.eval(
@@ -110,9 +110,9 @@ describe('transactions and scripts in a ring', () => {
       const before = await forwards(at);
       const pipeline = clientAt(at).pipeline();
       for (let sent = 0; sent < 100; sent += 1) pipeline.eval(source, 1, `ids:${at}`);
-      const answers = (await pipeline.get(`ids:${at}`).exec()) ?? [];
-      const expected = answers.map((_, index) => (index % 10 === 9 ? undefined : index + 1));
-      expect(answers.map(([, answer]) => answer)).to.deep.equal([...expected.slice(0, 100), '100']);
+      const replies = (await pipeline.get(`ids:${at}`).exec()) ?? [];
+      const expected = replies.map((_, index) => (index % 10 === 9 ? undefined : index + 1));
+      expect(replies.map(([, reply]) => reply)).to.deep.equal([...expected.slice(0, 100), '100']);
       expect((await forwards(at)) - before).to.be.lessThan(50);
     }
     expect(await clientAt(0).lrange('job:99', 0, -1)).to.deep.equal(['99', '99', '99']);
@@ -137,9 +137,9 @@ describe('transactions and scripts in a ring', () => {
     const source =
       "redis.call('set', KEYS[1], 1) for i = 1, 5000 do redis.call('bitcount', KEYS[2]) end";
     await limit(50);
-    const answer = await client.eval(source, 2, '{slow}begun', '{slow}bits').catch(String);
+    const reply = await client.eval(source, 2, '{slow}begun', '{slow}bits').catch(String);
     await limit(5000);
-    expect(answer).to.match(/ran for more than 50 ms; it was aborted/);
+    expect(reply).to.match(/ran for more than 50 ms; it was aborted/);
     expect(await client.exists('{slow}begun')).to.equal(0);
   });
 
@@ -164,13 +164,13 @@ describe('transactions and scripts in a ring', () => {
     const limit = (ms: number) =>
       Promise.all([0, 1, 2].map((at) => clientAt(at).config('SET', 'busy-reply-threshold', ms)));
     await limit(200);
-    const answers: unknown[] = [];
+    const replies: unknown[] = [];
     for (const request of ["'keys', 'none'", "'scan', 0, 'match', 'none'", "'dbsize'"]) {
       const source = `redis.call('set', KEYS[1], 1) while true do redis.call(${request}) end`;
-      answers.push(await clientAt(0).eval(source, 1, 'asking').catch(String));
+      replies.push(await clientAt(0).eval(source, 1, 'asking').catch(String));
     }
     await limit(5000);
-    for (const answer of answers) expect(answer).to.match(/ran for more than 200 ms/);
+    for (const reply of replies) expect(reply).to.match(/ran for more than 200 ms/);
     expect(await clientAt(0).exists('asking')).to.equal(0);
   });
 
@@ -178,17 +178,17 @@ describe('transactions and scripts in a ring', () => {
     const subscriber = clientAt(1).duplicate();
     await subscriber.subscribe('news');
     const first = once(subscriber, 'message');
-    const ended = "redis.call('publish', 'news', 'never') string.rep('x', 1e10)";
-    await clientAt(0).multi().eval(ended, 0).publish('news', 'behind').exec();
+    const abortedScript = "redis.call('publish', 'news', 'never') string.rep('x', 1e10)";
+    await clientAt(0).multi().eval(abortedScript, 0).publish('news', 'behind').exec();
     expect(await first.finally(() => subscriber.disconnect())).to.deep.equal(['news', 'behind']);
   });
 
   it('do not apply FLUSHDB from a script that is aborted inside MULTI', async () => {
     const client = clientAt(0);
     await client.set('stays', 1);
-    const ended = "redis.call('flushdb') string.rep('x', 1e10)";
-    const answer = await client.multi().incr('stays').eval(ended, 0).exec().catch(String);
-    expect(answer).to.match(/not enough memory/);
+    const abortedScript = "redis.call('flushdb') string.rep('x', 1e10)";
+    const reply = await client.multi().incr('stays').eval(abortedScript, 0).exec().catch(String);
+    expect(reply).to.match(/not enough memory/);
     expect(await client.get('stays')).to.equal('1');
   });
 
@@ -236,10 +236,10 @@ describe('the transaction size limit', () => {
     const client = new Redis(server().port, '127.0.0.1');
     const keys = ['a', 'b', 'c'];
     const writes = client.multi(keys.map((key) => ['setrange', key, 4e8, 'x']));
-    const answers = [await writes.exec().catch(String), await client.exists(...keys)];
+    const replies = [await writes.exec().catch(String), await client.exists(...keys)];
     client.disconnect();
-    expect(String(answers[0])).to.match(/more than 1 GB/);
-    expect(answers[1]).to.equal(0);
+    expect(String(replies[0])).to.match(/more than 1 GB/);
+    expect(replies[1]).to.equal(0);
   });
 
   it('allows a transaction that edits one large string thousands of times', async () => {

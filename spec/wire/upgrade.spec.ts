@@ -1,9 +1,9 @@
 /** Tests upgrades from release 5394cea to this build, including a mixed-version ring under load. */
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
-import { releasedProgram } from '../support/released-build.ts';
+import { buildRelease } from '../support/released-build.ts';
 import { RingProcess, until } from '../support/ring-process.ts';
-import { contentOf, errorsOf, SteadyLoad } from '../support/steady-load.ts';
+import { SteadyLoad, summarizeErrors, valueForKey } from '../support/steady-load.ts';
 
 const load = { connections: 6, everyMs: 10, commands: ['SET', 'GET', 'DYN.PUT'] } as const;
 
@@ -21,7 +21,7 @@ describe('a ring running release 5394cea', () => {
   let ring: RingProcess | undefined;
 
   before(function () {
-    released = releasedProgram();
+    released = buildRelease();
     if (released === undefined) {
       console.log(
         '      skipped: the git history of this checkout does not include release 5394cea',
@@ -70,17 +70,17 @@ describe('a ring running release 5394cea', () => {
       await ring.node(index).kill('SIGTERM');
       isUpgraded[index] = true;
       await ring.restart(index);
-      await ring.allUp();
+      await ring.waitUntilAllUp();
       await work.stop();
       // DYN.PUT is never retried, so a write that was forwarded to the stopping node may be
       // uncertain.
-      const errors = errorsOf(work.samples.filter(({ node }) => node !== index));
+      const errors = summarizeErrors(work.samples.filter(({ node }) => node !== index));
       expect(errors.filter((text) => !text.startsWith('DYN.PUT UNCERTAIN'))).to.deep.equal([]);
-      expect(work.wrong).to.deep.equal([]);
+      expect(work.wrongReplies).to.deep.equal([]);
       expect(await outdated()).to.equal(left);
       for (const { client } of ring.nodes) {
         const found = await client.mget(work.acknowledged);
-        expect(found).to.deep.equal(work.acknowledged.map(contentOf));
+        expect(found).to.deep.equal(work.acknowledged.map(valueForKey));
       }
     }
     await until('all members are known to support collections', async () => (await add()) === 1);
@@ -95,7 +95,7 @@ describe('a ring running release 5394cea', () => {
       await node.kill('SIGTERM');
       program = next;
       await ring.restart(0);
-      await ring.allUp();
+      await ring.waitUntilAllUp();
       expect(await node.client.get('count')).to.equal(`${count + 1}`);
       expect(await node.client.get(`key${count}`)).to.equal('text');
       expect(await node.client.dbsize()).to.equal(count + 2);

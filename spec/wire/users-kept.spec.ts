@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { RawClient } from '../support/raw-client.ts';
-import { runRedynamo, ServerProcess, temporaryDirectory } from '../support/server-process.ts';
+import { createTempDirectory, runRedynamo, ServerProcess } from '../support/server-process.ts';
 
 const hashOfSecret = '#2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b';
 const app = `user app on ${hashOfSecret} ~app:* resetchannels +@all -@dangerous`;
@@ -21,15 +21,15 @@ async function withNode(
   await server.stop();
 }
 
-function filesWith(files: { readonly [name: string]: string }): string {
-  const directory = temporaryDirectory();
+function createFiles(files: { readonly [name: string]: string }): string {
+  const directory = createTempDirectory();
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
   return directory;
 }
 
 describe('ACL users', () => {
   it('are loaded from the configuration and saved by CONFIG REWRITE with hashed passwords', async () => {
-    const directory = filesWith({ 'x.conf': 'user app on >secret ~app:* +@all -@dangerous\n' });
+    const directory = createFiles({ 'x.conf': 'user app on >secret ~app:* +@all -@dangerous\n' });
     await withNode(directory, async (client) => {
       expect(await client.command('ACL', 'LIST')).to.deep.equal([app, open]);
       expect(await client.command('AUTH', 'app', 'secret')).to.equal('OK');
@@ -55,7 +55,7 @@ describe('ACL users', () => {
   });
 
   it('saved by CONFIG REWRITE override their definitions in an included file', async () => {
-    const directory = filesWith({ 'x.conf': '', 'more.conf': 'user app on >old +@all\n' });
+    const directory = createFiles({ 'x.conf': '', 'more.conf': 'user app on >old +@all\n' });
     writeFileSync(join(directory, 'x.conf'), `include ${join(directory, 'more.conf')}\n`);
     await withNode(directory, async (client) => {
       await client.command('ACL', 'SETUSER', 'app', 'resetpass', '>new');
@@ -69,7 +69,7 @@ describe('ACL users', () => {
 
   it('stay deleted or enabled after CONFIG REWRITE, even if an included file says otherwise', async () => {
     const more = 'user default off\nuser admin on nopass +@all\nuser app on nopass +@all\n';
-    const directory = filesWith({ 'x.conf': '', 'more.conf': more });
+    const directory = createFiles({ 'x.conf': '', 'more.conf': more });
     writeFileSync(join(directory, 'x.conf'), `include ${join(directory, 'more.conf')}\n`);
     await withNode(directory, async (client) => {
       await client.command('AUTH', 'admin', '');
@@ -88,7 +88,7 @@ describe('ACL users', () => {
 
   it('omit the default user from CONFIG REWRITE when requirepass fully describes it', async () => {
     const text = `requirepass a\nuser default on ${hashOfSecret} +@all\n`;
-    const directory = filesWith({ 'x.conf': text });
+    const directory = createFiles({ 'x.conf': text });
     await withNode(directory, async (client) => {
       await client.command('AUTH', 'secret');
       await client.command('ACL', 'SETUSER', 'default', '~*', '&*', '+@all');
@@ -99,7 +99,7 @@ describe('ACL users', () => {
   });
 
   it('are read from the aclfile by ACL LOAD and written to it by ACL SAVE', async () => {
-    const directory = filesWith({
+    const directory = createFiles({
       'x.conf': '',
       'users.acl': `${app}\n\nuser b on nopass +ping\n`,
     });
@@ -124,7 +124,7 @@ describe('ACL users', () => {
   });
 
   it('prevent startup if the aclfile is invalid, missing or combined with user directives', async () => {
-    const directory = filesWith({ 'users.acl': 'foo' });
+    const directory = createFiles({ 'users.acl': 'foo' });
     const start = async (...line: readonly string[]): Promise<string> => {
       const { code, stderr } = await runRedynamo(...line, '--port', '0', '--dir', directory);
       expect(code).to.equal(1);

@@ -3,16 +3,16 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { compareWithRedis } from '../support/beside-redis.ts';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
-import { describeWith, useRedis, useServer } from '../support/server-process.ts';
+import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
 
 const { raw } = String;
 
 /** Users persist between scenarios, so each scenario starts by deleting them. */
-const anew = 'ACL DELUSER u v w';
+const deleteUsers = 'ACL DELUSER u v w';
 
 const scenarios: { readonly [title: string]: string } = {
   'AUTH and HELLO with a user': raw`
-    ${anew}
+    ${deleteUsers}
     ACL SETUSER u on >secret >other ~* &* +@all
     b: AUTH u wrong
     b: AUTH u secret
@@ -42,7 +42,7 @@ const scenarios: { readonly [title: string]: string } = {
     b: AUTH u "a \x00\xff b"
     b: AUTH U "a \x00\xff b"`,
   'the password of the default user': raw`
-    ${anew}
+    ${deleteUsers}
     ACL SETUSER u on nopass +@all
     CONFIG SET requirepass secret
     b: ACL WHOAMI
@@ -58,7 +58,7 @@ const scenarios: { readonly [title: string]: string } = {
     CONFIG SET requirepass ""
     ACL GETUSER default`,
   'denied commands, keys and channels': raw`
-    ${anew}
+    ${deleteUsers}
     ACL SETUSER u on nopass ~k* %R~r* %W~w* &c* +@all -config +config|get -set
     b: AUTH u x
     b: CONFIG GET port-nothing
@@ -97,7 +97,7 @@ const scenarios: { readonly [title: string]: string } = {
     b: PING
     b: QUIT`,
   'scripts run with the permissions of the calling user': raw`
-    ${anew}
+    ${deleteUsers}
     ACL SETUSER u on nopass ~k* &c* +@all -set
     b: AUTH u x
     b: EVAL "return redis.pcall('get', 'x')" 0
@@ -112,7 +112,7 @@ const scenarios: { readonly [title: string]: string } = {
     a: ACL SETUSER u -eval
     b: EVAL "return 1" 0`,
   'ACL rules that change between MULTI and EXEC': raw`
-    ${anew}
+    ${deleteUsers}
     ACL SETUSER u on nopass ~* &* +@all
     b: AUTH u x
     b: MULTI
@@ -127,7 +127,7 @@ const scenarios: { readonly [title: string]: string } = {
     a: ACL SETUSER u -ping
     b: EXEC`,
   'ACL SETUSER with invalid rules': raw`
-    ${anew}
+    ${deleteUsers}
     ACL SETUSER
     ACL SETUSER "u v"
     ACL SETUSER u foo
@@ -161,7 +161,7 @@ const scenarios: { readonly [title: string]: string } = {
     ACL SETUSER u ""
     ACL GETUSER u`,
   'the output of ACL GETUSER, USERS and LIST': raw`
-    ${anew}
+    ${deleteUsers}
     ACL GETUSER u
     ACL SETUSER u
     ACL GETUSER u
@@ -185,7 +185,7 @@ const scenarios: { readonly [title: string]: string } = {
     ACL DELUSER u nobody v
     ACL USERS`,
   'acl-pubsub-default sets the channel permissions of new users': raw`
-    ${anew}
+    ${deleteUsers}
     CONFIG SET acl-pubsub-default AllChannels
     CONFIG GET acl-pubsub-default
     ACL SETUSER u (+get) (resetchannels +set)
@@ -200,7 +200,7 @@ const scenarios: { readonly [title: string]: string } = {
     ACL SETUSER u reset
     ACL GETUSER u`,
   'user names that are not valid UTF-8': raw`
-    ${anew}
+    ${deleteUsers}
     ACL SETUSER "\xe9\xff" on "~\xe9*" +get nopass
     ACL USERS
     ACL LIST
@@ -210,7 +210,7 @@ const scenarios: { readonly [title: string]: string } = {
     a: ACL WHOAMI
     ACL DELUSER "\xe9\xff"`,
   'rules that allow only a specific first argument or subcommand': raw`
-    ${anew}
+    ${deleteUsers}
     ACL SETUSER u on nopass +select|1 +acl|whoami
     b: AUTH u x
     b: SELECT 0
@@ -218,7 +218,7 @@ const scenarios: { readonly [title: string]: string } = {
     b: ACL WHOAMI
     b: ACL USERS`,
   'deleting a user that is logged in': raw`
-    ${anew}
+    ${deleteUsers}
     ACL SETUSER u on nopass ~* &* +@all
     b: AUTH u x
     b: ACL DELUSER u
@@ -227,7 +227,7 @@ const scenarios: { readonly [title: string]: string } = {
     a: CLIENT KILL USER u
     a: CLIENT KILL USER default`,
   'denied requests and the arguments of ACL LOG': raw`
-    ${anew}
+    ${deleteUsers}
     ACL LOG RESET
     ACL SETUSER u on nopass ~k* &* +@all -set
     b: AUTH u x
@@ -322,14 +322,14 @@ const requests = fc.array(
 const random = fc
   .tuple(fc.array(rules, { minLength: 1, maxLength: 3 }), requests)
   .map(([changes, lines]) => [
-    anew,
+    deleteUsers,
     ...changes.map((words) => `ACL SETUSER u ${words.join(' ')}`),
     ...lines.map((line) => `ACL DRYRUN u ${line}`),
   ]);
 
 compareWithRedis('Users', { scenarios, random });
 
-describeWith('redis-server', 'ACL LOG compared with redis-server', () => {
+describeIfInstalled('redis-server', 'ACL LOG compared with redis-server', () => {
   const server = useServer();
   const redis = useRedis();
 

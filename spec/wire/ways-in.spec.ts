@@ -8,9 +8,9 @@ import type { TLSSocket } from 'node:tls';
 import { expect } from 'chai';
 import { Redis, type RedisOptions } from 'ioredis';
 import { type Directives, type RedynamoNode, start } from '../../lib/index.ts';
-import { freePorts } from '../support/ports.ts';
+import { reservePorts } from '../support/ports.ts';
 import { root } from '../support/root.ts';
-import { temporaryDirectory } from '../support/server-process.ts';
+import { createTempDirectory } from '../support/server-process.ts';
 
 const certificate = (name: string): string => join(root, 'spec/support/certificates', name);
 const filesOf = (name: string): Directives => ({
@@ -24,8 +24,8 @@ describe('TLS and Unix socket listeners', () => {
   const clients: Redis[] = [];
   let node: RedynamoNode | undefined;
 
-  const begin = async (directives: Directives): Promise<RedynamoNode> => {
-    node = await start({ port: 0, bind: '127.0.0.1', dir: temporaryDirectory(), ...directives });
+  const startNode = async (directives: Directives): Promise<RedynamoNode> => {
+    node = await start({ port: 0, bind: '127.0.0.1', dir: createTempDirectory(), ...directives });
     return node;
   };
   const client = (options: Pick<RedisOptions, 'path' | 'port' | 'tls'>): Redis => {
@@ -42,25 +42,29 @@ describe('TLS and Unix socket listeners', () => {
   });
 
   it('serves only TLS clients when port is 0 and tls-port is set', async () => {
-    const port = await freePorts(1);
-    await begin({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
+    const port = await reservePorts(1);
+    await startNode({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
     expect(node?.port).to.equal(port);
     const value = 'x'.repeat(300_000);
-    const safe = client({ port, tls: { ca } });
-    expect(await safe.set('key', value)).to.equal('OK');
-    expect(await safe.get('key')).to.equal(value);
+    const secure = client({ port, tls: { ca } });
+    expect(await secure.set('key', value)).to.equal('OK');
+    expect(await secure.get('key')).to.equal(value);
     const plain = await client({ port }).ping().catch(String);
     expect(plain).to.match(/closed|ECONNRESET/);
   });
 
   it('requires a client certificate unless tls-auth-clients is relaxed', async () => {
-    const port = await freePorts(1);
-    await begin({ ...server, 'tls-port': port, 'tls-ca-cert-file': certificate('renewed.crt') });
-    const shown = {
+    const port = await reservePorts(1);
+    await startNode({
+      ...server,
+      'tls-port': port,
+      'tls-ca-cert-file': certificate('renewed.crt'),
+    });
+    const credentials = {
       cert: readFileSync(certificate('renewed.crt')),
       key: readFileSync(certificate('renewed.key')),
     };
-    const known = client({ port, tls: { ca, ...shown } });
+    const known = client({ port, tls: { ca, ...credentials } });
     expect(await known.ping()).to.equal('PONG');
     const refused = await client({ port, tls: { ca } }).ping().catch(String);
     expect(refused).to.match(/closed|ECONNRESET|certificate required/);
@@ -69,8 +73,8 @@ describe('TLS and Unix socket listeners', () => {
   });
 
   it('presents a certificate loaded by CONFIG SET to new connections', async () => {
-    const port = await freePorts(1);
-    await begin({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
+    const port = await reservePorts(1);
+    await startNode({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
     const before = client({ port, tls: { ca } });
     await before.ping();
     const half = before.config('SET', 'tls-cert-file', certificate('renewed.crt'));
@@ -86,7 +90,7 @@ describe('TLS and Unix socket listeners', () => {
 
   it('names the missing directive when the TLS configuration is incomplete', async () => {
     const failure = async (directives: Directives): Promise<string> =>
-      begin({ 'tls-port': await freePorts(1), ...directives }).then(() => 'started', String);
+      startNode({ 'tls-port': await reservePorts(1), ...directives }).then(() => 'started', String);
     expect(await failure({})).to.match(
       /tls-ca-cert-file or tls-ca-cert-dir to verify client certificates; set one of them, or set tls-auth-clients/,
     );
@@ -97,7 +101,7 @@ describe('TLS and Unix socket listeners', () => {
   });
 
   it('names the offending directive when a certificate, key or cipher list is invalid', async () => {
-    const dir = temporaryDirectory();
+    const dir = createTempDirectory();
     const file = (name: string, text: string | Buffer): string => {
       writeFileSync(join(dir, name), text);
       return join(dir, name);
@@ -112,8 +116,8 @@ describe('TLS and Unix socket listeners', () => {
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const otherKind = file('ec.key', privateKey.export(pem));
     const failure = async (directives: Directives): Promise<string> => {
-      const all = { ...server, 'tls-port': await freePorts(1), 'tls-auth-clients': 'no' };
-      return begin({ ...all, ...directives }).then(() => 'started', String);
+      const all = { ...server, 'tls-port': await reservePorts(1), 'tls-auth-clients': 'no' };
+      return startNode({ ...all, ...directives }).then(() => 'started', String);
     };
     const key = certificate('server.key');
     expect(await failure({ 'tls-cert-file': key })).to.match(/tls-cert-file: no PEM certificate/);
@@ -134,8 +138,8 @@ describe('TLS and Unix socket listeners', () => {
   });
 
   it('closes a connection that the client half-closes before the TLS handshake', async () => {
-    const port = await freePorts(1);
-    await begin({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
+    const port = await reservePorts(1);
+    await startNode({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
     const probe = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
     await once(probe, 'connect');
     probe.end().resume();
@@ -143,8 +147,8 @@ describe('TLS and Unix socket listeners', () => {
   });
 
   it('shuts down even if a connection has not started its TLS handshake', async () => {
-    const port = await freePorts(1);
-    await begin({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
+    const port = await reservePorts(1);
+    await startNode({ ...server, 'tls-port': port, 'tls-auth-clients': 'no' });
     const silent = connect({ port, host: '127.0.0.1' });
     silent.on('error', () => undefined).resume();
     await once(silent, 'connect');
@@ -153,20 +157,20 @@ describe('TLS and Unix socket listeners', () => {
   });
 
   it('logs the reason for a failed TLS handshake', async () => {
-    const port = await freePorts(1);
-    const logfile = join(temporaryDirectory(), 'log');
-    await begin({ ...server, 'tls-port': port, 'tls-auth-clients': 'no', logfile });
+    const port = await reservePorts(1);
+    const logfile = join(createTempDirectory(), 'log');
+    await startNode({ ...server, 'tls-port': port, 'tls-auth-clients': 'no', logfile });
     await client({ port }).ping().catch(String);
     await node?.stop();
     expect(readFileSync(logfile, 'utf8')).to.match(/"reason":.*client TLS handshake failed/);
   });
 
   it('listens on a Unix socket, replacing a leftover socket file', async () => {
-    const dir = temporaryDirectory();
+    const dir = createTempDirectory();
     const path = join(dir, 'redis.sock');
     const left = createServer().listen(path);
-    await new Promise((settle) => left.once('listening', settle));
-    await begin({ dir, unixsocket: path, unixsocketperm: 700 });
+    await new Promise((resolve) => left.once('listening', resolve));
+    await startNode({ dir, unixsocket: path, unixsocketperm: 700 });
     expect(statSync(path).mode & 0o777).to.equal(0o700);
     const local = client({ path });
     expect(await local.set('key', 'value')).to.equal('OK');
@@ -175,13 +179,13 @@ describe('TLS and Unix socket listeners', () => {
   });
 
   it('replaces an empty file at the Unix socket path, but not a file with content', async () => {
-    const dir = temporaryDirectory();
+    const dir = createTempDirectory();
     const path = join(dir, 'reserved');
     writeFileSync(path, 'data');
-    const refused = await begin({ dir, unixsocket: path }).catch(String);
+    const refused = await startNode({ dir, unixsocket: path }).catch(String);
     expect(refused).to.include(`cannot listen on ${path}: a file already exists at that path`);
     writeFileSync(path, '');
-    await begin({ dir, unixsocket: path });
+    await startNode({ dir, unixsocket: path });
     expect(await client({ path }).ping()).to.equal('PONG');
   });
 });

@@ -2,12 +2,12 @@ import { existsSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { makeDirectories } from '../../../lib/base/runtime/directories.ts';
-import { temporaryDirectory } from '../../support/server-process.ts';
+import { createTempDirectory } from '../../support/server-process.ts';
 
 describe('makeDirectories', () => {
   let home: string;
   beforeEach(() => {
-    home = temporaryDirectory();
+    home = createTempDirectory();
   });
 
   it('creates missing parents and accepts an existing directory', () => {

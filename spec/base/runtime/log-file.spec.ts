@@ -14,7 +14,7 @@ import {
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { LogFile } from '../../../lib/base/runtime/log-file.ts';
-import { temporaryDirectory } from '../../support/server-process.ts';
+import { createTempDirectory } from '../../support/server-process.ts';
 
 describe('LogFile', () => {
   let directory: string;
@@ -23,7 +23,7 @@ describe('LogFile', () => {
   let log: LogFile;
 
   beforeEach(() => {
-    directory = join(temporaryDirectory(), 'logs');
+    directory = join(createTempDirectory(), 'logs');
     path = join(directory, 'node.log');
     linesLost = 0;
     log = new LogFile(path, (lines) => {
@@ -85,7 +85,7 @@ describe('LogFile', () => {
       });
     });
 
-    function makeRoom(): void {
+    function makeWritable(): void {
       rmSync(directory);
       mkdirSync(directory);
     }
@@ -94,7 +94,7 @@ describe('LogFile', () => {
       log.write('one\n');
       log.write('two\n');
       expect(log.writeError).to.have.property('code', 'ENOTDIR');
-      makeRoom();
+      makeWritable();
       log.write('three\n');
       expect(log.writeError).to.equal(undefined);
       expect(text()).to.equal('one\ntwo\nthree\n');
@@ -104,7 +104,7 @@ describe('LogFile', () => {
     it('buffers up to 1 MB and counts the dropped lines', () => {
       const line = `${'x'.repeat(1023)}\n`;
       for (let count = 0; count < 1030; count += 1) log.write(line);
-      makeRoom();
+      makeWritable();
       log.write('last\n');
       expect(text()).to.equal(`${line.repeat(1024)}`);
       expect(linesLost).to.equal(7);
@@ -112,7 +112,7 @@ describe('LogFile', () => {
   });
 
   it('buffers lines without blocking until a named pipe has a reader', () => {
-    const pipe = join(temporaryDirectory(), 'pipe');
+    const pipe = join(createTempDirectory(), 'pipe');
     execFileSync('mkfifo', [pipe]);
     const piped = new LogFile(pipe, () => {});
     piped.write('one\n');

@@ -3,56 +3,61 @@ import { WaitTracker } from '../../../lib/base/runtime/long-waits.ts';
 import type { Command } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import { slotOf } from '../../../lib/model/ring/slots.ts';
-import { Frame } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-ports.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
 describe('SLOWLOG wait tracking', () => {
   const [slot, another] = [7, 7 + 256];
 
-  function waits(): WaitTracker {
-    const all = new WaitTracker(new ManualTime());
-    all.thresholdMs = 1;
-    return all;
+  function createTracker(): WaitTracker {
+    const tracker = new WaitTracker(new ManualTime());
+    tracker.thresholdMs = 1;
+    return tracker;
   }
 
-  function named(all: WaitTracker, sinceMs: number, untilMs: number, slots = [slot]): unknown {
-    return Object.fromEntries(all.during({ sinceMs, untilMs }, slots));
+  function waitsDuring(
+    tracker: WaitTracker,
+    sinceMs: number,
+    untilMs: number,
+    slots = [slot],
+  ): unknown {
+    return Object.fromEntries(tracker.during({ sinceMs, untilMs }, slots));
   }
 
   it('reports only the waits that match the slots and time span of the request', () => {
-    const all = waits();
-    all.record('disk', slot, 100, 150);
-    all.record('disk', another, 100, 190);
-    expect(named(all, 120, 200)).to.deep.equal({ disk: 30 });
-    expect(named(all, 120, 200, [slot, another])).to.deep.equal({ disk: 70 });
-    expect(named(all, 150, 200)).to.deep.equal({});
+    const tracker = createTracker();
+    tracker.record('disk', slot, 100, 150);
+    tracker.record('disk', another, 100, 190);
+    expect(waitsDuring(tracker, 120, 200)).to.deep.equal({ disk: 30 });
+    expect(waitsDuring(tracker, 120, 200, [slot, another])).to.deep.equal({ disk: 70 });
+    expect(waitsDuring(tracker, 150, 200)).to.deep.equal({});
   });
 
   it('attributes the disk wait of a batch to each of its slots', async () => {
     const time = new ManualTime();
-    const all = new WaitTracker(time);
-    all.thresholdMs = 1;
-    const sinceMs = all.nowMs;
+    const tracker = new WaitTracker(time);
+    tracker.thresholdMs = 1;
+    const sinceMs = tracker.nowMs;
     await time.advance(20);
-    all.recordBatch(sinceMs, () => new Set([slot, another]));
-    expect(named(all, 0, all.nowMs)).to.deep.equal({ disk: 20 });
-    expect(named(all, 0, all.nowMs, [another])).to.deep.equal({ disk: 20 });
-    expect(named(all, 0, all.nowMs, [slot + 1])).to.deep.equal({});
+    tracker.recordBatch(sinceMs, () => new Set([slot, another]));
+    expect(waitsDuring(tracker, 0, tracker.nowMs)).to.deep.equal({ disk: 20 });
+    expect(waitsDuring(tracker, 0, tracker.nowMs, [another])).to.deep.equal({ disk: 20 });
+    expect(waitsDuring(tracker, 0, tracker.nowMs, [slot + 1])).to.deep.equal({});
   });
 
   it('counts the quorum wait only after the request leaves the queue', () => {
-    const all = waits();
-    all.record('queue', slot, 100, 140);
-    all.record('quorum', slot, 100, 145);
-    expect(named(all, 90, 200)).to.deep.equal({ queue: 40, quorum: 5 });
+    const tracker = createTracker();
+    tracker.record('queue', slot, 100, 140);
+    tracker.record('quorum', slot, 100, 145);
+    expect(waitsDuring(tracker, 90, 200)).to.deep.equal({ queue: 40, quorum: 5 });
   });
 
   it('ignores short waits and evicts the oldest long ones', () => {
-    const all = waits();
-    all.record('disk', slot, 0, 0.9);
-    expect(named(all, 0, 1000)).to.deep.equal({});
-    for (let ms = 0; ms < 100; ms += 2) all.record('disk', slot, ms, ms + 2);
-    expect(named(all, 0, 1000)).to.deep.equal({ disk: 64 });
+    const tracker = createTracker();
+    tracker.record('disk', slot, 0, 0.9);
+    expect(waitsDuring(tracker, 0, 1000)).to.deep.equal({});
+    for (let ms = 0; ms < 100; ms += 2) tracker.record('disk', slot, ms, ms + 2);
+    expect(waitsDuring(tracker, 0, 1000)).to.deep.equal({ disk: 64 });
   });
 
   it('appends the waits to the arguments, so SLOWLOG entries keep their six fields', async () => {
@@ -72,7 +77,7 @@ describe('SLOWLOG wait tracking', () => {
         return 1;
       },
     };
-    const frame = new Frame({ rows: [...commandTable, slow] });
+    const frame = new FakeNode({ rows: [...commandTable, slow] });
     const session = frame.connect();
     await frame.run(session, 'SLOW', 'k');
     const [entry] = (await frame.run(session, 'SLOWLOG GET')) as unknown[][];

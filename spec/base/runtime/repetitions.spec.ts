@@ -7,21 +7,21 @@ import {
 
 describe('LogRateLimiter', () => {
   it('limits the lines per minute separately for each message', () => {
-    const repetitions = new LogRateLimiter();
-    repetitions.rollPeriod(0);
-    const admitted = Array.from({ length: 1000 }, () => repetitions.admit('a'));
+    const limiter = new LogRateLimiter();
+    limiter.rollPeriod(0);
+    const admitted = Array.from({ length: 1000 }, () => limiter.admit('a'));
     expect(admitted.filter((isAdmitted) => isAdmitted)).to.have.length(linesPerPeriod);
-    expect(repetitions.admit('b')).to.equal(true);
+    expect(limiter.admit('b')).to.equal(true);
   });
 
   it('counts suppressed lines and resumes logging in the next minute', () => {
-    const repetitions = new LogRateLimiter();
-    repetitions.rollPeriod(0);
-    for (let count = 0; count < linesPerPeriod + 5; count += 1) repetitions.admit('a');
-    repetitions.admit('b');
-    expect(repetitions.rollPeriod(rateLimitPeriodMs - 1)).to.deep.equal([]);
-    expect(repetitions.rollPeriod(rateLimitPeriodMs)).to.deep.equal([{ text: 'a', lines: 5 }]);
-    expect(repetitions.admit('a')).to.equal(true);
-    expect(repetitions.rollPeriod(2 * rateLimitPeriodMs)).to.deep.equal([]);
+    const limiter = new LogRateLimiter();
+    limiter.rollPeriod(0);
+    for (let count = 0; count < linesPerPeriod + 5; count += 1) limiter.admit('a');
+    limiter.admit('b');
+    expect(limiter.rollPeriod(rateLimitPeriodMs - 1)).to.deep.equal([]);
+    expect(limiter.rollPeriod(rateLimitPeriodMs)).to.deep.equal([{ text: 'a', lines: 5 }]);
+    expect(limiter.admit('a')).to.equal(true);
+    expect(limiter.rollPeriod(2 * rateLimitPeriodMs)).to.deep.equal([]);
   });
 });

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { expect } from 'chai';
 import { sharedReads, withSharedReads } from '../../../lib/base/runtime/shared-reads.ts';
 
-async function listening(onConnection: (socket: Socket) => void): Promise<Server> {
+async function startServer(onConnection: (socket: Socket) => void): Promise<Server> {
   const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, onConnection);
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -13,9 +13,9 @@ async function listening(onConnection: (socket: Socket) => void): Promise<Server
 const portOf = (server: Server): number => (server.address() as AddressInfo).port;
 
 /** Echoes a copy of all received data, and ends the socket when the peer does. */
-function echo(socket: Socket, memories?: Set<ArrayBufferLike>): void {
+function echo(socket: Socket, buffers?: Set<ArrayBufferLike>): void {
   socket.on('data', (bytes: Buffer) => {
-    memories?.add(bytes.buffer);
+    buffers?.add(bytes.buffer);
     socket.write(Buffer.from(bytes));
   });
   socket.on('end', () => socket.end());
@@ -30,8 +30,8 @@ async function received(socket: Socket): Promise<string> {
 
 describe('sockets with shared reads', () => {
   it('shares one read buffer between accepted and outgoing sockets without losing data', async () => {
-    const memories = new Set<ArrayBufferLike>();
-    const server = await listening((socket) => echo(withSharedReads(socket), memories));
+    const buffers = new Set<ArrayBufferLike>();
+    const server = await startServer((socket) => echo(withSharedReads(socket), buffers));
     const text = 'x'.repeat(300_000);
     const clients = ['a', 'b', 'c'].map((name) => {
       const socket = connect({ port: portOf(server), host: '127.0.0.1', onread: sharedReads });
@@ -39,34 +39,34 @@ describe('sockets with shared reads', () => {
       return received(socket);
     });
     expect(await Promise.all(clients)).to.deep.equal(['a', 'b', 'c'].map((name) => name + text));
-    expect(memories.size).to.equal(1);
+    expect(buffers.size).to.equal(1);
     server.close();
     await once(server, 'close');
   });
 
   it('emits no data while the socket is paused', async () => {
     const accepted = new Promise<Socket>((resolve) => {
-      void listening((socket) => resolve(withSharedReads(socket))).then((server) => {
+      void startServer((socket) => resolve(withSharedReads(socket))).then((server) => {
         const client = connect(portOf(server), '127.0.0.1');
         client.write('one');
         client.once('close', () => server.close());
       });
     });
     const socket = await accepted;
-    const heard: string[] = [];
-    socket.on('data', (bytes: Buffer) => heard.push(bytes.toString()));
+    const chunks: string[] = [];
+    socket.on('data', (bytes: Buffer) => chunks.push(bytes.toString()));
     socket.pause();
-    for (let turns = 0; turns < 50; turns += 1) await new Promise(setImmediate);
-    expect(heard).to.deep.equal([]);
+    for (let ticks = 0; ticks < 50; ticks += 1) await new Promise(setImmediate);
+    expect(chunks).to.deep.equal([]);
     socket.resume();
     await once(socket, 'data');
-    expect(heard).to.deep.equal(['one']);
+    expect(chunks).to.deep.equal(['one']);
     socket.destroy();
   });
 
   it('keeps the server open until its sockets are closed', async () => {
     const sockets: Socket[] = [];
-    const server = await listening((socket) => sockets.push(withSharedReads(socket)));
+    const server = await startServer((socket) => sockets.push(withSharedReads(socket)));
     const client = connect(portOf(server), '127.0.0.1');
     await once(server, 'connection');
     let isClosed = false;
@@ -81,7 +81,7 @@ describe('sockets with shared reads', () => {
   });
 
   it('falls back to normal reads if the handle does not support a shared buffer', async () => {
-    const server = await listening((socket) => {
+    const server = await startServer((socket) => {
       const handle = Reflect.get(socket, '_handle');
       Object.defineProperty(socket, '_handle', { get: () => undefined, configurable: true });
       const same = withSharedReads(socket);

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { forEachConcurrently } from '../../../lib/base/runtime/side-by-side.ts';
 
-const turns = async (count: number): Promise<void> => {
-  for (let turn = 0; turn < count; turn += 1) await Promise.resolve();
+const waitMicrotasks = async (count: number): Promise<void> => {
+  for (let index = 0; index < count; index += 1) await Promise.resolve();
 };
 
 describe('forEachConcurrently', () => {
@@ -11,19 +11,19 @@ describe('forEachConcurrently', () => {
     const items = fc.array(fc.nat(20), { maxLength: 30 });
     await fc.assert(
       fc.asyncProperty(items, fc.integer({ min: 1, max: 5 }), async (lengths, count) => {
-        const begun: number[] = [];
-        let open = 0;
-        let most = 0;
+        const started: number[] = [];
+        let inFlight = 0;
+        let peak = 0;
         await forEachConcurrently([...lengths.entries()], count, async ([at, length]) => {
-          begun.push(at);
-          open += 1;
-          most = Math.max(most, open);
-          await turns(length);
-          open -= 1;
+          started.push(at);
+          inFlight += 1;
+          peak = Math.max(peak, inFlight);
+          await waitMicrotasks(length);
+          inFlight -= 1;
         });
-        expect(begun).to.deep.equal([...lengths.keys()]);
-        expect(most).to.equal(Math.min(count, lengths.length));
-        expect(open).to.equal(0);
+        expect(started).to.deep.equal([...lengths.keys()]);
+        expect(peak).to.equal(Math.min(count, lengths.length));
+        expect(inFlight).to.equal(0);
       }),
     );
   });
@@ -31,7 +31,7 @@ describe('forEachConcurrently', () => {
   it('throws the first error after all started calls have finished', async () => {
     const ended: number[] = [];
     const error = await forEachConcurrently([3, 1, 9, 4, 5], 3, async (length) => {
-      await turns(length);
+      await waitMicrotasks(length);
       ended.push(length);
       if (length < 4) throw new Error(`${length}`);
     }).catch((reason: unknown) => reason);

@@ -3,35 +3,35 @@ import fc from 'fast-check';
 import { WeightedSemaphore } from '../../../lib/base/runtime/weighted-gate.ts';
 
 describe('WeightedSemaphore', () => {
-  const weightMax = 10;
+  const maxWeight = 10;
   const work = fc.record({
-    weight: fc.integer({ min: 1, max: 2 * weightMax }),
+    weight: fc.integer({ min: 1, max: 2 * maxWeight }),
     steps: fc.nat(5),
     fails: fc.boolean(),
   });
 
   it('starts tasks in order, and only while the weight in flight is below the limit', async () => {
-    const property = fc.asyncProperty(fc.array(work, { maxLength: 30 }), async (works) => {
-      const gate = new WeightedSemaphore(weightMax);
-      const begun: number[] = [];
-      let underWay = 0;
-      let mostBefore = 0;
-      const runs = works.map(({ weight, steps, fails }, at) =>
-        gate.run(weight, async () => {
-          begun.push(at);
-          mostBefore = Math.max(mostBefore, underWay);
-          underWay += weight;
+    const property = fc.asyncProperty(fc.array(work, { maxLength: 30 }), async (tasks) => {
+      const semaphore = new WeightedSemaphore(maxWeight);
+      const started: number[] = [];
+      let inFlight = 0;
+      let peakAtStart = 0;
+      const runs = tasks.map(({ weight, steps, fails }, at) =>
+        semaphore.run(weight, async () => {
+          started.push(at);
+          peakAtStart = Math.max(peakAtStart, inFlight);
+          inFlight += weight;
           for (let step = 0; step < steps; step += 1) await Promise.resolve();
-          underWay -= weight;
+          inFlight -= weight;
           if (fails) throw new Error('it has failed');
         }),
       );
-      const ends = await Promise.allSettled(runs);
-      expect(ends.map(({ status }) => status === 'rejected')).to.deep.equal(
-        works.map(({ fails }) => fails),
+      const results = await Promise.allSettled(runs);
+      expect(results.map(({ status }) => status === 'rejected')).to.deep.equal(
+        tasks.map(({ fails }) => fails),
       );
-      expect(begun).to.deep.equal([...works.keys()]);
-      expect(mostBefore).to.be.below(weightMax);
+      expect(started).to.deep.equal([...tasks.keys()]);
+      expect(peakAtStart).to.be.below(maxWeight);
     });
     await fc.assert(property, { numRuns: 300, seed: 1 });
   });

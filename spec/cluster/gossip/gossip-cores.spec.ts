@@ -18,7 +18,7 @@ import {
 } from '../../../lib/cluster/gossip/gossip-messages.ts';
 import { RumourQueue, retransmitLimit } from '../../../lib/cluster/gossip/rumours-core.ts';
 import { suspicionTimeoutMs } from '../../../lib/cluster/gossip/suspicion-core.ts';
-import { entryOf, idOf } from './gossip-world.ts';
+import { createMemberEntry, testNodeId } from './gossip-world.ts';
 
 describe('suspicion timeout', () => {
   it('drops from six times the minimum to the minimum as two peers confirm the suspicion', () => {
@@ -56,26 +56,26 @@ describe('LocalHealth', () => {
   it('keeps the health score within its bounds', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: -3, max: 3 })), (changes) => {
-        const awareness = new LocalHealth(0);
+        const health = new LocalHealth(0);
         for (const by of changes) {
-          awareness.adjust(by);
-          expect(awareness.score).to.be.within(0, maxHealthScore);
-          expect(awareness.factor).to.equal(awareness.score + 1);
+          health.adjust(by);
+          expect(health.score).to.be.within(0, maxHealthScore);
+          expect(health.factor).to.equal(health.score + 1);
         }
       }),
     );
   });
 
   it('applies a grace period after startup and after a stall, and scores each stall once', () => {
-    const awareness = new LocalHealth(0);
-    expect(awareness.isTrusted(startGraceMs - 1)).to.equal(false);
-    expect(awareness.isTrusted(startGraceMs)).to.equal(true);
-    expect(awareness.detectStall(20_000, 20_000 + timerStallMs)).to.equal(false);
-    expect(awareness.detectStall(20_000, 80_000)).to.equal(true);
-    expect(awareness.detectStall(20_100, 80_000)).to.equal(true);
-    expect(awareness.score).to.equal(1);
-    expect(awareness.isTrusted(80_000 + stallGraceMs - 1)).to.equal(false);
-    expect(awareness.isTrusted(80_000 + stallGraceMs)).to.equal(true);
+    const health = new LocalHealth(0);
+    expect(health.isTrusted(startGraceMs - 1)).to.equal(false);
+    expect(health.isTrusted(startGraceMs)).to.equal(true);
+    expect(health.detectStall(20_000, 20_000 + timerStallMs)).to.equal(false);
+    expect(health.detectStall(20_000, 80_000)).to.equal(true);
+    expect(health.detectStall(20_100, 80_000)).to.equal(true);
+    expect(health.score).to.equal(1);
+    expect(health.isTrusted(80_000 + stallGraceMs - 1)).to.equal(false);
+    expect(health.isTrusted(80_000 + stallGraceMs)).to.equal(true);
   });
 });
 
@@ -96,21 +96,26 @@ describe('RumourQueue', () => {
   it("sends each member's latest rumour up to the retransmit limit, for any message size", () => {
     const adds = fc.array(fc.tuple(fc.nat(5), fc.nat(9)), { minLength: 1, maxLength: 30 });
     fc.assert(
-      fc.property(adds, fc.integer({ min: 1, max: 9 }), fc.nat(12), (added, tellings, room) => {
-        const rumours = new RumourQueue();
-        const last = new Map(added.map(([id, value]) => [String(id), `${id}-${value}`]));
-        for (const [id, value] of added) rumours.add(String(id), bytes(`${id}-${value}`));
-        const told = new Map<string, number>();
-        while (rumours.count > 0) {
-          const taken = rumours.take(room, tellings).map(String);
-          expect(taken).to.not.deep.equal([]);
-          expect(new Set(taken).size).to.equal(taken.length);
-          for (const text of taken) told.set(text, (told.get(text) ?? 0) + 1);
-        }
-        expect([...told.keys()].sort()).to.deep.equal([...last.values()].sort());
-        expect([...told.values()].every((times) => times === tellings)).to.equal(true);
-        expect(rumours.take(100, tellings)).to.deep.equal([]);
-      }),
+      fc.property(
+        adds,
+        fc.integer({ min: 1, max: 9 }),
+        fc.nat(12),
+        (added, maxTransmissions, maxBytes) => {
+          const rumours = new RumourQueue();
+          const last = new Map(added.map(([id, value]) => [String(id), `${id}-${value}`]));
+          for (const [id, value] of added) rumours.add(String(id), bytes(`${id}-${value}`));
+          const sent = new Map<string, number>();
+          while (rumours.count > 0) {
+            const taken = rumours.take(maxBytes, maxTransmissions).map(String);
+            expect(taken).to.not.deep.equal([]);
+            expect(new Set(taken).size).to.equal(taken.length);
+            for (const text of taken) sent.set(text, (sent.get(text) ?? 0) + 1);
+          }
+          expect([...sent.keys()].sort()).to.deep.equal([...last.values()].sort());
+          expect([...sent.values()].every((times) => times === maxTransmissions)).to.equal(true);
+          expect(rumours.take(100, maxTransmissions)).to.deep.equal([]);
+        },
+      ),
     );
   });
 
@@ -123,8 +128,11 @@ describe('gossip message encoding', () => {
   const digest = Buffer.from('12345678');
   const fingerprint = Buffer.from('abcdefgh');
   const rumours = [
-    { entry: entryOf(1), accusers: [] },
-    { entry: entryOf(2, { state: 'suspect' as const }), accusers: [idOf(3), idOf(4)] },
+    { entry: createMemberEntry(1), accusers: [] },
+    {
+      entry: createMemberEntry(2, { state: 'suspect' as const }),
+      accusers: [testNodeId(3), testNodeId(4)],
+    },
   ];
   const encoded = rumours.map(encodeRumour);
   const messages = {

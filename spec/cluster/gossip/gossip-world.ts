@@ -18,7 +18,7 @@ import {
 import { SeededRandom } from '../../sim/seeded-random.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
-export interface GossipWorldOptions {
+export interface GossipHarnessOptions {
   readonly count: number;
   readonly seed?: number;
   /** Probability that a request or reply is dropped. */
@@ -27,25 +27,25 @@ export interface GossipWorldOptions {
   readonly hints?: boolean;
 }
 
-export interface Change {
+export interface EntryChange {
   readonly at: GossipNode;
   readonly atMs: number;
   readonly entry: MemberEntry;
   readonly before: MemberEntry | undefined;
 }
 
-const latencyMsMax = 5;
+const maxLatencyMs = 5;
 /** Maximum time for a healed link to reconnect. */
-const redialMsMax = 1500;
+const maxRedialMs = 1500;
 /** Time after which the link to an unresponsive peer is closed. */
 const silenceMs = 5000;
 
-export function idOf(index: number): PeerId {
+export function testNodeId(index: number): PeerId {
   return (index * 2_654_435_761).toString(16).padStart(40, '0').split('').reverse().join('');
 }
 
-export function entryOf(index: number, change: Partial<MemberEntry> = {}): MemberEntry {
-  const facts = {
+export function createMemberEntry(index: number, change: Partial<MemberEntry> = {}): MemberEntry {
+  const info = {
     name: `node-${index}`,
     host: `10.0.${index >> 8}.${index & 255}`,
     port: 6379,
@@ -55,22 +55,22 @@ export function entryOf(index: number, change: Partial<MemberEntry> = {}): Membe
   };
   const incarnation = 2 ** 20;
   return {
-    id: idOf(index),
+    id: testNodeId(index),
     incarnation,
     state: 'alive',
-    info: facts,
+    info,
     nonce: index + 1,
     cloneNonces: [],
     ...change,
   };
 }
 
-export class GossipWorld {
+export class GossipHarness {
   readonly time: VirtualTime;
   readonly random: SeededRandom;
   readonly nodes: readonly GossipNode[];
-  readonly changes: Change[] = [];
-  readonly options: GossipWorldOptions;
+  readonly changes: EntryChange[] = [];
+  readonly options: GossipHarnessOptions;
   readonly #byId: ReadonlyMap<PeerId, GossipNode>;
   readonly #broken = new Set<string>();
   messages = 0;
@@ -82,7 +82,7 @@ export class GossipWorld {
    */
   isMuted: (from: GossipNode, to: GossipNode) => boolean = () => false;
 
-  constructor(options: GossipWorldOptions) {
+  constructor(options: GossipHarnessOptions) {
     this.options = options;
     this.loss = options.loss ?? 0;
     this.time = new VirtualTime(options.seed ?? 1);
@@ -93,8 +93,8 @@ export class GossipWorld {
 
   /** Starts the nodes as if each had loaded the full member list from disk. */
   start(nodes: readonly GossipNode[] = this.nodes): void {
-    const known = nodes.map(({ index }) => entryOf(index));
-    for (const node of nodes) node.begin(entryOf(node.index), known);
+    const known = nodes.map(({ index }) => createMemberEntry(index));
+    for (const node of nodes) node.boot(createMemberEntry(node.index), known);
   }
 
   node(index: number): GossipNode {
@@ -119,9 +119,9 @@ export class GossipWorld {
   }
 
   /** Advances time until the condition holds. Returns the elapsed time, or Infinity on timeout. */
-  async until(holds: () => boolean, limitMs: number, stepMs = 50): Promise<number> {
+  async until(condition: () => boolean, limitMs: number, stepMs = 50): Promise<number> {
     for (let waitedMs = 0; waitedMs <= limitMs; waitedMs += stepMs) {
-      if (holds()) return waitedMs;
+      if (condition()) return waitedMs;
       await this.time.advance(stepMs);
     }
     return Number.POSITIVE_INFINITY;
@@ -146,7 +146,7 @@ export class GossipWorld {
   }
 
   /** Restores the links between two groups, each after a random reconnect delay. */
-  mend(some: readonly GossipNode[], others: readonly GossipNode[]): void {
+  heal(some: readonly GossipNode[], others: readonly GossipNode[]): void {
     for (const a of some) {
       for (const b of others) {
         if (a === b) continue;
@@ -159,24 +159,24 @@ export class GossipWorld {
   kill(node: GossipNode): void {
     node.kill();
     for (const other of this.running) {
-      other.lost(node.id);
+      other.failCallsTo(node.id);
       this.#broken.add(`${other.index}>${node.index}`);
       this.#broken.add(`${node.index}>${other.index}`);
     }
     if (this.options.hints !== true) return;
     for (const other of this.running) {
-      const noticedMs = this.random.unit() * latencyMsMax;
+      const noticedMs = this.random.unit() * maxLatencyMs;
       this.time.timers().after(noticedMs, () => other.gossip?.probeNow(node.id));
     }
   }
 
   /** Restarts a node from its persisted state with the next boot epoch. */
   restart(node: GossipNode): void {
-    const { incarnation } = node.remembered;
+    const { incarnation } = node.persisted;
     const nextEpoch = (Math.floor(incarnation / 2 ** 20) + 1) * 2 ** 20;
-    const nonce = node.remembered.nonce + 1000;
-    node.begin({ ...node.remembered, incarnation: nextEpoch, nonce }, node.disk);
-    this.mend([node], this.running);
+    const nonce = node.persisted.nonce + 1000;
+    node.boot({ ...node.persisted, incarnation: nextEpoch, nonce }, node.disk);
+    this.heal([node], this.running);
   }
 
   /** Simulates SIGSTOP. */
@@ -195,21 +195,21 @@ export class GossipWorld {
   resume(node: GossipNode): void {
     node.isPaused = false;
     const others = this.running.filter((other) => other !== node);
-    const wasGivenUp = others.some((other) => !this.isLinked(other, node));
+    const wasDisconnected = others.some((other) => !this.isLinked(other, node));
     node.catchUp();
-    if (!wasGivenUp) return;
+    if (!wasDisconnected) return;
     for (const other of others) this.#break(node, other);
-    this.mend([node], others);
+    this.heal([node], others);
   }
 
   #break(from: GossipNode, to: GossipNode): void {
     this.#broken.add(`${from.index}>${to.index}`);
-    from.lost(to.id);
+    from.failCallsTo(to.id);
     if (this.options.hints === true) from.enter(() => from.gossip?.probeNow(to.id));
   }
 
   #redial(from: GossipNode, to: GossipNode): void {
-    this.time.timers().after(this.random.unit() * redialMsMax, () => {
+    this.time.timers().after(this.random.unit() * maxRedialMs, () => {
       if (from.gossip === undefined || to.gossip === undefined) return;
       if (!this.#broken.delete(`${from.index}>${to.index}`)) return;
       from.enter(() => from.connected(to.id));
@@ -218,7 +218,7 @@ export class GossipWorld {
 }
 
 export class GossipNode implements Transport {
-  readonly world: GossipWorld;
+  readonly harness: GossipHarness;
   readonly index: number;
   readonly id: PeerId;
   readonly port = 16_379;
@@ -227,45 +227,45 @@ export class GossipNode implements Transport {
   /** Offset added to this node's monotonic clock. */
   aheadMs = 0;
   /** The node's own persisted entry, used on restart. */
-  remembered: MemberEntry;
+  persisted: MemberEntry;
   disk: readonly MemberEntry[] = [];
-  layoutsDiffered = 0;
+  layoutMismatches = 0;
   fingerprint: Buffer = Buffer.alloc(8);
-  readonly strangers = new Set<PeerId>();
+  readonly nonMembers = new Set<PeerId>();
   readonly #random: SeededRandom;
   #handlers = new Map<number, PeerRequestHandler>();
   #listeners: ((peer: PeerId, address: PeerAddress) => void)[] = [];
   #missedTimers: (() => void)[] = [];
   #missed: (() => void)[] = [];
-  #life = 0;
-  readonly #underWay = new Map<Deferred<Buffer>, PeerId>();
+  #generation = 0;
+  readonly #inFlight = new Map<Deferred<Buffer>, PeerId>();
 
-  constructor(world: GossipWorld, index: number) {
-    this.world = world;
+  constructor(harness: GossipHarness, index: number) {
+    this.harness = harness;
     this.index = index;
-    this.id = idOf(index);
-    this.remembered = entryOf(index);
-    this.#random = new SeededRandom((world.options.seed ?? 1) * 10_007 + index);
+    this.id = testNodeId(index);
+    this.persisted = createMemberEntry(index);
+    this.#random = new SeededRandom((harness.options.seed ?? 1) * 10_007 + index);
   }
 
-  begin(self: MemberEntry, known: readonly MemberEntry[] = []): void {
-    this.#life += 1;
-    this.remembered = self;
+  boot(self: MemberEntry, known: readonly MemberEntry[] = []): void {
+    this.#generation += 1;
+    this.persisted = self;
     const gossip = new Gossip(this, this.#system(), {
       self,
       known,
       persistIncarnation: (incarnation) => {
-        this.remembered = { ...this.remembered, incarnation };
+        this.persisted = { ...this.persisted, incarnation };
       },
       fingerprint: () => this.fingerprint,
       onLayoutMismatch: () => {
-        this.layoutsDiffered += 1;
+        this.layoutMismatches += 1;
       },
       onChange: (entry, before) => {
-        const atMs = this.world.time.nowMs;
-        this.world.changes.push({ at: this, atMs, entry, before });
+        const atMs = this.harness.time.nowMs;
+        this.harness.changes.push({ at: this, atMs, entry, before });
       },
-      isMember: (peer) => !this.strangers.has(peer),
+      isMember: (peer) => !this.nonMembers.has(peer),
     });
     this.gossip = gossip;
     gossip.start();
@@ -281,16 +281,16 @@ export class GossipNode implements Transport {
     this.running.stop();
     this.gossip = undefined;
     this.isPaused = false;
-    this.#life += 1;
+    this.#generation += 1;
     this.#handlers = new Map();
     this.#listeners = [];
     this.#missed = [];
     this.#missedTimers = [];
-    this.#underWay.clear();
+    this.#inFlight.clear();
   }
 
   stateOf(index: number): GossipState | undefined {
-    return this.gossip?.entry(idOf(index))?.state;
+    return this.gossip?.entry(testNodeId(index))?.state;
   }
 
   enter(run: () => void): void {
@@ -309,11 +309,11 @@ export class GossipNode implements Transport {
   }
 
   /** Fails all in-flight calls to the peer, as when its link breaks. */
-  lost(peer: PeerId): void {
-    for (const [answer, to] of this.#underWay) {
+  failCallsTo(peer: PeerId): void {
+    for (const [response, to] of this.#inFlight) {
       if (to !== peer) continue;
-      this.#underWay.delete(answer);
-      this.enter(() => answer.reject(new PeerError('lost')));
+      this.#inFlight.delete(response);
+      this.enter(() => response.reject(new PeerError('lost')));
     }
   }
 
@@ -332,36 +332,36 @@ export class GossipNode implements Transport {
   }
 
   call(peer: PeerId, kind: number, body: Buffer, timeoutMs: number): Deferred<Buffer> {
-    const { world } = this;
-    const answer = new Deferred<Buffer>();
-    const to = world.byId(peer);
-    if (to === undefined || !world.isLinked(this, to)) {
-      answer.reject(new PeerError('unreachable'));
-      return answer;
+    const { harness } = this;
+    const response = new Deferred<Buffer>();
+    const to = harness.byId(peer);
+    if (to === undefined || !harness.isLinked(this, to)) {
+      response.reject(new PeerError('unreachable'));
+      return response;
     }
-    this.#underWay.set(answer, peer);
+    this.#inFlight.set(response, peer);
     const timer = this.#timers().after(timeoutMs, () => {
-      this.#underWay.delete(answer);
-      answer.reject(new PeerError('timeout'));
+      this.#inFlight.delete(response);
+      response.reject(new PeerError('timeout'));
     });
-    this.#carry(this, to, body, (request) => {
+    this.#deliver(this, to, body, (request) => {
       to.#serve(this.id, kind, request, (served, isRefused) => {
-        this.#carry(to, this, served, (bytes) => {
+        this.#deliver(to, this, served, (bytes) => {
           timer.cancel();
-          this.#underWay.delete(answer);
-          if (isRefused) answer.reject(new PeerError('refused', bytes.toString()));
-          else answer.resolve(bytes);
+          this.#inFlight.delete(response);
+          if (isRefused) response.reject(new PeerError('refused', bytes.toString()));
+          else response.resolve(bytes);
         });
       });
     });
-    return answer;
+    return response;
   }
 
   failPendingCalls(): void {}
 
   isConnected(peer: PeerId): boolean {
-    const to = this.world.byId(peer);
-    return to !== undefined && this.world.isLinked(this, to);
+    const to = this.harness.byId(peer);
+    return to !== undefined && this.harness.isLinked(this, to);
   }
 
   onConnected(listener: (peer: PeerId, address: PeerAddress) => void): void {
@@ -396,14 +396,14 @@ export class GossipNode implements Transport {
     from: PeerId,
     kind: number,
     body: Buffer,
-    reply: (answer: Buffer, isRefused: boolean) => void,
+    reply: (response: Buffer, isRefused: boolean) => void,
   ): void {
     const handler = this.#handlers.get(kind);
     if (handler === undefined) return;
     try {
-      const answer = handler({ from, fromHost: '', body, ageMs: 0 });
-      if (!isPromise(answer)) reply(answer, false);
-      else answer.then((bytes) => reply(bytes, false));
+      const response = handler({ from, fromHost: '', body, ageMs: 0 });
+      if (!isPromise(response)) reply(response, false);
+      else response.then((bytes) => reply(bytes, false));
     } catch (error) {
       reply(Buffer.from(String(error)), true);
     }
@@ -412,17 +412,17 @@ export class GossipNode implements Transport {
   /**
    * Delivers a message and then overwrites its buffer, to catch code that retains borrowed bytes.
    */
-  #carry(from: GossipNode, to: GossipNode, body: Buffer, arrive: (body: Buffer) => void): void {
-    const { world } = this;
-    world.messages += 1;
-    world.bytes += body.length + frameHeaderBytes;
-    if (world.loss > 0 && world.random.chance(world.loss)) return;
-    if (world.isMuted(from, to)) return;
-    const life = to.#life;
+  #deliver(from: GossipNode, to: GossipNode, body: Buffer, arrive: (body: Buffer) => void): void {
+    const { harness } = this;
+    harness.messages += 1;
+    harness.bytes += body.length + frameHeaderBytes;
+    if (harness.loss > 0 && harness.random.chance(harness.loss)) return;
+    if (harness.isMuted(from, to)) return;
+    const generation = to.#generation;
     const copy = Buffer.from(body);
-    world.time.timers().after(world.random.unit() * latencyMsMax, () => {
+    harness.time.timers().after(harness.random.unit() * maxLatencyMs, () => {
       to.enter(() => {
-        if (to.#life !== life || from.gossip === undefined) return;
+        if (to.#generation !== generation || from.gossip === undefined) return;
         arrive(copy);
         copy.fill(0xaa);
       });
@@ -430,10 +430,10 @@ export class GossipNode implements Transport {
   }
 
   #timers(): System['timers'] {
-    const life = this.#life;
-    return this.world.time.timersOf({
+    const generation = this.#generation;
+    return this.harness.time.timersOf({
       enter: (run) => {
-        if (this.#life !== life) return;
+        if (this.#generation !== generation) return;
         if (this.isPaused) this.#missedTimers.push(run);
         else run();
       },
@@ -441,7 +441,7 @@ export class GossipNode implements Transport {
   }
 
   #system(): System {
-    const { time } = this.world;
+    const { time } = this.harness;
     const system = time.system();
     const clock = { ...system.clock, monotonicMs: () => time.nowMs + this.aheadMs };
     return { ...system, clock, timers: this.#timers(), random: this.#random };

@@ -31,12 +31,12 @@ const entries: fc.Arbitrary<MemberEntry> = fc.record({
   nonce: fc.constantFrom(1, 2, 2 ** 48 - 1),
   cloneNonces: fc
     .uniqueArray(fc.nat(30), { maxLength: 12 })
-    .map((twins) => twins.sort((a, b) => a - b)),
+    .map((nonces) => nonces.sort((a, b) => a - b)),
 });
 
 function entry(state: MemberEntry['state'], incarnation: number): MemberEntry {
-  const facts = { name: 'n', host: 'h', port: 1, peerPort: 2, zone: '', weight: 1 };
-  return { id, incarnation, state, info: facts, nonce: 5, cloneNonces: [] };
+  const info = { name: 'n', host: 'h', port: 1, peerPort: 2, zone: '', weight: 1 };
+  return { id, incarnation, state, info, nonce: 5, cloneNonces: [] };
 }
 
 describe('member entries', () => {

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { gossipStates, type MemberEntry } from '../../../lib/cluster/gossip/member-entry.ts';
 import { bucketIndexOf, MemberTable } from '../../../lib/cluster/gossip/member-table.ts';
-import { entryOf, idOf } from './gossip-world.ts';
+import { createMemberEntry, testNodeId } from './gossip-world.ts';
 
 const puts = fc.array(
   fc.record({
@@ -23,7 +23,7 @@ describe('MemberTable', () => {
   it('computes the same digests regardless of update order', () => {
     fc.assert(
       fc.property(puts, (changes) => {
-        const entries = changes.map(({ index, ...change }) => entryOf(index, change));
+        const entries = changes.map(({ index, ...change }) => createMemberEntry(index, change));
         const table = tableOf(entries);
         const again = tableOf([...table.entries()].reverse());
         expect(again.digest.equals(table.digest)).to.equal(true);
@@ -38,7 +38,7 @@ describe('MemberTable', () => {
   });
 
   it('identifies the single bucket in which two tables differ', () => {
-    const entries = Array.from({ length: 200 }, (_, index) => entryOf(index));
+    const entries = Array.from({ length: 200 }, (_, index) => createMemberEntry(index));
     const table = tableOf(entries);
     for (const [change, index] of [
       [{ state: 'down' as const }, 17],
@@ -46,25 +46,29 @@ describe('MemberTable', () => {
       [{ cloneNonces: [1, 2] }, 3],
     ] as const) {
       const other = tableOf(entries);
-      other.put(entryOf(index, change), 0);
+      other.put(createMemberEntry(index, change), 0);
       expect(other.digest.equals(table.digest)).to.equal(false);
-      expect(other.differingBuckets(table.digests)).to.deep.equal([bucketIndexOf(idOf(index))]);
-      expect([...other.inBucket(bucketIndexOf(idOf(index)))].map(({ id }) => id)).to.include(
-        idOf(index),
+      expect(other.differingBuckets(table.digests)).to.deep.equal([
+        bucketIndexOf(testNodeId(index)),
+      ]);
+      expect([...other.inBucket(bucketIndexOf(testNodeId(index)))].map(({ id }) => id)).to.include(
+        testNodeId(index),
       );
     }
   });
 
   it('keeps the same digest when a departed member is purged', () => {
-    const table = tableOf([0, 1, 2].map((index) => entryOf(index)));
-    table.put(entryOf(1, { state: 'left' }), 1000);
+    const table = tableOf([0, 1, 2].map((index) => createMemberEntry(index)));
+    table.put(createMemberEntry(1, { state: 'left' }), 1000);
     const digest = Buffer.from(table.digest);
-    expect(digest.equals(tableOf([0, 2].map((index) => entryOf(index))).digest)).to.equal(true);
+    expect(digest.equals(tableOf([0, 2].map((index) => createMemberEntry(index))).digest)).to.equal(
+      true,
+    );
     table.purgeLeft(1000);
-    expect(table.get(idOf(1))?.state).to.equal('left');
+    expect(table.get(testNodeId(1))?.state).to.equal('left');
     table.purgeLeft(1001);
-    expect(table.get(idOf(1))).to.equal(undefined);
-    expect([...table.ids].sort()).to.deep.equal([idOf(0), idOf(2)].sort());
+    expect(table.get(testNodeId(1))).to.equal(undefined);
+    expect([...table.ids].sort()).to.deep.equal([testNodeId(0), testNodeId(2)].sort());
     expect(table.digest.equals(digest)).to.equal(true);
   });
 });

@@ -13,68 +13,71 @@ import { Disk } from '../membership/stores.ts';
 const [one, two] = [1, 2];
 
 describe('MemberCapabilities', () => {
-  let remembered: CapabilitySet[];
+  let persisted: CapabilitySet[];
 
   beforeEach(() => {
-    remembered = [];
+    persisted = [];
   });
 
-  const started = (common: CapabilitySet): MemberCapabilities =>
+  const create = (common: CapabilitySet): MemberCapabilities =>
     new MemberCapabilities({
       common,
       others: () => [one, two],
-      persist: (now) => remembered.push(now),
+      persist: (now) => persisted.push(now),
     });
 
   it('assumes no capabilities until a member advertises some, then uses the latest set', () => {
-    const abilities = started(0);
-    expect(abilities.of(one)).to.equal(0);
-    abilities.update(one, localCapabilities, 0);
-    expect([one, two].map((member) => abilities.of(member))).to.deep.equal([localCapabilities, 0]);
-    abilities.update(one, 0, 0);
-    expect(abilities.of(one)).to.equal(0);
+    const capabilities = create(0);
+    expect(capabilities.of(one)).to.equal(0);
+    capabilities.update(one, localCapabilities, 0);
+    expect([one, two].map((member) => capabilities.of(member))).to.deep.equal([
+      localCapabilities,
+      0,
+    ]);
+    capabilities.update(one, 0, 0);
+    expect(capabilities.of(one)).to.equal(0);
   });
 
   it('persists the common capabilities and assumes them for a member that is down', () => {
-    const before = started(0);
+    const before = create(0);
     before.update(one, localCapabilities, 0);
-    expect(remembered).to.deep.equal([]);
+    expect(persisted).to.deep.equal([]);
     before.update(two, localCapabilities, 0);
     before.update(two, localCapabilities, 0);
-    expect(remembered).to.deep.equal([localCapabilities]);
-    const now = started(localCapabilities);
+    expect(persisted).to.deep.equal([localCapabilities]);
+    const now = create(localCapabilities);
     now.update(one, localCapabilities, 0);
     expect(now.of(two)).to.equal(localCapabilities);
-    expect(remembered).to.have.length(1);
+    expect(persisted).to.have.length(1);
   });
 
   it('uses the common set reported by a peer for a member it has never heard from', () => {
-    const abilities = started(0);
-    abilities.update(one, localCapabilities, localCapabilities);
-    expect(abilities.of(two)).to.equal(localCapabilities);
-    abilities.update(two, 0, 0);
-    expect([abilities.of(two), abilities.common]).to.deep.equal([0, 0]);
-    abilities.update(one, localCapabilities, localCapabilities);
-    expect(abilities.of(two), "a member's own report takes precedence").to.equal(0);
+    const capabilities = create(0);
+    capabilities.update(one, localCapabilities, localCapabilities);
+    expect(capabilities.of(two)).to.equal(localCapabilities);
+    capabilities.update(two, 0, 0);
+    expect([capabilities.of(two), capabilities.common]).to.deep.equal([0, 0]);
+    capabilities.update(one, localCapabilities, localCapabilities);
+    expect(capabilities.of(two), "a member's own report takes precedence").to.equal(0);
   });
 
   it('persists the common capabilities once a member that never advertised any is removed', () => {
-    const counting = [one, two];
-    const options = { common: 0, others: () => counting };
-    const abilities = new MemberCapabilities({
+    const members = [one, two];
+    const options = { common: 0, others: () => members };
+    const capabilities = new MemberCapabilities({
       ...options,
-      persist: (now) => remembered.push(now),
+      persist: (now) => persisted.push(now),
     });
-    abilities.update(one, localCapabilities, 0);
-    counting.pop();
-    abilities.update(one, localCapabilities, 0);
-    expect(remembered).to.deep.equal([localCapabilities]);
+    capabilities.update(one, localCapabilities, 0);
+    members.pop();
+    capabilities.update(one, localCapabilities, 0);
+    expect(persisted).to.deep.equal([localCapabilities]);
   });
 
   it('shrinks the persisted set when a member is downgraded', () => {
-    const abilities = started(localCapabilities);
-    abilities.update(two, 0, 0);
-    expect(remembered).to.deep.equal([0]);
+    const capabilities = create(localCapabilities);
+    capabilities.update(two, 0, 0);
+    expect(persisted).to.deep.equal([0]);
   });
 
   it('reads the persisted capabilities back from storage', async () => {

@@ -9,51 +9,51 @@ import type { PingReport } from '../../../lib/cluster/membership/membership.ts';
 import { RingClock } from '../../../lib/cluster/membership/ring-clock.ts';
 import type { LayoutProgress } from '../../../lib/cluster/membership/topology.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
-import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
+import { ReplicaHarness } from '../../storage/replica/replica-rig.ts';
 
 const databases = 3;
 
 /** Truncates a ping to the format of release 5394cea, which ends after the flush timestamps. */
-const firstRelease = (body: Buffer): Buffer =>
+const toLegacyFormat = (body: Buffer): Buffer =>
   body.subarray(0, -2 * varintBytes(localCapabilities) - 11);
 
 describe('pings', () => {
-  let rigs: readonly ReplicaRig[];
+  let harnesses: readonly ReplicaHarness[];
   let time: VirtualTime;
   let trackers: LayoutProgress;
-  let heard: (readonly [number, PingReport])[];
+  let received: (readonly [number, PingReport])[];
   let announced: (readonly [number, PeerAnnouncement])[];
   let nearestMs: number | undefined;
   let isWiped: boolean;
 
   beforeEach(async () => {
     time = new VirtualTime(1);
-    rigs = [await ReplicaRig.started(0, time), await ReplicaRig.started(0, time)];
+    harnesses = [await ReplicaHarness.started(0, time), await ReplicaHarness.started(0, time)];
     trackers = { adopted: 2 ** 31, complete: 8, reading: 7, oldest: 7 };
-    heard = [];
+    received = [];
     announced = [];
     nearestMs = 3;
     isWiped = false;
   });
 
   afterEach(async () => {
-    for (const rig of rigs) await rig.end();
+    for (const harness of harnesses) await harness.end();
   });
 
   function pings(
     index: number,
-    told = databases,
+    reported = databases,
     clock = new RingClock(time.system().clock),
   ): Pings {
-    const { replica } = rigs[index] as ReplicaRig;
+    const { replica } = harnesses[index] as ReplicaHarness;
     return new Pings(replica, clock, {
       bootNonce: 2 ** 47 + index,
-      databases: { current: told, raiseTo: () => undefined },
+      databases: { current: reported, raiseTo: () => undefined },
       endpoint: () => Buffer.alloc(0),
       trackers: () => trackers,
       disk: () => ({ opened: 2 ** 40, synced: 7, isWiped }),
-      onProgress: (member, said) => heard.push([member, said]),
-      onAnnouncement: (member, said) => announced.push([member, said]),
+      onProgress: (member, sender) => received.push([member, sender]),
+      onAnnouncement: (member, sender) => announced.push([member, sender]),
       term: () => 3,
       nearestMs: () => nearestMs,
       common: () => localCapabilities,
@@ -64,10 +64,10 @@ describe('pings', () => {
   it("carries the sender's boot nonce, disk state and layout progress", () => {
     pings(0).receive(4, pings(1).body(), 123);
     const disk = { nonce: 2 ** 47 + 1, opened: 2 ** 40, synced: 7 };
-    expect(heard).to.deep.equal([[4, { disk, isEmptied: false, trackers, sentAfterMs: 123 }]]);
+    expect(received).to.deep.equal([[4, { disk, isEmptied: false, trackers, sentAfterMs: 123 }]]);
     trackers = { adopted: 9, complete: 9, reading: 9, oldest: 9 };
     pings(0).receive(4, pings(1).body(), 124);
-    expect(heard[1]?.[1].progress).to.deep.equal(trackers);
+    expect(received[1]?.[1].progress).to.deep.equal(trackers);
   });
 
   it('reports a wiped disk, and assumes one for an older node that is rebuilding', () => {
@@ -76,30 +76,30 @@ describe('pings', () => {
         trackers = { ...trackers, complete };
         const body = pings(1).body();
         pings(0).receive(4, body, 0);
-        pings(0).receive(4, firstRelease(body), 0);
-        const told = heard.splice(0).map(([, said]) => said.isWiped);
-        expect(told).to.deep.equal([isWiped, complete < trackers.reading]);
+        pings(0).receive(4, toLegacyFormat(body), 0);
+        const reported = received.splice(0).map(([, sender]) => sender.isWiped);
+        expect(reported).to.deep.equal([isWiped, complete < trackers.reading]);
       }
     }
   });
 
   it('propagates a flush to a node that missed it', async () => {
-    const [here, there] = rigs as readonly [ReplicaRig, ReplicaRig];
-    const stamp = there.replica.flushed.of(1) + there.clock.last + 4096;
-    const [said, listening] = [pings(1), pings(0)];
-    listening.receive(1, said.body(), 0);
+    const [here, there] = harnesses as readonly [ReplicaHarness, ReplicaHarness];
+    const timestamp = there.replica.flushed.of(1) + there.clock.last + 4096;
+    const [sender, receiver] = [pings(1), pings(0)];
+    receiver.receive(1, sender.body(), 0);
     expect(here.replica.flushed.of(1)).to.equal(0);
-    await time.run(there.replica.flush([1], stamp));
-    listening.receive(1, said.body(), 0);
+    await time.run(there.replica.flush([1], timestamp));
+    receiver.receive(1, sender.body(), 0);
     await time.advance(100);
-    expect([0, 1, 2].map((db) => here.replica.flushed.of(db))).to.deep.equal([0, stamp, 0]);
+    expect([0, 1, 2].map((db) => here.replica.flushed.of(db))).to.deep.equal([0, timestamp, 0]);
   });
 
   it('carries capabilities and term, with defaults for release 5394cea', () => {
     const body = pings(1).body();
     const nonce = 2 ** 47 + 1;
     pings(0).receive(3, body, 0);
-    pings(0).receive(4, firstRelease(body), 0);
+    pings(0).receive(4, toLegacyFormat(body), 0);
     expect(announced).to.deep.equal([
       [
         3,
@@ -120,26 +120,26 @@ describe('pings', () => {
   });
 
   it('carries the round-trip time to the nearest member, if known', () => {
-    for (const [told, heard] of [
+    for (const [reported, received] of [
       [undefined, undefined],
       [0, 0],
       [0.2, 1],
       [203.7, 204],
     ]) {
-      nearestMs = told;
+      nearestMs = reported;
       pings(0).receive(3, pings(1).body(), 0);
-      expect(announced.at(-1)?.[1].nearestMs, `${told}`).to.equal(heard);
+      expect(announced.at(-1)?.[1].nearestMs, `${reported}`).to.equal(received);
     }
   });
 
   it('is accepted by nodes with a different number of databases', () => {
-    for (const told of [1, 2]) {
-      pings(0, told).receive(1, pings(1).body(), 0);
-      pings(0).receive(1, pings(1, told).body(), 0);
+    for (const reported of [1, 2]) {
+      pings(0, reported).receive(1, pings(1).body(), 0);
+      pings(0).receive(1, pings(1, reported).body(), 0);
     }
-    expect(heard).to.have.length(4);
-    expect(announced.map(([, said]) => said.capabilities)).to.deep.equal(
-      heard.map(() => localCapabilities),
+    expect(received).to.have.length(4);
+    expect(announced.map(([, sender]) => sender.capabilities)).to.deep.equal(
+      received.map(() => localCapabilities),
     );
   });
 
@@ -155,7 +155,7 @@ describe('pings', () => {
 
   it('rejects a truncated ping or an unknown version', () => {
     const body = pings(1).body();
-    for (let length = 0; length < firstRelease(body).length; length += 1) {
+    for (let length = 0; length < toLegacyFormat(body).length; length += 1) {
       expect(() => pings(0).receive(1, body.subarray(0, length), 0), `${length}`).to.throw(
         CodecError,
       );

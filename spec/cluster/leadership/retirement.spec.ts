@@ -2,27 +2,23 @@ import { expect } from 'chai';
 import { LayoutRetirement } from '../../../lib/cluster/leadership/retirement.ts';
 import { InFlight } from '../../../lib/cluster/leadership/under-way.ts';
 
-const soon = (): Promise<void> => new Promise((settle) => setImmediate(settle));
+const soon = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe('layout retirement', () => {
   it('announces retirement once writes under the old layout finish, ignoring newer ones', async () => {
-    const decisions = new InFlight();
+    const writes = new InFlight();
     let oldest = 1;
-    let told = 0;
-    const tell = (): number => (told += 1);
-    const retirement = new LayoutRetirement({
-      oldest: () => oldest,
-      writes: decisions,
-      announce: tell,
-    });
-    const before = decisions.begin();
+    let announcements = 0;
+    const announce = (): number => (announcements += 1);
+    const retirement = new LayoutRetirement({ oldest: () => oldest, writes, announce });
+    const before = writes.begin();
     oldest = 2;
     retirement.check();
-    decisions.begin();
+    writes.begin();
     await soon();
-    expect([retirement.oldest, retirement.isDrained, told]).to.deep.equal([1, false, 0]);
+    expect([retirement.oldest, retirement.isDrained, announcements]).to.deep.equal([1, false, 0]);
     before.end();
     await soon();
-    expect([retirement.oldest, retirement.isDrained, told]).to.deep.equal([2, true, 1]);
+    expect([retirement.oldest, retirement.isDrained, announcements]).to.deep.equal([2, true, 1]);
   });
 });

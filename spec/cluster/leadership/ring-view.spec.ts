@@ -11,7 +11,7 @@ import { Topology } from '../../../lib/cluster/membership/topology.ts';
 import { type MembershipChange, nextLayout } from '../../../lib/model/ring/changes.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
-import { alike, memberId } from '../../model/ring/arbitraries.ts';
+import { identicalCandidates, memberId } from '../../model/ring/arbitraries.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { settings } from '../membership/sites.ts';
 import { Disk } from '../membership/stores.ts';
@@ -21,21 +21,21 @@ const partitions = 16;
 const slots = Array.from({ length: partitions }, (_, partition) => partition * 1024 + 5);
 
 describe('RingView', () => {
-  const first = createInitialLayout(alike(4), partitions, 3);
+  const first = createInitialLayout(identicalCandidates(4), partitions, 3);
   const [self = '', b = '', c = '', d = ''] = first.members;
   let time: VirtualTime;
   let topology: Topology;
   let view: RingView;
-  const verdicts = new Map<number, PeerStatus>();
+  const statuses = new Map<number, PeerStatus>();
   const latencies = new Map<number, number>();
-  const abilities = new Map<number, CapabilitySet>();
-  const resting = new Set<number>();
+  const capabilities = new Map<number, CapabilitySet>();
+  const steppedDown = new Set<number>();
 
   beforeEach(async () => {
-    verdicts.clear();
+    statuses.clear();
     latencies.clear();
-    abilities.clear();
-    resting.clear();
+    capabilities.clear();
+    steppedDown.clear();
     time = new VirtualTime(1);
     const disk = new Disk(time);
     await disk.open();
@@ -46,13 +46,13 @@ describe('RingView', () => {
     topology = new Topology(disk.store, disk.system, { identity, ring });
     view = new RingView(topology, {
       health: {
-        status: (member) => verdicts.get(member) ?? 'up',
+        status: (member) => statuses.get(member) ?? 'up',
         latencyMs: (member) => latencies.get(member) ?? 1,
       },
       acceptsWrites: () => true,
       gossipStatus: (id) => (id === b ? 'suspect' : 'up'),
-      capabilities: (member) => abilities.get(member) ?? localCapabilities,
-      isCoordinating: (member) => !resting.has(member),
+      capabilities: (member) => capabilities.get(member) ?? localCapabilities,
+      isCoordinating: (member) => !steppedDown.has(member),
     });
   });
 
@@ -63,7 +63,7 @@ describe('RingView', () => {
     return next;
   }
 
-  function everybody(step: 'complete' | 'reading' | 'oldest', version: number): void {
+  function advanceAllPeers(step: 'complete' | 'reading' | 'oldest', version: number): void {
     const least = (at: typeof step): number =>
       ['complete', 'reading', 'oldest'].indexOf(at) <=
       ['complete', 'reading', 'oldest'].indexOf(step)
@@ -107,37 +107,37 @@ describe('RingView', () => {
     expect([view.version, view.oldest, view.readLayout.version]).to.deep.equal([2, 1, 1]);
     const expectRows = (reading: Layout): void => {
       for (const slot of slots) {
-        const [was, will] = [rowOf(first, slot), rowOf(next, slot)];
+        const [oldOwners, newOwners] = [rowOf(first, slot), rowOf(next, slot)];
         expect(idsOf(view.ownersOf(slot))).to.deep.equal(rowOf(reading, slot));
-        expect(idsOf(view.coordinatorsOf(slot))).to.deep.equal(was);
-        const both = new Set([...was, ...will]);
+        expect(idsOf(view.coordinatorsOf(slot))).to.deep.equal(oldOwners);
+        const both = new Set([...oldOwners, ...newOwners]);
         expect(new Set(idsOf(view.ownerSets(slot).flat()))).to.deep.equal(both);
         expect(idsOf(view.fallbacksOf(slot)).some((id) => both.has(id))).to.equal(false);
         expect(view.isOwner(slot)).to.equal(both.has(self));
-        expect(view.owns(1, slot)).to.equal(was.includes(self));
-        expect(view.owns(2, slot)).to.equal(will.includes(self));
+        expect(view.owns(1, slot)).to.equal(oldOwners.includes(self));
+        expect(view.owns(2, slot)).to.equal(newOwners.includes(self));
         expect(view.owns(3, slot)).to.equal(false);
       }
     };
     expectRows(first);
-    everybody('complete', 2);
+    advanceAllPeers('complete', 2);
     expect(view.readLayout.version).to.equal(2);
     expectRows(next);
-    everybody('reading', 2);
+    advanceAllPeers('reading', 2);
     expect([view.oldest, view.active.length]).to.deep.equal([2, 5]);
     for (const slot of slots) expect(view.ownerSets(slot)).to.have.length(1);
     expect(view.isDisputed).to.equal(true);
-    everybody('oldest', 2);
+    advanceAllPeers('oldest', 2);
     expect(view.isDisputed).to.equal(false);
   });
 
   it('never reuses a member number', async () => {
     const numberOfC = view.numberOf(c);
     await change({ kind: 'remove', id: c });
-    everybody('oldest', 2);
+    advanceAllPeers('oldest', 2);
     expect(view.active).not.to.include(numberOfC);
     await change({ kind: 'join', candidate: { id: memberId(9), weight: 1, zone: '' } });
-    everybody('oldest', 3);
+    advanceAllPeers('oldest', 3);
     expect(view.numberOf(c)).to.equal(numberOfC);
     expect(view.numberOf(memberId(9))).to.equal(4);
     expect(view.idOf(4)).to.equal(memberId(9));
@@ -157,15 +157,15 @@ describe('RingView', () => {
       { kind: 'leave', id: d },
     );
     expect([memberId(9), d, b].map(stateOf)).to.deep.equal(['joining', 'leaving', 'suspect']);
-    everybody('oldest', 2);
+    advanceAllPeers('oldest', 2);
     expect([memberId(9), d].map(stateOf)).to.deep.equal(['up', 'leaving']);
   });
 
   it('notifies listeners of every change and resolves `nextChange` once', async () => {
-    let told = 0;
+    let notifications = 0;
     let waited = 0;
     view.onChange(() => {
-      told += 1;
+      notifications += 1;
     });
     view.nextChange().listen(
       () => {
@@ -174,31 +174,31 @@ describe('RingView', () => {
       () => {},
     );
     await change({ kind: 'weight', id: b, weight: 2 });
-    expect(told).to.be.above(0);
+    expect(notifications).to.be.above(0);
     expect(waited).to.equal(1);
-    const before = told;
+    const before = notifications;
     view.notifyChange();
-    expect([told, waited]).to.deep.equal([before + 1, 1]);
+    expect([notifications, waited]).to.deep.equal([before + 1, 1]);
   });
 
   it('picks the first owner that is up and coordinating as the coordinator', () => {
     const [slot = 0] = slots;
     const [one, two, three] = view.coordinatorsOf(slot) as readonly [number, number, number];
     expect(view.coordinatorOf(slot)).to.equal(one);
-    verdicts.set(one, 'suspect');
+    statuses.set(one, 'suspect');
     expect(view.coordinatorOf(slot)).to.equal(one);
-    resting.add(one);
+    steppedDown.add(one);
     expect(view.coordinatorOf(slot)).to.equal(two);
-    resting.add(two);
+    steppedDown.add(two);
     expect(view.coordinatorOf(slot)).to.equal(three);
-    resting.add(three);
+    steppedDown.add(three);
     expect(view.coordinatorOf(slot)).to.equal(undefined);
   });
 
   it('reads locally first, then from the fastest member, and from suspect members last', () => {
     const [near, far, silent] = [1, 2, 3];
     latencies.set(far, 50);
-    verdicts.set(silent, 'suspect');
+    statuses.set(silent, 'suspect');
     const all = [silent, far, near, view.self];
     const asked: number[] = [];
     for (const expected of [view.self, near, far, silent, undefined]) {
@@ -209,7 +209,7 @@ describe('RingView', () => {
     expect(view.isOverdue(far, 11)).to.equal(false);
     expect(view.isOverdue(silent, 0)).to.equal(true);
     expect(view.acceptsWrites(silent)).to.equal(true);
-    verdicts.set(silent, 'down');
+    statuses.set(silent, 'down');
     expect([view.isDown(silent), view.acceptsWrites(silent)]).to.deep.equal([true, false]);
     expect([view.nearest([silent], []), view.countUp(all)]).to.deep.equal([undefined, 3]);
     expect(view.status(view.self)).to.equal('up');
@@ -219,19 +219,19 @@ describe('RingView', () => {
     const [one, two] = view.others as readonly [number, number];
     view.requireAll('take-over', 'EVAL');
     expect([view.allSupport('take-over'), view.outdated]).to.deep.equal([true, 0]);
-    abilities.set(two, 0);
+    capabilities.set(two, 0);
     expect([view.allSupport('take-over'), view.outdated]).to.deep.equal([false, 1]);
     const all = 'ERR EVAL has to wait until all members run this version;';
     const [first, second] = [view.nameOf(one), view.nameOf(two)];
     expect(() => view.requireAll('take-over', 'EVAL')).to.throw(`${all} ${second} does not`);
-    abilities.set(one, 0);
+    capabilities.set(one, 0);
     expect(() => view.requireAll('take-over', 'EVAL')).to.throw(
       `${all} ${first}, ${second} do not`,
     );
   });
 
   it('ignores the capabilities of a removed member that is still in an active layout', async () => {
-    abilities.set(view.numberOf(d) ?? -1, 0);
+    capabilities.set(view.numberOf(d) ?? -1, 0);
     expect(view.allSupport('units')).to.equal(false);
     await change({ kind: 'remove', id: d });
     expect([view.allSupport('units'), view.outdated]).to.deep.equal([true, 0]);
@@ -240,16 +240,16 @@ describe('RingView', () => {
 
   it('waits for a new member to come up, but not for an existing member that is down', async () => {
     expect(view.awaitsNewcomers).to.equal(false);
-    verdicts.set(view.numberOf(b) ?? -1, 'down');
+    statuses.set(view.numberOf(b) ?? -1, 'down');
     expect(view.awaitsNewcomers, 'an old member that is down is not waited for').to.equal(false);
     const next = await change({
       kind: 'join',
       candidate: { id: memberId(4), weight: 1, zone: '' },
     });
     const newcomer = view.numberOf(next.members.find((id) => !first.members.includes(id)) ?? '');
-    verdicts.set(newcomer ?? -1, 'down');
+    statuses.set(newcomer ?? -1, 'down');
     expect(view.awaitsNewcomers).to.equal(true);
-    verdicts.set(newcomer ?? -1, 'up');
+    statuses.set(newcomer ?? -1, 'up');
     expect(view.awaitsNewcomers).to.equal(false);
   });
 });

@@ -3,7 +3,7 @@ import type { MemberState } from '../../../lib/cluster/leadership/ring-view.ts';
 import { SlotMapCache, type SlotMapSource } from '../../../lib/cluster/leadership/slot-maps.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
-import { alike, memberId } from '../../model/ring/arbitraries.ts';
+import { identicalCandidates, memberId } from '../../model/ring/arbitraries.ts';
 
 class FakeRing implements SlotMapSource {
   readonly self = 1;
@@ -18,19 +18,19 @@ class FakeRing implements SlotMapSource {
   }));
   readonly states: MemberState[] = ['up', 'up', 'up'];
   active = [0, 1, 2];
-  readLayout = createInitialLayout(alike(3), 8, 2);
-  #tell = (): void => {};
+  readLayout = createInitialLayout(identicalCandidates(3), 8, 2);
+  #listener = (): void => {};
 
   stateOf(member: number): MemberState {
     return this.states[member] ?? 'up';
   }
 
   onChange(listener: () => void): void {
-    this.#tell = listener;
+    this.#listener = listener;
   }
 
   changed(): void {
-    this.#tell();
+    this.#listener();
   }
 }
 
@@ -62,7 +62,7 @@ describe('SlotMapCache', () => {
     const maps = new SlotMapCache(ring);
     const slots = maps.ownSlots();
     expect(slots.nextFrom(0)).to.be.below(slotCount);
-    ring.readLayout = { ...createInitialLayout(alike(1), 8, 1), version: 2 };
+    ring.readLayout = { ...createInitialLayout(identicalCandidates(1), 8, 1), version: 2 };
     ring.changed();
     expect(maps.current().version).to.equal(2);
     expect(maps.ownSlots().nextFrom(0), 'the node no longer owns any slots').to.equal(slotCount);

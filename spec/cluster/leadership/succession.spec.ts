@@ -14,80 +14,80 @@ import {
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
 const names: readonly PeerId[] = ['a', 'b', 'c'].map((name) => name.repeat(40));
-const wayMs = 1;
+const latencyMs = 1;
 
 interface Member {
-  readonly succession: Leadership;
+  readonly leadership: Leadership;
   readonly terms: MemberTerms;
-  readonly underWay: InFlight;
+  readonly inFlight: InFlight;
 }
 
 /**
  * Controls a test: `ms` is the injected stall time, and `heartbeats` counts the heartbeats sent.
  */
-interface LongTurn {
+interface Scenario {
   ms: number;
-  lifeSigns: number;
+  heartbeats: number;
   /** The member with high latency to the others. */
   remote?: string | undefined;
   /** The member that must catch up after startup. */
   behind?: string | undefined;
   /** The member running release 5394cea, and whether it sees the others as up. */
-  older?: string | undefined;
-  olderSees?: boolean;
+  legacy?: string | undefined;
+  legacySeesPeers?: boolean;
 }
 
 /** Starts three members on a 1 ms network and waits until they have acquired leadership. */
-async function members(
+async function startMembers(
   time: VirtualTime,
-  turn: LongTurn = { ms: 0, lifeSigns: 0 },
-  inTurn: readonly string[] = ['a', 'b', 'c'],
+  scenario: Scenario = { ms: 0, heartbeats: 0 },
+  stalling: readonly string[] = ['a', 'b', 'c'],
   copies = 3,
 ): Promise<ReadonlyMap<PeerId, Member>> {
   const handlers = new Map<PeerId, Map<number, PeerRequestHandler>>();
   const transportOf = (from: PeerId): Pick<Transport, 'call' | 'handle' | 'sendHeartbeat'> => ({
     sendHeartbeat: () => {
-      turn.lifeSigns += 1;
+      scenario.heartbeats += 1;
     },
     handle: (kind, handler) => handlers.get(from)?.set(kind, handler),
     call: (to, kind, body, timeoutMs) => {
-      const answer = new Deferred<Buffer>();
-      time.timers().after(timeoutMs, () => answer.reject(new PeerError('timeout')));
-      time.timers().after(wayMs, () =>
+      const reply = new Deferred<Buffer>();
+      time.timers().after(timeoutMs, () => reply.reject(new PeerError('timeout')));
+      time.timers().after(latencyMs, () =>
         runWithCallbacks(
           () => handlers.get(to)?.get(kind)?.({ from, fromHost: from, ageMs: 0, body }),
-          (bytes) => answer.resolve(bytes ?? emptyBytes),
-          (error) => answer.reject(error),
+          (bytes) => reply.resolve(bytes ?? emptyBytes),
+          (error) => reply.reject(error),
         ),
       );
-      return answer;
+      return reply;
     },
   });
   const all = new Map<PeerId, Member>();
   for (const name of names) {
     handlers.set(name, new Map());
-    const underWay = new InFlight();
+    const inFlight = new InFlight();
     const { clock, ...others } = time.system();
     const monotonicMs = (): number =>
-      clock.monotonicMs() + (inTurn.includes(name.charAt(0)) ? turn.ms : 0);
+      clock.monotonicMs() + (stalling.includes(name.charAt(0)) ? scenario.ms : 0);
     const system = { ...others, clock: { ...clock, monotonicMs } };
     const terms = new MemberTerms(system.clock);
-    const succession = new Leadership({
+    const leadership = new Leadership({
       system,
       terms,
       self: name,
       transport: transportOf(name) as Transport,
       silenceMs: 800,
-      inFlight: underWay,
+      inFlight,
       forwardedTransactions: new InFlight(),
       others: () => names.filter((other) => other !== name),
       acceptsWrites: () => true,
       mayServe: () => true,
       isUp: () => true,
-      isLegacy: (id) => turn.older === id.charAt(0),
-      isSeenBy: () => turn.olderSees !== false,
-      isRemote: () => turn.remote === name.charAt(0),
-      isBehind: () => turn.behind === name.charAt(0),
+      isLegacy: (id) => scenario.legacy === id.charAt(0),
+      isSeenBy: () => scenario.legacySeesPeers !== false,
+      isRemote: () => scenario.remote === name.charAt(0),
+      isBehind: () => scenario.behind === name.charAt(0),
       nextChange: () => new Deferred(),
       isSubstitute: () => true,
       sharesKeys: () => copies > 1,
@@ -96,95 +96,99 @@ async function members(
       observeTimestamp: () => undefined,
     });
     for (const member of names.keys()) terms.update(member, 1, 0);
-    succession.registerHandlers();
-    all.set(name, { succession, terms, underWay });
+    leadership.registerHandlers();
+    all.set(name, { leadership, terms, inFlight });
   }
-  const first = [...all.values()].slice(turn.behind === undefined ? 0 : 1);
-  await time.run(Promise.all(first.map(({ succession }) => succession.start())));
+  const first = [...all.values()].slice(scenario.behind === undefined ? 0 : 1);
+  await time.run(Promise.all(first.map(({ leadership }) => leadership.start())));
   return all;
 }
 
 describe('leadership during shutdown', () => {
   it('shuts down only when no member is waiting for a reply from the node', async () => {
     const time = new VirtualTime(1);
-    const [a, b] = [...(await members(time)).values()] as [Member, Member];
+    const [a, b] = [...(await startMembers(time)).values()] as [Member, Member];
     // A request sent to `a` before it stops, whose reply is still in flight.
-    const asked = b.underWay.begin();
-    let hasGone = false;
-    void a.succession.stop().then(() => {
-      hasGone = true;
+    const request = b.inFlight.begin();
+    let hasStopped = false;
+    void a.leadership.stop().then(() => {
+      hasStopped = true;
     });
     await time.advance(100);
-    expect([b.terms.isCoordinating(0), hasGone]).to.deep.equal([false, false]);
-    asked.end();
+    expect([b.terms.isCoordinating(0), hasStopped]).to.deep.equal([false, false]);
+    request.end();
     await time.advance(10);
-    expect(hasGone).to.equal(true);
+    expect(hasStopped).to.equal(true);
   });
 
   it('keeps coordinating in-flight writes until peers switch to the next owner', async () => {
     const time = new VirtualTime(1);
-    const [a, b] = [...(await members(time)).values()] as [Member, Member];
-    const begun = a.underWay.begin();
-    const stopped = a.succession.stop();
+    const [a, b] = [...(await startMembers(time)).values()] as [Member, Member];
+    const operation = a.inFlight.begin();
+    const stopped = a.leadership.stop();
     await time.advance(100);
-    expect([a.succession.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([true, true]);
-    expect(a.succession.isServing, 'the node starts no new writes').to.equal(false);
-    begun.end();
+    expect([a.leadership.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([true, true]);
+    expect(a.leadership.isServing, 'the node starts no new writes').to.equal(false);
+    operation.end();
     await time.run(stopped);
-    expect([a.succession.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([false, false]);
+    expect([a.leadership.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([false, false]);
   });
 });
 
 describe('leadership after a process pause', () => {
-  const standstillMs = 900;
+  const stallMs = 900;
 
   /** Stalls `a`, then leaves it reacquiring leadership, blocked on an in-flight write at `b`. */
-  const beforeTakingOver = async (time: VirtualTime, turn: LongTurn) => {
-    const [a, b, c] = [...(await members(time, turn, ['a'])).values()] as [Member, Member, Member];
-    const begun = b.underWay.begin();
-    turn.ms += standstillMs;
+  const blockReacquisition = async (time: VirtualTime, scenario: Scenario) => {
+    const [a, b, c] = [...(await startMembers(time, scenario, ['a'])).values()] as [
+      Member,
+      Member,
+      Member,
+    ];
+    const operation = b.inFlight.begin();
+    scenario.ms += stallMs;
     await time.advance(1000);
-    return { a, b, c, begun };
+    return { a, b, c, operation };
   };
 
   it('restarts leadership acquisition if the node stalls again during it', async () => {
     const time = new VirtualTime(1);
-    const turn = { ms: 0, lifeSigns: 0 };
-    const { a, c, begun } = await beforeTakingOver(time, turn);
+    const scenario = { ms: 0, heartbeats: 0 };
+    const { a, c, operation } = await blockReacquisition(time, scenario);
     // `c` has yielded, and routes its writes to `a` until `a` stalls.
-    const kept = c.underWay.track(a.succession.run(() => 'decided'));
-    turn.ms += standstillMs;
-    const begunElsewhere = c.underWay.begin();
-    begun.end();
-    expect(await time.run(Promise.allSettled([kept]))).to.have.nested.property(
+    const queued = c.inFlight.track(a.leadership.run(() => 'decided'));
+    scenario.ms += stallMs;
+    const otherOperation = c.inFlight.begin();
+    operation.end();
+    expect(await time.run(Promise.allSettled([queued]))).to.have.nested.property(
       '[0].reason.message',
       wireText.notCoordinator,
     );
     await time.advance(1000);
-    expect(a.succession.isCoordinating).to.equal(false);
-    begunElsewhere.end();
+    expect(a.leadership.isCoordinating).to.equal(false);
+    otherOperation.end();
     await time.advance(1000);
-    expect(a.succession.isCoordinating).to.equal(true);
+    expect(a.leadership.isCoordinating).to.equal(true);
   });
 
   it('stops granting leases after a stall, even if draining operations need them', async () => {
     const time = new VirtualTime(1);
-    const turn = { ms: 0, lifeSigns: 0 };
-    const [a] = [...(await members(time, turn, ['a'])).values()] as [Member];
-    a.underWay.begin();
-    void a.succession.stop();
+    const scenario = { ms: 0, heartbeats: 0 };
+    const [a] = [...(await startMembers(time, scenario, ['a'])).values()] as [Member];
+    a.inFlight.begin();
+    void a.leadership.stop();
     await time.advance(100);
-    expect(a.succession.grantsLeases).to.equal(true);
-    turn.ms += standstillMs;
-    expect(a.succession.grantsLeases).to.equal(false);
+    expect(a.leadership.grantsLeases).to.equal(true);
+    scenario.ms += stallMs;
+    expect(a.leadership.grantsLeases).to.equal(false);
   });
 
   it('is not treated as a coordinator if it shuts down while acquiring leadership', async () => {
     const time = new VirtualTime(1);
-    const { a, b, begun } = await beforeTakingOver(time, { ms: 0, lifeSigns: 0 });
-    const stopped = a.succession.stop();
+    const { a, b, operation } = await blockReacquisition(time, { ms: 0, heartbeats: 0 });
+    const stopped = a.leadership.stop();
     await time.advance(100);
-    begun.end();
+    operation.end();
     await time.run(stopped);
     expect(b.terms.isCoordinating(0)).to.equal(false);
   });
@@ -193,54 +197,54 @@ describe('leadership after a process pause', () => {
 describe('leadership during a long event-loop tick', () => {
   it('treats a long tick as a stall only if no heartbeats were sent', async () => {
     const time = new VirtualTime(1);
-    const turn = { ms: 0, lifeSigns: 0 };
-    const [a] = [...(await members(time, turn)).values()] as [Member];
-    const beganAtMs = time.nowMs;
-    for (; turn.ms < 2000; turn.ms += 1) a.succession.heartbeat();
-    expect(a.succession.lostLeadershipSince(beganAtMs)).to.equal(false);
-    expect(turn.lifeSigns).to.be.greaterThan(15);
-    turn.ms += 700;
-    expect(a.succession.lostLeadershipSince(beganAtMs)).to.equal(true);
+    const scenario = { ms: 0, heartbeats: 0 };
+    const [a] = [...(await startMembers(time, scenario)).values()] as [Member];
+    const startedAtMs = time.nowMs;
+    for (; scenario.ms < 2000; scenario.ms += 1) a.leadership.heartbeat();
+    expect(a.leadership.lostLeadershipSince(startedAtMs)).to.equal(false);
+    expect(scenario.heartbeats).to.be.greaterThan(15);
+    scenario.ms += 700;
+    expect(a.leadership.lostLeadershipSince(startedAtMs)).to.equal(true);
   });
 
   it('sends no heartbeats when the node is merely starved of CPU', async () => {
     const time = new VirtualTime(1);
-    const turn = { ms: 0, lifeSigns: 0 };
-    const [a] = [...(await members(time, turn)).values()] as [Member];
-    for (let standstill = 0; standstill < 20; standstill += 1) {
-      turn.ms += 450;
-      for (let step = 0; step < 100; step += 1) a.succession.heartbeat();
+    const scenario = { ms: 0, heartbeats: 0 };
+    const [a] = [...(await startMembers(time, scenario)).values()] as [Member];
+    for (let stall = 0; stall < 20; stall += 1) {
+      scenario.ms += 450;
+      for (let step = 0; step < 100; step += 1) a.leadership.heartbeat();
       await time.advance(50);
     }
-    expect(turn.lifeSigns).to.equal(0);
+    expect(scenario.heartbeats).to.equal(0);
   });
 });
 
 describe('leadership of a node that must catch up after startup', () => {
   const state = ([a, b]: readonly [Member, Member]) => [
-    a.succession.isCoordinating,
+    a.leadership.isCoordinating,
     b.terms.isCoordinating(0),
   ];
 
   it('serves immediately but coordinates only after catching up', async () => {
     const time = new VirtualTime(1);
-    const turn: LongTurn = { ms: 0, lifeSigns: 0, behind: 'a' };
-    const both = [...(await members(time, turn)).values()] as [Member, Member];
-    await time.run(both[0].succession.start());
-    expect(both[0].succession.isServing).to.equal(true);
+    const scenario: Scenario = { ms: 0, heartbeats: 0, behind: 'a' };
+    const both = [...(await startMembers(time, scenario)).values()] as [Member, Member];
+    await time.run(both[0].leadership.start());
+    expect(both[0].leadership.isServing).to.equal(true);
     await time.advance(2000);
     expect(state(both)).to.deep.equal([false, false]);
-    turn.behind = undefined;
+    scenario.behind = undefined;
     await time.advance(300);
     expect(state(both)).to.deep.equal([true, true]);
   });
 
   it('starts coordinating before it has caught up if another member steps down', async () => {
     const time = new VirtualTime(1);
-    const turn: LongTurn = { ms: 0, lifeSigns: 0, behind: 'a' };
-    const all = [...(await members(time, turn)).values()] as [Member, Member, Member];
-    await time.run(all[0].succession.start());
-    await time.run(all[2].succession.stop());
+    const scenario: Scenario = { ms: 0, heartbeats: 0, behind: 'a' };
+    const all = [...(await startMembers(time, scenario)).values()] as [Member, Member, Member];
+    await time.run(all[0].leadership.start());
+    await time.run(all[2].leadership.stop());
     await time.advance(300);
     expect(state([all[0], all[1]])).to.deep.equal([true, true]);
   });
@@ -249,16 +253,16 @@ describe('leadership of a node that must catch up after startup', () => {
 describe('leadership of a remote node', () => {
   it('steps down while its latency to the other members is high', async () => {
     const time = new VirtualTime(1);
-    const turn: LongTurn = { ms: 0, lifeSigns: 0, remote: 'a' };
-    const [a, b] = [...(await members(time, turn)).values()] as [Member, Member];
+    const scenario: Scenario = { ms: 0, heartbeats: 0, remote: 'a' };
+    const [a, b] = [...(await startMembers(time, scenario)).values()] as [Member, Member];
     const state = () => [
-      a.succession.isCoordinating,
+      a.leadership.isCoordinating,
       b.terms.isCoordinating(0),
-      b.succession.isCoordinating,
+      b.leadership.isCoordinating,
     ];
     await time.advance(300);
     expect(state()).to.deep.equal([false, false, true]);
-    turn.remote = undefined;
+    scenario.remote = undefined;
     await time.advance(300);
     expect(state()).to.deep.equal([true, true, true]);
   });
@@ -266,91 +270,92 @@ describe('leadership of a remote node', () => {
 
 describe('leadership of a CPU-starved node', () => {
   /** Injects stalls that are each too short for peers to mark the node down. */
-  const starve = async (time: VirtualTime, turn: LongTurn, times: number): Promise<void> => {
-    for (let standstill = 0; standstill < times; standstill += 1) {
-      turn.ms += 450;
+  const starve = async (time: VirtualTime, scenario: Scenario, times: number): Promise<void> => {
+    for (let stall = 0; stall < times; stall += 1) {
+      scenario.ms += 450;
       await time.advance(50);
     }
   };
 
   it('steps down until it gets enough CPU time again', async () => {
     const time = new VirtualTime(1);
-    const turn = { ms: 0, lifeSigns: 0 };
-    const [a, b] = [...(await members(time, turn, ['a'])).values()] as [Member, Member];
-    await starve(time, turn, 1);
+    const scenario = { ms: 0, heartbeats: 0 };
+    const [a, b] = [...(await startMembers(time, scenario, ['a'])).values()] as [Member, Member];
+    await starve(time, scenario, 1);
     expect(
-      [a.succession.isCoordinating, b.terms.isCoordinating(0)],
+      [a.leadership.isCoordinating, b.terms.isCoordinating(0)],
       'after one stall',
     ).to.deep.equal([true, true]);
-    await starve(time, turn, 3);
-    expect([a.succession.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([false, false]);
+    await starve(time, scenario, 3);
+    expect([a.leadership.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([false, false]);
     await time.advance(3000);
-    expect([a.succession.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([true, true]);
+    expect([a.leadership.isCoordinating, b.terms.isCoordinating(0)]).to.deep.equal([true, true]);
   });
 
   it('steps down after at most six stalls, for any random seed', async () => {
     for (let seed = 1; seed <= 40; seed += 1) {
       const time = new VirtualTime(seed);
-      const turn = { ms: 0, lifeSigns: 0 };
-      const [a] = [...(await members(time, turn, ['a'])).values()] as [Member];
-      await starve(time, turn, 6);
-      expect(a.succession.isCoordinating, `seed ${seed}`).to.equal(false);
+      const scenario = { ms: 0, heartbeats: 0 };
+      const [a] = [...(await startMembers(time, scenario, ['a'])).values()] as [Member];
+      await starve(time, scenario, 6);
+      expect(a.leadership.isCoordinating, `seed ${seed}`).to.equal(false);
     }
   });
 
   it('finishes its in-flight writes before stepping down', async () => {
     const time = new VirtualTime(1);
-    const turn = { ms: 0, lifeSigns: 0 };
-    const [a, b] = [...(await members(time, turn, ['a'])).values()] as [Member, Member];
-    const begun = a.underWay.begin();
-    await starve(time, turn, 4);
-    const { succession } = a;
+    const scenario = { ms: 0, heartbeats: 0 };
+    const [a, b] = [...(await startMembers(time, scenario, ['a'])).values()] as [Member, Member];
+    const operation = a.inFlight.begin();
+    await starve(time, scenario, 4);
+    const { leadership } = a;
     const state = () => [
-      succession.isCoordinating,
-      succession.isServing,
+      leadership.isCoordinating,
+      leadership.isServing,
       b.terms.isCoordinating(0),
     ];
     expect(state()).to.deep.equal([true, false, true]);
-    begun.end();
+    operation.end();
     await time.advance(20);
     expect(state()).to.deep.equal([false, false, false]);
   });
 
   it('invalidates requests that started before or during the step-down', async () => {
     const time = new VirtualTime(1);
-    const turn = { ms: 0, lifeSigns: 0 };
-    const [a, b] = [...(await members(time, turn, ['a'])).values()] as [Member, Member];
-    const beganAtMs = time.nowMs;
-    a.underWay.begin();
-    await starve(time, turn, 4);
-    expect([b.terms.isCoordinating(0), a.succession.lostLeadershipSince(beganAtMs)]).to.deep.equal([
-      true,
-      false,
-    ]);
+    const scenario = { ms: 0, heartbeats: 0 };
+    const [a, b] = [...(await startMembers(time, scenario, ['a'])).values()] as [Member, Member];
+    const startedAtMs = time.nowMs;
+    a.inFlight.begin();
+    await starve(time, scenario, 4);
+    expect([
+      b.terms.isCoordinating(0),
+      a.leadership.lostLeadershipSince(startedAtMs),
+    ]).to.deep.equal([true, false]);
     await time.advance(1000);
     const lateMs = time.nowMs;
     await time.advance(2000);
-    expect(a.succession.lostLeadershipSince(beganAtMs)).to.equal(true);
-    expect(a.succession.lostLeadershipSince(lateMs)).to.equal(true);
+    expect(a.leadership.lostLeadershipSince(startedAtMs)).to.equal(true);
+    expect(a.leadership.lostLeadershipSince(lateMs)).to.equal(true);
   });
 
   it('keeps coordinating if its keys have no other owner', async () => {
     const time = new VirtualTime(1);
-    const turn = { ms: 0, lifeSigns: 0 };
-    const [a] = [...(await members(time, turn, ['a'], 1)).values()] as [Member];
-    await starve(time, turn, 10);
-    expect(a.succession.isCoordinating).to.equal(true);
+    const scenario = { ms: 0, heartbeats: 0 };
+    const [a] = [...(await startMembers(time, scenario, ['a'], 1)).values()] as [Member];
+    await starve(time, scenario, 10);
+    expect(a.leadership.isCoordinating).to.equal(true);
   });
 
   it('lets only one member step down when all are starved', async () => {
     const time = new VirtualTime(1);
-    const turn = { ms: 0, lifeSigns: 0 };
-    const all = [...(await members(time, turn)).values()];
-    const acting = (): number => all.filter(({ succession }) => succession.isCoordinating).length;
-    await starve(time, turn, 20);
+    const scenario = { ms: 0, heartbeats: 0 };
+    const all = [...(await startMembers(time, scenario)).values()];
+    const countCoordinators = (): number =>
+      all.filter(({ leadership }) => leadership.isCoordinating).length;
+    await starve(time, scenario, 20);
     for (let round = 0; round < 20; round += 1) {
-      await starve(time, turn, 1);
-      expect(acting()).to.equal(2);
+      await starve(time, scenario, 1);
+      expect(countCoordinators()).to.equal(2);
     }
   });
 });
@@ -358,30 +363,30 @@ describe('leadership of a CPU-starved node', () => {
 describe('leadership with a member running release 5394cea', () => {
   it('acquires leadership only once the legacy member sees the node as up', async () => {
     const time = new VirtualTime(1);
-    const turn: LongTurn = { ms: 0, lifeSigns: 0, behind: 'a' };
-    const [a] = [...(await members(time, turn)).values()] as [Member];
-    Object.assign(turn, { behind: undefined, older: 'b', olderSees: false });
-    void a.succession.start();
+    const scenario: Scenario = { ms: 0, heartbeats: 0, behind: 'a' };
+    const [a] = [...(await startMembers(time, scenario)).values()] as [Member];
+    Object.assign(scenario, { behind: undefined, legacy: 'b', legacySeesPeers: false });
+    void a.leadership.start();
     await time.advance(1000);
-    expect(a.succession.isCoordinating).to.equal(false);
-    turn.olderSees = true;
+    expect(a.leadership.isCoordinating).to.equal(false);
+    scenario.legacySeesPeers = true;
     await time.advance(300);
-    expect(a.succession.isCoordinating).to.equal(true);
+    expect(a.leadership.isCoordinating).to.equal(true);
   });
 
   it('answers a legacy member only after the writes coordinated in its place have finished', async () => {
     const time = new VirtualTime(1);
-    const turn: LongTurn = { ms: 0, lifeSigns: 0, behind: 'a' };
-    const [, b] = [...(await members(time, turn)).values()] as [Member, Member];
-    turn.older = 'a';
-    const begun = b.underWay.begin();
+    const scenario: Scenario = { ms: 0, heartbeats: 0, behind: 'a' };
+    const [, b] = [...(await startMembers(time, scenario)).values()] as [Member, Member];
+    scenario.legacy = 'a';
+    const operation = b.inFlight.begin();
     let isSeen = false;
-    void Promise.resolve(b.succession.yieldToLegacy(names[0] ?? '')).then(() => {
+    void Promise.resolve(b.leadership.yieldToLegacy(names[0] ?? '')).then(() => {
       isSeen = true;
     });
     await time.advance(100);
     expect(isSeen).to.equal(false);
-    begun.end();
+    operation.end();
     await time.advance(10);
     expect(isSeen).to.equal(true);
   });

@@ -29,7 +29,7 @@ interface Message {
  * A model cluster in which every node is both proposer and acceptor. Acceptor state survives
  * crashes.
  */
-class Parliament {
+class PaxosModel {
   readonly nodes: readonly string[];
   readonly acceptors = new Map<string, Acceptor<string>>();
   readonly proposers = new Map<string, Core>();
@@ -71,19 +71,19 @@ class Parliament {
     const before = this.acceptor(to);
     const next = handlePrepare(before, core.ballot);
     if (next !== undefined) this.acceptors.set(to, next);
-    const answer = (): void => {
+    const reply = (): void => {
       if (next === undefined) core.refused(to);
       else core.promised(to, before.accepted);
     };
-    if (to === core.ballot.node) answer();
-    else this.#send(core, core.ballot.node, () => this.#step(core, answer));
+    if (to === core.ballot.node) reply();
+    else this.#send(core, core.ballot.node, () => this.#step(core, reply));
   }
 
   /** Delivers a reply, unless the proposer has since crashed or started another ballot. */
-  #step(core: Core, answer: () => void): void {
+  #step(core: Core, reply: () => void): void {
     if (this.proposers.get(core.ballot.node) !== core) return;
     const { isAccepting } = core;
-    answer();
+    reply();
     if (!isAccepting && core.isAccepting) this.#sendAccepts(core);
     if (core.isChosen) expect(this.chosen).to.include(core.value);
   }
@@ -97,7 +97,7 @@ class Parliament {
     const next = handleAccept(this.acceptor(to), vote);
     if (next !== undefined) {
       this.acceptors.set(to, next);
-      this.#noteAccepted(to, vote);
+      this.#recordVote(to, vote);
     }
     this.#send(core, core.ballot.node, () =>
       this.#step(core, () => {
@@ -107,19 +107,19 @@ class Parliament {
     );
   }
 
-  #noteAccepted(node: string, { ballot, value }: Vote<string>): void {
+  #recordVote(node: string, { ballot, value }: Vote<string>): void {
     const name = `${ballot.round} ${ballot.node} ${value}`;
-    const who = this.#accepted.get(name) ?? new Set();
-    this.#accepted.set(name, who.add(node));
-    if (who.size >= majorityOf(this.nodes.length)) this.chosen.add(value);
+    const voters = this.#accepted.get(name) ?? new Set();
+    this.#accepted.set(name, voters.add(node));
+    if (voters.size >= majorityOf(this.nodes.length)) this.chosen.add(value);
     expect([...this.chosen], 'chosen').to.have.length.at.most(1);
   }
 
-  deliver(at: number, isKept: boolean): void {
+  deliver(at: number, isDuplicated: boolean): void {
     const index = at % Math.max(1, this.messages.length);
     const message = this.messages[index];
     if (message === undefined) return;
-    if (!isKept) this.messages.splice(index, 1);
+    if (!isDuplicated) this.messages.splice(index, 1);
     message.deliver();
   }
 
@@ -149,17 +149,17 @@ describe('single-decree Paxos', () => {
       fc.property(
         fc.integer({ min: 1, max: 5 }),
         fc.array(events, { minLength: 100, maxLength: 400, size: 'max' }),
-        (count, happenings) => {
-          const parliament = new Parliament(count);
-          for (const [index, { what, at }] of happenings.entries()) {
-            const node = parliament.nodes[at % count] ?? '';
-            if (what === 'deliver') parliament.deliver(at, false);
-            else if (what === 'repeat') parliament.deliver(at, true);
-            else if (what === 'lose') parliament.lose(at);
-            else if (what === 'crash') parliament.crash(node);
-            else parliament.propose(node, `value ${index}`);
+        (count, steps) => {
+          const model = new PaxosModel(count);
+          for (const [index, { what, at }] of steps.entries()) {
+            const node = model.nodes[at % count] ?? '';
+            if (what === 'deliver') model.deliver(at, false);
+            else if (what === 'repeat') model.deliver(at, true);
+            else if (what === 'lose') model.lose(at);
+            else if (what === 'crash') model.crash(node);
+            else model.propose(node, `value ${index}`);
           }
-          decisions += parliament.chosen.size;
+          decisions += model.chosen.size;
         },
       ),
       { numRuns: 1000 },
@@ -172,26 +172,25 @@ describe('single-decree Paxos', () => {
       fc.property(
         fc.integer({ min: 1, max: 5 }),
         fc.array(events, { maxLength: 150, size: 'max' }),
-        (count, happenings) => {
-          const parliament = new Parliament(count);
-          for (const [index, { what, at }] of happenings.entries()) {
-            if (what === 'propose')
-              parliament.propose(parliament.nodes[at % count] ?? '', `${index}`);
-            else if (what === 'lose') parliament.lose(at);
-            else parliament.deliver(at, false);
+        (count, steps) => {
+          const model = new PaxosModel(count);
+          for (const [index, { what, at }] of steps.entries()) {
+            if (what === 'propose') model.propose(model.nodes[at % count] ?? '', `${index}`);
+            else if (what === 'lose') model.lose(at);
+            else model.deliver(at, false);
           }
-          parliament.messages = [];
-          const [proposer = ''] = parliament.nodes;
+          model.messages = [];
+          const [proposer = ''] = model.nodes;
           for (
             let ballot = 0;
-            ballot < 20 && !parliament.proposers.get(proposer)?.isChosen;
+            ballot < 20 && !model.proposers.get(proposer)?.isChosen;
             ballot += 1
           ) {
-            parliament.propose(proposer, 'the last');
-            while (parliament.messages.length > 0) parliament.deliver(0, false);
+            model.propose(proposer, 'the last');
+            while (model.messages.length > 0) model.deliver(0, false);
           }
-          expect(parliament.proposers.get(proposer)?.isChosen).to.equal(true);
-          expect([...parliament.chosen]).to.deep.equal([parliament.proposers.get(proposer)?.value]);
+          expect(model.proposers.get(proposer)?.isChosen).to.equal(true);
+          expect([...model.chosen]).to.deep.equal([model.proposers.get(proposer)?.value]);
         },
       ),
       { numRuns: 200 },

@@ -15,7 +15,7 @@ import {
   type Proposal,
 } from '../../../lib/cluster/membership/ballot-messages.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
-import { memberId, wanted } from '../../model/ring/arbitraries.ts';
+import { anyRingConfig, memberId } from '../../model/ring/arbitraries.ts';
 import { membersOf } from './voters.ts';
 
 const versions = fc.integer({ min: 1, max: 2 ** 31 });
@@ -24,7 +24,7 @@ const ids = fc.uint8Array({ minLength: 8, maxLength: 8 }).map((bytes) => Buffer.
 
 function proposals(version: number): fc.Arbitrary<Proposal> {
   return fc
-    .tuple(wanted(fc.integer({ min: 1, max: 9 })), ids)
+    .tuple(anyRingConfig(fc.integer({ min: 1, max: 9 })), ids)
     .map(([{ candidates, partitions, n }, id]) => {
       const layout = { ...createInitialLayout(candidates, partitions, n), version };
       return { id, layout, members: membersOf(layout) };
@@ -55,7 +55,7 @@ const requests: fc.Arbitrary<BallotRequest> = versions.chain((version) =>
   ),
 );
 
-const answers: fc.Arbitrary<BallotReply> = fc.oneof(
+const replies: fc.Arbitrary<BallotReply> = fc.oneof(
   fc.record({
     kind: fc.constant('yes' as const),
     accepted: fc.option(votes(7), { nil: undefined }),
@@ -73,7 +73,7 @@ const states: fc.Arbitrary<BallotState> = fc.record({
 
 const codecs = [
   ['request', requests, encodeBallotRequest, decodeBallotRequest],
-  ['reply', answers, encodeBallotReply, decodeBallotReply],
+  ['reply', replies, encodeBallotReply, decodeBallotReply],
   ['acceptor state', states, encodeBallotState, decodeBallotState],
 ] as const;
 

@@ -2,51 +2,58 @@
 import { expect } from 'chai';
 import { addressKey, parseAddresses } from '../../../lib/cluster/membership/seeds.ts';
 import { simulateBootstrap } from '../../sim/bootstrap.ts';
-import { type Site, type SiteOptions, World } from './sites.ts';
+import {
+  MembershipHarness,
+  type MembershipTestNode,
+  type MembershipTestNodeOptions,
+} from './sites.ts';
 
 const byName = { seeds: ['ring'], bootstrap: true };
 const expecting = { seeds: ['ring'], expectedNodes: 3 };
 
 describe('bootstrap with DNS names', () => {
-  let world: World;
+  let harness: MembershipHarness;
 
   beforeEach(() => {
-    world = new World(3);
+    harness = new MembershipHarness(3);
   });
 
   /** Hosts are single letters. */
-  function start(hosts: string, options: SiteOptions): readonly Site[] {
-    const sites = world.sites(...hosts);
-    for (const site of sites) site.start(options);
-    return sites;
+  function start(hosts: string, options: MembershipTestNodeOptions): readonly MembershipTestNode[] {
+    const nodes = harness.nodes(...hosts);
+    for (const node of nodes) node.start(options);
+    return nodes;
   }
 
-  function answer(hostsFor: (asker: string) => Iterable<string>): void {
-    world.network.dns.set('ring', (asker) => [...hostsFor(asker)]);
+  function setDnsAnswer(hostsFor: (client: string) => Iterable<string>): void {
+    harness.network.dns.set('ring', (client) => [...hostsFor(client)]);
   }
 
-  async function expectOneRing(sites: readonly Site[]): Promise<void> {
-    const states = await world.rest(sites.length, ...sites);
+  async function expectOneRing(nodes: readonly MembershipTestNode[]): Promise<void> {
+    const states = await harness.waitForStableLayout(nodes.length, ...nodes);
     expect(new Set(states.map(({ identity }) => identity.ringKey.toString('hex'))).size).to.equal(
       1,
     );
   }
 
-  async function expectNoRing(sites: readonly Site[]): Promise<void> {
-    await world.time.advance(25_000);
-    expect(sites.filter((site) => site.belonging).map(({ host }) => host)).to.deep.equal([]);
+  async function expectNoRing(nodes: readonly MembershipTestNode[]): Promise<void> {
+    await harness.time.advance(25_000);
+    expect(nodes.filter((node) => node.joined).map(({ host }) => host)).to.deep.equal([]);
   }
 
-  async function expectHosts(sites: readonly Site[], hosts: Iterable<string>): Promise<void> {
-    await expectOneRing(sites);
-    await world.time.advance(6000);
-    for (const { ring } of sites) {
+  async function expectHosts(
+    nodes: readonly MembershipTestNode[],
+    hosts: Iterable<string>,
+  ): Promise<void> {
+    await expectOneRing(nodes);
+    await harness.time.advance(6000);
+    for (const { ring } of nodes) {
       expect(ring.members.map(({ host }) => host)).to.have.members([...hosts]);
     }
   }
 
   it('waits for every address of a name', async () => {
-    answer((asker) => new Set(`${asker}abc`));
+    setDnsAnswer((client) => new Set(`${client}abc`));
     const early = start('ab', byName);
     await expectNoRing(early);
     await expectHosts([...early, ...start('c', byName)], 'abc');
@@ -54,105 +61,105 @@ describe('bootstrap with DNS names', () => {
 
   for (let seed = 1; seed <= 12; seed += 1) {
     it(`combines answers that list one address at a time (seed ${seed})`, async () => {
-      world = new World(seed);
-      answer(() => 'abc'.charAt(Math.floor(world.time.nowMs / 1000) % 3));
+      harness = new MembershipHarness(seed);
+      setDnsAnswer(() => 'abc'.charAt(Math.floor(harness.time.nowMs / 1000) % 3));
       await expectHosts(start('abc', byName), 'abc');
     });
   }
 
   it('keeps the name of a single node as its host', async () => {
     const seeds = ['a.test', 'b.test', 'c.test'];
-    for (const name of seeds) world.network.dns.set(name, () => [name.charAt(0)]);
+    for (const name of seeds) harness.network.dns.set(name, () => [name.charAt(0)]);
     await expectHosts(start('abc', { seeds, bootstrap: true }), seeds);
   });
 
   it('needs only one address family of a dual-stack name', async () => {
-    world.network.alias('::a', 'a');
-    answer(() => ['::a', '::b', '::c', ...'abc']);
+    harness.network.alias('::a', 'a');
+    setDnsAnswer(() => ['::a', '::b', '::c', ...'abc']);
     await expectOneRing(start('abc', byName));
   });
 
   it('counts nodes, not addresses', async () => {
-    for (const host of 'ab') world.network.alias(`::${host}`, host);
-    answer(() => ['::a', '::b', ...'ab']);
+    for (const host of 'ab') harness.network.alias(`::${host}`, host);
+    setDnsAnswer(() => ['::a', '::b', ...'ab']);
     await expectNoRing(start('ab', expecting));
   });
 
   it('waits for the expected number through failed and incomplete lookups', async () => {
-    answer(() => expect.fail('no such name'));
-    const sites = start('abc', expecting);
-    await expectNoRing(sites);
-    answer((asker) => asker);
-    await expectNoRing(sites);
-    expect(sites[0]?.said(/bootstrap-expect: 1 of 3 nodes/)).to.equal(true);
-    answer(() => 'abc');
-    await expectHosts(sites, 'abc');
+    setDnsAnswer(() => expect.fail('no such name'));
+    const nodes = start('abc', expecting);
+    await expectNoRing(nodes);
+    setDnsAnswer((client) => client);
+    await expectNoRing(nodes);
+    expect(nodes[0]?.hasLogged(/bootstrap-expect: 1 of 3 nodes/)).to.equal(true);
+    setDnsAnswer(() => 'abc');
+    await expectHosts(nodes, 'abc');
   });
 
   it('finds the other nodes through a common seed', async () => {
-    answer(() => 'c');
+    setDnsAnswer(() => 'c');
     await expectHosts(start('abcde', expecting), 'abcde');
   });
 
   it('does not wait for surplus addresses, and admits their nodes later', async () => {
-    answer(() => 'abcde');
-    const founders = start('abc', expecting);
-    await expectOneRing(founders);
-    await expectOneRing([...founders, ...start('de', expecting)]);
+    setDnsAnswer(() => 'abcde');
+    const creators = start('abc', expecting);
+    await expectOneRing(creators);
+    await expectOneRing([...creators, ...start('de', expecting)]);
   });
 
   it('needs a majority of the listed nodes', async () => {
-    answer(() => 'abcdef');
-    world.partition([...'abc'], [...'abcdef']);
-    const sites = start('abcdef', expecting);
-    await expectNoRing(sites);
-    world.network.mendAll();
-    await expectOneRing(sites);
+    setDnsAnswer(() => 'abcdef');
+    harness.partition([...'abc'], [...'abcdef']);
+    const nodes = start('abcdef', expecting);
+    await expectNoRing(nodes);
+    harness.network.healAll();
+    await expectOneRing(nodes);
   });
 
   it('creates no second ring while the first is known only to its creator', async () => {
-    answer(() => 'abc');
+    setDnsAnswer(() => 'abc');
     const first = start('abc', expecting);
-    while (!first.some((site) => site.belonging)) await world.time.advance(0.05);
-    const founders = first.filter((site) => site.belonging);
-    const others = first.filter((site) => !site.belonging);
-    for (const site of first) site.crash('power');
-    answer(() => [...others.map(({ host }) => host), ...'de']);
-    for (const site of others) site.start(expecting);
+    while (!first.some((node) => node.joined)) await harness.time.advance(0.05);
+    const creators = first.filter((node) => node.joined);
+    const others = first.filter((node) => !node.joined);
+    for (const node of first) node.crash('power');
+    setDnsAnswer(() => [...others.map(({ host }) => host), ...'de']);
+    for (const node of others) node.start(expecting);
     const late = start('de', expecting);
     await expectNoRing([...others, ...late]);
-    for (const site of founders) site.start(expecting);
+    for (const node of creators) node.start(expecting);
     await expectOneRing([...first, ...late]);
   });
 
   for (const options of [byName, expecting]) {
     it(`readmits a wiped node that resolves only itself: ${JSON.stringify(options)}`, async () => {
-      answer(() => 'abc');
-      const sites = start('abc', options);
-      await expectOneRing(sites);
-      sites[0]?.wipe();
-      await world.time.advance(10_000);
-      answer((asker) => asker);
-      sites[0]?.start(options);
-      await expectOneRing(sites);
+      setDnsAnswer(() => 'abc');
+      const nodes = start('abc', options);
+      await expectOneRing(nodes);
+      nodes[0]?.wipe();
+      await harness.time.advance(10_000);
+      setDnsAnswer((client) => client);
+      nodes[0]?.start(options);
+      await expectOneRing(nodes);
     });
   }
 
   it('reconnects members that all restart at new addresses', async () => {
-    answer(() => 'abc');
+    setDnsAnswer(() => 'abc');
     const before = start('abc', expecting);
     await expectOneRing(before);
-    const moved = world.sites(...'xyz');
-    for (const site of before) site.crash('process');
-    for (const [at, site] of moved.entries()) {
-      site.disk = before[at]?.disk ?? site.disk;
-      site.start(expecting);
+    const moved = harness.nodes(...'xyz');
+    for (const node of before) node.crash('process');
+    for (const [at, node] of moved.entries()) {
+      node.disk = before[at]?.disk ?? node.disk;
+      node.start(expecting);
     }
-    await world.settled(...moved);
-    answer(() => 'xyz');
-    await world.until(() =>
-      moved.every((site) =>
-        moved.every(({ id }) => id === site.id || site.transport?.isConnected(id)),
+    await harness.waitForRing(...moved);
+    setDnsAnswer(() => 'xyz');
+    await harness.until(() =>
+      moved.every((node) =>
+        moved.every(({ id }) => id === node.id || node.transport?.isConnected(id)),
       ),
     );
   });
@@ -162,9 +169,9 @@ describe('bootstrap with DNS names', () => {
   });
 
   it('refuses bootstrap-expect without seeds', async () => {
-    const sites = start('a', { expectedNodes: 3 });
-    await expectNoRing(sites);
-    expect(String(sites[0]?.error)).to.match(/'bootstrap-expect' needs 'seeds'/);
+    const nodes = start('a', { expectedNodes: 3 });
+    await expectNoRing(nodes);
+    expect(String(nodes[0]?.error)).to.match(/'bootstrap-expect' needs 'seeds'/);
   });
 
   it('stores IPv6 addresses in a form that it can read', () => {

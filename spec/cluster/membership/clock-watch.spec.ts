@@ -6,17 +6,17 @@ import {
   clockSkewMs,
   maxClockSkewMs,
 } from '../../../lib/cluster/membership/clock-watch.ts';
-import { LogBook } from '../../support/logs.ts';
+import { RecordingLog } from '../../support/logs.ts';
 
 const monthMs = 30 * 86_400_000;
 
 describe('ClockSkewMonitor', () => {
-  let log: LogBook;
-  let watch: ClockSkewMonitor;
+  let log: RecordingLog;
+  let monitor: ClockSkewMonitor;
 
   beforeEach(() => {
-    log = new LogBook();
-    watch = new ClockSkewMonitor(log);
+    log = new RecordingLog();
+    monitor = new ClockSkewMonitor(log);
   });
 
   it('treats the majority of clocks as correct, however wrong the rest are', () => {
@@ -39,28 +39,28 @@ describe('ClockSkewMonitor', () => {
   });
 
   it('rejects writes on a node with a skewed clock until it is corrected', () => {
-    watch.check([monthMs, monthMs]);
-    watch.check([monthMs, monthMs]);
-    expect(watch.refusal).to.deep.equal({
+    monitor.check([monthMs, monthMs]);
+    monitor.check([monthMs, monthMs]);
+    expect(monitor.refusal).to.deep.equal({
       scope: 'writes',
       text:
         'CLUSTERDOWN the clock of this node is 2592000 s ahead of those of the others: it takes ' +
         'writes are refused until it is corrected',
     });
-    watch.check([-5000, -5000]);
-    expect(watch.refusal?.text, 'set too far back').to.include('5 s behind');
+    monitor.check([-5000, -5000]);
+    expect(monitor.refusal?.text, 'set too far back').to.include('5 s behind');
     expect(log.lines).to.have.length(1);
-    watch.check([monthMs]);
+    monitor.check([monthMs]);
     expect(
-      watch.refusal,
+      monitor.refusal,
       'a single remaining peer that disagrees does not clear the error',
     ).to.not.equal(undefined);
-    watch.check([3, -3]);
-    expect(watch.refusal).to.equal(undefined);
+    monitor.check([3, -3]);
+    expect(monitor.refusal).to.equal(undefined);
   });
 
   it('warns once but keeps accepting writes when the clocks of two nodes disagree', () => {
-    for (const offsetMs of [monthMs, monthMs, -monthMs]) watch.check([offsetMs]);
-    expect([watch.refusal, log.lines.length]).to.deep.equal([undefined, 1]);
+    for (const offsetMs of [monthMs, monthMs, -monthMs]) monitor.check([offsetMs]);
+    expect([monitor.refusal, log.lines.length]).to.deep.equal([undefined, 1]);
   });
 });

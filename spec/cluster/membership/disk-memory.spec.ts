@@ -5,8 +5,8 @@ const peer = 'a';
 const minuteMs = 60_000;
 
 /** Simulates a process that syncs ten batches and sends one ping per second. */
-function live(
-  memory: DiskRollbackDetector,
+function runProcess(
+  detector: DiskRollbackDetector,
   nonce: number,
   opened: number,
   fromMs: number,
@@ -14,7 +14,7 @@ function live(
 ) {
   let synced = 0;
   for (let atMs = fromMs; atMs < fromMs + forMs; atMs += 1000) {
-    expect(memory.accepts(peer, { nonce, opened, synced }, false, atMs)).to.equal(true);
+    expect(detector.accepts(peer, { nonce, opened, synced }, false, atMs)).to.equal(true);
     synced = opened + (atMs - fromMs) / 100;
   }
   return synced;
@@ -22,74 +22,74 @@ function live(
 
 describe('DiskRollbackDetector', () => {
   it('accepts a restarted process that lost at most a few seconds of writes', () => {
-    const memory = new DiskRollbackDetector();
-    const last = live(memory, 1, 0, 0, 5 * minuteMs);
-    memory.onDisconnected(peer, 0);
-    const next = live(memory, 2, last, 6 * minuteMs, minuteMs);
-    memory.onDisconnected(peer, 0);
+    const detector = new DiskRollbackDetector();
+    const last = runProcess(detector, 1, 0, 0, 5 * minuteMs);
+    detector.onDisconnected(peer, 0);
+    const next = runProcess(detector, 2, last, 6 * minuteMs, minuteMs);
+    detector.onDisconnected(peer, 0);
     const lacking = { nonce: 3, opened: next - 50, synced: 0 };
-    expect(memory.accepts(peer, lacking, false, 8 * minuteMs)).to.equal(true);
+    expect(detector.accepts(peer, lacking, false, 8 * minuteMs)).to.equal(true);
   });
 
   it('rejects a disk that was rolled back by minutes until the node rebuilds', () => {
-    const memory = new DiskRollbackDetector();
-    const last = live(memory, 1, 0, 0, 10 * minuteMs);
-    memory.onDisconnected(peer, 0);
+    const detector = new DiskRollbackDetector();
+    const last = runProcess(detector, 1, 0, 0, 10 * minuteMs);
+    detector.onDisconnected(peer, 0);
     const old = { nonce: 2, opened: last / 2, synced: 0 };
-    expect(memory.accepts(peer, old, false, 11 * minuteMs)).to.equal(false);
-    expect(memory.accepts(peer, old, false, 11 * minuteMs)).to.equal(false);
-    expect(memory.accepts(peer, old, true, 11 * minuteMs)).to.equal(true);
-    expect(memory.accepts(peer, { ...old, synced: last / 2 + 1 }, false, 12 * minuteMs)).to.equal(
+    expect(detector.accepts(peer, old, false, 11 * minuteMs)).to.equal(false);
+    expect(detector.accepts(peer, old, false, 11 * minuteMs)).to.equal(false);
+    expect(detector.accepts(peer, old, true, 11 * minuteMs)).to.equal(true);
+    expect(detector.accepts(peer, { ...old, synced: last / 2 + 1 }, false, 12 * minuteMs)).to.equal(
       true,
     );
   });
 
   it('rejects the same stale copy if it is restored again after a rebuild', () => {
-    const memory = new DiskRollbackDetector();
-    const opened = live(memory, 1, 0, 0, 10 * minuteMs) / 2;
-    memory.onDisconnected(peer, 0);
-    memory.accepts(peer, { nonce: 2, opened, synced: 0 }, true, 11 * minuteMs);
-    memory.accepts(peer, { nonce: 2, opened, synced: opened + 9 }, false, 11 * minuteMs + 100);
-    memory.onDisconnected(peer, 0);
+    const detector = new DiskRollbackDetector();
+    const opened = runProcess(detector, 1, 0, 0, 10 * minuteMs) / 2;
+    detector.onDisconnected(peer, 0);
+    detector.accepts(peer, { nonce: 2, opened, synced: 0 }, true, 11 * minuteMs);
+    detector.accepts(peer, { nonce: 2, opened, synced: opened + 9 }, false, 11 * minuteMs + 100);
+    detector.onDisconnected(peer, 0);
     const nowMs = 11 * minuteMs + 200;
-    expect(memory.accepts(peer, { nonce: 3, opened, synced: 0 }, false, nowMs)).to.equal(false);
+    expect(detector.accepts(peer, { nonce: 3, opened, synced: 0 }, false, nowMs)).to.equal(false);
     const filled = { nonce: 4, opened: opened + 9, synced: 0 };
-    expect(memory.accepts(peer, filled, false, nowMs)).to.equal(true);
+    expect(detector.accepts(peer, filled, false, nowMs)).to.equal(true);
   });
 
   it('treats the batches found at startup as durable once the process has synced', () => {
     for (const synced of [0, 1001]) {
-      const memory = new DiskRollbackDetector();
-      memory.accepts(peer, { nonce: 1, opened: 1000, synced: 0 }, false, 0);
-      memory.accepts(peer, { nonce: 1, opened: 1000, synced }, false, 100);
-      memory.onDisconnected(peer, 0);
+      const detector = new DiskRollbackDetector();
+      detector.accepts(peer, { nonce: 1, opened: 1000, synced: 0 }, false, 0);
+      detector.accepts(peer, { nonce: 1, opened: 1000, synced }, false, 100);
+      detector.onDisconnected(peer, 0);
       const next = { nonce: 2, opened: 900, synced: 0 };
-      expect(memory.accepts(peer, next, false, 200)).to.equal(synced === 0);
+      expect(detector.accepts(peer, next, false, 200)).to.equal(synced === 0);
     }
   });
 
   it('does not treat a ping sent before a disconnect as proof that the process is alive', () => {
-    for (const [sentAfterMs, lives] of [
+    for (const [sentAfterMs, isAlive] of [
       [9 * minuteMs, false],
       [11 * minuteMs, true],
     ] as const) {
-      const memory = new DiskRollbackDetector();
-      const synced = live(memory, 1, 0, 0, 9 * minuteMs);
+      const detector = new DiskRollbackDetector();
+      const synced = runProcess(detector, 1, 0, 0, 9 * minuteMs);
       const nowMs = 12 * minuteMs;
-      memory.onDisconnected(peer, 10 * minuteMs);
-      memory.accepts(peer, { nonce: 1, opened: 0, synced }, false, nowMs, sentAfterMs);
+      detector.onDisconnected(peer, 10 * minuteMs);
+      detector.accepts(peer, { nonce: 1, opened: 0, synced }, false, nowMs, sentAfterMs);
       const old = { nonce: 2, opened: 10, synced: 0 };
-      expect(memory.accepts(peer, old, false, nowMs)).to.equal(lives);
+      expect(detector.accepts(peer, old, false, nowMs)).to.equal(isAlive);
     }
   });
 
   it('does not report a rollback for a clone that runs alongside the original', () => {
-    const memory = new DiskRollbackDetector();
-    live(memory, 1, 0, 0, 10 * minuteMs);
+    const detector = new DiskRollbackDetector();
+    runProcess(detector, 1, 0, 0, 10 * minuteMs);
     const copy = { nonce: 2, opened: 10, synced: 0 };
-    expect(memory.accepts(peer, copy, false, 10 * minuteMs)).to.equal(true);
+    expect(detector.accepts(peer, copy, false, 10 * minuteMs)).to.equal(true);
     expect(
-      memory.accepts(peer, { nonce: 1, opened: 0, synced: 6000 }, false, 10 * minuteMs),
+      detector.accepts(peer, { nonce: 1, opened: 0, synced: 6000 }, false, 10 * minuteMs),
     ).to.equal(true);
   });
 });

@@ -15,24 +15,24 @@ import { encodeLayout } from '../../../lib/model/ring/layout.ts';
 import { backupIdentityKey, nodeMetadataKey } from '../../../lib/storage/engine/keys.ts';
 import { encodeNodeMetadata } from '../../../lib/storage/engine/meta.ts';
 import { buildChecksummedRow } from '../../../lib/storage/engine/row.ts';
-import { keyOf } from '../../contract/store-contract.ts';
+import { testDataKey } from '../../contract/store-contract.ts';
 import { silentLog } from '../../support/logs.ts';
-import { type RingState, type Site, settings, World } from './sites.ts';
+import { MembershipHarness, type MembershipTestNode, type RingState, settings } from './sites.ts';
 
 const { hashes } = createRealSystem(silentLog);
 const seeds = ['a', 'b', 'c'];
-const noneAlone = { key: backupIdentityKey, row: undefined, previous: undefined };
+const deleteSingleNodeIdentity = { key: backupIdentityKey, row: undefined, previous: undefined };
 
 /** Hashes the identity and layout fields on which all members must agree. */
-function agreed({ identity, layout }: RingState): string {
+function ringDigest({ identity, layout }: RingState): string {
   const shared = encodeIdentity({ ...identity, nodeId: Buffer.alloc(nodeIdBytes) });
   return hashes.sha256(Buffer.concat([shared, encodeLayout(layout)])).toString('hex');
 }
 
 function expectOneRing(states: readonly RingState[]): void {
-  const [first = ''] = states.map(agreed);
+  const [first = ''] = states.map(ringDigest);
   for (const state of states) {
-    expect(agreed(state)).to.equal(first);
+    expect(ringDigest(state)).to.equal(first);
     expect(state.members.map(({ id }) => id)).to.deep.equal(state.layout.members);
     expect(state.layout.members[state.self]).to.equal(state.identity.nodeId.toString('hex'));
   }
@@ -40,39 +40,39 @@ function expectOneRing(states: readonly RingState[]): void {
 }
 
 describe('a node without seeds', () => {
-  let world: World;
-  let site: Site;
+  let harness: MembershipHarness;
+  let node: MembershipTestNode;
 
   beforeEach(() => {
-    world = new World(1);
-    [site] = world.sites('a') as [Site];
+    harness = new MembershipHarness(1);
+    [node] = harness.nodes('a') as [MembershipTestNode];
   });
 
-  async function refusal(): Promise<string> {
-    site.start();
-    await world.time.advance(1000);
-    expect(site.error).to.be.instanceOf(IdentityError);
-    return String(site.error);
+  async function startupError(): Promise<string> {
+    node.start();
+    await harness.time.advance(1000);
+    expect(node.error).to.be.instanceOf(IdentityError);
+    return String(node.error);
   }
 
   it('creates a single-node ring once and finds it again after a crash or power failure', async () => {
-    site.start();
-    const [founded] = await world.settled(site);
-    expect(founded?.identity).to.include(settings);
-    expect(founded?.layout).to.include({ version: 1, n: 1, partitions: 64 });
-    expect(founded?.members).to.have.length(1);
+    node.start();
+    const [created] = await harness.waitForRing(node);
+    expect(created?.identity).to.include(settings);
+    expect(created?.layout).to.include({ version: 1, n: 1, partitions: 64 });
+    expect(created?.members).to.have.length(1);
     for (const kind of ['process', 'power'] as const) {
-      site.crash(kind);
-      site.start({ settings: { clusterName: 'another' } });
-      expect(await world.settled(site)).to.deep.equal([founded]);
+      node.crash(kind);
+      node.start({ settings: { clusterName: 'another' } });
+      expect(await harness.waitForRing(node)).to.deep.equal([created]);
     }
   });
 
   it('generates a different node ID and ring key for each data directory', async () => {
-    const [one, other] = world.sites('d', 'e') as [Site, Site];
+    const [one, other] = harness.nodes('d', 'e') as [MembershipTestNode, MembershipTestNode];
     one.start();
     other.start();
-    const states = await world.settled(one, other);
+    const states = await harness.waitForRing(one, other);
     expect(new Set(states.map(({ identity }) => identity.nodeId.toString('hex'))).size).to.equal(2);
     expect(new Set(states.map(({ identity }) => identity.ringKey.toString('hex'))).size).to.equal(
       2,
@@ -80,187 +80,195 @@ describe('a node without seeds', () => {
   });
 
   it('refuses a configuration that contradicts its ring', async () => {
-    site.start();
-    await world.settled(site);
-    site.crash('process');
-    site.start({ settings: { partitions: 128 }, given: ['partitions'] });
-    await world.time.advance(1000);
-    expect(String(site.error)).to.match(/partitions is 128 .* created with 64/);
+    node.start();
+    await harness.waitForRing(node);
+    node.crash('process');
+    node.start({ settings: { partitions: 128 }, given: ['partitions'] });
+    await harness.time.advance(1000);
+    expect(String(node.error)).to.match(/partitions is 128 .* created with 64/);
   });
 
   it('keeps its existing ring when seeds are configured later', async () => {
-    site.start();
-    const founded = await world.settled(site);
-    site.crash('process');
-    site.start({ seeds, bootstrap: true });
-    expect(await world.settled(site)).to.deep.equal(founded);
+    node.start();
+    const created = await harness.waitForRing(node);
+    node.crash('process');
+    node.start({ seeds, bootstrap: true });
+    expect(await harness.waitForRing(node)).to.deep.equal(created);
   });
 
   it('refuses to start if it has records but no identity', async () => {
-    site.start();
-    await world.settled(site);
-    const { store } = site;
+    node.start();
+    await harness.waitForRing(node);
+    const { store } = node;
     if (store === undefined) throw new Error('no store');
-    const key = keyOf('k');
+    const key = testDataKey('k');
     const row = buildChecksummedRow(
       key,
       1,
       (target, offset) => target.fill(1, offset),
       hashes.crc32,
     );
-    const gone = [...removeMirrored('identity'), ...ringRowNames.map(removeMetadataRow), noneAlone];
-    await world.time.run(store.write([{ key, row, previous: undefined }, ...gone]));
-    site.crash('process');
-    expect(await refusal()).to.match(/has records but no readable identity/);
+    const deletions = [
+      ...removeMirrored('identity'),
+      ...ringRowNames.map(removeMetadataRow),
+      deleteSingleNodeIdentity,
+    ];
+    await harness.time.run(store.write([{ key, row, previous: undefined }, ...deletions]));
+    node.crash('process');
+    expect(await startupError()).to.match(/has records but no readable identity/);
   });
 
   it('recovers a single-node identity from the backup file with salvage enabled', async () => {
-    site.start();
-    const [founded] = await world.settled(site);
-    site.crash('process');
-    site.disk.drop(() => true);
-    expect(await refusal()).to.match(/no readable identity.*'salvage yes'/);
-    site.crash('process');
-    site.start({ salvage: true });
-    expect(await world.settled(site)).to.deep.equal([founded]);
+    node.start();
+    const [created] = await harness.waitForRing(node);
+    node.crash('process');
+    node.disk.drop(() => true);
+    expect(await startupError()).to.match(/no readable identity.*'salvage yes'/);
+    node.crash('process');
+    node.start({ salvage: true });
+    expect(await harness.waitForRing(node)).to.deep.equal([created]);
   });
 
   it('refuses to start if every copy of its identity is corrupt', async () => {
-    site.start();
-    await world.settled(site);
-    site.crash('process');
+    node.start();
+    await harness.waitForRing(node);
+    node.crash('process');
     for (const key of [
       backupIdentityKey,
       nodeMetadataKey('identity'),
       nodeMetadataKey('identity-1'),
     ]) {
-      site.disk.flipBit((other) => other.equals(key));
+      node.disk.flipBit((other) => other.equals(key));
     }
-    expect(await refusal()).to.match(/identity of this node is damaged/);
+    expect(await startupError()).to.match(/identity of this node is damaged/);
   });
 
   it('keeps its identity after its ring metadata rows are corrupted or deleted', async () => {
-    site.start();
-    const [founded] = await world.settled(site);
-    const facts = ['identity', 'identity-1', 'node', ...ringRowNames];
-    site.crash('process');
-    for (const name of facts) site.disk.flipBit((key) => key.equals(nodeMetadataKey(name)));
-    site.start();
-    expect(await world.settled(site)).to.deep.equal([founded]);
-    await world.time.run(site.store?.write(facts.map(removeMetadataRow)));
-    await world.time.run(site.store?.sync());
-    site.crash('process');
-    site.start();
-    expect(await world.settled(site)).to.deep.equal([founded]);
-    expect(site.said(/recreating this single-node ring/)).to.equal(true);
+    node.start();
+    const [created] = await harness.waitForRing(node);
+    const rows = ['identity', 'identity-1', 'node', ...ringRowNames];
+    node.crash('process');
+    for (const name of rows) node.disk.flipBit((key) => key.equals(nodeMetadataKey(name)));
+    node.start();
+    expect(await harness.waitForRing(node)).to.deep.equal([created]);
+    await harness.time.run(node.store?.write(rows.map(removeMetadataRow)));
+    await harness.time.run(node.store?.sync());
+    node.crash('process');
+    node.start();
+    expect(await harness.waitForRing(node)).to.deep.equal([created]);
+    expect(node.hasLogged(/recreating this single-node ring/)).to.equal(true);
   });
 
   it('refuses to start if its identity has a newer format', async () => {
-    site.start();
-    await world.settled(site);
+    node.start();
+    await harness.waitForRing(node);
     const later = ['identity', 'identity-1'].map((name) =>
       encodeNodeMetadata(name, Buffer.alloc(100, 9), hashes.crc32),
     );
-    await world.time.run(site.store?.write(later));
-    site.crash('process');
-    expect(await refusal()).to.match(/has format 9, but this version supports only 1/);
+    await harness.time.run(node.store?.write(later));
+    node.crash('process');
+    expect(await startupError()).to.match(/has format 9, but this version supports only 1/);
   });
 });
 
 describe('creating a multi-node ring', () => {
-  let world: World;
-  let a: Site;
-  let b: Site;
-  let c: Site;
+  let harness: MembershipHarness;
+  let a: MembershipTestNode;
+  let b: MembershipTestNode;
+  let c: MembershipTestNode;
 
   beforeEach(() => {
-    world = new World(7);
-    [a, b, c] = world.sites('a', 'b', 'c') as [Site, Site, Site];
+    harness = new MembershipHarness(7);
+    [a, b, c] = harness.nodes('a', 'b', 'c') as [
+      MembershipTestNode,
+      MembershipTestNode,
+      MembershipTestNode,
+    ];
   });
 
-  async function found(): Promise<readonly RingState[]> {
+  async function createRing(): Promise<readonly RingState[]> {
     a.start({ seeds, bootstrap: true });
     b.start({ seeds });
     c.start({ seeds });
-    return world.settled(a, b, c);
+    return harness.waitForRing(a, b, c);
   }
 
   it('explains how to rebuild a member that lost its identity, with or without salvage', async () => {
-    await found();
+    await createRing();
     b.crash('process');
     for (const name of ['identity', 'identity-1']) {
       b.disk.flipBit((key) => key.equals(nodeMetadataKey(name)));
     }
     for (const salvage of [false, true]) {
       b.start({ seeds, salvage });
-      await world.time.advance(1000);
+      await harness.time.advance(1000);
       expect(String(b.error)).to.match(/is damaged.* empty directory, its 'node-name'/);
       b.crash('process');
     }
   });
 
   it('creates one ring from three empty nodes', async () => {
-    const states = await found();
+    const states = await createRing();
     expectOneRing(states);
     expect(states[0]?.layout).to.include({ version: 1, n: 3, partitions: 64 });
     expect(states[0]?.members.map(({ name }) => name).sort()).to.deep.equal(['a', 'b', 'c']);
     expect(states[0]?.members.map(({ host }) => host).sort()).to.deep.equal(['a', 'b', 'c']);
-    expect(a.said(/^founded a ring/)).to.equal(true);
-    expect(a.said(/^a member accepted the ring offer .*"b"/)).to.equal(true);
+    expect(a.hasLogged(/^founded a ring/)).to.equal(true);
+    expect(a.hasLogged(/^a member accepted the ring offer .*"b"/)).to.equal(true);
   });
 
   it('re-forms the ring without seeds after all nodes lose power', async () => {
-    const before = await found();
-    for (const site of [a, b, c]) site.crash('power');
-    for (const site of [c, b, a]) site.start();
-    const after = await world.settled(a, b, c);
+    const before = await createRing();
+    for (const node of [a, b, c]) node.crash('power');
+    for (const node of [c, b, a]) node.start();
+    const after = await harness.waitForRing(a, b, c);
     expectOneRing(after);
-    expect(after.map(agreed)).to.deep.equal(before.map(agreed));
-    await world.time.advance(1000);
-    for (const site of [a, b, c]) {
-      for (const { id } of site.ring.members) {
-        if (id !== site.id) expect(site.transport?.isConnected(id)).to.equal(true);
+    expect(after.map(ringDigest)).to.deep.equal(before.map(ringDigest));
+    await harness.time.advance(1000);
+    for (const node of [a, b, c]) {
+      for (const { id } of node.ring.members) {
+        if (id !== node.id) expect(node.transport?.isConnected(id)).to.equal(true);
       }
     }
   });
 
   it('starts an existing member immediately, even if all other members are down', async () => {
-    await found();
-    for (const site of [a, b, c]) site.crash('process');
+    await createRing();
+    for (const node of [a, b, c]) node.crash('process');
     b.start({ seeds });
-    const [state] = await world.settled(b);
+    const [state] = await harness.waitForRing(b);
     expect(state?.members).to.have.length(3);
   });
 
   it('waits for a late seed and logs the reason', async () => {
     a.start({ seeds, bootstrap: true });
     b.start({ seeds });
-    await world.time.advance(25_000);
-    expect(a.belonging).to.equal(undefined);
+    await harness.time.advance(25_000);
+    expect(a.joined).to.equal(undefined);
     expect(a.log.filter((line) => line.startsWith('waiting'))).to.have.length(3);
-    expect(a.said(/^waiting .*"c:17000: no answer"\]/)).to.equal(true);
-    expect(b.said(/^waiting .*"a:17000: to found"/)).to.equal(true);
+    expect(a.hasLogged(/^waiting .*"c:17000: no answer"\]/)).to.equal(true);
+    expect(b.hasLogged(/^waiting .*"a:17000: to found"/)).to.equal(true);
     c.start({ seeds });
-    expectOneRing(await world.settled(a, b, c));
+    expectOneRing(await harness.waitForRing(a, b, c));
   });
 
   it('creates no ring unless a node has bootstrap set', async () => {
-    for (const site of [a, b, c]) site.start({ seeds });
-    await world.time.advance(15_000);
-    for (const site of [a, b, c]) {
-      expect(site.belonging).to.equal(undefined);
-      expect(site.said(/^waiting .*empty too, no bootstrap/)).to.equal(true);
+    for (const node of [a, b, c]) node.start({ seeds });
+    await harness.time.advance(15_000);
+    for (const node of [a, b, c]) {
+      expect(node.joined).to.equal(undefined);
+      expect(node.hasLogged(/^waiting .*empty too, no bootstrap/)).to.equal(true);
     }
   });
 
   it('lets the lowest node ID create the ring when several nodes have bootstrap set', async () => {
     for (let seed = 1; seed <= 20; seed += 1) {
-      const other = new World(seed);
-      const sites = other.sites('a', 'b', 'c');
-      for (const site of sites) site.start({ seeds, bootstrap: true });
-      expectOneRing(await other.settled(...sites));
-      const founders = sites.filter((site) => site.said(/^founded a ring/));
-      expect(founders.map(({ id }) => id)).to.deep.equal([sites.map(({ id }) => id).sort()[0]]);
+      const other = new MembershipHarness(seed);
+      const nodes = other.nodes('a', 'b', 'c');
+      for (const node of nodes) node.start({ seeds, bootstrap: true });
+      expectOneRing(await other.waitForRing(...nodes));
+      const creators = nodes.filter((node) => node.hasLogged(/^founded a ring/));
+      expect(creators.map(({ id }) => id)).to.deep.equal([nodes.map(({ id }) => id).sort()[0]]);
     }
   });
 
@@ -269,43 +277,43 @@ describe('creating a multi-node ring', () => {
     a.start({ seeds: both, bootstrap: true });
     b.start({ seeds: ['a'] });
     c.start({ seeds: ['a'] });
-    expectOneRing(await world.settled(a, b, c));
+    expectOneRing(await harness.waitForRing(a, b, c));
   });
 
   it('creates a single-node ring when a node is its own only seed', async () => {
     a.start({ seeds: ['a'], bootstrap: true });
-    const before = await world.settled(a);
+    const before = await harness.waitForRing(a);
     expect(before[0]?.members).to.have.length(1);
     a.crash('power');
     a.start({ seeds: ['a'], bootstrap: true });
-    const after = await world.settled(a);
-    expect(after.map(agreed)).to.deep.equal(before.map(agreed));
+    const after = await harness.waitForRing(a);
+    expect(after.map(ringDigest)).to.deep.equal(before.map(ringDigest));
   });
 
   it('starts over if the creator crashes before it stores the ring', async () => {
     a.start({ seeds, bootstrap: true });
     b.start({ seeds });
-    await world.time.advance(2000);
+    await harness.time.advance(2000);
     a.crash('power');
     c.start({ seeds });
-    await world.time.advance(2000);
+    await harness.time.advance(2000);
     a.start({ seeds, bootstrap: true });
-    expectOneRing(await world.settled(a, b, c));
+    expectOneRing(await harness.waitForRing(a, b, c));
   });
 
   it('creates exactly one ring when any node loses power during bootstrap', async () => {
     for (let seed = 1; seed <= 60; seed += 1) {
-      const other = new World(seed);
-      const sites = other.sites('a', 'b', 'c');
-      const victim = sites[seed % 3];
-      const options = (site: Site) => ({ seeds, bootstrap: site.host === 'a' });
-      for (const site of sites) site.start(options(site));
-      for (let fall = 0; fall < 4; fall += 1) {
+      const other = new MembershipHarness(seed);
+      const nodes = other.nodes('a', 'b', 'c');
+      const victim = nodes[seed % 3];
+      const options = (node: MembershipTestNode) => ({ seeds, bootstrap: node.host === 'a' });
+      for (const node of nodes) node.start(options(node));
+      for (let crash = 0; crash < 4; crash += 1) {
         await other.time.advance(other.time.random.below(40));
         victim?.crash('power');
         victim?.start(options(victim));
       }
-      expectOneRing(await other.settled(...sites));
+      expectOneRing(await other.waitForRing(...nodes));
     }
   });
 
@@ -313,118 +321,118 @@ describe('creating a multi-node ring', () => {
     a.start({ seeds, bootstrap: true });
     b.start({ seeds });
     c.start({ seeds });
-    while (!a.said(/^founded a ring/)) await world.time.advance(0.01);
+    while (!a.hasLogged(/^founded a ring/)) await harness.time.advance(0.01);
     c.crash('power');
-    await world.settled(b);
+    await harness.waitForRing(b);
     a.crash('power');
     c.start({ seeds });
-    expectOneRing(await world.settled(b, c));
-    expect(b.said(/^a member accepted the ring offer .*"c"/)).to.equal(true);
+    expectOneRing(await harness.waitForRing(b, c));
+    expect(b.hasLogged(/^a member accepted the ring offer .*"c"/)).to.equal(true);
   });
 
   it('offers the ring again to a member that lost it but kept its node ID', async () => {
-    const before = await found();
-    const gone = [...removeMirrored('identity'), ...ringRowNames.map(removeMetadataRow)];
-    await world.time.run(c.store?.write(gone));
-    await world.time.run(c.store?.sync());
+    const before = await createRing();
+    const deletions = [...removeMirrored('identity'), ...ringRowNames.map(removeMetadataRow)];
+    await harness.time.run(c.store?.write(deletions));
+    await harness.time.run(c.store?.sync());
     c.crash('process');
     a.crash('process');
     c.start({ seeds });
-    const after = await world.settled(c);
-    expect(after.map(agreed)).to.deep.equal(before.slice(2).map(agreed));
-    expect(b.said(/^a member accepted the ring offer .*"c"/)).to.equal(true);
+    const after = await harness.waitForRing(c);
+    expect(after.map(ringDigest)).to.deep.equal(before.slice(2).map(ringDigest));
+    expect(b.hasLogged(/^a member accepted the ring offer .*"c"/)).to.equal(true);
   });
 
   it('waits for a member with a conflicting configuration, and logs it on both sides', async () => {
     a.start({ seeds, bootstrap: true });
     b.start({ seeds });
     c.start({ seeds, settings: { partitions: 128 }, given: ['partitions'] });
-    await world.settled(a, b);
-    await world.time.advance(5000);
-    expect(c.belonging).to.equal(undefined);
+    await harness.waitForRing(a, b);
+    await harness.time.advance(5000);
+    expect(c.joined).to.equal(undefined);
     const contradiction = /partitions is 128 in the configuration/;
-    expect(c.said(contradiction)).to.equal(true);
+    expect(c.hasLogged(contradiction)).to.equal(true);
     expect(a.log.filter((line) => contradiction.test(line))).to.have.length(1);
     c.crash('process');
     c.start({ seeds });
-    expectOneRing(await world.settled(a, b, c));
+    expectOneRing(await harness.waitForRing(a, b, c));
   });
 
   it('takes N and the partition and database counts from the creator', async () => {
     a.start({ seeds, bootstrap: true, settings: { n: 2, partitions: 16, databases: 4 } });
     b.start({ seeds });
     c.start({ seeds });
-    const states = await world.settled(a, b, c);
+    const states = await harness.waitForRing(a, b, c);
     expectOneRing(states);
     expect(states[2]?.identity).to.include({ n: 2, partitions: 16, databases: 4 });
   });
 
   it('assigns partitions by the weights and zones that members announce', async () => {
-    a.start({ seeds, bootstrap: true, facts: { weight: 3, zone: 'x' }, settings: { n: 1 } });
-    b.start({ seeds, facts: { zone: 'y' } });
-    c.start({ seeds, facts: { zone: 'y' } });
-    const [state] = await world.settled(a, b, c);
+    a.start({ seeds, bootstrap: true, info: { weight: 3, zone: 'x' }, settings: { n: 1 } });
+    b.start({ seeds, info: { zone: 'y' } });
+    c.start({ seeds, info: { zone: 'y' } });
+    const [state] = await harness.waitForRing(a, b, c);
     const owned = [...(state?.layout.owners ?? [])].filter((owner) => owner === state?.self);
     expect(owned.length).to.be.within(38, 39);
   });
 
   it('reconnects to a member whose address has changed', async () => {
-    await found();
+    await createRing();
     c.crash('process');
-    const moved = { peerPort: 17_999, facts: { port: 7999 } };
+    const moved = { peerPort: 17_999, info: { port: 7999 } };
     c.start(moved);
-    await world.time.advance(3000);
-    for (const site of [a, b]) {
-      const member = site.ring.members.find(({ id }) => id === c.id);
+    await harness.time.advance(3000);
+    for (const node of [a, b]) {
+      const member = node.ring.members.find(({ id }) => id === c.id);
       expect(member).to.include({ peerPort: 17_999, port: 7999, host: 'c' });
-      expect(site.transport?.isConnected(c.id)).to.equal(true);
+      expect(node.transport?.isConnected(c.id)).to.equal(true);
     }
     a.crash('process');
     a.start();
-    const [state] = await world.settled(a);
+    const [state] = await harness.waitForRing(a);
     expect(state?.members.find(({ id }) => id === c.id)).to.include({ peerPort: 17_999 });
   });
 
   it("keeps a member's weight and logs a warning if it is reconfigured", async () => {
-    await found();
+    await createRing();
     b.crash('process');
-    b.start({ facts: { weight: 5 } });
-    const [state] = await world.settled(b);
+    b.start({ info: { weight: 5 } });
+    const [state] = await harness.waitForRing(b);
     expect(state?.members[state.self]?.weight).to.equal(1);
-    expect(b.said(/^weight belongs to the layout/)).to.equal(true);
+    expect(b.hasLogged(/^weight belongs to the layout/)).to.equal(true);
   });
 
   it('refuses to start if the stored layout is corrupt or missing', async () => {
-    await found();
+    await createRing();
     b.crash('process');
     for (const name of ringRowNames) b.disk.flipBit((key) => key.equals(nodeMetadataKey(name)));
     b.start();
-    await world.time.advance(1000);
+    await harness.time.advance(1000);
     expect(String(b.error)).to.match(/ring of this node is damaged/);
-    await world.time.run(c.store?.write(ringRowNames.map(removeMetadataRow)));
-    await world.time.run(c.store?.sync());
+    await harness.time.run(c.store?.write(ringRowNames.map(removeMetadataRow)));
+    await harness.time.run(c.store?.sync());
     c.crash('process');
     c.start();
-    await world.time.advance(1000);
+    await harness.time.advance(1000);
     expect(String(c.error)).to.match(/layout of the ring is missing/);
   });
 
   it('creates a single-node ring if a waiting node is restarted without seeds', async () => {
     b.start({ seeds });
-    await world.time.advance(2000);
+    await harness.time.advance(2000);
     b.crash('power');
     b.start();
-    const [alone] = await world.settled(b);
+    const [alone] = await harness.waitForRing(b);
     expect(alone?.members).to.have.length(1);
     b.crash('power');
     b.start();
-    expect(await world.settled(b)).to.deep.equal([alone]);
+    expect(await harness.waitForRing(b)).to.deep.equal([alone]);
   });
 
   it('leaves no timers running after all nodes stop', async () => {
-    await found();
-    for (const site of [a, b, c]) await site.stop();
-    await world.time.advance(20_000);
-    expect(world.time.eventsPending).to.equal(0);
+    await createRing();
+    for (const node of [a, b, c]) await node.stop();
+    await harness.time.advance(20_000);
+    expect(harness.time.eventsPending).to.equal(0);
   });
 });

@@ -19,11 +19,11 @@ import {
 } from '../../../lib/cluster/membership/introduction.ts';
 import type { RingMembership } from '../../../lib/cluster/membership/ring-rows.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
-import { wanted } from '../../model/ring/arbitraries.ts';
+import { anyRingConfig } from '../../model/ring/arbitraries.ts';
 
 const text = fc.string({ unit: 'grapheme', maxLength: 20 });
 const port = fc.nat(65_535);
-const facts = fc.record({
+const memberInfos = fc.record({
   name: text,
   host: text,
   port,
@@ -37,7 +37,7 @@ const ring = fc.record({
   removedYou: fc.boolean(),
 });
 const introductions = fc.record({
-  info: facts,
+  info: memberInfos,
   bootstrap: fc.boolean(),
   ring: fc.option(ring, { nil: undefined }),
   expectedMember: text,
@@ -45,7 +45,7 @@ const introductions = fc.record({
 });
 const joins: fc.Arbitrary<JoinRequest> = fc.record({
   id: fc.uint8Array({ minLength: nodeIdBytes, maxLength: nodeIdBytes }).map(hexOf),
-  info: facts,
+  info: memberInfos,
   settings: fc.record({
     clusterName: text,
     partitions: fc.nat(16_384),
@@ -58,8 +58,8 @@ const joins: fc.Arbitrary<JoinRequest> = fc.record({
 });
 
 const offers: fc.Arbitrary<RingMembership> = fc
-  .tuple(wanted(fc.integer({ min: 1, max: 9 })), facts)
-  .map(([{ candidates, partitions, n }, said]) => {
+  .tuple(anyRingConfig(fc.integer({ min: 1, max: 9 })), memberInfos)
+  .map(([{ candidates, partitions, n }, sample]) => {
     const layout = createInitialLayout(candidates, partitions, n);
     return {
       identity: {
@@ -74,7 +74,7 @@ const offers: fc.Arbitrary<RingMembership> = fc
         layouts: [layout],
         reading: layout.version,
         pending: [],
-        members: layout.members.map((id) => ({ id, ...said })),
+        members: layout.members.map((id) => ({ id, ...sample })),
       },
     };
   });
@@ -84,16 +84,16 @@ function hexOf(bytes: Uint8Array): string {
 }
 
 /** True for the error types that a decoder is allowed to throw. */
-function isRefusal(error: unknown): boolean {
+function isDecodingError(error: unknown): boolean {
   return error instanceof CodecError || error instanceof IdentityError;
 }
 
-function expectRefusals(decode: (bytes: Buffer) => unknown, bytes: Buffer): void {
+function expectTruncationRejected(decode: (bytes: Buffer) => unknown, bytes: Buffer): void {
   for (let length = 0; length < bytes.length; length += 1) {
     try {
       decode(bytes.subarray(0, length));
     } catch (error) {
-      expect(isRefusal(error), String(error)).to.equal(true);
+      expect(isDecodingError(error), String(error)).to.equal(true);
       continue;
     }
     throw new Error(`accepted a message truncated to ${length} of ${bytes.length} bytes`);
@@ -103,29 +103,30 @@ function expectRefusals(decode: (bytes: Buffer) => unknown, bytes: Buffer): void
 describe('introduction encoding', () => {
   it('round-trips an introduction', () => {
     fc.assert(
-      fc.property(introductions, (said) => {
-        expect(decodeIntroduction(encodeIntroduction(said))).to.deep.equal(said);
+      fc.property(introductions, (sample) => {
+        expect(decodeIntroduction(encodeIntroduction(sample))).to.deep.equal(sample);
       }),
     );
   });
 
   it('rejects a truncated introduction', () => {
-    const [said] = fc.sample(introductions, { numRuns: 1, seed: 3 });
-    if (said !== undefined) expectRefusals(decodeIntroduction, encodeIntroduction(said));
+    const [sample] = fc.sample(introductions, { numRuns: 1, seed: 3 });
+    if (sample !== undefined)
+      expectTruncationRejected(decodeIntroduction, encodeIntroduction(sample));
   });
 
   it('rejects an out-of-range port or weight', () => {
-    const sound = { name: '', host: '', port: 1, peerPort: 1, zone: '', weight: 1 };
+    const valid = { name: '', host: '', port: 1, peerPort: 1, zone: '', weight: 1 };
     for (const wrong of [{ port: 65_536 }, { peerPort: 65_536 }, { weight: 0 }]) {
-      const wrongFacts = { ...sound, ...wrong };
-      const said = {
-        info: wrongFacts,
+      const invalidInfo = { ...valid, ...wrong };
+      const sample = {
+        info: invalidInfo,
         bootstrap: false,
         ring: undefined,
         expectedMember: '',
         yourHost: '',
       };
-      expect(() => decodeIntroduction(encodeIntroduction(said))).to.throw(CodecError);
+      expect(() => decodeIntroduction(encodeIntroduction(sample))).to.throw(CodecError);
     }
   });
 });
@@ -141,7 +142,7 @@ describe('ring offer encoding', () => {
 
   it('rejects a truncated ring offer', () => {
     const [offer] = fc.sample(offers, { numRuns: 1, seed: 5 });
-    if (offer !== undefined) expectRefusals(decodeRingOffer, encodeRingOffer(offer));
+    if (offer !== undefined) expectTruncationRejected(decodeRingOffer, encodeRingOffer(offer));
   });
 
   it('throws only decoding errors when any byte is corrupted', () => {
@@ -155,7 +156,7 @@ describe('ring offer encoding', () => {
         try {
           decodeRingOffer(changed);
         } catch (error) {
-          expect(isRefusal(error), String(error)).to.equal(true);
+          expect(isDecodingError(error), String(error)).to.equal(true);
         }
       }),
       { numRuns: 500 },
@@ -176,7 +177,7 @@ describe('join request encoding', () => {
     const [request] = fc.sample(joins, { numRuns: 1, seed: 4 });
     if (request === undefined) throw new Error('no sample');
     const bytes = encodeJoinRequest(request);
-    expectRefusals(decodeJoinRequest, bytes);
+    expectTruncationRejected(decodeJoinRequest, bytes);
     bytes[0] = 9;
     expect(() => decodeJoinRequest(bytes)).to.throw(CodecError, 'format 9');
   });

@@ -26,14 +26,14 @@ class Pair {
       resolve: (host) => [host],
       stopDialling: () => {},
       call: (peer, kind, body) => {
-        const answer = new Deferred<Buffer>();
+        const reply = new Deferred<Buffer>();
         const handler = this.handlers.get(peer)?.get(kind);
-        if (!this.joined || handler === undefined) answer.reject(new Error('unreachable'));
+        if (!this.joined || handler === undefined) reply.reject(new Error('unreachable'));
         else {
           const result = handler({ from: self, fromHost: '', body, ageMs: 0 });
-          if (Buffer.isBuffer(result)) answer.resolve(result);
+          if (Buffer.isBuffer(result)) reply.resolve(result);
         }
-        return answer;
+        return reply;
       },
       beforeFlush: (run) => run(),
       flush: () => {},
@@ -90,10 +90,10 @@ describe('boot nonces', () => {
 
   it('asks a peer for confirmation when it connects', () => {
     peer.record('a', 1);
-    const remembered = processOfA(2).confirmPrevious(1, members);
-    expect(remembered.pending).to.equal(true);
+    const confirmed = processOfA(2).confirmPrevious(1, members);
+    expect(confirmed.pending).to.equal(true);
     pair.join();
-    expect(remembered.pending).to.equal(false);
+    expect(confirmed.pending).to.equal(false);
   });
 
   it('does not confirm the nonce of a process older than the previous one', () => {

@@ -88,8 +88,8 @@ describe('PeerHealth', () => {
   let nodes: readonly {
     readonly transport: PeerTransport;
     readonly health: PeerHealth;
-    readonly news: string[];
-    readonly heard: Set<string>;
+    readonly events: string[];
+    readonly received: Set<string>;
   }[];
 
   beforeEach(async () => {
@@ -106,21 +106,21 @@ describe('PeerHealth', () => {
         port: 17_000,
         maxFrameBytes: 1024 * 1024,
       });
-      const [news, heard]: [string[], Set<string>] = [[], new Set()];
+      const [events, received]: [string[], Set<string>] = [[], new Set()];
       const health = new PeerHealth(transport, system, {
         silenceMs,
         ping: () => Buffer.from(host),
         beforePingReply: () => undefined,
         onPing: (member, body) => {
           if (refusing.has(host)) throw new RedisError('ERR not now');
-          heard.add(`${member}:${body}`);
+          received.add(`${member}:${body}`);
         },
-        onRefused: (reason) => news.push(`refused: ${reason}`),
+        onRefused: (reason) => events.push(`refused: ${reason}`),
       });
       health.watch(othersOf(self));
-      health.onUp((member) => news.push(`${hosts[member]} up`));
-      health.onDown((member) => news.push(`${hosts[member]} down`));
-      return { transport, health, news, heard };
+      health.onUp((member) => events.push(`${hosts[member]} up`));
+      health.onDown((member) => events.push(`${hosts[member]} down`));
+      return { transport, health, events, received };
     });
     for (const [index, { transport, health }] of nodes.entries()) {
       health.start();
@@ -147,46 +147,46 @@ describe('PeerHealth', () => {
     return node;
   }
 
-  function verdicts(index: number): readonly string[] {
+  function statuses(index: number): readonly string[] {
     return hosts.map((_, member) => (member === index ? 'up' : at(index).health.status(member)));
   }
 
   it('marks all peers up once they are connected, and delivers their ping payloads', () => {
-    for (const index of [0, 1, 2]) expect(verdicts(index)).to.deep.equal(['up', 'up', 'up']);
-    expect([...at(0).heard].sort()).to.deep.equal(['1:b', '2:c']);
-    expect([...at(0).news].sort()).to.deep.equal(['b up', 'c up']);
+    for (const index of [0, 1, 2]) expect(statuses(index)).to.deep.equal(['up', 'up', 'up']);
+    expect([...at(0).received].sort()).to.deep.equal(['1:b', '2:c']);
+    expect([...at(0).events].sort()).to.deep.equal(['b up', 'c up']);
     expect(at(0).health.latencyMs(1)).to.be.within(0.01, 50);
   });
 
   it('suspects a paused peer in 400 ms, marks it down in 1.1 s and up when it resumes', async () => {
     network.pause('c');
     await time.advance(400);
-    expect(verdicts(0)).to.deep.equal(['up', 'up', 'suspect']);
+    expect(statuses(0)).to.deep.equal(['up', 'up', 'suspect']);
     await time.advance(700);
-    expect(verdicts(0)).to.deep.equal(['up', 'up', 'down']);
+    expect(statuses(0)).to.deep.equal(['up', 'up', 'down']);
     await time.advance(10_000);
-    expect(verdicts(0)).to.deep.equal(['up', 'up', 'down']);
+    expect(statuses(0)).to.deep.equal(['up', 'up', 'down']);
     network.resume('c');
     await time.advance(2500);
-    expect(verdicts(0)).to.deep.equal(['up', 'up', 'up']);
-    expect(at(0).news.slice(-2)).to.deep.equal(['c down', 'c up']);
+    expect(statuses(0)).to.deep.equal(['up', 'up', 'up']);
+    expect(at(0).events.slice(-2)).to.deep.equal(['c down', 'c up']);
   });
 
   it('detects a one-way link failure', async () => {
     network.cut('c', 'a');
     await time.advance(1200);
-    expect(verdicts(0)).to.deep.equal(['up', 'up', 'down']);
-    expect(verdicts(1)).to.deep.equal(['up', 'up', 'up']);
-    network.mendAll();
+    expect(statuses(0)).to.deep.equal(['up', 'up', 'down']);
+    expect(statuses(1)).to.deep.equal(['up', 'up', 'up']);
+    network.healAll();
     await time.advance(10_000);
-    expect(verdicts(0)).to.deep.equal(['up', 'up', 'up']);
+    expect(statuses(0)).to.deep.equal(['up', 'up', 'up']);
   });
 
   it('marks a peer down immediately when it closes its links and stops listening', async () => {
     await time.run(at(2).transport.stop());
     await time.advance(100);
-    expect(verdicts(0)).to.deep.equal(['up', 'up', 'down']);
-    expect(verdicts(1)).to.deep.equal(['up', 'up', 'down']);
+    expect(statuses(0)).to.deep.equal(['up', 'up', 'down']);
+    expect(statuses(1)).to.deep.equal(['up', 'up', 'down']);
   });
 
   it('raises the smoothed latency gradually after a slow reply', () => {
@@ -197,68 +197,68 @@ describe('PeerHealth', () => {
   });
 
   it('does not suspect peers after a local process pause', async () => {
-    const before = at(1).news.length;
+    const before = at(1).events.length;
     stopped = true;
     network.pause('a');
     await time.advance(700);
     stopped = false;
     time.runFirst(missed.splice(0));
     network.resume('a');
-    expect(verdicts(0)).to.deep.equal(['up', 'up', 'up']);
+    expect(statuses(0)).to.deep.equal(['up', 'up', 'up']);
     await time.advance(20);
-    expect(verdicts(0)).to.deep.equal(['up', 'up', 'up']);
-    expect(at(1).news.length).to.equal(before);
+    expect(statuses(0)).to.deep.equal(['up', 'up', 'up']);
+    expect(at(1).events.length).to.equal(before);
   });
 
   it('pings every peer immediately on pingAll', async () => {
-    const { health, heard } = at(1);
-    at(0).heard.clear();
-    heard.clear();
+    const { health, received } = at(1);
+    at(0).received.clear();
+    received.clear();
     health.pingAll();
     await time.advance(30);
-    expect([...at(0).heard]).to.include('1:b');
-    expect([...at(2).heard]).to.include('1:b');
+    expect([...at(0).received]).to.include('1:b');
+    expect([...at(2).received]).to.include('1:b');
   });
 
   it('monitors exactly the peers passed to the latest watch call', async () => {
-    const { health, heard, news } = at(0);
+    const { health, received, events } = at(0);
     health.watch(new Map([[2, ids[2]?.toString('hex') ?? '']]));
-    expect(verdicts(0)).to.deep.equal(['up', 'down', 'up']);
-    heard.clear();
+    expect(statuses(0)).to.deep.equal(['up', 'down', 'up']);
+    received.clear();
     await time.advance(500);
-    expect([...heard]).to.deep.equal(['2:c']);
+    expect([...received]).to.deep.equal(['2:c']);
     health.watch(othersOf(0));
-    expect(verdicts(0)).to.deep.equal(['up', 'down', 'up']);
+    expect(statuses(0)).to.deep.equal(['up', 'down', 'up']);
     await time.advance(300);
-    expect(verdicts(0)).to.deep.equal(['up', 'up', 'up']);
-    expect(news.at(-1)).to.equal('b up');
+    expect(statuses(0)).to.deep.equal(['up', 'up', 'up']);
+    expect(events.at(-1)).to.equal('b up');
   });
 
   it('reports why a ping was rejected without marking the peer down', async () => {
     refusing.add('b');
     await time.advance(300);
-    expect(at(0).news).to.include('refused: ERR not now');
+    expect(at(0).events).to.include('refused: ERR not now');
     refusing.clear();
     await time.advance(1000);
-    expect(verdicts(0)).to.deep.equal(['up', 'up', 'up']);
+    expect(statuses(0)).to.deep.equal(['up', 'up', 'up']);
   });
 
   it('rejects pings from non-members', async () => {
-    const stranger = new PeerTransport(network.sockets('x'), time.system(), {
+    const nonMember = new PeerTransport(network.sockets('x'), time.system(), {
       clusterName: 'carts',
       secret: '',
       binds: ['x'],
       port: 17_000,
       maxFrameBytes: 1024,
     });
-    await time.run(stranger.start(Buffer.alloc(20, 9)));
-    stranger.dial({ host: 'a', port: 17_000 });
+    await time.run(nonMember.start(Buffer.alloc(20, 9)));
+    nonMember.dial({ host: 'a', port: 17_000 });
     await time.advance(200);
     const id = ids[0]?.toString('hex') ?? '';
     const outcome = await time
-      .run(stranger.call(id, 1, Buffer.from('x'), 1000).then(() => 'answered'))
+      .run(nonMember.call(id, 1, Buffer.from('x'), 1000).then(() => 'answered'))
       .catch((error: unknown) => String(error));
     expect(outcome).to.match(/no member of this ring/);
-    expect([...at(0).heard].some((said) => said.endsWith(':x'))).to.equal(false);
+    expect([...at(0).received].some((payload) => payload.endsWith(':x'))).to.equal(false);
   });
 });

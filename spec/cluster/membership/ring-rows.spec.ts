@@ -20,7 +20,7 @@ import {
 } from '../../../lib/cluster/membership/ring-table.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { encodeNodeMetadata } from '../../../lib/storage/engine/meta.ts';
-import { alike, memberId } from '../../model/ring/arbitraries.ts';
+import { identicalCandidates, memberId } from '../../model/ring/arbitraries.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { settings } from './sites.ts';
 import { Disk } from './stores.ts';
@@ -30,8 +30,8 @@ const identity: Identity = { ...settings, nodeId, ringKey: Buffer.alloc(32, 7) }
 
 /** Builds a table with `count` members, of which the first `among` are in the layout. */
 function tableOf(count: number, version = 1, among = count): RingTable {
-  const layout = { ...createInitialLayout(alike(among), 16, 3), version };
-  const members = alike(count)
+  const layout = { ...createInitialLayout(identicalCandidates(among), 16, 3), version };
+  const members = identicalCandidates(count)
     .map(({ id }, index) => ({
       id,
       name: `n${index}`,
@@ -116,12 +116,12 @@ describe('stored ring membership', () => {
     return disk.time.run(loadMembership(disk.store, disk.system));
   }
 
-  async function remember(ring: RingTable): Promise<void> {
+  async function save(ring: RingTable): Promise<void> {
     await disk.time.run(saveNodeId(disk.store, nodeId, disk.system));
     await disk.time.run(saveRing(disk.store, { identity, ring }, disk.system));
   }
 
-  async function refusal(): Promise<string> {
+  async function loadError(): Promise<string> {
     try {
       await read();
     } catch (error) {
@@ -142,10 +142,10 @@ describe('stored ring membership', () => {
 
   it('loads the newest table after repeated updates and power failures', async () => {
     for (let version = 1; version <= 5; version += 1) {
-      await remember(tableOf(3, version));
+      await save(tableOf(3, version));
       await disk.restart('power');
-      const memory = await read();
-      expect(memory).to.deep.include({ nodeId, identity, ring: tableOf(3, version) });
+      const stored = await read();
+      expect(stored).to.deep.include({ nodeId, identity, ring: tableOf(3, version) });
     }
     expect(disk.log).to.deep.equal([]);
   });
@@ -170,15 +170,15 @@ describe('stored ring membership', () => {
       disk = new Disk(new VirtualTime(3));
       await disk.open();
       await read();
-      await remember(tableOf(3, 1));
-      await remember(tableOf(3, 2));
+      await save(tableOf(3, 1));
+      await save(tableOf(3, 2));
       disk.crash('process');
-      disk.flip(bad);
+      disk.corrupt(bad);
       await disk.open();
-      const memory = await read();
-      expect(memory.ring).to.deep.equal(tableOf(3, version));
+      const stored = await read();
+      expect(stored.ring).to.deep.equal(tableOf(3, version));
       expect(disk.log.filter((line) => line.includes(bad))).to.have.length(1);
-      await remember(tableOf(3, 3));
+      await save(tableOf(3, 3));
       await disk.restart('process');
       expect(await read()).to.deep.include({ ring: tableOf(3, 3) });
     }
@@ -189,22 +189,22 @@ describe('stored ring membership', () => {
       disk = new Disk(new VirtualTime(3));
       await disk.open();
       await read();
-      await remember(tableOf(3, 1));
+      await save(tableOf(3, 1));
       disk.crash('process');
-      disk.flip(bad);
+      disk.corrupt(bad);
       await disk.open();
       expect((await read()).ring).to.deep.equal(tableOf(3, 1));
     }
   });
 
   it('fails to load when both tables are corrupt', async () => {
-    await remember(tableOf(3, 1));
-    await remember(tableOf(3, 2));
+    await save(tableOf(3, 1));
+    await save(tableOf(3, 2));
     disk.crash('process');
-    disk.flip('ring-0');
-    disk.flip('ring-1');
+    disk.corrupt('ring-0');
+    disk.corrupt('ring-1');
     await disk.open();
-    expect(await refusal()).to.match(/the stored ring table is damaged: restore the data dir/);
+    expect(await loadError()).to.match(/the stored ring table is damaged: restore the data dir/);
   });
 
   it('fails to load when both tables are missing, except in a single-node ring', async () => {
@@ -223,22 +223,22 @@ describe('stored ring membership', () => {
       disk.drop('ring-1');
       await disk.open();
       if (left === undefined)
-        expect(await refusal()).to.match(/layout of the ring is missing: restore/);
+        expect(await loadError()).to.match(/layout of the ring is missing: restore/);
       else expect(await read()).to.deep.include(left);
     }
   });
 
   it('fails to load a table with a newer format', async () => {
-    await remember(tableOf(3, 1));
+    await save(tableOf(3, 1));
     const later = encodeNodeMetadata('ring-0', Buffer.alloc(100, 9), disk.system.hashes.crc32);
     await disk.time.run(disk.store.write([later]));
-    expect(await refusal()).to.match(
+    expect(await loadError()).to.match(
       /stored ring table has format 9, but this version supports only 2/,
     );
   });
 
   it('loads an identity without a table from the oldest directory format', async () => {
-    await remember(tableOf(3, 1));
+    await save(tableOf(3, 1));
     disk.crash('process');
     for (const name of ['node', 'ring-0', 'ring-1', 'identity-1']) disk.drop(name);
     await disk.open();
@@ -247,9 +247,9 @@ describe('stored ring membership', () => {
 
   it('recovers the identity when one copy is corrupt', async () => {
     for (const bad of ['identity', 'identity-1']) {
-      await remember(tableOf(3, 1));
+      await save(tableOf(3, 1));
       disk.crash('process');
-      disk.flip(bad);
+      disk.corrupt(bad);
       await disk.open();
       expect(await read()).to.deep.include({ identity });
       expect(disk.log.filter((line) => line.includes('copies'))).to.have.length(1);
@@ -258,22 +258,22 @@ describe('stored ring membership', () => {
   });
 
   it('fails to load when both copies of the identity are corrupt', async () => {
-    await remember(tableOf(3, 1));
+    await save(tableOf(3, 1));
     disk.crash('process');
-    disk.flip('identity');
-    disk.flip('identity-1');
+    disk.corrupt('identity');
+    disk.corrupt('identity-1');
     await disk.open();
-    expect(await refusal()).to.match(/identity of this node is damaged: restore/);
+    expect(await loadError()).to.match(/identity of this node is damaged: restore/);
   });
 
   it('keeps only the node ID and the join address after the ring is deleted', async () => {
-    await remember(tableOf(3, 1));
-    await remember(tableOf(3, 2));
+    await save(tableOf(3, 1));
+    await save(tableOf(3, 2));
     await disk.time.run(deleteStoredRing(disk.store, 'b:17000', disk.system));
     await disk.restart('power');
     const forgotten = { nodeId, identity: undefined, ring: undefined, joining: 'b:17000' };
     expect(await read()).to.deep.include(forgotten);
-    await remember(tableOf(3, 9));
+    await save(tableOf(3, 9));
     await disk.restart('power');
     const joined = { identity, ring: tableOf(3, 9), joining: undefined };
     expect(await read()).to.deep.include(joined);
@@ -291,7 +291,7 @@ describe('stored ring membership', () => {
       await disk.restart('power');
     }
     disk.crash('process');
-    disk.flip('incarnation');
+    disk.corrupt('incarnation');
     await disk.open();
     expect(await disk.time.run(nextBootEpoch(disk.store, disk.system))).to.equal(4);
   });

@@ -27,13 +27,13 @@ export const settings: RingSettings = {
   n: 3,
 };
 
-export interface SiteOptions {
+export interface MembershipTestNodeOptions {
   readonly seeds?: readonly string[];
   readonly bootstrap?: boolean;
   readonly expectedNodes?: number;
   readonly given?: readonly string[];
   readonly settings?: Partial<RingSettings>;
-  readonly facts?: Partial<MemberInfo>;
+  readonly info?: Partial<MemberInfo>;
   readonly peerPort?: number;
   /** Name or ID of the dead member to replace. */
   readonly replace?: string;
@@ -42,7 +42,7 @@ export interface SiteOptions {
    * If false, the node never finishes bootstrapping its partitions, so a layout change stays in
    * progress.
    */
-  readonly fills?: boolean;
+  readonly bootstrapsPartitions?: boolean;
 }
 
 /** One member's view of the ring. */
@@ -58,7 +58,7 @@ export interface RingState {
 
 export const peerPort = 17_000;
 
-export class World {
+export class MembershipHarness {
   readonly time: VirtualTime;
   readonly network: SimNetwork;
 
@@ -67,13 +67,13 @@ export class World {
     this.network = new SimNetwork(this.time.timers(), this.time.stream('network'));
   }
 
-  sites(...hosts: readonly string[]): readonly Site[] {
-    return hosts.map((host) => new Site(this, host));
+  nodes(...hosts: readonly string[]): readonly MembershipTestNode[] {
+    return hosts.map((host) => new MembershipTestNode(this, host));
   }
 
   /** Separates `side` from the rest of `hosts`, replacing any earlier partition. */
   partition(side: readonly string[], hosts: readonly string[]): void {
-    this.network.mendAll();
+    this.network.healAll();
     for (const other of hosts.filter((host) => !side.includes(host))) {
       for (const host of side) {
         this.network.cut(host, other);
@@ -83,62 +83,65 @@ export class World {
   }
 
   /** Advances time until all the nodes have a ring. Throws after 30 s. */
-  async settled(...sites: readonly Site[]): Promise<readonly RingState[]> {
+  async waitForRing(...nodes: readonly MembershipTestNode[]): Promise<readonly RingState[]> {
     for (let waitedMs = 0; waitedMs < 30_000; waitedMs += 100) {
-      if (sites.every(({ belonging }) => belonging !== undefined)) break;
+      if (nodes.every(({ joined }) => joined !== undefined)) break;
       await this.time.advance(100);
     }
-    return sites.map((site) => site.ring);
+    return nodes.map((node) => node.ring);
   }
 
   /** Advances time until the condition holds. Throws on timeout. */
-  async until(isSo: () => boolean, withinMs = 60_000): Promise<void> {
-    for (let waitedMs = 0; !isSo(); waitedMs += 100) {
+  async until(condition: () => boolean, withinMs = 60_000): Promise<void> {
+    for (let waitedMs = 0; !condition(); waitedMs += 100) {
       if (waitedMs > withinMs) throw new Error('timed out waiting for the condition');
       await this.time.advance(100);
     }
   }
 
   /** Waits until all the nodes use a single layout with `count` members. */
-  async rest(count: number, ...sites: readonly Site[]): Promise<readonly RingState[]> {
+  async waitForStableLayout(
+    count: number,
+    ...nodes: readonly MembershipTestNode[]
+  ): Promise<readonly RingState[]> {
     await this.until(() =>
-      sites.every(
-        ({ belonging: there }) =>
-          there?.topology.isChanging === false && there.topology.newest.members.length === count,
+      nodes.every(
+        ({ joined: ring }) =>
+          ring?.topology.isChanging === false && ring.topology.newest.members.length === count,
       ),
     );
-    return sites.map((site) => site.ring);
+    return nodes.map((node) => node.ring);
   }
 }
 
-export class Site {
+export class MembershipTestNode {
   readonly host: string;
   readonly log: string[] = [];
   /** The running process's ring, once it has one. */
-  belonging: JoinedRing | undefined;
+  joined: JoinedRing | undefined;
   /** The running process's membership components, once they have started. */
   membership: Membership | undefined;
   /** The error that aborted startup, if any. */
   error: unknown;
-  readonly #world: World;
+  readonly #harness: MembershipHarness;
   readonly #random: ReturnType<VirtualTime['stream']>;
   disk: SimStorage;
   store: Store | undefined;
   transport: PeerTransport | undefined;
-  #founding: RingBootstrap | undefined;
-  #life = 0;
+  #ringBootstrap: RingBootstrap | undefined;
+  #generation = 0;
 
-  constructor(world: World, host: string) {
-    this.#world = world;
+  constructor(harness: MembershipHarness, host: string) {
+    this.#harness = harness;
     this.host = host;
-    this.#random = world.time.stream(host);
+    this.#random = harness.time.stream(host);
     this.disk = this.#newDisk();
   }
 
   get topology(): Topology {
-    const { belonging, host, error } = this;
-    if (belonging === undefined) throw new Error(`${host} has no ring: ${error}`);
-    return belonging.topology;
+    const { joined, host, error } = this;
+    if (joined === undefined) throw new Error(`${host} has no ring: ${error}`);
+    return joined.topology;
   }
 
   get ring(): RingState {
@@ -158,14 +161,14 @@ export class Site {
 
   /** The error that this node currently returns to clients, if any. */
   get refusal(): string | undefined {
-    return (this.#founding?.refusal ?? this.membership?.servingState.refusal)?.text;
+    return (this.#ringBootstrap?.refusal ?? this.membership?.servingState.refusal)?.text;
   }
 
   /** Starts a process without waiting for it. The outcome appears in `joined` or `error`. */
-  start(options: SiteOptions = {}): void {
+  start(options: MembershipTestNodeOptions = {}): void {
     const system = this.#system();
     const store = new Store(this.disk, system, storeOptions);
-    const transport = new PeerTransport(this.#world.network.sockets(this.host), system, {
+    const transport = new PeerTransport(this.#harness.network.sockets(this.host), system, {
       clusterName: 'carts',
       secret: '',
       binds: [this.host],
@@ -173,8 +176,8 @@ export class Site {
       maxFrameBytes: 1024 * 1024,
     });
     const given = options.given ?? [];
-    const ports = { system, transport, files: this.disk.files };
-    const founding = new RingBootstrap(store, ports, {
+    const deps = { system, transport, files: this.disk.files };
+    const ringBootstrap = new RingBootstrap(store, deps, {
       settings: { ...settings, ...options.settings },
       isGiven: (directive) => given.includes(directive),
       seeds: (options.seeds ?? []).map(addressOf),
@@ -190,20 +193,24 @@ export class Site {
         peerPort: 0,
         zone: '',
         weight: 1,
-        ...options.facts,
+        ...options.info,
       },
     });
     this.store = store;
     this.transport = transport;
-    this.#founding = founding;
+    this.#ringBootstrap = ringBootstrap;
     this.error = undefined;
-    const life = this.#life;
-    const isAlive = (): boolean => life === this.#life;
+    const generation = this.#generation;
+    const isAlive = (): boolean => generation === this.#generation;
     const begin = async (): Promise<void> => {
-      const belonging = await founding.establish(await store.open());
+      const joined = await ringBootstrap.establish(await store.open());
       if (!isAlive()) return;
-      this.belonging = belonging;
-      const membership = await memberOf({ store, ...ports }, belonging, options.fills ?? true);
+      this.joined = joined;
+      const membership = await createMembership(
+        { store, ...deps },
+        joined,
+        options.bootstrapsPartitions ?? true,
+      );
       if (!isAlive()) return;
       this.membership = membership;
       membership.start();
@@ -218,18 +225,18 @@ export class Site {
    * restart the node.
    */
   joinAnother(address: string): Promise<string> {
-    if (this.#founding === undefined) throw new Error(`${this.host} has not been started`);
-    return this.#founding.joinAnother(addressOf(address)).then(
+    if (this.#ringBootstrap === undefined) throw new Error(`${this.host} has not been started`);
+    return this.#ringBootstrap.joinAnother(addressOf(address)).then(
       () => 'OK',
       (error: unknown) => (error instanceof Error ? error.message : String(error)),
     );
   }
 
   crash(kind: 'process' | 'power'): void {
-    this.#life += 1;
-    this.belonging = undefined;
+    this.#generation += 1;
+    this.joined = undefined;
     this.membership = undefined;
-    this.#world.network.crash(this.host);
+    this.#harness.network.crash(this.host);
     this.disk.crash(kind);
   }
 
@@ -240,85 +247,80 @@ export class Site {
   }
 
   async stop(): Promise<void> {
-    this.#founding?.stop();
+    this.#ringBootstrap?.stop();
     this.membership?.stop();
-    const { time } = this.#world;
+    const { time } = this.#harness;
     await time.run(this.transport?.stop());
     await time.run(this.store?.close());
-    this.#life += 1;
-    this.belonging = undefined;
+    this.#generation += 1;
+    this.joined = undefined;
     this.membership = undefined;
   }
 
-  said(pattern: RegExp): boolean {
+  hasLogged(pattern: RegExp): boolean {
     return this.log.some((line) => pattern.test(line));
   }
 
   #newDisk(): SimStorage {
-    return new SimStorage(this.#world.time.timers(), this.#random);
+    return new SimStorage(this.#harness.time.timers(), this.#random);
   }
 
   #system(): System {
-    const life = this.#life;
-    const say = (message: string, fields: object = {}): void => {
-      if (life === this.#life) this.log.push(`${message} ${JSON.stringify(fields)}`);
+    const generation = this.#generation;
+    const record = (message: string, fields: object = {}): void => {
+      if (generation === this.#generation) this.log.push(`${message} ${JSON.stringify(fields)}`);
     };
     return {
-      ...this.#world.time.system(() => life === this.#life),
+      ...this.#harness.time.system(() => generation === this.#generation),
       random: this.#random,
-      log: { ...silentLog, notice: say, warning: say },
+      log: { ...silentLog, notice: record, warning: record },
     };
   }
 }
 
-type NodePorts = Parameters<typeof Membership.create>[0];
+type NodeDeps = Parameters<typeof Membership.create>[0];
 
 /**
  * Creates a `Membership` that marks new partitions as bootstrapped immediately, since there is no
  * data.
  */
-async function memberOf(
-  ports: NodePorts,
-  belonging: JoinedRing,
-  fills: boolean,
+async function createMembership(
+  deps: NodeDeps,
+  joined: JoinedRing,
+  bootstrapsPartitions: boolean,
 ): Promise<Membership> {
-  const { topology } = belonging;
+  const { topology } = joined;
   const ids: PeerId[] = [];
   const numberOf = (id: PeerId): number => {
     if (!ids.includes(id)) ids.push(id);
     return ids.indexOf(id);
   };
-  const { store, system } = ports;
-  const membership = await Membership.create(ports, belonging, {
+  const { store, system } = deps;
+  const membership = await Membership.create(deps, joined, {
     silenceMs: 800,
     ping: () => Buffer.from(JSON.stringify([store.bootNonce, topology.progress])),
     beforePingReply: () => undefined,
     onPing: (member, body, sentAfterMs) => {
-      const [nonce, trackers] = JSON.parse(body.toString()) as [number, PingReport['progress']];
+      const [nonce, progress] = JSON.parse(body.toString()) as [number, PingReport['progress']];
       const disk = { nonce, opened: 0, synced: 0 };
-      membership.applyPing(ids[member] ?? '', {
-        disk,
-        isWiped: false,
-        progress: trackers,
-        sentAfterMs,
-      });
+      membership.applyPing(ids[member] ?? '', { disk, isWiped: false, progress, sentAfterMs });
     },
     numberOf,
     onDiskRollback: () => system.log.notice('will be rebuilt'),
     onStateChange: () => {},
     mayHoldCollections: () => false,
   });
-  let isFilling = !fills;
-  const fill = (): void => {
-    if (isFilling || topology.pending.length === 0) return;
-    isFilling = true;
-    const over = (): void => {
-      isFilling = false;
+  let isBootstrapping = !bootstrapsPartitions;
+  const bootstrapPending = (): void => {
+    if (isBootstrapping || topology.pending.length === 0) return;
+    isBootstrapping = true;
+    const finish = (): void => {
+      isBootstrapping = false;
     };
-    runWithCallbacks(() => topology.markBootstrapped(topology.pending), over, over);
+    runWithCallbacks(() => topology.markBootstrapped(topology.pending), finish, finish);
   };
-  topology.onChange(() => system.timers.soon(fill));
-  fill();
+  topology.onChange(() => system.timers.soon(bootstrapPending));
+  bootstrapPending();
   return membership;
 }
 

@@ -1,7 +1,7 @@
 /** Tests the conditions under which a node refuses to serve clients. */
 import { expect } from 'chai';
 import { ServingState } from '../../../lib/cluster/membership/standing.ts';
-import { LogBook, silentLog } from '../../support/logs.ts';
+import { RecordingLog, silentLog } from '../../support/logs.ts';
 
 describe('ServingState', () => {
   it('refuses no requests initially', () => {
@@ -9,46 +9,42 @@ describe('ServingState', () => {
   });
 
   it('includes the remedy in the client error and logs it once', () => {
-    const reasons: readonly (readonly [(standing: ServingState) => void, string, RegExp])[] = [
+    const reasons: readonly (readonly [(state: ServingState) => void, string, RegExp])[] = [
+      [(state) => state.markDiskLost('n1'), 'everything', /lost its data.* --replace-node n1$/],
       [
-        (standing) => standing.markDiskLost('n1'),
-        'everything',
-        /lost its data.* --replace-node n1$/,
-      ],
-      [
-        (standing) => standing.markRemoved(),
+        (state) => state.markRemoved(),
         'everything',
         /was removed .* restart it with an empty data directory$/,
       ],
       [
-        (standing) => standing.markLeft(),
+        (state) => state.markLeft(),
         'everything',
         /has left .* restart it with an empty data directory to join again$/,
       ],
-      [(standing) => standing.markCloned(), 'writes', /copies of one data directory: stop both/],
+      [(state) => state.markCloned(), 'writes', /copies of one data directory: stop both/],
     ];
-    for (const [happen, of, text] of reasons) {
-      const log = new LogBook();
-      const standing = new ServingState(log);
-      happen(standing);
-      happen(standing);
-      expect(standing.refusal?.scope).to.equal(of);
-      expect(standing.refusal?.text)
+    for (const [trigger, scope, text] of reasons) {
+      const log = new RecordingLog();
+      const state = new ServingState(log);
+      trigger(state);
+      trigger(state);
+      expect(state.refusal?.scope).to.equal(scope);
+      expect(state.refusal?.text)
         .to.match(/^CLUSTERDOWN /)
         .and.to.match(text);
-      const told = standing.refusal?.text.replace('CLUSTERDOWN ', '') ?? '';
+      const reason = state.refusal?.text.replace('CLUSTERDOWN ', '') ?? '';
       expect(log.lines).to.have.length(1);
-      expect(log.lines[0]).to.contain(told);
+      expect(log.lines[0]).to.contain(reason);
     }
   });
 
   it('replaces a refusal only with a more severe one', () => {
-    const standing = new ServingState(silentLog);
-    standing.markCloned();
-    standing.markRemoved();
-    expect(standing.refusal?.text).to.match(/was removed/);
-    standing.markCloned();
-    standing.markLeft();
-    expect(standing.refusal?.text).to.match(/was removed/);
+    const state = new ServingState(silentLog);
+    state.markCloned();
+    state.markRemoved();
+    expect(state.refusal?.text).to.match(/was removed/);
+    state.markCloned();
+    state.markLeft();
+    expect(state.refusal?.text).to.match(/was removed/);
   });
 });

@@ -30,7 +30,7 @@ export class Disk {
   /** The store of the current process. */
   store: Store;
   system: System;
-  #life = 0;
+  #generation = 0;
 
   constructor(time: VirtualTime, name = 'disk') {
     this.time = time;
@@ -51,11 +51,11 @@ export class Disk {
   }
 
   crash(kind: 'process' | 'power'): void {
-    this.#life += 1;
+    this.#generation += 1;
     this.storage.crash(kind);
   }
 
-  flip(name: string): void {
+  corrupt(name: string): void {
     this.storage.flipBit((key) => key.equals(nodeMetadataKey(name)));
   }
 
@@ -68,11 +68,11 @@ export class Disk {
   }
 
   #newSystem(): System {
-    const life = this.#life;
+    const generation = this.#generation;
     const warning = (message: string, fields: object = {}): void => {
       this.log.push(`${message} ${JSON.stringify(fields)}`);
     };
-    const system = this.time.system(() => life === this.#life);
+    const system = this.time.system(() => generation === this.#generation);
     return { ...system, log: { ...silentLog, warning } };
   }
 }

@@ -11,7 +11,7 @@ import { PeerTransport } from '../../../lib/cluster/transport/peer-transport.ts'
 import type { PeerId } from '../../../lib/cluster/transport/transport.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { encodeLayout, type Layout } from '../../../lib/model/ring/layout.ts';
-import { alike } from '../../model/ring/arbitraries.ts';
+import { identicalCandidates } from '../../model/ring/arbitraries.ts';
 import { SimNetwork } from '../../sim/sim-network.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { peerPort, settings } from './sites.ts';
@@ -41,7 +41,7 @@ export function proposalOf(before: Layout, weight: number, layout: Partial<Layou
   return { id, layout: next, members: membersOf(next) };
 }
 
-export class Parliament {
+export class ConsensusHarness {
   readonly time: VirtualTime;
   readonly network: SimNetwork;
   readonly voters: readonly Voter[];
@@ -56,7 +56,7 @@ export class Parliament {
   constructor(seed: number, count: number) {
     this.time = new VirtualTime(seed);
     this.network = new SimNetwork(this.time.timers(), this.time.stream('network'));
-    const layout = createInitialLayout(alike(count), partitions, 3);
+    const layout = createInitialLayout(identicalCandidates(count), partitions, 3);
     this.voters = layout.members.map((id) => new Voter(this, id, layout));
   }
 
@@ -75,7 +75,7 @@ export class Parliament {
     return this.voters.find((voter) => voter.id === id);
   }
 
-  split(...halves: readonly (readonly Voter[])[]): void {
+  partition(...halves: readonly (readonly Voter[])[]): void {
     for (const half of halves) {
       for (const voter of half) {
         for (const other of this.voters) {
@@ -86,14 +86,14 @@ export class Parliament {
   }
 
   /** Propagates the newest layout to all voters, as pings would. */
-  async meet(): Promise<void> {
+  async syncLayouts(): Promise<void> {
     for (const voter of this.voters) {
       for (const other of this.voters) voter.learnFrom(other);
     }
     await this.time.advance(100);
   }
 
-  noteAdopted(layout: Layout): void {
+  recordAdopted(layout: Layout): void {
     const texts = this.adopted.get(layout.version) ?? new Set();
     this.weights.add(layout.weights[0]);
     this.adopted.set(layout.version, texts.add(encodeLayout(layout).toString('hex')));
@@ -103,27 +103,27 @@ export class Parliament {
 export class Voter {
   readonly id: PeerId;
   readonly disk: Disk;
-  readonly #parliament: Parliament;
+  readonly #harness: ConsensusHarness;
   readonly #first: Layout;
   layout: Layout;
   isBusy = false;
   isUp = false;
   /** Incremented on every crash. */
-  life = 0;
+  generation = 0;
   /** Peers that this node was found to be behind, or ahead of. */
   readonly behind: PeerId[] = [];
   readonly ahead: PeerId[] = [];
   /** If true, the voter fetches newer layouts from its peers, as a real node does. */
   learns = true;
-  ballots: LayoutConsensus | undefined;
+  consensus: LayoutConsensus | undefined;
   transport: PeerTransport | undefined;
 
-  constructor(parliament: Parliament, id: PeerId, first: Layout) {
+  constructor(harness: ConsensusHarness, id: PeerId, first: Layout) {
     this.id = id;
-    this.#parliament = parliament;
+    this.#harness = harness;
     this.#first = first;
     this.layout = first;
-    this.disk = new Disk(parliament.time, id);
+    this.disk = new Disk(harness.time, id);
   }
 
   get host(): string {
@@ -131,11 +131,11 @@ export class Voter {
   }
 
   async start(): Promise<void> {
-    const { time, network, voters } = this.#parliament;
+    const { time, network, voters } = this.#harness;
     await this.disk.open();
     const { store, system } = this.disk;
-    const memory = await time.run(loadMembership(store, system));
-    this.layout = memory.ring?.layouts[0] ?? this.#first;
+    const stored = await time.run(loadMembership(store, system));
+    this.layout = stored.ring?.layouts[0] ?? this.#first;
     const transport = new PeerTransport(network.sockets(this.host), system, {
       clusterName: 'carts',
       secret: '',
@@ -143,42 +143,42 @@ export class Voter {
       port: peerPort,
       maxFrameBytes: 1024 * 1024,
     });
-    const ballots = new LayoutConsensus(store, transport, system, {
+    const consensus = new LayoutConsensus(store, transport, system, {
       self: this.id,
       current: () => ({ layout: this.layout, busy: this.isBusy }),
       onDecided: ({ layout }) => this.#adopt(layout),
       onPeerAhead: (peer) => {
         this.behind.push(peer);
-        this.learnFrom(this.#parliament.of(peer));
+        this.learnFrom(this.#harness.of(peer));
       },
       onPeerBehind: (peer) => {
         this.ahead.push(peer);
-        const other = this.#parliament.of(peer);
+        const other = this.#harness.of(peer);
         if (other?.isUp) other.learnFrom(this);
       },
     });
-    await time.run(ballots.restore());
-    ballots.start();
+    await time.run(consensus.restore());
+    consensus.start();
     await time.run(transport.start(Buffer.from(this.id, 'hex')));
     for (const other of voters) {
       if (other !== this) transport.dial({ host: other.host, port: peerPort });
     }
-    this.ballots = ballots;
+    this.consensus = consensus;
     this.transport = transport;
     this.isUp = true;
   }
 
   crash(kind: 'process' | 'power'): void {
     this.isUp = false;
-    this.life += 1;
+    this.generation += 1;
     this.disk.crash(kind);
-    this.#parliament.network.crash(this.host);
+    this.#harness.network.crash(this.host);
   }
 
   /** Resolves with `OK`, `other` if a different proposal was chosen, or the error message. */
   propose(proposal: Proposal): Promise<string> {
-    if (this.ballots === undefined) throw new Error('not started');
-    return Promise.resolve(this.ballots.propose(proposal)).then(
+    if (this.consensus === undefined) throw new Error('not started');
+    return Promise.resolve(this.consensus.propose(proposal)).then(
       ({ id }) => (id.equals(proposal.id) ? 'OK' : 'other'),
       (error: unknown) => (error instanceof Error ? error.message : String(error)),
     );
@@ -197,7 +197,7 @@ export class Voter {
     const ring = { layouts: [layout], reading: layout.version, pending: [], members };
     const { store, system } = this.disk;
     return saveRing(store, { identity, ring }, system).then(() => {
-      this.#parliament.noteAdopted(layout);
+      this.#harness.recordAdopted(layout);
       if (this.isUp && layout.version > this.layout.version) this.layout = layout;
     });
   }

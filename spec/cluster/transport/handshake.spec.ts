@@ -16,15 +16,15 @@ const diallerId = Buffer.alloc(20, 0xd1);
 const acceptorId = Buffer.alloc(20, 0xac);
 const firstToken = 1_234_567_890_123;
 
-function party(nodeId: Buffer, over: Partial<HandshakeParty> = {}): HandshakeParty {
+function party(nodeId: Buffer, overrides: Partial<HandshakeParty> = {}): HandshakeParty {
   const nonce = random.bytes(16);
-  return { nodeId, clusterName: 'redynamo', secret: 'secret', nonce, hashes, ...over };
+  return { nodeId, clusterName: 'redynamo', secret: 'secret', nonce, hashes, ...overrides };
 }
 
-const dialler = (over: Partial<HandshakeParty> = {}) =>
-  new DiallerHandshake(party(diallerId, over));
-const acceptor = (over: Partial<HandshakeParty> = {}) =>
-  new AcceptorHandshake(party(acceptorId, over), () => firstToken);
+const dialler = (overrides: Partial<HandshakeParty> = {}) =>
+  new DiallerHandshake(party(diallerId, overrides));
+const acceptor = (overrides: Partial<HandshakeParty> = {}) =>
+  new AcceptorHandshake(party(acceptorId, overrides), () => firstToken);
 
 /**
  * Feeds the bytes in chunks of `pieceBytes`. Returns the last step and everything sent in response.
@@ -33,14 +33,14 @@ function feed(
   to: Handshake,
   bytes: Buffer,
   pieceBytes = 1000,
-): { step: HandshakeStep; said: Buffer } {
-  const said: Buffer[] = [];
+): { step: HandshakeStep; sent: Buffer } {
+  const sent: Buffer[] = [];
   let step: HandshakeStep = { kind: 'more', send: Buffer.alloc(0) };
   for (let at = 0; at < bytes.length && step.kind === 'more'; at += pieceBytes) {
     step = to.receive(bytes.subarray(at, at + pieceBytes));
-    said.push(step.send);
+    sent.push(step.send);
   }
-  return { step, said: Buffer.concat(said) };
+  return { step, sent: Buffer.concat(sent) };
 }
 
 interface Outcome {
@@ -48,11 +48,11 @@ interface Outcome {
   readonly accepted: HandshakeStep;
 }
 
-function meet(a: Handshake, b: Handshake, pieceBytes = 1000): Outcome {
+function runHandshake(a: Handshake, b: Handshake, pieceBytes = 1000): Outcome {
   const challenge = feed(b, a.opening(), pieceBytes);
-  const response = feed(a, challenge.said, pieceBytes);
-  const welcome = feed(b, response.said, pieceBytes);
-  const last = feed(a, welcome.said, pieceBytes);
+  const response = feed(a, challenge.sent, pieceBytes);
+  const welcome = feed(b, response.sent, pieceBytes);
+  const last = feed(a, welcome.sent, pieceBytes);
   return {
     dialled: response.step.kind === 'refused' ? response.step : last.step,
     accepted: challenge.step.kind === 'refused' ? challenge.step : welcome.step,
@@ -66,14 +66,14 @@ function refusal(step: HandshakeStep): Pick<HandshakeRefused, 'by' | 'refusal'> 
 describe('peer handshake', () => {
   it('exchanges node IDs and the first token regardless of chunk boundaries', () => {
     for (const pieceBytes of [1, 2, 7, 50, 1000]) {
-      const { dialled, accepted } = meet(dialler(), acceptor(), pieceBytes);
+      const { dialled, accepted } = runHandshake(dialler(), acceptor(), pieceBytes);
       expect(dialled).to.deep.include({ kind: 'done', peerId: acceptorId, token: firstToken });
       expect(accepted).to.deep.include({ kind: 'done', peerId: diallerId });
     }
   });
 
   it('succeeds when neither side has a secret', () => {
-    const { dialled, accepted } = meet(dialler({ secret: '' }), acceptor({ secret: '' }));
+    const { dialled, accepted } = runHandshake(dialler({ secret: '' }), acceptor({ secret: '' }));
     expect([dialled.kind, accepted.kind]).to.deep.equal(['done', 'done']);
   });
 
@@ -83,37 +83,40 @@ describe('peer handshake', () => {
       ['', 'two'],
       ['one', ''],
     ] as const) {
-      const { dialled, accepted } = meet(dialler({ secret: ours }), acceptor({ secret: theirs }));
+      const { dialled, accepted } = runHandshake(
+        dialler({ secret: ours }),
+        acceptor({ secret: theirs }),
+      );
       expect(refusal(dialled)).to.deep.equal({ by: 'us', refusal: 'secret' });
       expect(refusal(accepted)).to.deep.equal({ by: 'peer', refusal: 'secret' });
     }
   });
 
   it('rejects a different cluster-name without revealing a node ID or proof', () => {
-    const strange = dialler({ clusterName: 'other' });
-    const { step, said } = feed(acceptor(), strange.opening());
+    const foreign = dialler({ clusterName: 'other' });
+    const { step, sent } = feed(acceptor(), foreign.opening());
     expect(step).to.deep.include({ kind: 'refused', refusal: 'cluster', theirs: 'other' });
-    expect(said).to.have.length(6);
-    expect(refusal(feed(strange, said).step)).to.deep.equal({ by: 'peer', refusal: 'cluster' });
+    expect(sent).to.have.length(6);
+    expect(refusal(feed(foreign, sent).step)).to.deep.equal({ by: 'peer', refusal: 'cluster' });
   });
 
   it('rejects a different protocol version and reports the reason on both sides', () => {
     const hello = dialler().opening();
     hello[4] = 9;
-    const { step, said } = feed(acceptor(), hello);
+    const { step, sent } = feed(acceptor(), hello);
     expect(step).to.deep.include({ kind: 'refused', refusal: 'version', theirs: '9' });
-    const answer = Buffer.from(said);
-    expect(refusal(feed(dialler(), answer).step)).to.deep.equal({ by: 'peer', refusal: 'version' });
-    answer[4] = 9;
-    expect(refusal(feed(dialler(), answer).step)).to.deep.equal({ by: 'us', refusal: 'version' });
+    const reply = Buffer.from(sent);
+    expect(refusal(feed(dialler(), reply).step)).to.deep.equal({ by: 'peer', refusal: 'version' });
+    reply[4] = 9;
+    expect(refusal(feed(dialler(), reply).step)).to.deep.equal({ by: 'us', refusal: 'version' });
   });
 
   it('rejects other protocols at the first wrong byte without replying', () => {
     for (const text of ['G', 'PING\r\n', '*1\r\n$4\r\nPING\r\n', '\x16\x03\x01', 'RDYM']) {
       for (const side of [dialler(), acceptor()]) {
-        const { step, said } = feed(side, Buffer.from(text, 'latin1'));
+        const { step, sent } = feed(side, Buffer.from(text, 'latin1'));
         expect(refusal(step)).to.deep.equal({ by: 'us', refusal: 'stranger' });
-        expect(said).to.have.length(0);
+        expect(sent).to.have.length(0);
       }
     }
   });
@@ -125,8 +128,8 @@ describe('peer handshake', () => {
 
   it('rejects proofs replayed from another session', () => {
     const old = { dialler: dialler(), acceptor: acceptor() };
-    const oldChallenge = feed(old.acceptor, old.dialler.opening()).said;
-    const oldResponse = feed(old.dialler, oldChallenge).said;
+    const oldChallenge = feed(old.acceptor, old.dialler.opening()).sent;
+    const oldResponse = feed(old.dialler, oldChallenge).sent;
     const fresh = acceptor();
     feed(fresh, old.dialler.opening());
     expect(refusal(feed(fresh, oldResponse).step)).to.deep.equal({ by: 'us', refusal: 'secret' });
@@ -137,7 +140,7 @@ describe('peer handshake', () => {
   it('rejects a reflection of its own proof, nonce and ID', () => {
     const target = acceptor();
     const probe = dialler().opening();
-    const challenge = feed(target, probe).said;
+    const challenge = feed(target, probe).sent;
     const ownProof = challenge.subarray(challenge.length - 32);
     const reflected = Buffer.concat([Buffer.from([0]), ownProof]);
     expect(refusal(feed(target, reflected).step)).to.deep.include({ refusal: 'secret' });
@@ -167,10 +170,10 @@ describe('peer handshake', () => {
             if (is === which) changed[index] = (changed[index] ?? 0) ^ (1 << bit);
             return changed;
           };
-          const challenge = flip(feed(far, near.opening()).said, 'challenge');
+          const challenge = flip(feed(far, near.opening()).sent, 'challenge');
           const response = feed(near, challenge);
           if (which === 'challenge') expect(response.step.kind).to.equal('refused');
-          else expect(feed(far, flip(response.said, which)).step.kind).to.equal('refused');
+          else expect(feed(far, flip(response.sent, which)).step.kind).to.equal('refused');
         },
       ),
       { numRuns: 300 },
@@ -179,8 +182,8 @@ describe('peer handshake', () => {
 
   it('never throws or authenticates on random input', () => {
     fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 300 }), fc.boolean(), (bytes, polite) => {
-        const hello = polite ? [dialler().opening()] : [];
+      fc.property(fc.uint8Array({ maxLength: 300 }), fc.boolean(), (bytes, startsWithHello) => {
+        const hello = startsWithHello ? [dialler().opening()] : [];
         const { step } = feed(acceptor(), Buffer.concat([...hello, bytes]), 40);
         expect(step.kind).to.not.equal('done');
       }),

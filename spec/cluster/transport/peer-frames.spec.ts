@@ -52,8 +52,8 @@ function readAll(reader: FrameReader, chunks: readonly Buffer[]): Frame[] {
 function split(bytes: Buffer, lengths: readonly number[]): Buffer[] {
   const chunks: Buffer[] = [];
   let at = 0;
-  for (let turn = 0; at < bytes.length; turn += 1) {
-    const length = lengths[turn % lengths.length] ?? 1;
+  for (let index = 0; at < bytes.length; index += 1) {
+    const length = lengths[index % lengths.length] ?? 1;
     chunks.push(bytes.subarray(at, at + length));
     at += length;
   }
@@ -125,10 +125,10 @@ describe('peer frames', () => {
     const before = process.memoryUsage().arrayBuffers;
     const readers: FrameReader[] = [];
     for (let count = 0; count < 100; count += 1) {
-      const head = Buffer.alloc(frameHeaderBytes + 1);
-      head.writeUInt32BE(400 * mega, 0);
+      const header = Buffer.alloc(frameHeaderBytes + 1);
+      header.writeUInt32BE(400 * mega, 0);
       const reader = new FrameReader(512 * mega);
-      readAll(reader, split(head, [3]));
+      readAll(reader, split(header, [3]));
       readers.push(reader);
     }
     expect(process.memoryUsage().arrayBuffers - before).to.be.below(mega);

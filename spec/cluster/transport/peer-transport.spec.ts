@@ -1,45 +1,50 @@
 import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
 import type { PeerTransportOptions } from '../../../lib/cluster/transport/peer-transport.ts';
-import { failureOf, Node, stranger, transportContract } from '../../contract/transport-contract.ts';
-import { hostOf, type SimRig, simRig } from './sim-rig.ts';
+import {
+  describeCallFailure,
+  exchangeRawBytes,
+  Node,
+  transportContract,
+} from '../../contract/transport-contract.ts';
+import { createSimTransportHarness, hostOf, type SimTransportHarness } from './sim-rig.ts';
 
-transportContract('SimNetwork', async () => simRig());
+transportContract('SimNetwork', async () => createSimTransportHarness());
 
 const minuteMs = 60_000;
 const mega = 1024 * 1024;
 
 describe('peer links under faults', () => {
-  let rig: SimRig;
+  let harness: SimTransportHarness;
   let nodes: Node[];
 
   async function start(index: number, options: Partial<PeerTransportOptions> = {}): Promise<Node> {
-    const made = new Node(rig.machine(index), { port: 100, ...options });
-    nodes.push(made);
-    await rig.run(made.transport.start(made.id));
-    return made;
+    const node = new Node(harness.machine(index), { port: 100, ...options });
+    nodes.push(node);
+    await harness.run(node.transport.start(node.id));
+    return node;
   }
 
   async function pair(options?: Partial<PeerTransportOptions>): Promise<readonly [Node, Node]> {
     const [a, b] = [await start(0, options), await start(1, options)];
     a.transport.dial(b.address);
-    await rig.run(a.connected(b));
+    await harness.run(a.connected(b));
     return [a, b];
   }
 
   function cutBoth(a: number, b: number): void {
-    rig.network.cut(hostOf(a), hostOf(b));
-    rig.network.cut(hostOf(b), hostOf(a));
+    harness.network.cut(hostOf(a), hostOf(b));
+    harness.network.cut(hostOf(b), hostOf(a));
   }
 
   beforeEach(() => {
-    rig = simRig();
+    harness = createSimTransportHarness();
     nodes = [];
   });
   afterEach(async () => {
-    for (const { transport } of nodes) await rig.run(transport.stop());
-    await rig.time.advance(10 * minuteMs);
-    expect(rig.time.eventsPending, 'timers or events are still pending').to.equal(0);
+    for (const { transport } of nodes) await harness.run(transport.stop());
+    await harness.time.advance(10 * minuteMs);
+    expect(harness.time.eventsPending, 'timers or events are still pending').to.equal(0);
   });
 
   it('keeps an idle link open for hours and its clock token fresh', async () => {
@@ -54,8 +59,8 @@ describe('peer links under faults', () => {
       return Buffer.alloc(0);
     });
     for (let hour = 0; hour < 3; hour += 1) {
-      await rig.time.advance(60 * minuteMs);
-      await rig.run(a.ask(b, '', 2));
+      await harness.time.advance(60 * minuteMs);
+      await harness.run(a.request(b, '', 2));
     }
     expect(lost).to.equal(0);
     expect(Math.max(...ages)).to.be.below(4000);
@@ -69,28 +74,28 @@ describe('peer links under faults', () => {
     it(`closes a link within 6 s when it is cut ${what}, then reconnects`, async () => {
       const [a, b] = await pair();
       for (const direction of directions) {
-        rig.network.cut(hostOf(direction), hostOf(1 - direction));
+        harness.network.cut(hostOf(direction), hostOf(1 - direction));
       }
       const call = a.failure(b, 1, 30_000);
-      await rig.time.advance(4000);
+      await harness.time.advance(4000);
       expect(a.transport.isConnected(b.peerId)).to.equal(true);
-      await rig.time.advance(2000);
+      await harness.time.advance(2000);
       expect(a.transport.isConnected(b.peerId)).to.equal(false);
-      expect(await rig.run(call)).to.equal('lost');
-      await rig.time.advance(5 * minuteMs);
-      rig.network.mendAll();
-      await rig.time.advance(5000);
+      expect(await harness.run(call)).to.equal('lost');
+      await harness.time.advance(5 * minuteMs);
+      harness.network.healAll();
+      await harness.time.advance(5000);
       expect(a.transport.isConnected(b.peerId)).to.equal(true);
-      expect(await rig.run(a.ask(b, 'again'))).to.equal('again');
+      expect(await harness.run(a.request(b, 'again'))).to.equal('again');
     });
   }
 
   it('keeps a silent link open for the configured silence timeout', async () => {
     const [a, b] = await pair({ silenceMs: 20_000 });
     cutBoth(0, 1);
-    await rig.time.advance(18_000);
+    await harness.time.advance(18_000);
     expect(a.transport.isConnected(b.peerId)).to.equal(true);
-    await rig.time.advance(3000);
+    await harness.time.advance(3000);
     expect(a.transport.isConnected(b.peerId)).to.equal(false);
   });
 
@@ -100,11 +105,11 @@ describe('peer links under faults', () => {
     a.transport.onDisconnected(() => events.push('lost'));
     a.transport.onConnected(() => events.push('back'));
     a.transport.onUnreachable(() => events.push('unreachable'));
-    await rig.time.advance(1000);
-    const underWay = a.failure(b, 1);
-    rig.network.reset(hostOf(0), hostOf(1));
-    expect(await rig.run(underWay)).to.equal('lost');
-    expect(await rig.run(a.ask(b, 'at once'))).to.equal('at once');
+    await harness.time.advance(1000);
+    const inFlight = a.failure(b, 1);
+    harness.network.reset(hostOf(0), hostOf(1));
+    expect(await harness.run(inFlight)).to.equal('lost');
+    expect(await harness.run(a.request(b, 'at once'))).to.equal('at once');
     expect(events).to.deep.equal(['lost', 'back']);
   });
 
@@ -114,12 +119,12 @@ describe('peer links under faults', () => {
     a.transport.onUnreachable(() => {
       isUnreachable = true;
     });
-    await rig.time.advance(1000);
-    rig.network.crash(hostOf(1));
-    await rig.run(a.disconnected(b));
+    await harness.time.advance(1000);
+    harness.network.crash(hostOf(1));
+    await harness.run(a.disconnected(b));
     const failure = a.failure(b, 1);
-    await rig.time.advance(20);
-    expect([isUnreachable, await rig.run(failure)]).to.deep.equal([true, 'unreachable']);
+    await harness.time.advance(20);
+    expect([isUnreachable, await harness.run(failure)]).to.deep.equal([true, 'unreachable']);
   });
 
   it('runs all beforeFlush callbacks, including any added during the flush', async () => {
@@ -130,55 +135,55 @@ describe('peer links under faults', () => {
       a.transport.beforeFlush(() => ran.push('added'));
     });
     // Stop well before the next ping, which would also trigger a flush.
-    await rig.time.advance(1);
+    await harness.time.advance(1);
     expect(ran).to.deep.equal(['first', 'added']);
-    expect(await rig.run(a.ask(b, 'still here'))).to.equal('still here');
+    expect(await harness.run(a.request(b, 'still here'))).to.equal('still here');
   });
 
   it('closes a link that is cut while no request is in flight', async () => {
     const [a, b] = await pair();
-    await rig.time.advance(minuteMs);
+    await harness.time.advance(minuteMs);
     cutBoth(0, 1);
-    await rig.time.advance(8000);
+    await harness.time.advance(8000);
     expect(a.transport.isConnected(b.peerId)).to.equal(false);
   });
 
   it('closes an inbound link a minute after the last traffic from the peer', async () => {
     const [a] = await pair();
-    expect(rig.network.socketsCount('n1')).to.equal(1);
+    expect(harness.network.socketsCount('n1')).to.equal(1);
     cutBoth(0, 1);
-    await rig.run(a.transport.stop());
-    await rig.time.advance(59_000);
-    expect(rig.network.socketsCount('n1')).to.equal(1);
-    await rig.time.advance(3000);
-    expect(rig.network.socketsCount('n1')).to.equal(0);
+    await harness.run(a.transport.stop());
+    await harness.time.advance(59_000);
+    expect(harness.network.socketsCount('n1')).to.equal(1);
+    await harness.time.advance(3000);
+    expect(harness.network.socketsCount('n1')).to.equal(0);
   });
 
   it('keeps links open across a long local process pause', async () => {
     const [a, b] = await pair();
     let [lost, skippedMs] = [0, 0];
     const c = new Node(
-      rig.machine(2),
+      harness.machine(2),
       { port: 100 },
       {
-        ...rig.machine(2).system,
+        ...harness.machine(2).system,
         clock: {
           wallMs: () => 0,
-          monotonicMs: () => rig.time.nowMs + skippedMs,
+          monotonicMs: () => harness.time.nowMs + skippedMs,
           cpuMs: () => 0,
         },
       },
     );
     nodes.push(c);
-    await rig.run(c.transport.start(c.id));
+    await harness.run(c.transport.start(c.id));
     c.transport.dial(b.address);
     c.transport.onDisconnected(() => {
       lost += 1;
     });
-    await rig.run(c.connected(b));
+    await harness.run(c.connected(b));
     skippedMs = 30_000;
-    await rig.time.advance(1000);
-    expect(await rig.run(c.ask(b, 'as before'))).to.equal('as before');
+    await harness.time.advance(1000);
+    expect(await harness.run(c.request(b, 'as before'))).to.equal('as before');
     expect(lost).to.equal(0);
     expect(a.transport.isConnected(b.peerId)).to.equal(true);
   });
@@ -190,30 +195,30 @@ describe('peer links under faults', () => {
       ages.push(ageMs);
       return Buffer.alloc(0);
     });
-    rig.network.pause('n1');
-    const first = a.ask(b, '', 2);
-    await rig.time.advance(3000);
-    rig.network.resume('n1');
-    await rig.run(first);
+    harness.network.pause('n1');
+    const first = a.request(b, '', 2);
+    await harness.time.advance(3000);
+    harness.network.resume('n1');
+    await harness.run(first);
     expect(ages).to.have.length(1);
     expect(ages[0]).to.be.within(2999, 6000);
-    rig.network.pause('n1');
+    harness.network.pause('n1');
     const second = a.failure(b, 2, 300_000);
-    await rig.time.advance(61_000);
-    expect(await rig.run(second)).to.equal('lost');
-    rig.network.resume('n1');
-    await rig.time.advance(10_000);
+    await harness.time.advance(61_000);
+    expect(await harness.run(second)).to.equal('lost');
+    harness.network.resume('n1');
+    await harness.time.advance(10_000);
     expect(ages).to.have.length(1);
-    expect(await rig.run(a.ask(b, 'well again'))).to.equal('well again');
+    expect(await harness.run(a.request(b, 'well again'))).to.equal('well again');
   });
 
   it('keeps a link open while a large request takes longer than the silence timeout', async () => {
     const slow = { isOn: false, freeAtMs: 0 };
-    rig = simRig(1, {
+    harness = createSimTransportHarness(1, {
       delayMs: (): number => {
         if (!slow.isOn) return 0.2;
-        slow.freeAtMs = Math.max(slow.freeAtMs, rig.time.nowMs) + 100;
-        return slow.freeAtMs - rig.time.nowMs;
+        slow.freeAtMs = Math.max(slow.freeAtMs, harness.time.nowMs) + 100;
+        return slow.freeAtMs - harness.time.nowMs;
       },
     });
     const [a, b] = await pair();
@@ -223,11 +228,11 @@ describe('peer links under faults', () => {
     });
     slow.isOn = true;
     const call = a.transport.call(b.peerId, 1, Buffer.alloc(8 * mega, 3), 10 * minuteMs);
-    await rig.time.advance(1);
+    await harness.time.advance(1);
     slow.isOn = false;
-    const beganAtMs = rig.time.nowMs;
-    expect((await rig.run(call)).length).to.equal(8 * mega);
-    expect(rig.time.nowMs - beganAtMs).to.be.above(10_000);
+    const startedAtMs = harness.time.nowMs;
+    expect((await harness.run(call)).length).to.equal(8 * mega);
+    expect(harness.time.nowMs - startedAtMs).to.be.above(10_000);
     expect(lost).to.equal(0);
   });
 
@@ -235,28 +240,28 @@ describe('peer links under faults', () => {
     const [a, b] = await pair();
     b.transport.handle(2, () => new Deferred<Buffer>());
     const call = a.failure(b, 2, 30_000);
-    await rig.time.advance(100);
-    const crashedAtMs = rig.time.nowMs;
-    rig.network.crash('n1');
-    expect(await rig.run(call)).to.equal('lost');
-    expect(rig.time.nowMs - crashedAtMs).to.be.below(100);
-    await rig.run(b.transport.stop());
-    await rig.time.advance(minuteMs);
+    await harness.time.advance(100);
+    const crashedAtMs = harness.time.nowMs;
+    harness.network.crash('n1');
+    expect(await harness.run(call)).to.equal('lost');
+    expect(harness.time.nowMs - crashedAtMs).to.be.below(100);
+    await harness.run(b.transport.stop());
+    await harness.time.advance(minuteMs);
     const next = await start(1);
-    await rig.time.advance(3000);
-    expect(await rig.run(a.ask(next, 'back'))).to.equal('back');
+    await harness.time.advance(3000);
+    expect(await harness.run(a.request(next, 'back'))).to.equal('back');
   });
 
   it('skips the reconnect backoff when a peer is known to be back', async () => {
     const [a, b] = await pair();
-    rig.network.crash('n1');
-    await rig.run(b.transport.stop());
-    await rig.time.advance(minuteMs);
-    const next = new Node(rig.machine(1), { port: 100 });
+    harness.network.crash('n1');
+    await harness.run(b.transport.stop());
+    await harness.time.advance(minuteMs);
+    const next = new Node(harness.machine(1), { port: 100 });
     nodes.push(next);
-    await rig.run(next.transport.start(b.id));
+    await harness.run(next.transport.start(b.id));
     a.transport.redial(b.peerId);
-    await rig.time.advance(20);
+    await harness.time.advance(20);
     expect(a.transport.isConnected(b.peerId)).to.equal(true);
   });
 
@@ -267,25 +272,25 @@ describe('peer links under faults', () => {
     a.transport.onDisconnected(() => events.push('-'));
     b.transport.handle(2, () => new Deferred<Buffer>());
     const call = a.failure(b, 2, minuteMs);
-    rig.network.alias('other-name', 'n1');
+    harness.network.alias('other-name', 'n1');
     a.transport.dial({ host: 'other-name', port: 100 });
-    expect(await rig.run(call)).to.equal('lost');
-    await rig.time.advance(10 * minuteMs);
+    expect(await harness.run(call)).to.equal('lost');
+    await harness.time.advance(10 * minuteMs);
     expect(events).to.deep.equal(['-', '+other-name']);
-    expect(await rig.run(a.ask(b, 'over one of them'))).to.equal('over one of them');
+    expect(await harness.run(a.request(b, 'over one of them'))).to.equal('over one of them');
     a.transport.stopDialling({ host: 'other-name', port: 100 });
-    await rig.time.advance(1000);
+    await harness.time.advance(1000);
     expect(events).to.deep.equal(['-', '+other-name', '-', '+n1']);
-    expect(await rig.run(a.ask(b, 'over the other'))).to.equal('over the other');
+    expect(await harness.run(a.request(b, 'over the other'))).to.equal('over the other');
   });
 
   it('requires a secret between machines and logs the rejection on both sides', async () => {
-    rig = simRig(1, { loopback: false });
+    harness = createSimTransportHarness(1, { loopback: false });
     const [a, b] = [await start(0, { secret: '' }), await start(1, { secret: '' })];
     a.transport.dial(b.address);
-    const heard = await rig.run(stranger(rig.machine(2), b.address, []));
-    expect(heard.toString('latin1')).to.equal('RDYN\x02\x04');
-    await rig.time.advance(5000);
+    const received = await harness.run(exchangeRawBytes(harness.machine(2), b.address, []));
+    expect(received.toString('latin1')).to.equal('RDYN\x02\x04');
+    await harness.time.advance(5000);
     expect(a.transport.isConnected(b.peerId)).to.equal(false);
     expect(a.log.warnings).to.have.length(1);
     expect(a.log.warnings[0]).to.match(/without peer-secret only nodes of the same machine/);
@@ -293,60 +298,62 @@ describe('peer links under faults', () => {
     const c = await start(2);
     const d = await start(3);
     c.transport.dial(d.address);
-    await rig.run(c.connected(d));
+    await harness.run(c.connected(d));
   });
 
   it('fails calls as overloaded once 64 MB are waiting to be sent', async () => {
     const [a, b] = await pair();
-    rig.network.pause('n1');
+    harness.network.pause('n1');
     const body = Buffer.alloc(8 * mega);
     const calls: Promise<string>[] = [];
     for (let count = 0; count < 12; count += 1) {
-      calls.push(failureOf(a.transport.call(b.peerId, 1, body, 2000)));
-      await rig.time.advance(1);
+      calls.push(describeCallFailure(a.transport.call(b.peerId, 1, body, 2000)));
+      await harness.time.advance(1);
     }
-    const ends = await rig.run(Promise.all(calls));
+    const ends = await harness.run(Promise.all(calls));
     expect(ends.filter((end) => end === 'overloaded')).to.have.length(3);
     expect(ends.filter((end) => end === 'timeout')).to.have.length(9);
-    rig.network.resume('n1');
-    await rig.time.advance(1000);
-    expect(await rig.run(a.ask(b, 'free again'))).to.equal('free again');
+    harness.network.resume('n1');
+    await harness.time.advance(1000);
+    expect(await harness.run(a.request(b, 'free again'))).to.equal('free again');
   });
 
   it('accepts real peers despite a flood of idle unauthenticated connections', async () => {
     const b = await start(1);
     let ended = 0;
     for (let count = 0; count < 3000; count += 1) {
-      stranger(rig.machine(2), b.address, []).listen(
+      exchangeRawBytes(harness.machine(2), b.address, []).listen(
         () => {
           ended += 1;
         },
         () => undefined,
       );
     }
-    await rig.time.advance(100);
+    await harness.time.advance(100);
     expect(ended).to.be.at.least(3000 - 1024);
     const a = await start(0);
     a.transport.dial(b.address);
-    await rig.time.advance(100);
-    expect(await rig.run(a.ask(b, 'through'))).to.equal('through');
-    await rig.time.advance(5000);
+    await harness.time.advance(100);
+    expect(await harness.run(a.request(b, 'through'))).to.equal('through');
+    await harness.time.advance(5000);
     expect(b.log.warnings).to.have.length(1);
   });
 
   it('logs repeated invalid connections from one host once every ten minutes', async () => {
     const b = await start(1);
     for (let minute = 0; minute < 25; minute += 1) {
-      await rig.run(stranger(rig.machine(2), b.address, [Buffer.from('GET / HTTP/1.1\r\n')]));
-      await rig.time.advance(minuteMs);
+      await harness.run(
+        exchangeRawBytes(harness.machine(2), b.address, [Buffer.from('GET / HTTP/1.1\r\n')]),
+      );
+      await harness.time.advance(minuteMs);
     }
     expect(b.log.warnings).to.have.length(3);
   });
 
   it('settles every call exactly once and restores all links after random network faults', async () => {
     for (let seed = 1; seed <= 40; seed += 1) {
-      rig = simRig(seed);
-      const random = rig.time.stream('spec');
+      harness = createSimTransportHarness(seed);
+      const random = harness.time.stream('spec');
       const ring = [await start(0), await start(1), await start(2)];
       const handled = new Set<string>();
       for (const node of ring) {
@@ -361,8 +368,8 @@ describe('peer links under faults', () => {
       let ended = 0;
       const end = (call: Deferred<Buffer>, body: Buffer): void =>
         call.listen(
-          (answer) => {
-            expect(answer.equals(body)).to.equal(true);
+          (reply) => {
+            expect(reply.equals(body)).to.equal(true);
             ended += 1;
           },
           () => {
@@ -377,25 +384,25 @@ describe('peer links under faults', () => {
         end(near.transport.call(far.peerId, 2, body, 1 + random.below(3000)), body);
         const [a, b] = [hostOf(random.below(3)), hostOf(random.below(3))];
         const faults = [
-          () => rig.network.cut(a, b),
-          () => rig.network.mend(a, b),
-          () => rig.network.reset(a, b),
-          () => rig.network.pause(a),
-          () => rig.network.resume(a),
+          () => harness.network.cut(a, b),
+          () => harness.network.heal(a, b),
+          () => harness.network.reset(a, b),
+          () => harness.network.pause(a),
+          () => harness.network.resume(a),
         ];
         if (random.below(8) === 0) faults[random.below(faults.length)]?.();
-        if (random.below(2) === 0) await rig.time.advance(random.below(400));
+        if (random.below(2) === 0) await harness.time.advance(random.below(400));
       }
-      rig.network.mendAll();
-      for (const host of [0, 1, 2].map(hostOf)) rig.network.resume(host);
-      await rig.time.advance(20_000);
+      harness.network.healAll();
+      for (const host of [0, 1, 2].map(hostOf)) harness.network.resume(host);
+      await harness.time.advance(20_000);
       expect(ended).to.equal(300);
       for (const near of ring) {
         for (const far of ring) {
-          if (near !== far) expect(await rig.run(near.ask(far, 'well'))).to.equal('well');
+          if (near !== far) expect(await harness.run(near.request(far, 'well'))).to.equal('well');
         }
       }
-      for (const { transport } of ring) await rig.run(transport.stop());
+      for (const { transport } of ring) await harness.run(transport.stop());
     }
   });
 
@@ -405,14 +412,14 @@ describe('peer links under faults', () => {
     const lateMs: number[] = [];
     const waits: PromiseLike<unknown>[] = [];
     for (const timeoutMs of [500, 20, 100, 333, 50, 1, 100, 5000]) {
-      const dueAtMs = rig.time.nowMs + timeoutMs;
+      const dueAtMs = harness.time.nowMs + timeoutMs;
       const ended = a.failure(b, 2, timeoutMs).then((end) => {
         expect(end).to.equal('timeout');
-        lateMs.push(rig.time.nowMs - dueAtMs);
+        lateMs.push(harness.time.nowMs - dueAtMs);
       });
       waits.push(ended);
     }
-    await rig.run(Promise.all(waits));
+    await harness.run(Promise.all(waits));
     expect(Math.min(...lateMs)).to.be.at.least(0);
     expect(Math.max(...lateMs)).to.be.at.most(10);
   });

@@ -1,9 +1,9 @@
 /** A harness that runs each transport on its own machine in the simulated network. */
-import type { Machine, TransportRig } from '../../contract/transport-contract.ts';
+import type { Machine, TransportHarness } from '../../contract/transport-contract.ts';
 import { SimNetwork, type SimNetworkOptions } from '../../sim/sim-network.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
-export interface SimRig extends TransportRig {
+export interface SimTransportHarness extends TransportHarness {
   readonly time: VirtualTime;
   readonly network: SimNetwork;
 }
@@ -12,7 +12,10 @@ export function hostOf(index: number): string {
   return `n${index}`;
 }
 
-export function simRig(seed = 1, options: SimNetworkOptions = {}): SimRig {
+export function createSimTransportHarness(
+  seed = 1,
+  options: SimNetworkOptions = {},
+): SimTransportHarness {
   const time = new VirtualTime(seed, { shuffled: true });
   const network = new SimNetwork(time.timers(), time.stream('network'), options);
   return {

@@ -1,9 +1,9 @@
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { TcpSockets } from '../../../lib/cluster/transport/tcp-sockets.ts';
-import { type TransportRig, transportContract } from '../../contract/transport-contract.ts';
+import { type TransportHarness, transportContract } from '../../contract/transport-contract.ts';
 import { silentLog } from '../../support/logs.ts';
 
-async function tcpRig(): Promise<TransportRig> {
+async function createTcpHarness(): Promise<TransportHarness> {
   const system = createRealSystem(silentLog);
   const machine = {
     host: '127.0.0.1',
@@ -18,4 +18,4 @@ async function tcpRig(): Promise<TransportRig> {
   };
 }
 
-transportContract('TCP', tcpRig);
+transportContract('TCP', createTcpHarness);

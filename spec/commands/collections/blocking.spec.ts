@@ -8,7 +8,7 @@ import { Session } from '../../../lib/commands/session/session.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
-const ways: readonly (readonly [string, (client: Session) => void])[] = [
+const disconnects: readonly (readonly [string, (client: Session) => void])[] = [
   ['has disconnected', (client) => client.disconnect()],
   [
     'has half-closed its connection',
@@ -17,31 +17,34 @@ const ways: readonly (readonly [string, (client: Session) => void])[] = [
     },
   ],
 ];
-const outcomes: readonly (readonly [string, (tried: Deferred<Reply>) => void])[] = [
-  ['finds no data', (tried) => tried.resolve(null)],
-  ['is rejected', (tried) => tried.reject(new RedisError('UNAVAILABLE no owner is there'))],
+const outcomes: readonly (readonly [string, (firstAttempt: Deferred<Reply>) => void])[] = [
+  ['finds no data', (firstAttempt) => firstAttempt.resolve(null)],
+  [
+    'is rejected',
+    (firstAttempt) => firstAttempt.reject(new RedisError('UNAVAILABLE no owner is there')),
+  ],
 ];
 
 describe('a blocking command', () => {
-  for (const [how, goes] of ways) {
-    for (const [outcome, ends] of outcomes) {
+  for (const [how, disconnect] of disconnects) {
+    for (const [outcome, finishAttempt] of outcomes) {
       it(`does not block a client that ${how} by the time the first attempt ${outcome}`, async () => {
         const session = new Session(1, 'client', 'server', 0);
         const statistics = new Statistics();
         const waits = { begin: () => ({ resume: noop, suspend: noop, end: noop }) };
         const deps = { keyspace: { waits }, system: new ManualTime().system() };
-        const tried = new Deferred<Reply>();
+        const firstAttempt = new Deferred<Reply>();
         const run = blockingHandler({
-          attempt: () => tried,
+          attempt: () => firstAttempt,
           keysOf: () => [],
           forSingleKey: (args) => args,
           timeoutOf: () => 0,
           timeoutReply: null,
         });
-        const answer = run({ session, statistics, deps } as unknown as CommandContext, []);
-        goes(session);
-        ends(tried);
-        await answer;
+        const reply = run({ session, statistics, deps } as unknown as CommandContext, []);
+        disconnect(session);
+        finishAttempt(firstAttempt);
+        await reply;
         expect(statistics.blockedClients).to.equal(0);
       });
     }

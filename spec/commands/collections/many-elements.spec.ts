@@ -18,7 +18,7 @@ import { SimRing } from '../../sim/sim-ring.ts';
 const names = (count: number): string[] => Array.from({ length: count }, (_, at) => `m${at}`);
 
 describe('storing a very large result', () => {
-  function storing(count: number, name: string, allCan: boolean): () => unknown {
+  function storeAttempt(count: number, name: string, allCan: boolean): () => unknown {
     const call = {
       deps: { cluster: { isMultiNode: true, members: { allSupport: () => allCan } } },
     };
@@ -29,15 +29,17 @@ describe('storing a very large result', () => {
   }
 
   it('rejects a result over the element limit before writing anything', () => {
-    expect(storing(maxChunkedElements + 1, '', true)).to.throw(
+    expect(storeAttempt(maxChunkedElements + 1, '', true)).to.throw(
       /^ERR at most 2000000 elements can be/,
     );
-    expect(storing(maxCopiedElements + 1, 'x'.repeat(3000), true)).to.throw(/^ERR at most 100000 /);
-    expect(storing(maxCopiedElements + 1, '', false)).to.throw(/^ERR at most 100000 /);
+    expect(storeAttempt(maxCopiedElements + 1, 'x'.repeat(3000), true)).to.throw(
+      /^ERR at most 100000 /,
+    );
+    expect(storeAttempt(maxCopiedElements + 1, '', false)).to.throw(/^ERR at most 100000 /);
   });
 
   it('replicates a large SUNIONSTORE result so that it survives a coordinator crash', async () => {
-    const ring = await new SimRing(7, { nodes: 3 }).found();
+    const ring = await new SimRing(7, { nodes: 3 }).bootstrap();
     await ring.run(
       0,
       'RESTORE',
@@ -57,7 +59,7 @@ describe('storing a very large result', () => {
 
 describe('removing most elements of a collection', () => {
   it('preserves the remaining elements and the TTL of the key', async () => {
-    const ring = await new SimRing(9, { nodes: 3 }).found();
+    const ring = await new SimRing(9, { nodes: 3 }).bootstrap();
     const members = names(51_000).map((name, score) => [name, score] as const);
     await ring.run(0, 'RESTORE', 'top', 1e9, encodeDump({ type: 'sortedSet', members }));
     expect(await ring.run(1, 'ZREMRANGEBYRANK', 'top', 0, -3)).to.equal(50_998);
@@ -66,7 +68,7 @@ describe('removing most elements of a collection', () => {
   });
 
   it('does not resurrect an element removed on the other side of a network partition', async () => {
-    const ring = await new SimRing(10, { nodes: 3, directives: { quorum: '3 1 1' } }).found();
+    const ring = await new SimRing(10, { nodes: 3, directives: { quorum: '3 1 1' } }).bootstrap();
     await ring.run(0, 'RPUSH', 'log', ...names(1100));
     await ring.time.advance(500);
     const links = [0, 1].flatMap((node) => [[node, 2] as const, [2, node] as const]);
@@ -74,7 +76,7 @@ describe('removing most elements of a collection', () => {
     await ring.time.advance(3000);
     expect(await ring.run(2, 'LREM', 'log', 1, 'm1099')).to.equal(1);
     expect(await ring.run(0, 'LTRIM', 'log', -3, -1)).to.equal('+OK');
-    for (const [from, to] of links) ring.mend(from, to);
+    for (const [from, to] of links) ring.heal(from, to);
     await ring.time.advance(10_000);
     expect(await ring.run(1, 'LRANGE', 'log', 0, -1)).to.deep.equal(['m1097', 'm1098']);
   });
@@ -87,33 +89,36 @@ describe('heartbeats during long commands', () => {
   });
 
   it('sends heartbeats only from commands that iterate over many elements', async () => {
-    const ring = await new SimRing(8, { nodes: 1 }).found();
+    const ring = await new SimRing(8, { nodes: 1 }).bootstrap();
     const members = names(2 * heartbeatMinItems).map((name, score) => [name, score] as const);
-    const signsOf = async (...args: readonly (string | Buffer)[]): Promise<number> => {
-      let signs = 0;
-      Coordination.prototype.heartbeat = () => signs++;
+    const countHeartbeats = async (...args: readonly (string | Buffer)[]): Promise<number> => {
+      let heartbeats = 0;
+      Coordination.prototype.heartbeat = () => heartbeats++;
       expect(String(await ring.run(0, ...args))).not.to.match(/^-/);
-      return signs;
+      return heartbeats;
     };
     const dump = encodeDump({ type: 'sortedSet', members });
-    expect(await signsOf('RESTORE', 'z', '0', dump)).to.be.above(heartbeatMinItems);
+    expect(await countHeartbeats('RESTORE', 'z', '0', dump)).to.be.above(heartbeatMinItems);
     for (const line of [
       ...['DUMP z', 'ZRANGE z 0 -1', 'ZUNION 1 z', 'ZUNIONSTORE u 1 z', 'ZRANGESTORE r z 0 -1'],
       ...['SORT z ALPHA STORE l', 'LRANGE l 0 -1'],
     ]) {
-      expect(await signsOf(...line.split(' ')), line).to.be.above(heartbeatMinItems);
+      expect(await countHeartbeats(...line.split(' ')), line).to.be.above(heartbeatMinItems);
     }
-    expect(await signsOf('ZRANGE', 'z', '0', '99')).to.equal(0);
+    expect(await countHeartbeats('ZRANGE', 'z', '0', '99')).to.equal(0);
   });
 
   it('sends heartbeats while a large reply is relayed between nodes and written to the client', () => {
     const items = new Array<Reply>(heartbeatMinItems).fill(1);
     for (const reply of [items, [new PairsReply(items.map((item) => [item, item]))]]) {
-      let signs = 0;
-      const sign = (): number => signs++;
-      const read = readReply(new ByteReader('a reply', encodeReply(reply, sign)), sign);
-      new ReplyWriter(new OutputPages(sign)).write(read, 2);
-      expect(signs).to.equal(3 * heartbeatMinItems);
+      let heartbeats = 0;
+      const onHeartbeat = (): number => heartbeats++;
+      const read = readReply(
+        new ByteReader('a reply', encodeReply(reply, onHeartbeat)),
+        onHeartbeat,
+      );
+      new ReplyWriter(new OutputPages(onHeartbeat)).write(read, 2);
+      expect(heartbeats).to.equal(3 * heartbeatMinItems);
     }
   });
 });

@@ -1,50 +1,50 @@
 import { expect } from 'chai';
-import { Frame } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-ports.ts';
 
 describe('CLIENT', () => {
   it('SETNAME stores the connection name, and an empty name clears it', () => {
-    const frame = new Frame();
-    const session = frame.connect();
-    expect(frame.now(session, 'client getname')).to.equal(null);
-    expect(frame.now(session, 'client setname me')).to.equal('+OK');
-    expect(frame.now(session, 'client getname')).to.equal('me');
-    expect(frame.now(session, 'client', 'setname', '')).to.equal('+OK');
-    expect(frame.now(session, 'client getname')).to.equal(null);
+    const harness = new FakeNode();
+    const session = harness.connect();
+    expect(harness.runSync(session, 'client getname')).to.equal(null);
+    expect(harness.runSync(session, 'client setname me')).to.equal('+OK');
+    expect(harness.runSync(session, 'client getname')).to.equal('me');
+    expect(harness.runSync(session, 'client', 'setname', '')).to.equal('+OK');
+    expect(harness.runSync(session, 'client getname')).to.equal(null);
   });
 
   it('SETNAME rejects names with whitespace or non-ASCII characters', () => {
-    const frame = new Frame();
-    const session = frame.connect();
+    const harness = new FakeNode();
+    const session = harness.connect();
     for (const name of ['a b', 'a\n', 'é']) {
-      expect(frame.now(session, 'client', 'setname', name)).to.equal(
+      expect(harness.runSync(session, 'client', 'setname', name)).to.equal(
         '-ERR Client names cannot contain spaces, newlines or special characters.',
       );
     }
   });
 
   it('SETINFO stores the name and version of the client library', () => {
-    const frame = new Frame();
-    const session = frame.connect();
-    expect(frame.now(session, 'client setinfo LIB-NAME ioredis')).to.equal('+OK');
-    expect(frame.now(session, 'client setinfo lib-ver 6.0.0')).to.equal('+OK');
-    expect(frame.now(session, 'client info')).to.match(/ lib-name=ioredis lib-ver=6.0.0\n$/);
-    expect(frame.now(session, 'client setinfo other x')).to.equal(
+    const harness = new FakeNode();
+    const session = harness.connect();
+    expect(harness.runSync(session, 'client setinfo LIB-NAME ioredis')).to.equal('+OK');
+    expect(harness.runSync(session, 'client setinfo lib-ver 6.0.0')).to.equal('+OK');
+    expect(harness.runSync(session, 'client info')).to.match(/ lib-name=ioredis lib-ver=6.0.0\n$/);
+    expect(harness.runSync(session, 'client setinfo other x')).to.equal(
       "-ERR Unrecognized option 'other'",
     );
-    expect(frame.now(session, 'client', 'setinfo', 'lib-name', 'a b')).to.equal(
+    expect(harness.runSync(session, 'client', 'setinfo', 'lib-name', 'a b')).to.equal(
       '-ERR lib-name cannot contain spaces, newlines or special characters.',
     );
   });
 
   it('INFO reports the same fields as Redis, in the same order', async () => {
-    const frame = new Frame();
-    const session = frame.connect();
-    frame.now(session, 'select 2');
-    await frame.time.advance(3500);
+    const harness = new FakeNode();
+    const session = harness.connect();
+    harness.runSync(session, 'select 2');
+    await harness.time.advance(3500);
     const names =
       'id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem ' +
       'multi-mem rbs rbp obl oll omem tot-mem events cmd user redir resp lib-name lib-ver';
-    const text = String(frame.now(session, 'client info'));
+    const text = String(harness.runSync(session, 'client info'));
     const fields = text.trim().split(' ');
     expect(fields.map((field) => field.split('=')[0]).join(' ')).to.equal(names);
     expect(text).to.match(
@@ -56,17 +56,17 @@ describe('CLIENT', () => {
   });
 
   it('LIST returns all clients, or filters them by type or id', () => {
-    const frame = new Frame();
-    const [session] = [frame.connect(), frame.connect(), frame.connect()];
+    const harness = new FakeNode();
+    const [session] = [harness.connect(), harness.connect(), harness.connect()];
     const ids = (line: string): string[] =>
-      [...String(frame.now(session, line)).matchAll(/^id=(\d+)/gm)].map(([, id]) => id ?? '');
+      [...String(harness.runSync(session, line)).matchAll(/^id=(\d+)/gm)].map(([, id]) => id ?? '');
     expect(ids('client list')).to.deep.equal(['1', '2', '3']);
     expect(ids('client list type NORMAL')).to.deep.equal(['1', '2', '3']);
     expect(ids('client list type pubsub')).to.deep.equal([]);
     expect(ids('client list id 3 99 1')).to.deep.equal(['3', '1']);
   });
 
-  const refusals = [
+  const errorCases = [
     ['client list foo', '-ERR syntax error'],
     ['client list id', '-ERR syntax error'],
     ['client list id x', '-ERR Invalid client ID'],
@@ -83,20 +83,20 @@ describe('CLIENT', () => {
     ['client unblock x', '-ERR value is not an integer or out of range'],
     ['client unblock 1 x', '-ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR'],
   ] as const;
-  for (const [line, text] of refusals) {
+  for (const [line, text] of errorCases) {
     it(`rejects '${line}' as Redis does`, () => {
-      const frame = new Frame();
-      expect(frame.now(frame.connect(), line)).to.equal(text);
+      const harness = new FakeNode();
+      expect(harness.runSync(harness.connect(), line)).to.equal(text);
     });
   }
 
   it('KILL by address closes another connection immediately, but the caller only after the reply', () => {
-    const frame = new Frame();
-    const [session] = [frame.connect(), frame.connect()];
-    expect(frame.now(session, 'client kill 127.0.0.1:50002')).to.equal('+OK');
-    expect(frame.clients[1]?.killed).to.equal('now');
-    expect(frame.now(session, 'client kill 127.0.0.1:50001')).to.equal('+OK');
-    expect([frame.clients[0]?.killed, session.closing]).to.deep.equal([undefined, true]);
+    const harness = new FakeNode();
+    const [session] = [harness.connect(), harness.connect()];
+    expect(harness.runSync(session, 'client kill 127.0.0.1:50002')).to.equal('+OK');
+    expect(harness.clients[1]?.killed).to.equal('now');
+    expect(harness.runSync(session, 'client kill 127.0.0.1:50001')).to.equal('+OK');
+    expect([harness.clients[0]?.killed, session.closing]).to.deep.equal([undefined, true]);
   });
 
   const kills = [
@@ -113,35 +113,35 @@ describe('CLIENT', () => {
   ] as const;
   for (const [line, count] of kills) {
     it(`closes ${count} connection(s) for '${line}'`, () => {
-      const frame = new Frame();
-      const [session] = [frame.connect(), frame.connect(), frame.connect()];
-      expect(frame.now(session, line)).to.equal(count);
-      const ended = frame.clients.filter(({ killed, session: own }) => killed || own.closing);
+      const harness = new FakeNode();
+      const [session] = [harness.connect(), harness.connect(), harness.connect()];
+      expect(harness.runSync(session, line)).to.equal(count);
+      const ended = harness.clients.filter(({ killed, session: own }) => killed || own.closing);
       expect(ended.length).to.equal(count);
     });
   }
 
   it('returns defaults for unused features, accepts NO-EVICT and NO-TOUCH, and rejects unknown subcommands', () => {
-    const frame = new Frame();
-    const session = frame.connect();
-    expect(frame.now(session, 'client getredir')).to.equal(-1);
-    expect(frame.now(session, 'client trackinginfo')).to.deep.equal({
+    const harness = new FakeNode();
+    const session = harness.connect();
+    expect(harness.runSync(session, 'client getredir')).to.equal(-1);
+    expect(harness.runSync(session, 'client trackinginfo')).to.deep.equal({
       flags: ['off'],
       redirect: -1,
       prefixes: [],
     });
-    expect(frame.now(session, 'client unblock 1 timeout')).to.equal(0);
-    expect(frame.now(session, 'client no-evict on')).to.equal('+OK');
-    expect(frame.now(session, 'client no-touch on')).to.equal('+OK');
-    expect(frame.now(session, 'client info')).to.match(/ flags=eT /);
-    expect(frame.now(session, 'client maint_notifications on')).to.match(
+    expect(harness.runSync(session, 'client unblock 1 timeout')).to.equal(0);
+    expect(harness.runSync(session, 'client no-evict on')).to.equal('+OK');
+    expect(harness.runSync(session, 'client no-touch on')).to.equal('+OK');
+    expect(harness.runSync(session, 'client info')).to.match(/ flags=eT /);
+    expect(harness.runSync(session, 'client maint_notifications on')).to.match(
       /^-ERR unknown subcommand/,
     );
   });
 
   it('HELP lists the subcommands in the command table', () => {
-    const frame = new Frame();
-    const lines = frame.now(frame.connect(), 'client help');
+    const harness = new FakeNode();
+    const lines = harness.runSync(harness.connect(), 'client help');
     expect(lines).to.be.an('array').that.includes('+REPLY <ON | OFF | SKIP>');
     expect(lines).to.include('+CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:');
   });

@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { MemberView } from '../../../lib/commands/core/ports.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
-import { Frame, plain } from '../../support/fake-ports.ts';
+import { FakeNode, toPlainReply } from '../../support/fake-ports.ts';
 
 const member = (id: string, state: MemberView['state'] = 'up'): MemberView => ({
   ...{ id, state, name: id, host: '127.0.0.1', port: 6379, peerPort: 16379 },
@@ -17,69 +17,69 @@ const member = (id: string, state: MemberView['state'] = 'up'): MemberView => ({
  * commands.
  */
 function twoNodes(...directives: readonly (readonly [string, string])[]) {
-  const home = new Frame({ n: 3, directives });
-  const there = new Frame({ n: 3, coordinator: home.coordinator });
-  const { selfId } = home.ring;
-  home.ring = { ...home.ring, members: [member(selfId), member('n2'), member('n3', 'down')] };
-  home.delegate = async (peer, body) => {
+  const local = new FakeNode({ n: 3, directives });
+  const remote = new FakeNode({ n: 3, coordinator: local.coordinator });
+  const { selfId } = local.ring;
+  local.ring = { ...local.ring, members: [member(selfId), member('n2'), member('n3', 'down')] };
+  local.delegate = async (peer, body) => {
     if (peer !== 'n2') throw new RedisError('CLUSTERDOWN it is away');
-    return await there.dispatcher.runForwarded(Buffer.from(body));
+    return await remote.dispatcher.runForwarded(Buffer.from(body));
   };
-  there.connect();
-  there.connect();
-  home.connect();
-  home.connect();
-  const other = home.connect();
-  const session = home.connect();
-  home.clients.splice(0, 2);
-  return { home, there, other, session };
+  remote.connect();
+  remote.connect();
+  local.connect();
+  local.connect();
+  const other = local.connect();
+  const session = local.connect();
+  local.clients.splice(0, 2);
+  return { local, remote, other, session };
 }
 
 describe('CLIENT in a multi-node ring', () => {
   it('LIST shows the clients of all members that are up', async () => {
-    const { home, there, session } = twoNodes();
-    there.now(there.clients[1]?.session ?? session, 'client setname worker');
-    const text = String(await home.run(session, 'client list'));
+    const { local, remote, session } = twoNodes();
+    remote.runSync(remote.clients[1]?.session ?? session, 'client setname worker');
+    const text = String(await local.run(session, 'client list'));
     expect(text.match(/^id=\d+/gm)).to.deep.equal(['id=3', 'id=4', 'id=1', 'id=2']);
     expect(text).to.match(/^id=2 .* name=worker .*\n$/m);
-    expect(await home.run(session, 'client list id 2 3')).to.match(/^id=3 .*\nid=2 .*\n$/);
+    expect(await local.run(session, 'client list id 2 3')).to.match(/^id=3 .*\nid=2 .*\n$/);
   });
 
   it('KILL closes connections on any member and returns their count', async () => {
-    const { home, there, other, session } = twoNodes();
-    expect(await home.run(session, 'client kill id 2')).to.equal(1);
-    expect(there.clients.map(({ killed }) => killed)).to.deep.equal([undefined, 'now']);
-    expect(await home.run(session, `client kill ${other.address}`)).to.equal('+OK');
-    expect(home.clients[0]?.killed).to.equal('now');
-    expect(await home.run(session, `client kill ${there.clients[0]?.session.address}`)).to.equal(
+    const { local, remote, other, session } = twoNodes();
+    expect(await local.run(session, 'client kill id 2')).to.equal(1);
+    expect(remote.clients.map(({ killed }) => killed)).to.deep.equal([undefined, 'now']);
+    expect(await local.run(session, `client kill ${other.address}`)).to.equal('+OK');
+    expect(local.clients[0]?.killed).to.equal('now');
+    expect(await local.run(session, `client kill ${remote.clients[0]?.session.address}`)).to.equal(
       '+OK',
     );
-    expect(there.clients[0]?.killed).to.equal('now');
-    expect(await home.run(session, 'client kill 10.0.0.1:1')).to.equal('-ERR No such client');
-    expect(await home.run(session, 'client kill type normal')).to.equal(3);
-    expect(home.clients[1]?.killed).to.equal(undefined);
+    expect(remote.clients[0]?.killed).to.equal('now');
+    expect(await local.run(session, 'client kill 10.0.0.1:1')).to.equal('-ERR No such client');
+    expect(await local.run(session, 'client kill type normal')).to.equal(3);
+    expect(local.clients[1]?.killed).to.equal(undefined);
   });
 
   it('UNBLOCK wakes a client that is blocked on another member', async () => {
-    const { home, there, session } = twoNodes();
-    const waiting = there.clients[1]?.session;
+    const { local, remote, session } = twoNodes();
+    const waiting = remote.clients[1]?.session;
     const unblocked: unknown[] = [];
-    const end = (reply: Reply) => void unblocked.push(plain(reply));
+    const end = (reply: Reply) => void unblocked.push(toPlainReply(reply));
     if (waiting !== undefined) waiting.wait = { on: 'key', end };
-    expect(await home.run(session, 'client unblock 2')).to.equal(1);
-    expect(await home.run(session, 'client unblock 1')).to.equal(0);
+    expect(await local.run(session, 'client unblock 2')).to.equal(1);
+    expect(await local.run(session, 'client unblock 1')).to.equal(0);
     expect(unblocked).to.deep.equal(['*nil']);
   });
 
   it('reports syntax errors without contacting other members', () => {
-    const { home, session } = twoNodes();
-    expect(home.now(session, 'client list foo')).to.equal('-ERR syntax error');
-    expect(home.now(session, 'client unblock 1 x')).to.match(/^-ERR CLIENT UNBLOCK reason/);
+    const { local, session } = twoNodes();
+    expect(local.runSync(session, 'client list foo')).to.equal('-ERR syntax error');
+    expect(local.runSync(session, 'client unblock 1 x')).to.match(/^-ERR CLIENT UNBLOCK reason/);
   });
 
   it('applies only to local connections in cluster mode', () => {
-    const { home, session } = twoNodes(['cluster-enabled', 'yes']);
-    expect(home.now(session, 'client unblock 1')).to.equal(0);
-    expect(String(home.now(session, 'client list')).match(/^id=\d+/gm)).to.have.length(2);
+    const { local, session } = twoNodes(['cluster-enabled', 'yes']);
+    expect(local.runSync(session, 'client unblock 1')).to.equal(0);
+    expect(String(local.runSync(session, 'client list')).match(/^id=\d+/gm)).to.have.length(2);
   });
 });

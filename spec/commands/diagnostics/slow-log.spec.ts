@@ -3,10 +3,10 @@ import { Deferred } from '../../../lib/base/later.ts';
 import type { Command } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
-import { Frame } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-ports.ts';
 
 describe('the slow log', () => {
-  const answers: Deferred<Reply>[] = [];
+  const replies: Deferred<Reply>[] = [];
   const slow: Command = {
     name: 'slow',
     arity: 2,
@@ -17,26 +17,28 @@ describe('the slow log', () => {
     summary: 'Wait for the spec',
     syntax: 'key',
     handler: () => {
-      const answer = new Deferred<Reply>();
-      answers.push(answer);
-      return answer;
+      const reply = new Deferred<Reply>();
+      replies.push(reply);
+      return reply;
     },
   };
 
   it('keeps the newest entries of a burst of slow commands, and assigns ids to all of them', async () => {
-    const frame = new Frame({
+    const harness = new FakeNode({
       rows: [...commandTable, slow],
       directives: [['slowlog-max-len', '3']],
     });
-    const session = frame.connect();
-    const asked = Array.from({ length: 8 }, (_, index) => frame.run(session, 'SLOW', `k${index}`));
-    await frame.time.advance(50);
-    for (const turn of [3, 4, 1]) {
-      for (const answer of answers.splice(0, turn)) answer.resolve(1);
+    const session = harness.connect();
+    const pending = Array.from({ length: 8 }, (_, index) =>
+      harness.run(session, 'SLOW', `k${index}`),
+    );
+    await harness.time.advance(50);
+    for (const batchSize of [3, 4, 1]) {
+      for (const reply of replies.splice(0, batchSize)) reply.resolve(1);
       await Promise.resolve();
     }
-    await Promise.all(asked);
-    const entries = (await frame.run(session, 'SLOWLOG GET')) as readonly (readonly unknown[])[];
+    await Promise.all(pending);
+    const entries = (await harness.run(session, 'SLOWLOG GET')) as readonly (readonly unknown[])[];
     expect(entries.map(([id, , tookUs, args]) => [id, tookUs, args])).to.deep.equal([
       [7, 50_000, ['SLOW', 'k7']],
       [6, 50_000, ['SLOW', 'k6']],
@@ -58,10 +60,10 @@ describe('the slow log', () => {
   ];
   for (const [request, shown] of requests) {
     it(`logs '${request}' with any password redacted`, async () => {
-      const frame = new Frame({ directives: [['slowlog-log-slower-than', '0']] });
-      const session = frame.connect();
-      await frame.run(session, request);
-      const [entry] = (await frame.run(session, 'SLOWLOG GET 1')) as [[0, 0, 0, string[]]];
+      const harness = new FakeNode({ directives: [['slowlog-log-slower-than', '0']] });
+      const session = harness.connect();
+      await harness.run(session, request);
+      const [entry] = (await harness.run(session, 'SLOWLOG GET 1')) as [[0, 0, 0, string[]]];
       expect(entry[3].join(' ')).to.equal(shown);
     });
   }

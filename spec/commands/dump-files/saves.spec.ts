@@ -8,7 +8,7 @@ import { decodeSaveRecord } from '../../../lib/commands/dump-files/save-record.t
 import { SaveManager } from '../../../lib/commands/dump-files/saves.ts';
 import { DumpFileWriter } from '../../../lib/redis/rdb/dump-file.ts';
 import { SimFiles } from '../../sim/sim-files.ts';
-import { Frame } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-ports.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 import { root } from '../../support/root.ts';
 
@@ -20,7 +20,7 @@ describe('Saves', () => {
 
   beforeEach(() => {
     time = new ManualTime();
-    const disk = { wait: async () => {}, freeBytes: () => 0, takeRoom: noop };
+    const disk = { wait: async () => {}, freeBytes: () => 0, requireSpace: noop };
     files = new SimFiles(time.system().random, disk);
   });
 
@@ -92,13 +92,13 @@ describe('Saves', () => {
 
 describe('SHUTDOWN ABORT', () => {
   it('cancels a SHUTDOWN SAVE and releases the writes that it held', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const shutdown = frame.run(frame.connect(), 'shutdown save');
     const writer = frame.connect();
     const write = frame.run(writer, 'set key value');
-    frame.now(frame.connect(), 'client unpause');
+    frame.runSync(frame.connect(), 'client unpause');
     expect(writer.isPaused).to.equal(true);
-    expect(frame.now(frame.connect(), 'shutdown abort')).to.equal('+OK');
+    expect(frame.runSync(frame.connect(), 'shutdown abort')).to.equal('+OK');
     const deleted = frame.run(frame.connect(), 'del key');
     expect([await write, await deleted]).to.deep.equal(['+OK', 1]);
     expect(await shutdown).to.equal('-ERR Errors trying to SHUTDOWN. Check logs.');

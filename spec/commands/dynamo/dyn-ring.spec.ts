@@ -5,7 +5,7 @@ import { Deferred } from '../../../lib/base/later.ts';
 import type { MemberView } from '../../../lib/commands/core/ports.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { OutputPages, ReplyWriter } from '../../../lib/redis/resp/resp-writer.ts';
-import { CommandBench } from '../../support/command-bench.ts';
+import { CommandHarness } from '../../support/command-bench.ts';
 
 const selfId = '1'.repeat(40);
 
@@ -22,27 +22,27 @@ function encoded(reply: Reply, protocol: 2 | 3): string {
 }
 
 describe('DYN.RING', () => {
-  let bench: CommandBench;
+  let harness: CommandHarness;
   /** The membership calls made so far, with their arguments. */
-  let asked: unknown[][];
+  let calls: unknown[][];
 
   beforeEach(() => {
-    bench = new CommandBench();
-    asked = [];
-    const { frame } = bench;
+    harness = new CommandHarness();
+    calls = [];
+    const { node } = harness;
     const members = [member('n1', selfId), member('n2', '2'.repeat(40))];
-    frame.ring = { ...frame.ring, selfId, members };
-    const note =
+    node.ring = { ...node.ring, selfId, members };
+    const recorder =
       (name: string) =>
       (...args: readonly unknown[]): void => {
-        asked.push([name, ...args]);
+        calls.push([name, ...args]);
       };
-    frame.changes.join = note('join');
-    frame.changes.leave = note('leave');
-    frame.changes.weight = note('weight');
-    frame.changes.remove = note('remove');
-    frame.changes.plan = (change) => {
-      asked.push(['plan', change]);
+    node.changes.join = recorder('join');
+    node.changes.leave = recorder('leave');
+    node.changes.weight = recorder('weight');
+    node.changes.remove = recorder('remove');
+    node.changes.plan = (change) => {
+      calls.push(['plan', change]);
       return {
         moves: 2,
         lowerBound: 1,
@@ -55,7 +55,7 @@ describe('DYN.RING', () => {
   });
 
   it('requests each membership change, defaulting to this node when none is named', async () => {
-    await bench.answers([
+    await harness.expectReplies([
       ['dyn.ring join 10.0.0.1 17001', '+OK'],
       ['dyn.ring leave', '+OK'],
       ['dyn.ring leave n2', '+OK'],
@@ -63,7 +63,7 @@ describe('DYN.RING', () => {
       ['dyn.ring remove n2', '+OK'],
       ['dyn.ring remove n2 FORCE', '+OK'],
     ]);
-    expect(asked).to.deep.equal([
+    expect(calls).to.deep.equal([
       ['join', '10.0.0.1', 17_001],
       ['leave', selfId],
       ['leave', 'n2'],
@@ -79,7 +79,7 @@ describe('DYN.RING', () => {
     const syntax = '-ERR syntax error';
     const count = (name: string): string =>
       `-ERR wrong number of arguments for 'dyn.ring|${name}' command`;
-    await bench.answers([
+    await harness.expectReplies([
       ['dyn.ring join host 0', port],
       ['dyn.ring join host 65536', port],
       ['dyn.ring join host x', port],
@@ -103,28 +103,28 @@ describe('DYN.RING', () => {
       ['dyn.ring plan join n3 1 z 4', syntax],
       ['dyn.ring foo', "-ERR unknown subcommand 'foo'. Try DYN.RING HELP."],
     ]);
-    expect(asked).to.deep.equal([]);
+    expect(calls).to.deep.equal([]);
   });
 
   it('replies only once the change is agreed, or returns the error if it fails', async () => {
     const agreed = new Deferred<void>();
-    bench.frame.changes.leave = () => agreed;
-    const answer = bench.run('dyn.ring', 'leave', 'n2');
-    let isAnswered = false;
-    answer.then(
+    harness.node.changes.leave = () => agreed;
+    const reply = harness.run('dyn.ring', 'leave', 'n2');
+    let hasReplied = false;
+    reply.then(
       () => {
-        isAnswered = true;
+        hasReplied = true;
       },
       () => {},
     );
     await new Promise(setImmediate);
-    expect(isAnswered).to.equal(false);
+    expect(hasReplied).to.equal(false);
     agreed.resolve();
-    expect(await answer).to.equal('+OK');
+    expect(await reply).to.equal('+OK');
     const failed = new Deferred<void>();
-    bench.frame.changes.leave = () => failed;
+    harness.node.changes.leave = () => failed;
     failed.reject(new RedisError('ERR another change is in progress'));
-    expect(await bench.run('dyn.ring', 'leave')).to.equal('-ERR another change is in progress');
+    expect(await harness.run('dyn.ring', 'leave')).to.equal('-ERR another change is in progress');
   });
 
   it('PLAN previews every kind of change and identifies nodes by name', async () => {
@@ -136,14 +136,14 @@ describe('DYN.RING', () => {
         [9, null, 'n3'],
       ],
     };
-    await bench.answers([
+    await harness.expectReplies([
       ['dyn.ring plan join n3', plan],
       ['dyn.ring plan JOIN n3 2 west', plan],
     ]);
     for (const words of ['leave n3', 'remove n3', 'weight n3 4']) {
-      expect(await bench.run('dyn.ring', 'plan', ...words.split(' '))).to.deep.equal(plan);
+      expect(await harness.run('dyn.ring', 'plan', ...words.split(' '))).to.deep.equal(plan);
     }
-    expect(asked.map(([, change]) => change)).to.deep.equal([
+    expect(calls.map(([, change]) => change)).to.deep.equal([
       { kind: 'join', name: 'n3', weight: 1, zone: '' },
       { kind: 'join', name: 'n3', weight: 2, zone: 'west' },
       { kind: 'leave', node: 'n3' },
@@ -153,8 +153,8 @@ describe('DYN.RING', () => {
   });
 
   it('PLAN replies with a flat array in RESP2 and a map in RESP3', async () => {
-    const { frame, session } = bench;
-    const reply = await frame.start(session, 'dyn.ring plan join n3');
+    const { node, session } = harness;
+    const reply = await node.start(session, 'dyn.ring plan join n3');
     const fields = [
       '$5 moves :2 $11 lower_bound :1 $9 transfers',
       '*2 *3 :7 $2 n2 $2 n1 *3 :9 NIL $2 n3 ',
@@ -165,30 +165,30 @@ describe('DYN.RING', () => {
   });
 
   it('OWNERS lists the owners of a key', async () => {
-    await bench.answers([['dyn.ring owners a', ['n1']]]);
+    await harness.expectReplies([['dyn.ring owners a', ['n1']]]);
   });
 });
 
 describe('a node that is not allowed to serve clients', () => {
   it('rejects all but diagnostic commands, or only writes, depending on the restriction', async () => {
-    const bench = new CommandBench();
+    const harness = new CommandHarness();
     const text =
       'CLUSTERDOWN this node was removed from its ring: restart it with an empty data directory';
-    await bench.run('set', 'a', 1);
-    bench.frame.refusal = { scope: 'everything', text };
+    await harness.run('set', 'a', 1);
+    harness.node.refusal = { scope: 'everything', text };
     for (const line of ['get a', 'set a 2', 'keys *', 'dyn.get a', 'dyn.put a  1']) {
-      expect(await bench.run(...line.split(' ')), line).to.equal(`-${text}`);
+      expect(await harness.run(...line.split(' ')), line).to.equal(`-${text}`);
     }
     for (const line of ['info', 'dyn.ring status', 'config get port']) {
-      const answer = await bench.run(...line.split(' '));
-      expect(String(answer), line).not.to.match(/^-/);
+      const reply = await harness.run(...line.split(' '));
+      expect(String(reply), line).not.to.match(/^-/);
     }
-    bench.frame.refusal = { scope: 'writes', text };
-    expect(await bench.run('get', 'a')).to.equal('1');
+    harness.node.refusal = { scope: 'writes', text };
+    expect(await harness.run('get', 'a')).to.equal('1');
     for (const line of ['set a 2', 'del a', 'incr a', 'flushall']) {
-      expect(await bench.run(...line.split(' ')), line).to.equal(`-${text}`);
+      expect(await harness.run(...line.split(' ')), line).to.equal(`-${text}`);
     }
-    await bench.answers([
+    await harness.expectReplies([
       ['multi', '+OK'],
       ['get a', '+QUEUED'],
       ['set a 2', `-${text}`],
@@ -198,14 +198,14 @@ describe('a node that is not allowed to serve clients', () => {
   });
 
   it('aborts an EXEC whose writes were queued before writes were disabled', async () => {
-    const bench = new CommandBench();
+    const harness = new CommandHarness();
     const text = 'CLUSTERDOWN two processes run as this node';
-    await bench.answers([
+    await harness.expectReplies([
       ['multi', '+OK'],
       ['set a 2', '+QUEUED'],
     ]);
-    bench.frame.refusal = { scope: 'writes', text };
-    await bench.answers([
+    harness.node.refusal = { scope: 'writes', text };
+    await harness.expectReplies([
       ['exec', `-EXECABORT Transaction discarded because of: ${text}`],
       ['get a', null],
     ]);

@@ -8,12 +8,12 @@ import { wireText } from '../../../lib/base/error-codes.ts';
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
 import { sha1 } from '../../../lib/redis/lua/sha1.ts';
-import { Frame } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-ports.ts';
 
 /** Two nodes of one ring. The peer coordinates the keys passed to the constructor. */
-class Pair {
-  readonly home = new Frame({ n: 3 });
-  readonly peer = new Frame({ n: 3, coordinator: this.home.coordinator });
+class TwoNodeRing {
+  readonly home = new FakeNode({ n: 3 });
+  readonly peer = new FakeNode({ n: 3, coordinator: this.home.coordinator });
   readonly session: Session;
   readonly bodies: Buffer[] = [];
   readonly peers: string[] = [];
@@ -25,15 +25,15 @@ class Pair {
       this.peers.push(peer);
       const borrowed = Buffer.from(body);
       this.bodies.push(Buffer.from(body));
-      const answer = this.peer.dispatcher.runForwarded(borrowed);
+      const reply = this.peer.dispatcher.runForwarded(borrowed);
       borrowed.fill('#');
-      return await answer;
+      return await reply;
     };
   }
 
   async exec(...lines: readonly string[]): Promise<unknown> {
-    this.home.now(this.session, 'multi');
-    for (const line of lines) expect(this.home.now(this.session, line)).to.equal('+QUEUED');
+    this.home.runSync(this.session, 'multi');
+    for (const line of lines) expect(this.home.runSync(this.session, line)).to.equal('+QUEUED');
     return await this.home.run(this.session, 'exec');
   }
 
@@ -50,7 +50,7 @@ describe('errors of forwarded commands', () => {
   ];
   for (const text of texts) {
     it(`relays the script error "${text}" verbatim, without a retry`, async () => {
-      const { home, session, bodies } = new Pair('p');
+      const { home, session, bodies } = new TwoNodeRing('p');
       const request = ['EVAL', 'return redis.error_reply(ARGV[1])', '1', 'p', text];
       const reply = await home.dispatcher.execute(
         session,
@@ -64,7 +64,7 @@ describe('errors of forwarded commands', () => {
 
 describe('EXEC in a multi-node ring', () => {
   it('forwards the transaction to the coordinator of its keys and relays the reply', async () => {
-    const pair = new Pair('p');
+    const pair = new TwoNodeRing('p');
     const lines = ['SET p 41', 'INCR p', 'GET p', 'INCRBY p x', 'GET p2', 'STRLEN p'];
     pair.home.coordinator.coordinators.set('p2', 'n2');
     expect(await pair.exec(...lines)).to.deep.equal([
@@ -80,7 +80,7 @@ describe('EXEC in a multi-node ring', () => {
   });
 
   it('caches forwarded scripts locally, so that EVALSHA works after the coordinator changes', async () => {
-    const pair = new Pair('p');
+    const pair = new TwoNodeRing('p');
     const [first, second] = [Buffer.from('return{1}'), Buffer.from('return{2}')];
     expect(await pair.exec(`EVAL ${first} 1 p`)).to.deep.equal([[1]]);
     expect(await pair.run(`EVAL_RO ${second} 1 p`)).to.deep.equal([2]);
@@ -91,8 +91,8 @@ describe('EXEC in a multi-node ring', () => {
   });
 
   it('counts commands inside a transaction or script on the coordinator, and all others locally', async () => {
-    const pair = new Pair('p');
-    const countsOf = async (frame: Frame): Promise<readonly string[]> => {
+    const pair = new TwoNodeRing('p');
+    const countsOf = async (frame: FakeNode): Promise<readonly string[]> => {
       const text = String(await frame.run(frame.connect(), 'info commandstats'));
       return Array.from(text.matchAll(/cmdstat_(\w+):calls=([1-9])/g), ([, name, calls]) => {
         return `${name} ${calls}`;
@@ -115,29 +115,29 @@ describe('EXEC in a multi-node ring', () => {
   });
 
   it('enforces the ACL rules of the user on a forwarded script', async () => {
-    const pair = new Pair('p');
+    const pair = new TwoNodeRing('p');
     await pair.run('acl setuser u on nopass ~p +@all -set');
     await pair.run('auth u x');
     const call = (words: string): string => `return{redis.pcall(${words}).err}`;
-    const mine = 'ERR The user executing the script';
+    const prefix = 'ERR The user executing the script';
     expect(await pair.exec(`EVAL ${call("'set','p','1'")} 1 p`)).to.deep.equal([
-      [`${mine} can't run this command or subcommand`],
+      [`${prefix} can't run this command or subcommand`],
     ]);
     expect(await pair.run(`EVAL ${call("'get','x'")} 1 p`)).to.deep.equal([
-      `${mine} can't access at least one of the keys mentioned in the command arguments`,
+      `${prefix} can't access at least one of the keys mentioned in the command arguments`,
     ]);
     expect(await pair.run("EVAL return{redis.call('append','p','1')} 1 p")).to.deep.equal([1]);
-    const [last] = pair.peer.ports.connections.users.log.entries;
+    const [last] = pair.peer.deps.connections.users.log.entries;
     expect(last).to.deep.include({ user: 'u', object: 'x', context: 'lua', count: 1 });
     expect(pair.peers).to.deep.equal(['n2', 'n2', 'n2']);
   });
 
   it('does not forward the script of a restricted user to members that cannot enforce ACLs', async () => {
-    const pair = new Pair('p');
+    const pair = new TwoNodeRing('p');
     const requireAll = (_: string, what: string): never => {
       throw new RedisError(`ERR ${what} has to wait`);
     };
-    Object.assign(pair.home.ports.cluster, { members: { allSupport: () => false, requireAll } });
+    Object.assign(pair.home.deps.cluster, { members: { allSupport: () => false, requireAll } });
     await pair.run('acl setuser u on nopass ~p +@all');
     await pair.run('auth u x');
     expect(await pair.run('EVAL return{1} 1 p')).to.equal(
@@ -148,13 +148,13 @@ describe('EXEC in a multi-node ring', () => {
   });
 
   it('forwards the database, R and W of the connection', async () => {
-    const pair = new Pair('p');
+    const pair = new TwoNodeRing('p');
     await pair.run('select 3');
     await pair.run('dyn.quorum r 1 w 3');
-    const { asked } = pair.home.coordinator;
-    asked.length = 0;
+    const { recordedOptions } = pair.home.coordinator;
+    recordedOptions.length = 0;
     expect(await pair.exec('SET p v', 'GET p')).to.deep.equal(['+OK', 'v']);
-    expect(asked).to.deep.equal([{ r: 1, w: 3 }]);
+    expect(recordedOptions).to.deep.equal([{ r: 1, w: 3 }]);
     expect(await pair.run('GET p')).to.equal('v');
     await pair.run('select 0');
     expect(await pair.run('GET p')).to.equal(null);
@@ -162,7 +162,7 @@ describe('EXEC in a multi-node ring', () => {
 
   for (const change of ['SET p 2', 'SET h 2', 'DEL p'] as const) {
     it(`rechecks watched keys on the coordinator and aborts after '${change}'`, async () => {
-      const pair = new Pair('p', 'h');
+      const pair = new TwoNodeRing('p', 'h');
       await pair.run('SET p 1');
       await pair.run('watch p h');
       await pair.peer.run(pair.peer.connect(), change);
@@ -174,18 +174,18 @@ describe('EXEC in a multi-node ring', () => {
   }
 
   it('runs locally when this node coordinates all the keys', async () => {
-    const pair = new Pair();
+    const pair = new TwoNodeRing();
     expect(await pair.exec('SET a 1', 'INCR b')).to.deep.equal(['+OK', 1]);
     expect(pair.peers).to.deep.equal([]);
   });
 
   it('runs locally without locks when the keys have no common coordinator', async () => {
-    const pair = new Pair('p');
-    let held = 0;
+    const pair = new TwoNodeRing('p');
+    let locks = 0;
     const { coordinator } = pair.home;
     const exclusive = coordinator.exclusive.bind(coordinator);
     coordinator.exclusive = (db, keys, body) => {
-      held += 1;
+      locks += 1;
       return exclusive(db, keys, body);
     };
     await pair.run('watch h');
@@ -193,66 +193,73 @@ describe('EXEC in a multi-node ring', () => {
     await pair.run('watch h');
     await pair.home.run(pair.home.connect(), 'SET h 2');
     expect(await pair.exec('SET p 2')).to.equal('*nil');
-    expect([pair.peers, held]).to.deep.equal([[], 0]);
+    expect([pair.peers, locks]).to.deep.equal([[], 0]);
   });
 
-  const staying = ['select 2', 'client id', 'wait 0 0', 'dyn.get p local', 'dyn.quorum', 'ping'];
-  for (const line of staying) {
+  const localCommands = [
+    'select 2',
+    'client id',
+    'wait 0 0',
+    'dyn.get p local',
+    'dyn.quorum',
+    'ping',
+  ];
+  for (const line of localCommands) {
     it(`runs locally when the transaction contains '${line}', which depends on node or connection state`, async () => {
-      const pair = new Pair('p');
+      const pair = new TwoNodeRing('p');
       await pair.exec('SET p v', line);
       expect(pair.peers).to.deep.equal([]);
     });
   }
 
   it('runs locally under DYN.CONTEXT TRACK, because the tracked contexts are local', async () => {
-    const pair = new Pair('p');
+    const pair = new TwoNodeRing('p');
     await pair.run('dyn.context track on');
     expect(await pair.exec('SET p v', 'GET p')).to.deep.equal(['+OK', 'v']);
     expect(pair.peers).to.deep.equal([]);
   });
 
-  for (const [text, answer] of [
+  for (const [text, reply] of [
     ['CLUSTERDOWN need 2 replicas, 1 reachable', '-UNAVAILABLE need 2 replicas, 1 reachable'],
     ['UNCERTAIN no answer', '-UNCERTAIN no answer'],
   ] as const) {
-    it(`reports a forwarding failure as ${answer}`, async () => {
-      const pair = new Pair('p');
+    it(`reports a forwarding failure as ${reply}`, async () => {
+      const pair = new TwoNodeRing('p');
       pair.home.delegate = () => {
         throw new RedisError(text);
       };
-      expect(await pair.exec('SET p v')).to.equal(answer);
+      expect(await pair.exec('SET p v')).to.equal(reply);
       pair.home.delegate = () => Promise.reject(new RedisError(text));
-      expect(await pair.exec('SET p v')).to.equal(answer);
+      expect(await pair.exec('SET p v')).to.equal(reply);
       expect(await pair.run('GET p')).to.equal(null);
     });
   }
 
   it('returns UNCERTAIN when the reply from the coordinator cannot be decoded', async () => {
-    const pair = new Pair('p');
+    const pair = new TwoNodeRing('p');
     pair.home.delegate = () => Buffer.of(99);
     expect(await pair.exec('SET p v')).to.match(/^-UNCERTAIN the reply .* cannot be read/);
   });
 
   it('returns UNCERTAIN for the whole forwarded transaction when one write is uncertain', async () => {
-    const pair = new Pair('p');
-    pair.home.coordinator.refuse.set('p', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
+    const pair = new TwoNodeRing('p');
+    pair.home.coordinator.keyErrors.set('p', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
     expect(await pair.exec('SET p v')).to.equal('-UNCERTAIN acknowledged by 1 of 2');
     expect(pair.peers).to.deep.equal(['n2']);
   });
 });
 
 describe('a request routed to the local node', () => {
-  for (const [what, answer] of [
+  for (const [what, reply] of [
     ['EXEC', [1]],
     ['MSETNX', 1],
   ] as const) {
     it(`forwards ${what} to the new coordinator if ownership changes before it starts`, async () => {
-      const pair = new Pair();
+      const pair = new TwoNodeRing();
       const { units, coordinator } = pair.home;
-      units.ownersChange = () => coordinator.coordinators.set('p', 'n2');
-      const told = what === 'EXEC' ? pair.exec('INCR p') : pair.run('MSETNX p 1');
-      expect(await told).to.deep.equal(answer);
+      units.onOwnersChange = () => coordinator.coordinators.set('p', 'n2');
+      const result = what === 'EXEC' ? pair.exec('INCR p') : pair.run('MSETNX p 1');
+      expect(await result).to.deep.equal(reply);
       expect(pair.peers).to.deep.equal(['n2']);
     });
   }
@@ -260,7 +267,7 @@ describe('a request routed to the local node', () => {
 
 describe('MSETNX in a multi-node ring', () => {
   it('runs on the coordinator of its keys', async () => {
-    const pair = new Pair('p', 'q');
+    const pair = new TwoNodeRing('p', 'q');
     expect(await pair.run('MSETNX p 1 q 2')).to.equal(1);
     expect(await pair.run('MSETNX p 3')).to.equal(0);
     expect(await pair.run('MGET p q')).to.deep.equal(['1', '2']);
@@ -268,7 +275,7 @@ describe('MSETNX in a multi-node ring', () => {
   });
 
   it('returns CROSSSLOT and writes nothing when the keys have no common coordinator', async () => {
-    const pair = new Pair('p');
+    const pair = new TwoNodeRing('p');
     const crossSlot =
       '-CROSSSLOT no node owns all keys of this command: use the same {hash tag} in their names';
     expect(await pair.run('MSETNX p 1 here 2')).to.equal(crossSlot);
@@ -277,19 +284,19 @@ describe('MSETNX in a multi-node ring', () => {
   });
 
   it('is not forwarded a second time from inside a forwarded EXEC', async () => {
-    const pair = new Pair('p', 'q');
+    const pair = new TwoNodeRing('p', 'q');
     expect(await pair.exec('MSETNX p 1 q 2', 'MSETNX p 1')).to.deep.equal([1, 0]);
     expect(pair.peers).to.deep.equal(['n2']);
   });
 
   it('returns the error when forwarding fails', async () => {
-    const pair = new Pair('p');
+    const pair = new TwoNodeRing('p');
     pair.home.delegate = () => Promise.reject(new RedisError('UNCERTAIN no answer'));
     expect(await pair.run('MSETNX p 1')).to.equal('-UNCERTAIN no answer');
   });
 
   it('rejects an odd number of arguments without forwarding', async () => {
-    const pair = new Pair('p');
+    const pair = new TwoNodeRing('p');
     expect(await pair.run('MSETNX p 1 q')).to.match(/^-ERR wrong number of arguments/);
     expect(pair.peers).to.deep.equal([]);
   });
@@ -297,7 +304,7 @@ describe('MSETNX in a multi-node ring', () => {
 
 describe('receiving a forwarded batch', () => {
   async function sample(): Promise<Buffer> {
-    const pair = new Pair('p');
+    const pair = new TwoNodeRing('p');
     await pair.run('watch p');
     await pair.exec('SET p v', 'GET p');
     const [body] = pair.bodies;
@@ -315,7 +322,7 @@ describe('receiving a forwarded batch', () => {
         async (at, flip, cut) => {
           const damaged = Buffer.from(cut ? body.subarray(0, at) : body);
           if (!cut) damaged[at] = (damaged[at] ?? 0) ^ flip;
-          const run = async () => await new Frame({ n: 3 }).dispatcher.runForwarded(damaged);
+          const run = async () => await new FakeNode({ n: 3 }).dispatcher.runForwarded(damaged);
           const outcome = await run().catch((error: unknown) => error);
           if (!Buffer.isBuffer(outcome)) expect(outcome).to.be.instanceOf(RedisError);
         },
@@ -328,7 +335,7 @@ describe('receiving a forwarded batch', () => {
       const args = line.split(' ').map((word) => Buffer.from(word));
       const parts = args.flatMap((word) => [Buffer.of(word.length), word]);
       const body = Buffer.concat([Buffer.of(0, 0, 0, 0, 1, args.length), ...parts]);
-      const { dispatcher } = new Frame({ n: 3 });
+      const { dispatcher } = new FakeNode({ n: 3 });
       expect(() => dispatcher.runForwarded(body)).to.throw(RedisError, /unknown command/);
     });
   }

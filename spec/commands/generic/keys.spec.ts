@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { CommandBench } from '../../support/command-bench.ts';
+import { CommandHarness } from '../../support/command-bench.ts';
 
 const syntax = '-ERR syntax error';
 const noInteger = '-ERR value is not an integer or out of range';
@@ -8,33 +8,33 @@ const sameObject = '-ERR source and destination objects are the same';
 
 for (const late of [false, true]) {
   describe(`key commands with a coordinator that replies ${late ? 'late' : 'at once'}`, () => {
-    let bench: CommandBench;
+    let harness: CommandHarness;
 
     beforeEach(() => {
-      bench = new CommandBench();
-      bench.coordinator.late = late;
+      harness = new CommandHarness();
+      harness.coordinator.asyncReplies = late;
     });
 
     it('non-atomic RENAME and MOVE return UNCERTAIN when the source cannot be deleted', async () => {
-      bench.frame.units.isOff = true;
-      await bench.run('mset', 'a', '1', 'm', '2');
-      bench.coordinator.put = () => {
+      harness.node.units.isCrossShard = true;
+      await harness.run('mset', 'a', '1', 'm', '2');
+      harness.coordinator.put = () => {
         throw new RedisError('CLUSTERDOWN need 3 replicas, 2 reachable');
       };
       for (const line of [
         ['rename', 'a', 'b'],
         ['move', 'm', '1'],
       ]) {
-        expect(await bench.run(...line)).to.equal(
+        expect(await harness.run(...line)).to.equal(
           '-UNCERTAIN the target was written, but the source could not be deleted: ' +
             'UNAVAILABLE need 3 replicas, 2 reachable',
         );
       }
-      expect(await bench.run('mget', 'a', 'b')).to.deep.equal(['1', '1']);
+      expect(await harness.run('mget', 'a', 'b')).to.deep.equal(['1', '1']);
     });
 
     it('DEL, UNLINK, EXISTS and TOUCH return the number of existing keys', () =>
-      bench.answers([
+      harness.expectReplies([
         ['mset a 1 b 2 c 3', '+OK'],
         ['exists a', 1],
         ['exists a a x', 2],
@@ -48,7 +48,7 @@ for (const late of [false, true]) {
       ]));
 
     it('the EXPIRE commands and PERSIST set, replace and remove a TTL', () =>
-      bench.answers([
+      harness.expectReplies([
         ['expire a 10', 0],
         ['set a 1', '+OK'],
         ['expire a 10', 1],
@@ -57,10 +57,10 @@ for (const late of [false, true]) {
         ['ttl a', 1],
         ['pexpire a 1500', 1],
         ['ttl a', 2],
-        [`expireat a ${bench.nowMs / 1000 + 5}`, 1],
-        ['pexpiretime a', bench.nowMs + 5000],
-        [`pexpireat a ${bench.nowMs + 700}`, 1],
-        ['expiretime a', Math.floor((bench.nowMs + 700 + 500) / 1000)],
+        [`expireat a ${harness.nowMs / 1000 + 5}`, 1],
+        ['pexpiretime a', harness.nowMs + 5000],
+        [`pexpireat a ${harness.nowMs + 700}`, 1],
+        ['expiretime a', Math.floor((harness.nowMs + 700 + 500) / 1000)],
         ['persist a', 1],
         ['persist a', 0],
         ['ttl a', -1],
@@ -75,7 +75,7 @@ for (const late of [false, true]) {
       ]));
 
     it('EXPIRE honours NX, XX, GT and LT, and rejects invalid arguments', () =>
-      bench.answers([
+      harness.expectReplies([
         ['set a 1', '+OK'],
         ['expire a 10 xx', 0],
         ['expire a 10 gt', 0],
@@ -97,11 +97,11 @@ for (const late of [false, true]) {
       ]));
 
     it('hides an expired key from all read commands', async () => {
-      await bench.run('set', 'a', 1, 'px', 10);
-      await bench.frame.time.advance(9);
-      expect(await bench.run('pttl', 'a')).to.equal(1);
-      await bench.frame.time.advance(1);
-      await bench.answers([
+      await harness.run('set', 'a', 1, 'px', 10);
+      await harness.node.time.advance(9);
+      expect(await harness.run('pttl', 'a')).to.equal(1);
+      await harness.node.time.advance(1);
+      await harness.expectReplies([
         ['get a', null],
         ['exists a', 0],
         ['ttl a', -2],
@@ -111,7 +111,7 @@ for (const late of [false, true]) {
     });
 
     it('RENAME moves the value and its expiry', () =>
-      bench.answers([
+      harness.expectReplies([
         ['rename a b', '-ERR no such key'],
         ['set a 1 ex 10', '+OK'],
         ['set b 2', '+OK'],
@@ -128,16 +128,16 @@ for (const late of [false, true]) {
       ]));
 
     it('RENAME onto itself writes nothing', async () => {
-      await bench.run('set', 'a', 1);
-      const before = await bench.run('dyn.context', 'get', 'a');
-      expect(await bench.run('rename', 'a', 'a')).to.equal('+OK');
-      expect(await bench.run('dyn.context', 'get', 'a')).to.equal(before);
-      expect(await bench.run('rename', 'x', 'x')).to.equal('-ERR no such key');
+      await harness.run('set', 'a', 1);
+      const before = await harness.run('dyn.context', 'get', 'a');
+      expect(await harness.run('rename', 'a', 'a')).to.equal('+OK');
+      expect(await harness.run('dyn.context', 'get', 'a')).to.equal(before);
+      expect(await harness.run('rename', 'x', 'x')).to.equal('-ERR no such key');
     });
 
     it('RENAME keeps the source when the target cannot be written', async () => {
-      bench.coordinator.refuse.set('b', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
-      await bench.answers([
+      harness.coordinator.keyErrors.set('b', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
+      await harness.expectReplies([
         ['set a 1', '+OK'],
         ['rename a b', '-UNCERTAIN acknowledged by 1 of 2'],
         ['get a', '1'],
@@ -145,7 +145,7 @@ for (const late of [false, true]) {
     });
 
     it('COPY and MOVE work across databases', () =>
-      bench.answers([
+      harness.expectReplies([
         ['set a 1 ex 10', '+OK'],
         ['copy a b', 1],
         ['ttl b', 10],
@@ -173,11 +173,11 @@ for (const late of [false, true]) {
       ]));
 
     it('SCAN returns every key over a full iteration', async () => {
-      for (let at = 0; at < 25; at += 1) await bench.run('set', `key:${at}`, at);
+      for (let at = 0; at < 25; at += 1) await harness.run('set', `key:${at}`, at);
       const found = new Set<string>();
       let cursor: unknown = '0';
       do {
-        const page: unknown = await bench.run('scan', String(cursor), 'count', 7);
+        const page: unknown = await harness.run('scan', String(cursor), 'count', 7);
         const [next, keys] = Array.isArray(page) ? page : [];
         for (const key of keys) found.add(key);
         cursor = next;
@@ -186,16 +186,16 @@ for (const late of [false, true]) {
     });
 
     it('SCAN examines extra keys when few match, and returns COUNT keys when all match', async () => {
-      for (let at = 0; at < 200; at += 1) await bench.run('set', `key:${at}`, at);
-      expect(await bench.run('scan', '0', 'match', 'worker:*')).to.deep.equal(['0', []]);
-      const page: unknown = await bench.run('scan', '0', 'match', 'key:*', 'count', 7);
+      for (let at = 0; at < 200; at += 1) await harness.run('set', `key:${at}`, at);
+      expect(await harness.run('scan', '0', 'match', 'worker:*')).to.deep.equal(['0', []]);
+      const page: unknown = await harness.run('scan', '0', 'match', 'key:*', 'count', 7);
       const [cursor, keys] = Array.isArray(page) ? page : [];
       expect(cursor, 'the cursor is scaled to fit into 32 bits').to.equal('7');
       expect(keys).to.have.length(7);
     });
 
     it('SCAN filters by MATCH and TYPE, and rejects invalid arguments', () =>
-      bench.answers([
+      harness.expectReplies([
         ['mset a 1 ab 2 b 3', '+OK'],
         ['scan 0 match a*', ['0', ['a', 'ab']]],
         ['scan 0 type string count 100', ['0', ['a', 'ab', 'b']]],
@@ -211,7 +211,7 @@ for (const late of [false, true]) {
       ]));
 
     it('KEYS, RANDOMKEY and DBSIZE apply to the selected database', () =>
-      bench.answers([
+      harness.expectReplies([
         ['randomkey', null],
         ['mset a 1 ab 2 b 3', '+OK'],
         ['keys *', ['a', 'ab', 'b']],
@@ -226,21 +226,21 @@ for (const late of [false, true]) {
 
     it('KEYS, SAVE and a large SCAN read in pages small enough not to time out on a busy ring', async () => {
       const keys = Array.from({ length: 2500 }, (_, at) => `key:${at}`);
-      await bench.run('mset', ...keys.flatMap((key) => [key, '1']));
-      expect(await bench.run('keys', '*')).to.have.length(2500);
-      expect(await bench.run('scan', '0', 'count', '2500')).to.have.nested.property(
+      await harness.run('mset', ...keys.flatMap((key) => [key, '1']));
+      expect(await harness.run('keys', '*')).to.have.length(2500);
+      expect(await harness.run('scan', '0', 'count', '2500')).to.have.nested.property(
         '1.length',
         2500,
       );
-      expect(await bench.run('save')).to.equal('+OK');
+      expect(await harness.run('save')).to.equal('+OK');
     });
 
     it('SCAN grows its page size inside a script, to limit re-executions', async () => {
       const keys = Array.from({ length: 500 }, (_, at) => `key:${at}`);
-      await bench.run('mset', ...keys.flatMap((key) => [key, '1']));
+      await harness.run('mset', ...keys.flatMap((key) => [key, '1']));
       let pages = 0;
-      const scan = bench.coordinator.scan.bind(bench.coordinator);
-      bench.coordinator.scan = (db, cursor, count) => {
+      const scan = harness.coordinator.scan.bind(harness.coordinator);
+      harness.coordinator.scan = (db, cursor, count) => {
         pages += 1;
         return scan(db, cursor, count);
       };
@@ -250,12 +250,12 @@ for (const late of [false, true]) {
           cursor, found = page[1], found + #page[2]
         until cursor == '0'
         return found`;
-      expect(await bench.run('eval', walk, '0')).to.equal(500);
+      expect(await harness.run('eval', walk, '0')).to.equal(500);
       expect(pages).to.be.at.most(8);
     });
 
     it('FLUSHDB empties the selected database and FLUSHALL empties all databases', () =>
-      bench.answers([
+      harness.expectReplies([
         ['set a 1', '+OK'],
         ['select 1', '+OK'],
         ['set b 1', '+OK'],
@@ -271,7 +271,7 @@ for (const late of [false, true]) {
 
     it('OBJECT reports the encodings and reference counts that Redis would', async () => {
       const noFrequency = '-ERR An LFU maxmemory policy is not selected, access frequency not';
-      await bench.answers([
+      await harness.expectReplies([
         ['set a 123', '+OK'],
         ['object encoding a', 'int'],
         ['object refcount a', 2147483647],
@@ -283,22 +283,22 @@ for (const late of [false, true]) {
         ['object freq x', null],
         ['object foo x', "-ERR unknown subcommand 'foo'. Try OBJECT HELP."],
       ]);
-      expect(await bench.run('object', 'freq', 'a')).to.match(new RegExp(`^${noFrequency}`));
-      bench.frame.settings.set([['maxmemory-policy', 'allkeys-lfu']]);
-      expect(await bench.run('object', 'freq', 'a')).to.match(/no key is ever evicted/);
-      await bench.run('set', 'a', 'x'.repeat(44));
-      expect(await bench.run('object', 'encoding', 'a')).to.equal('embstr');
-      await bench.run('set', 'a', 'x'.repeat(45));
-      expect(await bench.run('object', 'encoding', 'a')).to.equal('raw');
+      expect(await harness.run('object', 'freq', 'a')).to.match(new RegExp(`^${noFrequency}`));
+      harness.node.settings.set([['maxmemory-policy', 'allkeys-lfu']]);
+      expect(await harness.run('object', 'freq', 'a')).to.match(/no key is ever evicted/);
+      await harness.run('set', 'a', 'x'.repeat(44));
+      expect(await harness.run('object', 'encoding', 'a')).to.equal('embstr');
+      await harness.run('set', 'a', 'x'.repeat(45));
+      expect(await harness.run('object', 'encoding', 'a')).to.equal('raw');
     });
 
     it('MEMORY USAGE grows with the size of the value', async () => {
-      await bench.run('set', 'a', '');
-      const empty = await bench.run('memory', 'usage', 'a');
+      await harness.run('set', 'a', '');
+      const empty = await harness.run('memory', 'usage', 'a');
       expect(empty).to.be.within(30, 100);
-      await bench.run('set', 'b', 'x'.repeat(100));
-      expect(await bench.run('memory', 'usage', 'b', 'samples', 0)).to.equal(Number(empty) + 100);
-      await bench.answers([
+      await harness.run('set', 'b', 'x'.repeat(100));
+      expect(await harness.run('memory', 'usage', 'b', 'samples', 0)).to.equal(Number(empty) + 100);
+      await harness.expectReplies([
         ['memory usage x', null],
         ['memory usage a samples -1', syntax],
         ['memory usage a samples', syntax],

@@ -2,10 +2,10 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { HllSketch } from '../../../lib/commands/hyperloglog/sketch.ts';
 
-const sparseBytesMax = 3000;
+const maxSparseBytes = 3000;
 
-function sketchOf(elements: readonly (string | number)[], bytesMax = sparseBytesMax): HllSketch {
-  const sketch = new HllSketch(undefined, bytesMax);
+function sketchOf(elements: readonly (string | number)[], maxBytes = maxSparseBytes): HllSketch {
+  const sketch = new HllSketch(undefined, maxBytes);
   for (const element of elements) sketch.add(Buffer.from(String(element)));
   sketch.invalidateCachedCount();
   return sketch;

@@ -4,7 +4,7 @@ import { andThen } from '../../../lib/base/later.ts';
 import { largeRequestArguments } from '../../../lib/commands/metadata/command-metadata.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
-import { Frame, plain } from '../../support/fake-ports.ts';
+import { FakeNode, toPlainReply } from '../../support/fake-ports.ts';
 
 const count = 2 * largeRequestArguments + 100;
 const keys = Array.from({ length: count }, (_, index) => `k${index}`);
@@ -27,8 +27,8 @@ function bytes(words: readonly string[]): Buffer[] {
 describe('multi-key requests with thousands of keys', () => {
   for (const late of [false, true]) {
     it(`returns the same replies for large requests as for small ones${late ? ', with asynchronous storage' : ''}`, async () => {
-      const frame = new Frame();
-      frame.coordinator.late = late;
+      const frame = new FakeNode();
+      frame.coordinator.asyncReplies = late;
       const session = frame.connect();
       expect(await frame.run(session, 'mset', ...pairs)).to.equal('+OK');
       expect(await frame.run(session, 'mget', ...keys)).to.deep.equal(keys.map((key) => `${key}!`));
@@ -42,7 +42,7 @@ describe('multi-key requests with thousands of keys', () => {
   }
 
   it('writes a key only once when MSET repeats it', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const { coordinator } = frame;
     const update = coordinator.update.bind(coordinator);
     let writes = 0;
@@ -51,15 +51,15 @@ describe('multi-key requests with thousands of keys', () => {
       return update(...given);
     };
     const session = frame.connect();
-    const again = Array.from({ length: count }, (_, at) => ['k', `${at}`]).flat();
-    expect(await frame.run(session, 'mset', ...again, 'other', 'v')).to.equal('+OK');
+    const repeatedPairs = Array.from({ length: count }, (_, at) => ['k', `${at}`]).flat();
+    expect(await frame.run(session, 'mset', ...repeatedPairs, 'other', 'v')).to.equal('+OK');
     expect(await frame.run(session, 'mget', 'k', 'other')).to.deep.equal([`${count - 1}`, 'v']);
     expect(writes).to.equal(2);
   });
 
   for (const [name, args] of Object.entries(requests)) {
     it(`does not run a large ${name} concurrently with other commands of its connection`, () => {
-      const frame = new Frame();
+      const frame = new FakeNode();
       const session = frame.connect();
       const overlaps = (...words: string[]) => frame.dispatcher.overlaps(session, bytes(words));
       expect(overlaps(name, ...args)).to.equal(false);
@@ -67,28 +67,28 @@ describe('multi-key requests with thousands of keys', () => {
     });
 
     it(`serves other clients while a large ${name} is running`, async () => {
-      const frame = new Frame();
-      frame.units.isOff = true;
+      const frame = new FakeNode();
+      frame.units.isCrossShard = true;
       const [session, other] = [frame.connect(), frame.connect()];
       const order: string[] = [];
       const reply = frame.run(session, name, ...args).then(() => order.push(name));
-      setImmediate(() => order.push(String(frame.now(other, 'PING'))));
+      setImmediate(() => order.push(String(frame.runSync(other, 'PING'))));
       await reply;
       expect(order).to.deep.equal(['+PONG', name]);
     });
   }
 
   it('has at most one slice of keys in flight at a time', async () => {
-    const frame = new Frame();
-    frame.coordinator.late = true;
+    const frame = new FakeNode();
+    frame.coordinator.asyncReplies = true;
     const reply = frame.start(frame.connect(), 'del', ...keys);
-    expect(frame.coordinator.asked.length).to.equal(largeRequestArguments);
-    expect(plain(await reply)).to.equal(0);
-    expect(frame.coordinator.asked.length).to.equal(count);
+    expect(frame.coordinator.recordedOptions.length).to.equal(largeRequestArguments);
+    expect(toPlainReply(await reply)).to.equal(0);
+    expect(frame.coordinator.recordedOptions.length).to.equal(count);
   });
 
   it('copies the arguments, so that the input buffer can be reused while the request runs', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
     const args = bytes(pairs);
     const reply = frame.start(session, 'mset', ...args);
@@ -100,8 +100,9 @@ describe('multi-key requests with thousands of keys', () => {
 
   it('replies UNCERTAIN when only some keys are rejected, regardless of their slice', async () => {
     for (const refused of [keys.slice(0, 1), keys.slice(-1), keys.slice(10, -10)]) {
-      const frame = new Frame();
-      for (const key of refused) frame.coordinator.refuse.set(key, new RedisError('MISCONF full'));
+      const frame = new FakeNode();
+      for (const key of refused)
+        frame.coordinator.keyErrors.set(key, new RedisError('MISCONF full'));
       expect(await frame.run(frame.connect(), 'mset', ...pairs)).to.equal(
         `-UNCERTAIN ${count - refused.length} of ${count} keys written; first error: MISCONF full`,
       );
@@ -109,54 +110,54 @@ describe('multi-key requests with thousands of keys', () => {
   });
 
   it('returns the original error when every key is rejected', async () => {
-    const frame = new Frame();
-    for (const key of keys) frame.coordinator.refuse.set(key, new RedisError('MISCONF full'));
+    const frame = new FakeNode();
+    for (const key of keys) frame.coordinator.keyErrors.set(key, new RedisError('MISCONF full'));
     expect(await frame.run(frame.connect(), 'mset', ...pairs)).to.equal('-MISCONF full');
   });
 
   it('completes a large request inside EXEC before starting the next command', async () => {
-    const frame = new Frame();
-    frame.coordinator.late = true;
+    const frame = new FakeNode();
+    frame.coordinator.asyncReplies = true;
     const session = frame.connect();
     const last = keys.at(-1) ?? '';
-    frame.now(session, 'multi');
-    frame.now(session, 'SET', last, 'old');
-    frame.now(session, 'mset', ...pairs);
-    frame.now(session, 'GET', last);
-    frame.now(session, 'del', ...keys);
-    frame.now(session, 'GET', last);
+    frame.runSync(session, 'multi');
+    frame.runSync(session, 'SET', last, 'old');
+    frame.runSync(session, 'mset', ...pairs);
+    frame.runSync(session, 'GET', last);
+    frame.runSync(session, 'del', ...keys);
+    frame.runSync(session, 'GET', last);
     const replies = await frame.run(session, 'exec');
     expect(replies).to.deep.equal(['+OK', '+OK', `${last}!`, count, null]);
   });
 
   for (const command of ['msetnx', 'exec']) {
     it(`keeps the keys locked until ${command} has started its last write, in a ring with older nodes`, async () => {
-      const frame = new Frame();
-      frame.units.isOff = true;
-      frame.ports.cluster.members.allSupport = () => false;
+      const frame = new FakeNode();
+      frame.units.isCrossShard = true;
+      frame.deps.cluster.members.allSupport = () => false;
       const session = frame.connect();
       const exclusive: Coordinator['exclusive'] = frame.coordinator.exclusive.bind(
         frame.coordinator,
       );
-      let askedWhenFree = 0;
-      frame.coordinator.exclusive = (db, held, body) =>
-        exclusive(db, held, (inside) =>
+      let requestsAtUnlock = 0;
+      frame.coordinator.exclusive = (db, lockedKeys, body) =>
+        exclusive(db, lockedKeys, (inside) =>
           andThen(body(inside), (outcome) => {
-            askedWhenFree = frame.coordinator.asked.length;
+            requestsAtUnlock = frame.coordinator.recordedOptions.length;
             return outcome;
           }),
         );
       if (command === 'exec') {
-        frame.now(session, 'multi');
-        frame.now(session, 'mset', ...pairs);
+        frame.runSync(session, 'multi');
+        frame.runSync(session, 'mset', ...pairs);
       }
       const reply: Reply = await frame.start(
         session,
         command,
         ...(command === 'exec' ? [] : pairs),
       );
-      expect(plain(reply)).to.deep.equal(command === 'exec' ? ['+OK'] : 1);
-      expect(askedWhenFree).to.equal(command === 'exec' ? count : 2 * count);
+      expect(toPlainReply(reply)).to.deep.equal(command === 'exec' ? ['+OK'] : 1);
+      expect(requestsAtUnlock).to.equal(command === 'exec' ? count : 2 * count);
     });
   }
 });

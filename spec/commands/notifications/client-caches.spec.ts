@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { Deferred } from '../../../lib/base/later.ts';
 import type { Topic } from '../../../lib/cluster/pubsub/topics.ts';
 import type { TrackingState } from '../../../lib/commands/session/session.ts';
-import { Frame } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-ports.ts';
 
 const caching: TrackingState = {
   mode: 'default',
@@ -18,13 +18,13 @@ describe('client-side caching', () => {
    * demand.
    */
   function nodeWithPeer() {
-    const frame = new Frame();
-    const told: { readonly clients: number; readonly taken: Deferred<void> }[] = [];
+    const frame = new FakeNode();
+    const notifications: { readonly clients: number; readonly confirmed: Deferred<void> }[] = [];
     frame.pubsub.join({
       announce: (topics: readonly Topic[]) => {
-        const taken = new Deferred<void>();
-        told.push({ clients: topics[0]?.localCount ?? 0, taken });
-        return taken;
+        const confirmed = new Deferred<void>();
+        notifications.push({ clients: topics[0]?.localCount ?? 0, confirmed });
+        return confirmed;
       },
       isReachable: () => true,
       settled: () => undefined,
@@ -34,23 +34,23 @@ describe('client-side caching', () => {
       frame.connect();
       return frame.clients.at(-1) ?? expect.fail('no client is connected');
     };
-    return { frame, told, client, caches: frame.dispatcher.notifier.caches };
+    return { frame, notifications, client, caches: frame.dispatcher.notifier.caches };
   }
 
   it('enables tracking for concurrent clients only after the peer confirms the subscription', async () => {
-    const { told, client, caches } = nodeWithPeer();
-    const answers = [caches.enable(client(), caching), caches.enable(client(), caching)];
+    const { notifications, client, caches } = nodeWithPeer();
+    const replies = [caches.enable(client(), caching), caches.enable(client(), caching)];
     let count = 0;
-    for (const answer of answers) void Promise.resolve(answer).then(() => (count += 1));
+    for (const reply of replies) void Promise.resolve(reply).then(() => (count += 1));
     await new Promise(setImmediate);
-    expect([count, told.length]).to.deep.equal([0, 1]);
-    told[0]?.taken.resolve();
+    expect([count, notifications.length]).to.deep.equal([0, 1]);
+    notifications[0]?.confirmed.resolve();
     await new Promise(setImmediate);
     expect(count).to.equal(2);
   });
 
   it('batches the changes of a transaction into one invalidation per prefix in broadcast mode', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const [reader, other] = [frame.connect(), frame.connect()];
     for (const line of ['HELLO 3', 'CLIENT TRACKING ON BCAST PREFIX b: PREFIX a: NOLOOP']) {
       await frame.run(reader, line);
@@ -68,35 +68,35 @@ describe('client-side caching', () => {
   });
 
   it('does not notify broadcast clients of keys evicted from the tracking table', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const [listener, reader] = [frame.connect(), frame.connect()];
     for (const line of ['HELLO 3', 'CLIENT TRACKING ON BCAST']) await frame.run(listener, line);
     await frame.run(reader, 'CONFIG SET tracking-table-max-keys 1');
     for (const line of ['HELLO 3', 'CLIENT TRACKING ON', 'GET a', 'GET b']) {
       await frame.run(reader, line);
     }
-    const told = frame.clients.map(({ messages }) => messages);
-    expect(told).to.deep.equal([[], [['invalidate', ['a']]]]);
+    const notifications = frame.clients.map(({ messages }) => messages);
+    expect(notifications).to.deep.equal([[], [['invalidate', ['a']]]]);
   });
 
   it('unsubscribes from peers even if a client disconnects before the subscription is confirmed', async () => {
-    const { frame, told, client, caches } = nodeWithPeer();
+    const { frame, notifications, client, caches } = nodeWithPeer();
     const [first, second] = [client(), client()];
     void caches.enable(first, caching);
     first.session.disconnect();
     void caches.enable(second, caching);
-    told[0]?.taken.resolve();
+    notifications[0]?.confirmed.resolve();
     await new Promise(setImmediate);
     expect(caches.isActive).to.equal(true);
     second.session.disconnect();
     await new Promise(setImmediate);
-    expect(told.map(({ clients }) => clients)).to.deep.equal([1, 0]);
+    expect(notifications.map(({ clients }) => clients)).to.deep.equal([1, 0]);
     expect(frame.pubsub.topics.has('changes')).to.equal(false);
     expect(caches.isActive).to.equal(false);
   });
 
   it('keeps tracking a key that a NOLOOP client wrote and read in one transaction', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const [reader, other] = [frame.connect(), frame.connect()];
     for (const line of ['HELLO 3', 'CLIENT TRACKING ON NOLOOP', 'MULTI', 'SET x 1', 'GET x']) {
       await frame.run(reader, line);
@@ -108,7 +108,7 @@ describe('client-side caching', () => {
   });
 
   it('drops disconnected readers of a key that never changes', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const read = async () => {
       const reader = frame.connect();
       await frame.run(reader, 'CLIENT TRACKING ON');
@@ -121,18 +121,18 @@ describe('client-side caching', () => {
     expect(caches.readerCount(Buffer.from('settings'))).to.be.at.most(4);
   });
 
-  for (const [protocol, told] of [
+  for (const [protocol, notifications] of [
     [2, []],
     [3, [['tracking-redir-broken', 2]]],
   ] as const) {
-    it(`sends tracking-redir-broken in RESP${protocol} ${told.length} times when the redirect target is gone`, async () => {
-      const frame = new Frame();
+    it(`sends tracking-redir-broken in RESP${protocol} ${notifications.length} times when the redirect target is gone`, async () => {
+      const frame = new FakeNode();
       const [reader] = [frame.connect(), frame.connect()];
       await frame.run(reader, `HELLO ${protocol}`);
       await frame.run(reader, 'CLIENT TRACKING ON BCAST REDIRECT 2');
       frame.clients.pop();
       await frame.run(reader, 'SET x 1');
-      expect(frame.clients[0]?.messages).to.deep.equal(told);
+      expect(frame.clients[0]?.messages).to.deep.equal(notifications);
     });
   }
 });

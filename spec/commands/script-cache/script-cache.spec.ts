@@ -8,8 +8,8 @@ describe('ScriptCache', () => {
   it('compiles a script once, whether it comes from EVAL, SCRIPT LOAD or a peer', () => {
     const scripts = new ScriptCache();
     const script = scripts.add(source, 'evaluated');
-    for (const how of ['evaluated', 'loaded', 'evaluated', 'loaded'] as const) {
-      expect(scripts.add(Buffer.from(source), how)).to.equal(script);
+    for (const origin of ['evaluated', 'loaded', 'evaluated', 'loaded'] as const) {
+      expect(scripts.add(Buffer.from(source), origin)).to.equal(script);
     }
     scripts.learn(Buffer.from(source));
     expect(scripts.find(script.sha1)?.script).to.equal(script);
@@ -36,9 +36,9 @@ describe('ScriptCache', () => {
     expect([scripts.count, scripts.sourceOf(name)]).to.deep.equal([0, source]);
     expect(scripts.find(name)?.script).to.equal(scripts.add(source, 'evaluated'));
     expect(scripts.sourceOf(name)).to.deep.equal(source);
-    const faulty = Buffer.from('return return');
-    scripts.addForwarded(faulty);
-    expect(scripts.find(sha1(faulty))).to.equal(undefined);
+    const invalid = Buffer.from('return return');
+    scripts.addForwarded(invalid);
+    expect(scripts.find(sha1(invalid))).to.equal(undefined);
     const flushed = Buffer.from('return 2');
     scripts.addForwarded(flushed);
     scripts.flush();

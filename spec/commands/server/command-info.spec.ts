@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { MapReply, type Reply, SetReply } from '../../../lib/redis/resp/reply.ts';
-import { Frame, plain } from '../../support/fake-ports.ts';
+import { FakeNode, toPlainReply } from '../../support/fake-ports.ts';
 import { root } from '../../support/root.ts';
 
 const redisRows = readFileSync(join(root, 'spec/commands/server/redis-7-rows.txt'), 'utf8')
@@ -41,22 +41,22 @@ function rowText(fields: unknown): string {
 }
 
 describe('COMMAND INFO', () => {
-  const frame = new Frame();
+  const frame = new FakeNode();
   const session = frame.connect();
   for (const line of redisRows) {
     const [name = ''] = line.split(';');
     it(`describes ${name} exactly as Redis 7.0.15 does`, () => {
-      const [row] = frame.now(session, `command info ${name}`) as unknown[];
+      const [row] = frame.runSync(session, `command info ${name}`) as unknown[];
       expect(rowText(row)).to.equal(line);
     });
   }
 
   it('returns null for unknown commands', () => {
-    expect(frame.now(session, 'command info nothing get|x')).to.deep.equal([null, null]);
+    expect(frame.runSync(session, 'command info nothing get|x')).to.deep.equal([null, null]);
   });
 
   it('lists subcommands under their parent by full name', () => {
-    const [config] = frame.now(session, 'command info config') as unknown[][];
+    const [config] = frame.runSync(session, 'command info config') as unknown[][];
     const names = ((config?.[9] ?? []) as string[][]).map(([name]) => name);
     expect(names).to.include.members(['config|get', 'config|set']);
   });
@@ -69,18 +69,18 @@ describe('COMMAND INFO', () => {
   });
 
   it('describes every command when called without names', () => {
-    const count = frame.now(session, 'command count');
-    expect(frame.now(session, 'command')).to.have.length(Number(count));
-    expect(frame.now(session, 'command info')).to.have.length(Number(count));
+    const count = frame.runSync(session, 'command count');
+    expect(frame.runSync(session, 'command')).to.have.length(Number(count));
+    expect(frame.runSync(session, 'command info')).to.have.length(Number(count));
   });
 });
 
 describe('COMMAND', () => {
-  const frame = new Frame();
+  const frame = new FakeNode();
   const session = frame.connect();
 
   it('GETKEYS finds the keys of a request', () => {
-    const keys = (line: string): unknown => frame.now(session, `command getkeys ${line}`);
+    const keys = (line: string): unknown => frame.runSync(session, `command getkeys ${line}`);
     expect(keys('get k')).to.deep.equal(['k']);
     expect(keys('mset a 1 b 2')).to.deep.equal(['a', 'b']);
     expect(keys('copy a b db 3')).to.deep.equal(['a', 'b']);
@@ -88,7 +88,7 @@ describe('COMMAND', () => {
     expect(keys('watch a b c')).to.deep.equal(['a', 'b', 'c']);
   });
 
-  const refusals = [
+  const errorCases = [
     ['command getkeys no such', '-ERR Invalid command specified'],
     ['command getkeys ping x', '-ERR The command has no key arguments'],
     ['command getkeys get a b', '-ERR Invalid number of arguments specified for command'],
@@ -96,14 +96,14 @@ describe('COMMAND', () => {
     ['command list filterby pattern', '-ERR syntax error'],
     ['command list filterby foo x', '-ERR syntax error'],
   ] as const;
-  for (const [line, text] of refusals) {
+  for (const [line, text] of errorCases) {
     it(`rejects '${line}'`, () => {
-      expect(frame.now(session, line)).to.equal(text);
+      expect(frame.runSync(session, line)).to.equal(text);
     });
   }
 
   it('LIST filters by pattern, category and module', () => {
-    const list = (filter: string): unknown => frame.now(session, `command list ${filter}`);
+    const list = (filter: string): unknown => frame.runSync(session, `command list ${filter}`);
     expect(list('filterby pattern mset*')).to.deep.equal(['mset', 'msetnx']);
     expect(list('FILTERBY ACLCAT transaction')).to.have.members([
       'multi',
@@ -114,11 +114,11 @@ describe('COMMAND', () => {
     ]);
     expect(list('filterby module x')).to.deep.equal([]);
     expect(list('filterby aclcat nothing')).to.deep.equal([]);
-    expect(frame.now(session, 'command list')).to.include('get').and.include('config|get');
+    expect(frame.runSync(session, 'command list')).to.include('get').and.include('config|get');
   });
 
   it('DOCS returns the fields that redis-cli needs for its hints', () => {
-    const docs = frame.now(session, 'command docs ping no-such') as Record<string, unknown>;
+    const docs = frame.runSync(session, 'command docs ping no-such') as Record<string, unknown>;
     expect(docs).to.deep.equal({
       ping: {
         summary: 'Ping the server',
@@ -133,8 +133,8 @@ describe('COMMAND', () => {
   it('DOCS has an entry for every command and subcommand', () => {
     const reply = frame.start(session, 'command docs');
     expect(reply).to.be.instanceOf(MapReply);
-    const docs = plain(reply as Reply) as Record<string, { subcommands?: object }>;
-    expect(Object.keys(docs)).to.have.length(Number(frame.now(session, 'command count')));
+    const docs = toPlainReply(reply as Reply) as Record<string, { subcommands?: object }>;
+    expect(Object.keys(docs)).to.have.length(Number(frame.runSync(session, 'command count')));
     expect(docs['client']?.subcommands).to.have.property('client|list');
   });
 });

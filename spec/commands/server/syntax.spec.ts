@@ -6,13 +6,13 @@ import { parseSyntax, type SyntaxArgument } from '../../../lib/commands/server/s
  * Formats an argument tree compactly: `?` is optional, `*` is repeatable, `*GET` repeats the token
  * GET before each value, and `(a|b)` is a choice.
  */
-function written(argument: SyntaxArgument): string {
+function formatArgument(argument: SyntaxArgument): string {
   const { name, type, token, optional, multiple, repeatsToken, parts = [] } = argument;
   const inner =
     type === 'oneof'
-      ? `(${parts.map(written).join('|')})`
+      ? `(${parts.map(formatArgument).join('|')})`
       : type === 'block'
-        ? `{${parts.map(written).join(' ')}}`
+        ? `{${parts.map(formatArgument).join(' ')}}`
         : type === 'pure-token'
           ? ''
           : name;
@@ -40,13 +40,13 @@ const cases = [
 describe('command syntax parser', () => {
   for (const [syntax, tree] of cases) {
     it(`parses '${syntax}'`, () => {
-      expect(parseSyntax(syntax).map(written).join(' ')).to.equal(tree);
+      expect(parseSyntax(syntax).map(formatArgument).join(' ')).to.equal(tree);
     });
   }
 
   it('parses the syntax of every command without leaving any brackets', () => {
     for (const row of commandTable.flatMap((parent) => [parent, ...(parent.subcommands ?? [])])) {
-      const text = parseSyntax(row.syntax).map(written).join(' ');
+      const text = parseSyntax(row.syntax).map(formatArgument).join(' ');
       expect(text, row.name).not.to.match(/[[\]<>]/);
       expect(text === '', row.name).to.equal(row.syntax === '');
     }

@@ -15,7 +15,7 @@ import type { AccessPath } from '../../../lib/commands/metadata/command-metadata
 import { KeysInFlight } from '../../../lib/commands/session/in-flight.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
-import { Frame, plain } from '../../support/fake-ports.ts';
+import { FakeNode, toPlainReply } from '../../support/fake-ports.ts';
 
 function words(line: string): Buffer[] {
   return line.split(' ').map((word) => Buffer.from(word));
@@ -25,24 +25,24 @@ function words(line: string): Buffer[] {
  * Pipelines commands as a connection does: a command that may not overlap waits for all earlier
  * replies.
  */
-async function pipeline(frame: Frame, session: Session, lines: readonly string[]) {
+async function pipeline(frame: FakeNode, session: Session, lines: readonly string[]) {
   const replies: MaybePromise<Reply>[] = [];
   for (const line of lines) {
     if (!frame.dispatcher.overlaps(session, words(line))) await Promise.all(replies);
     const reply = frame.start(session, line);
     replies.push(frame.dispatcher.overlaps(session, words(line)) ? reply : await reply);
   }
-  return (await Promise.all(replies)).map(plain);
+  return (await Promise.all(replies)).map(toPlainReply);
 }
 
 /**
  * Simulates one FIFO queue per access path. `ticks` gives the delay of each successive operation.
  */
-function lines(turns: readonly number[]): (path: AccessPath) => PromiseLike<void> {
+function lines(ticks: readonly number[]): (path: AccessPath) => PromiseLike<void> {
   const ends = new Map<AccessPath, Promise<void>>();
   let next = 0;
   return (path) => {
-    const count = turns[next % turns.length] ?? 0;
+    const count = ticks[next % ticks.length] ?? 0;
     next += 1;
     const end = (ends.get(path) ?? Promise.resolve()).then(async () => {
       for (let turn = 0; turn < count; turn += 1) await new Promise(setImmediate);
@@ -93,16 +93,16 @@ describe('pipelined commands in a ring', () => {
         fc.array(command, { minLength: 2, maxLength: 12 }),
         fc.array(fc.nat(4), { minLength: 1, maxLength: 20 }),
         fc.boolean(),
-        async (dialogue, turns, batched) => {
-          const script = batched ? ['MULTI', ...dialogue, 'EXEC'] : dialogue;
-          const expected = new Frame({ n: 3 });
-          const alone = expected.connect();
-          const answers: unknown[] = [];
-          for (const line of script) answers.push(await expected.run(alone, line));
+        async (commands, ticks, batched) => {
+          const script = batched ? ['MULTI', ...commands, 'EXEC'] : commands;
+          const expected = new FakeNode({ n: 3 });
+          const sequentialSession = expected.connect();
+          const results: unknown[] = [];
+          for (const line of script) results.push(await expected.run(sequentialSession, line));
 
-          const frame = new Frame({ n: 3 });
-          frame.coordinator.lag = lines(turns);
-          expect(await pipeline(frame, frame.connect(), script)).to.deep.equal(answers);
+          const frame = new FakeNode({ n: 3 });
+          frame.coordinator.lag = lines(ticks);
+          expect(await pipeline(frame, frame.connect(), script)).to.deep.equal(results);
         },
       ),
       { numRuns: 150 },
@@ -140,25 +140,25 @@ describe('pipelined commands in a ring', () => {
     ['SET k v', 'PING', true],
     ['GET k', 'RENAME a b', false],
   ];
-  for (const [first, second, together] of pairs) {
-    const title = together ? 'may run concurrently with' : 'is not overtaken by';
+  for (const [first, second, isConcurrent] of pairs) {
+    const title = isConcurrent ? 'may run concurrently with' : 'is not overtaken by';
     it(`'${first}' ${title} '${second}'`, async () => {
-      const frame = new Frame({ n: 3 });
+      const frame = new FakeNode({ n: 3 });
       const session = frame.connect();
       const gate = new Deferred<void>();
       frame.coordinator.lag = () => gate;
-      const context = frame.ports.keyspace.contexts.seal(0, Buffer.from('k'), [
+      const context = frame.deps.keyspace.contexts.seal(0, Buffer.from('k'), [
         { actor: 1, stamp: 1 },
       ]);
       const reply = frame.start(session, first.replace('ctx', context));
       expect(isPromise(reply)).to.equal(true);
       frame.coordinator.lag = undefined;
       if (!frame.dispatcher.overlaps(session, words(second))) {
-        expect(together).to.equal(false);
+        expect(isConcurrent).to.equal(false);
         return;
       }
       const next = frame.start(session, second.replace('ctx', context));
-      expect(await isSettled(next)).to.equal(together);
+      expect(await isSettled(next)).to.equal(isConcurrent);
       gate.resolve();
       await Promise.all([reply, next]);
       expect(session.inFlight?.isEmpty).to.equal(true);
@@ -166,7 +166,7 @@ describe('pipelined commands in a ring', () => {
   }
 
   it('runs commands on other keys while a command waits for its key', async () => {
-    const frame = new Frame({ n: 3 });
+    const frame = new FakeNode({ n: 3 });
     const session = frame.connect();
     const gate = new Deferred<void>();
     frame.coordinator.lag = () => gate;
@@ -177,12 +177,12 @@ describe('pipelined commands in a ring', () => {
     );
     expect(await Promise.all(replies.map(isSettled))).to.deep.equal([false, false, true, true]);
     gate.resolve();
-    const answers = (await Promise.all([first, ...replies])).map(plain);
-    expect(answers).to.deep.equal(['+OK', 'v', ['v', null], null, '+OK']);
+    const results = (await Promise.all([first, ...replies])).map(toPlainReply);
+    expect(results).to.deep.equal(['+OK', 'v', ['v', null], null, '+OK']);
   });
 
   it('limits the memory held by waiting commands', async () => {
-    const frame = new Frame({ n: 3 });
+    const frame = new FakeNode({ n: 3 });
     const session = frame.connect();
     const gate = new Deferred<void>();
     frame.coordinator.lag = () => gate;
@@ -197,20 +197,20 @@ describe('pipelined commands in a ring', () => {
     expect(frame.dispatcher.overlaps(session, words('SET k v'))).to.equal(true);
   });
 
-  const slow: readonly (readonly [what: string, line: string, most: number])[] = [
+  const expensiveCommands: readonly (readonly [what: string, line: string, most: number])[] = [
     ['large commands', `MSET ${'k v '.repeat(500).trim()}`, 20],
     ['transactions', 'HSET k field value', 400],
   ];
-  for (const [what, line, most] of slow) {
+  for (const [what, line, limit] of expensiveCommands) {
     it(`limits the number of ${what} in flight, so that they do not time out`, async () => {
-      const frame = new Frame({ n: 3 });
+      const frame = new FakeNode({ n: 3 });
       const session = frame.connect();
       const gate = new Deferred<void>();
       frame.coordinator.lag = () => gate;
       const replies = [frame.start(session, 'SET k v')];
       while (frame.dispatcher.overlaps(session, words(line))) {
         replies.push(frame.start(session, line));
-        expect(replies).to.have.length.below(most);
+        expect(replies).to.have.length.below(limit);
       }
       gate.resolve();
       await Promise.all(replies);
@@ -219,7 +219,7 @@ describe('pipelined commands in a ring', () => {
   }
 
   it('drains 10,000 dependent commands without overflowing the stack', async () => {
-    const frame = new Frame({ n: 3 });
+    const frame = new FakeNode({ n: 3 });
     const session = frame.connect();
     const gate = new Deferred<void>();
     frame.coordinator.lag = () => gate;
@@ -229,25 +229,25 @@ describe('pipelined commands in a ring', () => {
       replies.push(frame.start(session, 'GET k'), frame.start(session, 'INCR k'));
     }
     gate.resolve();
-    expect(plain((await Promise.all(replies)).at(-1) as Reply)).to.equal(5000);
+    expect(toPlainReply((await Promise.all(replies)).at(-1) as Reply)).to.equal(5000);
   });
 
   it('holds a read behind a write that CLIENT PAUSE has blocked', async () => {
-    const frame = new Frame({ n: 3 });
+    const frame = new FakeNode({ n: 3 });
     const [session, other] = [frame.connect(), frame.connect()];
-    expect(frame.now(other, 'client pause 100 write')).to.equal('+OK');
+    expect(frame.runSync(other, 'client pause 100 write')).to.equal('+OK');
     const written = frame.start(session, 'SET k v');
     const read = frame.start(session, 'GET k');
     expect(await isSettled(read)).to.equal(false);
-    expect(frame.now(other, 'GET k')).to.equal(null);
+    expect(frame.runSync(other, 'GET k')).to.equal(null);
     await frame.time.advance(100);
-    expect([await written, await read].map(plain)).to.deep.equal(['+OK', 'v']);
+    expect([await written, await read].map(toPlainReply)).to.deep.equal(['+OK', 'v']);
   });
 
   it('does not track in-flight or written keys on a single node', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
-    frame.coordinator.late = true;
+    frame.coordinator.asyncReplies = true;
     const reply = frame.start(session, 'SET k v');
     expect(frame.dispatcher.overlaps(session, words('GET k'))).to.equal(true);
     await reply;
@@ -261,18 +261,18 @@ describe('KeysInFlight', () => {
     const keys = words('key');
     const earlier = new Deferred<void>();
     inFlight.add({ path: 'read', routingVersion: 0 }, keys, earlier, undefined);
-    const way = { path: 'unit', routingVersion: 0 } as const;
-    const happened: unknown[] = [];
+    const route = { path: 'unit', routingVersion: 0 } as const;
+    const events: unknown[] = [];
     for (const number of [1, 2, 3]) {
-      const turn = inFlight.barrierFor(way, keys);
+      const turn = inFlight.barrierFor(route, keys);
       turn?.then(() => {
-        happened.push(number);
-        queueMicrotask(() => happened.push('other'));
+        events.push(number);
+        queueMicrotask(() => events.push('other'));
       });
-      inFlight.add(way, keys, new Deferred(), turn);
+      inFlight.add(route, keys, new Deferred(), turn);
     }
     earlier.resolve();
     await new Promise(setImmediate);
-    expect(happened).to.deep.equal([1, 2, 3, 'other', 'other', 'other']);
+    expect(events).to.deep.equal([1, 2, 3, 'other', 'other', 'other']);
   });
 });

@@ -10,7 +10,7 @@ const count = fc.maxSafeNat();
 const bytes = fc.uint8Array({ maxLength: 300 }).map((given) => Buffer.from(given));
 const name = bytes.map((given) => given.toString('latin1'));
 /** Names that are prefixes of one another. */
-const closeName = fc.constantFrom(
+const similarName = fc.constantFrom(
   '',
   '\0',
   'a',
@@ -33,8 +33,10 @@ describe('stream storage format', () => {
         name,
         fc.array(bytes),
         (a, b, number, one, other, fields) => {
-          const facts = { lastId: a, maxDeletedId: b, removed: number };
-          expect(form.decodeStreamMetadata(form.encodeStreamMetadata(facts))).to.deep.equal(facts);
+          const metadata = { lastId: a, maxDeletedId: b, removed: number };
+          expect(form.decodeStreamMetadata(form.encodeStreamMetadata(metadata))).to.deep.equal(
+            metadata,
+          );
           for (const entriesRead of [undefined, 0, Math.floor(number / 2)]) {
             const group = { lastId: a, entriesRead };
             expect(form.decodeGroupState(form.encodeGroupState(group))).to.deep.equal(group);
@@ -55,42 +57,51 @@ describe('stream storage format', () => {
 
   it('keeps the element ranges of groups and consumers disjoint, even if their names share a prefix', () => {
     fc.assert(
-      fc.property(closeName, closeName, closeName, closeName, id, (group, consumer, a, b, at) => {
-        const isIn = (prefix: string, text: string): boolean =>
-          text >= prefix && text < form.prefixUpperBound(prefix);
-        const pending = { id: at, consumer: b, deliveredAtMs: 1, deliveries: 1 };
-        expect(isIn(form.groupPendingPrefix(group), form.groupPendingPrefix(a) + at)).to.equal(
-          group === a,
-        );
-        expect(isIn(form.consumerPrefix(group), form.consumerPrefix(a) + b)).to.equal(group === a);
-        expect(
-          isIn(form.consumerPendingPrefix(group, consumer), form.encodePendingEntry(a, pending)),
-        ).to.equal(group === a && consumer === b);
-        expect(isIn(form.entryPrefix, form.entryElementName(at))).to.equal(true);
-        for (const other of [
-          form.streamMetadataName,
-          form.groupElementName(a),
-          form.groupPendingPrefix(a) + at,
-        ]) {
-          expect(other < form.entryPrefix).to.equal(true);
-        }
-      }),
+      fc.property(
+        similarName,
+        similarName,
+        similarName,
+        similarName,
+        id,
+        (group, consumer, a, b, at) => {
+          const isIn = (prefix: string, text: string): boolean =>
+            text >= prefix && text < form.prefixUpperBound(prefix);
+          const pending = { id: at, consumer: b, deliveredAtMs: 1, deliveries: 1 };
+          expect(isIn(form.groupPendingPrefix(group), form.groupPendingPrefix(a) + at)).to.equal(
+            group === a,
+          );
+          expect(isIn(form.consumerPrefix(group), form.consumerPrefix(a) + b)).to.equal(
+            group === a,
+          );
+          expect(
+            isIn(form.consumerPendingPrefix(group, consumer), form.encodePendingEntry(a, pending)),
+          ).to.equal(group === a && consumer === b);
+          expect(isIn(form.entryPrefix, form.entryElementName(at))).to.equal(true);
+          for (const other of [
+            form.streamMetadataName,
+            form.groupElementName(a),
+            form.groupPendingPrefix(a) + at,
+          ]) {
+            expect(other < form.entryPrefix).to.equal(true);
+          }
+        },
+      ),
       { numRuns: 500 },
     );
   });
 
   it('wakes blocked clients only when an entry is added or a group is deleted', () => {
-    const awaited = (isThere: boolean): readonly string[] =>
+    const wakingNames = (exists: boolean): readonly string[] =>
       [
         form.entryElementName(createStreamId(1n, 0n)),
         form.streamMetadataName,
         form.groupElementName('g'),
         form.groupPendingPrefix('g'),
       ].filter((name) =>
-        form.wakesBlockedClients({ kind: 'stream', name: Buffer.from(name, 'latin1') }, isThere),
+        form.wakesBlockedClients({ kind: 'stream', name: Buffer.from(name, 'latin1') }, exists),
       );
-    expect(awaited(true)).to.deep.equal([form.entryElementName(createStreamId(1n, 0n))]);
-    expect(awaited(false)).to.deep.equal([form.groupElementName('g')]);
+    expect(wakingNames(true)).to.deep.equal([form.entryElementName(createStreamId(1n, 0n))]);
+    expect(wakingNames(false)).to.deep.equal([form.groupElementName('g')]);
     expect(form.wakesBlockedClients({ kind: 'list', name: Buffer.of(1) }, true)).to.equal(true);
     expect(form.wakesBlockedClients({ kind: 'list', name: Buffer.of(1) }, false)).to.equal(false);
   });
@@ -105,10 +116,10 @@ describe('stream storage format', () => {
     const idHex = '00000000000000010000000000000002';
     const zero = '0'.repeat(32);
     const seven = '00000000000007';
-    const facts = { lastId: first, maxDeletedId: createStreamId(0n, 0n), removed: 7 };
+    const metadata = { lastId: first, maxDeletedId: createStreamId(0n, 0n), removed: 7 };
     const pending = { id: first, consumer: 'c', deliveredAtMs: 7, deliveries: 7 };
     expect(hex(form.streamMetadataName)).to.equal('01');
-    expect(hex(form.encodeStreamMetadata(facts))).to.equal(`01${idHex}${zero}${seven}`);
+    expect(hex(form.encodeStreamMetadata(metadata))).to.equal(`01${idHex}${zero}${seven}`);
     expect(hex(form.groupElementName('g'))).to.equal('0267');
     expect(hex(form.encodeGroupState({ lastId: first, entriesRead: 6 }))).to.equal(
       `02${idHex}${seven}`,

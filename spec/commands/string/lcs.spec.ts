@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { longestCommonSubsequence } from '../../../lib/commands/string/lcs.ts';
-import { CommandBench } from '../../support/command-bench.ts';
+import { CommandHarness } from '../../support/command-bench.ts';
 
 /** Reference implementation: the LCS length by its recursive definition. */
 function lengthOf(a: string, b: string): number {
@@ -27,7 +27,7 @@ describe('LCS', () => {
   });
 
   it('replies like Redis for LEN, IDX, MINMATCHLEN and WITHMATCHLEN', async () => {
-    const places = [
+    const positions = [
       [
         [4, 7],
         [5, 8],
@@ -41,12 +41,12 @@ describe('LCS', () => {
       [[4, 7], [5, 8], 4],
       [[2, 3], [0, 1], 2],
     ];
-    await new CommandBench().answers([
+    await new CommandHarness().expectReplies([
       ['mset k1 ohmytext k2 mynewtext', '+OK'],
       ['lcs k1 k2', 'mytext'],
       ['lcs k1 k2 len', 6],
-      ['lcs k1 k2 idx', { matches: places, len: 6 }],
-      ['lcs k1 k2 IDX MINMATCHLEN 4', { matches: places.slice(0, 1), len: 6 }],
+      ['lcs k1 k2 idx', { matches: positions, len: 6 }],
+      ['lcs k1 k2 IDX MINMATCHLEN 4', { matches: positions.slice(0, 1), len: 6 }],
       ['lcs k1 k2 idx withmatchlen minmatchlen -1', { matches: withLengths, len: 6 }],
       ['lcs k1 missing', ''],
       ['lcs k1 missing idx', { matches: [], len: 0 }],
@@ -58,9 +58,9 @@ describe('LCS', () => {
   });
 
   it('rejects inputs whose LCS table would exceed proto-max-bulk-len', async () => {
-    const bench = new CommandBench();
-    await bench.run('set', 'a', 'x'.repeat(20_000));
-    expect(await bench.run('lcs', 'a', 'a')).to.equal(
+    const harness = new CommandHarness();
+    await harness.run('set', 'a', 'x'.repeat(20_000));
+    expect(await harness.run('lcs', 'a', 'a')).to.equal(
       '-ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len',
     );
   });

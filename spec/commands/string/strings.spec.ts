@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { CommandBench } from '../../support/command-bench.ts';
+import { CommandHarness } from '../../support/command-bench.ts';
 
 const syntax = '-ERR syntax error';
 const noInteger = '-ERR value is not an integer or out of range';
@@ -8,15 +8,15 @@ const badExpiry = (command: string): string => `-ERR invalid expire time in '${c
 
 for (const late of [false, true]) {
   describe(`string commands with replies that arrive ${late ? 'asynchronously' : 'synchronously'}`, () => {
-    let bench: CommandBench;
+    let harness: CommandHarness;
 
     beforeEach(() => {
-      bench = new CommandBench();
-      bench.coordinator.late = late;
+      harness = new CommandHarness();
+      harness.coordinator.asyncReplies = late;
     });
 
     it('SET honours NX, XX and GET', () =>
-      bench.answers([
+      harness.expectReplies([
         ['set a 1 xx', null],
         ['get a', null],
         ['set a 1 nx', '+OK'],
@@ -32,7 +32,7 @@ for (const late of [false, true]) {
       ]));
 
     it('SET replaces, keeps or drops the expiry', () =>
-      bench.answers([
+      harness.expectReplies([
         ['set a 1 ex 10', '+OK'],
         ['pttl a', 10_000],
         ['set a 2 keepttl', '+OK'],
@@ -41,16 +41,16 @@ for (const late of [false, true]) {
         ['pttl a', -1],
         ['set a 4 PX 1500', '+OK'],
         ['pttl a', 1500],
-        [`set a 5 exat ${bench.nowMs / 1000 + 7}`, '+OK'],
+        [`set a 5 exat ${harness.nowMs / 1000 + 7}`, '+OK'],
         ['pttl a', 7000],
-        [`set a 6 pxat ${bench.nowMs + 8}`, '+OK'],
+        [`set a 6 pxat ${harness.nowMs + 8}`, '+OK'],
         ['pttl a', 8],
         ['set a 7 ex 5 ex 6', '+OK'],
         ['pttl a', 6000],
       ]));
 
     it('SET rejects invalid options with the same errors as Redis', () =>
-      bench.answers([
+      harness.expectReplies([
         ['set a', "-ERR wrong number of arguments for 'set' command"],
         ['set a 1 nx xx', syntax],
         ['set a 1 ex 10 px 10', syntax],
@@ -67,13 +67,13 @@ for (const late of [false, true]) {
       ]));
 
     it('SET clamps a very large expiry to the largest storable time', () =>
-      bench.answers([
+      harness.expectReplies([
         ['set a 1 ex 9000000000000000', '+OK'],
         ['pexpiretime a', 2 ** 48 - 1],
       ]));
 
     it('SETNX, SETEX, PSETEX and GETSET behave like the equivalent SET options', () =>
-      bench.answers([
+      harness.expectReplies([
         ['setnx a 1', 1],
         ['setnx a 2', 0],
         ['setex a 10 2', '+OK'],
@@ -89,7 +89,7 @@ for (const late of [false, true]) {
       ]));
 
     it('GETDEL returns the value and deletes the key', () =>
-      bench.answers([
+      harness.expectReplies([
         ['set a 1', '+OK'],
         ['getdel a', '1'],
         ['getdel a', null],
@@ -97,7 +97,7 @@ for (const late of [false, true]) {
       ]));
 
     it('GETEX returns the value and changes only the expiry', () =>
-      bench.answers([
+      harness.expectReplies([
         ['getex a ex 10', null],
         ['set a 1', '+OK'],
         ['getex a', '1'],
@@ -115,14 +115,14 @@ for (const late of [false, true]) {
       ]));
 
     it('MGET returns values in key order, and MSET keeps the last value of a repeated key', () =>
-      bench.answers([
+      harness.expectReplies([
         ['mset a 1 b 2 a 3', '+OK'],
         ['mget a b c a', ['3', '2', null, '3']],
         ['mset a 1 b', "-ERR wrong number of arguments for 'mset' command"],
       ]));
 
     it('MSETNX writes all or nothing', () =>
-      bench.answers([
+      harness.expectReplies([
         ['msetnx a 1 b 2', 1],
         ['msetnx b 3 c 4', 0],
         ['mget a b c', ['1', '2', null]],
@@ -132,7 +132,7 @@ for (const late of [false, true]) {
       ]));
 
     it('INCR and its variants return the new value and reject overflow and non-numbers', () =>
-      bench.answers([
+      harness.expectReplies([
         ['incr a', 1],
         ['incrby a 41', 42],
         ['decr a', 41],
@@ -153,7 +153,7 @@ for (const late of [false, true]) {
       ]));
 
     it('APPEND, STRLEN, GETRANGE and SETRANGE read and write substrings', () =>
-      bench.answers([
+      harness.expectReplies([
         ['append a Hello', 5],
         ['append a !', 6],
         ['append a ""', 6],
@@ -179,7 +179,7 @@ for (const late of [false, true]) {
       ]));
 
     it('SETBIT, GETBIT, BITCOUNT and BITPOS set, read, count and find bits', () =>
-      bench.answers([
+      harness.expectReplies([
         ['setbit a 7 1', 0],
         ['setbit a 7 1', 1],
         ['setbit a 7 0', 1],
@@ -211,8 +211,8 @@ for (const late of [false, true]) {
       ]));
 
     it('BITPOS treats the string as zero-padded only when no end is given', async () => {
-      await bench.run('set', 'a', Buffer.from([0xff, 0xff]));
-      await bench.answers([
+      await harness.run('set', 'a', Buffer.from([0xff, 0xff]));
+      await harness.expectReplies([
         ['bitpos a 0', 16],
         ['bitpos a 0 1', 16],
         ['bitpos a 0 0 -1', -1],
@@ -224,30 +224,30 @@ for (const late of [false, true]) {
 
     it('stores binary keys and values unchanged', async () => {
       const bytes = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
-      await bench.run('set', bytes, bytes);
-      expect(await bench.run('get', bytes)).to.equal(bytes.toString('latin1'));
+      await harness.run('set', bytes, bytes);
+      expect(await harness.run('get', bytes)).to.equal(bytes.toString('latin1'));
     });
   });
 }
 
 describe('multi-key commands', () => {
-  let bench: CommandBench;
+  let harness: CommandHarness;
 
   beforeEach(() => {
-    bench = new CommandBench();
-    bench.coordinator.refuse.set(
+    harness = new CommandHarness();
+    harness.coordinator.keyErrors.set(
       'down',
       new RedisError('CLUSTERDOWN need 2 replicas, 1 reachable'),
     );
-    bench.coordinator.refuse.set('lost', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
+    harness.coordinator.keyErrors.set('lost', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
   });
 
   for (const late of [false, true]) {
     const when = late ? 'late' : 'at once';
 
     it(`replies UNCERTAIN when only some of the writes are rejected (results arrive ${when})`, async () => {
-      bench.coordinator.late = late;
-      await bench.answers([
+      harness.coordinator.asyncReplies = late;
+      await harness.expectReplies([
         ['mset down 1 down 2', '-UNAVAILABLE need 2 replicas, 1 reachable'],
         [
           'mset down 1 a 2',
@@ -261,28 +261,28 @@ describe('multi-key commands', () => {
     });
 
     it(`MGET returns the error of its first failed read (results arrive ${when})`, async () => {
-      bench.coordinator.late = late;
-      await bench.answers([['mget a down', '-UNAVAILABLE need 2 replicas, 1 reachable']]);
+      harness.coordinator.asyncReplies = late;
+      await harness.expectReplies([['mget a down', '-UNAVAILABLE need 2 replicas, 1 reachable']]);
     });
   }
 });
 
 describe('keyspace statistics', () => {
   it('counts the hits and misses of read commands', async () => {
-    const bench = new CommandBench();
-    await bench.answers([
+    const harness = new CommandHarness();
+    await harness.expectReplies([
       ['set a 1', '+OK'],
       ['get a', '1'],
       ['mget a b', ['1', null]],
       ['exists b', 0],
     ]);
-    const { keyspaceHits, keyspaceMisses } = bench.frame.dispatcher.statistics;
+    const { keyspaceHits, keyspaceMisses } = harness.node.dispatcher.statistics;
     expect([keyspaceHits, keyspaceMisses]).to.deep.equal([2, 2]);
   });
 
   it('counts the hits and misses of write commands that also read a value', async () => {
-    const bench = new CommandBench();
-    await bench.answers([
+    const harness = new CommandHarness();
+    await harness.expectReplies([
       ['getset a 1', null],
       ['set a 2 get', '1'],
       ['getex a persist', '2'],
@@ -291,14 +291,14 @@ describe('keyspace statistics', () => {
       ['getdel a', null],
       ['copy a b', 0],
     ]);
-    const { keyspaceHits, keyspaceMisses } = bench.frame.dispatcher.statistics;
+    const { keyspaceHits, keyspaceMisses } = harness.node.dispatcher.statistics;
     expect([keyspaceHits, keyspaceMisses]).to.deep.equal([3, 4]);
   });
 });
 
 it('BITFIELD refuses to grow a string beyond the size limit of a ring', async () => {
   const refused = '-ERR bit offset is not an integer or out of range';
-  await new CommandBench({ n: 3 }).answers([
+  await new CommandHarness({ n: 3 }).expectReplies([
     ['bitfield a set u8 536870912 1', refused],
     ['bitfield a get u8 536870912', [0]],
     ['strlen a', 0],
@@ -306,22 +306,22 @@ it('BITFIELD refuses to grow a string beyond the size limit of a ring', async ()
 });
 
 it('BITFIELD and BITOP accept 150,000 operands', async () => {
-  const { frame, session } = new CommandBench();
+  const { node, session } = new CommandHarness();
   const repeated = (...words: readonly string[]): readonly Buffer[] =>
     Array.from({ length: 150_000 }, () => words.map((word) => Buffer.from(word))).flat();
-  const answer = (words: string, more: readonly Buffer[]) =>
-    frame.dispatcher.execute(session, [
+  const execute = (words: string, more: readonly Buffer[]) =>
+    node.dispatcher.execute(session, [
       ...words.split(' ').map((word) => Buffer.from(word)),
       ...more,
     ]);
-  expect(await answer('bitfield a set u8 0 65', repeated('get', 'u8', '0'))).to.have.length(
+  expect(await execute('bitfield a set u8 0 65', repeated('get', 'u8', '0'))).to.have.length(
     150_001,
   );
-  expect(await answer('bitop or b', repeated('a'))).to.equal(1);
+  expect(await execute('bitop or b', repeated('a'))).to.equal(1);
 });
 
 it('BITOP rejects Object.prototype property names as operations', () =>
-  new CommandBench().answers([
+  new CommandHarness().expectReplies([
     ['set a a', '+OK'],
     ['bitop constructor b a a', syntax],
     ['bitop __proto__ b a a', syntax],

@@ -5,24 +5,24 @@ import type { Command } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import { maxWatchedKeys } from '../../../lib/commands/transactions/transactions.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
-import { Frame } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-ports.ts';
 
 describe('MULTI', () => {
   it('queues commands and returns their replies in order on EXEC', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
-    expect(frame.now(session, 'multi')).to.equal('+OK');
+    expect(frame.runSync(session, 'multi')).to.equal('+OK');
     for (const line of ['SET k 1', 'INCR k', 'GET k', 'ECHO x']) {
-      expect(frame.now(session, line)).to.equal('+QUEUED');
+      expect(frame.runSync(session, line)).to.equal('+QUEUED');
     }
     expect(await frame.run(session, 'exec')).to.deep.equal(['+OK', 2, '2', 'x']);
     expect(await frame.run(session, 'GET k')).to.equal('2');
   });
 
   it('copies the arguments of queued commands', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
-    frame.now(session, 'multi');
+    frame.runSync(session, 'multi');
     const value = Buffer.from('kept');
     void frame.start(session, 'echo', value);
     value.fill('x');
@@ -30,42 +30,42 @@ describe('MULTI', () => {
   });
 
   it('discovers the undeclared keys of all queued scripts in a single speculative run', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
     const script = "redis.call('SET', 'job:' .. ARGV[1], 1) return redis.call('PUBLISH', 'new', 1)";
-    frame.now(session, 'multi');
+    frame.runSync(session, 'multi');
     for (let job = 0; job < 10; job += 1) {
-      frame.units.cold.add(`job:${job}`);
-      frame.now(session, 'eval', script, '0', `${job}`);
+      frame.units.uncachedKeys.add(`job:${job}`);
+      frame.runSync(session, 'eval', script, '0', `${job}`);
     }
     expect(await frame.run(session, 'exec')).to.deep.equal(new Array(10).fill(0));
     expect(frame.units.runs).to.equal(2);
   });
 
   it('returns an empty array for an empty transaction', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
-    frame.now(session, 'multi');
+    frame.runSync(session, 'multi');
     expect(await frame.run(session, 'exec')).to.deep.equal([]);
   });
 
   it('rejects a nested MULTI or WATCH without aborting the transaction', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
-    frame.now(session, 'multi');
-    expect(frame.now(session, 'multi')).to.equal('-ERR MULTI calls can not be nested');
-    expect(frame.now(session, 'watch k')).to.equal('-ERR WATCH inside MULTI is not allowed');
+    frame.runSync(session, 'multi');
+    expect(frame.runSync(session, 'multi')).to.equal('-ERR MULTI calls can not be nested');
+    expect(frame.runSync(session, 'watch k')).to.equal('-ERR WATCH inside MULTI is not allowed');
     expect(await frame.run(session, 'exec')).to.deep.equal([]);
   });
 
   for (const line of ['GET', 'NO SUCH', 'CLIENT FOO', 'SHUTDOWN']) {
     it(`aborts EXEC after '${line}' was rejected while queueing`, async () => {
-      const frame = new Frame();
+      const frame = new FakeNode();
       const session = frame.connect();
-      frame.now(session, 'multi');
-      frame.now(session, 'SET k v');
-      expect(frame.now(session, line)).to.match(/^-ERR/);
-      expect(frame.now(session, 'exec')).to.equal(
+      frame.runSync(session, 'multi');
+      frame.runSync(session, 'SET k v');
+      expect(frame.runSync(session, line)).to.match(/^-ERR/);
+      expect(frame.runSync(session, 'exec')).to.equal(
         '-EXECABORT Transaction discarded because of previous errors.',
       );
       expect(await frame.run(session, 'GET k')).to.equal(null);
@@ -73,20 +73,20 @@ describe('MULTI', () => {
   }
 
   it('rejects SHUTDOWN inside a transaction', () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
-    frame.now(session, 'multi');
-    expect(frame.now(session, 'shutdown')).to.equal(
+    frame.runSync(session, 'multi');
+    expect(frame.runSync(session, 'shutdown')).to.equal(
       '-ERR Command not allowed inside a transaction',
     );
     expect(frame.shutdowns).to.equal(0);
   });
 
   it('reports a runtime error at its position in the EXEC reply and runs the remaining commands', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
-    frame.now(session, 'multi');
-    for (const line of ['SET k x', 'INCR k', 'GET k']) frame.now(session, line);
+    frame.runSync(session, 'multi');
+    for (const line of ['SET k x', 'INCR k', 'GET k']) frame.runSync(session, line);
     expect(await frame.run(session, 'exec')).to.deep.equal([
       '+OK',
       '-ERR value is not an integer or out of range',
@@ -95,35 +95,35 @@ describe('MULTI', () => {
   });
 
   it('discards the queued commands on DISCARD and RESET', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
     for (const end of ['discard', 'reset']) {
-      frame.now(session, 'multi');
-      frame.now(session, 'SET k v');
-      expect(frame.now(session, end)).to.match(/^\+/);
-      expect(frame.now(session, 'exec')).to.equal('-ERR EXEC without MULTI');
+      frame.runSync(session, 'multi');
+      frame.runSync(session, 'SET k v');
+      expect(frame.runSync(session, end)).to.match(/^\+/);
+      expect(frame.runSync(session, 'exec')).to.equal('-ERR EXEC without MULTI');
     }
-    expect(frame.now(session, 'discard')).to.equal('-ERR DISCARD without MULTI');
+    expect(frame.runSync(session, 'discard')).to.equal('-ERR DISCARD without MULTI');
     expect(await frame.run(session, 'GET k')).to.equal(null);
   });
 
   it('applies a queued SELECT to the commands after it', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
-    frame.now(session, 'multi');
-    for (const line of ['SELECT 3', 'SET k v']) frame.now(session, line);
+    frame.runSync(session, 'multi');
+    for (const line of ['SELECT 3', 'SET k v']) frame.runSync(session, line);
     await frame.run(session, 'exec');
     expect(session.db).to.equal(3);
     expect(await frame.run(session, 'GET k')).to.equal('v');
   });
 
   it('disconnects a client whose MULTI queue exceeds client-query-buffer-limit', () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     frame.settings.set([['client-query-buffer-limit', '1mb']]);
     const session = frame.connect();
-    frame.now(session, 'multi');
-    expect(frame.now(session, 'ECHO', 'x'.repeat(1024 ** 2 - 1024))).to.equal('+QUEUED');
-    expect(frame.now(session, 'ECHO', 'x'.repeat(1024))).to.equal(undefined);
+    frame.runSync(session, 'multi');
+    expect(frame.runSync(session, 'ECHO', 'x'.repeat(1024 ** 2 - 1024))).to.equal('+QUEUED');
+    expect(frame.runSync(session, 'ECHO', 'x'.repeat(1024))).to.equal(undefined);
     expect(frame.clients[0]?.killed).to.equal('now');
     expect(frame.traffic.queryLimitDisconnections).to.equal(1);
   });
@@ -131,12 +131,12 @@ describe('MULTI', () => {
 
 describe('atomic EXEC', () => {
   it('lets each command see the uncommitted writes of earlier commands', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
     await frame.run(session, 'SET old 5');
-    frame.now(session, 'multi');
+    frame.runSync(session, 'multi');
     const lines = ['INCR old', 'SET new 1', 'DBSIZE', 'RENAME old older', 'MGET old older new'];
-    for (const line of [...lines, 'KEYS old*']) frame.now(session, line);
+    for (const line of [...lines, 'KEYS old*']) frame.runSync(session, line);
     expect(await frame.run(session, 'exec')).to.deep.equal([
       6,
       '+OK',
@@ -148,21 +148,21 @@ describe('atomic EXEC', () => {
   });
 
   it('restarts when a key must be loaded, and counts each command only once in the statistics', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
     await frame.run(session, 'SET cold 1');
-    frame.units.cold.add('cold');
-    frame.now(session, 'multi');
-    for (const line of ['INCR a', 'INCR cold', 'INCR a']) frame.now(session, line);
+    frame.units.uncachedKeys.add('cold');
+    frame.runSync(session, 'multi');
+    for (const line of ['INCR a', 'INCR cold', 'INCR a']) frame.runSync(session, line);
     expect(await frame.run(session, 'exec')).to.deep.equal([1, 2, 2]);
     expect(await frame.run(session, 'INFO commandstats')).to.match(/cmdstat_incr:calls=3,/);
   });
 
   it('leaves no writes from a command that fails', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
-    frame.now(session, 'multi');
-    for (const line of ['MSET a 1 b', 'SET c x', 'INCR c']) frame.now(session, line);
+    frame.runSync(session, 'multi');
+    for (const line of ['MSET a 1 b', 'SET c x', 'INCR c']) frame.runSync(session, line);
     expect(await frame.run(session, 'exec')).to.deep.equal([
       "-ERR wrong number of arguments for 'mset' command",
       '+OK',
@@ -172,19 +172,19 @@ describe('atomic EXEC', () => {
   });
 
   it('replies UNCERTAIN for the whole transaction when its commit is uncertain', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
-    frame.coordinator.refuse.set('b', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
-    frame.now(session, 'multi');
-    for (const line of ['SET a 1', 'SET b 1']) frame.now(session, line);
+    frame.coordinator.keyErrors.set('b', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
+    frame.runSync(session, 'multi');
+    for (const line of ['SET a 1', 'SET b 1']) frame.runSync(session, line);
     expect(await frame.run(session, 'exec')).to.equal('-UNCERTAIN acknowledged by 1 of 2');
   });
 });
 
 /** Simulates a ring in which no node can update all keys atomically. */
-function wideRing(options: ConstructorParameters<typeof Frame>[0] = {}): Frame {
-  const frame = new Frame(options);
-  frame.units.isOff = true;
+function shardedRing(options: ConstructorParameters<typeof FakeNode>[0] = {}): FakeNode {
+  const frame = new FakeNode(options);
+  frame.units.isCrossShard = true;
   return frame;
 }
 
@@ -212,10 +212,10 @@ describe('EXEC when no node owns all keys', () => {
   const rows = [...commandTable, slow('point', true), slow('alone', false)];
 
   it('starts overlappable commands concurrently and runs all others exclusively', async () => {
-    const frame = wideRing({ rows });
+    const frame = shardedRing({ rows });
     const session = frame.connect();
-    frame.now(session, 'multi');
-    for (const line of ['point', 'point', 'alone', 'point']) frame.now(session, line);
+    frame.runSync(session, 'multi');
+    for (const line of ['point', 'point', 'alone', 'point']) frame.runSync(session, line);
     started.length = 0;
     expect(await frame.run(session, 'exec')).to.deep.equal(['point', 'point', 'alone', 'point']);
     expect(started.join(', ')).to.equal(
@@ -224,35 +224,38 @@ describe('EXEC when no node owns all keys', () => {
   });
 
   it('serves other clients during a long EXEC and keeps its replies in order', async () => {
-    const frame = wideRing();
+    const frame = shardedRing();
     const [session, other] = [frame.connect(), frame.connect()];
-    frame.now(session, 'multi');
-    for (let at = 0; at < 2500; at += 1) frame.now(session, 'INCR k');
+    frame.runSync(session, 'multi');
+    for (let at = 0; at < 2500; at += 1) frame.runSync(session, 'INCR k');
     const order: unknown[] = [];
     const reply = frame.run(session, 'exec').then((replies) => {
       order.push('exec');
       return replies;
     });
-    setImmediate(() => order.push(frame.now(other, 'PING')));
+    setImmediate(() => order.push(frame.runSync(other, 'PING')));
     expect(await reply).to.deep.equal(Array.from({ length: 2500 }, (_, index) => index + 1));
     expect(order).to.deep.equal(['+PONG', 'exec']);
   });
 
   it('replies UNCERTAIN for the whole batch when one write is uncertain', async () => {
-    const frame = wideRing();
+    const frame = shardedRing();
     const session = frame.connect();
-    frame.coordinator.refuse.set('b', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
-    frame.now(session, 'multi');
-    for (const line of ['SET a 1', 'SET b 1']) frame.now(session, line);
+    frame.coordinator.keyErrors.set('b', new RedisError('UNCERTAIN acknowledged by 1 of 2'));
+    frame.runSync(session, 'multi');
+    for (const line of ['SET a 1', 'SET b 1']) frame.runSync(session, line);
     expect(await frame.run(session, 'exec')).to.equal('-UNCERTAIN acknowledged by 1 of 2');
   });
 
   it('reports a write that was definitely rejected at its position in the EXEC reply', async () => {
-    const frame = wideRing();
+    const frame = shardedRing();
     const session = frame.connect();
-    frame.coordinator.refuse.set('b', new RedisError('CLUSTERDOWN need 2 replicas, 1 reachable'));
-    frame.now(session, 'multi');
-    for (const line of ['SET a 1', 'SET b 1']) frame.now(session, line);
+    frame.coordinator.keyErrors.set(
+      'b',
+      new RedisError('CLUSTERDOWN need 2 replicas, 1 reachable'),
+    );
+    frame.runSync(session, 'multi');
+    for (const line of ['SET a 1', 'SET b 1']) frame.runSync(session, line);
     expect(await frame.run(session, 'exec')).to.deep.equal([
       '+OK',
       '-UNAVAILABLE need 2 replicas, 1 reachable',
@@ -261,8 +264,8 @@ describe('EXEC when no node owns all keys', () => {
 });
 
 describe('WATCH', () => {
-  async function watched(...between: readonly string[]): Promise<unknown> {
-    const frame = new Frame();
+  async function execAfter(...between: readonly string[]): Promise<unknown> {
+    const frame = new FakeNode();
     const [session, other] = [frame.connect(), frame.connect()];
     await frame.run(other, 'SET old 1');
     await frame.run(other, 'SET brief 1 PX 50');
@@ -271,85 +274,85 @@ describe('WATCH', () => {
       if (line === 'wait') await frame.time.advance(50);
       else await frame.run(other, line);
     }
-    frame.now(session, 'multi');
-    frame.now(session, 'SET mine 1');
+    frame.runSync(session, 'multi');
+    frame.runSync(session, 'SET mine 1');
     return await frame.run(session, 'exec');
   }
 
   it('lets EXEC run when no watched key has changed', async () => {
-    expect(await watched()).to.deep.equal(['+OK']);
-    expect(await watched('SET another 1', 'GET old', 'DEL new')).to.deep.equal(['+OK']);
+    expect(await execAfter()).to.deep.equal(['+OK']);
+    expect(await execAfter('SET another 1', 'GET old', 'DEL new')).to.deep.equal(['+OK']);
   });
 
   const changes = ['SET old 2', 'SET old 1', 'DEL old', 'SET new 1', 'EXPIRE old 100', 'wait'];
   for (const change of changes) {
     it(`aborts EXEC with a null array after '${change}'`, async () => {
-      expect(await watched(change)).to.equal('*nil');
+      expect(await execAfter(change)).to.equal('*nil');
     });
   }
 
   it('aborts EXEC when a watched key was created and deleted again', async () => {
-    expect(await watched('SET new 1', 'DEL new')).to.equal('*nil');
+    expect(await execAfter('SET new 1', 'DEL new')).to.equal('*nil');
   });
 
   it('does not abort EXEC when a returning owner adds only older writes to the version vector', async () => {
-    const frame = new Frame({ n: 3 });
+    const frame = new FakeNode({ n: 3 });
     const session = frame.connect();
     for (const line of ['SET k 1', 'SET gone 1', 'DEL gone']) await frame.run(session, line);
     await frame.run(session, 'watch k gone');
     for (const key of [Buffer.from('k'), Buffer.from('gone')]) {
       const { record } = frame.coordinator.open(0, key);
       const vv = [{ actor: 0, stamp: 1 }, ...record.vv];
-      frame.coordinator.keep([{ db: 0, key, record: { ...record, vv } }]);
+      frame.coordinator.storeAll([{ db: 0, key, record: { ...record, vv } }]);
     }
-    frame.now(session, 'multi');
-    frame.now(session, 'GET k');
+    frame.runSync(session, 'multi');
+    frame.runSync(session, 'GET k');
     expect(await frame.run(session, 'exec')).to.deep.equal(['1']);
   });
 
   it('watches the key in the database that was selected at the time of WATCH', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const [session, other] = [frame.connect(), frame.connect()];
     await frame.run(session, 'watch k');
-    frame.now(session, 'select 1');
-    frame.now(other, 'select 1');
+    frame.runSync(session, 'select 1');
+    frame.runSync(other, 'select 1');
     await frame.run(other, 'SET k v');
-    frame.now(session, 'multi');
+    frame.runSync(session, 'multi');
     expect(await frame.run(session, 'exec')).to.deep.equal([]);
-    frame.now(session, 'select 0');
-    frame.now(other, 'select 0');
+    frame.runSync(session, 'select 0');
+    frame.runSync(other, 'select 0');
     await frame.run(session, 'watch k');
     await frame.run(other, 'SET k v');
-    frame.now(session, 'select 1');
-    frame.now(session, 'multi');
+    frame.runSync(session, 'select 1');
+    frame.runSync(session, 'multi');
     expect(await frame.run(session, 'exec')).to.equal('*nil');
   });
 
   it('keeps the original version when a key is watched twice', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const [session, other] = [frame.connect(), frame.connect()];
     await frame.run(session, 'watch k');
     await frame.run(other, 'SET k v');
     await frame.run(session, 'watch k');
-    frame.now(session, 'multi');
+    frame.runSync(session, 'multi');
     expect(await frame.run(session, 'exec')).to.equal('*nil');
   });
 
   for (const end of ['unwatch', 'exec', 'discard']) {
     it(`unwatches all keys on ${end.toUpperCase()}`, async () => {
-      const frame = new Frame();
+      const frame = new FakeNode();
       const [session, other] = [frame.connect(), frame.connect()];
       await frame.run(session, 'watch k');
-      if (end !== 'unwatch') frame.now(session, 'multi');
+      if (end !== 'unwatch') frame.runSync(session, 'multi');
       await frame.run(session, end);
       await frame.run(other, 'SET k v');
-      frame.now(session, 'multi');
+      frame.runSync(session, 'multi');
       expect(await frame.run(session, 'exec')).to.deep.equal([]);
     });
   }
 
   it('limits the number of watched keys per connection', async () => {
-    const frame = new Frame();
+    const frame = new FakeNode();
     const session = frame.connect();
     const keys = Array.from({ length: maxWatchedKeys }, (_, index) => `k${index}`);
     expect(await frame.run(session, 'watch', ...keys)).to.equal('+OK');

@@ -22,11 +22,11 @@ export const anyDot = fc.record({ actor: u48, stamp: anyStamp });
 export const anyVector = fc.array(anyDot, { maxLength: 8 }).map(makeVersionVector);
 
 /** Draws from a small range of actors and timestamps, so that generated records often overlap. */
-const closeDot = fc.record({ actor: fc.nat({ max: 3 }), stamp: fc.integer({ min: 1, max: 5 }) });
-export const closeVector = fc.array(closeDot, { maxLength: 6 }).map(makeVersionVector);
+const smallDot = fc.record({ actor: fc.nat({ max: 3 }), stamp: fc.integer({ min: 1, max: 5 }) });
+export const smallVector = fc.array(smallDot, { maxLength: 6 }).map(makeVersionVector);
 
 /** Derives a sibling deterministically from its dot. */
-export function siblingOf(dot: Dot, variant = 0): Sibling {
+export function siblingForDot(dot: Dot, variant = 0): Sibling {
   const { actor, stamp } = dot;
   return {
     dot,
@@ -37,7 +37,7 @@ export function siblingOf(dot: Dot, variant = 0): Sibling {
   };
 }
 
-function recordOf(vv: VersionVector, siblings: readonly Sibling[]): Record {
+function buildRecord(vv: VersionVector, siblings: readonly Sibling[]): Record {
   const byDot = new Map(siblings.map((s) => [`${s.dot.actor}/${s.dot.stamp}`, s]));
   return { vv, siblings: [...byDot.values()].sort((a, b) => compareDots(a.dot, b.dot)) };
 }
@@ -46,12 +46,12 @@ function recordOf(vv: VersionVector, siblings: readonly Sibling[]): Record {
  * Generates records from a small set of dots. If `variants` > 1, the same dot can carry different
  * values.
  */
-export function closeRecord(variants = 1): fc.Arbitrary<Record> {
-  const sibling = fc.tuple(closeDot, fc.nat({ max: variants - 1 }));
-  return fc.tuple(closeVector, fc.array(sibling, { maxLength: 6 })).map(([seen, chosen]) =>
-    recordOf(
+export function smallRecord(variants = 1): fc.Arbitrary<Record> {
+  const sibling = fc.tuple(smallDot, fc.nat({ max: variants - 1 }));
+  return fc.tuple(smallVector, fc.array(sibling, { maxLength: 6 })).map(([seen, chosen]) =>
+    buildRecord(
       makeVersionVector([...seen, ...chosen.map(([dot]) => dot)]),
-      chosen.map(([dot, variant]) => siblingOf(dot, variant)),
+      chosen.map(([dot, variant]) => siblingForDot(dot, variant)),
     ),
   );
 }
@@ -72,5 +72,5 @@ export const anyRecord: fc.Arbitrary<Record> = fc
     ),
   )
   .map(([seen, siblings]) =>
-    recordOf(makeVersionVector([...seen, ...siblings.map(({ dot }) => dot)]), siblings),
+    buildRecord(makeVersionVector([...seen, ...siblings.map(({ dot }) => dot)]), siblings),
   );

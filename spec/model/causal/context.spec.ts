@@ -15,7 +15,7 @@ const hashes = {
 };
 
 const codec = createContextCodec(Buffer.from('the key of this ring'), hashes);
-const stranger = createContextCodec(Buffer.from('the key of another ring'), hashes);
+const otherRingCodec = createContextCodec(Buffer.from('the key of another ring'), hashes);
 const key = Buffer.from('cart:7');
 const vv = makeVersionVector([
   { actor: 1, stamp: 77 },
@@ -36,7 +36,7 @@ describe('causal context codec', () => {
   it('encodes an empty vector as the empty string, valid for any key and ring', () => {
     expect(codec.seal(0, key, [])).to.equal('');
     expect(codec.open(Buffer.alloc(0))).to.equal(undefined);
-    expect(stranger.openFor(3, key, Buffer.alloc(0))).to.deep.equal([]);
+    expect(otherRingCodec.openFor(3, key, Buffer.alloc(0))).to.deep.equal([]);
   });
 
   it('gives all contexts of a key the same key hash, which can seal new contexts', () => {
@@ -50,14 +50,16 @@ describe('causal context codec', () => {
 
   it('rejects a context for another key or database', () => {
     const text = Buffer.from(codec.seal(0, key, vv));
-    const refused = 'BADCONTEXT the context belongs to another key';
-    expect(() => codec.openFor(0, Buffer.from('cart:8'), text)).to.throw(refused);
-    expect(() => codec.openFor(1, key, text)).to.throw(refused);
+    const expectedError = 'BADCONTEXT the context belongs to another key';
+    expect(() => codec.openFor(0, Buffer.from('cart:8'), text)).to.throw(expectedError);
+    expect(() => codec.openFor(1, key, text)).to.throw(expectedError);
   });
 
   it('rejects a context issued by another ring with a specific error', () => {
     const text = Buffer.from(codec.seal(0, key, vv));
-    expect(() => stranger.open(text)).to.throw('BADCONTEXT the context was issued by another ring');
+    expect(() => otherRingCodec.open(text)).to.throw(
+      'BADCONTEXT the context was issued by another ring',
+    );
   });
 
   it('rejects a context with any single character changed, inserted or removed', () => {
@@ -91,12 +93,12 @@ describe('causal context codec', () => {
   });
 
   it('rejects contexts over 64 KB when encoding and decoding', () => {
-    const of = (count: number) =>
+    const vectorOfSize = (count: number) =>
       Array.from({ length: count }, (_, actor) => ({ actor, stamp: 1 }));
-    const longest = codec.seal(0, key, of(3778));
+    const longest = codec.seal(0, key, vectorOfSize(3778));
     expect(longest.length).to.be.at.most(65_536);
     expect(codec.openFor(0, key, Buffer.from(longest))).to.have.length(3778);
-    expect(() => codec.seal(0, key, of(3779))).to.throw(
+    expect(() => codec.seal(0, key, vectorOfSize(3779))).to.throw(
       'ERR a context can hold at most 3778 actors',
     );
     expect(() => codec.open(Buffer.alloc(65_537, 'A'))).to.throw('BADCONTEXT');

@@ -35,7 +35,7 @@ interface Write {
 }
 
 /** A replica's state in two forms: the real record and the oracle's explicit sets. */
-interface Known {
+interface ReplicaState {
   readonly record: Record;
   readonly seen: Seen;
   /** For each delete seen, the set of writes that it removed. */
@@ -50,27 +50,27 @@ interface Context {
 interface Replica {
   actor: number;
   readonly clock: HybridClock;
-  known: Known;
+  state: ReplicaState;
 }
 
-const nobody: Known = { record: emptyRecord, seen: new Set(), deletes: [] };
-const nothing: Context = { vv: emptyVersionVector, seen: new Set() };
+const emptyState: ReplicaState = { record: emptyRecord, seen: new Set(), deletes: [] };
+const emptyContext: Context = { vv: emptyVersionVector, seen: new Set() };
 
 const union = (...sets: readonly Seen[]): Seen => new Set(sets.flatMap((set) => [...set]));
-const isIn = (a: Seen, b: Seen) => [...a].every((id) => b.has(id));
+const isSubset = (a: Seen, b: Seen) => [...a].every((id) => b.has(id));
 
-class World {
+class Harness {
   readonly #replicas: Replica[];
   readonly #writes: Write[] = [];
-  readonly #sent: Known[] = [];
-  readonly #contexts: Context[] = [nothing];
+  readonly #sent: ReplicaState[] = [];
+  readonly #contexts: Context[] = [emptyContext];
   #nextActor: number;
 
   constructor(replicas: number) {
     this.#replicas = Array.from({ length: replicas }, (_, actor) => ({
       actor,
       clock: new HybridClock(0),
-      known: nobody,
+      state: emptyState,
     }));
     this.#nextActor = replicas;
   }
@@ -79,13 +79,13 @@ class World {
    * Runs one step. The tuple selects the action, the replica, an earlier message or context, and
    * the wall time.
    */
-  step([action, who, which, wallMs]: readonly [number, number, number, number]): void {
-    const replica = pick(this.#replicas, who);
-    const context = pick(this.#contexts, which);
-    const { record, seen, deletes } = replica.known;
+  step([action, replicaIndex, choice, wallMs]: readonly [number, number, number, number]): void {
+    const replica = pick(this.#replicas, replicaIndex);
+    const context = pick(this.#contexts, choice);
+    const { record, seen, deletes } = replica.state;
     switch (action) {
       case 0: // Deliver an arbitrarily old message through the codec.
-        if (this.#sent.length > 0) this.#receive(replica, pick(this.#sent, which), wallMs);
+        if (this.#sent.length > 0) this.#receive(replica, pick(this.#sent, choice), wallMs);
         break;
       case 1: // A client reads and saves the context.
         this.#contexts.push({ vv: record.vv, seen });
@@ -98,17 +98,17 @@ class World {
         break;
       case 3: {
         const sibling = this.#write(replica, context.seen, wallMs);
-        const more = [context.seen, this.#itself(sibling)];
-        this.#learn(replica, putSibling(record, context.vv, sibling), more, deletes);
+        const more = [context.seen, this.#singleton(sibling)];
+        this.#update(replica, putSibling(record, context.vv, sibling), more, deletes);
         break;
       }
       case 4: {
         const sibling = this.#write(replica, seen, wallMs);
-        this.#learn(replica, putCoveringAll(record, sibling), [this.#itself(sibling)], deletes);
+        this.#update(replica, putCoveringAll(record, sibling), [this.#singleton(sibling)], deletes);
         break;
       }
       case 5: // Delete using a saved context.
-        this.#learn(
+        this.#update(
           replica,
           removeSiblings(record, context.vv),
           [context.seen],
@@ -117,43 +117,43 @@ class World {
         break;
       case 6: {
         // Replace a single sibling, as EXPIRE does.
-        const old = record.siblings[which % Math.max(1, record.siblings.length)];
+        const old = record.siblings[choice % Math.max(1, record.siblings.length)];
         if (old === undefined) break;
-        const sibling = this.#write(replica, this.#itself(old), wallMs);
+        const sibling = this.#write(replica, this.#singleton(old), wallMs);
         const replaced = replaceSibling(record, old.dot, sibling);
-        this.#learn(replica, replaced, [this.#itself(sibling)], deletes);
+        this.#update(replica, replaced, [this.#singleton(sibling)], deletes);
         break;
       }
       default: // Start a new epoch, in which the node writes under a new actor.
         replica.actor = this.#nextActor;
         this.#nextActor += 1;
     }
-    this.#sent.push(replica.known);
-    this.#check(replica.known);
+    this.#sent.push(replica.state);
+    this.#check(replica.state);
   }
 
   /** Delivers all messages to every replica, each in a different order, and checks convergence. */
-  settle(): void {
+  converge(): void {
     this.#replicas.forEach((replica, index) => {
-      const turned = [...this.#sent.slice(index * 3), ...this.#sent.slice(0, index * 3)];
-      for (const known of index % 2 === 0 ? turned : turned.reverse()) {
-        this.#receive(replica, known, 0);
+      const rotated = [...this.#sent.slice(index * 3), ...this.#sent.slice(0, index * 3)];
+      for (const state of index % 2 === 0 ? rotated : rotated.reverse()) {
+        this.#receive(replica, state, 0);
       }
-      this.#check(replica.known);
-      const first = pick(this.#replicas, 0).known.record;
-      expect(encoded(replica.known.record)).to.deep.equal(encoded(first));
+      this.#check(replica.state);
+      const first = pick(this.#replicas, 0).state.record;
+      expect(encoded(replica.state.record)).to.deep.equal(encoded(first));
     });
   }
 
-  #receive(replica: Replica, sent: Known, wallMs: number): void {
-    const mine = replica.known;
+  #receive(replica: Replica, sent: ReplicaState, wallMs: number): void {
+    const local = replica.state;
     const bytes = encoded(sent.record);
     const record = decodeRecord(bytes);
     for (const { stamp } of record.vv) replica.clock.observe(stamp, wallMs);
-    replica.known = {
-      record: mergeRecords(mine.record, record),
-      seen: union(mine.seen, sent.seen),
-      deletes: [...new Set([...mine.deletes, ...sent.deletes])],
+    replica.state = {
+      record: mergeRecords(local.record, record),
+      seen: union(local.seen, sent.seen),
+      deletes: [...new Set([...local.deletes, ...sent.deletes])],
     };
   }
 
@@ -166,11 +166,11 @@ class World {
     return sibling;
   }
 
-  #learn(replica: Replica, record: Record, more: readonly Seen[], deletes: readonly Seen[]): void {
-    replica.known = { record, seen: union(replica.known.seen, ...more), deletes };
+  #update(replica: Replica, record: Record, more: readonly Seen[], deletes: readonly Seen[]): void {
+    replica.state = { record, seen: union(replica.state.seen, ...more), deletes };
   }
 
-  #itself(sibling: Sibling): Seen {
+  #singleton(sibling: Sibling): Seen {
     return new Set([this.#idOf(sibling)]);
   }
 
@@ -178,15 +178,18 @@ class World {
     return Number(sibling.bytes.toString());
   }
 
-  #check({ record, seen, deletes }: Known): void {
-    const gone = union(...[...seen].map((id) => pick(this.#writes, id).supersedes), ...deletes);
-    const live = [...seen].filter((id) => !gone.has(id));
+  #check({ record, seen, deletes }: ReplicaState): void {
+    const superseded = union(
+      ...[...seen].map((id) => pick(this.#writes, id).supersedes),
+      ...deletes,
+    );
+    const live = [...seen].filter((id) => !superseded.has(id));
     expect(record.siblings.map((sibling) => this.#idOf(sibling))).to.have.members(live);
     this.#writes.forEach(({ sibling }, id) => {
       expect(coversDot(record.vv, sibling.dot)).to.equal(seen.has(id));
     });
     for (const context of this.#contexts.slice(-3)) {
-      const [inC, inMine] = [isIn(seen, context.seen), isIn(context.seen, seen)];
+      const [inC, inMine] = [isSubset(seen, context.seen), isSubset(context.seen, seen)];
       const expected = inC ? (inMine ? 'equal' : 'before') : inMine ? 'after' : 'concurrent';
       expect(compareVersions(record.vv, context.vv)).to.equal(expected);
     }
@@ -214,9 +217,9 @@ describe('record operations over random histories', () => {
         fc.integer({ min: 2, max: 4 }),
         fc.array(step, { minLength: 5, maxLength: 40, size: 'max' }),
         (replicas, steps) => {
-          const world = new World(replicas);
-          for (const each of steps) world.step(each);
-          world.settle();
+          const harness = new Harness(replicas);
+          for (const each of steps) harness.step(each);
+          harness.converge();
         },
       ),
       { numRuns: 600 },

@@ -16,11 +16,11 @@ import {
   writeRecord,
 } from '../../../lib/model/causal/record-codec.ts';
 import { winningSibling } from '../../../lib/model/causal/visible.ts';
-import { anyRecord, closeRecord } from './arbitraries.ts';
+import { anyRecord, smallRecord } from './arbitraries.ts';
 
-function encode(record: Record, before = 0, behind = 0): Buffer {
-  const bytes = Buffer.alloc(before + recordBytes(record) + behind, 0xaa);
-  expect(writeRecord(bytes, before, record)).to.equal(bytes.length - behind);
+function encode(record: Record, before = 0, after = 0): Buffer {
+  const bytes = Buffer.alloc(before + recordBytes(record) + after, 0xaa);
+  expect(writeRecord(bytes, before, record)).to.equal(bytes.length - after);
   return bytes;
 }
 
@@ -60,9 +60,9 @@ describe('record codec', () => {
 
   it('round-trips any record at any offset', () => {
     fc.assert(
-      fc.property(anyRecord, fc.nat({ max: 9 }), fc.nat({ max: 9 }), (record, before, behind) => {
-        const bytes = encode(record, before, behind);
-        expect(decodeRecord(bytes, before, bytes.length - behind)).to.deep.equal(record);
+      fc.property(anyRecord, fc.nat({ max: 9 }), fc.nat({ max: 9 }), (record, before, after) => {
+        const bytes = encode(record, before, after);
+        expect(decodeRecord(bytes, before, bytes.length - after)).to.deep.equal(record);
       }),
       { numRuns: 300 },
     );
@@ -70,7 +70,7 @@ describe('record codec', () => {
 
   it('encodes two records identically if and only if they are equal', () => {
     fc.assert(
-      fc.property(closeRecord(), closeRecord(), closeRecord(), (a, b, c) => {
+      fc.property(smallRecord(), smallRecord(), smallRecord(), (a, b, c) => {
         const [left, right] = [
           mergeRecords(mergeRecords(a, b), c),
           mergeRecords(c, mergeRecords(b, a)),
@@ -92,7 +92,7 @@ describe('record codec', () => {
   it('finds the winning sibling without decoding the record', () => {
     const view = newWinnerView();
     fc.assert(
-      fc.property(fc.oneof(anyRecord, closeRecord()), fc.nat({ max: 9 }), (record, before) => {
+      fc.property(fc.oneof(anyRecord, smallRecord()), fc.nat({ max: 9 }), (record, before) => {
         const bytes = encode(record, before, 3);
         expect(peekWinner(bytes, before, view)).to.equal(view);
         const best = winningSibling(record.siblings);
@@ -120,8 +120,8 @@ describe('record codec', () => {
   it('rejects parseable but non-canonical encodings', () => {
     const vvOf = (...actors: string[]) =>
       actors.map((a) => `00000000000${a}00000000000005`).join('');
-    const sibling = (place: string, stamp: string) => `${place}0000000000000${stamp}0100`;
-    const refused: [string, string][] = [
+    const sibling = (index: string, stamp: string) => `${index}0000000000000${stamp}0100`;
+    const invalid: [string, string][] = [
       [`010200${vvOf('2', '1')}`, 'out of order'],
       [`010200${vvOf('1', '1')}`, 'out of order'],
       [`010100${'000000000001'}${'00000000000000'}`, 'invalid dot'],
@@ -139,7 +139,7 @@ describe('record codec', () => {
       [`${plainHex}00`, 'trailing bytes'],
       ['01ffffffffff7f', 'out-of-range'],
     ];
-    for (const [hex, text] of refused) {
+    for (const [hex, text] of invalid) {
       expect(() => decode(Buffer.from(hex, 'hex')), hex).to.throw(CodecError, text);
     }
   });
@@ -188,7 +188,7 @@ describe('record codec', () => {
 
   it('derives the causal state from the version vector and sibling dots, ignoring values', () => {
     fc.assert(
-      fc.property(closeRecord(), closeRecord(), (a, b) => {
+      fc.property(smallRecord(), smallRecord(), (a, b) => {
         const same = mergeRecords(a, b) === a && mergeRecords(b, a) === b;
         expect(encodeCausalState(a).equals(encodeCausalState(b))).to.equal(same);
         const masked = {

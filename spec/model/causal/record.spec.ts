@@ -14,11 +14,11 @@ import {
   type Sibling,
 } from '../../../lib/model/causal/record.ts';
 import { commonDots, coversDot, joinVectors } from '../../../lib/model/causal/version-vector.ts';
-import { closeRecord, closeVector, siblingOf } from './arbitraries.ts';
+import { siblingForDot, smallRecord, smallVector } from './arbitraries.ts';
 
-const record = closeRecord();
+const record = smallRecord();
 /** Generates a write that is newer than any generated record. */
-const fresh = fc.nat({ max: 4 }).map((actor) => siblingOf({ actor, stamp: 9 }));
+const fresh = fc.nat({ max: 4 }).map((actor) => siblingForDot({ actor, stamp: 9 }));
 
 const dotsOf = (siblings: readonly Sibling[]) =>
   siblings.map(({ dot }) => `${dot.actor}/${dot.stamp}`);
@@ -27,7 +27,7 @@ const dotsOf = (siblings: readonly Sibling[]) =>
  * Returns 0 if the dot is unseen, 1 if live and 2 if superseded. A merge takes the maximum for each
  * dot.
  */
-function stateOf({ vv, siblings }: Record, dot: { actor: number; stamp: number }): number {
+function dotState({ vv, siblings }: Record, dot: { actor: number; stamp: number }): number {
   if (!coversDot(vv, dot)) return 0;
   return dotsOf(siblings).includes(`${dot.actor}/${dot.stamp}`) ? 1 : 2;
 }
@@ -36,7 +36,7 @@ describe('record', () => {
   for (const variants of [1, 3]) {
     const kind = variants === 1 ? 'records' : 'records with different values for the same dot';
     it(`merges ${kind} commutatively, associatively and idempotently`, () => {
-      const any = closeRecord(variants);
+      const any = smallRecord(variants);
       fc.assert(
         fc.property(any, any, any, (a, b, c) => {
           expect(mergeRecords(a, b)).to.deep.equal(mergeRecords(b, a));
@@ -57,7 +57,7 @@ describe('record', () => {
         for (let actor = 0; actor < 4; actor += 1) {
           for (let stamp = 1; stamp < 6; stamp += 1) {
             const dot = { actor, stamp };
-            expect(stateOf(merged, dot)).to.equal(Math.max(stateOf(a, dot), stateOf(b, dot)));
+            expect(dotState(merged, dot)).to.equal(Math.max(dotState(a, dot), dotState(b, dot)));
           }
         }
       }),
@@ -77,7 +77,7 @@ describe('record', () => {
 
   it('preserves the record invariant across puts and removes', () => {
     fc.assert(
-      fc.property(record, closeVector, fresh, (start, context, sibling) => {
+      fc.property(record, smallVector, fresh, (start, context, sibling) => {
         expect(findRecordViolation(putSibling(start, context, sibling))).to.equal(undefined);
         expect(findRecordViolation(putCoveringAll(start, sibling))).to.equal(undefined);
         expect(findRecordViolation(removeSiblings(start, context))).to.equal(undefined);
@@ -87,7 +87,7 @@ describe('record', () => {
 
   it('drops siblings covered by the context of a put and keeps concurrent ones', () => {
     fc.assert(
-      fc.property(record, closeVector, fresh, (start, context, sibling) => {
+      fc.property(record, smallVector, fresh, (start, context, sibling) => {
         const after = putSibling(start, context, sibling);
         const rest = start.siblings.filter(({ dot }) => !coversDot(context, dot));
         expect(dotsOf(after.siblings)).to.have.members(dotsOf([...rest, sibling]));
@@ -109,7 +109,7 @@ describe('record', () => {
 
   it('removes exactly the siblings that a delete covers and does not resurrect them on merge', () => {
     fc.assert(
-      fc.property(record, closeVector, (start, context) => {
+      fc.property(record, smallVector, (start, context) => {
         const after = removeSiblings(start, context);
         const rest = start.siblings.filter(({ dot }) => !coversDot(context, dot));
         expect(after.siblings).to.deep.equal(rest);
@@ -122,37 +122,37 @@ describe('record', () => {
 
   it('replaces one sibling without superseding other writes by the same actor', () => {
     const [old, earlier, other] = [
-      siblingOf({ actor: 1, stamp: 5 }),
-      siblingOf({ actor: 1, stamp: 3 }),
-      siblingOf({ actor: 2, stamp: 4 }),
+      siblingForDot({ actor: 1, stamp: 5 }),
+      siblingForDot({ actor: 1, stamp: 3 }),
+      siblingForDot({ actor: 2, stamp: 4 }),
     ];
     const start = putSibling(putSibling(putSibling(emptyRecord, [], earlier), [], old), [], other);
-    const renewed = siblingOf({ actor: 3, stamp: 9 });
+    const renewed = siblingForDot({ actor: 3, stamp: 9 });
     const after = replaceSibling(start, old.dot, renewed);
     expect(dotsOf(after.siblings)).to.deep.equal(['1/3', '2/4', '3/9']);
     expect(mergeRecords(start, after)).to.deep.equal(after);
-    const ahead = putSibling(start, [], siblingOf({ actor: 1, stamp: 7 }));
+    const ahead = putSibling(start, [], siblingForDot({ actor: 1, stamp: 7 }));
     expect(dotsOf(mergeRecords(ahead, after).siblings)).to.deep.equal(['1/3', '1/7', '2/4', '3/9']);
   });
 
   it('throws when replacing a sibling that is not in the record', () => {
-    const start = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
-    const renewed = siblingOf({ actor: 3, stamp: 9 });
+    const start = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
+    const renewed = siblingForDot({ actor: 3, stamp: 9 });
     expect(() => replaceSibling(start, { actor: 1, stamp: 4 }, renewed)).to.throw(
       'must be in the record',
     );
   });
 
   it('rejects a write whose dot is already covered by the record or the context', () => {
-    const start = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+    const start = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
     const context = [{ actor: 1, stamp: 8 }];
     for (const stamp of [4, 5]) {
-      const stale = siblingOf({ actor: 1, stamp });
+      const stale = siblingForDot({ actor: 1, stamp });
       expect(() => putSibling(start, [], stale)).to.throw('above all');
       expect(() => putCoveringAll(start, stale)).to.throw('above all');
       expect(() => replaceSibling(start, { actor: 1, stamp: 5 }, stale)).to.throw('above all');
     }
-    expect(() => putSibling(start, context, siblingOf({ actor: 1, stamp: 8 }))).to.throw(
+    expect(() => putSibling(start, context, siblingForDot({ actor: 1, stamp: 8 }))).to.throw(
       'above all',
     );
   });
@@ -162,33 +162,35 @@ describe('record', () => {
       { actor: 1, stamp: 5 },
       { actor: 2, stamp: 5 },
     ];
-    const faults: [Record, string][] = [
+    const violations: [Record, string][] = [
       [{ vv: [two, one], siblings: [] }, 'out of order'],
       [{ vv: [one, one], siblings: [] }, 'out of order'],
       [{ vv: [{ actor: 1, stamp: 0 }], siblings: [] }, 'invalid dot'],
-      [{ vv: [one], siblings: [siblingOf(two)] }, 'not covered'],
-      [{ vv: [two], siblings: [siblingOf(one)] }, 'not covered'],
-      [{ vv: [one], siblings: [siblingOf({ actor: 1, stamp: 6 })] }, 'not covered'],
-      [{ vv: [one, two], siblings: [siblingOf(two), siblingOf(one)] }, 'out of order'],
-      [{ vv: [one], siblings: [siblingOf(one), siblingOf(one)] }, 'out of order'],
-      [{ vv: [one], siblings: [{ ...siblingOf(one), order: 0 }] }, 'invalid order'],
-      [{ vv: [one], siblings: [{ ...siblingOf(one), expireAtMs: 2 ** 53 }] }, 'invalid expiry'],
+      [{ vv: [one], siblings: [siblingForDot(two)] }, 'not covered'],
+      [{ vv: [two], siblings: [siblingForDot(one)] }, 'not covered'],
+      [{ vv: [one], siblings: [siblingForDot({ actor: 1, stamp: 6 })] }, 'not covered'],
+      [{ vv: [one, two], siblings: [siblingForDot(two), siblingForDot(one)] }, 'out of order'],
+      [{ vv: [one], siblings: [siblingForDot(one), siblingForDot(one)] }, 'out of order'],
+      [{ vv: [one], siblings: [{ ...siblingForDot(one), order: 0 }] }, 'invalid order'],
+      [{ vv: [one], siblings: [{ ...siblingForDot(one), expireAtMs: 2 ** 53 }] }, 'invalid expiry'],
     ];
-    for (const [broken, text] of faults) expect(findRecordViolation(broken)).to.contain(text);
+    for (const [broken, text] of violations) expect(findRecordViolation(broken)).to.contain(text);
   });
 
   it('merges to the same siblings after pruning entries that are superseded on both sides', () => {
     fc.assert(
       fc.property(record, record, (a, b) => {
-        const past = commonDots(prunableDots(a), prunableDots(b));
-        const forgotten = pruneDots(mergeRecords(a, b), past);
-        expect(findRecordViolation(forgotten)).to.equal(undefined);
-        expect(forgotten.siblings).to.deep.equal(mergeRecords(a, b).siblings);
-        expect(mergeRecords(pruneDots(a, past), pruneDots(b, past))).to.deep.equal(forgotten);
+        const prunable = commonDots(prunableDots(a), prunableDots(b));
+        const afterPruning = pruneDots(mergeRecords(a, b), prunable);
+        expect(findRecordViolation(afterPruning)).to.equal(undefined);
+        expect(afterPruning.siblings).to.deep.equal(mergeRecords(a, b).siblings);
+        expect(mergeRecords(pruneDots(a, prunable), pruneDots(b, prunable))).to.deep.equal(
+          afterPruning,
+        );
         // If one replica has not pruned yet, the vector entries reappear but no values do.
-        const late = mergeRecords(pruneDots(a, past), b);
-        expect(late.siblings).to.deep.equal(forgotten.siblings);
-        expect(pruneDots(late, past)).to.deep.equal(forgotten);
+        const late = mergeRecords(pruneDots(a, prunable), b);
+        expect(late.siblings).to.deep.equal(afterPruning.siblings);
+        expect(pruneDots(late, prunable)).to.deep.equal(afterPruning);
       }),
       { numRuns: 1000 },
     );

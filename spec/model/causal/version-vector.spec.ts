@@ -11,7 +11,7 @@ import {
   type VersionVector,
   withDot,
 } from '../../../lib/model/causal/version-vector.ts';
-import { anyDot, anyVector, closeVector } from './arbitraries.ts';
+import { anyDot, anyVector, smallVector } from './arbitraries.ts';
 
 /** Expands a small version vector into the set of all dots that it covers. */
 function history(vv: VersionVector): Set<string> {
@@ -22,12 +22,12 @@ function history(vv: VersionVector): Set<string> {
   return dots;
 }
 
-const isIn = (a: Set<string>, b: Set<string>) => [...a].every((dot) => b.has(dot));
+const isSubset = (a: Set<string>, b: Set<string>) => [...a].every((dot) => b.has(dot));
 
 describe('version vector', () => {
   it('joins two vectors into the union of their histories', () => {
     fc.assert(
-      fc.property(closeVector, closeVector, (a, b) => {
+      fc.property(smallVector, smallVector, (a, b) => {
         const union = new Set([...history(a), ...history(b)]);
         expect(history(joinVectors(a, b))).to.deep.equal(union);
       }),
@@ -46,7 +46,7 @@ describe('version vector', () => {
 
   it('returns the dominating vector from a join without allocating', () => {
     fc.assert(
-      fc.property(closeVector, closeVector, (a, b) => {
+      fc.property(smallVector, smallVector, (a, b) => {
         const both = joinVectors(a, b);
         expect(joinVectors(both, a)).to.equal(both);
         if (a.length > 0) expect(joinVectors(a, both)).to.deep.equal(both);
@@ -56,8 +56,8 @@ describe('version vector', () => {
 
   it('orders vectors by inclusion of their causal histories', () => {
     fc.assert(
-      fc.property(closeVector, closeVector, (a, b) => {
-        const [inB, inA] = [isIn(history(a), history(b)), isIn(history(b), history(a))];
+      fc.property(smallVector, smallVector, (a, b) => {
+        const [inB, inA] = [isSubset(history(a), history(b)), isSubset(history(b), history(a))];
         const expected = inB ? (inA ? 'equal' : 'before') : inA ? 'after' : 'concurrent';
         expect(compareVersions(a, b)).to.equal(expected);
       }),
@@ -67,7 +67,7 @@ describe('version vector', () => {
   it('covers exactly the dots of its history', () => {
     const dot = fc.record({ actor: fc.nat({ max: 4 }), stamp: fc.integer({ min: 1, max: 6 }) });
     fc.assert(
-      fc.property(closeVector, dot, (vv, { actor, stamp }) => {
+      fc.property(smallVector, dot, (vv, { actor, stamp }) => {
         expect(coversDot(vv, { actor, stamp })).to.equal(history(vv).has(`${actor}/${stamp}`));
       }),
     );

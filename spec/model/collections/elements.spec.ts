@@ -22,29 +22,29 @@ describe('in-memory collection elements', () => {
     expect(elements.size).to.equal(0);
   });
 
-  for (const [what, mapMax] of [
+  for (const [storeLabel, maxMap] of [
     ['in a map store', 10_000],
     ['in a slab store', 0],
     ['when switching between map and slab stores', 100],
   ] as const) {
-    it(`restores iteration order when removed elements are put back, ${what}`, () => {
+    it(`restores iteration order when removed elements are put back, ${storeLabel}`, () => {
       fc.assert(
-        fc.property(fc.uniqueArray(fc.nat(49)), (places) => {
-          const elements = new Elements(1, mapMax);
+        fc.property(fc.uniqueArray(fc.nat(49)), (indexes) => {
+          const elements = new Elements(1, maxMap);
           for (let at = 0; at < 50; at += 1) elements.set(`${at * 7}`, `${at}`);
           const listed = (): readonly string[] => Array.from(elements, ({ name }) => name);
           const before = listed();
-          const taken = places.flatMap((at) => elements.take(`${at * 7}`) ?? []);
+          const taken = indexes.flatMap((at) => elements.take(`${at * 7}`) ?? []);
           for (const element of taken.reverse()) elements.putBack(element);
           expect(listed()).to.deep.equal(before);
         }),
       );
     });
 
-    it(`behaves like a Map from names to values, ${what}`, () => {
+    it(`behaves like a Map from names to values, ${storeLabel}`, () => {
       fc.assert(
         fc.property(steps, (changes) => {
-          const elements = new Elements(1, mapMax);
+          const elements = new Elements(1, maxMap);
           const map = new Map<string, string>();
           for (const [round, { kind, from, count, length }] of changes.entries()) {
             for (let at = from; at < from + count; at += length > 100 ? 50 : 1) {
@@ -85,17 +85,17 @@ describe('in-memory collection elements', () => {
     expect(elements.delete('a')).to.equal('a longer one');
   });
 
-  for (const [what, mapMax] of [
+  for (const [storeLabel, maxMap] of [
     ['in a map store', 10_000],
     ['in a slab store', 0],
   ] as const) {
-    it(`scans each existing element exactly once despite concurrent changes, ${what}`, () => {
+    it(`scans each existing element exactly once despite concurrent changes, ${storeLabel}`, () => {
       fc.assert(
         fc.property(
           fc.integer({ min: 1, max: 2000 }),
           fc.integer({ min: 1, max: 3000 }),
           (size, count) => {
-            const elements = new Elements(7, mapMax);
+            const elements = new Elements(7, maxMap);
             for (let n = 0; n < size; n += 1) elements.set(`stays ${n}`, '');
             const seen: string[] = [];
             let from = 0;
@@ -132,9 +132,9 @@ describe('in-memory collection elements', () => {
     const elements = new Elements(1, 100);
     for (let n = 0; n < 50_000; n += 1) elements.add(String(n).padStart(5, '0'), '');
     elements.ranked('name');
-    const most = elements.bytes;
+    const peakBytes = elements.bytes;
     for (let n = 0; n < 49_500; n += 1) elements.delete(String(n).padStart(5, '0'));
-    expect(elements.bytes).to.be.below(most / 10);
+    expect(elements.bytes).to.be.below(peakBytes / 10);
     const [first] = elements.ranked('name').range(0, 1, false);
     expect([elements.size, first?.name]).to.deep.equal([500, '49500']);
   });

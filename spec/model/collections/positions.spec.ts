@@ -6,19 +6,24 @@ import {
   positionBetween,
 } from '../../../lib/model/collections/positions.ts';
 
-const stepBytes = 13;
+const segmentBytes = 13;
 const nowMs = 1_800_000_000_000;
 
 /** Where to add an item: at either end, or after the item with this index. */
-type Place = 'left' | 'right' | number;
+type InsertionPoint = 'left' | 'right' | number;
 
 const mark = fc.integer({ min: 0, max: 2 ** 48 - 1 });
-const place: fc.Arbitrary<Place> = fc.oneof(
-  fc.constantFrom<Place>('left', 'right'),
+const place: fc.Arbitrary<InsertionPoint> = fc.oneof(
+  fc.constantFrom<InsertionPoint>('left', 'right'),
   fc.nat({ max: 1000 }),
 );
 
-function added(list: readonly string[], where: Place, atMs: number, unique: number): string[] {
+function withItem(
+  list: readonly string[],
+  where: InsertionPoint,
+  atMs: number,
+  unique: number,
+): string[] {
   if (where === 'left') return [positionBefore(list[0], atMs, unique), ...list];
   if (where === 'right' || list.length < 2)
     return [...list, positionAfter(list.at(-1), atMs, unique)];
@@ -42,7 +47,7 @@ describe('list positions', () => {
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
         let list: string[] = [];
         for (const { place: where, atMs, mark: unique } of steps) {
-          list = added(list, where, atMs, unique);
+          list = withItem(list, where, atMs, unique);
         }
         expect(isSorted(list)).to.equal(true);
       }),
@@ -54,8 +59,8 @@ describe('list positions', () => {
       fc.property(fc.uniqueArray(mark, { minLength: 3, maxLength: 20 }), (marks) => {
         const left = positionAfter(undefined, nowMs, 0);
         const right = positionAfter(left, nowMs, 0);
-        const twins = marks.map((unique) => positionBetween(left, right, unique)).sort();
-        const all = [left, ...twins, right];
+        const concurrent = marks.map((unique) => positionBetween(left, right, unique)).sort();
+        const all = [left, ...concurrent, right];
         const merged = all.flatMap((position, at) => {
           const next = all[at + 1];
           return next === undefined ? position : [position, positionBetween(position, next, 0)];
@@ -79,7 +84,7 @@ describe('list positions', () => {
       left = positionBefore(left, nowMs, pushed);
       right = positionAfter(right, nowMs, pushed);
     }
-    expect(longest([left ?? '', right ?? ''])).to.equal(stepBytes);
+    expect(longest([left ?? '', right ?? ''])).to.equal(segmentBytes);
   });
 
   for (const [title, at] of [
@@ -90,10 +95,10 @@ describe('list positions', () => {
       const first = positionAfter(undefined, nowMs, 0);
       let list = [first, positionAfter(first, nowMs, 0)];
       for (let unique = 1; unique < 2000; unique += 1) {
-        list = added(list, at(list.length), nowMs, unique);
+        list = withItem(list, at(list.length), nowMs, unique);
       }
       expect(isSorted(list)).to.equal(true);
-      expect(longest(list)).to.equal(2 * stepBytes);
+      expect(longest(list)).to.equal(2 * segmentBytes);
     });
   }
 

@@ -23,14 +23,14 @@ const steps = fc.array(
 );
 
 /** The lower threshold makes some collections use slabs. */
-const mapMax = fc.constantFrom(100, 10_000);
+const maxMap = fc.constantFrom(100, 10_000);
 
 describe('rank index', () => {
   for (const order of Object.keys(orders) as ElementOrder[]) {
     it(`behaves like an array sorted by ${order}`, () => {
       fc.assert(
-        fc.property(steps, fc.nat(4000), fc.nat(4000), mapMax, (changes, a, b, most) => {
-          const elements = new Elements(1, most);
+        fc.property(steps, fc.nat(4000), fc.nat(4000), maxMap, (changes, a, b, threshold) => {
+          const elements = new Elements(1, threshold);
           for (const { kind, from, many, stride, value } of changes) {
             for (let count = 0; count < many; count += 1) {
               const name = String(from + count * stride);

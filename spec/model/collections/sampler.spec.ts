@@ -6,7 +6,7 @@ import { SeededRandom } from '../../sim/seeded-random.ts';
 const names = (elements: Iterable<{ name: string }>): string[] => [...elements].map((e) => e.name);
 
 /** The lower threshold makes some collections use slabs. */
-const mapMax = fc.constantFrom(10, 1000);
+const maxMap = fc.constantFrom(10, 1000);
 
 describe('random sampling of elements', () => {
   it('returns distinct live elements, up to the size of the collection', () => {
@@ -16,30 +16,35 @@ describe('random sampling of elements', () => {
       count: fc.nat(40),
     });
     fc.assert(
-      fc.property(fc.array(step, { maxLength: 60 }), fc.integer(), mapMax, (steps, seed, most) => {
-        const random = new SeededRandom(seed);
-        const elements = new Elements(1, most);
-        for (const { kind, from, count } of steps) {
-          for (let at = from; at < from + count; at += 1) {
-            if (kind === 'set') elements.set(String(at), '');
-            if (kind === 'delete') elements.delete(String(at));
+      fc.property(
+        fc.array(step, { maxLength: 60 }),
+        fc.integer(),
+        maxMap,
+        (steps, seed, threshold) => {
+          const random = new SeededRandom(seed);
+          const elements = new Elements(1, threshold);
+          for (const { kind, from, count } of steps) {
+            for (let at = from; at < from + count; at += 1) {
+              if (kind === 'set') elements.set(String(at), '');
+              if (kind === 'delete') elements.delete(String(at));
+            }
+            const drawn = names(elements.sample(count, (limit) => random.below(limit)));
+            expect(drawn).to.have.length(Math.min(count, elements.size));
+            expect(new Set(drawn).size).to.equal(drawn.length);
+            expect(drawn.every((name) => elements.has(name))).to.equal(true);
           }
-          const drawn = names(elements.sample(count, (limit) => random.below(limit)));
-          expect(drawn).to.have.length(Math.min(count, elements.size));
-          expect(new Set(drawn).size).to.equal(drawn.length);
-          expect(drawn.every((name) => elements.has(name))).to.equal(true);
-        }
-      }),
+        },
+      ),
     );
   });
 
-  for (const most of [1000, 5]) {
-    it(`samples uniformly after inserts and deletes, with a slab threshold of ${most}`, () => {
+  for (const threshold of [1000, 5]) {
+    it(`samples uniformly after inserts and deletes, with a slab threshold of ${threshold}`, () => {
       const random = new SeededRandom(7);
       const below = (limit: number): number => random.below(limit);
       const rounds = 10_000;
       const seen = new Map<string, number>();
-      const elements = new Elements(1, most);
+      const elements = new Elements(1, threshold);
       for (let n = 0; n < 20; n += 1) elements.set(`old ${n}`, '');
       for (let round = 0; round < rounds; round += 1) {
         // Every round has the same ten elements, but their insertion history varies.

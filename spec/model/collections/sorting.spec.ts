@@ -9,10 +9,10 @@ import { sortElements } from '../../../lib/model/collections/sorting.ts';
 
 const count = 50_000;
 /** One step sorts about a thousand elements or merges a few thousand. */
-const comparisonsMax = 20_000;
+const maxComparisons = 20_000;
 
 /** Orders elements by name and calls `onCompare` for each comparison. */
-function byName(compared: () => void): Ordering<Element> {
+function byName(onCompare: () => void): Ordering<Element> {
   return {
     prefixOf: sortPrefixByOrder.name,
     prefixAt: sortPrefixByOrder.name,
@@ -20,18 +20,18 @@ function byName(compared: () => void): Ordering<Element> {
     read: (element) => element,
     prefetch: () => {},
     compare: (a, b) => {
-      compared();
+      onCompare();
       return compareStrings(a.name, b.name);
     },
   };
 }
 
 describe('incremental sort', () => {
-  for (const beginning of ['', 'all begin like this: ']) {
-    const title = beginning === '' ? 'differ in their first bytes' : 'share a long prefix';
+  for (const prefix of ['', 'all begin like this: ']) {
+    const title = prefix === '' ? 'differ in their first bytes' : 'share a long prefix';
     it(`bounds the comparisons per step when names ${title}`, () => {
       const names = Array.from({ length: count }, (_, at) => {
-        return beginning + String((at * 7919) % count).padStart(6, '0');
+        return prefix + String((at * 7919) % count).padStart(6, '0');
       });
       let comparisons = 0;
       const steps = sortElements(
@@ -42,7 +42,7 @@ describe('incremental sort', () => {
       );
       let step = steps.next();
       for (; step.done !== true; step = steps.next()) {
-        expect(comparisons).to.be.below(comparisonsMax);
+        expect(comparisons).to.be.below(maxComparisons);
         comparisons = 0;
       }
       expect(step.value.items.map(({ name }) => name)).to.deep.equal(names.sort());

@@ -8,25 +8,25 @@ export function memberId(index: number): string {
   return head + index.toString(16).padStart(32, '0');
 }
 
-export interface Wanted {
+export interface RingConfig {
   readonly candidates: readonly MemberCandidate[];
   readonly partitions: number;
   readonly n: number;
 }
 
-export function wanted(weights: fc.Arbitrary<number>): fc.Arbitrary<Wanted> {
+export function anyRingConfig(weights: fc.Arbitrary<number>): fc.Arbitrary<RingConfig> {
   const candidate = fc.record({ weight: weights, zone: fc.constantFrom('', 'a', 'b', 'c', 'd') });
   return fc.record({
     candidates: fc
       .array(candidate, { minLength: 1, maxLength: 12 })
-      .map((drawn) => drawn.map((facts, index) => ({ id: memberId(index), ...facts }))),
+      .map((drawn) => drawn.map((attributes, index) => ({ id: memberId(index), ...attributes }))),
     partitions: fc.constantFrom(1, 2, 4, 8, 16, 32, 64),
     n: fc.integer({ min: 1, max: 5 }),
   });
 }
 
 /** Returns `count` candidates with the same weight and zone. */
-export function alike(count: number): readonly MemberCandidate[] {
+export function identicalCandidates(count: number): readonly MemberCandidate[] {
   return Array.from({ length: count }, (_, index) => ({
     id: memberId(index),
     weight: 1,

@@ -12,17 +12,17 @@ import {
 import { createInitialLayout, type MemberCandidate } from '../../../lib/model/ring/claim.ts';
 import { encodeLayout, findLayoutProblem, type Layout } from '../../../lib/model/ring/layout.ts';
 import { countPartitions } from '../../../lib/model/ring/preference-list.ts';
-import { alike, memberId } from './arbitraries.ts';
+import { identicalCandidates, memberId } from './arbitraries.ts';
 import {
-  expectFair,
-  expectFirstsByWeight,
-  expectFirstsLevel,
-  expectSixOfThreeZones,
-  expectSpread,
-  isFree,
-  rowsOf,
-  sixOfThreeZones,
-  zoneMaxOf,
+  expectBalancedLoad,
+  expectCoordinatorsBalanced,
+  expectCoordinatorsByWeight,
+  expectSixNodesBalanced,
+  expectSpreadOverZones,
+  hasUncappedShares,
+  ownersByPartition,
+  replicaLimitPerZone,
+  sixNodesInThreeZones,
 } from './fairness.ts';
 
 interface Shape {
@@ -58,7 +58,9 @@ function histories(shape: Shape): fc.Arbitrary<History> {
     const first = fc.array(fc.record({ weight, zone }), { minLength: 1, maxLength: shape.members });
     const step = fc.record({ kind: fc.constantFrom(...kinds), pick: fc.nat(999), weight, zone });
     return fc.record({
-      candidates: first.map((drawn) => drawn.map((facts, at) => ({ id: memberId(at), ...facts }))),
+      candidates: first.map((drawn) =>
+        drawn.map((attributes, at) => ({ id: memberId(at), ...attributes })),
+      ),
       partitions: fc.constantFrom(...shape.partitions),
       n: fc.integer({ min: 1, max: 5 }),
       batches: fc.array(fc.array(step, { minLength: 1, maxLength: 3 }), { maxLength: 6 }),
@@ -74,7 +76,7 @@ interface Stage {
 
 function stagesOf({ candidates, partitions, n, batches }: History): readonly Stage[] {
   let previous = createInitialLayout(candidates, partitions, n);
-  let born = candidates.length;
+  let nextIndex = candidates.length;
   return batches.map((batch) => {
     const ids = [...previous.members];
     const changes = batch.flatMap((step): readonly MembershipChange[] => {
@@ -84,8 +86,8 @@ function stagesOf({ candidates, partitions, n, batches }: History): readonly Sta
       if ((kind === 'leave' || kind === 'remove') && ids.length === 1) return [];
       if (kind !== 'join') ids.splice(ids.indexOf(id), 1);
       if (kind === 'leave' || kind === 'remove') return [{ kind, id }];
-      const candidate = { id: memberId(born), weight, zone };
-      born += 1;
+      const candidate = { id: memberId(nextIndex), weight, zone };
+      nextIndex += 1;
       ids.push(candidate.id);
       return [kind === 'join' ? { kind, candidate } : { kind, id, candidate }];
     });
@@ -95,15 +97,17 @@ function stagesOf({ candidates, partitions, n, batches }: History): readonly Sta
   });
 }
 
-function expectSound(next: Layout): void {
+function expectValid(next: Layout): void {
   expect(findLayoutProblem(next)).to.equal(undefined);
-  expectSpread(next);
-  expectFair(next);
+  expectSpreadOverZones(next);
+  expectBalancedLoad(next);
 }
 
 /** Returns a lower bound on moves: the total increase in the members' partition counts. */
 function simpleBound(previous: Layout, next: Layout): number {
-  const before = rowsOf(previous).map((row) => row.map((owner) => previous.members[owner] ?? ''));
+  const before = ownersByPartition(previous).map((row) =>
+    row.map((owner) => previous.members[owner] ?? ''),
+  );
   const had = (id: string): number => before.filter((row) => row.includes(id)).length;
   const { owned } = countPartitions(next);
   return next.members.reduce((all, id, at) => all + Math.max(0, (owned[at] ?? 0) - had(id)), 0);
@@ -114,10 +118,12 @@ function simpleBound(previous: Layout, next: Layout): number {
  * respect the zone limit.
  */
 function fewestMoves(previous: Layout, next: Layout): number {
-  const before = rowsOf(previous).map((row) => row.map((owner) => previous.members[owner] ?? ''));
-  const zoneMax = zoneMaxOf(next);
+  const before = ownersByPartition(previous).map((row) =>
+    row.map((owner) => previous.members[owner] ?? ''),
+  );
+  const maxZone = replicaLimitPerZone(next);
   const rows = subsets(next.members.length, next.n).filter((row) =>
-    next.zones.every((zone) => row.filter((at) => next.zones[at] === zone).length <= zoneMax),
+    next.zones.every((zone) => row.filter((at) => next.zones[at] === zone).length <= maxZone),
   );
   const left = [...countPartitions(next).owned];
   let fewest = Number.POSITIVE_INFINITY;
@@ -130,8 +136,8 @@ function fewestMoves(previous: Layout, next: Layout): number {
     for (const row of rows) {
       if (row.some((at) => left[at] === 0)) continue;
       for (const at of row) left[at] = (left[at] ?? 0) - 1;
-      const came = row.filter((at) => !before[partition]?.includes(next.members[at] ?? ''));
-      fill(partition + 1, moves + came.length);
+      const added = row.filter((at) => !before[partition]?.includes(next.members[at] ?? ''));
+      fill(partition + 1, moves + added.length);
       for (const at of row) left[at] = (left[at] ?? 0) + 1;
     }
   };
@@ -155,7 +161,7 @@ describe('layout changes', () => {
       fc.assert(
         fc.property(histories(shape), (history) => {
           for (const { previous, next } of stagesOf(history)) {
-            expectSound(next);
+            expectValid(next);
             expect(next.version).to.equal(previous.version + 1);
             expect(next.n).to.equal(Math.min(history.n, next.members.length));
           }
@@ -238,7 +244,7 @@ describe('layout changes', () => {
   it('spreads preferred coordinators evenly over equal-weight members as far as ownership allows', () => {
     fc.assert(
       fc.property(histories({ ...small, weight: 1 }), (history) => {
-        for (const { next } of stagesOf(history)) expectFirstsLevel(next);
+        for (const { next } of stagesOf(history)) expectCoordinatorsBalanced(next);
       }),
       { numRuns: 300 },
     );
@@ -249,7 +255,7 @@ describe('layout changes', () => {
       fc.property(histories({ ...small, zones: 1 }), (history) => {
         for (const { next } of stagesOf(history)) {
           const members = next.weights.map((weight) => ({ weight }));
-          if (isFree(members, next.n)) expectFirstsByWeight(next);
+          if (hasUncappedShares(members, next.n)) expectCoordinatorsByWeight(next);
         }
       }),
       { numRuns: 500 },
@@ -257,22 +263,22 @@ describe('layout changes', () => {
   });
 
   it('keeps the number of partitions shared by each pair of members even after many joins', () => {
-    let layout = createInitialLayout(alike(3), 1024, 3);
-    for (let born = 3; born < 10; born += 1) {
-      const candidate = { id: memberId(born), weight: 1, zone: '' };
+    let layout = createInitialLayout(identicalCandidates(3), 1024, 3);
+    for (let nextIndex = 3; nextIndex < 10; nextIndex += 1) {
+      const candidate = { id: memberId(nextIndex), weight: 1, zone: '' };
       layout = nextLayout(layout, [{ kind: 'join', candidate }], 3);
     }
-    const rows = rowsOf(layout);
+    const rows = ownersByPartition(layout);
     for (let one = 0; one < 10; one += 1) {
       for (let other = 0; other < one; other += 1) {
-        const together = rows.filter((row) => row.includes(one) && row.includes(other)).length;
-        expect(together).to.be.within(60, 76);
+        const shared = rows.filter((row) => row.includes(one) && row.includes(other)).length;
+        expect(shared).to.be.within(60, 76);
       }
     }
   });
 
   it('reassigns close to the minimum number of preferred coordinators on a join or leave', () => {
-    const ten = createInitialLayout(alike(10), 1024, 3);
+    const ten = createInitialLayout(identicalCandidates(10), 1024, 3);
     const candidate = { id: memberId(10), weight: 1, zone: '' };
     const changes: readonly MembershipChange[] = [
       { kind: 'join', candidate },
@@ -280,14 +286,16 @@ describe('layout changes', () => {
     ];
     for (const change of changes) {
       const next = nextLayout(ten, [change], 3);
-      const after = rowsOf(next).map(([first = 0]) => next.members[first]);
-      const kept = rowsOf(ten).filter(([first = 0], at) => ten.members[first] === after[at]);
+      const after = ownersByPartition(next).map(([first = 0]) => next.members[first]);
+      const kept = ownersByPartition(ten).filter(
+        ([first = 0], at) => ten.members[first] === after[at],
+      );
       expect(1024 - kept.length).to.be.within(93, 140);
     }
   });
 
   it('gives a replacement node all partitions of its predecessor and moves nothing else', () => {
-    const before = createInitialLayout(sixOfThreeZones, 256, 3);
+    const before = createInitialLayout(sixNodesInThreeZones, 256, 3);
     const id = memberId(2);
     const candidate = { id: memberId(9), weight: 2, zone: 'a' };
     const next = nextLayout(before, [{ kind: 'replace', id, candidate }], 3);
@@ -295,8 +303,8 @@ describe('layout changes', () => {
       row
         .map((owner) => members[owner] ?? '')
         .map((other) => (other === id ? candidate.id : other));
-    for (const [partition, row] of rowsOf(next).entries()) {
-      const old = named(before, rowsOf(before)[partition] ?? []);
+    for (const [partition, row] of ownersByPartition(next).entries()) {
+      const old = named(before, ownersByPartition(before)[partition] ?? []);
       expect(named(next, row)[0]).to.equal(old[0]);
       expect(named(next, row)).to.have.members([...old]);
     }
@@ -306,7 +314,7 @@ describe('layout changes', () => {
   });
 
   it('only adds replicas while the ring has fewer than N members', () => {
-    let layout = createInitialLayout(alike(1), 64, 3);
+    let layout = createInitialLayout(identicalCandidates(1), 64, 3);
     for (const count of [2, 3]) {
       const candidate = { id: memberId(count), weight: 1, zone: '' };
       const next = nextLayout(layout, [{ kind: 'join', candidate }], 3);
@@ -321,21 +329,21 @@ describe('layout changes', () => {
 
   it('balances three zones with nodes of weights 1 and 2, in any join order', () => {
     fc.assert(
-      fc.property(fc.shuffledSubarray([...sixOfThreeZones], { minLength: 6 }), (joining) => {
-        const [founder, ...others] = joining;
-        let layout = createInitialLayout(founder === undefined ? [] : [founder], 256, 3);
+      fc.property(fc.shuffledSubarray([...sixNodesInThreeZones], { minLength: 6 }), (joining) => {
+        const [firstMember, ...others] = joining;
+        let layout = createInitialLayout(firstMember === undefined ? [] : [firstMember], 256, 3);
         for (const candidate of others) {
           layout = nextLayout(layout, [{ kind: 'join', candidate }], 3);
-          expectSound(layout);
+          expectValid(layout);
         }
-        expectSixOfThreeZones(layout);
+        expectSixNodesBalanced(layout);
       }),
       { numRuns: 20 },
     );
   });
 
   it('applies a batch of changes in order as a single layout version', () => {
-    const two = createInitialLayout(alike(2), 64, 3);
+    const two = createInitialLayout(identicalCandidates(2), 64, 3);
     const joins = [2, 3, 4].map((at): MembershipChange => {
       return { kind: 'join', candidate: { id: memberId(at), weight: 1, zone: '' } };
     });
@@ -350,9 +358,9 @@ describe('layout changes', () => {
   it('rejects invalid membership changes', () => {
     const [a, b, c] = [memberId(0), memberId(1), memberId(2)];
     const fresh: MemberCandidate = { id: c, weight: 1, zone: '' };
-    const two = createInitialLayout(alike(2), 8, 3);
+    const two = createInitialLayout(identicalCandidates(2), 8, 3);
     const without = nextLayout(two, [{ kind: 'remove', id: b }], 3);
-    const refused: readonly [Layout, readonly MembershipChange[], string][] = [
+    const invalid: readonly [Layout, readonly MembershipChange[], string][] = [
       [two, [{ kind: 'leave', id: c }], `${c} is not a member`],
       [two, [{ kind: 'weight', id: c, weight: 2 }], `${c} is not a member`],
       [two, [{ kind: 'replace', id: c, candidate: fresh }], `${c} is not a member`],
@@ -374,7 +382,7 @@ describe('layout changes', () => {
       ],
       [two, [{ kind: 'join', candidate: { ...fresh, zone: 'x'.repeat(256) } }], 'longer than 255'],
     ];
-    for (const [layout, changes, text] of refused) {
+    for (const [layout, changes, text] of invalid) {
       expect(() => nextLayout(layout, changes, 3)).to.throw(RangeError, text);
     }
   });

@@ -4,14 +4,14 @@ import fc from 'fast-check';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { encodeLayout, findLayoutProblem } from '../../../lib/model/ring/layout.ts';
 import { countPartitions } from '../../../lib/model/ring/preference-list.ts';
-import { alike, wanted } from './arbitraries.ts';
+import { anyRingConfig, identicalCandidates } from './arbitraries.ts';
 import {
-  expectFair,
-  expectFirstsByWeight,
-  expectSixOfThreeZones,
-  expectSpread,
-  isFree,
-  sixOfThreeZones,
+  expectBalancedLoad,
+  expectCoordinatorsByWeight,
+  expectSixNodesBalanced,
+  expectSpreadOverZones,
+  hasUncappedShares,
+  sixNodesInThreeZones,
   spreadOf,
 } from './fairness.ts';
 
@@ -21,7 +21,7 @@ const runs = { numRuns: 1000 };
 describe('initial layout', () => {
   it('gives each partition N distinct owners, or all members if there are fewer than N', () => {
     fc.assert(
-      fc.property(wanted(weights), ({ candidates, partitions, n }) => {
+      fc.property(anyRingConfig(weights), ({ candidates, partitions, n }) => {
         const layout = createInitialLayout(candidates, partitions, n);
         expect(findLayoutProblem(layout)).to.equal(undefined);
         expect(layout).to.include({ version: 1, partitions, n: Math.min(n, candidates.length) });
@@ -37,7 +37,7 @@ describe('initial layout', () => {
   });
 
   it('computes the same layout for any order of candidates', () => {
-    const shuffled = wanted(weights).chain((drawn) =>
+    const shuffled = anyRingConfig(weights).chain((drawn) =>
       fc
         .shuffledSubarray([...drawn.candidates], { minLength: drawn.candidates.length })
         .map((candidates) => ({ ...drawn, again: candidates })),
@@ -54,8 +54,8 @@ describe('initial layout', () => {
 
   it('minimizes the number of replicas of a partition in any one zone', () => {
     fc.assert(
-      fc.property(wanted(weights), ({ candidates, partitions, n }) => {
-        expectSpread(createInitialLayout(candidates, partitions, n));
+      fc.property(anyRingConfig(weights), ({ candidates, partitions, n }) => {
+        expectSpreadOverZones(createInitialLayout(candidates, partitions, n));
       }),
       runs,
     );
@@ -63,8 +63,8 @@ describe('initial layout', () => {
 
   it('assigns partitions by weight, within one, where the zone limit allows', () => {
     fc.assert(
-      fc.property(wanted(weights), ({ candidates, partitions, n }) => {
-        expectFair(createInitialLayout(candidates, partitions, n));
+      fc.property(anyRingConfig(weights), ({ candidates, partitions, n }) => {
+        expectBalancedLoad(createInitialLayout(candidates, partitions, n));
       }),
       runs,
     );
@@ -72,7 +72,7 @@ describe('initial layout', () => {
 
   it('spreads preferred coordinators evenly over equal-weight members regardless of zones', () => {
     fc.assert(
-      fc.property(wanted(fc.constant(3)), ({ candidates, partitions, n }) => {
+      fc.property(anyRingConfig(fc.constant(3)), ({ candidates, partitions, n }) => {
         const { first } = countPartitions(createInitialLayout(candidates, partitions, n));
         expect(spreadOf(first)).to.be.at.most(1);
       }),
@@ -81,23 +81,27 @@ describe('initial layout', () => {
   });
 
   it('assigns preferred coordinators by weight, within one, when no placement limit applies', () => {
-    const free = wanted(weights).filter(({ candidates, n }) => isFree(candidates, n));
+    const free = anyRingConfig(weights).filter(({ candidates, n }) =>
+      hasUncappedShares(candidates, n),
+    );
     fc.assert(
       fc.property(free, ({ candidates: drawn, partitions, n }) => {
         const candidates = drawn.map((candidate) => ({ ...candidate, zone: '' }));
-        expectFirstsByWeight(createInitialLayout(candidates, partitions, n));
+        expectCoordinatorsByWeight(createInitialLayout(candidates, partitions, n));
       }),
       runs,
     );
   });
 
   it('balances three zones with nodes of weights 1 and 2 to within one partition', () => {
-    expectSixOfThreeZones(createInitialLayout(sixOfThreeZones, 1024, 3));
+    expectSixNodesBalanced(createInitialLayout(sixNodesInThreeZones, 1024, 3));
   });
 
   for (const count of [1, 2, 3, 4, 5, 7, 10]) {
     it(`balances partitions and coordinator roles to within one across ${count} identical members`, () => {
-      const { owned, first } = countPartitions(createInitialLayout(alike(count), 1024, 3));
+      const { owned, first } = countPartitions(
+        createInitialLayout(identicalCandidates(count), 1024, 3),
+      );
       expect(spreadOf(owned)).to.be.at.most(1);
       expect(spreadOf(first)).to.be.at.most(1);
     });
@@ -105,7 +109,7 @@ describe('initial layout', () => {
 
   for (const count of [3, 4, 5, 7, 10]) {
     it(`spreads the failover load of each coordinator over the other ${count - 1} members`, () => {
-      const { n, owners, partitions } = createInitialLayout(alike(count), 1024, 3);
+      const { n, owners, partitions } = createInitialLayout(identicalCandidates(count), 1024, 3);
       const follows = Array.from({ length: count }, () => new Array<number>(count).fill(0));
       for (let at = 0; at < partitions * n; at += n) {
         const row = follows[owners[at] ?? 0] ?? [];

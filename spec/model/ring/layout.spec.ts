@@ -11,12 +11,14 @@ import {
   type Layout,
   layoutFingerprint,
 } from '../../../lib/model/ring/layout.ts';
-import { alike, memberId, wanted } from './arbitraries.ts';
+import { anyRingConfig, identicalCandidates, memberId } from './arbitraries.ts';
 
-const gone = fc.uniqueArray(fc.integer({ min: 100, max: 200 }).map(memberId), { maxLength: 3 });
+const removedIds = fc.uniqueArray(fc.integer({ min: 100, max: 200 }).map(memberId), {
+  maxLength: 3,
+});
 
 const layouts = fc
-  .tuple(wanted(fc.integer({ min: 1, max: 10 })), gone)
+  .tuple(anyRingConfig(fc.integer({ min: 1, max: 10 })), removedIds)
   .map(([{ candidates, partitions, n }, removed]) => ({
     ...createInitialLayout(candidates, partitions, n),
     removed: removed.sort(),
@@ -32,7 +34,7 @@ describe('ring layout', () => {
   });
 
   it('rejects a truncated layout, trailing bytes and an unknown format', () => {
-    const bytes = encodeLayout(createInitialLayout(alike(4), 8, 3));
+    const bytes = encodeLayout(createInitialLayout(identicalCandidates(4), 8, 3));
     for (let length = 0; length < bytes.length; length += 1) {
       expect(() => decodeLayout(bytes.subarray(0, length)), `${length}`).to.throw(CodecError);
     }
@@ -44,9 +46,9 @@ describe('ring layout', () => {
   });
 
   it('either decodes a valid layout or throws a CodecError when any byte is changed', () => {
-    const sound = createInitialLayout(alike(4), 8, 3);
+    const valid = createInitialLayout(identicalCandidates(4), 8, 3);
     const zones = ['rack', '\u00e4', '', 'rack'];
-    const bytes = encodeLayout({ ...sound, zones, removed: [memberId(9)] });
+    const bytes = encodeLayout({ ...valid, zones, removed: [memberId(9)] });
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, byte) => {
         const changed = Buffer.from(bytes);
@@ -62,13 +64,13 @@ describe('ring layout', () => {
   });
 
   it('describes the problem with an invalid layout', () => {
-    const sound = createInitialLayout(alike(4), 8, 3);
-    const twice = Uint16Array.from(sound.owners);
-    twice[1] = twice[0] ?? 0;
-    const stranger = Uint16Array.from(sound.owners);
-    stranger[5] = 4;
-    const [one = '', ...others] = sound.members;
-    const faults: readonly [Partial<Layout>, RegExp][] = [
+    const valid = createInitialLayout(identicalCandidates(4), 8, 3);
+    const duplicateOwner = Uint16Array.from(valid.owners);
+    duplicateOwner[1] = duplicateOwner[0] ?? 0;
+    const unknownOwner = Uint16Array.from(valid.owners);
+    unknownOwner[5] = 4;
+    const [one = '', ...others] = valid.members;
+    const cases: readonly [Partial<Layout>, RegExp][] = [
       [{ version: 0 }, /version 0/],
       [{ partitions: 12 }, /12 partitions/],
       [{ partitions: 32768 }, /32768 partitions/],
@@ -88,30 +90,32 @@ describe('ring layout', () => {
       [{ removed: [one] }, /a removed member is still listed as a member/],
       [{ n: 0 }, /0 replicas/],
       [{ n: 5 }, /5 replicas with 4 members/],
-      [{ owners: sound.owners.slice(1) }, /23 owners of 8 x 3/],
-      [{ owners: stranger }, /partition 1 is owned by a non-member/],
-      [{ owners: twice }, /partition 0 has a duplicate owner/],
+      [{ owners: valid.owners.slice(1) }, /23 owners of 8 x 3/],
+      [{ owners: unknownOwner }, /partition 1 is owned by a non-member/],
+      [{ owners: duplicateOwner }, /partition 0 has a duplicate owner/],
     ];
-    expect(findLayoutProblem(sound)).to.equal(undefined);
-    for (const [change, fault] of faults) {
-      expect(findLayoutProblem({ ...sound, ...change })).to.match(fault);
+    expect(findLayoutProblem(valid)).to.equal(undefined);
+    for (const [change, expected] of cases) {
+      expect(findLayoutProblem({ ...valid, ...change })).to.match(expected);
     }
   });
   it('changes the fingerprint when any field of the layout changes', () => {
     const sha256 = (bytes: Buffer): Buffer => createHash('sha256').update(bytes).digest();
-    const sound = createInitialLayout(alike(4), 8, 3);
+    const valid = createInitialLayout(identicalCandidates(4), 8, 3);
     const others: readonly Partial<Layout>[] = [
       {},
       { version: 2 },
       { weights: [1, 1, 2, 1] },
       { zones: ['', '', 'a', ''] },
       { removed: [memberId(9)] },
-      { owners: Uint16Array.from(sound.owners).reverse() },
+      { owners: Uint16Array.from(valid.owners).reverse() },
     ];
-    const prints = others.map((change) => layoutFingerprint({ ...sound, ...change }, sha256));
-    expect(prints.map(({ length }) => length)).to.deep.equal(others.map(() => 8));
-    expect(new Set(prints.map((print) => print.toString('hex'))).size).to.equal(others.length);
-    const again = decodeLayout(encodeLayout(sound));
-    expect(layoutFingerprint(again, sha256)).to.deep.equal(prints[0]);
+    const fingerprints = others.map((change) => layoutFingerprint({ ...valid, ...change }, sha256));
+    expect(fingerprints.map(({ length }) => length)).to.deep.equal(others.map(() => 8));
+    expect(new Set(fingerprints.map((print) => print.toString('hex'))).size).to.equal(
+      others.length,
+    );
+    const again = decodeLayout(encodeLayout(valid));
+    expect(layoutFingerprint(again, sha256)).to.deep.equal(fingerprints[0]);
   });
 });

@@ -28,7 +28,7 @@ function memberOf(index: number, state: SlotMapMember['state']): SlotMapMember {
 const states = fc.constantFrom<SlotMapMember['state']>('up', 'up', 'suspect', 'down', 'leaving');
 
 /** Generates a layout in which some members may be down and one may be joining. */
-const world = fc
+const scenario = fc
   .record({
     states: fc.array(states, { minLength: 1, maxLength: 9 }),
     joining: fc.boolean(),
@@ -45,7 +45,7 @@ const world = fc
     return { layout, members: shown, selfId, map: createSlotMap(layout, shown, selfId) };
   });
 
-type World = typeof world extends fc.Arbitrary<infer T> ? T : never;
+type Scenario = typeof scenario extends fc.Arbitrary<infer T> ? T : never;
 
 function runAt(map: SlotMap, slot: number) {
   return map.runs.find(({ start, end }) => start <= slot && slot <= end);
@@ -59,7 +59,7 @@ function idsOf({ members }: SlotMap, owners: readonly number[]): string[] {
   return owners.map((owner) => members[owner]?.id ?? '');
 }
 
-function rowOf({ layout }: World, partition: number): string[] {
+function rowOf({ layout }: Scenario, partition: number): string[] {
   const row = layout.owners.subarray(partition * layout.n, (partition + 1) * layout.n);
   return Array.from(row, (owner) => layout.members[owner] ?? '');
 }
@@ -67,7 +67,7 @@ function rowOf({ layout }: World, partition: number): string[] {
 describe('slot map', () => {
   it('covers every slot once, in order, and merges adjacent ranges with the same owners', () => {
     fc.assert(
-      fc.property(world, ({ map }) => {
+      fc.property(scenario, ({ map }) => {
         let next = 0;
         let before = '';
         for (const { start, end, owners } of map.runs) {
@@ -83,7 +83,7 @@ describe('slot map', () => {
 
   it('lists owners in preference order, with members that are down last', () => {
     fc.assert(
-      fc.property(world, (given) => {
+      fc.property(scenario, (given) => {
         const { layout, map } = given;
         for (let partition = 0; partition < layout.partitions; partition += 1) {
           const owners = runAt(map, (partition * slotCount) / layout.partitions)?.owners ?? [];
@@ -91,10 +91,10 @@ describe('slot map', () => {
           const down = owners.filter((owner) => isDown(map, owner));
           expect(owners).to.deep.equal([...up, ...down]);
           const row = rowOf(given, partition);
-          const byPlace = (ids: string[]): string[] =>
+          const byRank = (ids: string[]): string[] =>
             ids.sort((a, b) => row.indexOf(a) - row.indexOf(b));
-          expect(idsOf(map, up)).to.deep.equal(byPlace(idsOf(map, up)));
-          expect(idsOf(map, down)).to.deep.equal(byPlace(idsOf(map, down)));
+          expect(idsOf(map, up)).to.deep.equal(byRank(idsOf(map, up)));
+          expect(idsOf(map, down)).to.deep.equal(byRank(idsOf(map, down)));
           expect(idsOf(map, owners).sort()).to.deep.equal(row.sort());
         }
       }),
@@ -103,7 +103,7 @@ describe('slot map', () => {
 
   it('gives each slot one master, which is down only if all its owners are down', () => {
     fc.assert(
-      fc.property(world, ({ map }) => {
+      fc.property(scenario, ({ map }) => {
         const ranges = rangesByMaster(map);
         const all = ranges.flat().sort((a, b) => a.start - b.start);
         let next = 0;
@@ -123,7 +123,7 @@ describe('slot map', () => {
 
   it('produces the same map on every node except for the self index', () => {
     fc.assert(
-      fc.property(world, ({ layout, members, map }) => {
+      fc.property(scenario, ({ layout, members, map }) => {
         for (const { id } of members) {
           const theirs = createSlotMap(layout, [...members].reverse(), id);
           expect({ ...theirs, self: 0 }).to.deep.equal({ ...map, self: 0 });
@@ -135,7 +135,7 @@ describe('slot map', () => {
 
   it('makes exactly one node the master of each slot, never a joining node', () => {
     fc.assert(
-      fc.property(world, ({ layout, members }) => {
+      fc.property(scenario, ({ layout, members }) => {
         const owned = new Uint8Array(slotCount);
         for (const { id, state } of members) {
           const slots = localMasterSlots(createSlotMap(layout, members, id));
@@ -160,7 +160,7 @@ describe('slot set', () => {
     fc.assert(
       fc.property(fc.array(range, { maxLength: 8 }), (ranges) => {
         const set = SlotSet.of(ranges);
-        const wanted = Array.from({ length: slotCount }, (_, slot) => slot).filter((slot) =>
+        const expected = Array.from({ length: slotCount }, (_, slot) => slot).filter((slot) =>
           ranges.some(({ start, end }) => start <= slot && slot <= end),
         );
         const stepped: number[] = [];
@@ -168,7 +168,7 @@ describe('slot set', () => {
           stepped.push(slot);
           expect(set.has(slot)).to.equal(true);
         }
-        expect(stepped).to.deep.equal(wanted);
+        expect(stepped).to.deep.equal(expected);
         expect(new SlotSet(Buffer.from(set.bytes)).bytes).to.deep.equal(set.bytes);
       }),
       { numRuns: 50 },

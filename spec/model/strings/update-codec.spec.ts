@@ -4,9 +4,9 @@ import { CodecError } from '../../../lib/base/byte-reader.ts';
 import type { Update } from '../../../lib/model/strings/update.ts';
 import { decodeUpdate, updateBytes, writeUpdate } from '../../../lib/model/strings/update-codec.ts';
 
-function encode(update: Update, before = 0, behind = 0): Buffer {
-  const bytes = Buffer.alloc(before + updateBytes(update) + behind, 0xaa);
-  expect(writeUpdate(bytes, before, update)).to.equal(bytes.length - behind);
+function encode(update: Update, before = 0, after = 0): Buffer {
+  const bytes = Buffer.alloc(before + updateBytes(update) + after, 0xaa);
+  expect(writeUpdate(bytes, before, update)).to.equal(bytes.length - after);
   return bytes;
 }
 
@@ -81,9 +81,9 @@ describe('update codec', () => {
 
   it('round-trips any update at any offset', () => {
     fc.assert(
-      fc.property(anyUpdate, fc.nat({ max: 9 }), fc.nat({ max: 9 }), (update, before, behind) => {
-        const found = encode(update, before, behind);
-        expect(decodeUpdate(found, before, found.length - behind)).to.deep.equal(update);
+      fc.property(anyUpdate, fc.nat({ max: 9 }), fc.nat({ max: 9 }), (update, before, after) => {
+        const found = encode(update, before, after);
+        expect(decodeUpdate(found, before, found.length - after)).to.deep.equal(update);
       }),
       { numRuns: 500 },
     );
@@ -97,7 +97,7 @@ describe('update codec', () => {
   });
 
   it('rejects malformed and non-canonical encodings', () => {
-    const refused: readonly (readonly [string, string])[] = [
+    const invalid: readonly (readonly [string, string])[] = [
       ['', 'truncated'],
       ['00', 'update kind 0 is not supported'],
       ['0a', 'update kind 10 is not supported'],
@@ -116,7 +116,7 @@ describe('update codec', () => {
       ['080101', 'trailing bytes'],
       ['0902', 'canonical'],
     ];
-    for (const [hex, text] of refused) {
+    for (const [hex, text] of invalid) {
       expect(() => decode(Buffer.from(hex, 'hex')), hex).to.throw(CodecError, text);
     }
   });

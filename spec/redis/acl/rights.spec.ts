@@ -13,15 +13,18 @@ import {
   type UserPermissions,
 } from '../../../lib/redis/acl/rights.ts';
 
-const terms = {
+const context = {
   catalogue: aclCatalogue,
   sha256: (text: string) => createHash('sha256').update(text, 'latin1').digest('hex'),
   allChannels: false,
 };
 
-function ruled(text: string, from: UserPermissions = defaultPermissions(terms)): UserPermissions {
+function fromRules(
+  text: string,
+  from: UserPermissions = defaultPermissions(context),
+): UserPermissions {
   const { rules } = joinSelectors(text.split(' '));
-  return applyAclRules(from, rules, terms, (rule, reason) => {
+  return applyAclRules(from, rules, context, (rule, reason) => {
     throw new Error(`${rule}: ${reason}`);
   });
 }
@@ -44,7 +47,7 @@ const rules = fc.array(
   { maxLength: 12 },
 );
 
-const wish = (request: string, reads = true): AccessRequest => {
+const accessRequest = (request: string, reads = true): AccessRequest => {
   const [command, key = ''] = request.split(' ');
   const keys = key === '' ? [] : [{ key: Buffer.from(key), reads, writes: !reads }];
   return {
@@ -61,24 +64,26 @@ describe('ACL user permissions', () => {
   it('reproduces the same permissions when their description is applied to a new user', () => {
     fc.assert(
       fc.property(rules, (words) => {
-        const rights = ruled(words.join(' '));
-        const again = ruled(describeRights(rights, aclCatalogue));
-        expect(again).to.deep.equal(rights);
+        const permissions = fromRules(words.join(' '));
+        const again = fromRules(describeRights(permissions, aclCatalogue));
+        expect(again).to.deep.equal(permissions);
       }),
     );
   });
 
   it('allows a request only if a single selector covers all of it', () => {
-    const rights = ruled('+get ~a (+set ~b) (+get %W~c)');
-    expect(findAclDenial(rights, wish('get a'))).to.equal(undefined);
-    expect(findAclDenial(rights, wish('set b', false))).to.equal(undefined);
-    expect(findAclDenial(rights, wish('get b'))).to.deep.include({ reason: 'key' });
-    expect(findAclDenial(rights, wish('get c'))).to.deep.include({ reason: 'key' });
-    expect(findAclDenial(rights, wish('del a', false))).to.deep.include({ reason: 'command' });
+    const permissions = fromRules('+get ~a (+set ~b) (+get %W~c)');
+    expect(findAclDenial(permissions, accessRequest('get a'))).to.equal(undefined);
+    expect(findAclDenial(permissions, accessRequest('set b', false))).to.equal(undefined);
+    expect(findAclDenial(permissions, accessRequest('get b'))).to.deep.include({ reason: 'key' });
+    expect(findAclDenial(permissions, accessRequest('get c'))).to.deep.include({ reason: 'key' });
+    expect(findAclDenial(permissions, accessRequest('del a', false))).to.deep.include({
+      reason: 'command',
+    });
   });
 
   it('reports full access only if one selector allows all commands, keys and channels', () => {
-    const unlimited = (text: string): boolean => hasFullAccess(ruled(text), aclCatalogue);
+    const unlimited = (text: string): boolean => hasFullAccess(fromRules(text), aclCatalogue);
     expect(unlimited('+@all ~* &*')).to.equal(true);
     expect(unlimited('(+@all ~* &*)')).to.equal(true);
     expect(unlimited('+@all ~* (&*)')).to.equal(false);

@@ -10,12 +10,12 @@ import { OutputPages, type Protocol, ReplyWriter } from '../../../lib/redis/resp
 import { encodeRequest, RawClient } from '../../support/raw-client.ts';
 import { RealRedis } from '../../support/server-process.ts';
 
-export interface Inputs {
+export interface ScriptInputs {
   readonly keys: readonly string[];
   readonly argv: readonly string[];
 }
 
-const usualInputs: Inputs = { keys: ['k'], argv: ['a', '10'] };
+const defaultInputs: ScriptInputs = { keys: ['k'], argv: ['a', '10'] };
 const pong = '+PONG\r\n';
 
 function latin1(text: string): Buffer {
@@ -47,7 +47,7 @@ export class RedisEngine {
     return bytes.toString('latin1').slice(0, -pong.length);
   }
 
-  async run(source: string, { keys, argv }: Inputs = usualInputs): Promise<string> {
+  async run(source: string, { keys, argv }: ScriptInputs = defaultInputs): Promise<string> {
     await this.command('FLUSHALL');
     const args = [...keys, ...argv].map(latin1);
     return this.command('EVAL', latin1(source), keys.length, ...args);
@@ -62,14 +62,14 @@ export class RedisEngine {
 /** CPU time limit for a script. */
 const timeMs = 2000;
 
-export function encode(reply: Reply, protocol: Protocol): string {
+export function encodeResp(reply: Reply, protocol: Protocol): string {
   const writer = new ReplyWriter(new OutputPages());
   writer.write(reply, protocol);
   return Buffer.concat(writer.take()).toString('latin1');
 }
 
 /** Returns a checkpoint that throws once the given CPU time has been used. */
-export function checkpointFor(milliseconds: number): () => void {
+export function cpuLimitCheckpoint(milliseconds: number): () => void {
   const before = process.cpuUsage();
   return () => {
     if (process.cpuUsage(before).user > milliseconds * 1000)
@@ -78,7 +78,7 @@ export function checkpointFor(milliseconds: number): () => void {
 }
 
 /** Stubs GET, SET, INCR, DEL and ECHO on a private in-memory database. */
-export function fewCommands(): ScriptRun['call'] {
+export function stubCommands(): ScriptRun['call'] {
   const data = new Map<string, string>();
   const commands: ReadonlyMap<
     string,
@@ -123,28 +123,28 @@ export function fewCommands(): ScriptRun['call'] {
   };
 }
 
-export function runHere(source: string, given: Partial<ScriptRun> = {}): ScriptReply {
-  const { keys, argv } = usualInputs;
+export function runLocalScript(source: string, overrides: Partial<ScriptRun> = {}): ScriptReply {
+  const { keys, argv } = defaultInputs;
   return compileScript(latin1(source)).run({
     keys: keys.map(latin1),
     argv: argv.map(latin1),
     seed: 0,
-    call: fewCommands(),
-    checkpoint: checkpointFor(timeMs),
-    ...given,
+    call: stubCommands(),
+    checkpoint: cpuLimitCheckpoint(timeMs),
+    ...overrides,
   });
 }
 
 /** Runs a script on our engine and returns the raw RESP reply. */
-export function answerHere(
+export function localScriptReply(
   source: string,
   protocol: Protocol = 2,
-  given: Partial<ScriptRun> = {},
+  overrides: Partial<ScriptRun> = {},
 ): string {
   try {
-    return encode(runHere(source, given), protocol);
+    return encodeResp(runLocalScript(source, overrides), protocol);
   } catch (error) {
-    if (error instanceof RedisError) return encode(new ErrorReply(error.message), protocol);
+    if (error instanceof RedisError) return encodeResp(new ErrorReply(error.message), protocol);
     throw error;
   }
 }
@@ -153,8 +153,8 @@ export function answerHere(
  * Removes details that may differ between engines: addresses, the sign of NaN, and the bulk lengths
  * that they affect.
  */
-export function comparable(answer: string): string {
-  return answer
+export function normalizeScriptReply(reply: string): string {
+  return reply
     .replace(/0x[\da-f]{6,}/g, '0x')
     .replace(/-nan/g, 'nan')
     .replace(/\$\d+/g, '$');

@@ -4,11 +4,17 @@ import { RedisError } from '../../../lib/base/errors.ts';
 import { loadLibrary } from '../../../lib/redis/lua/function-library.ts';
 import type { FunctionLibrary } from '../../../lib/redis/lua/host.ts';
 import { ErrorReply } from '../../../lib/redis/resp/reply.ts';
-import { describeWith } from '../../support/server-process.ts';
-import { checkpointFor, comparable, encode, fewCommands, RedisEngine } from './engines.ts';
+import { describeIfInstalled } from '../../support/server-process.ts';
+import {
+  cpuLimitCheckpoint,
+  encodeResp,
+  normalizeScriptReply,
+  RedisEngine,
+  stubCommands,
+} from './engines.ts';
 
-const first = '#!lua name=lib\n';
-const register = `${first}redis.register_function`;
+const shebang = '#!lua name=lib\n';
+const register = `${shebang}redis.register_function`;
 const callback = 'callback = function() return 1 end';
 
 /**
@@ -23,11 +29,11 @@ const libraries = [
   `${register}('f', function() return KEYS end)`,
   `${register}('f', function() x = 1 end)`,
   `${register}('f', function() return redis.register_function('g', function() end) end)`,
-  `${first}local function add(name, f) redis.register_function(name, f) end add('f', function() return string.rep('a', 3) end)`,
-  `${first}local names = {'e', 'f'} redis.register_function(names[2], function() return cjson.encode(names) end)`,
+  `${shebang}local function add(name, f) redis.register_function(name, f) end add('f', function() return string.rep('a', 3) end)`,
+  `${shebang}local names = {'e', 'f'} redis.register_function(names[2], function() return cjson.encode(names) end)`,
   `${register}{function_name = 'f', ${callback}, flags = {'NO-WRITES'}}`,
   `${register}('e', function() return 0 end) redis.register_function{FUNCTION_NAME = 'f', ${callback}}`,
-  `${first}local log = redis.log redis.register_function('f', function() return {pcall(log)} end)`,
+  `${shebang}local log = redis.log redis.register_function('f', function() return {pcall(log)} end)`,
   `${register}()`,
   `${register}('f')`,
   `${register}(1, 2, 3)`,
@@ -50,11 +56,11 @@ const libraries = [
   `#!lua name="lib\nredis.register_function('f', function() end)`,
   '#! lua name=lib\nreturn 1',
   '#!lua name=',
-  `${first}return 1`,
-  `${first}redis.call('get', 'a')`,
-  `${first}local x = string.rep('a', 3)`,
-  `${first}x = 1`,
-  `${first}x = = 1`,
+  `${shebang}return 1`,
+  `${shebang}redis.call('get', 'a')`,
+  `${shebang}local x = string.rep('a', 3)`,
+  `${shebang}x = 1`,
+  `${shebang}x = = 1`,
   'return 1',
   '#!lua\nreturn 1',
   '#!js name=lib\nreturn 1',
@@ -65,25 +71,25 @@ const libraries = [
 
 const [key, argument] = ['k', 'a'];
 
-function answersHere(source: string): string {
+function localReplies(source: string): string {
   let library: FunctionLibrary;
   try {
-    library = loadLibrary(Buffer.from(source), checkpointFor(2000));
+    library = loadLibrary(Buffer.from(source), cpuLimitCheckpoint(2000));
   } catch (error) {
-    if (error instanceof RedisError) return encode(new ErrorReply(error.message), 2);
+    if (error instanceof RedisError) return encodeResp(new ErrorReply(error.message), 2);
     throw error;
   }
   const reply = library.run('f', {
     keys: [Buffer.from(key)],
     argv: [Buffer.from(argument)],
     seed: 0,
-    call: fewCommands(),
-    checkpoint: checkpointFor(2000),
+    call: stubCommands(),
+    checkpoint: cpuLimitCheckpoint(2000),
   });
-  return encode(Buffer.from(library.name), 2) + encode(reply, 2);
+  return encodeResp(Buffer.from(library.name), 2) + encodeResp(reply, 2);
 }
 
-describeWith('redis-server', 'function libraries compared with redis-server', () => {
+describeIfInstalled('redis-server', 'function libraries compared with redis-server', () => {
   let redis: RedisEngine;
   before(async () => {
     redis = await RedisEngine.start();
@@ -91,7 +97,7 @@ describeWith('redis-server', 'function libraries compared with redis-server', ()
   after(() => redis?.remove());
 
   it('returns the same replies and errors when loading and calling libraries', async () => {
-    const different: object[] = [];
+    const mismatches: object[] = [];
     for (const source of libraries) {
       await redis.command('FLUSHALL');
       await redis.command('FUNCTION', 'FLUSH');
@@ -99,17 +105,20 @@ describeWith('redis-server', 'function libraries compared with redis-server', ()
       const called = loaded.startsWith('-')
         ? ''
         : await redis.command('FCALL', 'f', 1, key, argument);
-      const [theirs, ours] = [comparable(loaded + called), comparable(answersHere(source))];
-      if (ours !== theirs) different.push({ source, ours, theirs });
+      const [theirs, ours] = [
+        normalizeScriptReply(loaded + called),
+        normalizeScriptReply(localReplies(source)),
+      ];
+      if (ours !== theirs) mismatches.push({ source, ours, theirs });
     }
-    expect(different).to.deep.equal([]);
+    expect(mismatches).to.deep.equal([]);
   });
 });
 
 describe('function library', () => {
   it('exposes the library name and the description and flags of each function', () => {
     const source = `${register}{function_name = 'f', ${callback}, description = 'one', flags = {'no-writes'}}`;
-    const library = loadLibrary(Buffer.from(source), checkpointFor(2000));
+    const library = loadLibrary(Buffer.from(source), cpuLimitCheckpoint(2000));
     const found = library.functions.get('f');
     expect(library.name).to.equal('lib');
     expect(found?.description).to.equal('one');
@@ -117,8 +126,8 @@ describe('function library', () => {
   });
 
   it('resets library state before every call', () => {
-    const source = `${first}local n = 0 redis.register_function('f', function() n = n + 1 return n end)`;
-    const library = loadLibrary(Buffer.from(source), checkpointFor(2000));
+    const source = `${shebang}local n = 0 redis.register_function('f', function() n = n + 1 return n end)`;
+    const library = loadLibrary(Buffer.from(source), cpuLimitCheckpoint(2000));
     const run = { keys: [], argv: [], seed: 0, call: () => null, checkpoint: () => {} };
     expect([library.run('f', run), library.run('f', run)]).to.deep.equal([1, 1]);
   });

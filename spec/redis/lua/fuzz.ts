@@ -8,7 +8,7 @@
  */
 
 import { parseOptions } from '../../support/script-options.ts';
-import { answerHere, comparable, RedisEngine } from './engines.ts';
+import { localScriptReply, normalizeScriptReply, RedisEngine } from './engines.ts';
 import { randomScript } from './random-script.ts';
 
 const { values } = parseOptions(import.meta.url, {
@@ -21,8 +21,8 @@ const redis = await RedisEngine.start();
 const different: number[] = [];
 for (let seed = first; seed < end; seed += 1) {
   const script = randomScript(seed);
-  const theirs = comparable(await redis.run(script));
-  const ours = comparable(answerHere(script));
+  const theirs = normalizeScriptReply(await redis.run(script));
+  const ours = normalizeScriptReply(localScriptReply(script));
   if (ours === theirs) continue;
   different.push(seed);
   if (different.length === 1)

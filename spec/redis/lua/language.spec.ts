@@ -6,14 +6,14 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { Protocol } from '../../../lib/redis/resp/resp-writer.ts';
-import { describeWith } from '../../support/server-process.ts';
-import { answerHere, comparable, RedisEngine } from './engines.ts';
+import { describeIfInstalled } from '../../support/server-process.ts';
+import { localScriptReply, normalizeScriptReply, RedisEngine } from './engines.ts';
 
 const folder = join(import.meta.dirname, 'scripts');
 const files = readdirSync(folder).sort();
 
 for (const protocol of [2, 3] satisfies Protocol[]) {
-  describeWith('redis-server', `Lua compared with redis-server over RESP${protocol}`, () => {
+  describeIfInstalled('redis-server', `Lua compared with redis-server over RESP${protocol}`, () => {
     let redis: RedisEngine;
     before(async () => {
       redis = await RedisEngine.start(protocol);
@@ -25,13 +25,13 @@ for (const protocol of [2, 3] satisfies Protocol[]) {
         const scripts = readFileSync(join(folder, file), 'latin1')
           .trim()
           .split(/\n{2,}/);
-        const different: object[] = [];
+        const mismatches: object[] = [];
         for (const script of scripts) {
-          const theirs = comparable(await redis.run(script));
-          const ours = comparable(answerHere(script, protocol));
-          if (ours !== theirs) different.push({ script, ours, theirs });
+          const theirs = normalizeScriptReply(await redis.run(script));
+          const ours = normalizeScriptReply(localScriptReply(script, protocol));
+          if (ours !== theirs) mismatches.push({ script, ours, theirs });
         }
-        expect(different).to.deep.equal([]);
+        expect(mismatches).to.deep.equal([]);
       });
     }
   });

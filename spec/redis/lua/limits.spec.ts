@@ -5,25 +5,25 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import type { ScriptReply } from '../../../lib/redis/lua/host.ts';
-import { runHere } from './engines.ts';
+import { runLocalScript } from './engines.ts';
 
 class Halt extends Error {}
 
 /** Number of checkpoints that a script may pass before it is aborted. */
 const checks = 10;
 
-function haltAfter(most: number): () => void {
+function haltAfter(max: number): () => void {
   let count = 0;
   return () => {
     count += 1;
-    if (count > most) throw new Halt('enough');
+    if (count > max) throw new Halt('enough');
   };
 }
 
 /** Returns the script's reply, or `halted` if the host had to abort it. */
 function outcomeOf(source: string): ScriptReply | 'halted' {
   try {
-    return runHere(source, { checkpoint: haltAfter(checks) });
+    return runLocalScript(source, { checkpoint: haltAfter(checks) });
   } catch (error) {
     if (error instanceof Halt) return 'halted';
     throw error;
@@ -113,7 +113,7 @@ const onLongStrings = [
   "pcall(struct.unpack, 's', s)",
 ];
 
-const hungry = [
+const memoryHogs = [
   "local s = 'x' for i = 1, 40 do s = s .. s end",
   "return string.rep('x', 1e9)",
   "return ('x'):rep(1e6):gsub('x', ('y'):rep(1000))",
@@ -180,35 +180,37 @@ describe('script resource limits', () => {
   }
 
   it('finds the first occurrence of a long substring within the fuel limit', () => {
-    const pieces = (most: number) =>
-      fc.array(fc.constantFrom('a', 'ab', 'a'.repeat(130)), { minLength: 1, maxLength: most });
-    const holds = fc.property(pieces(12), pieces(3), fc.nat(200), (texts, parts, start) => {
-      const [text, sought] = [texts.join(''), 'a'.repeat(251) + parts.join('')];
-      const found = runHere(`return ('${text}'):find('${sought}', ${start + 1}, true) or 0`);
-      expect(found).to.equal(text.indexOf(sought, start) + 1);
+    const pieces = (max: number) =>
+      fc.array(fc.constantFrom('a', 'ab', 'a'.repeat(130)), { minLength: 1, maxLength: max });
+    const property = fc.property(pieces(12), pieces(3), fc.nat(200), (texts, parts, start) => {
+      const [text, needle] = [texts.join(''), 'a'.repeat(251) + parts.join('')];
+      const found = runLocalScript(`return ('${text}'):find('${needle}', ${start + 1}, true) or 0`);
+      expect(found).to.equal(text.indexOf(needle, start) + 1);
     });
-    fc.assert(holds, { numRuns: 300 });
+    fc.assert(property, { numRuns: 300 });
     const source = "return (('a'):rep(1e5) .. 'b'):find(('a'):rep(3000) .. 'b', 1, true)";
     expect(outcomeOf(source)).to.equal(97_001);
   });
 
   it('counts status replies toward the reply size limit', () => {
     const source = `${long} local t = {} for i = 1, 300 do t[i] = {ok = s} end return t`;
-    expect(runHere(source)).to.have.property('text').that.includes('the reply is too large');
+    expect(runLocalScript(source)).to.have.property('text').that.includes('the reply is too large');
   });
 
   it('rejects a long, almost numeric string without quadratic backtracking', () => {
     const source =
       "local s = ('1'):rep(1e6) return tonumber(s .. 'x') or tonumber('0x' .. s .. 'x')";
-    expect(runHere(source)).to.equal(null);
+    expect(runLocalScript(source)).to.equal(null);
   });
 
   it('refuses to compile a source that exceeds the size or token limit', () => {
-    expect(() => runHere(';'.repeat(2 ** 23 + 1))).to.throw(/more than 8388608 bytes/);
-    expect(() => runHere(`return {${'1,'.repeat(5e5)}}`)).to.throw(/more than 1000000 tokens/);
+    expect(() => runLocalScript(';'.repeat(2 ** 23 + 1))).to.throw(/more than 8388608 bytes/);
+    expect(() => runLocalScript(`return {${'1,'.repeat(5e5)}}`)).to.throw(
+      /more than 1000000 tokens/,
+    );
   });
 
-  for (const source of hungry) {
+  for (const source of memoryHogs) {
     it(`limits the memory used by ${source.slice(0, 60)}`, () => {
       expect(errorOf(source)).to.match(/not enough memory|too large|halted/);
     });
@@ -216,7 +218,7 @@ describe('script resource limits', () => {
 
   for (const source of beyondV8) {
     it(`reports an out-of-memory error for ${source.slice(-40)}`, () => {
-      expect(runHere(source)).to.have.property('text').that.includes('not enough memory');
+      expect(runLocalScript(source)).to.have.property('text').that.includes('not enough memory');
     });
   }
 
@@ -227,8 +229,8 @@ describe('script resource limits', () => {
   });
 
   it('assigns tostring addresses independently of earlier runs', () => {
-    runHere('return tostring(math)');
-    expect(runHere('return tostring({}) == tostring(math) and 1 or 0')).to.equal(0);
+    runLocalScript('return tostring(math)');
+    expect(runLocalScript('return tostring({}) == tostring(math) and 1 or 0')).to.equal(0);
   });
 
   it('leaves enough stack for a command called at maximum script depth', () => {
@@ -239,7 +241,7 @@ describe('script resource limits', () => {
         return recursion(2000);
       };
       try {
-        runHere(source, { call, checkpoint: haltAfter(50) });
+        runLocalScript(source, { call, checkpoint: haltAfter(50) });
       } catch (error) {
         expect(error, source).to.be.instanceOf(Halt);
       }
@@ -256,7 +258,7 @@ describe('script resource limits', () => {
       `${'do '.repeat(1e4)}${'end '.repeat(1e4)}`,
     ];
     for (const source of sources) {
-      expect(() => runHere(source), source.slice(0, 40)).to.throw(/too many syntax levels/);
+      expect(() => runLocalScript(source), source.slice(0, 40)).to.throw(/too many syntax levels/);
     }
   });
 
@@ -275,12 +277,12 @@ describe('script resource limits', () => {
       'pcall(table.sort, {3, 2, 1}, function() redis.call("x") end)',
       'local t = setmetatable({}, {__index = function() redis.call("x") end}) pcall(function() return t.x end)',
     ];
-    const fault = new Error('a key is not loaded');
+    const hostError = new Error('a key is not loaded');
     const call = (): never => {
-      throw fault;
+      throw hostError;
     };
     for (const source of sources) {
-      expect(() => runHere(`${source} return 1`, { call }), source).to.throw(fault);
+      expect(() => runLocalScript(`${source} return 1`, { call }), source).to.throw(hostError);
     }
   });
 
@@ -289,9 +291,9 @@ describe('script resource limits', () => {
       'cjson.encode_max_depth(5) KEYS.x = (KEYS.x or 0) + 1 redis.setresp(3) return {KEYS.x, ' +
       'math.random(1e6), tostring({}), tostring(print_), cjson.encode_max_depth()}';
     const plain = source.replace('tostring(print_)', 'tostring(type)');
-    const first = runHere(plain, { seed: 7 });
-    expect(runHere(plain, { seed: 7 })).to.deep.equal(first);
-    expect(runHere(plain, { seed: 8 })).to.not.deep.equal(first);
-    expect(runHere('return {cjson.encode_max_depth(), true}')).to.deep.equal([1000, 1]);
+    const first = runLocalScript(plain, { seed: 7 });
+    expect(runLocalScript(plain, { seed: 7 })).to.deep.equal(first);
+    expect(runLocalScript(plain, { seed: 8 })).to.not.deep.equal(first);
+    expect(runLocalScript('return {cjson.encode_max_depth(), true}')).to.deep.equal([1000, 1]);
   });
 });

@@ -10,12 +10,12 @@ import { Redis } from 'ioredis';
 import { RedisStore } from 'rate-limit-redis';
 import { RateLimiterRedis } from 'rate-limiter-flexible';
 import { compileScript } from '../../../lib/redis/lua/script.ts';
-import { describeWith, useRedis } from '../../support/server-process.ts';
-import { checkpointFor, encode } from './engines.ts';
-import { Recorder, type Recording } from './recorder.ts';
+import { describeIfInstalled, useRedis } from '../../support/server-process.ts';
+import { cpuLimitCheckpoint, encodeResp } from './engines.ts';
+import { ScriptRecorder, type ScriptRecording } from './recorder.ts';
 
 /** Reruns a recorded script on our engine and returns its encoded reply. */
-function replayed({ source, keys, argv, calls, protocol }: Recording): string {
+function replay({ source, keys, argv, calls, protocol }: ScriptRecording): string {
   let count = 0;
   const call = (args: Buffer[]) => {
     const expected = calls[count];
@@ -28,10 +28,10 @@ function replayed({ source, keys, argv, calls, protocol }: Recording): string {
     argv,
     seed: 0,
     call,
-    checkpoint: checkpointFor(2000),
+    checkpoint: cpuLimitCheckpoint(2000),
   });
   expect(count, 'commands called').to.equal(calls.length);
-  return encode(reply, protocol);
+  return encodeResp(reply, protocol);
 }
 
 /** Minimal type declarations for packages that ship none. */
@@ -169,12 +169,12 @@ const applications: { readonly [name: string]: (redis: Redis, port: number) => P
   },
 };
 
-describeWith('redis-server', 'Lua scripts from npm packages', () => {
+describeIfInstalled('redis-server', 'Lua scripts from npm packages', () => {
   const redis = useRedis();
 
   for (const [name, run] of Object.entries(applications)) {
     it(`runs the scripts of ${name} exactly as redis-server does`, async () => {
-      const recorder = await Recorder.start(redis().port);
+      const recorder = await ScriptRecorder.start(redis().port);
       const client = new Redis(recorder.port, '127.0.0.1');
       try {
         await run(client, recorder.port);
@@ -184,7 +184,7 @@ describeWith('redis-server', 'Lua scripts from npm packages', () => {
       }
       expect(recorder.recordings.length, 'scripts that ran').to.be.greaterThan(1);
       for (const recording of recorder.recordings) {
-        expect(replayed(recording), recording.source.toString()).to.equal(recording.answer);
+        expect(replay(recording), recording.source.toString()).to.equal(recording.result);
       }
     });
   }

@@ -4,7 +4,7 @@
  * every result, error and variable. Programs never loop for long, use much memory or print an
  * address directly.
  */
-class Dice {
+class Rng {
   #state: number;
 
   constructor(seed: number) {
@@ -94,7 +94,7 @@ const formats = [
   '"%i%%"',
 ];
 /** Library functions that are called with one argument. The two-argument list follows. */
-const one = [
+const unaryFunctions = [
   ...[
     'tonumber',
     'type',
@@ -129,7 +129,7 @@ const one = [
     'table.remove',
   ],
 ];
-const two = [
+const binaryFunctions = [
   ...[
     'string.sub',
     'string.find',
@@ -158,85 +158,87 @@ const two = [
 ];
 
 /** Extra one-argument functions for programs with coroutines, so that any expression may yield. */
-const pausing = ['yield', 'yield', 'yield', 'wrap', 'create', 'status'];
+const coroutineFunctions = ['yield', 'yield', 'yield', 'wrap', 'create', 'status'];
 
-class Writer {
-  readonly #dice: Dice;
-  readonly #one: readonly string[];
+class ProgramGenerator {
+  readonly #rng: Rng;
+  readonly #unaryFunctions: readonly string[];
 
-  constructor(seed: number, pauses: boolean) {
-    this.#dice = new Dice(seed);
-    this.#one = pauses ? [...one, ...pausing.map((name) => `coroutine.${name}`)] : one;
+  constructor(seed: number, usesCoroutines: boolean) {
+    this.#rng = new Rng(seed);
+    this.#unaryFunctions = usesCoroutines
+      ? [...unaryFunctions, ...coroutineFunctions.map((name) => `coroutine.${name}`)]
+      : unaryFunctions;
   }
 
   /** Returns a random variable or literal. */
   #leaf(): string {
-    const dice = this.#dice;
-    return dice.pick([numbers, strings, others][dice.below(3)] ?? []);
+    const rng = this.#rng;
+    return rng.pick([numbers, strings, others][rng.below(3)] ?? []);
   }
 
   expression(depth: number): string {
     if (depth <= 0) return this.#leaf();
-    const dice = this.#dice;
+    const rng = this.#rng;
     const inner = (): string => this.expression(depth - 1);
-    switch (dice.below(11)) {
+    switch (rng.below(11)) {
       case 0:
-        return `${dice.pick(['-', 'not ', '#'])}(${inner()})`;
+        return `${rng.pick(['-', 'not ', '#'])}(${inner()})`;
       case 1:
-        return `${dice.pick(this.#one)}(${inner()})`;
+        return `${rng.pick(this.#unaryFunctions)}(${inner()})`;
       case 2:
-        return `${dice.pick(two)}(${inner()}, ${inner()})`;
+        return `${rng.pick(binaryFunctions)}(${inner()}, ${inner()})`;
       case 3:
-        return `string.format(${dice.pick(formats)}, ${inner()})`;
+        return `string.format(${rng.pick(formats)}, ${inner()})`;
       case 4:
         return this.#search(inner);
       case 5:
-        return `(function(...) ${dice.pick(['return ...', 'local a, b = ... return b, a', `return ${inner()}`])} end)(${inner()}, ${inner()})`;
+        return `(function(...) ${rng.pick(['return ...', 'local a, b = ... return b, a', `return ${inner()}`])} end)(${inner()}, ${inner()})`;
       case 6:
-        return `{${inner()}, ${dice.pick(['k', 'a', '[2]', '[1.5]', '["x y"]'])} = ${inner()}, ${inner()}}`;
+        return `{${inner()}, ${rng.pick(['k', 'a', '[2]', '[1.5]', '["x y"]'])} = ${inner()}, ${inner()}}`;
       default:
-        return `(${inner()}) ${dice.pick(binary)} (${inner()})`;
+        return `(${inner()}) ${rng.pick(binary)} (${inner()})`;
     }
   }
 
   #search(inner: () => string): string {
-    const dice = this.#dice;
-    const name = dice.pick(['string.find', 'string.match', 'string.gsub', 'string.gsub']);
+    const rng = this.#rng;
+    const name = rng.pick(['string.find', 'string.match', 'string.gsub', 'string.gsub']);
     const last = name.endsWith('gsub')
-      ? dice.pick([', "<%0>"', ', "%1"', ', string.upper', ', {a = "A", b = false}', ', "", 2'])
-      : dice.pick(['', ', 2', ', -2']);
-    return `${name}(${dice.pick([...strings, inner()])}, ${dice.pick(patterns)}${last})`;
+      ? rng.pick([', "<%0>"', ', "%1"', ', string.upper', ', {a = "A", b = false}', ', "", 2'])
+      : rng.pick(['', ', 2', ', -2']);
+    return `${name}(${rng.pick([...strings, inner()])}, ${rng.pick(patterns)}${last})`;
   }
 
   statement(depth: number): string {
-    const dice = this.#dice;
-    const value = (): string => this.expression(dice.below(3));
+    const rng = this.#rng;
+    const value = (): string => this.expression(rng.below(3));
     const body = depth > 0 ? this.statement(depth - 1) : `x = ${value()}`;
-    switch (dice.below(13)) {
+    switch (rng.below(13)) {
       case 0:
-        return `${dice.pick(['x', 's', 'n', 'm'])} = ${value()}`;
+        return `${rng.pick(['x', 's', 'n', 'm'])} = ${value()}`;
       case 1:
         return `x, m = ${value()}, ${value()}`;
       case 2:
         return `if ${value()} then ${body} elseif ${value()} then n = n + 1 else m = ${value()} end`;
       case 3:
-        return `for i = ${dice.pick(['1', '3', '0.1', '"2"', '"x"'])}, ${dice.pick(['3', '#t', '1'])}${dice.pick(['', ', -1', ', 0.7'])} do ${body} end`;
+        return `for i = ${rng.pick(['1', '3', '0.1', '"2"', '"x"'])}, ${rng.pick(['3', '#t', '1'])}${rng.pick(['', ', -1', ', 0.7'])} do ${body} end`;
       case 4:
-        return `for k, v in ${dice.pick(['pairs(t)', 'ipairs(t)', 'next, t', 'pairs(o)', 's:gmatch("%w")'])} do m = k x = v ${body} if #t > 20 then break end end`;
+        return `for k, v in ${rng.pick(['pairs(t)', 'ipairs(t)', 'next, t', 'pairs(o)', 's:gmatch("%w")'])} do m = k x = v ${body} if #t > 20 then break end end`;
       case 5:
-        return `t[${dice.pick(['1', '2', '5', '#t', '#t + 1', 'n', '"a"', '"b"', '#s', 'true', '-1', '2.5', '"key"'])}] = ${value()}`;
+        return `t[${rng.pick(['1', '2', '5', '#t', '#t + 1', 'n', '"a"', '"b"', '#s', 'true', '-1', '2.5', '"key"'])}] = ${value()}`;
       case 6:
         return `local q = 0 repeat local z = q q = q + 1 until z > 4 or ${value()}`;
       case 7:
-        return `table.insert(t, ${dice.pick(['', '1, ', '2, ', '#t, '])}(${value()}))`;
+        return `table.insert(t, ${rng.pick(['', '1, ', '2, ', '#t, '])}(${value()}))`;
       case 8:
-        return `table.remove(t${dice.pick(['', ', 1', ', n'])})`;
+        return `table.remove(t${rng.pick(['', ', 1', ', n'])})`;
       case 9:
-        return `table.sort(t${dice.pick(['', ', function(a, b) return a > b end', ', function(a, b) return show(a, 2) < show(b, 2) end'])})`;
+        return `table.sort(t${rng.pick(['', ', function(a, b) return a > b end', ', function(a, b) return show(a, 2) < show(b, 2) end'])})`;
       case 10:
-        return `local ok, e = pcall(function() ${body} error(${dice.pick(['s', 'n', '"x", 0', '"x", 2'])}) end) x = e`;
+        return `local ok, e = pcall(function() ${body} error(${rng.pick(['s', 'n', '"x", 0', '"x", 2'])}) end) x = e`;
       case 11:
-        return `t${dice.pick(['.a', '.b', '.c', '[1]', '[3]', '[#t]'])} = nil`;
+        return `t${rng.pick(['.a', '.b', '.c', '[1]', '[3]', '[#t]'])} = nil`;
       default:
         return `local function g(a, ...) ${body} return ${value()}, a end x = g(${value()})`;
     }
@@ -265,7 +267,7 @@ local o = setmetatable({v = 1}, {__index = function(_, k) return k end, __add = 
 const plainTry = `local function try(run) note(pcall(run, 1, '2')) end
 `;
 /** Runs each part as a coroutine and resumes it a few times. */
-const pausingTry = `local function try(run)
+const coroutineTry = `local function try(run)
   local co = coroutine.create(run)
   for i = 1, 5 do
     note(coroutine.resume(co, i, '2'))
@@ -276,11 +278,11 @@ end
 
 /** Every fourth seed produces a program that uses coroutines. */
 export function randomScript(seed: number): string {
-  const pauses = seed % 4 === 0;
-  const writer = new Writer(seed, pauses);
+  const usesCoroutines = seed % 4 === 0;
+  const writer = new ProgramGenerator(seed, usesCoroutines);
   const parts = Array.from({ length: 12 }, (_, at) =>
     at % 2 === 0 ? writer.statement(at % 3) : `return ${writer.expression(1 + (at % 3))}`,
   );
   const tries = parts.map((part) => `try(function(...) ${part} end)`);
-  return `${prologue}${pauses ? pausingTry : plainTry}${tries.join('\n')}\ntry(function() return n, m, s, x, t end)\nreturn shown`;
+  return `${prologue}${usesCoroutines ? coroutineTry : plainTry}${tries.join('\n')}\ntry(function() return n, m, s, x, t end)\nreturn shown`;
 }

@@ -20,10 +20,10 @@ const key: fc.Arbitrary<DumpedKey> = fc.record({
 const dataset = fc.array(key, { maxLength: 20 });
 const library = encodeLibraryDump([Buffer.from('#!lua name=a\n')]);
 
-function fileOf(keys: readonly DumpedKey[]): Buffer {
+function buildFile(keys: readonly DumpedKey[]): Buffer {
   const writer = new DumpFileWriter();
-  const head = [writer.header('1.2.3', 1e12), writer.libraries(library)];
-  return Buffer.concat([...head, ...keys.map((one) => writer.key(one)), writer.end()]);
+  const header = [writer.header('1.2.3', 1e12), writer.libraries(library)];
+  return Buffer.concat([...header, ...keys.map((one) => writer.key(one)), writer.end()]);
 }
 
 function read(file: Buffer, pieceBytes = 100): readonly DumpPart[] {
@@ -39,7 +39,7 @@ describe('RDB file', () => {
   it('round-trips any dataset regardless of how the input is split', () =>
     fc.assert(
       fc.property(dataset, fc.integer({ min: 1, max: 500 }), (keys, pieceBytes) => {
-        expect(read(fileOf(keys), pieceBytes)).to.deep.equal([{ library }, ...keys]);
+        expect(read(buildFile(keys), pieceBytes)).to.deep.equal([{ library }, ...keys]);
       }),
       { seed: 1 },
     ));
@@ -47,32 +47,32 @@ describe('RDB file', () => {
   it('rejects a file that is truncated or has any corrupt byte', () =>
     fc.assert(
       fc.property(dataset, fc.nat(), fc.integer({ min: 1, max: 255 }), (keys, at, by) => {
-        const file = fileOf(keys);
-        const place = at % file.length;
-        expect(() => read(file.subarray(0, place)), 'truncated').to.throw(CodecError);
-        file[place] = (file[place] as number) ^ by;
+        const file = buildFile(keys);
+        const offset = at % file.length;
+        expect(() => read(file.subarray(0, offset)), 'truncated').to.throw(CodecError);
+        file[offset] = (file[offset] as number) ^ by;
         expect(() => read(file), 'damaged').to.throw(CodecError);
       }),
       { seed: 1 },
     ));
 
   it('reads the newest supported Redis and Valkey versions and rejects later ones', () => {
-    const beginning = (head: string): (() => readonly DumpPart[]) => {
-      const file = fileOf([]);
-      file.write(head, 'latin1');
+    const readWithHeader = (header: string): (() => readonly DumpPart[]) => {
+      const file = buildFile([]);
+      file.write(header, 'latin1');
       return () => read(Buffer.concat([file.subarray(0, -8), Buffer.alloc(8)]));
     };
-    for (const head of ['REDIS0014', 'VALKEY080']) {
-      expect(beginning(head)(), head).to.deep.equal([{ library }]);
+    for (const header of ['REDIS0014', 'VALKEY080']) {
+      expect(readWithHeader(header)(), header).to.deep.equal([{ library }]);
     }
-    for (const head of ['REDIS0079', 'VALKEY999']) {
-      expect(beginning(head), head).to.throw(CodecError, 'unsupported RDB version');
+    for (const header of ['REDIS0079', 'VALKEY999']) {
+      expect(readWithHeader(header), header).to.throw(CodecError, 'unsupported RDB version');
     }
-    expect(beginning('VALKYRIES')).to.throw(CodecError, 'no dump');
+    expect(readWithHeader('VALKYRIES')).to.throw(CodecError, 'no dump');
   });
 
   it('detects whether a file was written by this server', () => {
-    expect(isOwnDumpFile(fileOf([]))).to.equal(true);
+    expect(isOwnDumpFile(buildFile([]))).to.equal(true);
     expect(isOwnDumpFile(Buffer.from('REDIS0010\xfa\x09redis-ver\x057.0.0', 'latin1'))).to.equal(
       false,
     );

@@ -5,24 +5,24 @@ import { crc64Of } from '../../../lib/redis/rdb/crc64.ts';
 import { decodeDump, encodeDump, isValidDump } from '../../../lib/redis/rdb/dump.ts';
 import { ListpackWriter } from '../../../lib/redis/rdb/listpack-writer.ts';
 import { type EntryId, lowestEntryId, type RdbValue } from '../../../lib/redis/rdb/value.ts';
-import { payload, string } from './old-encodings.ts';
+import { dumpPayload, rdbString } from './old-encodings.ts';
 
 const text = fc.oneof(
   fc.string({ maxLength: 70 }).map((found) => Buffer.from(found).toString('latin1')),
   fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }).map(String),
   fc.constantFrom('', '-0', '007', '\0\xff', 'x'.repeat(5000), 'y'.repeat(20_000)),
 );
-const some = { minLength: 1, maxLength: 20 };
+const nonEmpty = { minLength: 1, maxLength: 20 };
 const id: fc.Arbitrary<EntryId> = fc
   .uint8Array({ minLength: 16, maxLength: 16 })
   .map((bytes) => Buffer.from(bytes).toString('latin1'));
-const names = fc.uniqueArray(text, some);
+const names = fc.uniqueArray(text, nonEmpty);
 const instant = fc.integer({ min: 0, max: 2 ** 45 });
 
 const stream: fc.Arbitrary<RdbValue> = fc
   .record({
     ids: fc.uniqueArray(id, { maxLength: 20 }),
-    fields: fc.array(fc.array(text, { minLength: 1, maxLength: 3 }), some),
+    fields: fc.array(fc.array(text, { minLength: 1, maxLength: 3 }), nonEmpty),
     groups: fc.uniqueArray(text, { maxLength: 3 }),
     consumers: fc.uniqueArray(text, { minLength: 1, maxLength: 3 }),
     pending: fc.uniqueArray(id, { maxLength: 5 }),
@@ -63,7 +63,7 @@ const stream: fc.Arbitrary<RdbValue> = fc
 
 const value: fc.Arbitrary<RdbValue> = fc.oneof(
   text.map((found) => ({ type: 'string', bytes: bytes(found) }) as const),
-  fc.array(text, some).map((items) => ({ type: 'list', items }) as const),
+  fc.array(text, nonEmpty).map((items) => ({ type: 'list', items }) as const),
   names.map((members) => ({ type: 'set', members }) as const),
   names.map((all) => ({ type: 'hash', fields: all.map((name) => [name, name] as const) }) as const),
   fc.tuple(names, fc.double({ noNaN: true })).map(([all, score]) => {
@@ -97,9 +97,9 @@ describe('DUMP payload', () => {
 
   it('detects truncation and any single corrupt byte', () => {
     fc.assert(
-      fc.property(value, fc.nat(), fc.integer({ min: 1, max: 255 }), (before, place, change) => {
+      fc.property(value, fc.nat(), fc.integer({ min: 1, max: 255 }), (before, offset, change) => {
         const dump = encodeDump(before);
-        const at = place % dump.length;
+        const at = offset % dump.length;
         expect(isValidDump(dump.subarray(0, at))).to.equal(false);
         dump[at] = (dump[at] ?? 0) ^ change;
         expect(isValidDump(dump)).to.equal(false);
@@ -110,16 +110,16 @@ describe('DUMP payload', () => {
 
   it('fails only with a CodecError on a malformed body with a valid checksum', () => {
     const types = fc.constantFrom(0, 1, 2, 3, 4, 5, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 21);
-    const damaged = fc.tuple(value, fc.nat(), fc.nat(255)).map(([before, place, byte]) => {
+    const damaged = fc.tuple(value, fc.nat(), fc.nat(255)).map(([before, offset, byte]) => {
       const body = encodeDump(before).subarray(1, -10);
-      if (body.length > 0) body[place % body.length] = byte;
+      if (body.length > 0) body[offset % body.length] = byte;
       return body;
     });
     const body = fc.oneof(fc.uint8Array({ maxLength: 40 }).map(Buffer.from), damaged);
     fc.assert(
       fc.property(types, body, (type, found) => {
         try {
-          decodeDump(payload(type, Buffer.from(found)));
+          decodeDump(dumpPayload(type, Buffer.from(found)));
         } catch (error) {
           if (!(error instanceof CodecError)) throw error;
         }
@@ -135,9 +135,9 @@ describe('DUMP payload', () => {
       .integer(2 ** 40)
       .done();
     const members = ['a', '-5', String(2 ** 40)];
-    expect(decodeDump(payload(20, string(set), 11))).to.deep.equal({ type: 'set', members });
+    expect(decodeDump(dumpPayload(20, rdbString(set), 11))).to.deep.equal({ type: 'set', members });
     const group = [1, 1, 0x67, 0, 0, 0, 0, 1, 1, 0x63, ...Array(16).fill(0), 0];
-    const dump = payload(21, Buffer.from([0, 0, 5, 6, 0, 0, 0, 0, 9, ...group]), 11);
+    const dump = dumpPayload(21, Buffer.from([0, 0, 5, 6, 0, 0, 0, 0, 9, ...group]), 11);
     expect(decodeDump(dump)).to.deep.equal({
       type: 'stream',
       entries: [],
@@ -168,7 +168,7 @@ describe('DUMP payload', () => {
     );
 
   it('clamps out-of-range times and counts in a stream so that it can be dumped again', () => {
-    for (const [given, kept] of [
+    for (const [given, clamped] of [
       [-1, 0],
       [2 ** 62, Number.MAX_SAFE_INTEGER],
     ] as const) {
@@ -180,7 +180,7 @@ describe('DUMP payload', () => {
         const ids = { lastId: lowestEntryId, maxDeletedId: lowestEntryId };
         return { type: 'stream', entries: [], ...ids, entriesAdded: 0, groups };
       };
-      expect(decodeDump(encodeDump(streamWith(given)))).to.deep.equal(streamWith(kept));
+      expect(decodeDump(encodeDump(streamWith(given)))).to.deep.equal(streamWith(clamped));
     }
   });
 
@@ -202,7 +202,7 @@ describe('DUMP payload', () => {
       [28, 'array'],
       [99, 'the unknown type 99'],
     ] as const) {
-      expect(() => decodeDump(payload(type, Buffer.alloc(9)))).to.throw(CodecError, what);
+      expect(() => decodeDump(dumpPayload(type, Buffer.alloc(9)))).to.throw(CodecError, what);
     }
   });
 

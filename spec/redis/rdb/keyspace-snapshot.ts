@@ -4,23 +4,23 @@ import { maxU48 } from '../../../lib/base/bytes.ts';
 import { RawClient, type RawReply } from '../../support/raw-client.ts';
 
 type Plain = string | number | null | Plain[];
-type Ask = (...args: readonly (string | number | Buffer)[]) => Promise<Plain[]>;
+type SendCommand = (...args: readonly (string | number | Buffer)[]) => Promise<Plain[]>;
 
 /** Number of databases that the fixtures use. */
 const databases = 4;
 
 /** One sorted line per key: database, name, type, expiry time and value. */
-export async function snapshotOf(port: number): Promise<string[]> {
+export async function snapshotKeyspace(port: number): Promise<string[]> {
   const client = await RawClient.connect(port, { buffers: true });
-  const ask: Ask = async (...args) => plain(await client.command(...args)) as Plain[];
+  const send: SendCommand = async (...args) => plain(await client.command(...args)) as Plain[];
   const lines: string[] = [];
   for (let db = 0; db < databases; db += 1) {
-    await ask('SELECT', db);
+    await send('SELECT', db);
     for (const key of (await client.command('KEYS', '*')) as Buffer[]) {
-      const type = String(await ask('TYPE', key));
-      const value = JSON.stringify(await contentsOf(ask, type, key));
+      const type = String(await send('TYPE', key));
+      const value = JSON.stringify(await contentsOf(send, type, key));
       const shown = value.length > 400 ? createHash('sha256').update(value).digest('hex') : value;
-      const expiry = Math.min(Number(await ask('PEXPIRETIME', key)), maxU48);
+      const expiry = Math.min(Number(await send('PEXPIRETIME', key)), maxU48);
       lines.push(`${db} ${JSON.stringify(plain(key))} ${type} ${expiry} ${shown}`);
     }
   }
@@ -28,27 +28,27 @@ export async function snapshotOf(port: number): Promise<string[]> {
   return lines.sort();
 }
 
-async function contentsOf(ask: Ask, type: string, key: Buffer): Promise<Plain> {
+async function contentsOf(send: SendCommand, type: string, key: Buffer): Promise<Plain> {
   switch (type) {
     case 'string':
-      return ask('GET', key);
+      return send('GET', key);
     case 'list':
-      return ask('LRANGE', key, 0, -1);
+      return send('LRANGE', key, 0, -1);
     case 'set':
-      return (await ask('SMEMBERS', key)).sort();
+      return (await send('SMEMBERS', key)).sort();
     case 'zset':
-      return ask('ZRANGE', key, 0, -1, 'WITHSCORES');
+      return send('ZRANGE', key, 0, -1, 'WITHSCORES');
     case 'hash':
-      return pairsOf(await ask('HGETALL', key)).sort();
+      return pairsOf(await send('HGETALL', key)).sort();
     case 'stream':
-      return streamOf(ask, key);
+      return streamOf(send, key);
     default:
       return null;
   }
 }
 
-async function streamOf(ask: Ask, key: Buffer): Promise<Plain> {
-  const info = Object.fromEntries(pairsOf(await ask('XINFO', 'STREAM', key, 'FULL', 'COUNT', 0)));
+async function streamOf(send: SendCommand, key: Buffer): Promise<Plain> {
+  const info = Object.fromEntries(pairsOf(await send('XINFO', 'STREAM', key, 'FULL', 'COUNT', 0)));
   const groups = (info.groups as Plain[][]).map((flat) => {
     const group = Object.fromEntries(pairsOf(flat));
     // Delivery times are left out: XCLAIM limits them to the clock of the machine.

@@ -10,12 +10,12 @@
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { splitInline } from '../../../lib/redis/resp/inline.ts';
-import { freePorts } from '../../support/ports.ts';
+import { reservePorts } from '../../support/ports.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { until } from '../../support/ring-process.ts';
 import { root } from '../../support/root.ts';
-import { Child, removeDirectories, temporaryDirectory } from '../../support/server-process.ts';
-import { snapshotOf } from './keyspace-snapshot.ts';
+import { Child, createTempDirectory, removeDirectories } from '../../support/server-process.ts';
+import { snapshotKeyspace } from './keyspace-snapshot.ts';
 
 const future = 4_000_000_000_123;
 const streamWithGroups = (key: string): string =>
@@ -69,13 +69,13 @@ const tail = `
 const [name, program] = process.argv.slice(2);
 if (name === undefined || program === undefined) throw new Error('usage: NAME PATH-TO-SERVER');
 const target = join(root, 'spec', 'redis', 'rdb', 'fixtures', name);
-const dir = temporaryDirectory();
-const port = await freePorts(1);
+const dir = createTempDirectory();
+const port = await reservePorts(1);
 const server = new Child(program, [
   ...['--bind', '127.0.0.1', '--port', String(port), '--dir', dir],
   ...['--appendonly', 'yes', '--appendfsync', 'always', '--aof-timestamp-enabled', 'yes'],
 ]);
-await server.said(/Ready to accept connections/);
+await server.waitForOutput(/Ready to accept connections/);
 const client = await RawClient.connect(port);
 
 async function run(script: string): Promise<void> {
@@ -109,7 +109,7 @@ try {
   // Module values cannot be rewritten as commands.
   await run('VADD unsupported:vectors VALUES 2 1 2 e; SAVE');
   keep('dump', 'dump.rdb');
-  writeFileSync(join(target, 'keys.txt'), `${(await snapshotOf(port)).join('\n')}\n`);
+  writeFileSync(join(target, 'keys.txt'), `${(await snapshotKeyspace(port)).join('\n')}\n`);
 } finally {
   await server.kill('SIGKILL');
   removeDirectories();

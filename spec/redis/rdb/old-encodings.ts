@@ -7,12 +7,12 @@ import { crc64Of } from '../../../lib/redis/rdb/crc64.ts';
 type Entry = string | number | bigint;
 
 /** Builds a DUMP payload with the given RDB version and a valid checksum. */
-export function payload(type: number, body: Buffer, version = 6): Buffer {
+export function dumpPayload(type: number, body: Buffer, version = 6): Buffer {
   const bytes = Buffer.concat([Buffer.of(type), body, Buffer.of(version, 0)]);
   return Buffer.concat([bytes, crc64Of(bytes)]);
 }
 
-export function string(bytes: Buffer): Buffer {
+export function rdbString(bytes: Buffer): Buffer {
   const length = Buffer.alloc(5, 0x80);
   length.writeUInt32BE(bytes.length, 1);
   return Buffer.concat([length, bytes]);

@@ -6,7 +6,7 @@ import { ownedCopy } from '../../../lib/base/bytes.ts';
 import { ProtocolError, RequestReader } from '../../../lib/redis/resp/resp-reader.ts';
 import { encodeRequest } from '../../support/raw-client.ts';
 
-const bulkBytesMax = 1024 * 1024;
+const maxBulkBytes = 1024 * 1024;
 
 interface Outcome {
   readonly requests: string[][];
@@ -14,10 +14,10 @@ interface Outcome {
 }
 
 /** Overwrites a borrowed chunk, to simulate the socket reusing its buffer. */
-const scribble = 0xdd;
+const poisonByte = 0xdd;
 
 /** Pushes the chunks one at a time and parses all complete requests after each. */
-function read(chunks: readonly Buffer[], reader = new RequestReader(bulkBytesMax)): Outcome {
+function read(chunks: readonly Buffer[], reader = new RequestReader(maxBulkBytes)): Outcome {
   const requests: string[][] = [];
   for (const chunk of chunks) {
     reader.push(chunk);
@@ -26,7 +26,7 @@ function read(chunks: readonly Buffer[], reader = new RequestReader(bulkBytesMax
       requests.push(request.map((argument) => argument.toString('latin1')));
     }
     reader.retain();
-    chunk.fill(scribble);
+    chunk.fill(poisonByte);
   }
   return { requests, error: undefined };
 }
@@ -35,16 +35,16 @@ function readText(text: string, reader?: RequestReader): Outcome {
   return read([Buffer.from(text, 'latin1')], reader);
 }
 
-function stranger(): RequestReader {
-  const reader = new RequestReader(bulkBytesMax);
+function unauthenticatedReader(): RequestReader {
+  const reader = new RequestReader(maxBulkBytes);
   reader.authenticated = false;
   return reader;
 }
 
 /** Splits `bytes` at the given offsets. */
 function split(bytes: Buffer, cuts: readonly number[]): Buffer[] {
-  const places = [...new Set(cuts.map((cut) => cut % (bytes.length + 1)))].sort((a, b) => a - b);
-  return [0, ...places].map((from, index) => Buffer.from(bytes.subarray(from, places[index])));
+  const offsets = [...new Set(cuts.map((cut) => cut % (bytes.length + 1)))].sort((a, b) => a - b);
+  return [0, ...offsets].map((from, index) => Buffer.from(bytes.subarray(from, offsets[index])));
 }
 
 const argument = fc
@@ -73,34 +73,34 @@ const cuts = fc.array(fc.nat(), { maxLength: 40 });
 describe('request reader', () => {
   it('parses the same requests however the input is split', () => {
     fc.assert(
-      fc.property(fc.array(piece, { maxLength: 20 }), cuts, (pieces, places) => {
+      fc.property(fc.array(piece, { maxLength: 20 }), cuts, (pieces, offsets) => {
         const bytes = Buffer.concat(pieces.map((one) => one.bytes));
         const expected = { requests: pieces.flatMap((one) => one.request), error: undefined };
-        expect(read(split(bytes, places))).to.deep.equal(expected);
+        expect(read(split(bytes, offsets))).to.deep.equal(expected);
       }),
       { numRuns: 300 },
     );
   });
 
   it('parses the same requests with read-ahead, even if more input arrives while they are queued', () => {
-    const plan = fc.record({ aheadMax: fc.integer({ min: 1, max: 8 }), perChunk: fc.nat(6) });
+    const plan = fc.record({ maxAhead: fc.integer({ min: 1, max: 8 }), perChunk: fc.nat(6) });
     fc.assert(
-      fc.property(fc.array(piece, { maxLength: 20 }), cuts, plan, (pieces, places, plan) => {
-        const reader = new RequestReader(bulkBytesMax);
+      fc.property(fc.array(piece, { maxLength: 20 }), cuts, plan, (pieces, offsets, plan) => {
+        const reader = new RequestReader(maxBulkBytes);
         const requests: string[][] = [];
         const take = (count: number): void => {
           for (let taken = 0; taken < count; taken += 1) {
-            if (!reader.hasReadAhead) reader.readAhead(plan.aheadMax);
+            if (!reader.hasReadAhead) reader.readAhead(plan.maxAhead);
             const request = reader.next();
             if (!Array.isArray(request)) return;
             requests.push(request.map((argument) => argument.toString('latin1')));
           }
         };
-        for (const chunk of split(Buffer.concat(pieces.map((one) => one.bytes)), places)) {
+        for (const chunk of split(Buffer.concat(pieces.map((one) => one.bytes)), offsets)) {
           reader.push(chunk);
           take(plan.perChunk);
           reader.retain();
-          chunk.fill(scribble);
+          chunk.fill(poisonByte);
         }
         take(Number.POSITIVE_INFINITY);
         expect(requests).to.deep.equal(pieces.flatMap((one) => one.request));
@@ -111,7 +111,7 @@ describe('request reader', () => {
   });
 
   it('stops reading ahead after a large request and counts the buffered bytes', () => {
-    const reader = new RequestReader(bulkBytesMax);
+    const reader = new RequestReader(maxBulkBytes);
     const long = encodeRequest('SET', 'key', Buffer.alloc(20_000));
     const short = encodeRequest('GET', 'key');
     const bytes = Buffer.concat([short, long, short, short]);
@@ -129,8 +129,8 @@ describe('request reader', () => {
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 5 }), (pieces) => {
         const bytes = Buffer.concat(pieces.map((one) => one.bytes));
-        const alone = [...bytes].map((byte) => Buffer.of(byte));
-        expect(read(alone).requests).to.deep.equal(pieces.flatMap((one) => one.request));
+        const singleBytes = [...bytes].map((byte) => Buffer.of(byte));
+        expect(read(singleBytes).requests).to.deep.equal(pieces.flatMap((one) => one.request));
       }),
       { numRuns: 50 },
     );
@@ -145,9 +145,9 @@ describe('request reader', () => {
       { maxLength: 40 },
     );
     fc.assert(
-      fc.property(noise, cuts, (parts, places) => {
+      fc.property(noise, cuts, (parts, offsets) => {
         const bytes = Buffer.from(parts.join(''), 'latin1');
-        expect(read(split(bytes, places))).to.deep.equal(read([Buffer.from(bytes)]));
+        expect(read(split(bytes, offsets))).to.deep.equal(read([Buffer.from(bytes)]));
       }),
       { numRuns: 1000 },
     );
@@ -155,24 +155,24 @@ describe('request reader', () => {
 
   it('never overwrites a returned argument as long as its input chunk is unchanged', () => {
     fc.assert(
-      fc.property(fc.array(piece, { maxLength: 20 }), cuts, (pieces, places) => {
-        const reader = new RequestReader(bulkBytesMax);
-        const handedOut: Buffer[] = [];
-        for (const chunk of split(Buffer.concat(pieces.map((one) => one.bytes)), places)) {
+      fc.property(fc.array(piece, { maxLength: 20 }), cuts, (pieces, offsets) => {
+        const reader = new RequestReader(maxBulkBytes);
+        const returned: Buffer[] = [];
+        for (const chunk of split(Buffer.concat(pieces.map((one) => one.bytes)), offsets)) {
           reader.push(chunk);
           for (let request = reader.next(); request !== undefined; request = reader.next()) {
-            if (!(request instanceof ProtocolError)) handedOut.push(...request);
+            if (!(request instanceof ProtocolError)) returned.push(...request);
           }
           reader.retain();
         }
         const expected = pieces.flatMap((one) => one.request.flat());
-        expect(handedOut.map((bytes) => bytes.toString('latin1'))).to.deep.equal(expected);
+        expect(returned.map((bytes) => bytes.toString('latin1'))).to.deep.equal(expected);
       }),
     );
   });
 
   const long = '1'.repeat(64 * 1024);
-  const refusals: readonly [input: string, reason: string][] = [
+  const invalidInputs: readonly [input: string, reason: string][] = [
     ['*abc\r\n', 'invalid multibulk length'],
     ['*\r\n', 'invalid multibulk length'],
     ['*+1\r\n', 'invalid multibulk length'],
@@ -197,7 +197,7 @@ describe('request reader', () => {
     ["SET 'a\r\n", 'unbalanced quotes in request'],
     ['SET "a"b\r\n', 'unbalanced quotes in request'],
   ];
-  for (const [input, reason] of refusals) {
+  for (const [input, reason] of invalidInputs) {
     const shown = input.length > 40 ? `${input.slice(0, 12)}...` : input;
     it(`rejects ${JSON.stringify(shown)}: ${reason}`, () => {
       expect(readText(input)).to.deep.equal({ requests: [], error: `Protocol error: ${reason}` });
@@ -205,7 +205,7 @@ describe('request reader', () => {
   }
 
   it('stops parsing after a protocol error and keeps reporting the error', () => {
-    const reader = new RequestReader(bulkBytesMax);
+    const reader = new RequestReader(maxBulkBytes);
     const { requests, error } = readText('PING\r\n*x\r\nPING\r\n', reader);
     expect(requests).to.deep.equal([['PING']]);
     expect(readText('PING\r\n', reader)).to.deep.equal({ requests: [], error });
@@ -219,11 +219,11 @@ describe('request reader', () => {
 
   it('limits an unauthenticated client to 10 arguments of 16384 bytes', () => {
     const allowed = encodeRequest(...new Array(10).fill(Buffer.alloc(16384)));
-    expect(read([allowed], stranger()).requests).to.have.length(1);
-    expect(readText('*11\r\n', stranger()).error).to.equal(
+    expect(read([allowed], unauthenticatedReader()).requests).to.have.length(1);
+    expect(readText('*11\r\n', unauthenticatedReader()).error).to.equal(
       'Protocol error: unauthenticated multibulk length',
     );
-    expect(readText('*1\r\n$16385\r\n', stranger()).error).to.equal(
+    expect(readText('*1\r\n$16385\r\n', unauthenticatedReader()).error).to.equal(
       'Protocol error: unauthenticated bulk length',
     );
   });
@@ -246,7 +246,7 @@ describe('request reader', () => {
   });
 
   it('counts the memory used by the arguments of an incomplete request', () => {
-    const reader = new RequestReader(bulkBytesMax);
+    const reader = new RequestReader(maxBulkBytes);
     reader.push(Buffer.from(`*100000\r\n${'$0\r\n\r\n'.repeat(10_000)}`));
     expect(reader.next()).to.equal(undefined);
     expect(reader.bufferedBytes).to.be.above(10_000 * 64);
@@ -254,7 +254,7 @@ describe('request reader', () => {
 
   it('keeps memory proportional to the input when it arrives in tiny chunks', () => {
     const argument = '$1\r\na\r\n';
-    const reader = new RequestReader(bulkBytesMax);
+    const reader = new RequestReader(maxBulkBytes);
     reader.push(Buffer.from('*1000\r\n'));
     let request = reader.next();
     for (let count = 0; count < 1000; count += 1) {
@@ -273,7 +273,7 @@ describe('request reader', () => {
   it('does not retain the buffer of a request after returning it', async () => {
     setFlagsFromString('--expose-gc');
     const collect: () => void = runInNewContext('gc');
-    const reader = new RequestReader(bulkBytesMax);
+    const reader = new RequestReader(maxBulkBytes);
     const request = encodeRequest('SET', 'key', Buffer.alloc(100_000));
     const memoryOfNext = (): WeakRef<ArrayBufferLike> => {
       for (const chunk of [request.subarray(0, 50_000), request.subarray(50_000)]) {
@@ -293,7 +293,7 @@ describe('request reader', () => {
   });
 
   it('holds no bytes once all input has been parsed', () => {
-    const reader = new RequestReader(bulkBytesMax);
+    const reader = new RequestReader(maxBulkBytes);
     readText('PING\r\n*1\r\n$4\r\nPING\r\n', reader);
     expect(reader.bufferedBytes).to.equal(0);
   });
@@ -301,8 +301,8 @@ describe('request reader', () => {
   it('copies each byte of a large bulk string a bounded number of times, however small the chunks', () => {
     const bulkBytes = 500_000;
     const chunkBytes = 10;
-    const moved = countingMovedBytes(() => {
-      const reader = new RequestReader(bulkBytesMax);
+    const moved = countCopiedBytes(() => {
+      const reader = new RequestReader(maxBulkBytes);
       readText(`*1\r\n$${bulkBytes}\r\n`, reader);
       const chunk = Buffer.alloc(chunkBytes, 'x');
       for (let sent = 0; sent < bulkBytes; sent += chunkBytes) {
@@ -316,7 +316,7 @@ describe('request reader', () => {
 });
 
 /** Returns the number of bytes that `work` copies with `Buffer.copy` and `Uint8Array.set`. */
-function countingMovedBytes(work: () => void): number {
+function countCopiedBytes(work: () => void): number {
   const { copy } = Buffer.prototype;
   const { set } = Uint8Array.prototype;
   let moved = 0;

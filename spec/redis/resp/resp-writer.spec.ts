@@ -41,28 +41,30 @@ function decode(bytes: Buffer): unknown[] {
 /** A reply and the value that a RESP2 client decodes from it, with strings as Buffers. */
 interface Sample {
   readonly reply: Reply;
-  readonly seen: unknown;
+  readonly decoded: unknown;
 }
 
 const line = fc.stringMatching(/^[ -~]{0,60}$/);
 const leaf: fc.Arbitrary<Sample> = fc.oneof(
-  fc.integer().map((reply) => ({ reply, seen: reply })),
+  fc.integer().map((reply) => ({ reply, decoded: reply })),
   fc.constantFrom(0, 9, 10, 99, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 1e12, -1).map((reply) => ({
     reply,
-    seen: reply,
+    decoded: reply,
   })),
-  fc.bigInt({ min: -(2n ** 53n), max: 2n ** 53n }).map((reply) => ({ reply, seen: Number(reply) })),
-  fc.constant({ reply: null, seen: null }),
-  fc.boolean().map((reply) => ({ reply, seen: Number(reply) })),
-  fc.constant({ reply: nullArray, seen: null }),
+  fc
+    .bigInt({ min: -(2n ** 53n), max: 2n ** 53n })
+    .map((reply) => ({ reply, decoded: Number(reply) })),
+  fc.constant({ reply: null, decoded: null }),
+  fc.boolean().map((reply) => ({ reply, decoded: Number(reply) })),
+  fc.constant({ reply: nullArray, decoded: null }),
   fc.uint8Array({ maxLength: 100 }).map(toBuffer),
   fc.integer({ min: 16_000, max: 17_000 }).map((length) => toBuffer(Buffer.alloc(length, length))),
   fc.uint8Array({ maxLength: 100 }).map(toBulk),
   fc.integer({ min: 16_000, max: 17_000 }).map((length) => toBulk(Buffer.alloc(length, length))),
-  fc.string({ unit: 'grapheme' }).map((reply) => ({ reply, seen: Buffer.from(reply) })),
-  line.map((text) => ({ reply: new SimpleString(text), seen: Buffer.from(text) })),
-  line.map((text) => ({ reply: new Verbatim(text), seen: Buffer.from(text) })),
-  fc.constant({ reply: new DoubleReply(1.5), seen: Buffer.from('1.5') }),
+  fc.string({ unit: 'grapheme' }).map((reply) => ({ reply, decoded: Buffer.from(reply) })),
+  line.map((text) => ({ reply: new SimpleString(text), decoded: Buffer.from(text) })),
+  line.map((text) => ({ reply: new Verbatim(text), decoded: Buffer.from(text) })),
+  fc.constant({ reply: new DoubleReply(1.5), decoded: Buffer.from('1.5') }),
 );
 const sample: fc.Arbitrary<Sample> = fc.letrec<{ any: Sample }>((tie) => ({
   any: fc.oneof(
@@ -70,25 +72,25 @@ const sample: fc.Arbitrary<Sample> = fc.letrec<{ any: Sample }>((tie) => ({
     leaf,
     fc.array(tie('any'), { maxLength: 6 }).map((all) => ({
       reply: all.map(({ reply }) => reply),
-      seen: all.map(({ seen }) => seen),
+      decoded: all.map(({ decoded }) => decoded),
     })),
     fc.array(tie('any'), { maxLength: 6 }).map((all) => ({
       reply: new SetReply(all.map(({ reply }) => reply)),
-      seen: all.map(({ seen }) => seen),
+      decoded: all.map(({ decoded }) => decoded),
     })),
     fc.array(fc.tuple(tie('any'), tie('any')), { maxLength: 4 }).map((pairs) => ({
       reply: new MapReply(pairs.map(([key, value]) => [key.reply, value.reply])),
-      seen: pairs.flatMap(([key, value]) => [key.seen, value.seen]),
+      decoded: pairs.flatMap(([key, value]) => [key.decoded, value.decoded]),
     })),
   ),
 })).any;
 
 function toBulk(bytes: Uint8Array): Sample {
-  return { reply: new Bulk(mapKey(Buffer.from(bytes))), seen: Buffer.from(bytes) };
+  return { reply: new Bulk(mapKey(Buffer.from(bytes))), decoded: Buffer.from(bytes) };
 }
 
 function toBuffer(bytes: Uint8Array): Sample {
-  return { reply: Buffer.from(bytes), seen: Buffer.from(bytes) };
+  return { reply: Buffer.from(bytes), decoded: Buffer.from(bytes) };
 }
 
 describe('reply writer', () => {
@@ -152,7 +154,7 @@ describe('reply writer', () => {
         const bytes = writer.bytes;
         const output = Buffer.concat(writer.take());
         expect(output.length).to.equal(bytes);
-        expect(decode(output)).to.deep.equal(samples.map(({ seen }) => seen));
+        expect(decode(output)).to.deep.equal(samples.map(({ decoded }) => decoded));
         expect(writer.bytes).to.equal(0);
       }),
       { numRuns: 200 },
@@ -212,8 +214,8 @@ describe('reply writer', () => {
     for (const reader of readers) {
       const chunks = reader.take();
       expect(chunks).to.have.length(1);
-      const seen = texts.map((text) => [Buffer.from(text)]);
-      expect(decode(chunks[0] ?? Buffer.alloc(0))).to.deep.equal(seen);
+      const decoded = texts.map((text) => [Buffer.from(text)]);
+      expect(decode(chunks[0] ?? Buffer.alloc(0))).to.deep.equal(decoded);
     }
   });
 

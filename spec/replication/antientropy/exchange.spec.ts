@@ -12,40 +12,40 @@ import {
   syncRecordWithPeer,
 } from '../../../lib/replication/coordinator/writes/record-trade.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
-import { placeOf } from '../../storage/replica/replica-rig.ts';
-import { idOf, SmallWorld } from '../coordinator/small-world.ts';
+import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
+import { nodeIdOf, ReplicationHarness } from '../coordinator/small-world.ts';
 
 const partitions = 16;
 const all = Array.from({ length: partitions }, (_, at) => at);
 
-interface Held {
+interface StoredElement {
   readonly recordKey: RecordKey;
   readonly record: Record;
 }
 
-function elementsOf(head: RecordKey, count: number, writes = 1): Held[] {
+function createElements(meta: RecordKey, count: number, writes = 1): StoredElement[] {
   return Array.from({ length: count }, (_, n) => {
     const dot = { actor: 1, stamp: writes * count + n };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('x'))] };
     const name = Buffer.from(String(n).padStart(5, '0'));
-    return { recordKey: elementRecordKey(head, 'set', name), record };
+    return { recordKey: elementRecordKey(meta, 'set', name), record };
   });
 }
 
 /** Appends the size of each response that the node receives to `responseSizes`. */
-function portsOf(
-  world: SmallWorld,
+function createDeps(
+  harness: ReplicationHarness,
   name: string,
-  answers: number[],
-  knowsStretches: boolean,
+  responseSizes: number[],
+  supportsSegments: boolean,
 ): AntiEntropyDeps {
-  const { parts, rig } = world.node(name);
-  const { trees } = rig;
-  const { store, replica, system, transport, background } = parts;
+  const { deps, replicaHarness } = harness.node(name);
+  const { trees } = replicaHarness;
+  const { store, replica, system, transport, background } = deps;
   const call: Transport['call'] = (...request) => {
-    const answer = transport.call(...request);
-    answer.listen((body) => answers.push(body.length), noop);
-    return answer;
+    const response = transport.call(...request);
+    response.listen((body) => responseSizes.push(body.length), noop);
+    return response;
   };
   return {
     ...{ system, background, trees },
@@ -55,49 +55,52 @@ function portsOf(
     ring: {
       version: 1,
       partitions,
-      coOwners: [idOf(name === 'a' ? 'b' : 'a')],
+      coOwners: [nodeIdOf(name === 'a' ? 'b' : 'a')],
       sharedWith: () => all,
       isUp: () => true,
-      supportsSegments: () => knowsStretches,
+      supportsSegments: () => supportsSegments,
     },
     requireMember: noop,
-    syncRecord: (peer, place) => syncRecordWithPeer(parts, parts.ring.numberOf(peer) ?? -1, place),
-    repair: (place) => repairCorruptRecord(parts, place),
+    syncRecord: (peer, recordKey) =>
+      syncRecordWithPeer(deps, deps.ring.numberOf(peer) ?? -1, recordKey),
+    repair: (recordKey) => repairCorruptRecord(deps, recordKey),
   };
 }
 
 describe('anti-entropy exchange', () => {
-  for (const [title, knowsStretches, answerMost] of [
+  for (const [title, supportsSegments, maxResponseBytes] of [
     ['segment by segment', true, 400_000],
     ['in one response, as release 5394cea does', false, Number.POSITIVE_INFINITY],
   ] as const) {
     it(`synchronizes a large collection ${title}`, async () => {
-      const world = await SmallWorld.of(3, 'ab', { n: 2, w: 2 });
-      const head = placeOf('large');
-      const held = elementsOf(head, 11_000);
-      const newer = elementsOf(head, 11_000, 2);
+      const harness = await ReplicationHarness.of(3, 'ab', { n: 2, w: 2 });
+      const meta = recordKeyOf('large');
+      const held = createElements(meta, 11_000);
+      const newer = createElements(meta, 11_000, 2);
       const copies = {
         a: held.map((one, at) => (at < 300 || at >= 305 ? one : newer[at])).slice(0, 7000),
         b: held.map((one, at) => (at < 4000 || at >= 4020 ? one : newer[at])).slice(1500),
       };
       for (const name of ['a', 'b'] as const) {
-        const { staging } = world.node(name).parts.replica;
+        const { staging } = harness.node(name).deps.replica;
         const own = copies[name].filter((one, at) => one !== undefined && at % 1000 !== 7);
-        await world.time.run(Promise.resolve(staging.merge(own as Held[], noop, idOf('c'))));
+        await harness.time.run(
+          Promise.resolve(staging.merge(own as StoredElement[], noop, nodeIdOf('c'))),
+        );
       }
-      await world.time.advance(5000);
-      const answers: number[] = [];
-      new ExchangeService(portsOf(world, 'b', [], knowsStretches)).start();
+      await harness.time.advance(5000);
+      const responseSizes: number[] = [];
+      new ExchangeService(createDeps(harness, 'b', [], supportsSegments)).start();
       const exchange = new AntiEntropyExchange(
-        portsOf(world, 'a', answers, knowsStretches),
-        idOf('b'),
+        createDeps(harness, 'a', responseSizes, supportsSegments),
+        nodeIdOf('b'),
       );
-      expect(await world.time.run(exchange.run())).to.equal('clean');
-      const [a, b] = ['a', 'b'].map((name) => world.node(name).parts.trees.slot(head.slot));
+      expect(await harness.time.run(exchange.run())).to.equal('clean');
+      const [a, b] = ['a', 'b'].map((name) => harness.node(name).deps.trees.slot(meta.slot));
       expect(a).to.deep.equal(b);
-      expect(Math.max(...answers)).to.be.lessThan(answerMost);
-      expect(await world.time.run(exchange.run()), 'second exchange').to.equal('clean');
-      await world.end();
+      expect(Math.max(...responseSizes)).to.be.lessThan(maxResponseBytes);
+      expect(await harness.time.run(exchange.run()), 'second exchange').to.equal('clean');
+      await harness.end();
     });
   }
 });

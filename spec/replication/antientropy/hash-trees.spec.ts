@@ -6,7 +6,7 @@ import { MerkleTrees } from '../../../lib/replication/antientropy/hash-trees.ts'
 import { LeafReader } from '../../../lib/replication/antientropy/leaf-reader.ts';
 import { leafIndexOf, leavesPerSlot } from '../../../lib/replication/antientropy/leaves.ts';
 import { removeFlushedRecords } from '../../../lib/storage/replica/flushed-records.ts';
-import { placeOf, ReplicaRig, setting } from '../../storage/replica/replica-rig.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from '../../storage/replica/replica-rig.ts';
 
 const names = Array.from({ length: 12 }, (_, index) => `key ${index}`);
 const name = fc.constantFrom(...names);
@@ -34,20 +34,23 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 ) as fc.Arbitrary<Step>;
 
-async function take(rig: ReplicaRig, step: Step): Promise<void> {
-  if (step.kind === 'advance') return rig.time.advance(step.byMs);
-  if (step.kind === 'crash') return rig.crash();
-  if (step.kind === 'recount') return rig.store.recount();
+async function applyStep(harness: ReplicaHarness, step: Step): Promise<void> {
+  if (step.kind === 'advance') return harness.time.advance(step.byMs);
+  if (step.kind === 'crash') return harness.crash();
+  if (step.kind === 'recount') return harness.store.recount();
   if (step.kind === 'fail') {
-    rig.disk.failBatches = 1;
+    harness.disk.failBatches = 1;
     return;
   }
   runWithCallbacks(
     (): MaybePromise<unknown> => {
-      if (step.kind === 'flush') return rig.replica.flush([step.db]);
-      const place = placeOf(step.name, step.db);
-      if (step.kind === 'set') return rig.replica.mutate(place, setting('v'));
-      return rig.replica.mutate(place, ({ record }) => ({ record: deleted(record), result: 0 }));
+      if (step.kind === 'flush') return harness.replica.flush([step.db]);
+      const recordKey = recordKeyOf(step.name, step.db);
+      if (step.kind === 'set') return harness.replica.mutate(recordKey, setMutation('v'));
+      return harness.replica.mutate(recordKey, ({ record }) => ({
+        record: deleted(record),
+        result: 0,
+      }));
     },
     noop,
     noop,
@@ -59,13 +62,13 @@ function deleted(record: Record): Record {
   return removeSiblings(record, record.vv);
 }
 
-const slots = new Set(names.map((key) => placeOf(key).slot));
+const slots = new Set(names.map((key) => recordKeyOf(key).slot));
 const leaves = [...slots].flatMap((slot) =>
   Array.from({ length: leavesPerSlot }, (_, part) => slot * leavesPerSlot + part),
 );
 
 /** Returns the non-empty leaves in the slots of the test keys. */
-function leavesOf(trees: MerkleTrees): string[] {
+function nonEmptyLeaves(trees: MerkleTrees): string[] {
   return leaves.flatMap((leaf) => {
     const { low, high } = trees.leaf(leaf);
     return (low | high) === 0 ? [] : [`${leaf}: ${low} ${high}`];
@@ -73,28 +76,29 @@ function leavesOf(trees: MerkleTrees): string[] {
 }
 
 /** Rebuilds the trees with a full scan and returns their leaves. */
-async function recounted(rig: ReplicaRig): Promise<string[]> {
-  rig.store.recount();
-  rig.trees.invalidate();
-  while (!rig.trees.complete) await rig.time.advance(50);
-  return leavesOf(rig.trees);
+async function rebuildLeaves(harness: ReplicaHarness): Promise<string[]> {
+  harness.store.recount();
+  harness.trees.invalidate();
+  while (!harness.trees.complete) await harness.time.advance(50);
+  return nonEmptyLeaves(harness.trees);
 }
 
-async function settled(rig: ReplicaRig): Promise<void> {
-  await rig.time.advance(200);
-  await rig.awaitFenceLifted();
-  while (!rig.trees.complete || rig.store.state === 'checking') await rig.time.advance(50);
+async function waitUntilRecovered(harness: ReplicaHarness): Promise<void> {
+  await harness.time.advance(200);
+  await harness.awaitFenceLifted();
+  while (!harness.trees.complete || harness.store.state === 'checking')
+    await harness.time.advance(50);
 }
 
 describe('Merkle trees', () => {
   it('match a full rebuild after any mix of writes, flushes, recounts, crashes and failed commits', async () => {
     const run = async (seed: number, steps: readonly Step[]): Promise<void> => {
-      const rig = await ReplicaRig.started(seed);
-      for (const step of steps) await take(rig, step);
-      await settled(rig);
-      const kept = leavesOf(rig.trees);
-      expect(kept).to.deep.equal(await recounted(rig));
-      await rig.end();
+      const harness = await ReplicaHarness.started(seed);
+      for (const step of steps) await applyStep(harness, step);
+      await waitUntilRecovered(harness);
+      const incremental = nonEmptyLeaves(harness.trees);
+      expect(incremental).to.deep.equal(await rebuildLeaves(harness));
+      await harness.end();
     };
     await fc.assert(fc.asyncProperty(fc.nat(), fc.array(step, { maxLength: 40 }), run), {
       numRuns: 150,
@@ -102,64 +106,80 @@ describe('Merkle trees', () => {
   });
 
   it('have equal hashes for equal records, regardless of node-local metadata', async () => {
-    const [here, there] = [await ReplicaRig.started(1), await ReplicaRig.started(2)];
+    const [local, remote] = [await ReplicaHarness.started(1), await ReplicaHarness.started(2)];
     for (const key of names) {
-      const record = await here.run(here.replica.mutate(placeOf(key), setting(key)));
-      await there.run(there.replica.merge(placeOf(key), record));
+      const record = await local.run(local.replica.mutate(recordKeyOf(key), setMutation(key)));
+      await remote.run(remote.replica.merge(recordKeyOf(key), record));
     }
-    expect(leavesOf(here.trees)).to.have.length.above(0).and.deep.equal(leavesOf(there.trees));
+    expect(nonEmptyLeaves(local.trees))
+      .to.have.length.above(0)
+      .and.deep.equal(nonEmptyLeaves(remote.trees));
     const [key = ''] = names;
-    const { slot } = placeOf(key);
-    const root = here.trees.root(0, 16_384);
-    await there.run(there.replica.mutate(placeOf(key), setting('more')));
-    expect(there.trees.root(0, 16_384)).not.to.deep.equal(root);
-    expect(there.trees.root(slot, slot + 1)).not.to.deep.equal(here.trees.root(slot, slot + 1));
-    expect(there.trees.root(0, slot)).to.deep.equal(here.trees.root(0, slot));
-    await Promise.all([here.end(), there.end()]);
+    const { slot } = recordKeyOf(key);
+    const root = local.trees.root(0, 16_384);
+    await remote.run(remote.replica.mutate(recordKeyOf(key), setMutation('more')));
+    expect(remote.trees.root(0, 16_384)).not.to.deep.equal(root);
+    expect(remote.trees.root(slot, slot + 1)).not.to.deep.equal(local.trees.root(slot, slot + 1));
+    expect(remote.trees.root(0, slot)).to.deep.equal(local.trees.root(0, slot));
+    await Promise.all([local.end(), remote.end()]);
   });
 
   it('exclude flushed records both before and after their space is reclaimed', async () => {
-    const rig = await ReplicaRig.started(3);
-    for (const key of names) await rig.run(rig.replica.mutate(placeOf(key), setting(key)));
+    const harness = await ReplicaHarness.started(3);
+    for (const key of names)
+      await harness.run(harness.replica.mutate(recordKeyOf(key), setMutation(key)));
     const empty = new MerkleTrees();
-    await rig.run(rig.replica.flush([0]));
-    expect(leavesOf(rig.trees)).to.deep.equal(leavesOf(empty));
-    expect(await recounted(rig)).to.deep.equal([]);
-    await rig.run(removeFlushedRecords(rig.replica, rig.store, false, () => false));
-    expect(leavesOf(rig.trees)).to.deep.equal([]);
-    await rig.end();
+    await harness.run(harness.replica.flush([0]));
+    expect(nonEmptyLeaves(harness.trees)).to.deep.equal(nonEmptyLeaves(empty));
+    expect(await rebuildLeaves(harness)).to.deep.equal([]);
+    await harness.run(removeFlushedRecords(harness.replica, harness.store, false, () => false));
+    expect(nonEmptyLeaves(harness.trees)).to.deep.equal([]);
+    await harness.end();
   });
 
   it('report a corrupt record when its slot is checked', async () => {
-    const rig = await ReplicaRig.started(5);
-    for (const key of names) await rig.run(rig.replica.mutate(placeOf(key), setting(key)));
-    const reader = new LeafReader(rig.store, rig.replica, rig.trees, rig.time.system().clock);
-    const place = placeOf(names[0] ?? '');
-    expect(await rig.run(reader.checkSlot(place.slot))).to.deep.equal([]);
+    const harness = await ReplicaHarness.started(5);
+    for (const key of names)
+      await harness.run(harness.replica.mutate(recordKeyOf(key), setMutation(key)));
+    const reader = new LeafReader(
+      harness.store,
+      harness.replica,
+      harness.trees,
+      harness.time.system().clock,
+    );
+    const recordKey = recordKeyOf(names[0] ?? '');
+    expect(await harness.run(reader.checkSlot(recordKey.slot))).to.deep.equal([]);
     expect(reader.correctedLeaves).to.equal(0);
-    rig.disk.flipBit((key) => key.equals(place.storageKey));
-    expect((await rig.run(reader.checkSlot(place.slot))).map(({ id }) => id)).to.deep.equal([
-      place.id,
-    ]);
+    harness.disk.flipBit((key) => key.equals(recordKey.storageKey));
+    expect((await harness.run(reader.checkSlot(recordKey.slot))).map(({ id }) => id)).to.deep.equal(
+      [recordKey.id],
+    );
     expect(reader.correctedLeaves).to.equal(1);
-    await rig.end();
+    await harness.end();
   });
 
   it('correct the leaf hash after a corrupt record is repaired', async () => {
-    const rig = await ReplicaRig.started(4);
-    const place = placeOf(names[0] ?? '');
-    const record = await rig.run(rig.replica.mutate(place, setting('milk')));
-    await rig.time.advance(50);
-    const before = leavesOf(rig.trees);
-    rig.disk.flipBit((key) => key.equals(place.storageKey));
-    rig.replica.rows.clearCache();
-    await rig.run(rig.replica.merge(place, record));
-    expect(leavesOf(rig.trees)).not.to.deep.equal(before);
-    const reader = new LeafReader(rig.store, rig.replica, rig.trees, rig.time.system().clock);
-    const { entries } = await rig.run(reader.read(leafIndexOf(place.slot, place.hash32)));
+    const harness = await ReplicaHarness.started(4);
+    const recordKey = recordKeyOf(names[0] ?? '');
+    const record = await harness.run(harness.replica.mutate(recordKey, setMutation('milk')));
+    await harness.time.advance(50);
+    const before = nonEmptyLeaves(harness.trees);
+    harness.disk.flipBit((key) => key.equals(recordKey.storageKey));
+    harness.replica.rows.clearCache();
+    await harness.run(harness.replica.merge(recordKey, record));
+    expect(nonEmptyLeaves(harness.trees)).not.to.deep.equal(before);
+    const reader = new LeafReader(
+      harness.store,
+      harness.replica,
+      harness.trees,
+      harness.time.system().clock,
+    );
+    const { entries } = await harness.run(
+      reader.read(leafIndexOf(recordKey.slot, recordKey.hash32)),
+    );
     expect(entries).to.have.length(1);
     expect(reader.correctedLeaves).to.equal(1);
-    expect(leavesOf(rig.trees)).to.deep.equal(before);
-    await rig.end();
+    expect(nonEmptyLeaves(harness.trees)).to.deep.equal(before);
+    await harness.end();
   });
 });

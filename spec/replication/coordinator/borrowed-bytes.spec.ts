@@ -3,7 +3,7 @@ import { isPromise, type MaybePromise } from '../../../lib/base/later.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { SimNode } from '../../sim/sim-node.ts';
-import { plain } from '../../support/fake-ports.ts';
+import { toPlainReply } from '../../support/fake-ports.ts';
 
 /** Starts a request and immediately overwrites its buffers, as the server does in the next tick. */
 function execute(
@@ -12,9 +12,9 @@ function execute(
   ...words: readonly string[]
 ): MaybePromise<Reply> {
   const args = words.map((word) => Buffer.from(word));
-  const answer = node.execute(session, args);
+  const result = node.execute(session, args);
   for (const arg of args) arg.fill('#');
-  return answer;
+  return result;
 }
 
 describe('borrowed request buffers', () => {
@@ -27,7 +27,7 @@ describe('borrowed request buffers', () => {
       await node.start();
 
       const batch = node.session();
-      const answers = [
+      const results = [
         execute(node, node.session(), 'SET', 'plain', 'new'),
         execute(node, node.session(), 'APPEND', 'appended', '+new'),
         execute(node, node.session(), 'DYN.PUT', 'put', '', 'new'),
@@ -41,8 +41,8 @@ describe('borrowed request buffers', () => {
         execute(node, node.session(), 'DYN.PUT', 'put behind', '', 'new'),
         execute(node, node.session(), 'GET', 'read'),
       ];
-      await node.time.run(Promise.all(answers.filter(isPromise)));
-      expect(String(await answers.at(-1))).to.equal('old');
+      await node.time.run(Promise.all(results.filter(isPromise)));
+      expect(String(await results.at(-1))).to.equal('old');
 
       const keys = ['plain', 'appended', 'put', 'in-batch', 'behind', 'put behind'];
       const expected = ['new', 'old+new', 'new', 'new', 'new', 'new'];
@@ -56,12 +56,12 @@ describe('borrowed request buffers', () => {
     await node.run('ZADD', 'scores', 1, 'member');
     await node.run('XADD', 'stream', '1-1', 'n', '1');
     await node.run('XGROUP', 'CREATE', 'stream', 'g', 0);
-    const answers = [
+    const results = [
       execute(node, node.session(), 'LMPOP', '1', 'list', 'LEFT'),
       execute(node, node.session(), 'ZMPOP', '1', 'scores', 'MIN'),
       execute(node, node.session(), 'XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'stream', '>'),
     ];
-    const replies = answers.map(async (answer) => plain(await node.time.run(answer)));
+    const replies = results.map(async (result) => toPlainReply(await node.time.run(result)));
     expect(await Promise.all(replies)).to.deep.equal([
       ['list', ['item']],
       ['scores', [['member', { value: 1 }]]],
@@ -86,9 +86,9 @@ describe('values read from the cache', () => {
     ]) {
       await node.time.run(node.begin(session, ...words));
     }
-    const answers = await node.time.run(node.begin(session, 'EXEC'));
+    const results = await node.time.run(node.begin(session, 'EXEC'));
     expect(await node.run('GET', 'a')).to.equal('new value');
     const expected = ['old value', 'old', ['old value', 'old value'], '+OK'];
-    expect(answers).to.deep.equal(expected);
+    expect(results).to.deep.equal(expected);
   });
 });

@@ -5,45 +5,48 @@ import { CollectionCatchUp } from '../../../lib/replication/coordinator/reads/ca
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { largeCollectionSize } from '../../../lib/storage/replica/collections/found-keys.ts';
-import { placeOf } from '../../storage/replica/replica-rig.ts';
-import { idOf, SmallWorld } from './small-world.ts';
+import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
+import { nodeIdOf, ReplicationHarness } from './small-world.ts';
 
-function elementsOf(head: RecordKey, count: number): { recordKey: RecordKey; record: Record }[] {
+function createElements(
+  meta: RecordKey,
+  count: number,
+): { recordKey: RecordKey; record: Record }[] {
   return Array.from({ length: count }, (_, n) => {
     const dot = { actor: 1, stamp: n + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('x'))] };
-    return { recordKey: elementRecordKey(head, 'set', Buffer.from(`${n}`)), record };
+    return { recordKey: elementRecordKey(meta, 'set', Buffer.from(`${n}`)), record };
   });
 }
 
 describe('collection catch-up after a restart', () => {
   it('finishes once large collections are loaded and missed elements are fetched', async () => {
-    const world = await SmallWorld.of(3, 'ab', { n: 2, w: 2 });
-    const head = placeOf('large');
-    const all = elementsOf(head, largeCollectionSize + 10);
+    const harness = await ReplicationHarness.of(3, 'ab', { n: 2, w: 2 });
+    const meta = recordKeyOf('large');
+    const all = createElements(meta, largeCollectionSize + 10);
     for (const [name, count] of [['a', largeCollectionSize] as const, ['b', all.length] as const]) {
-      const { staging } = world.node(name).parts.replica;
+      const { staging } = harness.node(name).deps.replica;
       const held = all.slice(0, count);
-      await world.time.run(Promise.resolve(staging.merge(held, noop, idOf('a'))));
+      await harness.time.run(Promise.resolve(staging.merge(held, noop, nodeIdOf('a'))));
     }
-    const { parts } = world.node('a');
-    const { collections } = parts.replica.elements;
+    const { deps } = harness.node('a');
+    const { collections } = deps.replica.elements;
     collections.invalidateAll();
-    const catchUp = new CollectionCatchUp(parts, new ElementReads(parts));
-    await world.time.run(Promise.resolve(parts.store.verified));
-    parts.replica.preloader.request(head);
-    expect([catchUp.isDone, collections.countOf(head)]).to.deep.equal([false, 0]);
-    await world.until(() => catchUp.isDone);
-    expect(collections.countOf(head)).to.equal(all.length);
-    await world.end();
+    const catchUp = new CollectionCatchUp(deps, new ElementReads(deps));
+    await harness.time.run(Promise.resolve(deps.store.verified));
+    deps.replica.preloader.request(meta);
+    expect([catchUp.isDone, collections.countOf(meta)]).to.deep.equal([false, 0]);
+    await harness.until(() => catchUp.isDone);
+    expect(collections.countOf(meta)).to.equal(all.length);
+    await harness.end();
   });
 
   it('finishes immediately when there are no large collections', async () => {
-    const world = await SmallWorld.of(3, 'ab', { n: 2, w: 2 });
-    const { parts } = world.node('a');
-    const catchUp = new CollectionCatchUp(parts, new ElementReads(parts));
-    await world.time.run(Promise.resolve(parts.store.verified));
+    const harness = await ReplicationHarness.of(3, 'ab', { n: 2, w: 2 });
+    const { deps } = harness.node('a');
+    const catchUp = new CollectionCatchUp(deps, new ElementReads(deps));
+    await harness.time.run(Promise.resolve(deps.store.verified));
     expect(catchUp.isDone).to.equal(true);
-    await world.end();
+    await harness.end();
   });
 });

@@ -6,14 +6,14 @@ import { VirtualTime } from '../../sim/virtual-time.ts';
 describe('start deadline of a forwarded request', () => {
   it('lets the request start before the sender times out, but not after', async () => {
     const time = new VirtualTime(1);
-    let begun = 0;
-    const begin = withStartDeadline(time.system(), 100, () => {
-      begun += 1;
+    let started = 0;
+    const start = withStartDeadline(time.system(), 100, () => {
+      started += 1;
     });
     await time.advance(99);
-    await begin();
+    await start();
     await time.advance(2);
-    expect(begin).to.throw(RedisError, 'timed out before it could start');
-    expect(begun).to.equal(1);
+    expect(start).to.throw(RedisError, 'timed out before it could start');
+    expect(started).to.equal(1);
   });
 });

@@ -5,53 +5,53 @@ import { VirtualTime } from '../../sim/virtual-time.ts';
 describe('TimeoutQueue', () => {
   const delayMs = 50;
   let time: VirtualTime;
-  let line: TimeoutQueue;
-  let over: string[];
+  let queue: TimeoutQueue;
+  let fired: string[];
 
   beforeEach(() => {
     time = new VirtualTime(1);
-    line = new TimeoutQueue(
+    queue = new TimeoutQueue(
       time.system(() => true),
       () => delayMs,
     );
-    over = [];
+    fired = [];
   });
 
-  const add = (name: string) => line.add({ onTimeout: () => over.push(name) });
+  const add = (name: string) => queue.add({ onTimeout: () => fired.push(name) });
 
   it('fires entries in order and never early', async () => {
     add('a');
     await time.advance(20);
     add('b');
     await time.advance(25);
-    expect(over).to.deep.equal([]);
+    expect(fired).to.deep.equal([]);
     await time.advance(15);
-    expect(over).to.deep.equal(['a']);
+    expect(fired).to.deep.equal(['a']);
     await time.advance(25);
-    expect(over).to.deep.equal(['a', 'b']);
+    expect(fired).to.deep.equal(['a', 'b']);
   });
 
   it('skips cancelled entries at any position, even if they are cancelled twice', async () => {
-    const waits = ['a', 'b', 'c', 'd', 'e'].map(add);
-    for (const at of [0, 2, 4, 2]) waits[at]?.cancel();
+    const entries = ['a', 'b', 'c', 'd', 'e'].map(add);
+    for (const at of [0, 2, 4, 2]) entries[at]?.cancel();
     add('f');
     await time.advance(100);
-    expect(over).to.deep.equal(['b', 'd', 'f']);
-    waits[1]?.cancel();
+    expect(fired).to.deep.equal(['b', 'd', 'f']);
+    entries[1]?.cancel();
     add('g');
     await time.advance(100);
-    expect(over).to.deep.equal(['b', 'd', 'f', 'g']);
+    expect(fired).to.deep.equal(['b', 'd', 'f', 'g']);
   });
 
   it('allows a callback to schedule another timeout', async () => {
-    const whose = {
+    const listener = {
       onTimeout: () => {
-        over.push('again');
-        if (over.length < 3) line.add(whose);
+        fired.push('again');
+        if (fired.length < 3) queue.add(listener);
       },
     };
-    line.add(whose);
+    queue.add(listener);
     await time.advance(500);
-    expect(over).to.have.length(3);
+    expect(fired).to.have.length(3);
   });
 });

@@ -8,28 +8,28 @@ import { coordinatorKinds } from '../../../lib/replication/coordinator/common/pe
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { compareStatus } from '../../../lib/replication/coordinator/reads/read-messages.ts';
 import type { RecordKey } from '../../../lib/storage/records/place.ts';
-import { closeRecord } from '../../model/causal/arbitraries.ts';
-import { placeOf } from '../../storage/replica/replica-rig.ts';
-import { idOf, type SmallNode, SmallWorld } from './small-world.ts';
+import { smallRecord } from '../../model/causal/arbitraries.ts';
+import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
+import { nodeIdOf, ReplicationHarness, type ReplicationTestNode } from './small-world.ts';
 
 const records = fc.array(
-  closeRecord().filter(({ vv }) => vv.length > 0),
+  smallRecord().filter(({ vv }) => vv.length > 0),
   { minLength: 1, maxLength: 30 },
 );
 
 /** Starts all reads in the same tick. */
 function readAll(
-  world: SmallWorld,
-  { parts }: SmallNode,
-  places: readonly RecordKey[],
+  harness: ReplicationHarness,
+  { deps }: ReplicationTestNode,
+  recordKeys: readonly RecordKey[],
   r: number,
 ): Promise<readonly (VisibleValue | undefined)[]> {
-  const reads = new DigestReads(parts);
-  return world.time.run(Promise.all(places.map((place) => reads.read(place, r))));
+  const reads = new DigestReads(deps);
+  return harness.time.run(Promise.all(recordKeys.map((recordKey) => reads.read(recordKey, r))));
 }
 
 /** Returns the value that GET would return for `record`. */
-function shown(record: Record, nowMs: number): VisibleValue | undefined {
+function visibleValue(record: Record, nowMs: number): VisibleValue | undefined {
   const winner = visibleSibling(record, nowMs);
   return winner && { bytes: winner.bytes, expireAtMs: winner.expireAtMs };
 }
@@ -48,121 +48,131 @@ describe('digest reads', () => {
   it('return the merged value of R owners, whichever owner missed a write', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), records, fc.nat(2), async (seed, written, missing) => {
-        const world = await SmallWorld.of(seed, 'abcd');
-        const places = written.map((_, index) => placeOf(`k${index % 12}`, index % 3));
-        for (const [index, place] of places.entries()) {
-          const owners = [...world.nodes.values()].filter((node) => node.owns(place));
+        const harness = await ReplicationHarness.of(seed, 'abcd');
+        const recordKeys = written.map((_, index) => recordKeyOf(`k${index % 12}`, index % 3));
+        for (const [index, recordKey] of recordKeys.entries()) {
+          const owners = [...harness.nodes.values()].filter((node) => node.owns(recordKey));
           for (const [at, owner] of owners.entries()) {
             if (index % 4 !== 0 || at !== missing)
-              await owner.absorb(place, written[index] as Record);
+              await owner.absorb(recordKey, written[index] as Record);
           }
         }
-        const nowMs = world.time.system().clock.wallMs();
-        for (const node of world.nodes.values()) {
-          const wholes = await Promise.all(places.map((place) => world.wholeOf(place)));
-          const seen = await readAll(world, node, places, 2);
-          expect(seen.map(bare)).to.deep.equal(wholes.map((whole) => shown(whole, nowMs)));
+        const nowMs = harness.time.system().clock.wallMs();
+        for (const node of harness.nodes.values()) {
+          const mergedRecords = await Promise.all(
+            recordKeys.map((recordKey) => harness.mergedRecord(recordKey)),
+          );
+          const seen = await readAll(harness, node, recordKeys, 2);
+          expect(seen.map(bare)).to.deep.equal(
+            mergedRecords.map((merged) => visibleValue(merged, nowMs)),
+          );
         }
-        await world.end();
+        await harness.end();
       }),
       { numRuns: 40 },
     );
   });
 
   it('send one message per member for all reads in a tick', async () => {
-    const world = await SmallWorld.of(1, 'abc');
-    const places = Array.from({ length: 50 }, (_, index) => placeOf(`k${index}`, 0));
-    for (const node of world.nodes.values()) {
-      for (const place of places) {
-        await node.absorb(place, { vv: [{ actor: 1, stamp: 1 }], siblings: [] });
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const recordKeys = Array.from({ length: 50 }, (_, index) => recordKeyOf(`k${index}`, 0));
+    for (const node of harness.nodes.values()) {
+      for (const recordKey of recordKeys) {
+        await node.absorb(recordKey, { vv: [{ actor: 1, stamp: 1 }], siblings: [] });
       }
     }
-    for (const [r, asked] of [
+    for (const [r, expectedRequests] of [
       [1, 0],
       [2, 2],
       [3, 2],
     ] as const) {
-      world.handled.length = 0;
-      await readAll(world, world.node('a'), places, r);
-      expect(world.handled.map(([, , kind]) => kind)).to.deep.equal(
-        Array.from({ length: asked }, () => coordinatorKinds.compare),
+      harness.handled.length = 0;
+      await readAll(harness, harness.node('a'), recordKeys, r);
+      expect(harness.handled.map(([, , kind]) => kind)).to.deep.equal(
+        Array.from({ length: expectedRequests }, () => coordinatorKinds.compare),
       );
-      expect(new Set(world.handled.map(([, to]) => to)).size).to.equal(asked);
+      expect(new Set(harness.handled.map(([, to]) => to)).size).to.equal(expectedRequests);
     }
-    await world.end();
+    await harness.end();
   });
 
   it('write the newest value back to lagging owners before returning it', async () => {
     for (const isOwner of [true, false]) {
-      const world = await SmallWorld.of(1, 'abcd');
-      const place = placeOf('k', 0);
-      const owners = [...world.nodes.values()].filter((node) => node.owns(place));
-      const none = [...world.nodes.values()].find((node) => !node.owns(place)) as SmallNode;
-      const [late, ...others] = owners as [SmallNode, ...SmallNode[]];
+      const harness = await ReplicationHarness.of(1, 'abcd');
+      const recordKey = recordKeyOf('k', 0);
+      const owners = [...harness.nodes.values()].filter((node) => node.owns(recordKey));
+      const nonOwner = [...harness.nodes.values()].find(
+        (node) => !node.owns(recordKey),
+      ) as ReplicationTestNode;
+      const [lagging, ...others] = owners as [ReplicationTestNode, ...ReplicationTestNode[]];
       for (const [stamp, nodes] of [
         [1, owners],
         [2, others],
       ] as const) {
-        for (const node of nodes) await node.absorb(place, written(stamp));
+        for (const node of nodes) await node.absorb(recordKey, written(stamp));
       }
-      const [seen] = await readAll(world, isOwner ? late : none, [place], 3);
+      const [seen] = await readAll(harness, isOwner ? lagging : nonOwner, [recordKey], 3);
       expect(seen?.bytes.toString()).to.equal('2');
-      expect(await late.read(place)).to.deep.equal(written(2));
-      await world.end();
+      expect(await lagging.read(recordKey)).to.deep.equal(written(2));
+      await harness.end();
     }
   });
 
   it('do not expose or repair a key of a transaction that is still replicating', async () => {
-    const world = await SmallWorld.of(1, 'abc');
-    const place = placeOf('k', 0);
-    const [a, b, c] = ['a', 'b', 'c'].map((name) => world.node(name)) as [
-      SmallNode,
-      SmallNode,
-      SmallNode,
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const recordKey = recordKeyOf('k', 0);
+    const [a, b, c] = ['a', 'b', 'c'].map((name) => harness.node(name)) as [
+      ReplicationTestNode,
+      ReplicationTestNode,
+      ReplicationTestNode,
     ];
-    for (const node of [a, b, c]) await node.absorb(place, written(1));
-    await a.absorb(place, written(2));
+    for (const node of [a, b, c]) await node.absorb(recordKey, written(1));
+    await a.absorb(recordKey, written(2));
     const delivery = new Deferred<void>();
-    a.parts.unreplicated.track([place.id, placeOf('l', 0).id], delivery);
-    const readers = [a, b].map((node) => readAll(world, node, [place], 2));
+    a.deps.unreplicated.track([recordKey.id, recordKeyOf('l', 0).id], delivery);
+    const readers = [a, b].map((node) => readAll(harness, node, [recordKey], 2));
     const [own, other] = readers.map((read) => read.then(([seen]) => seen?.bytes.toString()));
-    expect(await world.time.run(other as Promise<string>)).to.equal('1');
-    expect(world.handled.map(([, , kind]) => kind)).not.to.include(coordinatorKinds.replicate);
+    expect(await harness.time.run(other as Promise<string>)).to.equal('1');
+    expect(harness.handled.map(([, , kind]) => kind)).not.to.include(coordinatorKinds.replicate);
     delivery.resolve();
-    expect(await world.time.run(own as Promise<string>)).to.equal('2');
-    await world.end();
+    expect(await harness.time.run(own as Promise<string>)).to.equal('2');
+    await harness.end();
   });
 
   it('fall back to a quorum read when a response is malformed', async () => {
-    const world = await SmallWorld.of(1, 'abc');
-    const [reader, ...others] = [...world.nodes.values()] as [SmallNode, ...SmallNode[]];
-    const places = [placeOf('k', 0), placeOf('l', 0)];
-    for (const place of places) for (const node of others) await node.absorb(place, written(1));
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const [reader, ...others] = [...harness.nodes.values()] as [
+      ReplicationTestNode,
+      ...ReplicationTestNode[],
+    ];
+    const recordKeys = [recordKeyOf('k', 0), recordKeyOf('l', 0)];
+    for (const recordKey of recordKeys)
+      for (const node of others) await node.absorb(recordKey, written(1));
     for (const { handlers } of others) {
       handlers.set(coordinatorKinds.compare, () =>
         Buffer.of(compareStatus.different, compareStatus.different, 200),
       );
     }
-    const seen = await readAll(world, reader, places, 2);
+    const seen = await readAll(harness, reader, recordKeys, 2);
     expect(seen.map((one) => one?.bytes.toString())).to.deep.equal(['1', '1']);
-    await world.end();
+    await harness.end();
   });
 
   it('try another owner when one goes down, and fail when fewer than R are reachable', async () => {
-    const world = await SmallWorld.of(1, 'abc');
-    const place = placeOf('k', 0);
-    const reads = new DigestReads(world.node('a').parts);
-    const read = reads.read(place, 2);
-    world.down.add(idOf('b'));
-    expect(await world.time.run(Promise.resolve(read))).to.equal(undefined);
-    world.down.add(idOf('c'));
-    const failed = await world.time.run(
-      Promise.resolve(reads.read(place, 2)).then(
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const recordKey = recordKeyOf('k', 0);
+    const reads = new DigestReads(harness.node('a').deps);
+    const read = reads.read(recordKey, 2);
+    harness.down.add(nodeIdOf('b'));
+    expect(await harness.time.run(Promise.resolve(read))).to.equal(undefined);
+    harness.down.add(nodeIdOf('c'));
+    const failed = await harness.time.run(
+      Promise.resolve(reads.read(recordKey, 2)).then(
         () => undefined,
         (error: Error) => error.message,
       ),
     );
     expect(failed).to.equal('CLUSTERDOWN need 2 replicas, 1 reachable');
-    await world.end();
+    await harness.end();
   });
 });

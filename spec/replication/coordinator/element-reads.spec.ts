@@ -5,121 +5,124 @@ import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
 import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
-import { placeOf } from '../../storage/replica/replica-rig.ts';
-import { idOf, SmallWorld } from './small-world.ts';
+import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
+import { nodeIdOf, ReplicationHarness } from './small-world.ts';
 
-function elementsOf(head: RecordKey, count: number): { recordKey: RecordKey; record: Record }[] {
+function createElements(
+  meta: RecordKey,
+  count: number,
+): { recordKey: RecordKey; record: Record }[] {
   return Array.from({ length: count }, (_, n) => {
     const dot = { actor: 1, stamp: n + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(400))] };
-    return { recordKey: elementRecordKey(head, 'set', Buffer.from(`${n}`)), record };
+    return { recordKey: elementRecordKey(meta, 'set', Buffer.from(`${n}`)), record };
   });
 }
 
 describe('synchronizing a collection from another owner', () => {
   it('shares one paged transfer among concurrent callers', async () => {
-    const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
-    const head = placeOf('large');
-    const elements = elementsOf(head, 3000);
-    const { replica } = world.node('b').parts;
-    await world.time.run(Promise.resolve(replica.staging.merge(elements, noop, idOf('a'))));
-    const { parts } = world.node('a');
-    const reads = new ElementReads(parts);
-    const asked = (): number =>
-      world.handled.filter(([, , kind]) => kind === coordinatorKinds.elements).length;
+    const harness = await ReplicationHarness.of(3, 'ab', { n: 2, w: 1 });
+    const meta = recordKeyOf('large');
+    const elements = createElements(meta, 3000);
+    const { replica } = harness.node('b').deps;
+    await harness.time.run(Promise.resolve(replica.staging.merge(elements, noop, nodeIdOf('a'))));
+    const { deps } = harness.node('a');
+    const reads = new ElementReads(deps);
+    const requests = (): number =>
+      harness.handled.filter(([, , kind]) => kind === coordinatorKinds.elements).length;
 
-    const answers: Promise<boolean>[] = [];
+    const results: Promise<boolean>[] = [];
     for (let count = 0; count < 10; count += 1) {
-      answers.push(Promise.resolve(reads.confirm(head, 2)));
-      await world.time.advance(3);
+      results.push(Promise.resolve(reads.confirm(meta, 2)));
+      await harness.time.advance(3);
     }
-    const areSame = await world.time.run(Promise.all(answers));
+    const areSame = await harness.time.run(Promise.all(results));
     expect(areSame, 'elements changed and the metadata record has not been reread').to.not.include(
       true,
     );
     const pages = 3;
-    expect(asked()).to.be.at.most(2 * pages + answers.length);
+    expect(requests()).to.be.at.most(2 * pages + results.length);
 
-    const before = asked();
-    reads.markMetaRead(head);
-    expect(await world.time.run(Promise.resolve(reads.confirm(head, 2)))).to.equal(true);
-    expect(asked()).to.equal(before + 1);
-    const last = await world.time.run(
-      Promise.resolve(parts.replica.readRecord(elements.at(-1)?.recordKey ?? head)),
+    const before = requests();
+    reads.markMetaRead(meta);
+    expect(await harness.time.run(Promise.resolve(reads.confirm(meta, 2)))).to.equal(true);
+    expect(requests()).to.equal(before + 1);
+    const last = await harness.time.run(
+      Promise.resolve(deps.replica.readRecord(elements.at(-1)?.recordKey ?? meta)),
     );
     expect(last.vv).to.deep.equal(elements.at(-1)?.record.vv);
-    await world.end();
+    await harness.end();
   });
 
   it('completes while elements change on the peer, and fetches those changes in the next sync', async () => {
-    const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
-    const head = placeOf('large');
-    const elements = elementsOf(head, 3000);
-    const { staging } = world.node('b').parts.replica;
-    const absorb = (of: typeof elements) => staging.merge(of, noop, idOf('c'));
-    await world.time.run(Promise.resolve(absorb(elements)));
-    const { parts } = world.node('a');
-    const reads = new ElementReads(parts);
+    const harness = await ReplicationHarness.of(3, 'ab', { n: 2, w: 1 });
+    const meta = recordKeyOf('large');
+    const elements = createElements(meta, 3000);
+    const { staging } = harness.node('b').deps.replica;
+    const absorb = (of: typeof elements) => staging.merge(of, noop, nodeIdOf('c'));
+    await harness.time.run(Promise.resolve(absorb(elements)));
+    const { deps } = harness.node('a');
+    const reads = new ElementReads(deps);
 
     let isRead = false;
-    Promise.resolve(reads.confirm(head, 2)).then(() => {
+    Promise.resolve(reads.confirm(meta, 2)).then(() => {
       isRead = true;
     }, noop);
     let changed = elements.slice(0, 0);
     for (let stamp = 10_000; !isRead && stamp < 10_200; stamp += 1) {
-      changed = elements.slice(0, 1).map(({ recordKey: place, record }) => {
+      changed = elements.slice(0, 1).map(({ recordKey, record }) => {
         const dot = { actor: 1, stamp };
         return {
-          recordKey: place,
+          recordKey,
           record: { ...record, vv: [dot], siblings: [plainSibling(dot, Buffer.from('new'))] },
         };
       });
-      await world.time.run(Promise.resolve(absorb(changed)));
-      await world.time.advance(1);
+      await harness.time.run(Promise.resolve(absorb(changed)));
+      await harness.time.advance(1);
     }
     expect(isRead).to.equal(true);
-    expect(await world.time.run(Promise.resolve(reads.confirm(head, 2)))).to.equal(false);
+    expect(await harness.time.run(Promise.resolve(reads.confirm(meta, 2)))).to.equal(false);
     const [last] = changed;
-    const held = await world.time.run(
-      Promise.resolve(parts.replica.readRecord(last?.recordKey ?? head)),
+    const held = await harness.time.run(
+      Promise.resolve(deps.replica.readRecord(last?.recordKey ?? meta)),
     );
     expect(held.vv).to.deep.equal(last?.record.vv);
-    await world.end();
+    await harness.end();
   });
 
   it('transfers no elements when the slot hashes match', async () => {
-    const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
-    const head = placeOf('large');
-    const elements = elementsOf(head, 3000);
+    const harness = await ReplicationHarness.of(3, 'ab', { n: 2, w: 1 });
+    const meta = recordKeyOf('large');
+    const elements = createElements(meta, 3000);
     for (const name of ['a', 'b']) {
-      const { staging } = world.node(name).parts.replica;
-      await world.time.run(Promise.resolve(staging.merge(elements, noop, idOf('a'))));
+      const { staging } = harness.node(name).deps.replica;
+      await harness.time.run(Promise.resolve(staging.merge(elements, noop, nodeIdOf('a'))));
     }
-    const reads = new ElementReads(world.node('a').parts);
-    await world.time.run(Promise.resolve(reads.confirm(head, 2)));
-    const asked = world.handled.filter(([, , kind]) => kind === coordinatorKinds.elements);
-    expect(asked).to.have.length(1);
-    await world.end();
+    const reads = new ElementReads(harness.node('a').deps);
+    await harness.time.run(Promise.resolve(reads.confirm(meta, 2)));
+    const requests = harness.handled.filter(([, , kind]) => kind === coordinatorKinds.elements);
+    expect(requests).to.have.length(1);
+    await harness.end();
   });
 
   it('fails as soon as too few owners remain to reach the quorum', async () => {
-    const world = await SmallWorld.of(3, 'abc');
-    const { parts } = world.node('a');
-    const timers = world.time.timers();
+    const harness = await ReplicationHarness.of(3, 'abc');
+    const { deps } = harness.node('a');
+    const timers = harness.time.timers();
     const call: Transport['call'] = (peer, ...request) => {
-      const answer = new Deferred<Buffer>();
-      if (peer === idOf('b')) answer.reject(new PeerError('lost'));
-      else timers.after(500, () => addListener(parts.transport.call(peer, ...request), answer));
-      return answer;
+      const result = new Deferred<Buffer>();
+      if (peer === nodeIdOf('b')) result.reject(new PeerError('lost'));
+      else timers.after(500, () => addListener(deps.transport.call(peer, ...request), result));
+      return result;
     };
-    const reads = new ElementReads({ ...parts, transport: { ...parts.transport, call } });
-    let answer = 'none';
-    const note = (outcome: unknown): void => {
-      answer = String(outcome);
+    const reads = new ElementReads({ ...deps, transport: { ...deps.transport, call } });
+    let result = 'none';
+    const recordOutcome = (outcome: unknown): void => {
+      result = String(outcome);
     };
-    Promise.resolve(reads.confirm(placeOf('large'), 3)).then(note, note);
-    await world.time.advance(5000);
-    expect(answer).to.match(/need 3 replicas, 2 reachable/);
-    await world.end();
+    Promise.resolve(reads.confirm(recordKeyOf('large'), 3)).then(recordOutcome, recordOutcome);
+    await harness.time.advance(5000);
+    expect(result).to.match(/need 3 replicas, 2 reachable/);
+    await harness.end();
   });
 });

@@ -18,8 +18,8 @@ import {
 } from '../../../lib/replication/coordinator/writes/forward.ts';
 import { encodeForward } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
 import { ForwardService } from '../../../lib/replication/coordinator/writes/forward-service.ts';
-import { placeOf } from '../../storage/replica/replica-rig.ts';
-import { idOf, SmallWorld } from './small-world.ts';
+import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
+import { nodeIdOf, ReplicationHarness } from './small-world.ts';
 
 describe('a forwarded write', () => {
   for (const [what, isWaiting] of [
@@ -30,146 +30,147 @@ describe('a forwarded write', () => {
     ],
   ] as const) {
     it(what, async () => {
-      const world = await SmallWorld.of(1, 'abc');
-      const { parts } = world.node('a');
-      const asked: PeerId[] = [];
+      const harness = await ReplicationHarness.of(1, 'abc');
+      const { deps } = harness.node('a');
+      const contacted: PeerId[] = [];
       const call: Transport['call'] = (peer) => {
-        const answer = new Deferred<Buffer>();
-        asked.push(peer);
-        if (peer === idOf('b')) answer.reject(new PeerError('refused', 'CLUSTERDOWN too few'));
-        else answer.resolve(Buffer.from('done'));
-        return answer;
+        const response = new Deferred<Buffer>();
+        contacted.push(peer);
+        if (peer === nodeIdOf('b'))
+          response.reject(new PeerError('refused', 'CLUSTERDOWN too few'));
+        else response.resolve(Buffer.from('done'));
+        return response;
       };
-      const changed = {
-        ...parts,
-        transport: { ...parts.transport, call },
-        terms: { ...parts.terms, hasChangedSince: () => isWaiting },
+      const stubbed = {
+        ...deps,
+        transport: { ...deps.transport, call },
+        terms: { ...deps.terms, hasChangedSince: () => isWaiting },
       };
       const update = { kind: 'increment', by: 1n } as const;
-      const answer = forwardWrite(changed, new BatchedForwards(changed), placeOf('k'), {
-        routes: () => ['b', 'c'].map((name) => parts.ring.numberOf(idOf(name)) ?? 0),
+      const response = forwardWrite(stubbed, new BatchedForwards(stubbed), recordKeyOf('k'), {
+        routes: () => ['b', 'c'].map((name) => deps.ring.numberOf(nodeIdOf(name)) ?? 0),
         needs: { w: 2, r: 2 },
         isRetryable: false,
         mayReroute: true,
-        sinceMs: parts.system.clock.monotonicMs(),
+        sinceMs: deps.system.clock.monotonicMs(),
         write: { op: 'update', update, context: undefined },
         decode: String,
         runLocally: () => 'here',
       });
       let outcome: unknown;
-      const note = (one: unknown): void => {
-        outcome = one;
+      const recordOutcome = (value: unknown): void => {
+        outcome = value;
       };
-      answer.listen(note, note);
+      response.listen(recordOutcome, recordOutcome);
       if (isWaiting) expect(outcome).to.be.instanceOf(RerouteRequired);
       else expect(outcome).to.equal('done');
-      expect(asked).to.deep.equal(isWaiting ? [idOf('b')] : [idOf('b'), idOf('c')]);
-      await world.end();
+      expect(contacted).to.deep.equal(isWaiting ? [nodeIdOf('b')] : [nodeIdOf('b'), nodeIdOf('c')]);
+      await harness.end();
     });
   }
 
   it('is not retried on another owner if the forwarding node has stalled since it arrived', async () => {
-    const world = await SmallWorld.of(1, 'abc');
-    const { parts } = world.node('a');
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { deps } = harness.node('a');
     const first = new Deferred<Buffer>();
-    const asked: PeerId[] = [];
+    const contacted: PeerId[] = [];
     const call: Transport['call'] = (peer) => {
-      asked.push(peer);
-      return asked.length === 1 ? first : new Deferred();
+      contacted.push(peer);
+      return contacted.length === 1 ? first : new Deferred();
     };
-    let hasStoodStill = false;
-    const succession = { ...parts.leadership, stalledSince: () => hasStoodStill };
-    const changed = { ...parts, leadership: succession, transport: { ...parts.transport, call } };
+    let hasStalled = false;
+    const leadership = { ...deps.leadership, stalledSince: () => hasStalled };
+    const stubbed = { ...deps, leadership, transport: { ...deps.transport, call } };
     const update = { kind: 'set', bytes: Buffer.alloc(10_000), expireAtMs: 0 } as const;
-    const answer = forwardWrite(changed, new BatchedForwards(changed), placeOf('k'), {
-      routes: () => ['b', 'c'].map((name) => parts.ring.numberOf(idOf(name)) ?? 0),
+    const response = forwardWrite(stubbed, new BatchedForwards(stubbed), recordKeyOf('k'), {
+      routes: () => ['b', 'c'].map((name) => deps.ring.numberOf(nodeIdOf(name)) ?? 0),
       needs: { w: 2, r: 2 },
       isRetryable: true,
       mayReroute: true,
-      sinceMs: parts.system.clock.monotonicMs(),
+      sinceMs: deps.system.clock.monotonicMs(),
       write: { op: 'update', update, context: undefined },
       decode: String,
       runLocally: () => 'here',
     });
-    hasStoodStill = true;
-    world.down.add(idOf('b'));
+    hasStalled = true;
+    harness.down.add(nodeIdOf('b'));
     first.reject(new PeerError('lost'));
-    const [outcome] = await Promise.allSettled([answer]);
+    const [outcome] = await Promise.allSettled([response]);
     expect(outcome)
       .to.have.nested.property('reason.message')
       .that.matches(/^UNCERTAIN/);
-    expect(asked).to.deep.equal([idOf('b')]);
-    await world.end();
+    expect(contacted).to.deep.equal([nodeIdOf('b')]);
+    await harness.end();
   });
 
   it('stays UNCERTAIN after a lost response, even if the coordinator rejects the retry', async () => {
-    const world = await SmallWorld.of(1, 'abc');
-    const { parts, operations } = world.node('a');
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { deps, operations } = harness.node('a');
     let sent = 0;
     const call: Transport['call'] = () => {
-      const answer = new Deferred<Buffer>();
+      const response = new Deferred<Buffer>();
       sent += 1;
-      answer.reject(
+      response.reject(
         sent === 1 ? new PeerError('lost') : new PeerError('refused', wireText.notCoordinator),
       );
-      return answer;
+      return response;
     };
     // This node stalls too, and does not resume coordinating before the deadline.
-    Object.defineProperty(parts.leadership, 'isChanging', { get: () => sent > 1 });
-    const changed = { ...parts, transport: { ...parts.transport, call } };
-    const here = new RingCoordinator(changed, operations, new DigestReads(changed), {
+    Object.defineProperty(deps.leadership, 'isChanging', { get: () => sent > 1 });
+    const stubbed = { ...deps, transport: { ...deps.transport, call } };
+    const here = new RingCoordinator(stubbed, operations, new DigestReads(stubbed), {
       isBatched: false,
     });
-    const elsewhere = ['k0', 'k1', 'k2', 'k3'].find((key) => {
-      const { slot } = parts.locator.locate(0, Buffer.from(key));
-      return parts.ring.coordinatorOf(slot) !== parts.ring.self;
+    const remoteKey = ['k0', 'k1', 'k2', 'k3'].find((key) => {
+      const { slot } = deps.locator.locate(0, Buffer.from(key));
+      return deps.ring.coordinatorOf(slot) !== deps.ring.self;
     });
     // Too large to be batched.
     const set = { kind: 'set', bytes: Buffer.alloc(10_000), expireAtMs: 0 } as const;
-    const write = async (): Promise<unknown> => here.update(0, Buffer.from(elsewhere ?? ''), set);
-    const [outcome] = await world.time.run(Promise.allSettled([write()]));
+    const write = async (): Promise<unknown> => here.update(0, Buffer.from(remoteKey ?? ''), set);
+    const [outcome] = await harness.time.run(Promise.allSettled([write()]));
     expect(sent).to.be.above(1);
     expect(outcome)
       .to.have.nested.property('reason.message')
       .that.matches(/^UNCERTAIN/);
-    await world.end();
+    await harness.end();
   });
 
-  for (const [does, stateOf] of [
-    ['steps down', (hasHandedOver: boolean) => ({ isServing: !hasHandedOver, hasCeased: false })],
+  for (const [event, stateOf] of [
+    ['steps down', (hasSteppedDown: boolean) => ({ isServing: !hasSteppedDown, hasCeased: false })],
     ['stalls', (hasCeased: boolean) => ({ isServing: true, hasCeased })],
   ] as const) {
-    it(`is rejected if its coordinator ${does} while a transaction has the key locked`, async () => {
-      const world = await SmallWorld.of(1, 'abc');
-      const { parts, operations } = world.node('a');
-      const place = placeOf('k');
-      let isLater = false;
-      const succession: typeof parts.leadership = {
-        ...parts.leadership,
+    it(`is rejected if its coordinator ${event} while a transaction has the key locked`, async () => {
+      const harness = await ReplicationHarness.of(1, 'abc');
+      const { deps, operations } = harness.node('a');
+      const recordKey = recordKeyOf('k');
+      let isAfterEvent = false;
+      const leadership: typeof deps.leadership = {
+        ...deps.leadership,
         get isServing() {
-          return stateOf(isLater).isServing;
+          return stateOf(isAfterEvent).isServing;
         },
-        lostLeadershipSince: () => stateOf(isLater).hasCeased,
+        lostLeadershipSince: () => stateOf(isAfterEvent).hasCeased,
         run: (operation) => {
-          if (!stateOf(isLater).isServing) throw new NotCoordinator();
+          if (!stateOf(isAfterEvent).isServing) throw new NotCoordinator();
           return operation();
         },
       };
-      const gates = new SlotLocks();
-      const service = new ForwardService({ ...parts, leadership: succession }, operations, gates);
+      const locks = new SlotLocks();
+      const service = new ForwardService({ ...deps, leadership }, operations, locks);
       const transaction = new Deferred<void>();
-      const held = gates.withLocks([place.slot], () => transaction);
+      const held = locks.withLocks([recordKey.slot], () => transaction);
       const update = { kind: 'set', bytes: Buffer.from('old'), expireAtMs: 0 } as const;
-      const head = { recordKey: place, layout: parts.ring.oldest, flushStamp: 0 };
+      const header = { recordKey, layout: deps.ring.oldest, flushStamp: 0 };
       const options = { timeoutMs: 400, w: 2, r: 2 };
-      const body = encodeForward(head, options, { op: 'update', update, context: undefined });
-      const request = { from: idOf('b'), fromHost: 'b', ageMs: 0, body };
-      const answer = Promise.resolve(service.execute(request));
-      isLater = true;
+      const body = encodeForward(header, options, { op: 'update', update, context: undefined });
+      const request = { from: nodeIdOf('b'), fromHost: 'b', ageMs: 0, body };
+      const response = Promise.resolve(service.execute(request));
+      isAfterEvent = true;
       transaction.resolve();
-      const [outcome] = await world.time.run(Promise.allSettled([answer, held]));
+      const [outcome] = await harness.time.run(Promise.allSettled([response, held]));
       expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
-      await world.end();
+      await harness.end();
     });
   }
 });

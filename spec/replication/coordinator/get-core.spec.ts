@@ -3,11 +3,11 @@ import fc from 'fast-check';
 import { mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
 import { ReadQuorumTracker } from '../../../lib/replication/coordinator/common/get-core.ts';
 import { recordDigest } from '../../../lib/replication/coordinator/reads/read-messages.ts';
-import { closeRecord } from '../../model/causal/arbitraries.ts';
+import { smallRecord } from '../../model/causal/arbitraries.ts';
 
-const replicas = (count: number) => fc.array(closeRecord(), { minLength: count, maxLength: count });
+const replicas = (count: number) => fc.array(smallRecord(), { minLength: count, maxLength: count });
 
-const versioned = (record: Record): Buffer => recordDigest(record, (bytes) => bytes);
+const digest = (record: Record): Buffer => recordDigest(record, (bytes) => bytes);
 
 describe('ReadQuorumTracker', () => {
   it('returns the merge of R replicas for any mix of full and version-only responses', () => {
@@ -15,26 +15,26 @@ describe('ReadQuorumTracker', () => {
       fc.property(
         replicas(3),
         fc.array(fc.boolean(), { minLength: 3, maxLength: 3 }),
-        (held, whole) => {
-          const core = new ReadQuorumTracker(3, versioned);
+        (held, sendsRecord) => {
+          const tracker = new ReadQuorumTracker(3, digest);
           for (const [member, record] of held.entries()) {
-            if (whole[member]) core.record(member, record);
-            else core.addVersion(member, versioned(record));
+            if (sendsRecord[member]) tracker.record(member, record);
+            else tracker.addVersion(member, digest(record));
           }
-          let state = core.state();
+          let state = tracker.state();
           for (let round = 0; state.kind === 'fetch'; round += 1) {
             expect(round, 'one fetch is enough').to.be.below(1);
             for (const member of state.members) {
               const record = held[member];
-              if (record !== undefined) core.record(member, record);
+              if (record !== undefined) tracker.record(member, record);
             }
-            state = core.state();
+            state = tracker.state();
           }
           if (state.kind !== 'reached') throw new Error(state.kind);
           const all = held.reduce(mergeRecords);
-          expect(versioned(state.record)).to.deep.equal(versioned(all));
+          expect(digest(state.record)).to.deep.equal(digest(all));
           const stale = held.flatMap((record, member) =>
-            versioned(record).equals(versioned(all)) ? [] : [member],
+            digest(record).equals(digest(all)) ? [] : [member],
           );
           expect([...state.stale].sort()).to.deep.equal(stale);
         },
@@ -46,14 +46,14 @@ describe('ReadQuorumTracker', () => {
     fc.assert(
       fc.property(replicas(2), ([a, b]) => {
         if (a === undefined || b === undefined) return;
-        const core = new ReadQuorumTracker(2, versioned);
-        core.record(1, a);
-        core.record(1, a);
-        expect(core.state().kind).to.equal('waiting');
-        core.record(2, b);
-        expect(core.state().kind).to.equal('reached');
-        core.drop(2);
-        expect(core.state().kind).to.equal('waiting');
+        const tracker = new ReadQuorumTracker(2, digest);
+        tracker.record(1, a);
+        tracker.record(1, a);
+        expect(tracker.state().kind).to.equal('waiting');
+        tracker.record(2, b);
+        expect(tracker.state().kind).to.equal('reached');
+        tracker.drop(2);
+        expect(tracker.state().kind).to.equal('waiting');
       }),
     );
   });

@@ -8,17 +8,17 @@ import {
 } from '../../../lib/replication/coordinator/common/heads.ts';
 import { KeyLocator } from '../../../lib/storage/records/place.ts';
 
-const place = new KeyLocator(Buffer.alloc(32, 7)).locate(0, Buffer.from('k'));
+const recordKey = new KeyLocator(Buffer.alloc(32, 7)).locate(0, Buffer.from('k'));
 
 describe('layout version in a message header', () => {
   it('rejects an older layout and accepts the same or a newer one', () => {
-    const head = (layout: number) => ({ recordKey: place, layout, flushStamp: 0 });
-    expect(() => rejectStaleLayout(head(2), 3)).to.throw(
+    const header = (layout: number) => ({ recordKey, layout, flushStamp: 0 });
+    expect(() => rejectStaleLayout(header(2), 3)).to.throw(
       RedisError,
       'STALE this node uses layout 3, but the request uses layout 2',
     );
-    rejectStaleLayout(head(3), 3);
-    rejectStaleLayout(head(4), 3);
+    rejectStaleLayout(header(3), 3);
+    rejectStaleLayout(header(4), 3);
   });
 
   it('recognizes only a STALE response from a peer as a stale-layout error', () => {

@@ -38,31 +38,31 @@ import { anyRecord, anyStamp, anyVector } from '../../model/causal/arbitraries.t
 
 const locator = new KeyLocator(Buffer.alloc(32, 7));
 const anyBytes = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
-const anyPlace = fc.tuple(fc.nat(15), anyBytes).map(([db, key]) => locator.locate(db, key));
+const anyRecordKey = fc.tuple(fc.nat(15), anyBytes).map(([db, key]) => locator.locate(db, key));
 const anyLayout = fc.integer({ min: 1, max: 2 ** 31 });
-const anyHead = fc.record({
-  recordKey: anyPlace,
+const anyHeader = fc.record({
+  recordKey: anyRecordKey,
   layout: anyLayout,
   flushStamp: anyStamp,
 });
 const anyExpiry = fc.integer({ min: 0, max: 2 ** 45 });
 
-function headText({ recordKey: place, layout, flushStamp }: KeyMessageHeader) {
-  return [place.storageKey.toString('hex'), layout, flushStamp];
+function headerFields({ recordKey, layout, flushStamp }: KeyMessageHeader) {
+  return [recordKey.storageKey.toString('hex'), layout, flushStamp];
 }
 
 describe('peer messages', () => {
   it('round-trip a record with its key, layout version and flush timestamp', () => {
     fc.assert(
-      fc.property(anyHead, fc.nat(3), anyRecord, (head, flags, record) => {
-        const got = decodeReplicate(encodeReplicate(head, flags, record));
-        expect(headText(got)).to.deep.equal(headText(head));
-        const sent = decodeRecord(got.bytes);
-        expect([got.flags, sent]).to.deep.equal([flags, record]);
+      fc.property(anyHeader, fc.nat(3), anyRecord, (header, flags, record) => {
+        const decoded = decodeReplicate(encodeReplicate(header, flags, record));
+        expect(headerFields(decoded)).to.deep.equal(headerFields(header));
+        const sent = decodeRecord(decoded.bytes);
+        expect([decoded.flags, sent]).to.deep.equal([flags, record]);
         const target = Buffer.alloc(20, 3);
-        const hint = decodeHint(encodeHint(head, target, record));
+        const hint = decodeHint(encodeHint(header, target, record));
         expect([hint.target, hint.record]).to.deep.equal([target, record]);
-        expect(headText(hint)).to.deep.equal(headText(head));
+        expect(headerFields(hint)).to.deep.equal(headerFields(header));
         expect(decodeReplicateResponse(encodeReplicateResponse(record))).to.deep.equal(record);
         expect(decodeReplicateResponse(encodeReplicateResponse(undefined))).to.equal(undefined);
       }),
@@ -70,34 +70,36 @@ describe('peer messages', () => {
   });
 
   it('decode a batched write to the same request as a single write', () => {
-    const anyWrite = fc.record({ head: anyHead, flags: fc.nat(3), record: anyRecord });
+    const anyWrite = fc.record({ header: anyHeader, flags: fc.nat(3), record: anyRecord });
     fc.assert(
       fc.property(fc.array(anyWrite, { maxLength: 5 }), (writes) => {
         const body = new ByteWriter(16);
-        for (const { head, flags, record } of writes) {
-          writeReplicateRequest(body, head, flags, encodeRecord(record));
+        for (const { header, flags, record } of writes) {
+          writeReplicateRequest(body, header, flags, encodeRecord(record));
         }
-        const alone = writes.map(({ head, flags, record }) => encodeReplicate(head, flags, record));
-        expect(decodeReplicateAll(body.finish())).to.deep.equal(alone.map(decodeReplicate));
+        const singles = writes.map(({ header, flags, record }) =>
+          encodeReplicate(header, flags, record),
+        );
+        expect(decodeReplicateAll(body.finish())).to.deep.equal(singles.map(decodeReplicate));
       }),
     );
   });
 
   it('round-trip read requests and every type of read response', () => {
     fc.assert(
-      fc.property(anyHead, anyBytes, anyRecord, (head, version, record) => {
-        const got = decodeReadRequest(encodeReadRequest(head, 'compare', version));
-        expect([got.mode, got.version]).to.deep.equal(['compare', version]);
-        expect(headText(got)).to.deep.equal(headText(head));
-        const answers = [
+      fc.property(anyHeader, anyBytes, anyRecord, (header, version, record) => {
+        const decoded = decodeReadRequest(encodeReadRequest(header, 'compare', version));
+        expect([decoded.mode, decoded.version]).to.deep.equal(['compare', version]);
+        expect(headerFields(decoded)).to.deep.equal(headerFields(header));
+        const responses = [
           { kind: 'nothing' },
           { kind: 'same' },
           { kind: 'version', version },
           { kind: 'large', version, recordBytes: 123_456_789 },
           { kind: 'record', record },
         ] as const;
-        for (const answer of answers) {
-          expect(decodeReadResponse(encodeReadResponse(answer))).to.deep.equal(answer);
+        for (const response of responses) {
+          expect(decodeReadResponse(encodeReadResponse(response))).to.deep.equal(response);
         }
       }),
     );
@@ -123,14 +125,16 @@ describe('peer messages', () => {
         })),
     );
     fc.assert(
-      fc.property(anyHead, anyLayout, anyForwarded, (head, layout, what) => {
+      fc.property(anyHeader, anyLayout, anyForwarded, (header, layout, write) => {
         const options = { timeoutMs: 450, w: 2, r: 3 };
-        const got = decodeForward(encodeForward(head, options, what));
-        expect([got.options, got.write]).to.deep.equal([options, what]);
-        expect(headText(got)).to.deep.equal(headText(head));
-        const later = decodeForward(withLayoutVersion(encodeForward(head, options, what), layout));
-        expect([later.options, later.write]).to.deep.equal([options, what]);
-        expect(headText(later)).to.deep.equal(headText({ ...head, layout }));
+        const decoded = decodeForward(encodeForward(header, options, write));
+        expect([decoded.options, decoded.write]).to.deep.equal([options, write]);
+        expect(headerFields(decoded)).to.deep.equal(headerFields(header));
+        const later = decodeForward(
+          withLayoutVersion(encodeForward(header, options, write), layout),
+        );
+        expect([later.options, later.write]).to.deep.equal([options, write]);
+        expect(headerFields(later)).to.deep.equal(headerFields({ ...header, layout }));
       }),
     );
     const anyVisible = fc.option(fc.record({ expireAtMs: anyExpiry, bytes: anyBytes }), {
@@ -171,8 +175,8 @@ describe('peer messages', () => {
 
   it('are rejected if the slot of their key is out of range', () => {
     const storageKey = dataKey({ slot: slotCount, hash32: 1, db: 0 }, Buffer.from('key'));
-    const head = { recordKey: parseRecordKey(storageKey), layout: 1, flushStamp: 0 };
-    const body = encodeReadRequest(head, 'record', Buffer.alloc(0));
+    const header = { recordKey: parseRecordKey(storageKey), layout: 1, flushStamp: 0 };
+    const body = encodeReadRequest(header, 'record', Buffer.alloc(0));
     expect(() => decodeReadRequest(body)).to.throw(CodecError, 'invalid slot');
   });
 

@@ -3,53 +3,53 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { WriteQuorumTracker } from '../../../lib/replication/coordinator/common/put-core.ts';
 
-function begun(core: WriteQuorumTracker, attempts: number): WriteQuorumTracker {
-  for (let attempt = 0; attempt < attempts; attempt += 1) core.startAttempt();
-  return core;
+function withAttempts(tracker: WriteQuorumTracker, attempts: number): WriteQuorumTracker {
+  for (let attempt = 0; attempt < attempts; attempt += 1) tracker.startAttempt();
+  return tracker;
 }
 
 describe('WriteQuorumTracker', () => {
   it('reaches the quorum with W distinct nodes and never counts a node twice', () => {
-    const core = begun(new WriteQuorumTracker(2, [[0, 1, 2]]), 3);
-    core.held(4, 0);
-    core.held(4, 1);
-    expect([core.state, core.acknowledged]).to.deep.equal(['waiting', 1]);
-    core.held(5, 2);
-    expect([core.state, core.acknowledged]).to.deep.equal(['reached', 2]);
+    const tracker = withAttempts(new WriteQuorumTracker(2, [[0, 1, 2]]), 3);
+    tracker.held(4, 0);
+    tracker.held(4, 1);
+    expect([tracker.state, tracker.acknowledged]).to.deep.equal(['waiting', 1]);
+    tracker.held(5, 2);
+    expect([tracker.state, tracker.acknowledged]).to.deep.equal(['reached', 2]);
   });
 
   it('counts an owner and a hint for that owner as one copy', () => {
-    const core = begun(new WriteQuorumTracker(2, [[0, 1, 2]]), 3);
-    core.held(9, 1);
-    core.held(1, 1);
-    expect([core.state, core.acknowledged]).to.deep.equal(['waiting', 1]);
-    core.held(2, 2);
-    expect(core.state).to.equal('reached');
+    const tracker = withAttempts(new WriteQuorumTracker(2, [[0, 1, 2]]), 3);
+    tracker.held(9, 1);
+    tracker.held(1, 1);
+    expect([tracker.state, tracker.acknowledged]).to.deep.equal(['waiting', 1]);
+    tracker.held(2, 2);
+    expect(tracker.state).to.equal('reached');
   });
 
   it('reports a failed quorum as soon as no attempts are outstanding', () => {
-    const core = begun(new WriteQuorumTracker(2, [[0, 1, 2]]), 2);
-    core.failAttempt();
-    expect(core.state).to.equal('waiting');
-    core.held(1, 1);
-    expect(core.state).to.equal('short');
-    core.startAttempt();
-    expect(core.state, 'after a request to a fallback').to.equal('waiting');
-    core.held(7, 2);
-    expect(core.state).to.equal('reached');
+    const tracker = withAttempts(new WriteQuorumTracker(2, [[0, 1, 2]]), 2);
+    tracker.failAttempt();
+    expect(tracker.state).to.equal('waiting');
+    tracker.held(1, 1);
+    expect(tracker.state).to.equal('short');
+    tracker.startAttempt();
+    expect(tracker.state, 'after a request to a fallback').to.equal('waiting');
+    tracker.held(7, 2);
+    expect(tracker.state).to.equal('reached');
   });
 
   it('reaches the quorum if and only if W distinct nodes acknowledge, in any order', () => {
-    const answers = fc.array(fc.option(fc.nat(4), { nil: undefined }), { maxLength: 10 });
+    const responses = fc.array(fc.option(fc.nat(4), { nil: undefined }), { maxLength: 10 });
     fc.assert(
-      fc.property(fc.integer({ min: 1, max: 5 }), answers, (w, nodes) => {
-        const core = begun(new WriteQuorumTracker(w, [[0, 1, 2, 3, 4]]), nodes.length);
+      fc.property(fc.integer({ min: 1, max: 5 }), responses, (w, nodes) => {
+        const tracker = withAttempts(new WriteQuorumTracker(w, [[0, 1, 2, 3, 4]]), nodes.length);
         for (const node of nodes) {
-          if (node === undefined) core.failAttempt();
-          else core.held(node, node);
+          if (node === undefined) tracker.failAttempt();
+          else tracker.held(node, node);
         }
         const distinct = new Set(nodes.filter((node) => node !== undefined)).size;
-        expect(core.state).to.equal(distinct >= w ? 'reached' : 'short');
+        expect(tracker.state).to.equal(distinct >= w ? 'reached' : 'short');
       }),
     );
   });
@@ -57,62 +57,68 @@ describe('WriteQuorumTracker', () => {
 
 describe('WriteQuorumTracker during a layout change', () => {
   it('requires W acknowledgements in both the old and the new owner set', () => {
-    const core = begun(
+    const tracker = withAttempts(
       new WriteQuorumTracker(2, [
         [0, 1, 2],
         [0, 3, 4],
       ]),
       5,
     );
-    core.held(0, 0);
-    core.held(1, 1);
-    expect([core.state, core.acknowledged]).to.deep.equal(['waiting', 1]);
-    core.held(2, 2);
-    expect(core.state).to.equal('waiting');
-    core.held(4, 4);
-    expect([core.state, core.acknowledged]).to.deep.equal(['reached', 2]);
+    tracker.held(0, 0);
+    tracker.held(1, 1);
+    expect([tracker.state, tracker.acknowledged]).to.deep.equal(['waiting', 1]);
+    tracker.held(2, 2);
+    expect(tracker.state).to.equal('waiting');
+    tracker.held(4, 4);
+    expect([tracker.state, tracker.acknowledged]).to.deep.equal(['reached', 2]);
   });
 
   it('counts a shared owner in both sets, and a hint only in the sets of its target', () => {
-    const core = begun(
+    const tracker = withAttempts(
       new WriteQuorumTracker(2, [
         [0, 1, 2],
         [1, 2, 3],
       ]),
       4,
     );
-    core.held(9, 2);
-    core.held(9, 3);
-    expect([core.state, core.acknowledged], 'two hints on one node').to.deep.equal(['waiting', 1]);
-    core.held(8, 3);
-    expect([core.state, core.acknowledged], 'a hint for an owner in only one set').to.deep.equal([
+    tracker.held(9, 2);
+    tracker.held(9, 3);
+    expect([tracker.state, tracker.acknowledged], 'two hints on one node').to.deep.equal([
       'waiting',
       1,
     ]);
-    core.held(1, 1);
-    expect([core.state, core.acknowledged]).to.deep.equal(['reached', 2]);
+    tracker.held(8, 3);
+    expect(
+      [tracker.state, tracker.acknowledged],
+      'a hint for an owner in only one set',
+    ).to.deep.equal(['waiting', 1]);
+    tracker.held(1, 1);
+    expect([tracker.state, tracker.acknowledged]).to.deep.equal(['reached', 2]);
   });
 
   it('counts earlier acknowledgements toward an owner set that is added later', () => {
-    const core = begun(new WriteQuorumTracker(2, [[0, 1, 2]]), 2);
-    core.held(0, 0);
-    core.held(1, 1);
-    expect(core.state).to.equal('reached');
-    core.add([1, 2, 3]);
-    expect([core.state, core.acknowledged], 'no attempt outstanding').to.deep.equal(['short', 1]);
-    core.startAttempt();
-    expect(core.state).to.equal('waiting');
-    core.held(3, 3);
-    expect([core.state, core.acknowledged]).to.deep.equal(['reached', 2]);
+    const tracker = withAttempts(new WriteQuorumTracker(2, [[0, 1, 2]]), 2);
+    tracker.held(0, 0);
+    tracker.held(1, 1);
+    expect(tracker.state).to.equal('reached');
+    tracker.add([1, 2, 3]);
+    expect([tracker.state, tracker.acknowledged], 'no attempt outstanding').to.deep.equal([
+      'short',
+      1,
+    ]);
+    tracker.startAttempt();
+    expect(tracker.state).to.equal('waiting');
+    tracker.held(3, 3);
+    expect([tracker.state, tracker.acknowledged]).to.deep.equal(['reached', 2]);
   });
 
   it('requires every owner of a set that is smaller than W', () => {
-    const core = begun(new WriteQuorumTracker(2, [[0], [0, 1]]), 2);
-    core.held(1, 1);
-    expect(core.state).to.equal('waiting');
-    core.held(0, 0);
-    expect(core.state).to.equal('reached');
-    expect(begun(new WriteQuorumTracker(2, [[0]]), 0).state).to.equal('short');
+    const tracker = withAttempts(new WriteQuorumTracker(2, [[0], [0, 1]]), 2);
+    tracker.held(1, 1);
+    expect(tracker.state).to.equal('waiting');
+    tracker.held(0, 0);
+    expect(tracker.state).to.equal('reached');
+    expect(withAttempts(new WriteQuorumTracker(2, [[0]]), 0).state).to.equal('short');
   });
 
   it('reaches the quorum if and only if distinct nodes acknowledge for W distinct owners in each set', () => {
@@ -127,23 +133,24 @@ describe('WriteQuorumTracker during a layout change', () => {
     });
     fc.assert(
       fc.property(any, ({ w, sets, added, addedAt, copies }) => {
-        const core = begun(new WriteQuorumTracker(w, sets), copies.length);
+        const tracker = withAttempts(new WriteQuorumTracker(w, sets), copies.length);
         for (const [at, [member, owner]] of copies.entries()) {
-          if (at === addedAt && added !== undefined) core.add(added);
-          core.held(member, owner);
+          if (at === addedAt && added !== undefined) tracker.add(added);
+          tracker.held(member, owner);
         }
         const isAdded = added !== undefined && addedAt < copies.length;
         const all = isAdded ? [...sets, added] : sets;
         const isHeld = all.every((owners) => {
-          const [holders, shares] = [new Set<number>(), new Set<number>()];
+          const [holders, coveredOwners] = [new Set<number>(), new Set<number>()];
           for (const [member, owner] of copies) {
-            if (!owners.includes(owner) || holders.has(member) || shares.has(owner)) continue;
+            if (!owners.includes(owner) || holders.has(member) || coveredOwners.has(owner))
+              continue;
             holders.add(member);
-            shares.add(owner);
+            coveredOwners.add(owner);
           }
-          return shares.size >= Math.min(w, owners.length);
+          return coveredOwners.size >= Math.min(w, owners.length);
         });
-        expect(core.state).to.equal(isHeld ? 'reached' : 'short');
+        expect(tracker.state).to.equal(isHeld ? 'reached' : 'short');
       }),
     );
   });

@@ -8,20 +8,20 @@ import {
 import { countRingKeys, scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
 import { parseDataKey } from '../../../lib/storage/engine/keys.ts';
 import type { RecordKey } from '../../../lib/storage/records/place.ts';
-import { siblingOf } from '../../model/causal/arbitraries.ts';
-import { placeOf } from '../../storage/replica/replica-rig.ts';
-import { join, SmallWorld } from './small-world.ts';
+import { siblingForDot } from '../../model/causal/arbitraries.ts';
+import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
+import { joinChange, ReplicationHarness } from './small-world.ts';
 
-const places = Array.from({ length: 30 }, (_, index) => placeOf(`k${index}`));
+const recordKeys = Array.from({ length: 30 }, (_, index) => recordKeyOf(`k${index}`));
 const nameOf = ({ storageKey }: RecordKey): string => String(parseDataKey(storageKey).key);
-const value: Record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+const value: Record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
 
-async function shown(world: SmallWorld, name: string): Promise<readonly string[]> {
-  const { parts } = world.node(name);
+async function scanKeys(harness: ReplicationHarness, name: string): Promise<readonly string[]> {
+  const { deps } = harness.node(name);
   const keys: string[] = [];
   let from = 0;
   do {
-    const page = await world.time.run(scanRing(parts, { db: 0, from, count: 4 }));
+    const page = await harness.time.run(scanRing(deps, { db: 0, from, count: 4 }));
     keys.push(...page.keys.map(String));
     from = Number(page.cursor);
   } while (from !== 0);
@@ -30,51 +30,53 @@ async function shown(world: SmallWorld, name: string): Promise<readonly string[]
 
 describe('ring-wide SCAN', () => {
   it('returns all keys before, during and after a layout change', async () => {
-    const world = await SmallWorld.of(1, 'abc', { n: 2, w: 2 });
-    for (const place of places) {
-      for (const node of world.nodes.values()) {
-        if (node.owns(place)) await node.absorb(place, value);
+    const harness = await ReplicationHarness.of(1, 'abc', { n: 2, w: 2 });
+    for (const recordKey of recordKeys) {
+      for (const node of harness.nodes.values()) {
+        if (node.owns(recordKey)) await node.absorb(recordKey, value);
       }
     }
-    const expected = places.map(nameOf).sort();
-    const looked: number[] = [];
-    const look = async (): Promise<void> => {
-      for (const { name, parts } of world.nodes.values()) {
-        expect(await shown(world, name)).to.deep.equal(expected);
-        looked.push(parts.ring.layouts.length);
+    const expected = recordKeys.map(nameOf).sort();
+    const layoutCounts: number[] = [];
+    const checkAllNodes = async (): Promise<void> => {
+      for (const { name, deps } of harness.nodes.values()) {
+        expect(await scanKeys(harness, name)).to.deep.equal(expected);
+        layoutCounts.push(deps.ring.layouts.length);
       }
     };
-    await look();
-    await world.come('d');
-    const layout = world.next(join('d'));
-    await world.adopt(layout, 'abd');
+    await checkAllNodes();
+    await harness.addNode('d');
+    const layout = harness.next(joinChange('d'));
+    await harness.adopt(layout, 'abd');
     for (let round = 0; round < 10; round += 1) {
-      await look();
-      await world.time.advance(37);
-      if (round === 4) await world.adopt(layout);
+      await checkAllNodes();
+      await harness.time.advance(37);
+      if (round === 4) await harness.adopt(layout);
     }
-    await world.until(() => world.isAtRest());
-    await look();
-    expect(new Set(looked)).to.deep.equal(new Set([1, 2]));
-    const counts = await world.time.run(countRingKeys(world.node('d').parts, 0));
-    expect(counts).to.include({ keys: places.length, expires: 0 });
-    await world.end();
+    await harness.until(() => harness.isStable());
+    await checkAllNodes();
+    expect(new Set(layoutCounts)).to.deep.equal(new Set([1, 2]));
+    const counts = await harness.time.run(countRingKeys(harness.node('d').deps, 0));
+    expect(counts).to.include({ keys: recordKeys.length, expires: 0 });
+    await harness.end();
   });
 
   it('ignores entries from a member that does not own the slot', async () => {
-    const world = await SmallWorld.of(2, 'abcd', { n: 2, w: 2 });
-    const held = places.filter((place) => !world.node('a').owns(place));
-    for (const place of held) {
+    const harness = await ReplicationHarness.of(2, 'abcd', { n: 2, w: 2 });
+    const held = recordKeys.filter((recordKey) => !harness.node('a').owns(recordKey));
+    for (const recordKey of held) {
       const deleted = removeSiblings(value, value.vv);
-      for (const node of world.nodes.values()) {
-        if (node.owns(place)) await node.absorb(place, deleted);
+      for (const node of harness.nodes.values()) {
+        if (node.owns(recordKey)) await node.absorb(recordKey, deleted);
       }
       // A leftover record that the non-owner has not dropped, newer than anything on the owners.
-      const wild = { ...siblingOf({ actor: 2, stamp: 9 }), kind: 1 as const, expireAtMs: 0 };
-      await world.node('a').absorb(place, putSibling(emptyRecord, [], { ...wild, order: 9 }));
+      const stray = { ...siblingForDot({ actor: 2, stamp: 9 }), kind: 1 as const, expireAtMs: 0 };
+      await harness
+        .node('a')
+        .absorb(recordKey, putSibling(emptyRecord, [], { ...stray, order: 9 }));
     }
-    expect(await world.node('a').stored()).to.have.length(held.length);
-    expect(await shown(world, 'a')).to.deep.equal([]);
-    await world.end();
+    expect(await harness.node('a').stored()).to.have.length(held.length);
+    expect(await scanKeys(harness, 'a')).to.deep.equal([]);
+    await harness.end();
   });
 });

@@ -48,23 +48,23 @@ import { TransferService } from '../../../lib/replication/handoff/transfers.ts';
 import { KeyLocator, type RecordKey } from '../../../lib/storage/records/place.ts';
 import { RecordPages } from '../../../lib/storage/replica/record-pages.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
-import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
+import { ReplicaHarness } from '../../storage/replica/replica-rig.ts';
 
 const partitions = 16;
 const ringKey = Buffer.alloc(32, 7);
-const wayMs = 1;
+const oneWayMs = 1;
 const pingMs = 100;
 
 /** Returns the id of the node whose name is the given hex digit. */
-export function idOf(name: string): PeerId {
+export function nodeIdOf(name: string): PeerId {
   return name.repeat(40);
 }
 
 export function candidate(name: string): MemberCandidate {
-  return { id: idOf(name), weight: 1, zone: '' };
+  return { id: nodeIdOf(name), weight: 1, zone: '' };
 }
 
-export const join = (name: string): MembershipChange => ({
+export const joinChange = (name: string): MembershipChange => ({
   kind: 'join',
   candidate: candidate(name),
 });
@@ -74,16 +74,16 @@ function memberOf(id: PeerId): Member {
   return { id, name: id.slice(0, 1), zone: '', weight: 1, ...address };
 }
 
-export class SmallWorld {
+export class ReplicationHarness {
   readonly time: VirtualTime;
   readonly n: number;
   readonly w: number;
-  readonly nodes = new Map<PeerId, SmallNode>();
+  readonly nodes = new Map<PeerId, ReplicationTestNode>();
   readonly down = new Set<PeerId>();
   /** Members reported as having higher latency. */
-  readonly far = new Set<PeerId>();
+  readonly slow = new Set<PeerId>();
   /** Maximum clock skew between members. */
-  spreadMs = 10;
+  skewMs = 10;
   /** A log of all handled requests. */
   readonly handled: [from: PeerId, to: PeerId, kind: number][] = [];
 
@@ -95,21 +95,25 @@ export class SmallWorld {
   }
 
   /** Creates a stable ring with one member for each character of `names`. */
-  static async of(seed: number, names: string, quorum = { n: 3, w: 2 }): Promise<SmallWorld> {
-    const world = new SmallWorld(seed, quorum);
+  static async of(
+    seed: number,
+    names: string,
+    quorum = { n: 3, w: 2 },
+  ): Promise<ReplicationHarness> {
+    const harness = new ReplicationHarness(seed, quorum);
     const layout = createInitialLayout([...names].map(candidate), partitions, quorum.n);
-    for (const name of names) await world.#add(name, layout);
-    return world;
+    for (const name of names) await harness.#add(name, layout);
+    return harness;
   }
 
-  node(name: string): SmallNode {
-    const node = this.nodes.get(idOf(name));
+  node(name: string): ReplicationTestNode {
+    const node = this.nodes.get(nodeIdOf(name));
     if (node === undefined) throw new Error(`unknown node ${name}`);
     return node;
   }
 
   /** Starts a node that knows the layout but owns no partitions. */
-  async come(name: string): Promise<void> {
+  async addNode(name: string): Promise<void> {
     const [any] = this.nodes.values();
     if (any === undefined) throw new Error('the ring is empty');
     await this.#add(name, any.topology.newest);
@@ -132,115 +136,123 @@ export class SmallWorld {
   }
 
   /** Advances time until `condition` is true. Throws after `withinMs`. */
-  async until(isSo: () => boolean, withinMs = 60_000): Promise<void> {
-    for (let waitedMs = 0; !isSo(); waitedMs += pingMs) {
+  async until(condition: () => boolean, withinMs = 60_000): Promise<void> {
+    for (let waitedMs = 0; !condition(); waitedMs += pingMs) {
       if (waitedMs > withinMs) throw new Error('timed out waiting for the condition');
       await this.time.advance(pingMs);
     }
   }
 
-  isAtRest(): boolean {
+  isStable(): boolean {
     return [...this.nodes.values()].every(
       ({ topology, offload }) => !topology.isChanging && !offload.pending,
     );
   }
 
   /** Returns the merge of all nodes' records for a key. */
-  async wholeOf(place: RecordKey): Promise<Record> {
-    let whole = emptyRecord;
-    for (const { rig } of this.nodes.values()) {
-      whole = mergeRecords(whole, await this.time.run(rig.replica.readRecord(place)));
+  async mergedRecord(recordKey: RecordKey): Promise<Record> {
+    let merged = emptyRecord;
+    for (const { replicaHarness } of this.nodes.values()) {
+      merged = mergeRecords(
+        merged,
+        await this.time.run(replicaHarness.replica.readRecord(recordKey)),
+      );
     }
-    return whole;
+    return merged;
   }
 
   async end(): Promise<void> {
     const { nodes, time } = this;
-    for (const { filling, offload, handoff, rig } of nodes.values()) {
-      await time.run(Promise.all([filling.stop(), offload.stop(), handoff.stop()]));
-      await rig.end();
+    for (const { bootstrap, offload, handoff, replicaHarness } of nodes.values()) {
+      await time.run(Promise.all([bootstrap.stop(), offload.stop(), handoff.stop()]));
+      await replicaHarness.end();
     }
   }
 
   async #add(name: string, layout: Layout): Promise<void> {
-    const rig = await ReplicaRig.started(0, this.time);
-    await this.time.run(loadMembership(rig.store, this.time.system()));
-    this.nodes.set(idOf(name), new SmallNode(this, name, rig, layout));
+    const replicaHarness = await ReplicaHarness.started(0, this.time);
+    await this.time.run(loadMembership(replicaHarness.store, this.time.system()));
+    this.nodes.set(nodeIdOf(name), new ReplicationTestNode(this, name, replicaHarness, layout));
   }
 
   /** Exchanges layout change progress among all nodes that are up. */
   #pingAll(): void {
-    const there = [...this.nodes.values()].filter(({ id }) => !this.down.has(id));
-    for (const { topology, id } of there) {
-      for (const other of there) {
+    const live = [...this.nodes.values()].filter(({ id }) => !this.down.has(id));
+    for (const { topology, id } of live) {
+      for (const other of live) {
         if (other.id !== id) topology.recordProgress(other.id, other.topology.progress);
       }
     }
   }
 }
 
-export class SmallNode {
+export class ReplicationTestNode {
   readonly id: PeerId;
   readonly name: string;
-  readonly rig: ReplicaRig;
+  readonly replicaHarness: ReplicaHarness;
   readonly topology: Topology;
-  readonly parts: RingCoordinatorDeps;
-  readonly filling: PartitionBootstrap;
+  readonly deps: RingCoordinatorDeps;
+  readonly bootstrap: PartitionBootstrap;
   readonly offload: PartitionCleanup;
   readonly handoff: HintedHandoff;
   readonly operations: WriteCoordinator;
   readonly handlers = new Map<number, PeerRequestHandler>();
 
-  constructor(world: SmallWorld, name: string, rig: ReplicaRig, layout: Layout) {
+  constructor(
+    harness: ReplicationHarness,
+    name: string,
+    replicaHarness: ReplicaHarness,
+    layout: Layout,
+  ) {
     this.name = name;
-    this.id = idOf(name);
-    this.rig = rig;
-    const system = world.time.system();
+    this.id = nodeIdOf(name);
+    this.replicaHarness = replicaHarness;
+    const system = harness.time.system();
     const identity = {
       nodeId: Buffer.from(this.id, 'hex'),
       ringKey,
       clusterName: 'carts',
       partitions,
       databases: 3,
-      n: world.n,
+      n: harness.n,
     };
     const members = layout.members.map(memberOf);
     const ring = { layouts: [layout], reading: layout.version, pending: [], members };
-    const topology = new Topology(rig.store, system, { identity, ring });
+    const topology = new Topology(replicaHarness.store, system, { identity, ring });
     this.topology = topology;
     const view = new RingView(topology, {
       health: {
-        status: (member) => (world.down.has(view.idOf(member)) ? 'down' : 'up'),
-        latencyMs: (member) => (world.far.has(view.idOf(member)) ? 2 : 1),
+        status: (member) => (harness.down.has(view.idOf(member)) ? 'down' : 'up'),
+        latencyMs: (member) => (harness.slow.has(view.idOf(member)) ? 2 : 1),
       },
       acceptsWrites: () => true,
       gossipStatus: () => 'up',
       capabilities: () => localCapabilities,
       isCoordinating: () => true,
     });
-    const underWay = new InFlight();
+    const inFlight = new InFlight();
     const longWaits = new WaitTracker(system.clock);
     const settings: OperationSettings = {
       timeoutMs: 500,
       strict: false,
       limits: { maxStringBytes: 1e6, siblingLimit: 100 },
-      quorum: () => ({ n: world.n, r: world.w, w: world.w, configuredW: world.w }),
+      quorum: () => ({ n: harness.n, r: harness.w, w: harness.w, configuredW: harness.w }),
     };
-    this.parts = {
+    this.deps = {
       system,
-      store: rig.store,
-      transport: transportOf(world, this),
+      store: replicaHarness.store,
+      transport: createTransport(harness, this),
       ring: view,
-      replica: rig.replica,
-      hints: rig.hints,
-      scanner: rig.scanner,
-      trees: rig.trees,
+      replica: replicaHarness.replica,
+      hints: replicaHarness.hints,
+      scanner: replicaHarness.scanner,
+      trees: replicaHarness.trees,
       locator: new KeyLocator(ringKey),
       counts: new OperationCounts(),
       mac: (bytes) => system.hashes.hmacSha256(ringKey, bytes),
-      newestStamp: () => rig.clock.last,
+      newestStamp: () => replicaHarness.clock.last,
       catchUp: (member) => {
-        const newest = world.nodes.get(view.idOf(member))?.topology.newest ?? layout;
+        const newest = harness.nodes.get(view.idOf(member))?.topology.newest ?? layout;
         return topology.adopt(newest, newest.members.map(memberOf));
       },
       settings: () => settings,
@@ -249,14 +261,14 @@ export class SmallNode {
       throttle: new Throttle(system.clock, {
         max: 100,
         deadlineMs: () => 500,
-        inFlight: underWay,
+        inFlight,
         longWaits,
       }),
-      inFlight: underWay,
+      inFlight,
       decisions: new InFlight(),
       unreplicated: new UnreplicatedTransactions(),
-      expiries: new ExpiryBarrier(system, () => world.spreadMs),
-      damage: new DamageTracker(rig.store),
+      expiries: new ExpiryBarrier(system, () => harness.skewMs),
+      damage: new DamageTracker(replicaHarness.store),
       lastMessages: { hasRecentDisconnect: false, allDrained: undefined },
       terms: { hasRecentStart: false, hasChangedSince: () => false, hasChangedWithin: () => false },
       leadership: {
@@ -273,10 +285,10 @@ export class SmallNode {
       },
       rerouteQueue: new RerouteQueue({
         system,
-        coordinatorOf: (slot) => this.parts.ring.coordinatorOf(slot),
-        layout: () => this.parts.ring.oldest,
+        coordinatorOf: (slot) => this.deps.ring.coordinatorOf(slot),
+        layout: () => this.deps.ring.oldest,
         expectsCoordinator: () => false,
-        isChanging: () => this.parts.leadership.isChanging,
+        isChanging: () => this.deps.leadership.isChanging,
         isResuming: () => false,
         timeoutMs: () => 500,
       }),
@@ -284,7 +296,7 @@ export class SmallNode {
       deadline: new TimeoutQueue(system, () => 500),
     };
     const old = () => topology.oldest;
-    this.filling = new PartitionBootstrap(this.parts, {
+    this.bootstrap = new PartitionBootstrap(this.deps, {
       pending: () => topology.pending,
       markBootstrapped: (filled) => topology.markBootstrapped(filled),
       sourcesOf: (partition) => {
@@ -292,79 +304,84 @@ export class SmallNode {
         const row = Array.from(owners.subarray(partition * n, (partition + 1) * n));
         return row.map((owner) => view.numberOf(ids[owner] ?? '') ?? -1);
       },
-      needed: () => old().n - world.w + 1,
+      needed: () => old().n - harness.w + 1,
     });
-    this.offload = new PartitionCleanup(this.parts, {
+    this.offload = new PartitionCleanup(this.deps, {
       mayDrop: () => !topology.isChanging,
       heldByAll: async () => new Set(),
     });
-    this.handoff = new HintedHandoff(this.parts, () => false);
+    this.handoff = new HintedHandoff(this.deps, () => false);
     const checkAllowed = (): void => undefined;
     this.operations = new WriteCoordinator(
-      this.parts,
-      new DigestReads(this.parts),
-      new ElementReads(this.parts),
+      this.deps,
+      new DigestReads(this.deps),
+      new ElementReads(this.deps),
       new SlotLocks(),
     );
-    new PeerService(this.parts, this.operations, new SlotLocks(), { checkAllowed }).start();
-    new TransferService(this.parts, {
+    new PeerService(this.deps, this.operations, new SlotLocks(), { checkAllowed }).start();
+    new TransferService(this.deps, {
       mayHaveStaleDisk: () => false,
       barrier: () => undefined,
     }).start();
-    this.filling.start();
+    this.bootstrap.start();
     this.offload.start();
     this.handoff.start();
   }
 
-  owns(place: RecordKey): boolean {
-    return this.parts.ring.isOwner(place.slot);
+  owns(recordKey: RecordKey): boolean {
+    return this.deps.ring.isOwner(recordKey.slot);
   }
 
-  read(place: RecordKey): Promise<Record> {
-    return this.rig.run(this.rig.replica.readRecord(place));
+  read(recordKey: RecordKey): Promise<Record> {
+    return this.replicaHarness.run(this.replicaHarness.replica.readRecord(recordKey));
   }
 
-  absorb(place: RecordKey, record: Record): Promise<Record> {
-    return this.rig.run(this.rig.replica.merge(place, record));
+  absorb(recordKey: RecordKey, record: Record): Promise<Record> {
+    return this.replicaHarness.run(this.replicaHarness.replica.merge(recordKey, record));
   }
 
   /** Returns the storage keys of all records on this node. */
   async stored(): Promise<readonly Buffer[]> {
-    const pages = new RecordPages(this.rig.replica, this.rig.store);
+    const pages = new RecordPages(this.replicaHarness.replica, this.replicaHarness.store);
     const slots = { from: 0, to: slotCount };
-    const page = await this.rig.run(pages.page(undefined, slots, { bytes: 1e9, rows: 1e9 }));
-    return page.records.map(({ recordKey: place }) => place.storageKey);
+    const page = await this.replicaHarness.run(
+      pages.page(undefined, slots, { bytes: 1e9, rows: 1e9 }),
+    );
+    return page.records.map(({ recordKey }) => recordKey.storageKey);
   }
 }
 
 /** Creates a transport with a fixed one-way latency. Calls fail if either node is down. */
-function transportOf(world: SmallWorld, node: SmallNode): Transport {
-  const timers = world.time.timers();
-  const isCut = (peer: PeerId): boolean => world.down.has(node.id) || world.down.has(peer);
+function createTransport(harness: ReplicationHarness, node: ReplicationTestNode): Transport {
+  const timers = harness.time.timers();
+  const isUnreachable = (peer: PeerId): boolean =>
+    harness.down.has(node.id) || harness.down.has(peer);
   const call = (peer: PeerId, kind: number, body: Buffer): Deferred<Buffer> => {
-    const answer = new Deferred<Buffer>();
-    const handler = world.nodes.get(peer)?.handlers.get(kind);
-    if (handler === undefined || isCut(peer)) {
-      answer.reject(new PeerError('unreachable'));
-      return answer;
+    const response = new Deferred<Buffer>();
+    const handler = harness.nodes.get(peer)?.handlers.get(kind);
+    if (handler === undefined || isUnreachable(peer)) {
+      response.reject(new PeerError('unreachable'));
+      return response;
     }
-    const back = (tell: () => void): void => {
-      timers.after(wayMs, () => (isCut(peer) ? answer.reject(new PeerError('lost')) : tell()));
+    const respond = (deliver: () => void): void => {
+      timers.after(oneWayMs, () =>
+        isUnreachable(peer) ? response.reject(new PeerError('lost')) : deliver(),
+      );
     };
     const request = { from: node.id, fromHost: node.name, ageMs: 0 };
-    timers.after(wayMs, () => {
-      if (isCut(peer)) {
-        answer.reject(new PeerError('lost'));
+    timers.after(oneWayMs, () => {
+      if (isUnreachable(peer)) {
+        response.reject(new PeerError('lost'));
         return;
       }
-      world.handled.push([node.id, peer, kind]);
+      harness.handled.push([node.id, peer, kind]);
       runWithCallbacks(
-        () => served(handler, { ...request, body: Buffer.from(body) }),
-        (bytes) => back(() => answer.resolve(bytes)),
-        (error) => back(() => answer.reject(refusal(error))),
+        () => invokeHandler(handler, { ...request, body: Buffer.from(body) }),
+        (bytes) => respond(() => response.resolve(bytes)),
+        (error) => respond(() => response.reject(toPeerError(error))),
       );
     });
-    return answer;
+    return response;
   };
   return {
     port: 1,
@@ -377,7 +394,7 @@ function transportOf(world: SmallWorld, node: SmallNode): Transport {
     beforeFlush: timers.soon,
     flush: () => {},
     failPendingCalls: () => undefined,
-    isConnected: (peer) => !isCut(peer),
+    isConnected: (peer) => !isUnreachable(peer),
     sendHeartbeat: () => undefined,
     redial: () => undefined,
     receiveCount: () => 0,
@@ -391,13 +408,16 @@ function transportOf(world: SmallWorld, node: SmallNode): Transport {
 }
 
 /** Calls the handler, then overwrites the request buffer, which is valid for only one tick. */
-function served(handler: PeerRequestHandler, request: PeerRequest): ReturnType<PeerRequestHandler> {
-  const answer = handler(request);
+function invokeHandler(
+  handler: PeerRequestHandler,
+  request: PeerRequest,
+): ReturnType<PeerRequestHandler> {
+  const response = handler(request);
   request.body.fill(0xdd);
-  return answer ?? emptyBytes;
+  return response ?? emptyBytes;
 }
 
-function refusal(error: unknown): unknown {
+function toPeerError(error: unknown): unknown {
   if (error instanceof RedisError) return new PeerError('refused', error.message);
   if (error instanceof StoreError) return new PeerError('refused', `STORE ${error.code}`);
   return error;

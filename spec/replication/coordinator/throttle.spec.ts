@@ -5,7 +5,7 @@ import { InFlight } from '../../../lib/cluster/leadership/under-way.ts';
 import { Throttle } from '../../../lib/replication/coordinator/common/throttle.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
-const of = (max: number): Throttle => {
+const createThrottle = (max: number): Throttle => {
   return new Throttle(new VirtualTime(1).system().clock, {
     max,
     deadlineMs: () => 500,
@@ -18,7 +18,7 @@ const of = (max: number): Throttle => {
  * Runs 1,000 clients and returns the steady-state concurrency, given latency as a function of
  * concurrency.
  */
-async function openWith(millisOf: (open: number) => number): Promise<number> {
+async function measureConcurrency(latencyMs: (open: number) => number): Promise<number> {
   const time = new VirtualTime(1);
   const throttle = new Throttle(time.system().clock, {
     max: 500,
@@ -27,64 +27,64 @@ async function openWith(millisOf: (open: number) => number): Promise<number> {
     longWaits: new WaitTracker(new VirtualTime(1).system().clock),
   });
   let open = 0;
-  let isOver = false;
+  let isStopped = false;
   const operation = (): Deferred<void> => {
-    const answer = new Deferred<void>();
+    const result = new Deferred<void>();
     open += 1;
-    time.timers().after(millisOf(open), () => {
+    time.timers().after(latencyMs(open), () => {
       open -= 1;
-      answer.resolve();
+      result.resolve();
     });
-    return answer;
+    return result;
   };
   const client = async (): Promise<void> => {
-    while (!isOver) await throttle.run(0, operation);
+    while (!isStopped) await throttle.run(0, operation);
   };
   for (let index = 0; index < 1000; index += 1) void client();
   await time.advance(20_000);
-  isOver = true;
+  isStopped = true;
   return open;
 }
 
 describe('Throttle', () => {
   it('adapts the concurrency limit to the observed latency', async () => {
-    expect(await openWith(() => 20)).to.equal(500);
-    expect(await openWith(() => 200), 'high but constant latency').to.equal(500);
-    expect(await openWith((open) => 1 + open), 'a busy ring').to.be.within(90, 300);
-    expect(await openWith((open) => 1 + open * 10), 'an overloaded ring').to.equal(32);
+    expect(await measureConcurrency(() => 20)).to.equal(500);
+    expect(await measureConcurrency(() => 200), 'high but constant latency').to.equal(500);
+    expect(await measureConcurrency((open) => 1 + open), 'a busy ring').to.be.within(90, 300);
+    expect(await measureConcurrency((open) => 1 + open * 10), 'an overloaded ring').to.equal(32);
   });
 
   it('starts operations up to the limit and queues the rest in order', async () => {
-    const throttle = of(2);
-    const begun: string[] = [];
+    const throttle = createThrottle(2);
+    const started: string[] = [];
     const work = new Map(['a', 'b', 'c', 'd'].map((name) => [name, new Deferred<string>()]));
-    const answers = [...work].map(([name, answer]) =>
+    const results = [...work].map(([name, result]) =>
       throttle.run(0, () => {
-        begun.push(name);
-        return answer;
+        started.push(name);
+        return result;
       }),
     );
-    expect([begun, throttle.isFull]).to.deep.equal([['a', 'b'], true]);
+    expect([started, throttle.isFull]).to.deep.equal([['a', 'b'], true]);
     work.get('b')?.resolve('of b');
-    expect(begun).to.deep.equal(['a', 'b', 'c']);
+    expect(started).to.deep.equal(['a', 'b', 'c']);
     work.get('a')?.reject(new Error('a failed'));
-    expect(begun, 'in the tick in which the failed operation may be rerouted').to.deep.equal([
+    expect(started, 'in the tick in which the failed operation may be rerouted').to.deep.equal([
       'a',
       'b',
       'c',
     ]);
     await Promise.resolve();
-    expect(begun).to.deep.equal(['a', 'b', 'c', 'd']);
-    for (const answer of work.values()) answer.resolve('later');
+    expect(started).to.deep.equal(['a', 'b', 'c', 'd']);
+    for (const result of work.values()) result.resolve('later');
     expect(throttle.isFull).to.equal(false);
-    expect(await Promise.allSettled(answers)).to.deep.include({
+    expect(await Promise.allSettled(results)).to.deep.include({
       status: 'fulfilled',
       value: 'of b',
     });
   });
 
   it('frees capacity when an operation returns or throws synchronously', async () => {
-    const throttle = of(1);
+    const throttle = createThrottle(1);
     expect(await throttle.run(0, () => 'at once')).to.equal('at once');
     const thrown = throttle.run<string>(0, () => {
       throw new Error('thrown');
@@ -94,7 +94,7 @@ describe('Throttle', () => {
   });
 
   it('drains a long queue of synchronous operations without overflowing the stack', async () => {
-    const throttle = of(1);
+    const throttle = createThrottle(1);
     const first = new Deferred<void>();
     void throttle.run(0, () => first);
     const refused = Array.from({ length: 20_000 }, () =>
@@ -111,7 +111,7 @@ describe('Throttle', () => {
 
 describe('requeued operations in the throttle', () => {
   it('are admitted in their original order, ahead of new operations', () => {
-    const throttle = of(1);
+    const throttle = createThrottle(1);
     const open = new Deferred<void>();
     void throttle.run(0, () => open);
     const order: string[] = [];

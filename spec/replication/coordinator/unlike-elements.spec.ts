@@ -6,7 +6,7 @@ import { encodeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { findDifferingElements } from '../../../lib/replication/coordinator/reads/unlike-elements.ts';
 import { elementRecordKey } from '../../../lib/storage/records/place.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
-import { placeOf, ReplicaRig } from '../../storage/replica/replica-rig.ts';
+import { ReplicaHarness, recordKeyOf } from '../../storage/replica/replica-rig.ts';
 
 const recordOf = (stamp: number): Record => {
   const dot = { actor: 1, stamp };
@@ -16,32 +16,32 @@ const recordOf = (stamp: number): Record => {
 describe('findDifferingElements', () => {
   it('returns exactly the elements of a page that are missing or different locally', async () => {
     const time = new VirtualTime(1);
-    const rig = await ReplicaRig.started(0, time);
+    const harness = await ReplicaHarness.started(0, time);
     // The timestamp of each element's last write, or 0 if the element is absent.
     const stamps = fc.array(fc.nat({ max: 2 }), { minLength: 1, maxLength: 40 });
-    let tried = 0;
+    let runs = 0;
     await fc.assert(
-      fc.asyncProperty(stamps, stamps, async (here, there) => {
-        tried += 1;
-        const head = placeOf(`key ${tried}`);
-        const places = Array.from({ length: 40 }, (_, at) =>
-          elementRecordKey(head, 'set', Buffer.from(String(at).padStart(2, '0'))),
+      fc.asyncProperty(stamps, stamps, async (local, remote) => {
+        runs += 1;
+        const meta = recordKeyOf(`key ${runs}`);
+        const recordKeys = Array.from({ length: 40 }, (_, at) =>
+          elementRecordKey(meta, 'set', Buffer.from(String(at).padStart(2, '0'))),
         );
-        const own = places.flatMap((place, at) => {
-          const stamp = here[at] ?? 0;
-          return stamp === 0 ? [] : [{ recordKey: place, record: recordOf(stamp) }];
+        const own = recordKeys.flatMap((recordKey, at) => {
+          const stamp = local[at] ?? 0;
+          return stamp === 0 ? [] : [{ recordKey, record: recordOf(stamp) }];
         });
-        await time.run(Promise.resolve(rig.replica.staging.merge(own, noop, 'another')));
-        const page = places.flatMap(({ storageKey }, at) => {
-          const stamp = there[at] ?? 0;
-          const element = storageKey.subarray(head.storageKey.length);
+        await time.run(Promise.resolve(harness.replica.staging.merge(own, noop, 'another')));
+        const page = recordKeys.flatMap(({ storageKey }, at) => {
+          const stamp = remote[at] ?? 0;
+          const element = storageKey.subarray(meta.storageKey.length);
           return stamp === 0 ? [] : [{ element, record: encodeRecord(recordOf(stamp)), at }];
         });
-        const unlike = await time.run(findDifferingElements(rig.store, head, page));
-        expect(unlike).to.deep.equal(page.filter(({ at }) => here[at] !== there[at]));
+        const differing = await time.run(findDifferingElements(harness.store, meta, page));
+        expect(differing).to.deep.equal(page.filter(({ at }) => local[at] !== remote[at]));
       }),
       { seed: 1, numRuns: 50 },
     );
-    await rig.end();
+    await harness.end();
   });
 });

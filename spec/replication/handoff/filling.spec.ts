@@ -3,31 +3,31 @@ import fc from 'fast-check';
 import { mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
 import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import type { RecordKey } from '../../../lib/storage/records/place.ts';
-import { closeRecord } from '../../model/causal/arbitraries.ts';
-import { placeOf } from '../../storage/replica/replica-rig.ts';
-import { idOf, join, SmallWorld } from '../coordinator/small-world.ts';
+import { smallRecord } from '../../model/causal/arbitraries.ts';
+import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
+import { joinChange, nodeIdOf, ReplicationHarness } from '../coordinator/small-world.ts';
 
-const full = closeRecord().filter(({ vv }) => vv.length > 0);
+const nonEmptyRecord = smallRecord().filter(({ vv }) => vv.length > 0);
 const [value] = fc.sample(
-  full.filter(({ siblings }) => siblings.length > 1),
+  nonEmptyRecord.filter(({ siblings }) => siblings.length > 1),
   { numRuns: 1, seed: 3 },
 );
 const record: Record = value ?? { vv: [], siblings: [] };
 
 /** Stores each record on only W of its owners. */
-async function writeSome(
-  world: SmallWorld,
+async function writeToQuorum(
+  harness: ReplicationHarness,
   records: readonly Record[],
 ): Promise<readonly RecordKey[]> {
-  const places = records.map((_, index) => placeOf(`k${index % 20}`, index % 3));
-  for (const [index, place] of places.entries()) {
-    const owners = [...world.nodes.values()].filter((node) => node.owns(place));
-    const skipped = owners.length > world.w ? index % owners.length : -1;
+  const recordKeys = records.map((_, index) => recordKeyOf(`k${index % 20}`, index % 3));
+  for (const [index, recordKey] of recordKeys.entries()) {
+    const owners = [...harness.nodes.values()].filter((node) => node.owns(recordKey));
+    const skipped = owners.length > harness.w ? index % owners.length : -1;
     for (const [at, owner] of owners.entries()) {
-      if (at !== skipped) await owner.absorb(place, records[index] ?? record);
+      if (at !== skipped) await owner.absorb(recordKey, records[index] ?? record);
     }
   }
-  return places;
+  return recordKeys;
 }
 
 describe('partition bootstrap', () => {
@@ -36,26 +36,27 @@ describe('partition bootstrap', () => {
       fc.asyncProperty(
         fc.nat(1e6),
         fc.constantFrom('a', 'ab', 'abc', 'abcde'),
-        fc.array(full, { minLength: 1, maxLength: 40 }),
+        fc.array(nonEmptyRecord, { minLength: 1, maxLength: 40 }),
         async (seed, names, records) => {
           const n = Math.min(3, names.length);
-          const world = await SmallWorld.of(seed, names, { n: 3, w: Math.min(2, n) });
-          const places = await writeSome(world, records);
-          const wholes = new Map<string, Record>();
-          for (const place of places) wholes.set(place.id, await world.wholeOf(place));
-          await world.come('f');
-          await world.adopt(world.next(join('f')));
-          await world.until(() => world.isAtRest());
-          const newcomer = world.node('f');
+          const harness = await ReplicationHarness.of(seed, names, { n: 3, w: Math.min(2, n) });
+          const recordKeys = await writeToQuorum(harness, records);
+          const mergedRecords = new Map<string, Record>();
+          for (const recordKey of recordKeys)
+            mergedRecords.set(recordKey.id, await harness.mergedRecord(recordKey));
+          await harness.addNode('f');
+          await harness.adopt(harness.next(joinChange('f')));
+          await harness.until(() => harness.isStable());
+          const newcomer = harness.node('f');
           expect(newcomer.topology.pending).to.deep.equal([]);
-          for (const place of places) {
-            const held = await newcomer.read(place);
-            const whole = wholes.get(place.id);
-            if (newcomer.owns(place)) expect(held).to.deep.equal(whole);
+          for (const recordKey of recordKeys) {
+            const held = await newcomer.read(recordKey);
+            const merged = mergedRecords.get(recordKey.id);
+            if (newcomer.owns(recordKey)) expect(held).to.deep.equal(merged);
             else expect(held.vv).to.deep.equal([]);
-            expect(await world.wholeOf(place)).to.deep.equal(whole);
+            expect(await harness.mergedRecord(recordKey)).to.deep.equal(merged);
           }
-          await world.end();
+          await harness.end();
         },
       ),
       { numRuns: 15 },
@@ -63,96 +64,105 @@ describe('partition bootstrap', () => {
   });
 
   it('waits until N - W + 1 old owners are available', async () => {
-    const world = await SmallWorld.of(1, 'abc');
-    await writeSome(world, [record]);
-    await world.come('d');
-    const layout = world.next(join('d'));
-    world.down.add(idOf('a')).add(idOf('b'));
-    await world.adopt(layout, 'cd');
-    const { topology } = world.node('d');
-    await world.time.advance(5000);
+    const harness = await ReplicationHarness.of(1, 'abc');
+    await writeToQuorum(harness, [record]);
+    await harness.addNode('d');
+    const layout = harness.next(joinChange('d'));
+    harness.down.add(nodeIdOf('a')).add(nodeIdOf('b'));
+    await harness.adopt(layout, 'cd');
+    const { topology } = harness.node('d');
+    await harness.time.advance(5000);
     expect(topology.pending).not.to.deep.equal([]);
     expect(topology.progress.complete).to.equal(1);
     // A node that comes back cannot serve as a source until it has adopted the new layout.
-    world.down.delete(idOf('b'));
-    await world.time.advance(5000);
+    harness.down.delete(nodeIdOf('b'));
+    await harness.time.advance(5000);
     expect(topology.pending).not.to.deep.equal([]);
-    await world.adopt(layout, 'b');
-    await world.until(() => topology.pending.length === 0);
-    const asked = world.handled.filter(([from, , kind]) => {
-      return from === idOf('d') && kind === coordinatorKinds.transfer;
+    await harness.adopt(layout, 'b');
+    await harness.until(() => topology.pending.length === 0);
+    const requests = harness.handled.filter(([from, , kind]) => {
+      return from === nodeIdOf('d') && kind === coordinatorKinds.transfer;
     });
-    expect(new Set(asked.map(([, to]) => to))).to.deep.equal(new Set([idOf('b'), idOf('c')]));
-    await world.end();
+    expect(new Set(requests.map(([, to]) => to))).to.deep.equal(
+      new Set([nodeIdOf('b'), nodeIdOf('c')]),
+    );
+    await harness.end();
   });
 
   it('initially waits for every live old owner, since one may hold writes that the others lack', async () => {
-    const world = await SmallWorld.of(2, 'abc');
+    const harness = await ReplicationHarness.of(2, 'abc');
     // The write reached W through a hint, so only this owner has it.
-    const place = placeOf('sloppy');
-    await world.node('c').absorb(place, record);
-    await world.come('d');
-    const layout = world.next(join('d'));
-    await world.adopt(layout, 'abd');
-    await world.time.advance(1000);
-    expect(world.node('d').topology.pending).not.to.deep.equal([]);
-    await world.adopt(layout, 'c');
-    await world.until(() => world.node('d').topology.pending.length === 0);
-    const held = await world.node('d').read(place);
-    if (world.node('d').parts.ring.owns(2, place.slot)) expect(held).to.deep.equal(record);
-    await world.end();
+    const recordKey = recordKeyOf('sloppy');
+    await harness.node('c').absorb(recordKey, record);
+    await harness.addNode('d');
+    const layout = harness.next(joinChange('d'));
+    await harness.adopt(layout, 'abd');
+    await harness.time.advance(1000);
+    expect(harness.node('d').topology.pending).not.to.deep.equal([]);
+    await harness.adopt(layout, 'c');
+    await harness.until(() => harness.node('d').topology.pending.length === 0);
+    const held = await harness.node('d').read(recordKey);
+    if (harness.node('d').deps.ring.owns(2, recordKey.slot)) expect(held).to.deep.equal(record);
+    await harness.end();
   });
 
   it('resumes a transfer at the same page after the source was briefly unreachable', async () => {
-    const world = await SmallWorld.of(4, 'a', { n: 3, w: 1 });
-    const old = world.node('a');
-    const places = Array.from({ length: 1500 }, (_, index) => placeOf(`{one}${index}`));
-    for (const place of places) await old.absorb(place, record);
-    await world.come('d');
-    await world.adopt(world.next(join('d')));
+    const harness = await ReplicationHarness.of(4, 'a', { n: 3, w: 1 });
+    const old = harness.node('a');
+    const recordKeys = Array.from({ length: 1500 }, (_, index) => recordKeyOf(`{one}${index}`));
+    for (const recordKey of recordKeys) await old.absorb(recordKey, record);
+    await harness.addNode('d');
+    await harness.adopt(harness.next(joinChange('d')));
     const pages = (): number =>
-      world.handled.filter(([, , kind]) => kind === coordinatorKinds.transfer).length;
-    while (pages() < 8) await world.time.advance(1);
-    expect(world.node('d').topology.pending).not.to.deep.equal([]);
-    world.down.add(idOf('a'));
-    await world.time.advance(2000);
-    world.down.delete(idOf('a'));
-    const { topology } = world.node('d');
-    await world.until(() => topology.pending.length === 0);
+      harness.handled.filter(([, , kind]) => kind === coordinatorKinds.transfer).length;
+    while (pages() < 8) await harness.time.advance(1);
+    expect(harness.node('d').topology.pending).not.to.deep.equal([]);
+    harness.down.add(nodeIdOf('a'));
+    await harness.time.advance(2000);
+    harness.down.delete(nodeIdOf('a'));
+    const { topology } = harness.node('d');
+    await harness.until(() => topology.pending.length === 0);
     expect(pages()).to.be.within(12, 14);
-    for (const place of places) expect(await world.node('d').read(place)).to.deep.equal(record);
-    await world.end();
+    for (const recordKey of recordKeys)
+      expect(await harness.node('d').read(recordKey)).to.deep.equal(record);
+    await harness.end();
   });
 
   it('skips slots that an earlier source has already transferred', async () => {
     const pagesFor = async (count: number): Promise<number> => {
-      const world = await SmallWorld.of(5, 'abc');
+      const harness = await ReplicationHarness.of(5, 'abc');
       for (let index = 0; index < count; index += 1) {
-        const place = placeOf(`{one}${index}`);
-        for (const node of world.nodes.values()) await node.absorb(place, record);
+        const recordKey = recordKeyOf(`{one}${index}`);
+        for (const node of harness.nodes.values()) await node.absorb(recordKey, record);
       }
-      await world.come('d');
-      await world.adopt(world.next(join('d')));
-      await world.until(() => world.node('d').topology.pending.length === 0);
-      await world.end();
-      return world.handled.filter(([, , kind]) => kind === coordinatorKinds.transfer).length;
+      await harness.addNode('d');
+      await harness.adopt(harness.next(joinChange('d')));
+      await harness.until(() => harness.node('d').topology.pending.length === 0);
+      await harness.end();
+      return harness.handled.filter(([, , kind]) => kind === coordinatorKinds.transfer).length;
     };
-    const rowsEach = 128;
-    expect((await pagesFor(5 * rowsEach - 1)) - (await pagesFor(0))).to.equal(4);
+    const rowsPerPage = 128;
+    expect((await pagesFor(5 * rowsPerPage - 1)) - (await pagesFor(0))).to.equal(4);
   });
 
   it('copies unfinished partitions again after a disk write fails', async () => {
-    const world = await SmallWorld.of(3, 'ab', { n: 3, w: 2 });
-    const places = await writeSome(world, fc.sample(full, { numRuns: 30, seed: 3 }));
-    await world.come('d');
-    const { rig, topology } = world.node('d');
-    await world.adopt(world.next(join('d')));
-    rig.disk.failBatches = 1;
-    await world.until(() => topology.pending.length === 0);
-    for (const place of places) {
-      const old = [await world.node('a').read(place), await world.node('b').read(place)] as const;
-      expect(await world.node('d').read(place)).to.deep.equal(mergeRecords(...old));
+    const harness = await ReplicationHarness.of(3, 'ab', { n: 3, w: 2 });
+    const recordKeys = await writeToQuorum(
+      harness,
+      fc.sample(nonEmptyRecord, { numRuns: 30, seed: 3 }),
+    );
+    await harness.addNode('d');
+    const { replicaHarness, topology } = harness.node('d');
+    await harness.adopt(harness.next(joinChange('d')));
+    replicaHarness.disk.failBatches = 1;
+    await harness.until(() => topology.pending.length === 0);
+    for (const recordKey of recordKeys) {
+      const old = [
+        await harness.node('a').read(recordKey),
+        await harness.node('b').read(recordKey),
+      ] as const;
+      expect(await harness.node('d').read(recordKey)).to.deep.equal(mergeRecords(...old));
     }
-    await world.end();
+    await harness.end();
   });
 });

@@ -12,28 +12,28 @@ import {
   type TransferPage,
   transferStartSlot,
 } from '../../../lib/replication/handoff/transfer-messages.ts';
-import { anyRecord, anyStamp, closeRecord } from '../../model/causal/arbitraries.ts';
-import { placeOf } from '../../storage/replica/replica-rig.ts';
-import { idOf, join, SmallWorld } from '../coordinator/small-world.ts';
+import { anyRecord, anyStamp, smallRecord } from '../../model/causal/arbitraries.ts';
+import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
+import { joinChange, nodeIdOf, ReplicationHarness } from '../coordinator/small-world.ts';
 
-const somePlace = fc.tuple(fc.string(), fc.nat(2)).map(([name, db]) => placeOf(name, db));
+const anyRecordKey = fc.tuple(fc.string(), fc.nat(2)).map(([name, db]) => recordKeyOf(name, db));
 
-const somePage: fc.Arbitrary<TransferPage> = fc.record({
+const anyPage: fc.Arbitrary<TransferPage> = fc.record({
   flushStamps: fc.array(fc.oneof(fc.constant(0), anyStamp), { maxLength: 16 }),
   next: fc.option(
-    somePlace.map(({ storageKey }) => storageKey),
+    anyRecordKey.map(({ storageKey }) => storageKey),
     { nil: undefined },
   ),
-  records: fc.array(fc.record({ recordKey: somePlace, record: anyRecord }), { maxLength: 5 }),
+  records: fc.array(fc.record({ recordKey: anyRecordKey, record: anyRecord }), { maxLength: 5 }),
 });
 
 function plain({ flushStamps, next, records }: TransferPage) {
   return {
     flushStamps,
     next: next?.toString('hex'),
-    records: records.map(({ recordKey: place, record }) => ({
-      key: place.storageKey.toString('hex'),
-      slot: place.slot,
+    records: records.map(({ recordKey, record }) => ({
+      key: recordKey.storageKey.toString('hex'),
+      slot: recordKey.slot,
       record,
     })),
   };
@@ -42,31 +42,36 @@ function plain({ flushStamps, next, records }: TransferPage) {
 describe('transfer messages', () => {
   it('round-trip requests and pages', () => {
     fc.assert(
-      fc.property(somePage, (page) => {
+      fc.property(anyPage, (page) => {
         expect(plain(decodeTransferPage(encodeTransferPage(page)))).to.deep.equal(plain(page));
       }),
     );
     fc.assert(
-      fc.property(fc.nat(), fc.nat(slotCount - 1), somePlace, (version, from, { storageKey }) => {
-        for (const behind of [undefined, storageKey]) {
-          const slots = { from, to: slotCount };
-          const first = transferStartSlot(slots, behind);
-          const known = Array.from({ length: slotCount - first }, (_, at) => ({
-            low: at,
-            high: -1 - at,
-          }));
-          const hashes = from % 2 === 0 ? [] : known;
-          const request = { version, slots, resumeAfter: behind, hashes };
-          expect(decodeTransferRequest(encodeTransferRequest(request))).to.deep.equal(request);
-        }
-      }),
+      fc.property(
+        fc.nat(),
+        fc.nat(slotCount - 1),
+        anyRecordKey,
+        (version, from, { storageKey }) => {
+          for (const resumeAfter of [undefined, storageKey]) {
+            const slots = { from, to: slotCount };
+            const first = transferStartSlot(slots, resumeAfter);
+            const known = Array.from({ length: slotCount - first }, (_, at) => ({
+              low: at,
+              high: -1 - at,
+            }));
+            const hashes = from % 2 === 0 ? [] : known;
+            const request = { version, slots, resumeAfter, hashes };
+            expect(decodeTransferRequest(encodeTransferRequest(request))).to.deep.equal(request);
+          }
+        },
+      ),
       { numRuns: 20 },
     );
   });
 
   it('are rejected if they are truncated or have an invalid slot range', () => {
     fc.assert(
-      fc.property(somePage, fc.nat(), (page, cut) => {
+      fc.property(anyPage, fc.nat(), (page, cut) => {
         const bytes = encodeTransferPage(page);
         const part = bytes.subarray(0, cut % bytes.length);
         expect(() => decodeTransferPage(part)).to.throw(Error);
@@ -89,16 +94,20 @@ describe('transfer messages', () => {
 
 describe('TransferService', () => {
   const [record] = fc.sample(
-    closeRecord().filter(({ siblings }) => siblings.length > 0),
+    smallRecord().filter(({ siblings }) => siblings.length > 0),
     { numRuns: 1, seed: 1 },
   );
   const all = { from: 0, to: slotCount };
 
-  async function ask(world: SmallWorld, name: string, version: number): Promise<TransferPage> {
+  async function requestPage(
+    harness: ReplicationHarness,
+    name: string,
+    version: number,
+  ): Promise<TransferPage> {
     const body = encodeTransferRequest({ version, slots: all, resumeAfter: undefined, hashes: [] });
-    const { transport } = world.node('d').parts;
-    const answer = transport.call(idOf(name), coordinatorKinds.transfer, body, 1000);
-    return decodeTransferPage(await world.time.run(answer));
+    const { transport } = harness.node('d').deps;
+    const response = transport.call(nodeIdOf(name), coordinatorKinds.transfer, body, 1000);
+    return decodeTransferPage(await harness.time.run(response));
   }
 
   async function failure(work: Promise<unknown>): Promise<string> {
@@ -109,32 +118,32 @@ describe('TransferService', () => {
   }
 
   it('serves records and flush timestamps only after adopting the requested layout', async () => {
-    const world = await SmallWorld.of(1, 'abc');
-    const a = world.node('a');
-    await a.absorb(placeOf('k', 1), record ?? { vv: [], siblings: [] });
-    await a.rig.run(a.rig.replica.flush([2], 77));
-    await world.come('d');
-    expect(await failure(ask(world, 'a', 2))).to.equal(
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const a = harness.node('a');
+    await a.absorb(recordKeyOf('k', 1), record ?? { vv: [], siblings: [] });
+    await a.replicaHarness.run(a.replicaHarness.replica.flush([2], 77));
+    await harness.addNode('d');
+    expect(await failure(requestPage(harness, 'a', 2))).to.equal(
       'ERR this node has not adopted layout 2; its newest layout is 1',
     );
-    await world.adopt(world.next(join('d')), 'a');
-    const page = await ask(world, 'a', 2);
+    await harness.adopt(harness.next(joinChange('d')), 'a');
+    const page = await requestPage(harness, 'a', 2);
     expect(page.flushStamps).to.deep.equal([0, 0, 77]);
-    expect(page.records.map(({ recordKey: place }) => place.id)).to.deep.equal([
-      placeOf('k', 1).id,
+    expect(page.records.map(({ recordKey }) => recordKey.id)).to.deep.equal([
+      recordKeyOf('k', 1).id,
     ]);
-    await world.end();
+    await harness.end();
   });
 
   it('rejects non-members, and slots that it does not own in the oldest layout', async () => {
-    const world = await SmallWorld.of(1, 'ab', { n: 1, w: 1 });
-    await world.come('d');
-    expect(await failure(ask(world, 'a', 1))).to.equal(
+    const harness = await ReplicationHarness.of(1, 'ab', { n: 1, w: 1 });
+    await harness.addNode('d');
+    expect(await failure(requestPage(harness, 'a', 1))).to.equal(
       'ERR the requesting node is not a member of layout 1',
     );
-    await world.adopt(world.next(join('d')), 'a');
-    const reason = await failure(ask(world, 'a', 2));
+    await harness.adopt(harness.next(joinChange('d')), 'a');
+    const reason = await failure(requestPage(harness, 'a', 2));
     expect(reason).to.match(/^ERR this node does not own partition \d+ in layout 1$/);
-    await world.end();
+    await harness.end();
   });
 });

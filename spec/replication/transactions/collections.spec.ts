@@ -4,26 +4,26 @@ import fc from 'fast-check';
 import { Elements } from '../../../lib/model/collections/elements.ts';
 import { DeadElementCleaner } from '../../../lib/storage/replica/dead-elements.ts';
 import { removeFlushedRecords } from '../../../lib/storage/replica/flushed-records.ts';
-import { placeOf, ReplicaRig } from '../../storage/replica/replica-rig.ts';
-import { LocalBench } from './local-bench.ts';
+import { ReplicaHarness, recordKeyOf } from '../../storage/replica/replica-rig.ts';
+import { LocalTransactionHarness } from './local-bench.ts';
 
 const key = Buffer.from('cart');
 
-class Carts extends LocalBench {
+class CartHarness extends LocalTransactionHarness {
   put(fields: Readonly<Record<string, string>>): Promise<number> {
     return this.rig.run(
-      this.unit(['cart'], (unit) => {
-        const cart = unit.elements(0, key, 'hash');
+      this.transaction(['cart'], (txn) => {
+        const cart = txn.elements(0, key, 'hash');
         for (const [name, value] of Object.entries(fields)) cart.set(name, value);
         return cart.size;
       }),
     );
   }
 
-  shown(): Promise<Readonly<Record<string, string>>> {
+  readAll(): Promise<Readonly<Record<string, string>>> {
     return this.rig.run(
-      this.unit(['cart'], (unit) => {
-        const cart = unit.elements(0, key, 'hash');
+      this.transaction(['cart'], (txn) => {
+        const cart = txn.elements(0, key, 'hash');
         return Object.fromEntries([...cart].map(({ name, value }) => [name, value]));
       }),
     );
@@ -59,49 +59,49 @@ class Carts extends LocalBench {
   }
 }
 
-function many(count: number, text = 'v'): Record<string, string> {
+function createFields(count: number, text = 'v'): Record<string, string> {
   return Object.fromEntries(Array.from({ length: count }, (_, at) => [`f${at}`, `${text}${at}`]));
 }
 
 describe('collection elements', () => {
-  let carts: Carts;
+  let carts: CartHarness;
   beforeEach(async () => {
-    carts = new Carts(await ReplicaRig.started(1));
+    carts = new CartHarness(await ReplicaHarness.started(1));
   });
   afterEach(() => carts.rig.end());
 
   it('keep their acknowledged values after a power failure', async () => {
-    expect(await carts.put(many(300))).to.equal(300);
+    expect(await carts.put(createFields(300))).to.equal(300);
     expect(await carts.put({ f7: 'new', more: 'x' })).to.equal(301);
     await carts.rig.crash('power');
-    expect(await carts.shown()).to.deep.equal({ ...many(300), f7: 'new', more: 'x' });
+    expect(await carts.readAll()).to.deep.equal({ ...createFields(300), f7: 'new', more: 'x' });
   });
 
   it('are deleted with a single write, and their rows are reclaimed later', async () => {
-    await carts.put(many(600));
+    await carts.put(createFields(600));
     const { batches } = carts.rig.store;
     await carts.delete();
     expect(carts.rig.store.batches).to.equal(batches + 1);
-    expect(await carts.shown()).to.deep.equal({});
+    expect(await carts.readAll()).to.deep.equal({});
     expect(carts.rig.store.records).to.equal(601);
     await carts.removeDead();
     expect(carts.rig.store.records).to.equal(1);
   });
 
   it('do not reappear when their key is recreated, before or after their rows are reclaimed', async () => {
-    await carts.put(many(600, 'old'));
+    await carts.put(createFields(600, 'old'));
     await carts.delete();
     await carts.put({ f3: 'new' });
     await carts.rig.crash('process');
-    expect(await carts.shown()).to.deep.equal({ f3: 'new' });
+    expect(await carts.readAll()).to.deep.equal({ f3: 'new' });
     await carts.removeDead();
     await carts.rig.crash('process');
-    expect(await carts.shown()).to.deep.equal({ f3: 'new' });
+    expect(await carts.readAll()).to.deep.equal({ f3: 'new' });
   });
 
   it('are not scanned for on disk when their key is recreated after a flush', async () => {
     for (const isRemoved of [false, true]) {
-      await carts.put(many(5, 'old'));
+      await carts.put(createFields(5, 'old'));
       await carts.flush();
       if (isRemoved) await carts.removeFlushed();
       const { store } = carts.rig;
@@ -112,7 +112,7 @@ describe('collection elements', () => {
         return cursor.call(store, range);
       };
       await carts.put({ f3: 'new' });
-      expect(await carts.shown()).to.deep.equal({ f3: 'new' });
+      expect(await carts.readAll()).to.deep.equal({ f3: 'new' });
       store.cursor = cursor;
       expect(searches).to.equal(0);
     }
@@ -126,18 +126,18 @@ describe('collection elements', () => {
     );
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
-        const tried = new Carts(await ReplicaRig.started(2));
+        const fresh = new CartHarness(await ReplicaHarness.started(2));
         let model: Record<string, string> = {};
         for (const [at, one] of steps.entries()) {
           if (typeof one === 'object') {
             model = { ...model, [one.name]: `${at}` };
-            await tried.put({ [one.name]: `${at}` });
-          } else if (one === 'crash') await tried.rig.crash('power');
-          else await tried[one as 'delete' | 'flush' | 'removeFlushed' | 'removeDead']();
+            await fresh.put({ [one.name]: `${at}` });
+          } else if (one === 'crash') await fresh.rig.crash('power');
+          else await fresh[one as 'delete' | 'flush' | 'removeFlushed' | 'removeDead']();
           if (one === 'delete' || one === 'flush') model = {};
-          expect(await tried.shown()).to.deep.equal(model);
+          expect(await fresh.readAll()).to.deep.equal(model);
         }
-        await tried.rig.end();
+        await fresh.rig.end();
       }),
       { numRuns: 150, seed: 5 },
     );
@@ -146,27 +146,27 @@ describe('collection elements', () => {
   it('remain usable by a transaction that evicts them by opening other collections', async () => {
     await carts.put({ a: '1' });
     const { collections } = carts.rig.replica.elements;
-    const others = Object.keys(many(1000));
-    const work = carts.unit(['cart', ...others], (unit) => {
-      for (const name of others) unit.elements(0, Buffer.from(name), 'hash');
-      const isEvicted = collections.peek(placeOf('cart')) === undefined;
-      const cart = unit.elements(0, key, 'hash');
+    const others = Object.keys(createFields(1000));
+    const work = carts.transaction(['cart', ...others], (txn) => {
+      for (const name of others) txn.elements(0, Buffer.from(name), 'hash');
+      const isEvicted = collections.peek(recordKeyOf('cart')) === undefined;
+      const cart = txn.elements(0, key, 'hash');
       cart.set('b', '2');
       return { isEvicted, size: cart.size };
     });
     expect(await carts.rig.run(work)).to.deep.equal({ isEvicted: true, size: 2 });
-    expect(await carts.shown()).to.deep.equal({ a: '1', b: '2' });
+    expect(await carts.readAll()).to.deep.equal({ a: '1', b: '2' });
   });
 
   it('are loaded together for a transaction that needs many large collections', async () => {
     const names = Array.from({ length: 9 }, (_, at) => `large ${at}`);
     const large = 'v'.repeat(200_000);
-    const sizes = (fills: boolean): Promise<readonly number[]> =>
+    const sizes = (shouldWrite: boolean): Promise<readonly number[]> =>
       carts.rig.run(
-        carts.unit(names, (unit) =>
+        carts.transaction(names, (txn) =>
           names.map((name) => {
-            const elements = unit.elements(0, Buffer.from(name), 'hash');
-            if (fills) elements.set('field', large);
+            const elements = txn.elements(0, Buffer.from(name), 'hash');
+            if (shouldWrite) elements.set('field', large);
             return elements.size;
           }),
         ),
@@ -185,8 +185,8 @@ describe('collection elements', () => {
     };
     try {
       await carts.rig.run(
-        carts.unit(['scores'], (unit) => {
-          const scores = unit.elements(0, Buffer.from('scores'), 'sortedSet');
+        carts.transaction(['scores'], (txn) => {
+          const scores = txn.elements(0, Buffer.from('scores'), 'sortedSet');
           for (let at = 0; at < 30_000; at += 1) scores.set(`${at}`, `${at % 7}`);
           expect(scores.ranked('value').at(0)?.value).to.equal('0');
         }),
@@ -200,8 +200,8 @@ describe('collection elements', () => {
   it('are rolled back in memory when their transaction fails', async () => {
     await carts.put({ a: '1', b: '2' });
     const failing = async (): Promise<void> =>
-      carts.unit(['cart'], (unit) => {
-        const cart = unit.elements(0, key, 'hash');
+      carts.transaction(['cart'], (txn) => {
+        const cart = txn.elements(0, key, 'hash');
         cart.delete('a');
         cart.set('b', '3');
         cart.set('c', '4');
@@ -212,14 +212,14 @@ describe('collection elements', () => {
       });
     const outcome = await carts.rig.run(failing().then(() => 'stored', String));
     expect(outcome).to.equal('Error: on purpose');
-    expect(await carts.shown()).to.deep.equal({ a: '1', b: '2' });
+    expect(await carts.readAll()).to.deep.equal({ a: '1', b: '2' });
   });
 
   it('do not appear as keys in counts and scans', async () => {
-    await carts.put(many(50));
+    await carts.put(createFields(50));
     expect(await carts.rig.run(carts.coordinator.counts(0))).to.deep.equal({ keys: 1, expires: 0 });
     const page = await carts.rig.run(carts.coordinator.scan(0, 0n, 1000));
     expect(page.keys.map(String)).to.deep.equal(['cart']);
-    expect(carts.rig.replica.elements.isCollection(placeOf('cart'))).to.equal(true);
+    expect(carts.rig.replica.elements.isCollection(recordKeyOf('cart'))).to.equal(true);
   });
 });

@@ -16,35 +16,35 @@ import { dataRange } from '../../../lib/storage/engine/keys.ts';
 import { parseRecordKey } from '../../../lib/storage/records/place.ts';
 import { readRecord } from '../../../lib/storage/records/stored-record.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
-import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
-import { LocalBench } from './local-bench.ts';
+import { ReplicaHarness } from '../../storage/replica/replica-rig.ts';
+import { LocalTransactionHarness } from './local-bench.ts';
 
 type Fields = Readonly<Record<string, string>>;
 
 const key = Buffer.from('cart');
-const farMs = 2 ** 42;
+const farFutureMs = 2 ** 42;
 
-class Owner extends LocalBench {
+class Owner extends LocalTransactionHarness {
   /** The other owner may hold copies of elements that this node removes. */
-  protected override readonly isSole = false;
+  protected override readonly holdsOnlyCopy = false;
 
-  cart<T>(body: (unit: Transaction) => T): Promise<T> {
-    return this.rig.run(this.unit(['cart'], body));
+  cart<T>(body: (txn: Transaction) => T): Promise<T> {
+    return this.rig.run(this.transaction(['cart'], body));
   }
 
   set(name: string, value: string): Promise<unknown> {
-    return this.cart((unit) => unit.elements(0, key, 'hash').set(name, value));
+    return this.cart((txn) => txn.elements(0, key, 'hash').set(name, value));
   }
 
   remove(name: string): Promise<unknown> {
-    return this.cart((unit) => unit.elements(0, key, 'hash').delete(name));
+    return this.cart((txn) => txn.elements(0, key, 'hash').delete(name));
   }
 
-  replace(fields: Fields, inCrates: boolean): Promise<unknown> {
-    return this.cart((unit) => {
-      void unit.coordinator.update(0, key, { kind: 'delete' });
-      const cart = unit.elements(0, key, 'hash');
-      if (!inCrates) {
+  replace(fields: Fields, asSnapshot: boolean): Promise<unknown> {
+    return this.cart((txn) => {
+      void txn.coordinator.update(0, key, { kind: 'delete' });
+      const cart = txn.elements(0, key, 'hash');
+      if (!asSnapshot) {
         for (const [name, value] of Object.entries(fields)) cart.set(name, value);
         return;
       }
@@ -56,7 +56,7 @@ class Owner extends LocalBench {
       }
       writer.end();
       const snapshot = cart.newSnapshotId();
-      unit.storeChunks(0, key, { snapshot, first: 0, chunks: writer.take() });
+      txn.storeChunks(0, key, { snapshot, first: 0, chunks: writer.take() });
       cart.fill(snapshot, elements);
     });
   }
@@ -70,13 +70,13 @@ class Owner extends LocalBench {
     await this.rig.run(this.coordinator.update(0, key, { kind: 'expire', expireAtMs, condition }));
   }
 
-  async hear(other: Owner): Promise<void> {
-    await this.take(other);
-    await this.cart((unit) => unit.reconcile(0, key));
+  async syncFrom(other: Owner): Promise<void> {
+    await this.mergeFrom(other);
+    await this.cart((txn) => txn.reconcile(0, key));
   }
 
   /** Like `syncFrom`, but does not recreate a deleted key for elements that survived the delete. */
-  async take({ rig }: Owner): Promise<void> {
+  async mergeFrom({ rig }: Owner): Promise<void> {
     const cursor = rig.store.cursor(dataRange());
     const rows = await this.rig.run(cursor.next(1000));
     await this.rig.run(cursor.close());
@@ -87,9 +87,9 @@ class Owner extends LocalBench {
     await this.rig.run(this.rig.replica.staging.merge(incoming, noop, 'other'));
   }
 
-  shown(): Promise<Fields> {
-    return this.cart((unit) => {
-      const cart = unit.elements(0, key, 'hash');
+  contents(): Promise<Fields> {
+    return this.cart((txn) => {
+      const cart = txn.elements(0, key, 'hash');
       return Object.fromEntries([...cart].map(({ name, value }) => [name, value]).sort());
     });
   }
@@ -103,7 +103,7 @@ const change = fc.oneof(
   fc.record({ name, value }),
   fc.record({ name }),
   fc.record({ name }),
-  fc.constantFrom({ expireAtMs: farMs }, { expireAtMs: 2 * farMs }),
+  fc.constantFrom({ expireAtMs: farFutureMs }, { expireAtMs: 2 * farFutureMs }),
   fc.constant({}),
 );
 const step = fc.oneof(
@@ -112,43 +112,44 @@ const step = fc.oneof(
 );
 type Step = typeof step extends fc.Arbitrary<infer S> ? S : never;
 
-async function play(steps: readonly Step[], inCrates: boolean): Promise<readonly Fields[]> {
+async function runSteps(steps: readonly Step[], asSnapshot: boolean): Promise<readonly Fields[]> {
   const time = new VirtualTime(1);
   const owners = [
-    new Owner(await ReplicaRig.started(1, time)),
-    new Owner(await ReplicaRig.started(2, time)),
+    new Owner(await ReplicaHarness.started(1, time)),
+    new Owner(await ReplicaHarness.started(2, time)),
   ] as const;
-  const shown: Fields[] = [];
-  const meet = async (): Promise<void> => {
-    for (const at of [0, 1, 0, 1]) await owners[at === 0 ? 0 : 1].hear(owners[at === 0 ? 1 : 0]);
-    const [here, there] = [await owners[0].shown(), await owners[1].shown()];
-    expect(here).to.deep.equal(there);
-    shown.push(here);
+  const contents: Fields[] = [];
+  const heal = async (): Promise<void> => {
+    for (const at of [0, 1, 0, 1])
+      await owners[at === 0 ? 0 : 1].syncFrom(owners[at === 0 ? 1 : 0]);
+    const [local, remote] = [await owners[0].contents(), await owners[1].contents()];
+    expect(local).to.deep.equal(remote);
+    contents.push(local);
   };
   for (const one of steps) {
     await time.advance(100);
     if (one === 'meet') {
-      await meet();
+      await heal();
       continue;
     }
     const owner = owners[one.at === 0 ? 0 : 1];
     const { change } = one;
-    if ('fields' in change) await owner.replace(change.fields, inCrates);
+    if ('fields' in change) await owner.replace(change.fields, asSnapshot);
     else if ('value' in change) await owner.set(change.name, change.value);
     else if ('name' in change) await owner.remove(change.name);
     else if ('expireAtMs' in change) await owner.expire(change.expireAtMs);
     else await owner.delete();
   }
-  await meet();
+  await heal();
   for (const owner of owners) await owner.rig.end();
-  return shown;
+  return contents;
 }
 
 describe('a collection snapshot during a network partition', () => {
   it('converges to the same state as individually written elements', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 14 }), async (steps) => {
-        expect(await play(steps, true)).to.deep.equal(await play(steps, false));
+        expect(await runSteps(steps, true)).to.deep.equal(await runSteps(steps, false));
       }),
       { numRuns: 150 },
     );
@@ -160,36 +161,36 @@ describe('elements added concurrently with a delete on another owner', () => {
   beforeEach(async () => {
     const time = new VirtualTime(1);
     owners = [
-      new Owner(await ReplicaRig.started(1, time)),
-      new Owner(await ReplicaRig.started(2, time)),
+      new Owner(await ReplicaHarness.started(1, time)),
+      new Owner(await ReplicaHarness.started(2, time)),
     ];
-    const [here, there] = owners;
-    await here.set('a', '1');
-    await there.take(here);
-    await there.set('b', '2');
-    await here.delete();
-    await here.take(there);
+    const [local, remote] = owners;
+    await local.set('a', '1');
+    await remote.mergeFrom(local);
+    await remote.set('b', '2');
+    await local.delete();
+    await local.mergeFrom(remote);
   });
   afterEach(async () => {
     for (const owner of owners) await owner.rig.end();
   });
 
   it('are removed by a delete in a transaction that has read them', async () => {
-    const [here] = owners;
-    const deleted = await here.cart((unit) => {
-      const names = [...unit.elements(0, key, 'hash')].map(({ name }) => name);
-      const { applied } = unit.coordinator.update(0, key, { kind: 'delete' }) as UpdateResult;
+    const [local] = owners;
+    const deleted = await local.cart((txn) => {
+      const names = [...txn.elements(0, key, 'hash')].map(({ name }) => name);
+      const { applied } = txn.coordinator.update(0, key, { kind: 'delete' }) as UpdateResult;
       return { names, applied };
     });
     expect(deleted).to.deep.equal({ names: ['b'], applied: true });
-    expect(await here.shown()).to.deep.equal({});
+    expect(await local.contents()).to.deep.equal({});
   });
 
   it('make their key exist in a transaction that has read them', async () => {
-    const [here] = owners;
-    const kind = await here.cart((unit) => {
-      expect(unit.elements(0, key, 'hash').size).to.equal(1);
-      return (unit.coordinator.read(0, key) as VisibleValue | undefined)?.kind;
+    const [local] = owners;
+    const kind = await local.cart((txn) => {
+      expect(txn.elements(0, key, 'hash').size).to.equal(1);
+      return (txn.coordinator.read(0, key) as VisibleValue | undefined)?.kind;
     });
     expect(kind).to.equal(siblingKind.collection);
   });

@@ -11,25 +11,25 @@ import type { Transaction } from '../../../lib/replication/transactions/unit.ts'
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
 import { elementRecordKey } from '../../../lib/storage/records/place.ts';
 import { DeadElementCleaner } from '../../../lib/storage/replica/dead-elements.ts';
-import { ReplicaRig } from '../../storage/replica/replica-rig.ts';
-import { LocalBench, locator } from './local-bench.ts';
+import { ReplicaHarness } from '../../storage/replica/replica-rig.ts';
+import { LocalTransactionHarness, locator } from './local-bench.ts';
 
 type Fields = Readonly<Record<string, string>>;
 
 const key = Buffer.from('cart');
 const hourMs = 3_600_000;
 
-class Carts extends LocalBench {
-  cart<T>(body: (unit: Transaction) => T): Promise<T> {
-    return this.rig.run(this.unit(['cart'], body));
+class CartHarness extends LocalTransactionHarness {
+  cart<T>(body: (txn: Transaction) => T): Promise<T> {
+    return this.rig.run(this.transaction(['cart'], body));
   }
 
   set(name: string, value: string): Promise<unknown> {
-    return this.cart((unit) => unit.elements(0, key, 'hash').set(name, value));
+    return this.cart((txn) => txn.elements(0, key, 'hash').set(name, value));
   }
 
   remove(name: string): Promise<unknown> {
-    return this.cart((unit) => unit.elements(0, key, 'hash').delete(name));
+    return this.cart((txn) => txn.elements(0, key, 'hash').delete(name));
   }
 
   async delete(): Promise<void> {
@@ -41,20 +41,20 @@ class Carts extends LocalBench {
    * it succeeded.
    */
   async prepare(fields: Fields): Promise<() => Promise<boolean>> {
-    const snapshot = await this.cart((unit) => unit.elements(0, key, 'hash').newSnapshotId());
+    const snapshot = await this.cart((txn) => txn.elements(0, key, 'hash').newSnapshotId());
     const writer = new ChunkWriter(elementKinds.hash);
     for (const [name, value] of Object.entries(fields)) writer.add(name, value);
     writer.end();
     const chunks = writer.take();
     await this.rig.run(
-      this.unit([], (unit) => unit.storeChunks(0, key, { snapshot, first: 0, chunks })),
+      this.transaction([], (txn) => txn.storeChunks(0, key, { snapshot, first: 0, chunks })),
     );
     return () =>
-      this.cart((unit) => {
+      this.cart((txn) => {
         const elements = new Elements();
         for (const [name, value] of Object.entries(fields)) elements.add(name, value);
-        void unit.coordinator.update(0, key, { kind: 'delete' });
-        return unit.elements(0, key, 'hash').fill(snapshot, elements);
+        void txn.coordinator.update(0, key, { kind: 'delete' });
+        return txn.elements(0, key, 'hash').fill(snapshot, elements);
       });
   }
 
@@ -62,9 +62,9 @@ class Carts extends LocalBench {
     expect(await (await this.prepare(fields))()).to.equal(true);
   }
 
-  shown(): Promise<Fields> {
-    return this.cart((unit) => {
-      const cart = unit.elements(0, key, 'hash');
+  readAll(): Promise<Fields> {
+    return this.cart((txn) => {
+      const cart = txn.elements(0, key, 'hash');
       return Object.fromEntries([...cart].map(({ name, value }) => [name, value]));
     });
   }
@@ -82,96 +82,96 @@ class Carts extends LocalBench {
   }
 }
 
-function many(count: number, text = 'v'): Fields {
+function createFields(count: number, text = 'v'): Fields {
   return Object.fromEntries(Array.from({ length: count }, (_, at) => [`f${at}`, `${text}${at}`]));
 }
 
 describe('a collection snapshot', () => {
-  let carts: Carts;
+  let carts: CartHarness;
   beforeEach(async () => {
-    carts = new Carts(await ReplicaRig.started(1));
+    carts = new CartHarness(await ReplicaHarness.started(1));
   });
   afterEach(() => carts.rig.end());
 
   it('survives a crash together with later changes', async () => {
-    await carts.fill(many(9000));
+    await carts.fill(createFields(9000));
     expect(carts.rig.store.records).to.be.below(10);
     await carts.set('f7', 'new');
     await carts.set('more', 'x');
     await carts.remove('f8');
-    const { f8: _, ...others } = many(9000);
+    const { f8: _, ...others } = createFields(9000);
     const changed = { ...others, f7: 'new', more: 'x' };
-    expect(await carts.shown()).to.deep.equal(changed);
+    expect(await carts.readAll()).to.deep.equal(changed);
     await carts.rig.crash('power');
-    expect(await carts.shown()).to.deep.equal(changed);
+    expect(await carts.readAll()).to.deep.equal(changed);
   });
 
   it('is invisible until installed, and survives the deletion of the previous collection', async () => {
     await carts.set('old', '1');
-    const use = await carts.prepare(many(3000));
-    expect(await carts.shown()).to.deep.equal({ old: '1' });
+    const install = await carts.prepare(createFields(3000));
+    expect(await carts.readAll()).to.deep.equal({ old: '1' });
     await carts.rig.crash('power');
-    expect(await carts.shown()).to.deep.equal({ old: '1' });
+    expect(await carts.readAll()).to.deep.equal({ old: '1' });
     await carts.delete();
     await carts.removeDead();
-    expect(await carts.shown()).to.deep.equal({});
-    expect(await use()).to.equal(true);
+    expect(await carts.readAll()).to.deep.equal({});
+    expect(await install()).to.equal(true);
     await carts.rig.crash('power');
-    expect(await carts.shown()).to.deep.equal(many(3000));
+    expect(await carts.readAll()).to.deep.equal(createFields(3000));
   });
 
   it('loads completely while a row of the previous generation is being deleted', async () => {
     await carts.set('f1', 'old');
-    await carts.fill(many(3));
+    await carts.fill(createFields(3));
     const { elements, maintenance } = carts.rig.replica;
     elements.collections.invalidateAll();
     const row = elementRecordKey(locator.locate(0, key), 'hash', Buffer.from('f1'));
     const deleted = maintenance.remove(row);
-    expect(await carts.shown()).to.deep.equal(many(3));
+    expect(await carts.readAll()).to.deep.equal(createFields(3));
     await carts.rig.run(deleted);
   });
 
   it('loads completely while its commit is in flight', async () => {
     await carts.set('old', '1');
     await carts.delete();
-    const stored = carts.unit(['cart'], (unit) =>
+    const stored = carts.transaction(['cart'], (txn) =>
       writeSnapshotSync(
-        unit,
+        txn,
         { db: 0, key },
-        unit.elements(0, key, 'hash'),
-        Object.entries(many(3)),
+        txn.elements(0, key, 'hash'),
+        Object.entries(createFields(3)),
       ),
     );
     carts.rig.replica.elements.collections.invalidateAll();
-    expect(await carts.shown()).to.deep.equal(many(3));
+    expect(await carts.readAll()).to.deep.equal(createFields(3));
     await carts.rig.run(stored);
   });
 
   it('cannot be installed after a newer snapshot or a flush', async () => {
-    const use = await carts.prepare(many(10));
-    await carts.fill(many(20));
+    const install = await carts.prepare(createFields(10));
+    await carts.fill(createFields(20));
     await carts.delete();
-    expect(await use()).to.equal(false);
-    const again = await carts.prepare(many(10));
+    expect(await install()).to.equal(false);
+    const installAgain = await carts.prepare(createFields(10));
     await carts.rig.run(carts.rig.replica.flush([0]));
-    expect(await again()).to.equal(false);
+    expect(await installAgain()).to.equal(false);
   });
 
   it('cannot be installed after its chunks and the tombstone of its key were purged', async () => {
-    const use = await carts.prepare(many(10));
-    await carts.fill(many(20));
+    const install = await carts.prepare(createFields(10));
+    await carts.fill(createFields(20));
     await carts.delete();
     await carts.removeDead();
     await carts.rig.run(carts.rig.replica.maintenance.remove(locator.locate(0, key)));
-    expect(await use()).to.equal(false);
+    expect(await install()).to.equal(false);
   });
 
   it('has its chunks reclaimed when it is deleted or never installed', async () => {
-    await carts.fill(many(9000));
+    await carts.fill(createFields(9000));
     await carts.delete();
     await carts.removeDead();
     expect(carts.rig.store.records).to.equal(1);
-    await carts.prepare(many(9000));
+    await carts.prepare(createFields(9000));
     await carts.rig.crash('process');
     await carts.rig.time.advance(hourMs / 2);
     await carts.removeDead();
@@ -183,7 +183,7 @@ describe('a collection snapshot', () => {
 
   it('is reclaimed after a crash if it was never installed, even if its key is live', async () => {
     await carts.set('own', '1');
-    await carts.prepare(many(9000));
+    await carts.prepare(createFields(9000));
     await carts.rig.crash('process');
     await carts.rig.time.advance(2.5 * hourMs);
     await carts.removeDead();
@@ -221,7 +221,7 @@ describe('a collection snapshot', () => {
           } else if (one.kind === 'crash') await carts.rig.crash('power');
           else if (one.kind === 'removeDead') await carts.removeDead();
           else await carts.rig.time.advance(1000);
-          expect(await carts.shown()).to.deep.equal(expected);
+          expect(await carts.readAll()).to.deep.equal(expected);
         }
       }),
       { numRuns: 150 },

@@ -19,79 +19,75 @@ import {
 } from '../../../lib/replication/transactions/unit-service.ts';
 import { KeyLocator } from '../../../lib/storage/records/place.ts';
 import { ManualTime } from '../../support/manual-time.ts';
-import { SmallWorld } from '../coordinator/small-world.ts';
+import { ReplicationHarness } from '../coordinator/small-world.ts';
 
 const settings = () => ({ timeoutMs: 5000 });
-const place = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('key'));
+const recordKey = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('key'));
 
 describe('keys locked by a command-by-command transaction, as in release 5394cea', () => {
   it('are leased only after that transaction ends', async () => {
-    const apart = new SlotLocks();
-    const lent = new SlotLocks();
-    const parts = { system: new ManualTime().system(), settings, inFlight: new InFlight() };
-    const lender = new LeaseGrantor(parts, {
-      txnLocks: lent,
-      legacyLocks: apart,
-      settled: () => undefined,
-    });
-    const isOver = new Deferred<void>();
-    void apart.withLocks([place.slot], () => isOver);
-    let isLent = false;
-    const lending = lender.grant('n2', 1, [place]).then(() => {
-      isLent = true;
+    const legacyLocks = new SlotLocks();
+    const txnLocks = new SlotLocks();
+    const deps = { system: new ManualTime().system(), settings, inFlight: new InFlight() };
+    const grantor = new LeaseGrantor(deps, { txnLocks, legacyLocks, settled: () => undefined });
+    const done = new Deferred<void>();
+    void legacyLocks.withLocks([recordKey.slot], () => done);
+    let isGranted = false;
+    const granting = grantor.grant('n2', 1, [recordKey]).then(() => {
+      isGranted = true;
     });
     await new Promise(setImmediate);
-    expect([isLent, lent.noneLocked], 'the running transaction can still write').to.deep.equal([
-      false,
-      true,
-    ]);
-    isOver.resolve();
-    await lending;
+    expect(
+      [isGranted, txnLocks.noneLocked],
+      'the running transaction can still write',
+    ).to.deep.equal([false, true]);
+    done.resolve();
+    await granting;
   });
 });
 
 describe('a granted lease', () => {
   it('lasts while the holder renews it, and expires soon after renewals stop', async () => {
-    const lent = new SlotLocks();
+    const txnLocks = new SlotLocks();
     const time = new ManualTime();
-    const parts = { system: time.system(), settings, inFlight: new InFlight() };
-    const lender = new LeaseGrantor(parts, {
-      txnLocks: lent,
+    const deps = { system: time.system(), settings, inFlight: new InFlight() };
+    const grantor = new LeaseGrantor(deps, {
+      txnLocks,
       legacyLocks: new SlotLocks(),
       settled: () => undefined,
     });
-    await lender.grant('n2', 1, [place]);
+    await grantor.grant('n2', 1, [recordKey]);
     let isFree = false;
-    const next = lent.whenUnlocked(place.slot, () => {
+    const next = txnLocks.whenUnlocked(recordKey.slot, () => {
       isFree = true;
     });
     for (let renewed = 0; renewed < 20; renewed += 1) {
       await time.advance(400);
-      lender.renew('n2', 1);
+      grantor.renew('n2', 1);
     }
     await new Promise(setImmediate);
     expect(isFree).to.equal(false);
     await time.advance(1000);
     await next;
-    expect(() => lender.renew('n2', 1)).to.throw('lease has expired');
+    expect(() => grantor.renew('n2', 1)).to.throw('lease has expired');
   });
 
   it('is reclaimed early when the holder goes down, but not while the holder could still use it', async () => {
-    const lent = new SlotLocks();
+    const txnLocks = new SlotLocks();
     const time = new ManualTime();
-    const parts = { system: time.system(), settings, inFlight: new InFlight() };
-    const lender = new LeaseGrantor(parts, {
-      txnLocks: lent,
+    const deps = { system: time.system(), settings, inFlight: new InFlight() };
+    const grantor = new LeaseGrantor(deps, {
+      txnLocks,
       legacyLocks: new SlotLocks(),
       settled: () => undefined,
     });
-    await lender.grant('n2', 1, [place]);
+    await grantor.grant('n2', 1, [recordKey]);
     let isFree = false;
-    const next = lent.whenUnlocked(place.slot, () => {
+    const next = txnLocks.whenUnlocked(recordKey.slot, () => {
       isFree = true;
     });
     await time.advance(100);
-    lender.peerDown('n2');
+    grantor.peerDown('n2');
     await time.advance(300);
     await new Promise(setImmediate);
     expect(isFree).to.equal(false);
@@ -100,22 +96,22 @@ describe('a granted lease', () => {
   });
 
   it('is released only after all commits made under it are applied', async () => {
-    const lent = new SlotLocks();
+    const txnLocks = new SlotLocks();
     const system = new ManualTime().system();
-    const parts = { system, settings, inFlight: new InFlight() };
-    const lender = new LeaseGrantor(parts, {
-      txnLocks: lent,
+    const deps = { system, settings, inFlight: new InFlight() };
+    const grantor = new LeaseGrantor(deps, {
+      txnLocks,
       legacyLocks: new SlotLocks(),
       settled: () => undefined,
     });
-    await lender.grant('n2', 1, [place]);
+    await grantor.grant('n2', 1, [recordKey]);
     const [first, second] = [new Deferred<void>(), new Deferred<void>()];
-    lender.trackCommit('n2', 1, first);
-    lender.trackCommit('n2', 1, second);
+    grantor.trackCommit('n2', 1, first);
+    grantor.trackCommit('n2', 1, second);
     const order: string[] = [];
-    const next = lent.whenUnlocked(place.slot, () => order.push('the next operation'));
+    const next = txnLocks.whenUnlocked(recordKey.slot, () => order.push('the next operation'));
     first.resolve();
-    lender.release('n2', 1);
+    grantor.release('n2', 1);
     await new Promise(setImmediate);
     order.push('all is in force');
     second.resolve();
@@ -126,13 +122,13 @@ describe('a granted lease', () => {
   /**
    * Starts a lease grantor and returns a function that sends it requests. `merge` stores commits.
    */
-  const ownerOf = (succession: object, merge: () => MaybePromise<void> = () => undefined) => {
+  const startGrantor = (leadership: object, merge: () => MaybePromise<void> = () => undefined) => {
     const handlers = new Map<number, PeerRequestHandler>();
-    const lent = new SlotLocks();
-    const parts = {
+    const txnLocks = new SlotLocks();
+    const deps = {
       system: new ManualTime().system(),
       settings,
-      leadership: succession,
+      leadership,
       inFlight: new InFlight(),
       ring: { version: 1, numberOf: () => 1, coordinatorOf: () => 0, allSupport: () => true },
       replica: { staging: { settled: () => undefined, merge } },
@@ -140,61 +136,63 @@ describe('a granted lease', () => {
         handle: (kind: number, handler: PeerRequestHandler) => handlers.set(kind, handler),
       },
     } as unknown as ConstructorParameters<typeof TransactionService>[0];
-    const ports = {
-      txnLocks: lent,
+    const locks = {
+      txnLocks,
       legacyLocks: new SlotLocks(),
       settled: () => undefined,
       checkAllowed: () => undefined,
     };
-    new TransactionService(parts, ports as unknown as TransactionServiceResources).start();
-    const ask = (kind: number, body: Buffer) =>
+    new TransactionService(deps, locks as unknown as TransactionServiceResources).start();
+    const request = (kind: number, body: Buffer) =>
       handlers.get(kind)?.({ from: 'n2', fromHost: 'n2', ageMs: 0, body });
-    return { ask, lent };
+    return { request, txnLocks };
   };
 
   it('cannot be renewed after the grantor steps down', async () => {
-    const succession = { isLending: true };
-    const { ask } = ownerOf(succession);
-    await ask(transactionKinds.acquireLease, encodeLeaseRequest(1, [place]));
-    expect(ask(transactionKinds.renewLease, encodeLeaseId(1))).to.have.length(0);
-    succession.isLending = false;
-    expect(() => ask(transactionKinds.renewLease, encodeLeaseId(1))).to.throw(
+    const leadership = { isLending: true };
+    const { request } = startGrantor(leadership);
+    await request(transactionKinds.acquireLease, encodeLeaseRequest(1, [recordKey]));
+    expect(request(transactionKinds.renewLease, encodeLeaseId(1))).to.have.length(0);
+    leadership.isLending = false;
+    expect(() => request(transactionKinds.renewLease, encodeLeaseId(1))).to.throw(
       wireText.notCoordinator,
     );
   });
 
   it('is refused if the grantor steps down while waiting for the keys', async () => {
-    const succession = { isLending: true };
-    const { ask, lent } = ownerOf(succession);
-    const isOver = new Deferred<void>();
-    void lent.withLocks([place.slot], () => isOver);
-    const asked = Promise.resolve(
-      ask(transactionKinds.acquireLease, encodeLeaseRequest(1, [place])),
+    const leadership = { isLending: true };
+    const { request, txnLocks } = startGrantor(leadership);
+    const done = new Deferred<void>();
+    void txnLocks.withLocks([recordKey.slot], () => done);
+    const response = Promise.resolve(
+      request(transactionKinds.acquireLease, encodeLeaseRequest(1, [recordKey])),
     );
-    succession.isLending = false;
-    isOver.resolve();
-    const [outcome] = await Promise.allSettled([asked]);
+    leadership.isLending = false;
+    done.resolve();
+    const [outcome] = await Promise.allSettled([response]);
     expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
   });
 
   it('is released even if the grantor failed to store the commit', async () => {
     const corrupt = new StoreError('corrupt', 'a row');
-    const { ask, lent } = ownerOf({ isLending: true }, () => Promise.reject(corrupt));
-    await ask(transactionKinds.acquireLease, encodeLeaseRequest(1, [place]));
-    const [stored] = await Promise.allSettled([ask(transactionKinds.commit, encodeCommit(1, []))]);
+    const { request, txnLocks } = startGrantor({ isLending: true }, () => Promise.reject(corrupt));
+    await request(transactionKinds.acquireLease, encodeLeaseRequest(1, [recordKey]));
+    const [stored] = await Promise.allSettled([
+      request(transactionKinds.commit, encodeCommit(1, [])),
+    ]);
     expect(stored).to.have.property('reason', corrupt);
-    ask(transactionKinds.releaseLease, encodeLeaseId(1));
+    request(transactionKinds.releaseLease, encodeLeaseId(1));
     await new Promise(setImmediate);
-    expect(lent.noneLocked).to.equal(true);
+    expect(txnLocks.noneLocked).to.equal(true);
   });
 });
 
 describe('an acquired lease', () => {
   it('is renewed during a long event-loop tick until it is released', async () => {
-    const world = await SmallWorld.of(3, 'ab', { n: 2, w: 1 });
-    const [a, b] = [world.node('a'), world.node('b')];
-    const isLender = a.parts.ring.coordinatorOf(place.slot) === a.parts.ring.self;
-    const { parts } = isLender ? b : a;
+    const harness = await ReplicationHarness.of(3, 'ab', { n: 2, w: 1 });
+    const [a, b] = [harness.node('a'), harness.node('b')];
+    const isGrantor = a.deps.ring.coordinatorOf(recordKey.slot) === a.deps.ring.self;
+    const { deps } = isGrantor ? b : a;
     const listeners = new Set<() => void>();
     const onHeartbeat = (listener: () => void) => {
       listeners.add(listener);
@@ -204,24 +202,23 @@ describe('an acquired lease', () => {
     const transport = {
       call: (_: string, kind: number) => {
         sent.push(kind);
-        const answer = new Deferred<Buffer>();
-        answer.resolve(encodeLeaseResponse(0));
-        return answer;
+        const response = new Deferred<Buffer>();
+        response.resolve(encodeLeaseResponse(0));
+        return response;
       },
       flush: () => void sent.push('flush'),
-    } as unknown as typeof parts.transport;
-    const succession = { ...parts.leadership, onHeartbeat };
-    const ports = {
+    } as unknown as typeof deps.transport;
+    const leadership = { ...deps.leadership, onHeartbeat };
+    const locks = {
       txnLocks: new SlotLocks(),
       legacyLocks: new SlotLocks(),
       settled: () => undefined,
     };
-    const loan = await new LeaseClient(
-      { ...parts, leadership: succession, transport },
-      ports,
-    ).acquire([place]);
+    const lease = await new LeaseClient({ ...deps, leadership, transport }, locks).acquire([
+      recordKey,
+    ]);
     for (const listener of listeners) listener();
-    loan.release();
+    lease.release();
     expect(sent).to.deep.equal([
       transactionKinds.acquireLease,
       transactionKinds.renewLease,
@@ -229,6 +226,6 @@ describe('an acquired lease', () => {
       transactionKinds.releaseLease,
     ]);
     expect(listeners.size).to.equal(0);
-    await world.end();
+    await harness.end();
   });
 });

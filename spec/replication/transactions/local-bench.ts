@@ -8,18 +8,18 @@ import { LocalCoordinator } from '../../../lib/replication/coordinator/local-coo
 import { LocalTransactionManager } from '../../../lib/replication/transactions/local-units.ts';
 import type { Transaction } from '../../../lib/replication/transactions/unit.ts';
 import { KeyLocator } from '../../../lib/storage/records/place.ts';
-import type { ReplicaRig } from '../../storage/replica/replica-rig.ts';
+import type { ReplicaHarness } from '../../storage/replica/replica-rig.ts';
 
 export const locator = new KeyLocator(Buffer.alloc(32, 7));
 const limits = { maxStringBytes: 2 ** 29, siblingLimit: 100 };
 
-export class LocalBench {
-  readonly rig: ReplicaRig;
-  readonly gates = new SlotLocks();
-  isAlone = true;
-  protected readonly isSole: boolean = true;
+export class LocalTransactionHarness {
+  readonly rig: ReplicaHarness;
+  readonly locks = new SlotLocks();
+  isSingleNode = true;
+  protected readonly holdsOnlyCopy: boolean = true;
 
-  constructor(rig: ReplicaRig) {
+  constructor(rig: ReplicaHarness) {
     this.rig = rig;
   }
 
@@ -34,25 +34,28 @@ export class LocalBench {
       counter: (index) => store.counter(index),
       readable: () => store.readable(),
       limits: () => limits,
-      isSingleNode: () => this.isAlone,
+      isSingleNode: () => this.isSingleNode,
     });
   }
 
-  unit<T>(keys: readonly string[], body: (unit: Transaction) => T): MaybePromise<T> {
-    const units = new LocalTransactionManager({
+  transaction<T>(keys: readonly string[], body: (transaction: Transaction) => T): MaybePromise<T> {
+    const transactions = new LocalTransactionManager({
       replica: this.rig.replica,
       locator,
       clock: this.rig.time.system().clock,
       outside: this.coordinator,
-      locks: this.gates,
+      locks: this.locks,
       limits: () => limits,
-      isSingleNode: () => this.isAlone,
-      holdsOnlyCopy: () => this.isSole,
+      isSingleNode: () => this.isSingleNode,
+      holdsOnlyCopy: () => this.holdsOnlyCopy,
       unackedPops: {
         trackLocal: () => ({ receipt: emptyBytes, confirm: noop, requeue: noop }),
         trackCoordinated: (popped) => ({ number: 0, popped, sent: undefined }),
       },
     });
-    return units.run({ keys: keys.map((name) => ({ db: 0, key: Buffer.from(name) })) }, body);
+    return transactions.run(
+      { keys: keys.map((name) => ({ db: 0, key: Buffer.from(name) })) },
+      body,
+    );
   }
 }

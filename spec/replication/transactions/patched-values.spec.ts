@@ -24,19 +24,19 @@ describe('a patched value', () => {
     fc.assert(
       fc.property(bytes, fc.array(step, { maxLength: 40 }), (stored, steps) => {
         const values = new PatchedValues();
-        const first = { value: stored, due: Buffer.from(stored) };
-        const done: (PatchResult & { due: Buffer })[] = [];
+        const first = { value: stored, expected: Buffer.from(stored) };
+        const done: (PatchResult & { expected: Buffer })[] = [];
         for (const one of steps) {
-          const { value: old, due } = done.at(-1) ?? first;
+          const { value: old, expected } = done.at(-1) ?? first;
           if (one === 'undo') done.pop()?.undo();
           else {
             const patched = values.patch({ old, ...one });
-            done.push({ ...patched, due: withPart(due, one.offset, one.bytes) });
+            done.push({ ...patched, expected: withPart(expected, one.offset, one.bytes) });
           }
           const last = done.at(-1) ?? first;
-          expect(last.value).to.deep.equal(last.due);
+          expect(last.value).to.deep.equal(last.expected);
         }
-        expect(stored).to.deep.equal(first.due);
+        expect(stored).to.deep.equal(first.expected);
       }),
       { seed: 1 },
     );
@@ -44,12 +44,12 @@ describe('a patched value', () => {
 
   it('is copied only when its size doubles', () => {
     const values = new PatchedValues();
-    const memories = new Set<ArrayBufferLike>();
+    const buffers = new Set<ArrayBufferLike>();
     let old: Buffer = Buffer.alloc(100_000);
     for (let count = 0; count < 1000; count += 1) {
       old = values.patch({ old, offset: old.length, bytes: Buffer.alloc(500) }).value;
-      memories.add(old.buffer);
+      buffers.add(old.buffer);
     }
-    expect(memories.size).to.equal(4);
+    expect(buffers.size).to.equal(4);
   });
 });

@@ -6,14 +6,14 @@ import { ScriptExchange } from '../../../lib/replication/transactions/script-exc
 
 /** A set of members connected by synchronous calls. */
 class Members {
-  readonly told = new Map<string, string[]>();
+  readonly notifications = new Map<string, string[]>();
   readonly #handlers = new Map<string, Map<number, PeerRequestHandler>>();
 
   add(name: string, libraries: readonly string[]): ScriptExchange {
     const handlers = new Map<number, PeerRequestHandler>();
-    const told: string[] = [];
+    const notifications: string[] = [];
     this.#handlers.set(name, handlers);
-    this.told.set(name, told);
+    this.notifications.set(name, notifications);
     const others = () => [...this.#handlers.keys()].filter((other) => other !== name);
     const exchange = new ScriptExchange(
       {
@@ -21,16 +21,19 @@ class Members {
         isConnected: () => true,
         call: (peer, kind, body) => {
           this.#handlers.get(peer)?.get(kind)?.({ from: name, fromHost: '', ageMs: 0, body });
-          const answer = new Deferred<Buffer>();
-          answer.resolve(emptyBytes);
-          return answer;
+          const response = new Deferred<Buffer>();
+          response.resolve(emptyBytes);
+          return response;
         },
       },
       { others, isUp: () => true, requireMember: noop },
     );
     exchange.start({
       scripts: { sourceOf: () => undefined, loaded: () => [], learn: noop, flush: noop },
-      functions: { names: () => libraries, invalidate: (names) => told.push(names.join('+')) },
+      functions: {
+        names: () => libraries,
+        invalidate: (names) => notifications.push(names.join('+')),
+      },
     });
     return exchange;
   }
@@ -45,7 +48,7 @@ describe('ScriptExchange', () => {
     await two.functionsChanged([]);
     one.peerUp('two');
     two.peerUp('one');
-    expect(members.told).to.deep.equal(
+    expect(members.notifications).to.deep.equal(
       new Map([
         ['one', ['c', '']],
         ['two', ['a+b']],

@@ -9,20 +9,20 @@ interface Named {
 }
 
 /** Batches block until `resume` is called. Each batch immediately claims the `claimed` slots. */
-function startTurns(has: readonly number[] = []) {
+function createQueues(claimed: readonly number[] = []) {
   const served: string[] = [];
-  const over = new Deferred<void>();
-  const turns = new SlotQueues<Named>(async (some, claim) => {
-    served.push(some.map(({ name }) => name).join(' '));
-    claim(has);
-    await over;
+  const resumed = new Deferred<void>();
+  const queues = new SlotQueues<Named>(async (batch, claim) => {
+    served.push(batch.map(({ name }) => name).join(' '));
+    claim(claimed);
+    await resumed;
     return [];
   });
   return {
     served,
-    join: (name: string, ...slots: number[]) => turns.join({ name, slots, fail: noop }),
-    goOn: async () => {
-      over.resolve();
+    join: (name: string, ...slots: number[]) => queues.join({ name, slots, fail: noop }),
+    resume: async () => {
+      resumed.resolve();
       await new Promise(setImmediate);
     },
   };
@@ -30,24 +30,24 @@ function startTurns(has: readonly number[] = []) {
 
 describe('SlotQueues', () => {
   it('batches transactions that need the first slot of a running one, and starts others immediately', async () => {
-    const { served, join, goOn } = startTurns();
+    const { served, join, resume } = createQueues();
     join('first', 1, 2);
     join('second', 1);
     join('third', 3, 1);
     join('elsewhere', 2);
     expect(served).to.deep.equal(['first', 'elsewhere']);
-    await goOn();
+    await resume();
     expect(served).to.deep.equal(['first', 'elsewhere', 'second third']);
   });
 
   it('batches transactions that need any slot claimed by a running one', async () => {
-    const { served, join, goOn } = startTurns([1, 2]);
+    const { served, join, resume } = createQueues([1, 2]);
     join('first', 1, 2);
     join('second', 3, 2);
     join('third', 4, 2);
     join('elsewhere', 3);
     expect(served).to.deep.equal(['first', 'elsewhere']);
-    await goOn();
+    await resume();
     expect(served).to.deep.equal(['first', 'elsewhere', 'second third']);
     join('free again', 2);
     expect(served).to.deep.equal(['first', 'elsewhere', 'second third', 'free again']);

@@ -15,7 +15,7 @@ async function endsAtMs(recordCount: number | 'never', loadMs = 0): Promise<numb
   const system = time.system();
   const sinceMs = time.monotonicMs();
   let endedAtMs = 0;
-  const parts = {
+  const deps = {
     system,
     settings: () => ({ timeoutMs }),
     deadline: new TimeoutQueue(system, () => timeoutMs),
@@ -24,7 +24,7 @@ async function endsAtMs(recordCount: number | 'never', loadMs = 0): Promise<numb
   const timeOut = (): void => {
     endedAtMs = time.monotonicMs() - sinceMs;
   };
-  const deadline = new TransactionDeadline(parts as unknown as RingCoordinatorDeps, {
+  const deadline = new TransactionDeadline(deps as unknown as RingCoordinatorDeps, {
     sinceMs,
     isLoading,
     timeOut,

@@ -19,8 +19,8 @@ describe('pipeline limit on in-flight bytes', () => {
     await test.close();
   });
 
-  async function answer(name: string, reply: Buffer | string = name): Promise<unknown> {
-    await until(`${name} has started`, async () => test.dispatch.isOpen(name));
+  async function completeRequest(name: string, reply: Buffer | string = name): Promise<unknown> {
+    await until(`${name} has started`, async () => test.dispatch.isPending(name));
     test.dispatch.answer(name, reply);
     return client.next();
   }
@@ -30,7 +30,7 @@ describe('pipeline limit on in-flight bytes', () => {
    * number of started requests.
    */
   async function startedAfter(name: string): Promise<number> {
-    await until(`${name} has started`, async () => test.dispatch.isOpen(name));
+    await until(`${name} has started`, async () => test.dispatch.isPending(name));
     for (let tick = 0; tick < 100; tick += 1) await new Promise(setImmediate);
     return test.dispatch.started.length;
   }
@@ -39,14 +39,14 @@ describe('pipeline limit on in-flight bytes', () => {
     for (const name of 'abcd') client.send(encodeRequest('LATER', name, value));
     client.send('LATER e\r\n');
     expect(await startedAfter('d')).to.equal(4);
-    for (const name of 'abcde') expect(await answer(name)).to.equal(name);
+    for (const name of 'abcde') expect(await completeRequest(name)).to.equal(name);
   });
 
   it('counts estimated reply sizes toward the byte limit after a large reply', async () => {
     client.send('LATER first\r\n');
-    await answer('first', value);
+    await completeRequest('first', value);
     client.send([...'abcdef'].map((name) => `LATER ${name}\r\n`).join(''));
     expect(await startedAfter('d')).to.equal(5);
-    for (const name of 'abcdef') expect(await answer(name)).to.equal(name);
+    for (const name of 'abcdef') expect(await completeRequest(name)).to.equal(name);
   });
 });

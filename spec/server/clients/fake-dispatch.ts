@@ -10,8 +10,8 @@ import { ErrorReply, noReply, ok, pong, type Reply } from '../../../lib/redis/re
 import { ClientRegistry } from '../../../lib/server/clients/client-registry.ts';
 import { RespServer } from '../../../lib/server/clients/resp-server.ts';
 import { Config } from '../../../lib/server/config/config.ts';
-import { usersOf } from '../../support/fake-ports.ts';
-import { LogBook } from '../../support/logs.ts';
+import { createUsers } from '../../support/fake-ports.ts';
+import { RecordingLog } from '../../support/logs.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
 type Handler = (session: Session, args: readonly Buffer[]) => MaybePromise<Reply>;
@@ -19,9 +19,9 @@ type Handler = (session: Session, args: readonly Buffer[]) => MaybePromise<Reply
 class FakeDispatch implements Dispatch {
   /** Requests as text, in the order in which they started. */
   readonly started: string[] = [];
-  readonly #open = new Map<string, Deferred<Reply>>();
+  readonly #pending = new Map<string, Deferred<Reply>>();
   /** Called by the CUT command to close its own connection. */
-  cut: (session: Session) => void = () => {};
+  disconnect: (session: Session) => void = () => {};
   /** Called to complete a WRITE at the end of the event-loop iteration in which it arrived. */
   commit: (answer: Deferred<Reply>) => void = () => {};
 
@@ -33,16 +33,16 @@ class FakeDispatch implements Dispatch {
     PING: () => pong,
     ECHO: (_, [, text]) => text ?? '',
     SILENCE: () => noReply,
-    LATER: (_, [, name]) => this.#later(`${name}`),
-    ALONE: (_, [, name]) => this.#later(`${name}`),
-    UNDECIDED: (_, [, name]) => this.#later(`${name}`),
+    LATER: (_, [, name]) => this.#createPendingReply(`${name}`),
+    ALONE: (_, [, name]) => this.#createPendingReply(`${name}`),
+    UNDECIDED: (_, [, name]) => this.#createPendingReply(`${name}`),
     DECIDED: (_, [, name]) => {
-      const answer = this.#later(`${name}`);
+      const answer = this.#createPendingReply(`${name}`);
       answer.expect(`${name}`);
       return answer;
     },
     WRITE: (_, [, name]) => {
-      const answer = this.#later(`${name}`);
+      const answer = this.#createPendingReply(`${name}`);
       setImmediate(() => this.commit(answer));
       return answer;
     },
@@ -67,11 +67,11 @@ class FakeDispatch implements Dispatch {
       return ok;
     },
     CUT: (session) => {
-      this.cut(session);
+      this.disconnect(session);
       return ok;
     },
     QUITLATER: (session, [, name]) =>
-      andThen(this.#later(`${name}`), (reply) => {
+      andThen(this.#createPendingReply(`${name}`), (reply) => {
         session.closing = true;
         return reply;
       }),
@@ -97,20 +97,20 @@ class FakeDispatch implements Dispatch {
 
   /** Completes the pending request with the given name. */
   answer(name: string, reply: Reply = name): void {
-    const deferred = this.#open.get(name);
+    const deferred = this.#pending.get(name);
     if (deferred === undefined) throw new Error(`${name} has not started`);
-    this.#open.delete(name);
+    this.#pending.delete(name);
     if (deferred.isExpected) deferred.confirm();
     else deferred.resolve(reply);
   }
 
-  isOpen(name: string): boolean {
-    return this.#open.has(name);
+  isPending(name: string): boolean {
+    return this.#pending.has(name);
   }
 
-  #later(name: string): Deferred<Reply> {
+  #createPendingReply(name: string): Deferred<Reply> {
     const deferred = new Deferred<Reply>();
-    this.#open.set(name, deferred);
+    this.#pending.set(name, deferred);
     return deferred;
   }
 }
@@ -119,19 +119,19 @@ export class TestServer {
   readonly dispatch = new FakeDispatch();
   readonly registry = new ClientRegistry();
   readonly settings = new Config();
-  readonly log = new LogBook();
+  readonly log = new RecordingLog();
   readonly time = new ManualTime();
   readonly server: RespServer;
 
   constructor(settings: { readonly [name: string]: string } = {}) {
     this.settings.set(Object.entries(settings));
-    this.dispatch.cut = ({ id }) => this.registry.byId(id)?.kill('now');
+    this.dispatch.disconnect = ({ id }) => this.registry.byId(id)?.kill('now');
     this.server = new RespServer(
       this.dispatch,
       {
         registry: this.registry,
         settings: this.settings,
-        users: usersOf(this.settings),
+        users: createUsers(this.settings),
         system: this.time.system(this.log),
       },
       { binds: ['127.0.0.1'], port: 0 },

@@ -7,22 +7,22 @@ class Server {
   nowMs = 0;
   slowestMs = 0;
   readonly #window = new PipelineWindow<number>();
-  readonly #begun: number[] = [];
+  readonly #startTimes: number[] = [];
   #next = 0;
 
   run(perSecond: number, count: number): number {
     for (let done = 0; done < count; done += 1) {
-      while (this.#window.hasCapacity(this.#begun.length)) {
-        this.#begun.push(this.nowMs);
-        this.#window.onStart(this.#next, this.#begun.length, this.nowMs);
+      while (this.#window.hasCapacity(this.#startTimes.length)) {
+        this.#startTimes.push(this.nowMs);
+        this.#window.onStart(this.#next, this.#startTimes.length, this.nowMs);
         this.#next += 1;
       }
       this.nowMs += 1000 / perSecond;
-      this.slowestMs = Math.max(this.slowestMs, this.nowMs - (this.#begun.shift() ?? 0));
-      const answered = this.#next - this.#begun.length - 1;
-      this.#window.onReply(answered, { monotonicMs: () => this.nowMs });
+      this.slowestMs = Math.max(this.slowestMs, this.nowMs - (this.#startTimes.shift() ?? 0));
+      const completed = this.#next - this.#startTimes.length - 1;
+      this.#window.onReply(completed, { monotonicMs: () => this.nowMs });
     }
-    return this.#begun.length + 1;
+    return this.#startTimes.length + 1;
   }
 }
 

@@ -14,7 +14,7 @@ import {
   unauthenticatedOutputPauseBytes,
 } from '../../../lib/server/clients/limits.ts';
 import { RespServer } from '../../../lib/server/clients/resp-server.ts';
-import { usersOf } from '../../support/fake-ports.ts';
+import { createUsers } from '../../support/fake-ports.ts';
 import { encodeRequest, RawClient, type RawClientOptions } from '../../support/raw-client.ts';
 import { TestServer } from './fake-dispatch.ts';
 
@@ -48,7 +48,7 @@ describe('RESP server', () => {
   }
 
   async function settled(): Promise<void> {
-    for (let turn = 0; turn < 30; turn += 1) await new Promise((resolve) => setImmediate(resolve));
+    for (let tick = 0; tick < 30; tick += 1) await new Promise((resolve) => setImmediate(resolve));
   }
 
   const onlyClient = () => {
@@ -62,7 +62,7 @@ describe('RESP server', () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('LATER pop\r\n');
-      await until(() => server.dispatch.isOpen('pop'));
+      await until(() => server.dispatch.isPending('pop'));
       const { session } = onlyClient();
       const subscriptions = new ClientSubscriptions();
       session.subscriptions = subscriptions;
@@ -80,7 +80,7 @@ describe('RESP server', () => {
       await start();
       const client = await connect();
       client.send('ALONE pop\r\n');
-      await until(() => server.dispatch.isOpen('pop'));
+      await until(() => server.dispatch.isPending('pop'));
       onlyClient().pushAfterReplies('came before the client began to wait');
       await settled();
       expect(client.received.length).to.equal(0);
@@ -99,7 +99,7 @@ describe('RESP server', () => {
       await start();
       const client = await connect();
       client.send('LATER a\r\nPING\r\nLATER b\r\nECHO x\r\nPROMISE p\r\nLATER c\r\n');
-      await until(() => server.dispatch.isOpen('c'));
+      await until(() => server.dispatch.isPending('c'));
       server.dispatch.answer('c');
       server.dispatch.answer('b');
       await settled();
@@ -112,15 +112,15 @@ describe('RESP server', () => {
       await start();
       const client = await connect();
       client.send('LATER a\r\nALONE b\r\nPING\r\nLATER c\r\n');
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       await settled();
       expect(server.dispatch.started).to.deep.equal(['LATER a']);
       server.dispatch.answer('a');
-      await until(() => server.dispatch.isOpen('b'));
+      await until(() => server.dispatch.isPending('b'));
       await settled();
       expect(server.dispatch.started).to.deep.equal(['LATER a', 'ALONE b']);
       server.dispatch.answer('b');
-      await until(() => server.dispatch.isOpen('c'));
+      await until(() => server.dispatch.isPending('c'));
       server.dispatch.answer('c');
       expect(await client.nextReplies(4)).to.deep.equal(['a', 'b', 'PONG', 'c']);
     });
@@ -129,15 +129,15 @@ describe('RESP server', () => {
       await start();
       const client = await connect();
       client.send('DECIDED a\r\nLATER b\r\nUNDECIDED c\r\nLATER d\r\nALONE e\r\n');
-      await until(() => server.dispatch.isOpen('c'));
+      await until(() => server.dispatch.isPending('c'));
       await settled();
       expect(server.dispatch.started).to.deep.equal(['DECIDED a', 'LATER b', 'UNDECIDED c']);
       for (const name of ['c', 'b', 'a']) server.dispatch.answer(name);
-      await until(() => server.dispatch.isOpen('d'));
+      await until(() => server.dispatch.isPending('d'));
       await settled();
       expect(server.dispatch.started.at(-1)).to.equal('LATER d');
       server.dispatch.answer('d');
-      await until(() => server.dispatch.isOpen('e'));
+      await until(() => server.dispatch.isPending('e'));
       server.dispatch.answer('e');
       expect(await client.nextReplies(5)).to.deep.equal(['a', 'b', 'c', 'd', 'e']);
     });
@@ -202,7 +202,7 @@ describe('RESP server', () => {
       await start();
       const client = await connect();
       client.send(Array.from({ length: 50 }, (_, index) => `LATER k${index}\r\nPING\r\n`).join(''));
-      await until(() => server.dispatch.isOpen('k49'));
+      await until(() => server.dispatch.isPending('k49'));
       const count = await countWrites(async () => {
         for (let index = 0; index < 50; index += 1) server.dispatch.answer(`k${index}`);
         await client.nextReplies(100);
@@ -213,14 +213,14 @@ describe('RESP server', () => {
     it('sends the reply to a write in the same event-loop iteration as its commit', async () => {
       await start();
       const client = await connect();
-      const writtenByTheNext = new Promise((resolve) => {
-        server.dispatch.commit = (answer) => {
+      const bytesWrittenByNextTick = new Promise((resolve) => {
+        server.dispatch.commit = (reply) => {
           setImmediate(() => resolve(server.registry.bytesWritten));
-          answer.resolve(1);
+          reply.resolve(1);
         };
       });
       client.send('WRITE k\r\n');
-      expect(await writtenByTheNext).to.equal(':1\r\n'.length);
+      expect(await bytesWrittenByNextTick).to.equal(':1\r\n'.length);
     });
   });
 
@@ -229,7 +229,7 @@ describe('RESP server', () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('LATER a\r\n*x\r\nPING\r\n');
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       client.send('PING\r\n');
       await settled();
       server.dispatch.answer('a');
@@ -250,7 +250,7 @@ describe('RESP server', () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('QUITLATER a\r\nPING\r\n');
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       server.dispatch.answer('a');
       expect(`${await client.readUntilClosed()}`).to.equal('$1\r\na\r\n');
     });
@@ -260,10 +260,10 @@ describe('RESP server', () => {
       const client = await connect({ undecoded: true });
       client.send('LATER a\r\nALONE b\r\nPING\r\n');
       client.end();
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       await settled();
       server.dispatch.answer('a');
-      await until(() => server.dispatch.isOpen('b'));
+      await until(() => server.dispatch.isPending('b'));
       server.dispatch.answer('b');
       expect(`${await client.readUntilClosed()}`).to.equal('$1\r\na\r\n$1\r\nb\r\n+PONG\r\n');
     });
@@ -272,77 +272,77 @@ describe('RESP server', () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('PING\r\nALONE a\r\n');
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       const { session } = onlyClient();
       session.wait = { on: 'key', end: () => {} };
       client.end();
       expect(`${await client.readUntilClosed()}`).to.equal('+PONG\r\n');
-      const told: string[] = [];
-      const requeue = (): void => void told.push('back');
-      session.addPop({ receipt: Buffer.of(), confirm: () => told.push('had'), requeue });
+      const events: string[] = [];
+      const requeue = (): void => void events.push('back');
+      session.addPop({ receipt: Buffer.of(), confirm: () => events.push('had'), requeue });
       server.dispatch.answer('a');
-      expect(told).to.deep.equal(['back']);
+      expect(events).to.deep.equal(['back']);
     });
 
     it('acknowledges a pop only after all earlier replies have been sent', async () => {
       await start();
       const client = await connect();
-      const told: string[] = [];
-      const takes = (name: string): void =>
+      const events: string[] = [];
+      const addUnackedPop = (name: string): void =>
         onlyClient().session.addPop({
           receipt: Buffer.of(),
-          confirm: () => told.push(`${name} had`),
-          requeue: () => told.push(`${name} back`),
+          confirm: () => events.push(`${name} had`),
+          requeue: () => events.push(`${name} back`),
         });
       client.send('LATER a\r\nLATER b\r\nLATER c\r\n');
-      await until(() => server.dispatch.isOpen('c'));
-      takes('b');
+      await until(() => server.dispatch.isPending('c'));
+      addUnackedPop('b');
       server.dispatch.answer('b');
       await settled();
-      expect(told).to.deep.equal([]);
+      expect(events).to.deep.equal([]);
       server.dispatch.answer('a');
       server.dispatch.answer('c');
       await client.nextReplies(3);
-      expect(told).to.deep.equal(['b had']);
+      expect(events).to.deep.equal(['b had']);
       client.send('LATER d\r\nLATER e\r\n');
-      await until(() => server.dispatch.isOpen('e'));
-      takes('e');
+      await until(() => server.dispatch.isPending('e'));
+      addUnackedPop('e');
       server.dispatch.answer('e');
       await settled();
-      expect(told).to.deep.equal(['b had']);
+      expect(events).to.deep.equal(['b had']);
       // The client was not blocked, so the pop is acknowledged although it disconnects before the
       // reply.
       client.socket.resetAndDestroy();
-      await until(() => told.length > 1);
-      expect(told).to.deep.equal(['b had', 'e had']);
+      await until(() => events.length > 1);
+      expect(events).to.deep.equal(['b had', 'e had']);
     });
 
     it('acknowledges a pop while the next request is still pending', async () => {
       await start();
       const client = await connect();
-      const told: string[] = [];
+      const events: string[] = [];
       client.send('ALONE pop\r\nALONE wait\r\n');
-      await until(() => server.dispatch.isOpen('pop'));
-      const requeue = (): void => void told.push('back');
-      const parcel = { receipt: Buffer.of(), confirm: () => told.push('had'), requeue };
-      onlyClient().session.addPop(parcel);
+      await until(() => server.dispatch.isPending('pop'));
+      const requeue = (): void => void events.push('back');
+      const pop = { receipt: Buffer.of(), confirm: () => events.push('had'), requeue };
+      onlyClient().session.addPop(pop);
       server.dispatch.answer('pop');
       await client.nextReplies(1);
-      expect(server.dispatch.isOpen('wait')).to.equal(true);
-      expect(told).to.deep.equal(['had']);
+      expect(server.dispatch.isPending('wait')).to.equal(true);
+      expect(events).to.deep.equal(['had']);
       server.dispatch.answer('wait');
     });
 
     it('drops the requests of a client that disconnected during a process pause', async () => {
       await start();
-      const [gone, waiting] = [await connect(), await connect()];
-      server.time.standStill(60_000);
-      gone.send('LATER old\r\n');
-      gone.end();
+      const [disconnected, waiting] = [await connect(), await connect()];
+      server.time.stall(60_000);
+      disconnected.send('LATER old\r\n');
+      disconnected.end();
       waiting.send('LATER new\r\n');
-      await until(() => server.dispatch.isOpen('new') && server.registry.count === 1);
+      await until(() => server.dispatch.isPending('new') && server.registry.count === 1);
       await settled();
-      expect(server.dispatch.isOpen('old')).to.equal(false);
+      expect(server.dispatch.isPending('old')).to.equal(false);
       server.dispatch.answer('new');
       expect(await waiting.nextReplies(1)).to.deep.equal(['new']);
     });
@@ -351,7 +351,7 @@ describe('RESP server', () => {
       await start();
       const client = await connect();
       client.send('LATER a\r\n');
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       client.socket.resetAndDestroy();
       await until(() => server.registry.count === 0);
       server.dispatch.answer('a');
@@ -373,7 +373,7 @@ describe('RESP server', () => {
       await start();
       const first = await connect({ undecoded: true });
       first.send('LATER a\r\n');
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       onlyClient().kill('after-replies');
       first.send('PING\r\n');
       await settled();
@@ -381,7 +381,7 @@ describe('RESP server', () => {
       expect(`${await first.readUntilClosed()}`).to.equal('$1\r\na\r\n');
       const second = await connect({ undecoded: true });
       second.send('LATER b\r\n');
-      await until(() => server.dispatch.isOpen('b'));
+      await until(() => server.dispatch.isPending('b'));
       onlyClient().kill('now');
       expect(server.registry.count).to.equal(0);
       expect(`${await second.readUntilClosed()}`).to.equal('');
@@ -393,9 +393,9 @@ describe('RESP server', () => {
       client.send('PING\r\nCUT\r\nPING\r\n');
       await client.readUntilClosed();
       await settled();
-      const { turns } = server.time;
+      const { ticks } = server.time;
       await settled();
-      expect(server.time.turns).to.equal(turns);
+      expect(server.time.ticks).to.equal(ticks);
     });
 
     it('drops a closing connection whose client stops reading', async () => {
@@ -443,8 +443,8 @@ describe('RESP server', () => {
       ['inline requests', Buffer.from(`ECHO ${'x'.repeat(1000)}\r\n`)],
       ['exclusive requests', encodeRequest('SLOWLY', 'x'.repeat(30_000))],
     ];
-    for (const [what, request] of pipelines) {
-      it(`does not deadlock when clients send a whole pipeline of ${what} before reading`, async () => {
+    for (const [label, request] of pipelines) {
+      it(`does not deadlock when clients send a whole pipeline of ${label} before reading`, async () => {
         await start();
         const writers = await Promise.all([connect(), connect()]);
         const count = Math.ceil(pipelineBytes / request.length);
@@ -473,14 +473,14 @@ describe('RESP server', () => {
       const client = await connect();
       const count = 4 * maxPipelineWindow;
       for (let index = 0; index < count; index += 1) client.send(`LATER k${index}\r\n`);
-      const together = async (from: number): Promise<number> => {
-        await until(() => server.dispatch.isOpen(`k${from}`));
+      const inFlightCount = async (from: number): Promise<number> => {
+        await until(() => server.dispatch.isPending(`k${from}`));
         await settled();
         return onlyClient().use().pendingReplies;
       };
       const sizes: number[] = [];
       for (let from = 0; from < count; from += sizes.at(-1) ?? 0) {
-        sizes.push(await together(from));
+        sizes.push(await inFlightCount(from));
         for (let index = from; index < from + (sizes.at(-1) ?? 0); index += 1) {
           server.dispatch.answer(`k${index}`);
         }
@@ -493,7 +493,7 @@ describe('RESP server', () => {
       await start();
       const client = await connect();
       client.send('ALONE a\r\n');
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       client.send('PING\r\n'.repeat(300_000));
       await settled();
       await settled();
@@ -572,7 +572,7 @@ describe('RESP server', () => {
       const idle = await connect({ undecoded: true });
       const waiting = await connect();
       waiting.send('LATER a\r\n');
-      await until(() => server.dispatch.isOpen('a') && server.registry.count === 2);
+      await until(() => server.dispatch.isPending('a') && server.registry.count === 2);
       await server.time.advance(5000);
       expect(server.registry.count).to.equal(2);
       await server.time.advance(sweepPeriodMs);
@@ -586,7 +586,7 @@ describe('RESP server', () => {
       await start({ timeout: '5' });
       const client = await connect();
       const next = client.command('LATER', 'a');
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       const [connection] = server.registry.all();
       const idleMs = (): number | undefined => connection?.use().idleMs;
       await server.time.advance(20_000);
@@ -609,7 +609,7 @@ describe('RESP server', () => {
       const uncertain = new ErrorReply('UNCERTAIN the link broke');
       const client = await connect({ undecoded: true });
       client.send('LATER a\r\nLATER b\r\n');
-      await until(() => server.dispatch.isOpen('b'));
+      await until(() => server.dispatch.isPending('b'));
       server.dispatch.answer('a', uncertain);
       await settled();
       server.settings.set([['close-on-uncertain', 'yes']]);
@@ -648,11 +648,11 @@ describe('RESP server', () => {
       expect(`${await client.readUntilClosed()}`).to.equal(
         '-ERR Protocol error: unauthenticated bulk length\r\n',
       );
-      const friend = await connect();
-      friend.send(
+      const authenticated = await connect();
+      authenticated.send(
         Buffer.concat([encodeRequest('AUTH'), encodeRequest('ECHO', 'x'.repeat(20_000))]),
       );
-      expect(await friend.nextReplies(2)).to.deep.equal(['OK', 'x'.repeat(20_000)]);
+      expect(await authenticated.nextReplies(2)).to.deep.equal(['OK', 'x'.repeat(20_000)]);
     });
 
     it('buffers only a small amount of output for an unauthenticated client', async () => {
@@ -671,16 +671,16 @@ describe('RESP server', () => {
 
     it('disconnects a client that does not authenticate in time', async () => {
       await start(locked);
-      const stranger = await connect({ undecoded: true });
-      const friend = await connect();
-      await friend.command('AUTH', 'secret');
+      const unauthenticated = await connect({ undecoded: true });
+      const authenticated = await connect();
+      await authenticated.command('AUTH', 'secret');
       await until(() => server.registry.count === 2);
       await server.time.advance(1000);
       await server.time.advance(authenticationTimeoutMs);
       expect(server.registry.count).to.equal(2);
       await server.time.advance(sweepPeriodMs);
-      await stranger.readUntilClosed();
-      expect(await friend.command('PING')).to.equal('PONG');
+      await unauthenticated.readUntilClosed();
+      expect(await authenticated.command('PING')).to.equal('PONG');
     });
 
     it('authenticates open connections when requirepass is cleared, and keeps them so when it is set', async () => {
@@ -715,7 +715,7 @@ describe('RESP server', () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('LATER a\r\nALONE b\r\n');
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       const closed = server.server.close();
       await settled();
       server.dispatch.answer('a');
@@ -731,7 +731,7 @@ describe('RESP server', () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('LATER a\r\n');
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       for (const { session } of server.registry.all()) {
         session.wait = { on: 'key', end: () => server.dispatch.answer('a') };
       }
@@ -743,7 +743,7 @@ describe('RESP server', () => {
       await start();
       const client = await connect({ undecoded: true });
       client.send('LATER a\r\n');
-      await until(() => server.dispatch.isOpen('a'));
+      await until(() => server.dispatch.isPending('a'));
       const closed = server.server.close();
       await server.time.advance(2000);
       await closed;
@@ -752,18 +752,18 @@ describe('RESP server', () => {
 
     it('reports a port that is in use and releases the addresses already bound', async () => {
       server = new TestServer();
-      const squatter = createServer().listen(0, '127.0.0.2');
-      await once(squatter, 'listening');
-      const address = squatter.address();
+      const portHolder = createServer().listen(0, '127.0.0.2');
+      await once(portHolder, 'listening');
+      const address = portHolder.address();
       const port = typeof address === 'object' && address ? address.port : 0;
       const { settings, registry, time } = server;
-      const ports = {
+      const deps = {
         settings,
-        users: usersOf(settings),
+        users: createUsers(settings),
         registry: new ClientRegistry(),
         system: time.system(),
       };
-      const second = new RespServer(server.dispatch, ports, {
+      const second = new RespServer(server.dispatch, deps, {
         binds: ['127.0.0.1', '127.0.0.2'],
         port,
       });
@@ -772,7 +772,7 @@ describe('RESP server', () => {
       const free = createServer().listen(port, '127.0.0.1');
       await once(free, 'listening');
       free.close();
-      squatter.close();
+      portHolder.close();
       expect(registry.count).to.equal(0);
     });
 
@@ -781,7 +781,7 @@ describe('RESP server', () => {
       const { settings, registry, time, dispatch } = server;
       const both = new RespServer(
         dispatch,
-        { settings, users: usersOf(settings), registry, system: time.system() },
+        { settings, users: createUsers(settings), registry, system: time.system() },
         { binds: ['127.0.0.1', '127.0.0.3', '-203.0.113.1'], port: 0 },
       );
       await both.listen();

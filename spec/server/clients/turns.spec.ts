@@ -9,19 +9,19 @@ import {
 import { silentLog } from '../../support/logs.ts';
 
 /** Three time slices of this length exhaust the budget of an iteration. */
-const turnMs = iterationBudgetMs * 0.4;
+const timeSliceMs = iterationBudgetMs * 0.4;
 const roundingMs = 1e-9;
 
 /** A manually driven event loop and clock. `iterate` advances to the next iteration. */
 class Loop {
   nowMs = 0;
-  readonly took: string[] = [];
-  readonly turns: ConnectionScheduler;
+  readonly ran: string[] = [];
+  readonly scheduler: ConnectionScheduler;
   #soon: (() => void)[] = [];
 
   constructor() {
     const real = createRealSystem(silentLog);
-    this.turns = new ConnectionScheduler({
+    this.scheduler = new ConnectionScheduler({
       ...real,
       clock: { ...real.clock, wallMs: () => this.nowMs, monotonicMs: () => this.nowMs },
       timers: { ...real.timers, soon: (run) => void this.#soon.push(run) },
@@ -32,29 +32,29 @@ class Loop {
    * Creates a fake connection whose time slices last `ms` and that requeues itself `requeues`
    * times.
    */
-  taker(name: string, ms: number, again = 0): SchedulableConnection {
-    let left = again;
-    const taker = {
+  connection(name: string, ms: number, requeues = 0): SchedulableConnection {
+    let left = requeues;
+    const connection = {
       runTimeSlice: () => {
-        this.took.push(name);
+        this.ran.push(name);
         this.nowMs += ms;
         if (left > 0) {
           left -= 1;
-          this.turns.requeue(taker);
+          this.scheduler.requeue(connection);
         }
         return this.nowMs;
       },
     };
-    return taker;
+    return connection;
   }
 
-  ask(...names: readonly string[]): void {
-    for (const name of names) this.turns.schedule(this.taker(name, turnMs));
+  schedule(...names: readonly string[]): void {
+    for (const name of names) this.scheduler.schedule(this.connection(name, timeSliceMs));
   }
 
   /** Returns the names of the connections that have run since the last call. */
-  tell(): string {
-    return this.took.splice(0).join(' ');
+  takeRunOrder(): string {
+    return this.ran.splice(0).join(' ');
   }
 
   get isIdle(): boolean {
@@ -63,15 +63,15 @@ class Loop {
 
   iterate(): string {
     for (const run of this.#soon.splice(0)) run();
-    return this.tell();
+    return this.takeRunOrder();
   }
 }
 
 describe('ConnectionScheduler', () => {
   it('runs connections immediately until the budget is spent and defers the rest', () => {
     const loop = new Loop();
-    loop.ask('a', 'b', 'c', 'd', 'e', 'f', 'g');
-    expect(loop.tell()).to.equal('a b c');
+    loop.schedule('a', 'b', 'c', 'd', 'e', 'f', 'g');
+    expect(loop.takeRunOrder()).to.equal('a b c');
     expect(loop.iterate()).to.equal('d e f');
     expect(loop.iterate()).to.equal('g');
     expect(loop.isIdle).to.equal(true);
@@ -79,30 +79,30 @@ describe('ConnectionScheduler', () => {
 
   it('does not let a new connection overtake queued ones', () => {
     const loop = new Loop();
-    loop.ask('a', 'b', 'c', 'd', 'e', 'f', 'g');
+    loop.schedule('a', 'b', 'c', 'd', 'e', 'f', 'g');
     loop.iterate();
-    loop.ask('late');
-    expect(loop.tell()).to.equal('');
+    loop.schedule('late');
+    expect(loop.takeRunOrder()).to.equal('');
     expect(loop.iterate()).to.equal('g late');
   });
 
   it('charges queued and newly arriving connections to the same iteration budget', () => {
     const loop = new Loop();
-    loop.ask('a', 'b', 'c', 'd', 'e', 'f');
-    expect(loop.tell()).to.equal('a b c');
+    loop.schedule('a', 'b', 'c', 'd', 'e', 'f');
+    expect(loop.takeRunOrder()).to.equal('a b c');
     expect(loop.iterate()).to.equal('d e f');
-    loop.ask('g');
-    expect(loop.tell()).to.equal('');
+    loop.schedule('g');
+    expect(loop.takeRunOrder()).to.equal('');
     expect(loop.iterate()).to.equal('g');
-    loop.ask('h');
-    expect(loop.tell()).to.equal('h');
+    loop.schedule('h');
+    expect(loop.takeRunOrder()).to.equal('h');
   });
 
   it('requeues a connection that has more work and runs other connections in between', () => {
     const loop = new Loop();
-    loop.turns.schedule(loop.taker('long', 0, 3));
-    loop.turns.schedule(loop.taker('short', 0));
-    expect(loop.tell()).to.equal('long');
+    loop.scheduler.schedule(loop.connection('long', 0, 3));
+    loop.scheduler.schedule(loop.connection('short', 0));
+    expect(loop.takeRunOrder()).to.equal('long');
     expect(loop.iterate()).to.equal('long short');
     expect(loop.iterate()).to.equal('long');
     expect(loop.iterate()).to.equal('long');
@@ -110,26 +110,28 @@ describe('ConnectionScheduler', () => {
   });
 
   it('runs all connections in order and exceeds the budget by at most one time slice', () => {
-    const duration = fc.double({ min: 0, max: turnMs, noNaN: true });
+    const duration = fc.double({ min: 0, max: timeSliceMs, noNaN: true });
     const rounds = fc.array(fc.array(duration, { maxLength: 30 }), { maxLength: 10 });
     fc.assert(
-      fc.property(rounds, (asked) => {
+      fc.property(rounds, (iterations) => {
         const loop = new Loop();
         const names: string[] = [];
-        const took: string[] = [];
-        const round = (turns: readonly number[]) => {
-          const beganAtMs = loop.nowMs;
-          took.push(loop.iterate());
-          for (const ms of turns) {
+        const ran: string[] = [];
+        const round = (durations: readonly number[]) => {
+          const startedAtMs = loop.nowMs;
+          ran.push(loop.iterate());
+          for (const ms of durations) {
             names.push(`${names.length}`);
-            loop.turns.schedule(loop.taker(`${names.length - 1}`, ms));
+            loop.scheduler.schedule(loop.connection(`${names.length - 1}`, ms));
           }
-          took.push(loop.tell());
-          expect(loop.nowMs - beganAtMs).to.be.at.most(iterationBudgetMs + turnMs + roundingMs);
+          ran.push(loop.takeRunOrder());
+          expect(loop.nowMs - startedAtMs).to.be.at.most(
+            iterationBudgetMs + timeSliceMs + roundingMs,
+          );
         };
-        for (const turns of asked) round(turns);
+        for (const durations of iterations) round(durations);
         while (!loop.isIdle) round([]);
-        expect(took.filter((text) => text !== '').join(' ')).to.equal(names.join(' '));
+        expect(ran.filter((text) => text !== '').join(' ')).to.equal(names.join(' '));
       }),
     );
   });

@@ -20,7 +20,7 @@ export function withFiles<T>(
 }
 
 /** Loads `text` as a configuration file, the same way the server does. */
-export function configured(text: string | Buffer): Config {
+export function loadConfigText(text: string | Buffer): Config {
   return withFiles({ 'x.conf': text }, (directory) => {
     const config = new Config();
     const reader = new ConfReader();

@@ -4,7 +4,7 @@ import { expect } from 'chai';
 import { encodeLossless } from '../../../lib/base/byte-text.ts';
 import { ConfReader } from '../../../lib/server/config/conf-reader.ts';
 import { Config, ConfigError } from '../../../lib/server/config/config.ts';
-import { configured, withFiles } from './conf-file.ts';
+import { loadConfigText, withFiles } from './conf-file.ts';
 
 function read(...paths: readonly string[]): Config {
   const config = new Config();
@@ -30,13 +30,13 @@ describe('ConfReader', () => {
       ['client-output-buffer-limit normal 1 2', /Wrong number of arguments/],
     ];
     for (const [text, message] of bad) {
-      expect(() => configured(text), text).to.throw(ConfigError, message);
+      expect(() => loadConfigText(text), text).to.throw(ConfigError, message);
     }
   });
 
   it('reports all configuration errors in one message, with advice for unsupported directives', () => {
     const text = 'maxmemory 2gb\nport x\nhz 10\nloadmodule a.so\nloadmodule b.so\nreplicaof h 1';
-    expect(() => configured(text))
+    expect(() => loadConfigText(text))
       .to.throw(ConfigError)
       .with.property('message')
       .that.matches(/^the configuration has 5 faults\n/)
@@ -49,13 +49,13 @@ describe('ConfReader', () => {
 
   it('accepts a maxmemory-clients of zero in any unit', () => {
     for (const none of ['0', '0%', '0mb']) {
-      expect(configured(`maxmemory-clients ${none}`).text('maxmemory-clients')).to.equal('0');
+      expect(loadConfigText(`maxmemory-clients ${none}`).text('maxmemory-clients')).to.equal('0');
     }
-    expect(() => configured('maxmemory-clients 5%')).to.throw(ConfigError);
+    expect(() => loadConfigText('maxmemory-clients 5%')).to.throw(ConfigError);
   });
 
   it('accepts an unsupported value if a later line overrides it', () => {
-    expect(configured('maxmemory 2gb\nmaxmemory 0').text('maxmemory')).to.equal('0');
+    expect(loadConfigText('maxmemory 2gb\nmaxmemory 0').text('maxmemory')).to.equal('0');
     const reader = new ConfReader();
     reader.directive('slaveof', ['10.0.0.1', '6379'], 'x.conf:1');
     reader.directive('replicaof', ['no', 'one']);
@@ -66,7 +66,7 @@ describe('ConfReader', () => {
     const text =
       'user app on\nuser app on ">a secret" ~* (+get ~b) +@all\n' +
       'USER default on nopass ~* &* +@all';
-    const [app, other] = configured(text).text('user').split('\n');
+    const [app, other] = loadConfigText(text).text('user').split('\n');
     expect(app).to.match(/^app on #[0-9a-f]{64} ~\* \(\+get ~b\) \+@all$/);
     expect(other).to.equal('default on nopass ~* &* +@all');
     const wrong: readonly (readonly [string, RegExp])[] = [
@@ -76,7 +76,7 @@ describe('ConfReader', () => {
       ['user "a b" >secret', /a name without spaces/],
     ];
     for (const [line, message] of wrong) {
-      expect(() => configured(line), line)
+      expect(() => loadConfigText(line), line)
         .to.throw(ConfigError, message)
         .with.property('message')
         .that.does.not.include('secret');
@@ -93,7 +93,7 @@ describe('ConfReader', () => {
       'seeds a:1, b:2',
       'protected-mode NO',
     ].join('\r\n');
-    const config = configured(text);
+    const config = loadConfigText(text);
     expect(config.text('bind')).to.equal('127.0.0.1 ::1');
     expect(config.text('requirepass')).to.equal('a "b"!\n');
     expect(config.text('dir')).to.equal(resolve("it's here"));
@@ -110,7 +110,7 @@ describe('ConfReader', () => {
       ['requirepass "caf\\xe9"', '636166e9'],
     ];
     for (const [line, hex] of passwords) {
-      const password = encodeLossless(configured(line).text('requirepass'));
+      const password = encodeLossless(loadConfigText(line).text('requirepass'));
       expect(password.toString('hex'), String(line)).to.equal(hex);
     }
   });
@@ -118,7 +118,7 @@ describe('ConfReader', () => {
   it('reads UTF-8 and UTF-16 files with any line ending, with or without a byte-order mark', () => {
     const text = 'timeout 9\nrequirepass "é"\n\nmaxclients 7\n';
     const bigEndian = Buffer.from(`\ufeff${text}`, 'utf16le').swap16();
-    const ways: Readonly<Record<string, string | Buffer>> = {
+    const encodings: Readonly<Record<string, string | Buffer>> = {
       plain: text,
       mark: `\ufeff${text}`,
       'carriage returns': text.replaceAll('\n', '\r\n'),
@@ -130,10 +130,10 @@ describe('ConfReader', () => {
       'UTF-16, big end first': bigEndian,
       'UTF-16, big end first, without a mark': bigEndian.subarray(2),
     };
-    for (const [way, saved] of Object.entries(ways)) {
-      const config = configured(saved);
+    for (const [encoding, saved] of Object.entries(encodings)) {
+      const config = loadConfigText(saved);
       const read = ['timeout', 'requirepass', 'maxclients'].map((name) => config.text(name));
-      expect(read, way).to.deep.equal(['9', 'é', '7']);
+      expect(read, encoding).to.deep.equal(['9', 'é', '7']);
     }
   });
 

@@ -11,7 +11,7 @@ import {
 import { directives } from '../../../lib/server/config/directives.ts';
 import { unsupportedDirectives } from '../../../lib/server/config/redis-directives.ts';
 import { root } from '../../support/root.ts';
-import { configured } from './conf-file.ts';
+import { loadConfigText } from './conf-file.ts';
 
 describe('Config', () => {
   it('accepts a multi-word value that is passed as one quoted argument', () => {
@@ -34,7 +34,7 @@ describe('Config', () => {
   });
 
   it('merges repeated lines of a cumulative directive', () => {
-    const config = configured(
+    const config = loadConfigText(
       'quorum-db 1 1 1\nquorum-db 2 2 2\nquorum-db 1 3 3\nclient-output-buffer-limit normal 1mb 0 0',
     );
     expect(config.text('quorum-db')).to.equal('1 3 3 2 2 2');
@@ -70,9 +70,11 @@ describe('Config', () => {
       'slot-migration-max-failover-repl-bytes -1',
       'stream-idmp-duration 100',
     ];
-    expect(() => configured(newer.join('\n'))).to.not.throw();
-    expect(() => configured('cluster-databases 16')).to.throw(/only database 0/);
-    expect(() => configured('active-replica yes')).to.throw(/every node of a ring accepts writes/);
+    expect(() => loadConfigText(newer.join('\n'))).to.not.throw();
+    expect(() => loadConfigText('cluster-databases 16')).to.throw(/only database 0/);
+    expect(() => loadConfigText('active-replica yes')).to.throw(
+      /every node of a ring accepts writes/,
+    );
   });
 
   it('rejects non-default values of unsupported directives', () => {
@@ -93,7 +95,7 @@ describe('Config', () => {
   });
 
   it('resolves legacy Redis directive names and reports effective values', () => {
-    const config = configured(
+    const config = loadConfigText(
       'slaveof no one\nhash-max-ziplist-entries 64\nappendonly no\ncluster-announce-ip 10.0.0.1',
     );
     const shown = new Map(config.all());
@@ -105,15 +107,15 @@ describe('Config', () => {
   });
 
   it('replaces all save rules on CONFIG SET instead of merging them', () => {
-    const config = configured('save 900 1\nsave 300 10');
+    const config = loadConfigText('save 900 1\nsave 300 10');
     expect(config.text('save')).to.equal('900 1 300 10');
     config.set([['save', '60 5']]);
     expect(config.text('save')).to.equal('60 5');
-    expect(configured('save 900 1\nsave ""').text('save')).to.equal('');
+    expect(loadConfigText('save 900 1\nsave ""').text('save')).to.equal('');
   });
 
   it('parses quorum-db and rejects unknown databases and quorums above N', () => {
-    const config = configured('quorum-db 1 1 3\nquorum-db 4 2 2');
+    const config = loadConfigText('quorum-db 1 1 3\nquorum-db 4 2 2');
     expect([...databaseQuorums(config)]).to.deep.equal([
       [1, { r: 1, w: 3 }],
       [4, { r: 2, w: 2 }],
@@ -132,7 +134,7 @@ describe('Config', () => {
   it('gives command-line directives precedence over the file', () => {
     const line = parseCommandLine(['x.conf', '--port', '7000', '--bind', '127.0.0.1', '::1']);
     expect(line.file).to.equal('x.conf');
-    const config = configured('port 6000');
+    const config = loadConfigText('port 6000');
     for (const [name, args] of line.directives) config.applyDirective(name, args);
     expect(config.number('port')).to.equal(7000);
     expect(config.text('bind')).to.equal('127.0.0.1 ::1');
@@ -156,15 +158,17 @@ describe('Config', () => {
 
   it('applies CONFIG SET atomically and notifies listeners', () => {
     const config = new Config();
-    let told = 0;
+    let notifications = 0;
     config.onChange('maxclients', () => {
-      told += 1;
+      notifications += 1;
     });
     config.set([
       ['maxclients', '5'],
       ['TIMEOUT', '7'],
     ]);
-    expect([config.number('maxclients'), config.number('timeout'), told]).to.deep.equal([5, 7, 1]);
+    expect([config.number('maxclients'), config.number('timeout'), notifications]).to.deep.equal([
+      5, 7, 1,
+    ]);
     config.set([
       ['quorum-strict', 'yes'],
       ['request-timeout-ms', '250'],
@@ -188,7 +192,7 @@ describe('Config', () => {
       ] as const;
       expect(() => config.set(pairs)).to.throw(RedisError, text);
     }
-    expect([config.number('maxclients'), told]).to.deep.equal([5, 1]);
+    expect([config.number('maxclients'), notifications]).to.deep.equal([5, 1]);
   });
 
   it('has a default hard output limit above the maximum value size', () => {
@@ -199,14 +203,14 @@ describe('Config', () => {
   it('documents every directive and its default in conf/redynamo.conf', () => {
     const file = join(root, 'conf', 'redynamo.conf');
     const text = readFileSync(file, 'utf8');
-    const config = configured(text);
+    const config = loadConfigText(text);
     const paragraphs = text.split('\n\n');
     for (const { name, default: value, mutable = false } of directives) {
       const line = new RegExp(`^(# )?${name} `, 'm');
       const about = paragraphs.find((paragraph) => line.test(paragraph));
       expect(about?.includes('CONFIG SET may change'), name).to.equal(mutable);
-      const inForce = name === 'dir' ? resolve(value) : value;
-      expect(config.text(name), name).to.equal(inForce);
+      const effective = name === 'dir' ? resolve(value) : value;
+      expect(config.text(name), name).to.equal(effective);
     }
   });
 });

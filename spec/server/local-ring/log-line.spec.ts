@@ -21,17 +21,17 @@ describe('local ring log formatting', () => {
 
   it('prints non-JSON lines unchanged and aligned with the other columns', () => {
     for (const line of ['redynamo: the port is in use', '{broken', '']) {
-      const shown = formatLogLine('n1', line);
-      expect(shown.slice(21)).to.equal(`n1  ${line}`);
-      expect(shown.slice(0, 21).trim()).to.equal('');
+      const formatted = formatLogLine('n1', line);
+      expect(formatted.slice(21)).to.equal(`n1  ${line}`);
+      expect(formatted.slice(0, 21).trim()).to.equal('');
     }
   });
 
   it('formats arbitrary field values on a single line', () => {
     fc.assert(
       fc.property(fc.dictionary(fc.string(), fc.jsonValue()), (entry) => {
-        const shown = formatLogLine('n1', JSON.stringify({ ...entry, msg: 'm' }));
-        expect(shown.includes('\n')).to.equal(/\n/.test(Object.keys(entry).join('')));
+        const formatted = formatLogLine('n1', JSON.stringify({ ...entry, msg: 'm' }));
+        expect(formatted.includes('\n')).to.equal(/\n/.test(Object.keys(entry).join('')));
       }),
     );
   });
@@ -43,10 +43,10 @@ describe('local ring log formatting', () => {
         const whole = expected.map((line) => `${line}\n`).join('');
         const found: string[] = [];
         const splitter = new LineSplitter((line) => found.push(line));
-        const places = [0, ...cuts.map((cut) => cut % (whole.length + 1)), whole.length];
-        places.sort((a, b) => a - b);
-        for (const [index, place] of places.entries()) {
-          splitter.push(whole.slice(places[index - 1] ?? 0, place));
+        const offsets = [0, ...cuts.map((cut) => cut % (whole.length + 1)), whole.length];
+        offsets.sort((a, b) => a - b);
+        for (const [index, offset] of offsets.entries()) {
+          splitter.push(whole.slice(offsets[index - 1] ?? 0, offset));
         }
         splitter.finish();
         expect(found).to.deep.equal(expected);

@@ -25,7 +25,7 @@ describe('local ring planning', () => {
   it('assigns each node a name, ports and a directory, and bootstraps from the first node', () => {
     const { nodes, seeds } = plan('3');
     expect(seeds).to.equal('127.0.0.1:17001,127.0.0.1:17002,127.0.0.1:17003');
-    expect(nodes.map(({ args, ...facts }) => facts)).to.deep.equal([
+    expect(nodes.map(({ args, ...fields }) => fields)).to.deep.equal([
       { name: 'n1', port: 7001, peerPort: 17001, dir: './data/n1' },
       { name: 'n2', port: 7002, peerPort: 17002, dir: './data/n2' },
       { name: 'n3', port: 7003, peerPort: 17003, dir: './data/n3' },

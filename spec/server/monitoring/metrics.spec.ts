@@ -4,16 +4,16 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { legacyMetrics, metricGroups } from '../../../lib/server/monitoring/metric-table.ts';
-import { freePorts } from '../../support/ports.ts';
+import { reservePorts } from '../../support/ports.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { until } from '../../support/ring-process.ts';
 import { root } from '../../support/root.ts';
 import {
   type Child,
-  describeWith,
+  createTempDirectory,
+  describeIfInstalled,
   run,
   spawnRedynamo,
-  temporaryDirectory,
 } from '../../support/server-process.ts';
 import { httpGet, scrape } from './http-client.ts';
 
@@ -74,10 +74,10 @@ describe('Prometheus metrics', () => {
   let client: RawClient;
   let http = 0;
   before(async () => {
-    const port = await freePorts(3);
+    const port = await reservePorts(3);
     http = port + 1;
     child = spawnRedynamo([
-      ...['--bind', '127.0.0.1', '--port', `${port}`, '--dir', temporaryDirectory()],
+      ...['--bind', '127.0.0.1', '--port', `${port}`, '--dir', createTempDirectory()],
       ...['--metrics-port', `${http}`, '--node-name', '1234e567', '--zone', '1'],
       ...['--tls-port', `${port + 2}`, '--tls-auth-clients', 'no'],
       ...[
@@ -87,7 +87,7 @@ describe('Prometheus metrics', () => {
         certificate('server.key'),
       ],
     ]);
-    await child.said(/ready to accept connections/);
+    await child.waitForOutput(/ready to accept connections/);
     client = await RawClient.connect(port);
     for (const line of ['SET key text', 'GET key', 'INCR key', 'STRLEN', 'SAVE']) {
       await client.command(...line.split(' '));
@@ -164,7 +164,7 @@ describe('Prometheus metrics', () => {
     expect(used?.filter((name) => !new RegExp(`^${name}[ {]`, 'm').test(text))).to.deep.equal([]);
   });
 
-  describeWith('promtool', 'checked by promtool', () => {
+  describeIfInstalled('promtool', 'checked by promtool', () => {
     it("passes promtool's metric checks, except for legacy names", async () => {
       const { text } = await httpGet(http, '/metrics');
       const { stderr } = await run('promtool', ['check', 'metrics'], text);
@@ -192,7 +192,7 @@ describe('Prometheus metrics', () => {
           ruleTest({ ...healthy, ...series }, [alert]),
         ),
       ];
-      const file = join(temporaryDirectory(), 'tests.yml');
+      const file = join(createTempDirectory(), 'tests.yml');
       writeFileSync(file, JSON.stringify({ rule_files: [rulesFile], tests }));
       const { code, stdout, stderr } = await run('promtool', ['test', 'rules', file]);
       expect(code, stdout + stderr).to.equal(0);

@@ -2,16 +2,16 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { freePorts, peerPortOffset } from '../../support/ports.ts';
+import { peerPortOffset, reservePorts } from '../../support/ports.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { until } from '../../support/ring-process.ts';
 import { root } from '../../support/root.ts';
 import {
   type Child,
-  type Exit,
+  createTempDirectory,
+  type ExitResult,
   run,
   spawnRedynamo,
-  temporaryDirectory,
 } from '../../support/server-process.ts';
 import { httpGet, scrape } from './http-client.ts';
 
@@ -27,12 +27,12 @@ interface Server {
 
 async function spawn(
   args: readonly string[],
-  { port = 0, socket = join(temporaryDirectory(), 'health') } = {},
+  { port = 0, socket = join(createTempDirectory(), 'health') } = {},
 ): Promise<Server> {
-  const [clientPort, http] = [port || (await freePorts(1)), await freePorts(1)];
+  const [clientPort, http] = [port || (await reservePorts(1)), await reservePorts(1)];
   const own = ['--bind', '127.0.0.1', '--port', `${clientPort}`, '--metrics-port', `${http}`];
   const child = spawnRedynamo(
-    [...own, '--dir', temporaryDirectory(), ...args],
+    [...own, '--dir', createTempDirectory(), ...args],
     [
       'env',
       `REDYNAMO_HEALTH_SOCKET=${socket}`,
@@ -45,7 +45,7 @@ async function spawn(
 
 async function start(...args: Parameters<typeof spawn>): Promise<Server> {
   const server = await spawn(...args);
-  await server.child.said(ready);
+  await server.child.waitForOutput(ready);
   return server;
 }
 
@@ -76,7 +76,7 @@ function untilStatus({ http }: Server, path: string, status: number): Promise<vo
 }
 
 async function startPair(...args: readonly string[]): Promise<[Server, Server]> {
-  const port = await freePorts(2);
+  const port = await reservePorts(2);
   const seeds = [port, port + 1].map((one) => `127.0.0.1:${one + peerPortOffset}`).join(',');
   const common = ['--seeds', seeds, '--quorum', '2', '2', '2', ...args];
   const pair = await Promise.all([
@@ -88,7 +88,7 @@ async function startPair(...args: readonly string[]): Promise<[Server, Server]> 
 }
 
 /** Runs the HEALTHCHECK command of the Dockerfile. */
-function healthCheck({ socket }: Server): Promise<Exit> {
+function healthCheck({ socket }: Server): Promise<ExitResult> {
   const dockerfile = readFileSync(join(root, 'conf/Dockerfile'), 'utf8');
   const [, variable] = /^ENV (\w+)=.*\.sock$/m.exec(dockerfile) ?? [];
   const [, json = ''] = /^HEALTHCHECK .*\n +CMD (.*)$/m.exec(dockerfile) ?? [];
@@ -117,7 +117,7 @@ describe('HTTP probes', () => {
   });
 
   it('reports a node that is waiting for its ring as alive but not ready', async () => {
-    const server = await spawn(['--seeds', `127.0.0.1:${await freePorts(1)}`]);
+    const server = await spawn(['--seeds', `127.0.0.1:${await reservePorts(1)}`]);
     await untilStatus(server, '/livez', 200);
     expect(await statuses(server)).to.deep.equal([200, 503, 503, 200]);
     expect(await scrape(server.http)).to.include({ serving: 0, 'phase{phase="starting"}': 1 });
@@ -191,7 +191,7 @@ describe('the container health check', () => {
   it('passes when the only port requires a client certificate', async () => {
     const pair = join(root, 'spec/support/certificates/server');
     const server = await start([
-      ...['--port', '0', '--metrics-port', '0', '--tls-port', `${await freePorts(1)}`],
+      ...['--port', '0', '--metrics-port', '0', '--tls-port', `${await reservePorts(1)}`],
       ...['--tls-cert-file', `${pair}.crt`, '--tls-key-file', `${pair}.key`],
       ...['--tls-ca-cert-file', `${pair}.crt`],
     ]);
@@ -209,7 +209,7 @@ describe('the container health check', () => {
   });
 
   it('keeps another file at the socket path, and starts with a warning', async () => {
-    const socket = join(temporaryDirectory(), 'file');
+    const socket = join(createTempDirectory(), 'file');
     writeFileSync(socket, 'kept');
     const { child } = await start([], { socket });
     expect((await child.kill('SIGTERM')).stdout).to.include(

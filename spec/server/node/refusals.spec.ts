@@ -4,40 +4,40 @@ import type { PeerRequestCategory } from '../../../lib/replication/coordinator/p
 import { ServingGuard } from '../../../lib/server/node/refusals.ts';
 
 interface State {
-  readonly standing?: Refusal;
+  readonly servingState?: Refusal;
   readonly clock?: Refusal;
-  readonly isRefilling?: boolean;
-  readonly isEmptying?: boolean;
-  readonly isDisputed?: boolean;
+  readonly isRebuilding?: boolean;
+  readonly isWiping?: boolean;
+  readonly hasLayoutConflict?: boolean;
 }
 
-const twin: Refusal = { scope: 'writes', text: 'CLUSTERDOWN two processes' };
+const duplicateProcess: Refusal = { scope: 'writes', text: 'CLUSTERDOWN two processes' };
 const removed: Refusal = { scope: 'everything', text: 'CLUSTERDOWN removed' };
 const clock: Refusal = { scope: 'writes', text: 'CLUSTERDOWN clock' };
 
-function refusalsOf(state: State): ServingGuard {
+function createGuard(state: State): ServingGuard {
   return new ServingGuard({
-    topology: { isKnown: (id) => id === 'member', isRebuilding: state.isRefilling === true },
-    servingState: { refusal: state.standing },
-    exchange: { conflictsWith: () => state.isDisputed === true },
+    topology: { isKnown: (id) => id === 'member', isRebuilding: state.isRebuilding === true },
+    servingState: { refusal: state.servingState },
+    exchange: { conflictsWith: () => state.hasLayoutConflict === true },
     time: { refusal: state.clock },
-    isWiping: () => state.isEmptying === true,
+    isWiping: () => state.isWiping === true,
   });
 }
 
 /** Returns the services (read, keep, coordinate) that a node in this state provides to the peer. */
-function given(state: State, from = 'member'): string {
+function allowedServices(state: State, from = 'member'): string {
   const services: readonly PeerRequestCategory[] = ['read', 'keep', 'coordinate'];
-  const refusals = refusalsOf(state);
-  const isGiven = (service: PeerRequestCategory): boolean => {
+  const guard = createGuard(state);
+  const isAllowed = (service: PeerRequestCategory): boolean => {
     try {
-      refusals.check(from, service);
+      guard.check(from, service);
       return true;
     } catch {
       return false;
     }
   };
-  return services.filter(isGiven).join(' ');
+  return services.filter(isAllowed).join(' ');
 }
 
 describe('ServingGuard', () => {
@@ -45,34 +45,36 @@ describe('ServingGuard', () => {
     ['no peer requests in the normal state', {}, 'read keep coordinate'],
     [
       'all peer requests except reads while two processes share its node ID',
-      { standing: twin },
+      { servingState: duplicateProcess },
       'read',
     ],
-    ['all peer requests after the node was removed', { standing: removed }, ''],
+    ['all peer requests after the node was removed', { servingState: removed }, ''],
     ['requests to coordinate writes while its clock is skewed', { clock }, 'read keep'],
-    ['all peer requests except replicated writes while rebuilding', { isRefilling: true }, 'keep'],
+    ['all peer requests except replicated writes while rebuilding', { isRebuilding: true }, 'keep'],
     [
       'all peer requests until its old data has been wiped',
-      { isRefilling: true, isEmptying: true },
+      { isRebuilding: true, isWiping: true },
       '',
     ],
-    ['all requests from a member with a conflicting layout', { isDisputed: true }, ''],
+    ['all requests from a member with a conflicting layout', { hasLayoutConflict: true }, ''],
   ];
   for (const [title, state, services] of table) {
     it(`rejects ${title}`, () => {
-      expect(given(state)).to.equal(services);
+      expect(allowedServices(state)).to.equal(services);
     });
   }
 
   it('rejects all requests from a non-member', () => {
-    expect(given({}, 'stranger')).to.equal('');
+    expect(allowedServices({}, 'stranger')).to.equal('');
   });
 
   it('reports the most severe reason to clients when several apply', () => {
-    const reasonOf = (state: State) => refusalsOf(state).current?.text;
+    const reasonOf = (state: State) => createGuard(state).current?.text;
     expect(reasonOf({})).to.equal(undefined);
-    expect(reasonOf({ clock, isRefilling: true, standing: twin })).to.equal(twin.text);
-    expect(reasonOf({ clock, isRefilling: true })).to.include('fills itself anew');
+    expect(reasonOf({ clock, isRebuilding: true, servingState: duplicateProcess })).to.equal(
+      duplicateProcess.text,
+    );
+    expect(reasonOf({ clock, isRebuilding: true })).to.include('fills itself anew');
     expect(reasonOf({ clock })).to.equal(clock.text);
   });
 });

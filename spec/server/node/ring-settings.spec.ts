@@ -4,10 +4,10 @@ import type { RingView } from '../../../lib/cluster/leadership/ring-view.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import { Config } from '../../../lib/server/config/config.ts';
 import { minWriteQuorum, watchOperationSettings } from '../../../lib/server/node/ring-settings.ts';
-import { alike } from '../../model/ring/arbitraries.ts';
+import { identicalCandidates } from '../../model/ring/arbitraries.ts';
 
 /** A fake ring with one layout for each member count. Reads use the first layout. */
-class Shape {
+class FakeRing {
   readonly #listeners: (() => void)[] = [];
   #counts: readonly number[];
 
@@ -15,14 +15,14 @@ class Shape {
     this.#counts = counts;
   }
 
-  become(...counts: readonly number[]): void {
+  resize(...counts: readonly number[]): void {
     this.#counts = counts;
-    for (const tell of this.#listeners) tell();
+    for (const listener of this.#listeners) listener();
   }
 
   get view(): Pick<RingView, 'n' | 'layouts' | 'onChange'> {
     const layouts = (): ReturnType<typeof createInitialLayout>[] =>
-      this.#counts.map((count) => createInitialLayout(alike(count), 16, 3));
+      this.#counts.map((count) => createInitialLayout(identicalCandidates(count), 16, 3));
     return {
       get layouts() {
         return layouts();
@@ -43,17 +43,17 @@ function configured(...lines: readonly (readonly [string, string])[]): Config {
 
 describe('ring operation settings', () => {
   it('caps N at the number of members, and R and W at N', () => {
-    const shape = new Shape(1);
-    const settings = watchOperationSettings(configured(), shape.view, 3);
+    const ring = new FakeRing(1);
+    const settings = watchOperationSettings(configured(), ring.view, 3);
     expect(settings().quorum(0)).to.include({ n: 1, r: 1, w: 1 });
-    shape.become(2);
+    ring.resize(2);
     expect(settings().quorum(0)).to.include({ n: 2, r: 2, w: 2 });
-    shape.become(5);
+    ring.resize(5);
     expect(settings().quorum(0)).to.include({ n: 3, r: 2, w: 2 });
   });
 
   it("defaults R and W to a majority of the ring's N unless quorum is set", () => {
-    const five = new Shape(5).view;
+    const five = new FakeRing(5).view;
     const quorumOf = (config: Config): unknown => {
       const { r, w } = watchOperationSettings(config, { ...five, n: 5 }, 5)().quorum(0);
       return [r, w, minWriteQuorum(config, 5)];
@@ -64,22 +64,22 @@ describe('ring operation settings', () => {
   });
 
   it('retains the configured W while the ring is too small for it', () => {
-    const settings = watchOperationSettings(configured(), new Shape(1).view, 3);
+    const settings = watchOperationSettings(configured(), new FakeRing(1).view, 3);
     expect(settings().quorum(0)).to.include({ w: 1, configuredW: 2 });
   });
 
   it('takes W from the larger layout and R from the read layout during a layout change', () => {
-    const shape = new Shape(1, 3);
-    const settings = watchOperationSettings(configured(), shape.view, 3);
+    const ring = new FakeRing(1, 3);
+    const settings = watchOperationSettings(configured(), ring.view, 3);
     expect(settings().quorum(0)).to.include({ n: 1, r: 1, w: 2 });
-    shape.become(3, 1);
+    ring.resize(3, 1);
     expect(settings().quorum(0)).to.include({ n: 3, r: 2, w: 2 });
   });
 
   it('applies quorum-db only to the database that it names', () => {
     const settings = watchOperationSettings(
       configured(['quorum-db', '3 1 3']),
-      new Shape(3).view,
+      new FakeRing(3).view,
       3,
     );
     expect(settings().quorum(3)).to.include({ n: 3, r: 1, w: 3 });
@@ -87,11 +87,11 @@ describe('ring operation settings', () => {
   });
 
   it('lowers the maximum string size when values are replicated', () => {
-    const shape = new Shape(1);
+    const ring = new FakeRing(1);
     const config = configured();
-    const settings = watchOperationSettings(config, shape.view, 3);
+    const settings = watchOperationSettings(config, ring.view, 3);
     expect(settings().limits.maxStringBytes).to.equal(512 * 1024 * 1024);
-    shape.become(3);
+    ring.resize(3);
     expect(settings().limits.maxStringBytes).to.equal(64 * 1024 * 1024);
     config.set([['proto-max-bulk-len', '2mb']]);
     expect(settings().limits.maxStringBytes).to.equal(2 * 1024 * 1024);
@@ -99,13 +99,13 @@ describe('ring operation settings', () => {
 
   it('caches the settings until a directive or the ring changes', () => {
     const config = configured();
-    const shape = new Shape(3);
-    const settings = watchOperationSettings(config, shape.view, 3);
+    const ring = new FakeRing(3);
+    const settings = watchOperationSettings(config, ring.view, 3);
     const first = settings();
     expect(settings()).to.equal(first);
     config.set([['request-timeout-ms', '750']]);
     expect(settings().timeoutMs).to.equal(750);
-    shape.become(2);
+    ring.resize(2);
     expect(settings().quorum(0).n).to.equal(2);
   });
 

@@ -14,29 +14,29 @@ import { VirtualTime } from '../../sim/virtual-time.ts';
 
 const keysCount = 12;
 const bufferBytes = 2 ** 12;
-const ends = ['process', 'power', 'stop'] as const;
+const exitKinds = ['process', 'power', 'stop'] as const;
 const everything = { from: Buffer.of(0), to: Buffer.of(255) };
 
 /**
  * A simulated disk that can falsely report data loss on open, which makes recovery replay older log
  * frames.
  */
-class DoubtfulDisk extends SimStorage {
-  doubts = false;
+class LossReportingDisk extends SimStorage {
+  reportsLoss = false;
 
   override async open(): Promise<OpenResult> {
     const notes = await super.open();
-    const dropped = this.doubts ? ['something may be missing'] : [];
-    this.doubts = false;
+    const dropped = this.reportsLoss ? ['something may be missing'] : [];
+    this.reportsLoss = false;
     return { ...notes, dropped };
   }
 }
 
 class Model {
   readonly time: VirtualTime;
-  readonly disk: DoubtfulDisk;
+  readonly disk: LossReportingDisk;
   readonly #random;
-  #life = 0;
+  #generation = 0;
   #storage: BufferedStorage;
   /** Every state since the last start, serialized, oldest first. */
   #states = [''];
@@ -49,8 +49,8 @@ class Model {
   constructor(seed: number) {
     this.time = new VirtualTime(seed);
     this.#random = this.time.stream('model');
-    this.disk = new DoubtfulDisk(this.time.timers(), this.time.random);
-    this.#storage = this.#process();
+    this.disk = new LossReportingDisk(this.time.timers(), this.time.random);
+    this.#storage = this.#createStorage();
   }
 
   below(count: number): number {
@@ -62,13 +62,13 @@ class Model {
    * from that state.
    */
   async start(): Promise<void> {
-    this.#storage = this.#process();
-    const doubts = this.below(2) === 0;
-    this.disk.doubts = doubts;
+    this.#storage = this.#createStorage();
+    const reportsLoss = this.below(2) === 0;
+    this.disk.reportsLoss = reportsLoss;
     const { dropped } = await this.time.run(this.#storage.open());
-    expect(dropped).to.have.length(doubts ? 1 : 0);
+    expect(dropped).to.have.length(reportsLoss ? 1 : 0);
     this.#rows = await this.#read(this.#storage.cursor(everything));
-    const found = textOf(this.#rows);
+    const found = serialize(this.#rows);
     const at = this.#states.lastIndexOf(found);
     expect(at, `${found} after ${this.#written} of\n${this.#states.join('\n')}\n`).to.be.at.least(
       this.#written,
@@ -79,19 +79,19 @@ class Model {
   }
 
   /** Starts a process and crashes it, possibly in the middle of recovery. */
-  async tryToStart(): Promise<void> {
-    this.disk.doubts = this.below(2) === 0;
-    void this.#process().open();
+  async crashDuringStart(): Promise<void> {
+    this.disk.reportsLoss = this.below(2) === 0;
+    void this.#createStorage().open();
     await this.time.advance(this.below(60));
-    this.#die(this.below(2) === 0 ? 'process' : 'power');
+    this.#crash(this.below(2) === 0 ? 'process' : 'power');
   }
 
   write(sync: boolean): Promise<void> {
-    return this.time.run(this.#begin(sync));
+    return this.time.run(this.#writeBatch(sync));
   }
 
-  async #begin(sync: boolean): Promise<void> {
-    const life = this.#life;
+  async #writeBatch(sync: boolean): Promise<void> {
+    const generation = this.#generation;
     const changes: RowChange[] = [];
     const size = this.below(20) === 0 ? bufferBytes : this.below(300);
     for (let count = 1 + this.below(4); count > 0; count -= 1) {
@@ -102,10 +102,10 @@ class Model {
       if (row === undefined) this.#rows.delete(key);
       else this.#rows.set(key, row);
     }
-    this.#states.push(textOf(this.#rows));
+    this.#states.push(serialize(this.#rows));
     const at = this.#states.length - 1;
     await this.#storage.batch(changes, sync);
-    if (life !== this.#life) return;
+    if (generation !== this.#generation) return;
     this.#written = at;
     if (sync) this.#synced = at;
   }
@@ -120,14 +120,14 @@ class Model {
    * Checks that a point read returns the latest row and that a cursor sees the state at its
    * creation.
    */
-  async look(): Promise<void> {
+  async checkReads(): Promise<void> {
     const cursor = this.#storage.cursor(everything);
     const expected = this.#states.at(-1);
     const key = `k${this.below(keysCount)}`;
     const row = await this.time.run(this.#storage.get(Buffer.from(key)));
     expect(row?.toString()).to.equal(this.#rows.get(key));
     if (this.below(2) === 0) await this.write(false);
-    expect(textOf(await this.#read(cursor))).to.equal(expected);
+    expect(serialize(await this.#read(cursor))).to.equal(expected);
   }
 
   async end(kind: 'process' | 'power' | 'stop'): Promise<void> {
@@ -135,17 +135,17 @@ class Model {
       await this.time.run(this.#storage.close());
       this.#synced = this.#written;
       // A clean shutdown must also survive a later power failure.
-      this.#die('power');
+      this.#crash('power');
       return;
     }
     // A batch that is in flight during the crash may or may not survive.
-    if (this.below(2) === 0) this.#begin(false).catch(noop);
+    if (this.below(2) === 0) this.#writeBatch(false).catch(noop);
     await this.time.advance(this.below(8));
-    this.#die(kind);
+    this.#crash(kind);
   }
 
-  #die(kind: 'process' | 'power'): void {
-    this.#life += 1;
+  #crash(kind: 'process' | 'power'): void {
+    this.#generation += 1;
     this.disk.crash(kind);
     if (kind === 'power') this.#written = this.#synced;
   }
@@ -161,9 +161,9 @@ class Model {
     return rows;
   }
 
-  #process(): BufferedStorage {
-    const life = this.#life;
-    const system = this.time.system(() => life === this.#life);
+  #createStorage(): BufferedStorage {
+    const generation = this.#generation;
+    const system = this.time.system(() => generation === this.#generation);
     // These small limits make the engine reopen frequently.
     return new BufferedStorage(this.disk, system, {
       bufferBytes,
@@ -174,7 +174,7 @@ class Model {
 }
 
 /** Serializes a state. Each value is a unique number padded with dots, which are stripped here. */
-function textOf(rows: ReadonlyMap<string, string>): string {
+function serialize(rows: ReadonlyMap<string, string>): string {
   const texts = [...rows].map(([key, row]) => `${key}=${row.replace(/\.+/, '')}`);
   return texts.sort().join(' ');
 }
@@ -184,16 +184,16 @@ describe('BufferedStorage crash recovery', () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(2 ** 31), async (seed) => {
         const model = new Model(seed);
-        for (let life = 0; life < 5; life += 1) {
+        for (let generation = 0; generation < 5; generation += 1) {
           await model.start();
           for (let step = 5 + model.below(60); step > 0; step -= 1) {
-            const what = model.below(12);
-            if (what === 0) await model.look();
-            else if (what === 1) await model.sync();
-            else await model.write(what === 2);
+            const action = model.below(12);
+            if (action === 0) await model.checkReads();
+            else if (action === 1) await model.sync();
+            else await model.write(action === 2);
           }
-          await model.end(ends[model.below(ends.length)] ?? 'stop');
-          if (model.below(3) === 0) await model.tryToStart();
+          await model.end(exitKinds[model.below(exitKinds.length)] ?? 'stop');
+          if (model.below(3) === 0) await model.crashDuringStart();
         }
         await model.start();
       }),

@@ -6,13 +6,17 @@ import { maxBorrowedBytes } from '../../../lib/base/bytes.ts';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
-import { codeOf, type StorageRig, storageContract } from '../../contract/storage-contract.ts';
+import {
+  captureErrorCode,
+  type StorageHarness,
+  storageContract,
+} from '../../contract/storage-contract.ts';
 import { storeContract } from '../../contract/store-contract.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 import { silentLog } from '../../support/logs.ts';
 
-async function levelRig(): Promise<StorageRig> {
+async function levelHarness(): Promise<StorageHarness> {
   const directory = await mkdtemp(join(tmpdir(), 'redynamo-'));
   const system = createRealSystem(silentLog);
   const make = () => new BufferedStorage(new LevelStorage(join(directory, 'data'), system), system);
@@ -29,7 +33,7 @@ async function levelRig(): Promise<StorageRig> {
   };
 }
 
-async function simRig(): Promise<StorageRig> {
+async function simHarness(): Promise<StorageHarness> {
   const time = new VirtualTime(7);
   const disk = new SimStorage(time.timers(), time.random);
   const system = time.system(() => true);
@@ -45,7 +49,7 @@ async function simRig(): Promise<StorageRig> {
 
 describe('BufferedStorage reads of recent writes', () => {
   it('serves a row from memory after it commits and until it is flushed', async () => {
-    const { storage, run } = await simRig();
+    const { storage, run } = await simHarness();
     const key = Buffer.from('a');
     const recent = () => storage.recent(key)?.toString();
     await run(storage.open());
@@ -76,30 +80,30 @@ describe('BufferedStorage reads of recent writes', () => {
     };
     await time.run(storage.open());
     await write('a');
-    const kept =
+    const retained =
       storage.recent(Buffer.from('a')) ??
       (await time.run(Promise.resolve(storage.get(Buffer.from('a')))));
     for (const name of 'bcdefghijklmnopq') await write(name);
-    expect(String(kept).replaceAll('a', '')).to.have.length(0);
+    expect(String(retained).replaceAll('a', '')).to.have.length(0);
     await time.run(storage.close());
   });
 
   it('fails a read during close instead of returning a missing or stale row', async () => {
-    const { storage, run } = await simRig();
+    const { storage, run } = await simHarness();
     const key = Buffer.from('a');
     await run(storage.open());
     await run(storage.batch([{ key, row: Buffer.from('1') }], false));
     const closing = storage.close();
     await run(Promise.resolve());
-    expect(await run(codeOf(() => storage.get(key)))).to.equal('closed');
+    expect(await run(captureErrorCode(() => storage.get(key)))).to.equal('closed');
     await run(closing);
   });
 });
 
-for (const [name, rig] of [
-  ['BufferedStorage over LevelDB', levelRig],
-  ['BufferedStorage over a simulated disk', simRig],
+for (const [name, createHarness] of [
+  ['BufferedStorage over LevelDB', levelHarness],
+  ['BufferedStorage over a simulated disk', simHarness],
 ] as const) {
-  storageContract(name, rig);
-  storeContract(name, rig);
+  storageContract(name, createHarness);
+  storeContract(name, createHarness);
 }

@@ -9,7 +9,7 @@ import { VirtualTime } from '../../sim/virtual-time.ts';
 const mb = 1024 * 1024;
 
 /** Creates a compactor over fake storage. The first compactions throw the errors in `failures`. */
-function compacting({
+function createHarness({
   failures = [] as StoreError[],
   pieceMs = 10,
   disk = { isFull: false, isScanning: false },
@@ -42,7 +42,7 @@ function compacting({
 
 describe('Compactor', () => {
   it('compacts once an eighth of the data has been deleted', async () => {
-    const { compactor, ranges, time } = compacting();
+    const { compactor, ranges, time } = createHarness();
     for (let at = 0; at < 11; at += 1) compactor.count(mb, 0);
     await time.advance(100);
     expect(ranges).to.deep.equal([]);
@@ -52,7 +52,7 @@ describe('Compactor', () => {
   });
 
   it('does not compact while new rows keep replacing deleted ones', async () => {
-    const { compactor, ranges, time } = compacting();
+    const { compactor, ranges, time } = createHarness();
     for (let at = 0; at < 1000; at += 1) {
       compactor.count(mb, 0);
       compactor.count(0, mb);
@@ -62,7 +62,7 @@ describe('Compactor', () => {
   });
 
   it('compacts a small amount of garbage once deletes have stopped', async () => {
-    const { compactor, ranges, time } = compacting();
+    const { compactor, ranges, time } = createHarness();
     compactor.count(2 * mb, 0);
     await time.advance(4000);
     expect(ranges).to.deep.equal([]);
@@ -71,7 +71,7 @@ describe('Compactor', () => {
   });
 
   it('compacts again when more rows were deleted during a long compaction', async () => {
-    const { compactor, ranges, time } = compacting({ pieceMs: 3000 });
+    const { compactor, ranges, time } = createHarness({ pieceMs: 3000 });
     compactor.count(50 * mb, 0);
     await time.advance(100);
     compactor.count(40 * mb, 0);
@@ -80,14 +80,14 @@ describe('Compactor', () => {
   });
 
   it('compacts after same-size overwrites have stopped', async () => {
-    const { compactor, ranges, time } = compacting();
+    const { compactor, ranges, time } = createHarness();
     compactor.count(50 * mb, 50 * mb);
     await time.advance(11_000);
     expect(ranges.length).to.equal(4);
   });
 
   it('compacts hints as well as records', async () => {
-    const { compactor, ranges, time } = compacting();
+    const { compactor, ranges, time } = createHarness();
     compactor.count(50 * mb, 0);
     await time.advance(100);
     expect(ranges.at(-1)?.to.compare(familyRange('hint').to)).to.equal(1);
@@ -95,7 +95,7 @@ describe('Compactor', () => {
 
   it('compacts on a full disk as soon as no scan holds a snapshot', async () => {
     const disk = { isFull: true, isScanning: true };
-    const { compactor, ranges, time } = compacting({ disk });
+    const { compactor, ranges, time } = createHarness({ disk });
     compactor.count(mb, mb);
     await time.advance(1000);
     expect(ranges).to.deep.equal([]);
@@ -105,7 +105,7 @@ describe('Compactor', () => {
   });
 
   it('retries a compaction that failed because the disk was full', async () => {
-    const { compactor, ranges, time } = compacting({
+    const { compactor, ranges, time } = createHarness({
       failures: [new StoreError('full'), new StoreError('closed')],
     });
     compactor.count(50 * mb, 0);

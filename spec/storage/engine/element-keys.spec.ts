@@ -19,68 +19,77 @@ import {
 import type { KeyRange } from '../../../lib/storage/engine/storage.ts';
 
 /** Generates names from a small alphabet, so that one is often a prefix of another. */
-const some = (maxLength: number) =>
+const bytesUpTo = (maxLength: number) =>
   fc
     .array(fc.constantFrom(0, 1, 2, 0x7f, 0xfe, 0xff), { maxLength })
     .map((array) => Buffer.from(array));
-const name = fc.oneof(some(3), some(200));
+const name = fc.oneof(bytesUpTo(3), bytesUpTo(200));
 const kind = fc.constantFrom(...(Object.keys(elementKinds) as ElementKind[]));
-const place = fc.record({
+const location = fc.record({
   slot: fc.constantFrom(0, 1, 16383),
   hash32: fc.constantFrom(0, 1, 2 ** 32 - 1),
   db: fc.constantFrom(0, 1, 255),
 });
-const head = fc.tuple(place, name).map(([where, key]) => dataKey(where, key));
+const collectionKey = fc.tuple(location, name).map(([where, key]) => dataKey(where, key));
 const inside = (key: Buffer, { from, to }: KeyRange): boolean =>
   Buffer.compare(from, key) <= 0 && Buffer.compare(key, to) < 0;
 
 describe('element key encoding', () => {
   it('round-trips the collection key, element kind and element name', () => {
     fc.assert(
-      fc.property(place, name, kind, name, (where, key, of, element) => {
-        const itsHead = dataKey(where, key);
-        const made = elementKey(itsHead, of, element);
-        expect(parseElementKey(made)).to.deep.equal({ kind: of, name: element });
-        expect(parseDataKey(made)).to.deep.include({ ...where, key });
-        expect(collectionKeyOf(made).equals(itsHead)).to.equal(true);
-        expect([isElementKey(made), isElementKey(itsHead)]).to.deep.equal([true, false]);
+      fc.property(location, name, kind, name, (where, key, of, element) => {
+        const parentKey = dataKey(where, key);
+        const encoded = elementKey(parentKey, of, element);
+        expect(parseElementKey(encoded)).to.deep.equal({ kind: of, name: element });
+        expect(parseDataKey(encoded)).to.deep.include({ ...where, key });
+        expect(collectionKeyOf(encoded).equals(parentKey)).to.equal(true);
+        expect([isElementKey(encoded), isElementKey(parentKey)]).to.deep.equal([true, false]);
       }),
     );
   });
 
   it('places an element only in the key range of its own collection and kind', () => {
     fc.assert(
-      fc.property(head, head, kind, kind, name, (one, other, of, asked, element) => {
-        const made = elementKey(one, of, element);
-        const isOwn = one.equals(other);
-        expect(inside(made, elementRange(other))).to.equal(isOwn);
-        expect(inside(made, elementRange(other, asked))).to.equal(isOwn && of === asked);
-        expect(inside(other, elementRange(one))).to.equal(false);
-      }),
+      fc.property(
+        collectionKey,
+        collectionKey,
+        kind,
+        kind,
+        name,
+        (one, other, of, queriedKind, element) => {
+          const encoded = elementKey(one, of, element);
+          const isOwn = one.equals(other);
+          expect(inside(encoded, elementRange(other))).to.equal(isOwn);
+          expect(inside(encoded, elementRange(other, queriedKind))).to.equal(
+            isOwn && of === queriedKind,
+          );
+          expect(inside(other, elementRange(one))).to.equal(false);
+        },
+      ),
     );
   });
 
   it('sorts element keys bytewise by element name', () => {
     fc.assert(
-      fc.property(head, kind, name, name, (of, which, a, b) => {
+      fc.property(collectionKey, kind, name, name, (of, which, a, b) => {
         const order = Buffer.compare(a, b);
-        const made = elementKey(of, which, a);
-        expect(Buffer.compare(made, elementKey(of, which, b))).to.equal(order);
-        expect(inside(made, elementRange(of, which, { from: b }))).to.equal(order >= 0);
-        expect(inside(made, elementRange(of, which, { from: keySuccessor(b) }))).to.equal(
+        const encoded = elementKey(of, which, a);
+        expect(Buffer.compare(encoded, elementKey(of, which, b))).to.equal(order);
+        expect(inside(encoded, elementRange(of, which, { from: b }))).to.equal(order >= 0);
+        expect(inside(encoded, elementRange(of, which, { from: keySuccessor(b) }))).to.equal(
           order > 0,
         );
-        expect(inside(made, elementRange(of, which, { to: b }))).to.equal(order < 0);
+        expect(inside(encoded, elementRange(of, which, { to: b }))).to.equal(order < 0);
       }),
     );
   });
 
   it('encodes element keys in the documented on-disk format', () => {
     const of = dataKey({ slot: 0x0102, hash32: 0x0a0b0c0d, db: 5 }, Buffer.from('kk'));
-    const made = Object.keys(elementKinds).map((each) =>
+    const encoded = Object.keys(elementKinds).map((each) =>
       elementKey(of, each as ElementKind, Buffer.from('n')).toString('hex', of.length),
     );
-    expect(made).to.deep.equal(['016e', '026e', '036e', '046e', '056e']);
+    expect(encoded).to.deep.equal(['016e', '026e', '036e', '046e', '056e']);
   });
 
   it('rejects a malformed element key as corrupt', () => {

@@ -14,9 +14,14 @@ import { dataRange } from '../../../lib/storage/engine/keys.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
-import { failureOf } from '../../contract/storage-contract.ts';
-import { keyOf, storeOptions, textOf, Writer } from '../../contract/store-contract.ts';
-import { LogBook, silentLog } from '../../support/logs.ts';
+import { captureError } from '../../contract/storage-contract.ts';
+import {
+  rowText,
+  storeOptions,
+  TestStoreWriter,
+  testDataKey,
+} from '../../contract/store-contract.ts';
+import { RecordingLog, silentLog } from '../../support/logs.ts';
 
 const run = promisify(execFile);
 const system = createRealSystem(silentLog);
@@ -33,7 +38,7 @@ class BackloggedStorage extends LevelStorage {
 
 async function fillUp(path: string): Promise<void> {
   const file = await open(path, 'w');
-  const failure = await failureOf(
+  const failure = await captureError(
     (async () => {
       for (;;) await file.write(Buffer.alloc(2 ** 20));
     })(),
@@ -43,10 +48,10 @@ async function fillUp(path: string): Promise<void> {
 }
 
 /** Creates empty files until the file system runs out of inodes. */
-async function takeAllFiles(folder: string): Promise<void> {
-  const isMade = (index: number): Promise<boolean> =>
-    failureOf(writeFile(join(folder, `${index}`), '')).then((error) => error === undefined);
-  for (let index = 0; await isMade(index); index += 1);
+async function exhaustInodes(folder: string): Promise<void> {
+  const tryCreate = (index: number): Promise<boolean> =>
+    captureError(writeFile(join(folder, `${index}`), '')).then((error) => error === undefined);
+  for (let index = 0; await tryCreate(index); index += 1);
 }
 
 describe('Store on a full disk', () => {
@@ -77,7 +82,7 @@ describe('Store on a full disk', () => {
 
   it('rejects writes but serves reads on a full disk, and recovers without loss once space is freed', async () => {
     let reopened = (): void => undefined;
-    const lifted = new Promise<void>((resolve) => {
+    const writable = new Promise<void>((resolve) => {
       reopened = resolve;
     });
     const make = (): Store =>
@@ -89,111 +94,114 @@ describe('Store on a full disk', () => {
       });
     let store = make();
     await store.open();
-    let writer = new Writer(store, system);
+    let writer = new TestStoreWriter(store, system);
     await writeFile(join(directory, 'filler'), Buffer.alloc(220 * 1024 * 1024));
-    const kept: string[] = [];
+    const acknowledged: string[] = [];
     let failure: unknown;
     for (let index = 0; failure === undefined; index += 1) {
-      failure = await failureOf(writer.write(`k${index}`, `${index} `.repeat(2000)));
-      if (failure === undefined) kept.push(`k${index}`);
+      failure = await captureError(writer.write(`k${index}`, `${index} `.repeat(2000)));
+      if (failure === undefined) acknowledged.push(`k${index}`);
     }
     expect(failure).to.be.instanceOf(StoreError).and.include({ code: 'unknown' });
-    expect(kept.length).to.be.above(10);
+    expect(acknowledged.length).to.be.above(10);
     expect(store.state).to.equal('fenced');
-    expect(await failureOf(writer.write('late', 'v'))).to.include({ code: 'full' });
-    expect(textOf(await store.get(keyOf('k3')))).to.equal('3 '.repeat(2000));
+    expect(await captureError(writer.write('late', 'v'))).to.include({ code: 'full' });
+    expect(rowText(await store.get(testDataKey('k3')))).to.equal('3 '.repeat(2000));
 
     await rm(join(directory, 'filler'));
-    await lifted;
-    writer = new Writer(store, system);
+    await writable;
+    writer = new TestStoreWriter(store, system);
     for (let index = 0; index < 50; index += 1) {
       await writer.write(`later${index}`, 'v');
-      kept.push(`later${index}`);
+      acknowledged.push(`later${index}`);
     }
     await store.close();
     store = make();
     expect((await store.open()).problems).to.deep.equal([]);
-    for (const name of kept) expect(await store.get(keyOf(name)), name).not.to.equal(undefined);
+    for (const name of acknowledged)
+      expect(await store.get(testDataKey(name)), name).not.to.equal(undefined);
     expect(await store.verified).to.deep.equal({ intact: true });
     await store.close();
     expect(await readdir(join(directory, 'data'))).to.include.members(['ballast', 'level']);
   });
 
   it('serves reads when the disk has free bytes but no free inodes', async () => {
-    const log = new LogBook();
-    const lifted = new Deferred<void>();
+    const log = new RecordingLog();
+    const writable = new Deferred<void>();
     const store = new Store(
       new BackloggedStorage(join(directory, 'data'), system),
       createRealSystem(log),
       {
         ...storeOptions,
         ballastBytes: 1024 * 1024,
-        onReopened: () => lifted.resolve(),
+        onReopened: () => writable.resolve(),
       },
     );
     await store.open();
-    const writer = new Writer(store, system);
+    const writer = new TestStoreWriter(store, system);
     await writer.write('kept', 'v');
     const others = join(directory, 'others');
     await mkdir(others);
-    await takeAllFiles(others);
+    await exhaustInodes(others);
     const refusal = log.line(/storage is not \w+ yet/);
     const value = 'v'.repeat(1024 * 1024);
-    while (store.state !== 'fenced') await failureOf(writer.write('big', value));
+    while (store.state !== 'fenced') await captureError(writer.write('big', value));
     expect(await refusal).to.include('not writable');
-    expect(textOf(await store.get(keyOf('kept')))).to.equal('v');
+    expect(rowText(await store.get(testDataKey('kept')))).to.equal('v');
     await rm(others, { recursive: true });
-    await lifted;
+    await writable;
     await writer.write('late', 'v');
     await store.close();
   });
 
   it('serves reads after restarting on a disk with no free inodes', async () => {
-    const lifted = new Deferred<void>();
+    const writable = new Deferred<void>();
     const start = async (): Promise<Store> => {
       const engine = new BackloggedStorage(join(directory, 'data'), system);
       const store = new Store(new BufferedStorage(engine, system), system, {
         ...storeOptions,
-        onReopened: () => lifted.resolve(),
+        onReopened: () => writable.resolve(),
       });
       await store.open();
       return store;
     };
     let store = await start();
-    await new Writer(store, system).write('kept', 'v');
+    await new TestStoreWriter(store, system).write('kept', 'v');
     const others = join(directory, 'others');
     await mkdir(others);
     await store.close();
-    await takeAllFiles(others);
+    await exhaustInodes(others);
     store = await start();
-    expect(textOf(await store.get(keyOf('kept')))).to.equal('v');
+    expect(rowText(await store.get(testDataKey('kept')))).to.equal('v');
     await rm(others, { recursive: true });
-    await lifted;
-    await new Writer(store, system).write('late', 'v');
+    await writable;
+    await new TestStoreWriter(store, system).write('late', 'v');
     expect(store.lostRecords).to.equal(0);
     await store.close();
   });
 
   it('resumes writes by deleting the output of a failed compaction', async () => {
-    const lifted = new Deferred<void>();
+    const writable = new Deferred<void>();
     const store = new Store(new BackloggedStorage(join(directory, 'data'), system), system, {
       ...storeOptions,
       ballastBytes: 6 * 1024 * 1024,
-      onReopened: () => lifted.resolve(),
+      onReopened: () => writable.resolve(),
     });
     await store.open();
-    const writer = new Writer(store, system);
+    const writer = new TestStoreWriter(store, system);
     await writer.write('kept', 'v');
     // Simulate an orphaned table. LevelDB deletes such files only after a successful open or
     // compaction.
     await fillUp(join(directory, 'data', 'level', '999999.ldb'));
     const isRefused = (index: number): Promise<boolean> =>
-      failureOf(writer.write(`k${index}`, 'v'.repeat(2000))).then((error) => error !== undefined);
+      captureError(writer.write(`k${index}`, 'v'.repeat(2000))).then(
+        (error) => error !== undefined,
+      );
     for (let index = 0; !(await isRefused(index)); index += 1);
     expect(store.state).to.equal('fenced');
-    await lifted;
+    await writable;
     await writer.write('late', 'v');
-    expect(textOf(await store.get(keyOf('kept')))).to.equal('v');
+    expect(rowText(await store.get(testDataKey('kept')))).to.equal('v');
     expect(store.lostRecords).to.equal(0);
     await store.close();
   });
@@ -201,7 +209,7 @@ describe('Store on a full disk', () => {
   it('serves all data after restarting on a full disk, and resumes writes once space is freed', async function () {
     this.timeout(120_000);
     let reopened = (): void => undefined;
-    const lifted = new Promise<void>((resolve) => {
+    const writable = new Promise<void>((resolve) => {
       reopened = resolve;
     });
     const start = async (): Promise<Store> => {
@@ -215,8 +223,8 @@ describe('Store on a full disk', () => {
       return store;
     };
     const expectAll = async (store: Store): Promise<void> => {
-      for (const name of kept) {
-        expect(textOf(await store.get(keyOf(name)))).to.equal(name.repeat(2000));
+      for (const name of acknowledged) {
+        expect(rowText(await store.get(testDataKey(name)))).to.equal(name.repeat(2000));
       }
       const cursor = store.cursor(dataRange());
       let count = 0;
@@ -225,18 +233,18 @@ describe('Store on a full disk', () => {
       }
       await cursor.close();
       // The write that hit the full disk may have been applied.
-      expect(count).to.be.within(kept.length, kept.length + 1);
+      expect(count).to.be.within(acknowledged.length, acknowledged.length + 1);
     };
-    const kept: string[] = [];
+    const acknowledged: string[] = [];
     let store = await start();
     // Leave space for enough tables that LevelDB starts a compaction every time it opens.
     await writeFile(join(directory, 'filler'), Buffer.alloc(144 * 1024 * 1024));
-    const writer = new Writer(store, system);
+    const writer = new TestStoreWriter(store, system);
     for (let index = 0; store.state !== 'fenced'; index += 1) {
-      const failure = await failureOf(writer.write(`k${index}`, `k${index}`.repeat(2000)));
-      if (failure === undefined) kept.push(`k${index}`);
+      const failure = await captureError(writer.write(`k${index}`, `k${index}`.repeat(2000)));
+      if (failure === undefined) acknowledged.push(`k${index}`);
     }
-    expect(kept.length).to.be.above(1000);
+    expect(acknowledged.length).to.be.above(1000);
     await expectAll(store);
     for (let restart = 0; restart < 2; restart += 1) {
       await store.close();
@@ -244,15 +252,15 @@ describe('Store on a full disk', () => {
       await fillUp(join(directory, `more${restart}`));
       store = await start();
       expect(store.state).to.equal('fenced');
-      expect(await failureOf(new Writer(store, system).write('late', 'v'))).to.include({
+      expect(await captureError(new TestStoreWriter(store, system).write('late', 'v'))).to.include({
         code: 'full',
       });
       await expectAll(store);
     }
     for (const name of ['filler', 'more0', 'more1']) await rm(join(directory, name));
-    await lifted;
-    await new Writer(store, system).write('late', 'late'.repeat(2000));
-    kept.push('late');
+    await writable;
+    await new TestStoreWriter(store, system).write('late', 'late'.repeat(2000));
+    acknowledged.push('late');
     await expectAll(store);
     expect(store.lostRecords).to.equal(0);
     await store.close();

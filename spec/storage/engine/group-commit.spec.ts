@@ -15,7 +15,7 @@ interface Batch {
 }
 
 /** Records when each batch started and whether it was synced. */
-class WatchedStorage extends SimStorage {
+class RecordingStorage extends SimStorage {
   readonly batches: Batch[] = [];
   nowMs: () => number = () => 0;
 
@@ -30,10 +30,10 @@ class WatchedStorage extends SimStorage {
   }
 }
 
-async function started(appendfsync: Appendfsync, lastTimestamp: () => number = () => 0) {
+async function createHarness(appendfsync: Appendfsync, lastTimestamp: () => number = () => 0) {
   const time = new VirtualTime(1);
   const system = time.system();
-  const storage = new WatchedStorage(time.timers(), time.random);
+  const storage = new RecordingStorage(time.timers(), time.random);
   storage.nowMs = () => time.nowMs;
   const commit = new GroupCommit(storage, system, {
     appendfsync,
@@ -54,7 +54,7 @@ const change = (name: string) => ({
 
 describe('group commit', () => {
   it('commits an atomic group of writes as its own batch, even above the size limit', async () => {
-    const { time, storage, commit } = await started('no');
+    const { time, storage, commit } = await createHarness('no');
     const many = Array.from({ length: 1500 }, (_, at) => change(`${at}`));
     const before = commit.write([change('before')], []);
     const [first, second] = commit.atomically(() => [
@@ -67,14 +67,14 @@ describe('group commit', () => {
   });
 
   it('syncs every batch with appendfsync always', async () => {
-    const { time, storage, commit } = await started('always');
+    const { time, storage, commit } = await createHarness('always');
     await time.run(commit.write([change('a')], []));
     await time.run(commit.write([change('b')], []));
     expect(storage.batches.map(({ sync }) => sync)).to.deep.equal([true, true]);
   });
 
   it('syncs within a second with appendfsync everysec, even if writes have stopped', async () => {
-    const { time, storage, commit } = await started('everysec');
+    const { time, storage, commit } = await createHarness('everysec');
     for (let count = 0; count < 5; count += 1) {
       await time.run(commit.write([change('a')], []));
       await time.advance(50);
@@ -89,7 +89,7 @@ describe('group commit', () => {
   });
 
   it('syncs only on request with appendfsync no', async () => {
-    const { time, storage, commit } = await started('no');
+    const { time, storage, commit } = await createHarness('no');
     await time.run(commit.write([change('a')], []));
     await time.advance(5000);
     expect(storage.batches.map(({ sync }) => sync)).to.deep.equal([false]);
@@ -100,7 +100,7 @@ describe('group commit', () => {
 
   it('syncs outstanding writes when appendfsync changes to a stricter mode', async () => {
     for (const mode of ['always', 'everysec'] as const) {
-      const { time, storage, commit } = await started('no');
+      const { time, storage, commit } = await createHarness('no');
       await time.run(commit.write([change('a')], []));
       commit.setAppendfsync(mode);
       await time.advance(1100);
@@ -110,7 +110,7 @@ describe('group commit', () => {
 
   it('syncs a new timestamp ceiling before the clock reaches the old one', async () => {
     let last = 0;
-    const { time, storage, commit } = await started('no', () => last);
+    const { time, storage, commit } = await createHarness('no', () => last);
     await time.run(commit.write([change('a')], []));
     last = 5001 * 4096;
     await time.run(commit.write([change('a')], []));
@@ -121,7 +121,7 @@ describe('group commit', () => {
 
   it('keeps the timestamp ceiling close to wall time across rapid restarts', async () => {
     let last = 0;
-    const { time, commit } = await started('no', () => last);
+    const { time, commit } = await createHarness('no', () => last);
     const nowStamp = timestampFromMs(time.system().clock.wallMs());
     for (let restarts = 0; restarts < 20; restarts += 1) {
       last = Math.max(nowStamp, commit.committed.ceiling) + 1;
@@ -132,7 +132,7 @@ describe('group commit', () => {
   });
 
   it('starts a batch at the end of the tick and groups later writes into the next batch', async () => {
-    const { time, storage, commit } = await started('no');
+    const { time, storage, commit } = await createHarness('no');
     commit.write([change('a')], []);
     commit.write([change('b')], []);
     expect(storage.batches).to.have.length(0);
@@ -145,7 +145,7 @@ describe('group commit', () => {
   });
 
   it('deletes batch rows as they leave the retention window', async () => {
-    const { time, storage, commit, crc32 } = await started('no');
+    const { time, storage, commit, crc32 } = await createHarness('no');
     const number = maxBatchRows + 100;
     const rows = [100, 101, 102, 103].map((old) => ({ key: batchKey(old), row: Buffer.of(1) }));
     await time.run(storage.batch(rows, false));
@@ -153,8 +153,8 @@ describe('group commit', () => {
     await time.run(commit.write([], []));
     await time.run(commit.write([], []));
     expect(commit.committed.first).to.equal(103);
-    const left = [...storage.recovered().keys()].map((name) => Buffer.from(name, 'latin1'));
-    const numbers = left.map((key) => key.readUIntBE(1, 6));
+    const remaining = [...storage.recovered().keys()].map((name) => Buffer.from(name, 'latin1'));
+    const numbers = remaining.map((key) => key.readUIntBE(1, 6));
     expect(numbers).to.deep.equal([100, 103, number + 1, number + 2]);
     const check = await time.run(checkBatchRows(storage, 0, crc32));
     expect(check).to.include({

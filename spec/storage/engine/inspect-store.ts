@@ -6,13 +6,13 @@ import { StoreError } from '../../../lib/base/errors.ts';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
-import { keyOf, storeOptions, textOf } from '../../contract/store-contract.ts';
+import { rowText, storeOptions, testDataKey } from '../../contract/store-contract.ts';
 import { silentLog } from '../../support/logs.ts';
 
 export const recordsCount = 3000;
 export const valueAt = (index: number): string => `value ${index} `.repeat(5);
 
-export interface Outcome {
+export interface InspectionOutcome {
   readonly opened: boolean;
   readonly sound: boolean;
   readonly problems: number;
@@ -22,20 +22,26 @@ export interface Outcome {
   readonly wrong: number;
 }
 
-export const refused: Outcome = { opened: false, sound: false, problems: 1, missing: 0, wrong: 0 };
+export const failedOpenOutcome: InspectionOutcome = {
+  opened: false,
+  sound: false,
+  problems: 1,
+  missing: 0,
+  wrong: 0,
+};
 
-async function inspect(directory: string, salvages: boolean): Promise<Outcome> {
+async function inspect(directory: string, salvages: boolean): Promise<InspectionOutcome> {
   const system = createRealSystem(silentLog);
   const storage = new LevelStorage(directory, system, { salvages });
   const store = new Store(storage, system, storeOptions);
-  const report = await store.open().catch(storeErrorOnly);
-  if (report === undefined) return refused;
+  const report = await store.open().catch(ignoreStoreError);
+  if (report === undefined) return failedOpenOutcome;
   const { intact } = await store.verified;
   let missing = 0;
   let wrong = 0;
   for (let index = 0; index < recordsCount; index += 1) {
-    const read = (async () => textOf(await store.get(keyOf(`k${index}`))) ?? 'missing')();
-    const found = await read.catch(storeErrorOnly);
+    const read = (async () => rowText(await store.get(testDataKey(`k${index}`))) ?? 'missing')();
+    const found = await read.catch(ignoreStoreError);
     if (found === 'missing') missing += 1;
     else if (found !== undefined && found !== valueAt(index)) wrong += 1;
   }
@@ -43,7 +49,7 @@ async function inspect(directory: string, salvages: boolean): Promise<Outcome> {
   return { opened: true, sound: intact, problems: report.problems.length, missing, wrong };
 }
 
-function storeErrorOnly(error: unknown): undefined {
+function ignoreStoreError(error: unknown): undefined {
   if (!(error instanceof StoreError)) throw error;
 }
 

@@ -25,7 +25,7 @@ import {
 import type { KeyRange } from '../../../lib/storage/engine/storage.ts';
 
 const bytes = fc.uint8Array({ maxLength: 200 }).map((array) => Buffer.from(array));
-const place = fc.record({
+const location = fc.record({
   slot: fc.integer({ min: 0, max: 16383 }),
   hash32: fc.integer({ min: 0, max: 2 ** 32 - 1 }),
   db: fc.integer({ min: 0, max: 255 }),
@@ -36,7 +36,7 @@ const inside = (key: Buffer, { from, to }: KeyRange): boolean =>
 describe('storage keys', () => {
   it('round-trips all fields of a data key', () => {
     fc.assert(
-      fc.property(place, bytes, bytes, (where, key, element) => {
+      fc.property(location, bytes, bytes, (where, key, element) => {
         const parsed = parseDataKey(dataKey(where, key, element));
         expect(parsed).to.deep.equal({ ...where, key, element });
       }),
@@ -48,21 +48,29 @@ describe('storage keys', () => {
     const some = fc.oneof(similar, similar, bytes);
     const db = fc.integer({ min: 0, max: 2 });
     fc.assert(
-      fc.property(place, some, some, some, db, db, (where, key, element, other, of, asked) => {
-        const before = Buffer.from('what lies before it');
-        const stored = dataKey({ ...where, db: of }, key, element);
-        const all = Buffer.concat([before, stored]);
-        const isFound = matchesClientKey(all, before.length, stored.length, asked, other);
-        const isSame = of === asked && element.length === 0 && key.equals(other);
-        expect(isFound).to.equal(isSame && key.length < 128);
-      }),
+      fc.property(
+        location,
+        some,
+        some,
+        some,
+        db,
+        db,
+        (where, key, element, other, of, queriedDb) => {
+          const before = Buffer.from('what lies before it');
+          const stored = dataKey({ ...where, db: of }, key, element);
+          const all = Buffer.concat([before, stored]);
+          const isFound = matchesClientKey(all, before.length, stored.length, queriedDb, other);
+          const isSame = of === queriedDb && element.length === 0 && key.equals(other);
+          expect(isFound).to.equal(isSame && key.length < 128);
+        },
+      ),
     );
   });
 
   it('sorts hint keys by target node, then by data key', () => {
     const target = fc.uint8Array({ minLength: 20, maxLength: 20 }).map((id) => Buffer.from(id));
     fc.assert(
-      fc.property(target, target, place, place, bytes, (one, other, a, b, key) => {
+      fc.property(target, target, location, location, bytes, (one, other, a, b, key) => {
         const first = dataKey(a, key);
         const second = dataKey(b, key);
         const hint = hintKey(one, first);
@@ -70,8 +78,8 @@ describe('storage keys', () => {
         const order = Buffer.compare(one, other) || Buffer.compare(first, second);
         expect(Buffer.compare(hint, hintKey(other, second))).to.equal(order);
         expect(inside(hint, hintRange(other))).to.equal(one.equals(other));
-        const isBehind = one.equals(other) && Buffer.compare(first, second) > 0;
-        expect(inside(hint, hintRange(other, second))).to.equal(isBehind);
+        const isAfter = one.equals(other) && Buffer.compare(first, second) > 0;
+        expect(inside(hint, hintRange(other, second))).to.equal(isAfter);
         expect(inside(hint, hintRangeAfterNode(other))).to.equal(Buffer.compare(one, other) > 0);
         expect([inside(hint, hintRangeAfterNode()), isDataOrHintKey(hint)]).to.deep.equal([
           true,
@@ -96,7 +104,7 @@ describe('storage keys', () => {
 
   it('sorts data keys by slot, hash32 and database', () => {
     fc.assert(
-      fc.property(place, place, bytes, bytes, (a, b, keyA, keyB) => {
+      fc.property(location, location, bytes, bytes, (a, b, keyA, keyB) => {
         const order = a.slot - b.slot || a.hash32 - b.hash32 || a.db - b.db;
         fc.pre(order !== 0);
         const found = Buffer.compare(dataKey(a, keyA), dataKey(b, keyB));
@@ -107,7 +115,7 @@ describe('storage keys', () => {
 
   it('encodes distinct key and element pairs as distinct storage keys', () => {
     fc.assert(
-      fc.property(place, bytes, bytes, bytes, bytes, (where, keyA, keyB, elementA, elementB) => {
+      fc.property(location, bytes, bytes, bytes, bytes, (where, keyA, keyB, elementA, elementB) => {
         fc.pre(!keyA.equals(keyB) || !elementA.equals(elementB));
         const a = dataKey(where, keyA, elementA);
         expect(a.equals(dataKey(where, keyB, elementB))).to.equal(false);
@@ -117,18 +125,18 @@ describe('storage keys', () => {
 
   it('places a data key within the ranges of its scan position, slot and key family', () => {
     fc.assert(
-      fc.property(place, bytes, (where, key) => {
-        const made = dataKey(where, key);
+      fc.property(location, bytes, (where, key) => {
+        const encoded = dataKey(where, key);
         const position = where.slot * 2 ** 32 + where.hash32;
-        expect(scanPositionOf(made)).to.equal(position);
-        expect(inside(made, dataRange())).to.equal(true);
-        expect(inside(made, dataRange(position, position + 1))).to.equal(true);
-        expect(inside(made, dataRange(position + 1))).to.equal(false);
-        expect(inside(made, slotRange(where.slot, where.slot + 1))).to.equal(true);
-        expect(inside(made, slotRange(0, where.slot))).to.equal(false);
-        expect(inside(made, familyRange('data'))).to.equal(true);
-        expect(inside(made, familyRange('hint'))).to.equal(false);
-        expect(isDataOrHintKey(made)).to.equal(true);
+        expect(scanPositionOf(encoded)).to.equal(position);
+        expect(inside(encoded, dataRange())).to.equal(true);
+        expect(inside(encoded, dataRange(position, position + 1))).to.equal(true);
+        expect(inside(encoded, dataRange(position + 1))).to.equal(false);
+        expect(inside(encoded, slotRange(where.slot, where.slot + 1))).to.equal(true);
+        expect(inside(encoded, slotRange(0, where.slot))).to.equal(false);
+        expect(inside(encoded, familyRange('data'))).to.equal(true);
+        expect(inside(encoded, familyRange('hint'))).to.equal(false);
+        expect(isDataOrHintKey(encoded)).to.equal(true);
       }),
     );
   });
@@ -156,12 +164,12 @@ describe('storage keys', () => {
   });
 
   it('rejects malformed storage keys as corrupt', () => {
-    const sound = dataKey({ slot: 1, hash32: 2, db: 3 }, Buffer.from('key'));
+    const valid = dataKey({ slot: 1, hash32: 2, db: 3 }, Buffer.from('key'));
     const cases = [
       Buffer.alloc(0),
-      sound.subarray(0, 8),
-      sound.subarray(0, 11),
-      Buffer.concat([sound.subarray(0, 8), Buffer.alloc(9, 0xff)]),
+      valid.subarray(0, 8),
+      valid.subarray(0, 11),
+      Buffer.concat([valid.subarray(0, 8), Buffer.alloc(9, 0xff)]),
       nodeMetadataKey('a name that is long enough'),
     ];
     for (const bad of cases) expect(() => parseDataKey(bad)).to.throw(StoreError);

@@ -14,11 +14,21 @@ import { singleNodeFileName } from '../../../lib/storage/engine/clean-stop.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
-import { keyOf, storeOptions, textOf, Writer } from '../../contract/store-contract.ts';
+import {
+  rowText,
+  storeOptions,
+  TestStoreWriter,
+  testDataKey,
+} from '../../contract/store-contract.ts';
 import { SeededRandom } from '../../sim/seeded-random.ts';
 import { silentLog } from '../../support/logs.ts';
 import { inspectInChild } from './inspect-child.ts';
-import { type Outcome, recordsCount, refused, valueAt } from './inspect-store.ts';
+import {
+  failedOpenOutcome,
+  type InspectionOutcome,
+  recordsCount,
+  valueAt,
+} from './inspect-store.ts';
 
 const system = createRealSystem(silentLog);
 
@@ -26,14 +36,14 @@ function storeIn(directory: string): Store {
   return new Store(new LevelStorage(directory, system), system, storeOptions);
 }
 
-async function inspect(directories: readonly string[]): Promise<readonly Outcome[]> {
+async function inspect(directories: readonly string[]): Promise<readonly InspectionOutcome[]> {
   const { signal, outcomes } = await inspectInChild(directories);
   expect(signal, 'the child process must not abort').to.equal(null);
   expect(outcomes).to.have.length(directories.length);
   return outcomes;
 }
 
-const whole: Outcome = { opened: true, sound: true, problems: 0, missing: 0, wrong: 0 };
+const intact: InspectionOutcome = { opened: true, sound: true, problems: 0, missing: 0, wrong: 0 };
 
 describe('Store with corrupt LevelDB files', () => {
   let home: string;
@@ -44,7 +54,7 @@ describe('Store with corrupt LevelDB files', () => {
     for (const half of [0, 1]) {
       const store = storeIn(join(home, 'data'));
       await store.open();
-      const writer = new Writer(store, system);
+      const writer = new TestStoreWriter(store, system);
       for (let index = half; index < recordsCount; index += 2) {
         const write = writer.write(`k${index}`, valueAt(index));
         if (index % 100 > 97) await write;
@@ -92,11 +102,11 @@ describe('Store with corrupt LevelDB files', () => {
   }
 
   it('reports undamaged files as intact', async () => {
-    expect(await inspect([await copy()])).to.deep.equal([whole]);
+    expect(await inspect([await copy()])).to.deep.equal([intact]);
   });
 
   /** Removes the clean shutdown marker, as if the previous process had crashed. */
-  const unmarked = (directory: string): Promise<void> => rm(join(directory, 'clean-stop'));
+  const removeMarker = (directory: string): Promise<void> => rm(join(directory, 'clean-stop'));
 
   const files: readonly (readonly [string, RegExp, isUnmarked?: boolean])[] = [
     ['log', /level\/\d+\.log$/],
@@ -111,11 +121,11 @@ describe('Store with corrupt LevelDB files', () => {
       for (const [seed, bytesCount] of [1, 1, 1, 20, 20, 200].entries()) {
         directories.push(await flipped(pattern, seed, bytesCount));
       }
-      if (isUnmarked) await Promise.all(directories.map(unmarked));
+      if (isUnmarked) await Promise.all(directories.map(removeMarker));
       for (const [index, outcome] of (await inspect(directories)).entries()) {
-        const what = `${name}, case ${index}: ${JSON.stringify(outcome)}`;
-        expect(outcome.wrong, what).to.equal(0);
-        if (outcome.missing > 0) expect(outcome.sound, what).to.equal(false);
+        const label = `${name}, case ${index}: ${JSON.stringify(outcome)}`;
+        expect(outcome.wrong, label).to.equal(0);
+        if (outcome.missing > 0) expect(outcome.sound, label).to.equal(false);
       }
     });
   }
@@ -131,11 +141,11 @@ describe('Store with corrupt LevelDB files', () => {
 
   it('rejects a log that was appended to itself, and salvages it without loss', async () => {
     const directory = await copy();
-    await unmarked(directory);
+    await removeMarker(directory);
     const path = await pathOf(directory, /level\/\d+\.log$/);
     const log = await readFile(path);
     await writeFile(path, Buffer.concat([log, log]));
-    expect(await inspect([directory])).to.deep.equal([refused]);
+    expect(await inspect([directory])).to.deep.equal([failedOpenOutcome]);
     const { signal, outcomes } = await inspectInChild([directory], true);
     expect(signal).to.equal(null);
     expect(outcomes[0]).to.include({ opened: true, missing: 0, wrong: 0 });
@@ -143,7 +153,7 @@ describe('Store with corrupt LevelDB files', () => {
 
   it('reports damage for a truncated log, a corrupt shutdown marker or a corrupt watermark', async () => {
     const halfALog = await halved(/level\/\d+\.log$/);
-    await unmarked(halfALog);
+    await removeMarker(halfALog);
     const outcomes = await inspect([
       halfALog,
       await flipped(/clean-stop$/, 1, 1),
@@ -162,7 +172,7 @@ describe('Store with corrupt LevelDB files', () => {
   it('recovers rows lost from a corrupt LevelDB log by replaying the commit log', async () => {
     const store = buffered(join(home, 'moved'));
     await store.open();
-    const writer = new Writer(store, system);
+    const writer = new TestStoreWriter(store, system);
     for (let index = 0; index < 20; index += 1) {
       await writer.write(`k${index}`, valueAt(index).repeat(50));
       const cursor = store.cursor({ from: Buffer.of(0), to: Buffer.of(255), reverse: true });
@@ -183,7 +193,9 @@ describe('Store with corrupt LevelDB files', () => {
     expect(lost).to.equal(0);
     expect(problems.join()).to.match(/dropping/);
     for (let index = 0; index < 20; index += 1) {
-      expect(textOf(await reopened.get(keyOf(`k${index}`)))).to.equal(valueAt(index).repeat(50));
+      expect(rowText(await reopened.get(testDataKey(`k${index}`)))).to.equal(
+        valueAt(index).repeat(50),
+      );
     }
     await reopened.close();
   });
@@ -191,12 +203,12 @@ describe('Store with corrupt LevelDB files', () => {
   it('counts the batches lost from a corrupt commit log tail using the frames that follow', async () => {
     const store = buffered(join(home, 'running'));
     await store.open();
-    const writer = new Writer(store, system);
+    const writer = new TestStoreWriter(store, system);
     for (let index = 0; index < 20; index += 1) await writer.write(`k${index}`, valueAt(index));
     await store.verified;
     const killed = join(home, 'killed');
-    const isLasting = (path: string): boolean => !path.includes('watermark');
-    await cp(join(home, 'running'), killed, { recursive: true, filter: isLasting });
+    const survivesCrash = (path: string): boolean => !path.includes('watermark');
+    await cp(join(home, 'running'), killed, { recursive: true, filter: survivesCrash });
     await store.close();
 
     const path = await pathOf(killed, /commit-log-\d+$/);
@@ -217,7 +229,7 @@ describe('Store with corrupt LevelDB files', () => {
   it('reports data loss when the LevelDB directory is missing but the watermark remains', async () => {
     const directory = await copy();
     await rm(join(directory, 'level'), { recursive: true });
-    await unmarked(directory);
+    await removeMarker(directory);
     const store = storeIn(directory);
     const report = await store.open();
     expect(report.created).to.equal(true);
@@ -247,7 +259,7 @@ describe('Store with corrupt LevelDB files', () => {
     const directory = await copy();
     const store = storeIn(directory);
     await store.open();
-    expect(await inspect([directory])).to.deep.equal([refused]);
+    expect(await inspect([directory])).to.deep.equal([failedOpenOutcome]);
     await store.close();
   });
 
@@ -268,7 +280,7 @@ describe('Store with corrupt LevelDB files', () => {
   });
 
   /** Expects the store to fail to open, and returns the error text. */
-  async function refusalOf(directory: string): Promise<string> {
+  async function openErrorOf(directory: string): Promise<string> {
     const failure = await storeIn(directory)
       .open()
       .catch((error: unknown) => error);
@@ -279,7 +291,7 @@ describe('Store with corrupt LevelDB files', () => {
   it('reports ENOTDIR when the data directory path goes through a file', async () => {
     const path = join(await copy(), 'a-file');
     await writeFile(path, '');
-    expect(await refusalOf(join(path, 'data'))).to.match(/ENOTDIR/);
+    expect(await openErrorOf(join(path, 'data'))).to.match(/ENOTDIR/);
   });
 
   const needed = [
@@ -295,7 +307,7 @@ describe('Store with corrupt LevelDB files', () => {
       const path = await pathOf(directory, new RegExp(`${name}$`));
       await rm(path);
       await mkdir(path);
-      const text = await refusalOf(directory);
+      const text = await openErrorOf(directory);
       expect(text)
         .to.include(path)
         .and.match(/: restore the data directory from a backup, or/);
@@ -307,9 +319,9 @@ describe('Store with corrupt LevelDB files', () => {
     const path = await pathOf(directory, /level\/\d+\.log$/);
     const rows = await readFile(path);
     await rm(path);
-    expect(await refusalOf(directory)).to.match(/level\/\d+\.log is damaged \(it is missing\)/);
+    expect(await openErrorOf(directory)).to.match(/level\/\d+\.log is damaged \(it is missing\)/);
     await writeFile(path, rows);
-    expect(await inspect([directory])).to.deep.equal([whole]);
+    expect(await inspect([directory])).to.deep.equal([intact]);
   });
 
   const changes: readonly (readonly [string, RegExp, (rows: Buffer) => Buffer, string])[] = [
@@ -327,24 +339,24 @@ describe('Store with corrupt LevelDB files', () => {
    * Copies the directory and marks it as a single-node ring, which has no replicas to recover lost
    * data from.
    */
-  const copyAlone = async (): Promise<string> => {
+  const copyAsSingleNode = async (): Promise<string> => {
     const directory = await copy();
     await writeFile(join(directory, singleNodeFileName), '');
     return directory;
   };
 
   it('refuses to start a single node whose files changed after a clean shutdown until they are restored', async () => {
-    const directory = await copyAlone();
-    for (const [what, pattern, change, why] of changes) {
+    const directory = await copyAsSingleNode();
+    for (const [label, pattern, change, reason] of changes) {
       const path = await pathOf(directory, pattern);
       const rows = await readFile(path);
       await writeFile(path, change(rows));
       for (const _ of [1, 2]) {
-        expect(await refusalOf(directory), what).to.include(`(${why}): restore`);
+        expect(await openErrorOf(directory), label).to.include(`(${reason}): restore`);
       }
       await writeFile(path, rows);
     }
-    expect(await inspect([directory])).to.deep.equal([whole]);
+    expect(await inspect([directory])).to.deep.equal([intact]);
   });
 
   it('opens a truncated log on a ring member but discards the shutdown marker', async () => {
@@ -357,17 +369,18 @@ describe('Store with corrupt LevelDB files', () => {
   });
 
   it('refuses to open a backup restored over newer files until those files are removed', async () => {
-    const directory = await copyAlone();
+    const directory = await copyAsSingleNode();
     const store = storeIn(directory);
     await store.open();
-    await new Writer(store, system).write('later', 'value');
+    await new TestStoreWriter(store, system).write('later', 'value');
     await store.close();
-    const lay = (): Promise<void> => cp(join(home, 'data'), directory, { recursive: true });
-    await lay();
-    expect(await refusalOf(directory)).to.match(/\.log is newer .*: empty the data/);
+    const restoreBackup = (): Promise<void> =>
+      cp(join(home, 'data'), directory, { recursive: true });
+    await restoreBackup();
+    expect(await openErrorOf(directory)).to.match(/\.log is newer .*: empty the data/);
     await rm(directory, { recursive: true });
-    await lay();
-    expect(await inspect([directory])).to.deep.equal([whole]);
+    await restoreBackup();
+    expect(await inspect([directory])).to.deep.equal([intact]);
   });
 
   it('ignores a stale file inventory after a shutdown by a release that writes none', async () => {
@@ -378,7 +391,7 @@ describe('Store with corrupt LevelDB files', () => {
     await store.verified;
     await store.close({ epoch: 2, lastTimestamp: 2 });
     await writeFile(join(directory, 'clean-files'), list);
-    expect(await inspect([directory])).to.deep.equal([whole]);
+    expect(await inspect([directory])).to.deep.equal([intact]);
   });
 
   it('refuses to open without CURRENT and leaves the existing tables untouched', async () => {
@@ -387,11 +400,11 @@ describe('Store with corrupt LevelDB files', () => {
     const current = await readFile(path);
     await rm(path);
     for (const _ of [1, 2]) {
-      expect(await refusalOf(directory)).to.match(
+      expect(await openErrorOf(directory)).to.match(
         /level\/CURRENT is damaged \(it is missing\): restore/,
       );
     }
     await writeFile(path, current);
-    expect(await inspect([directory])).to.deep.equal([whole]);
+    expect(await inspect([directory])).to.deep.equal([intact]);
   });
 });

@@ -5,11 +5,11 @@ import { expect } from 'chai';
 import { ClassicLevel } from 'classic-level';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
-import { type StorageRig, storageContract } from '../../contract/storage-contract.ts';
+import { type StorageHarness, storageContract } from '../../contract/storage-contract.ts';
 import { storeContract } from '../../contract/store-contract.ts';
 import { silentLog } from '../../support/logs.ts';
 
-async function levelRig(): Promise<StorageRig & { readonly directory: string }> {
+async function levelHarness(): Promise<StorageHarness & { readonly directory: string }> {
   const directory = await mkdtemp(join(tmpdir(), 'redynamo-'));
   const system = createRealSystem(silentLog);
   const storage = new LevelStorage(join(directory, 'data'), system);
@@ -26,12 +26,12 @@ async function levelRig(): Promise<StorageRig & { readonly directory: string }> 
   };
 }
 
-storageContract('LevelStorage', levelRig);
-storeContract('LevelStorage', levelRig);
+storageContract('LevelStorage', levelHarness);
+storeContract('LevelStorage', levelHarness);
 
 describe('LevelStorage on a slow disk', () => {
   it('reads asynchronously from a slow disk unless the read is urgent', async () => {
-    const { directory, system, end } = await levelRig();
+    const { directory, system, end } = await levelHarness();
     let nowMs = 0;
     const clock = { wallMs: () => 0, cpuMs: () => 0, monotonicMs: () => nowMs++ };
     const storage = new LevelStorage(join(directory, 'slow'), { ...system, clock });
@@ -53,19 +53,19 @@ describe('LevelStorage on a slow disk', () => {
 
 describe('LevelStorage with empty rows', () => {
   it('stores an empty row as one byte to avoid a memory leak in the LevelDB binding', async () => {
-    const rig = await levelRig();
+    const harness = await levelHarness();
     const key = Buffer.from('a');
-    await rig.storage.open();
-    await rig.storage.batch([{ key, row: Buffer.alloc(0) }], false);
-    expect(await rig.storage.get(key)).to.have.length(0);
-    const { directory } = rig;
-    await rig.storage.close();
+    await harness.storage.open();
+    await harness.storage.batch([{ key, row: Buffer.alloc(0) }], false);
+    expect(await harness.storage.get(key)).to.have.length(0);
+    const { directory } = harness;
+    await harness.storage.close();
     const level = new ClassicLevel<Buffer, Buffer>(join(directory, 'data', 'level'), {
       keyEncoding: 'buffer',
       valueEncoding: 'buffer',
     });
     expect(await level.get(key)).to.have.length(1);
     await level.close();
-    await rig.end();
+    await harness.end();
   });
 });

@@ -14,8 +14,8 @@ import {
 } from '../../../lib/storage/engine/level/engine-log.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { Manifest, versionEditTags } from '../../../lib/storage/engine/level/manifest.ts';
-import { failureOf, put } from '../../contract/storage-contract.ts';
-import { LogBook } from '../../support/logs.ts';
+import { captureError, put } from '../../contract/storage-contract.ts';
+import { RecordingLog } from '../../support/logs.ts';
 
 function read(log: Buffer, pieceBytes = log.length): Manifest {
   const manifest = new Manifest();
@@ -29,12 +29,12 @@ function internalKey(name: string): Buffer {
   return Buffer.from(name.padEnd(28, '.'));
 }
 
-function came(edit: LevelWriter, level: number, number: number): void {
+function addTable(edit: LevelWriter, level: number, number: number): void {
   edit.varint(versionEditTags.newFile).varint(level).varint(number).varint(1_060_000);
   edit.string(internalKey(`a${number}`)).string(internalKey(`b${number}`));
 }
 
-function left(edit: LevelWriter, level: number, number: number): void {
+function deleteTable(edit: LevelWriter, level: number, number: number): void {
   edit.varint(versionEditTags.deletedFile).varint(level).varint(number);
 }
 
@@ -77,18 +77,18 @@ describe('Manifest', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const live = new Set<number>();
-        const records = steps.map(([what, of, which]) => {
+        const records = steps.map(([action, of, which]) => {
           const edit = new LevelWriter();
-          if (what === 'came') came(edit, of, which);
-          else if (what === 'left') left(edit, of, which);
-          else if (what === 'next') edit.varint(versionEditTags.nextFile).varint(which * 2 ** 40);
+          if (action === 'came') addTable(edit, of, which);
+          else if (action === 'left') deleteTable(edit, of, which);
+          else if (action === 'next') edit.varint(versionEditTags.nextFile).varint(which * 2 ** 40);
           else
             edit
               .varint(versionEditTags.compactPointer)
               .varint(of)
               .string(internalKey(`${which}`));
-          if (what === 'came') live.add(which);
-          if (what === 'left') live.delete(which);
+          if (action === 'came') live.add(which);
+          if (action === 'left') live.delete(which);
           return edit.bytes;
         });
         const manifest = read(encodeLevelLog(records));
@@ -111,12 +111,12 @@ describe('startup check of a database too large to read in full', () => {
       versionEditTags.lastSequence,
     ])
       edit.varint(tag).varint(1);
-    for (let table = 1; table <= 600; table += 1) came(edit, 1, table);
+    for (let table = 1; table <= 600; table += 1) addTable(edit, 1, table);
     const small = new Map([
       ['CURRENT', Buffer.from('MANIFEST-000001\n')],
       ['MANIFEST-000001', encodeLevelLog([edit.bytes])],
     ]);
-    const openingWith = (bytes: number | undefined): Promise<unknown> => {
+    const checkWithSize = (bytes: number | undefined): Promise<unknown> => {
       const files = {
         names: async () => [],
         read: async (name: string) => small.get(name),
@@ -124,9 +124,11 @@ describe('startup check of a database too large to read in full', () => {
       };
       return checkLevelFiles(files, { fullCheck: false, stoppedCleanly: false }).catch(String);
     };
-    expect(await openingWith(1_060_000)).to.equal(undefined);
-    expect(await openingWith(1_059_999)).to.match(/000600.ldb is damaged \(its length is wrong\)/);
-    expect(await openingWith(undefined)).to.match(/000600.ldb is damaged \(it is missing\)/);
+    expect(await checkWithSize(1_060_000)).to.equal(undefined);
+    expect(await checkWithSize(1_059_999)).to.match(
+      /000600.ldb is damaged \(its length is wrong\)/,
+    );
+    expect(await checkWithSize(undefined)).to.match(/000600.ldb is damaged \(it is missing\)/);
   });
 });
 
@@ -139,8 +141,8 @@ async function grow(path: string): Promise<void> {
   for (let round = 0; round <= rounds; round += 1) {
     const edit = new LevelWriter();
     for (let table = 0; table < tablesEach; table += 1, next += 1) {
-      if (round > 0) left(edit, 2, next - tablesEach);
-      if (round < rounds) came(edit, 2, next);
+      if (round > 0) deleteTable(edit, 2, next - tablesEach);
+      if (round < rounds) addTable(edit, 2, next);
     }
     records.push(edit.bytes);
   }
@@ -150,7 +152,7 @@ async function grow(path: string): Promise<void> {
 
 describe('startup with an oversized MANIFEST', () => {
   let home: string;
-  let log: LogBook;
+  let log: RecordingLog;
   const storage = (): LevelStorage => new LevelStorage(home, createRealSystem(log));
   const manifest = async (): Promise<string> => {
     const current = await readFile(join(home, 'level', 'CURRENT'), 'latin1');
@@ -159,7 +161,7 @@ describe('startup with an oversized MANIFEST', () => {
 
   beforeEach(async () => {
     home = await mkdtemp(join(tmpdir(), 'redynamo-'));
-    log = new LogBook();
+    log = new RecordingLog();
     for (const name of ['a', 'b']) {
       const earlier = storage();
       await earlier.open();
@@ -189,7 +191,7 @@ describe('startup with an oversized MANIFEST', () => {
     await running.open();
     await grow(await manifest());
     const before = await stat(await manifest());
-    expect(await failureOf(storage().open())).to.include({ code: 'locked' });
+    expect(await captureError(storage().open())).to.include({ code: 'locked' });
     expect(await stat(await manifest())).to.deep.include({ ino: before.ino, size: before.size });
     await running.close();
   });

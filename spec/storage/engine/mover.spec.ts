@@ -30,7 +30,7 @@ describe('BufferFlusher', () => {
     const buffer = new ObjectBuffer(2 ** 12, 1);
     const log = new StuckLog(engine.files, crc32, 100);
     const failures: StoreError[] = [];
-    const mover = new BufferFlusher(engine, buffer, log, {
+    const flusher = new BufferFlusher(engine, buffer, log, {
       crc32,
       frame: 0,
       chunkBytes: 100,
@@ -42,12 +42,12 @@ describe('BufferFlusher', () => {
       if (frame !== undefined) await time.run(log.append(frame));
       buffer.publish();
     }
-    const reached = mover.flushed().then(
+    const reached = flusher.flushed().then(
       () => 'moved',
       (error: unknown) => String(error),
     );
     expect(await time.run(reached)).to.match(/EMFILE/);
-    await time.run(mover.stop(new StoreError('closed')));
+    await time.run(flusher.stop(new StoreError('closed')));
     await time.run(new Promise<void>((later) => time.timers().after(1000, later)));
     expect(failures).to.have.length(1);
     expect(buffer.usedBytes).to.be.above(0);

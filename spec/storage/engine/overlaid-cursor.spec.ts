@@ -27,7 +27,7 @@ const records: Kind = {
 };
 
 /** Generates cleanup index keys, mapping consecutive slot numbers to times `stepMs` apart. */
-function due(stepMs: number): Kind {
+function cleanupEntries(stepMs: number): Kind {
   const startMs = 1_700_000_000_000;
   return {
     keyOf: (slot, hash32, name) =>
@@ -81,7 +81,10 @@ class Model {
   }
 
   /** Returns the rows that a cursor over the range should produce. */
-  shown({ from, to }: KeyRange, without: ReadonlySet<string> = new Set()): readonly string[] {
+  expectedRows(
+    { from, to }: KeyRange,
+    without: ReadonlySet<string> = new Set(),
+  ): readonly string[] {
     const [first, end] = [mapKey(from), mapKey(to)];
     return [...this.rows]
       .filter(([key]) => key >= first && key < end && !without.has(key))
@@ -106,7 +109,12 @@ class Model {
 }
 
 describe('MergingCursor', () => {
-  const kinds = fc.constantFrom(records, due(7), due(900), due(100_000));
+  const kinds = fc.constantFrom(
+    records,
+    cleanupEntries(7),
+    cleanupEntries(900),
+    cleanupEntries(100_000),
+  );
 
   it('returns the latest version of each buffered or flushed row in key order', async () => {
     await fc.assert(
@@ -127,13 +135,13 @@ describe('MergingCursor', () => {
               isLast ? undefined : from + 1 + model.below(slotsCount),
             );
             const cursor = model.storage.cursor(range);
-            const expected = model.shown(range);
+            const expected = model.expectedRows(range);
             if (model.below(2) === 0) expect(await model.read(cursor)).to.deep.equal(expected);
             else {
               // Concurrent writes may or may not be visible, but must not affect other rows.
               const written = await model.write(60);
               const found = await model.read(cursor, written);
-              expect(found).to.deep.equal(model.shown(range, written));
+              expect(found).to.deep.equal(model.expectedRows(range, written));
             }
             if (model.below(4) === 0) await model.time.advance(model.below(2000));
           }

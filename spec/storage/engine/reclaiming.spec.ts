@@ -7,10 +7,15 @@ import { directoryBytes } from '../../../lib/storage/engine/level/disk-files.ts'
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
-import { keyOf, storeOptions, textOf, Writer } from '../../contract/store-contract.ts';
+import {
+  rowText,
+  storeOptions,
+  TestStoreWriter,
+  testDataKey,
+} from '../../contract/store-contract.ts';
 import { silentLog } from '../../support/logs.ts';
 import { until } from '../../support/ring-process.ts';
-import { temporaryDirectory } from '../../support/server-process.ts';
+import { createTempDirectory } from '../../support/server-process.ts';
 
 const mb = 1024 * 1024;
 const system = createRealSystem(silentLog);
@@ -21,7 +26,7 @@ describe('reclaiming disk space', () => {
   let directory: string;
   let quotaBytes: number;
   let store: Store;
-  let writer: Writer;
+  let writer: TestStoreWriter;
 
   const usedBytes = async (): Promise<number> =>
     (await directoryBytes(directory)) + (await directoryBytes(join(directory, 'level')));
@@ -29,7 +34,7 @@ describe('reclaiming disk space', () => {
   const writeAll = (text: string | undefined) =>
     Promise.all(names.map((name) => writer.write(name, text)));
 
-  async function open(rows?: Writer['rows'], ballastBytes = 1024): Promise<void> {
+  async function open(rows?: TestStoreWriter['rows'], ballastBytes = 1024): Promise<void> {
     const engine = new LevelStorage(directory, system);
     engine.files.freeBytes = async () => Math.max(0, quotaBytes - (await usedBytes()));
     store = new Store(new BufferedStorage(engine, system), system, {
@@ -38,7 +43,7 @@ describe('reclaiming disk space', () => {
     });
     await store.open();
     await store.verified;
-    writer = new Writer(store, system, rows);
+    writer = new TestStoreWriter(store, system, rows);
   }
 
   async function restart(ballastBytes?: number): Promise<void> {
@@ -47,7 +52,7 @@ describe('reclaiming disk space', () => {
   }
 
   beforeEach(async () => {
-    directory = temporaryDirectory();
+    directory = createTempDirectory();
     quotaBytes = 2 ** 40;
     await open();
     await writeAll(value);
@@ -61,7 +66,7 @@ describe('reclaiming disk space', () => {
   it('frees tables and logs after large values are replaced by small ones', async () => {
     await writeAll('small');
     await shrinks();
-    for (const name of names) expect(textOf(await store.get(keyOf(name)))).to.equal('small');
+    for (const name of names) expect(rowText(await store.get(testDataKey(name)))).to.equal('small');
   });
 
   it('frees data that was removed just before a restart', async () => {

@@ -8,93 +8,98 @@ import { dataRange } from '../../../lib/storage/engine/keys.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
-import { failureOf } from '../../contract/storage-contract.ts';
-import { keyOf, storeOptions, textOf, Writer } from '../../contract/store-contract.ts';
+import { captureError } from '../../contract/storage-contract.ts';
+import {
+  rowText,
+  storeOptions,
+  TestStoreWriter,
+  testDataKey,
+} from '../../contract/store-contract.ts';
 import { silentLog } from '../../support/logs.ts';
-import { StoreRig } from './store-rig.ts';
+import { StoreHarness } from './store-rig.ts';
 
-const lookEveryMs = 50;
+const checkIntervalMs = 50;
 
-async function started(seed: number): Promise<StoreRig> {
-  const buffered = { bufferBytes: 2 ** 12, maxManifestBytes: 1000, checkIntervalMs: lookEveryMs };
-  const rig = new StoreRig(seed, { appendfsync: 'always', buffered });
-  await rig.start();
-  await rig.sound();
-  return rig;
+async function createHarness(seed: number): Promise<StoreHarness> {
+  const buffered = { bufferBytes: 2 ** 12, maxManifestBytes: 1000, checkIntervalMs };
+  const harness = new StoreHarness(seed, { appendfsync: 'always', buffered });
+  await harness.start();
+  await harness.isIntact();
+  return harness;
 }
 
 /** Writes enough to push the engine's manifest past the reopen threshold. */
-async function fill(rig: StoreRig, round: number): Promise<void> {
+async function fill(harness: StoreHarness, round: number): Promise<void> {
   for (let index = 0; index < 20; index += 1) {
-    await rig.run(rig.writer.write(`k${index}`, `${round} `.repeat(100)));
+    await harness.run(harness.writer.write(`k${index}`, `${round} `.repeat(100)));
   }
 }
 
-async function expectAll(rig: StoreRig, round: number): Promise<void> {
+async function expectAll(harness: StoreHarness, round: number): Promise<void> {
   for (let index = 0; index < 20; index += 1) {
-    expect(await rig.read(`k${index}`)).to.equal(`${round} `.repeat(100));
+    expect(await harness.read(`k${index}`)).to.equal(`${round} `.repeat(100));
   }
 }
 
 describe('ReopeningEngine', () => {
   it('reopens the engine when its manifest grows, without failing reads or writes', async () => {
-    const rig = await started(1);
+    const harness = await createHarness(1);
     for (let round = 1; round < 30; round += 1) {
-      await fill(rig, round);
-      await expectAll(rig, round);
+      await fill(harness, round);
+      await expectAll(harness, round);
     }
-    expect(rig.disk.openings).to.be.above(10);
-    expect(rig.store.state).to.equal('ok');
-    const { openings } = rig.disk;
-    await rig.time.advance(20 * lookEveryMs);
-    expect(rig.disk.openings, 'while nothing is written').to.be.at.most(openings + 1);
+    expect(harness.disk.openCount).to.be.above(10);
+    expect(harness.store.state).to.equal('ok');
+    const { openCount } = harness.disk;
+    await harness.time.advance(20 * checkIntervalMs);
+    expect(harness.disk.openCount, 'while nothing is written').to.be.at.most(openCount + 1);
   });
 
   it('postpones reopening the engine until all cursors and snapshots are closed', async () => {
-    const rig = await started(2);
-    await fill(rig, 1);
-    await rig.time.advance(10 * lookEveryMs);
-    const { openings } = rig.disk;
-    for (const view of [rig.store.cursor(dataRange()), rig.store.snapshot()]) {
-      await fill(rig, 2);
-      await rig.time.advance(10 * lookEveryMs);
-      expect(rig.disk.openings).to.equal(openings);
-      if ('next' in view) expect(await rig.run(view.next(50))).to.have.length(20);
-      else expect(await rig.run(view.get(keyOf('k1')))).not.to.equal(undefined);
-      await rig.run(view.close());
+    const harness = await createHarness(2);
+    await fill(harness, 1);
+    await harness.time.advance(10 * checkIntervalMs);
+    const { openCount } = harness.disk;
+    for (const view of [harness.store.cursor(dataRange()), harness.store.snapshot()]) {
+      await fill(harness, 2);
+      await harness.time.advance(10 * checkIntervalMs);
+      expect(harness.disk.openCount).to.equal(openCount);
+      if ('next' in view) expect(await harness.run(view.next(50))).to.have.length(20);
+      else expect(await harness.run(view.get(testDataKey('k1')))).not.to.equal(undefined);
+      await harness.run(view.close());
     }
-    await rig.time.advance(10 * lookEveryMs);
-    expect(rig.disk.openings).to.be.above(openings);
-    await expectAll(rig, 2);
+    await harness.time.advance(10 * checkIntervalMs);
+    expect(harness.disk.openCount).to.be.above(openCount);
+    await expectAll(harness, 2);
   });
 
   it('makes reads wait when a reopen fails, and later resumes writes', async () => {
     for (let seed = 0; seed < 20; seed += 1) {
-      const rig = await started(seed);
-      await fill(rig, 1);
-      await rig.time.advance(10 * lookEveryMs);
-      rig.disk.failOpens = 1 + (seed % 3);
-      while (rig.disk.failOpens > 0) {
-        await rig.run(failureOf(rig.writer.write('other', 'x'.repeat(200))));
-        await expectAll(rig, 1);
+      const harness = await createHarness(seed);
+      await fill(harness, 1);
+      await harness.time.advance(10 * checkIntervalMs);
+      harness.disk.failOpens = 1 + (seed % 3);
+      while (harness.disk.failOpens > 0) {
+        await harness.run(captureError(harness.writer.write('other', 'x'.repeat(200))));
+        await expectAll(harness, 1);
       }
-      while (rig.store.state === 'fenced') await rig.time.advance(50);
-      rig.writer.rows.delete('other');
-      await fill(rig, 2);
-      await expectAll(rig, 2);
-      expect(rig.store.lostRecords).to.equal(0);
+      while (harness.store.state === 'fenced') await harness.time.advance(50);
+      harness.writer.rows.delete('other');
+      await fill(harness, 2);
+      await expectAll(harness, 2);
+      expect(harness.store.lostRecords).to.equal(0);
     }
   });
 
   it('recovers batches lost during a reopen from the commit log', async () => {
-    const rig = await started(3);
-    await fill(rig, 1);
-    rig.disk.loseBatches = 100;
-    await rig.time.advance(1000);
-    rig.disk.loseBatches = 0;
-    await rig.time.advance(3000);
-    await expectAll(rig, 1);
-    expect(rig.store.lostRecords).to.equal(0);
+    const harness = await createHarness(3);
+    await fill(harness, 1);
+    harness.disk.loseBatches = 100;
+    await harness.time.advance(1000);
+    harness.disk.loseBatches = 0;
+    await harness.time.advance(3000);
+    await expectAll(harness, 1);
+    expect(harness.store.lostRecords).to.equal(0);
   });
 
   it('keeps the LevelDB MANIFEST small under sustained writes', async function () {
@@ -118,15 +123,15 @@ describe('ReopeningEngine', () => {
     const store = new Store(storage, system, storeOptions);
     await store.open();
     await store.verified;
-    const writer = new Writer(store, system);
+    const writer = new TestStoreWriter(store, system);
     const seen = new Set<string>();
     for (let round = 0; seen.size < 5; round += 1) {
       for (let index = 0; index < 100; index += 1) {
         await writer.write(`k${index}`, `${round} `.repeat(500));
       }
       for (let index = 0; index < 100; index += 1) {
-        const row = await store.get(keyOf(`k${index}`));
-        expect(textOf(row)).to.equal(`${round} `.repeat(500));
+        const row = await store.get(testDataKey(`k${index}`));
+        expect(rowText(row)).to.equal(`${round} `.repeat(500));
       }
       // Compaction creates and deletes tables, which grows the MANIFEST.
       await storage.compact(dataRange());

@@ -9,11 +9,16 @@ import {
   readableEntries,
 } from '../../../lib/storage/engine/level/salvaged-table.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
-import { storeOptions, Writer } from '../../contract/store-contract.ts';
+import { storeOptions, TestStoreWriter } from '../../contract/store-contract.ts';
 import { SeededRandom } from '../../sim/seeded-random.ts';
 import { silentLog } from '../../support/logs.ts';
 import { inspectInChild } from './inspect-child.ts';
-import { type Outcome, recordsCount, refused, valueAt } from './inspect-store.ts';
+import {
+  failedOpenOutcome,
+  type InspectionOutcome,
+  recordsCount,
+  valueAt,
+} from './inspect-store.ts';
 
 const system = createRealSystem(silentLog);
 
@@ -28,7 +33,7 @@ describe('salvaging corrupt storage', () => {
     for (const round of ['oldest', 'older', '']) {
       const store = new Store(new LevelStorage(join(home, 'data'), system), system, storeOptions);
       await store.open();
-      const writer = new Writer(store, system, rows);
+      const writer = new TestStoreWriter(store, system, rows);
       for (let index = 0; index < recordsCount; index += 1) {
         writer.write(`k${index}`, round || valueAt(index));
       }
@@ -63,7 +68,7 @@ describe('salvaging corrupt storage', () => {
    */
   async function salvaged(
     directories: readonly string[],
-  ): Promise<readonly (readonly Outcome[])[]> {
+  ): Promise<readonly (readonly InspectionOutcome[])[]> {
     const { outcomes: plain } = await inspectInChild(directories);
     const damagedOnes = directories.filter((_, at) => plain[at]?.opened === false);
     const twice = damagedOnes.flatMap((directory) => [directory, directory]);
@@ -89,7 +94,7 @@ describe('salvaging corrupt storage', () => {
   });
 
   /** Counts stale values as lost too: losing the newest value can expose an older one. */
-  const lostOf = ({ missing, wrong }: Outcome): number => missing + wrong;
+  const lostOf = ({ missing, wrong }: InspectionOutcome): number => missing + wrong;
 
   it('salvages the entries that precede a long run of zeros in a table', () => {
     const key = Buffer.from('key\x01\x05\0\0\0\0\0\0', 'latin1');
@@ -113,7 +118,7 @@ describe('salvaging corrupt storage', () => {
     for (let count = 0; count < 8; count += 1) directories.push(await damaged(/\.ldb$/, flip));
     const found = await salvaged(directories);
     expect(found).not.to.have.length(0);
-    for (const [first = refused] of found) {
+    for (const [first = failedOpenOutcome] of found) {
       expect(first.sound).to.equal(false);
       expect(lostOf(first)).to.be.below(recordsCount / 10);
     }
@@ -121,7 +126,7 @@ describe('salvaging corrupt storage', () => {
 
   it('salvages the remaining records of a truncated table', async () => {
     const halve = async (path: string) => truncate(path, (await readFile(path)).length >> 1);
-    const [[first = refused] = []] = await salvaged([await damaged(/\.ldb$/, halve)]);
+    const [[first = failedOpenOutcome] = []] = await salvaged([await damaged(/\.ldb$/, halve)]);
     expect(first.sound).to.equal(false);
     expect(lostOf(first)).to.be.within(1, recordsCount - 1);
   });

@@ -7,26 +7,29 @@ import { StoreError } from '../../../lib/base/errors.ts';
 import type { Deferred } from '../../../lib/base/later.ts';
 import { familyRange, parseBatchKey } from '../../../lib/storage/engine/keys.ts';
 import type { StoreOptions } from '../../../lib/storage/engine/store.ts';
-import { codeOf, failureOf } from '../../contract/storage-contract.ts';
-import { keyOf } from '../../contract/store-contract.ts';
-import { StoreRig } from './store-rig.ts';
+import { captureError, captureErrorCode } from '../../contract/storage-contract.ts';
+import { testDataKey } from '../../contract/store-contract.ts';
+import { StoreHarness } from './store-rig.ts';
 
-async function started(seed: number, options: Partial<StoreOptions> = {}): Promise<StoreRig> {
-  const rig = new StoreRig(seed, { appendfsync: 'always', ...options });
-  await rig.start();
-  await rig.run(rig.writer.write('old', 'v'));
-  await rig.sound();
+async function createHarness(
+  seed: number,
+  options: Partial<StoreOptions> = {},
+): Promise<StoreHarness> {
+  const harness = new StoreHarness(seed, { appendfsync: 'always', ...options });
+  await harness.start();
+  await harness.run(harness.writer.write('old', 'v'));
+  await harness.isIntact();
   // Wait for the integrity scan's corrections to be written.
-  await rig.run(rig.store.settled());
-  return rig;
+  await harness.run(harness.store.settled());
+  return harness;
 }
 
 describe('write fence after a storage failure', () => {
   it('rolls back pending changes and then rejects their writers in the same tick', async () => {
     const order: string[] = [];
-    const rig = await started(1, { onFence: () => order.push('fence') });
-    rig.disk.failBatches = 1;
-    const note = (name: string) => (write: Deferred<void>) =>
+    const harness = await createHarness(1, { onFence: () => order.push('fence') });
+    harness.disk.failBatches = 1;
+    const track = (name: string) => (write: Deferred<void>) =>
       write.listen(
         () => order.push(`${name} ok`),
         (error) => {
@@ -34,11 +37,11 @@ describe('write fence after a storage failure', () => {
           if (order.length === 2) void Promise.resolve().then(() => order.push('next turn'));
         },
       );
-    note('first')(rig.writer.write('a', '1'));
-    await rig.time.advance(0.1);
-    note('second')(rig.writer.write('b', '1'));
-    note('third')(rig.writer.write('c', '1'));
-    await rig.time.advance(3);
+    track('first')(harness.writer.write('a', '1'));
+    await harness.time.advance(0.1);
+    track('second')(harness.writer.write('b', '1'));
+    track('third')(harness.writer.write('c', '1'));
+    await harness.time.advance(3);
     expect(order).to.deep.equal([
       'fence',
       'first unknown',
@@ -50,155 +53,165 @@ describe('write fence after a storage failure', () => {
 
   it('rejects writes immediately after a failed batch and resumes once storage is reopened', async () => {
     let reopened = 0;
-    const rig = await started(2, {
+    const harness = await createHarness(2, {
       onReopened: () => {
         reopened += 1;
       },
     });
-    rig.disk.failBatches = 1;
-    rig.disk.failOpens = 3;
-    const lost = rig.writer.write('a', '1');
-    expect(await rig.run(codeOf(() => lost))).to.equal('unknown');
-    expect(rig.store.state).to.equal('fenced');
-    expect(await codeOf(() => rig.writer.write('b', '1'))).to.equal('fenced');
-    expect(await codeOf(() => rig.store.sync())).to.equal('fenced');
-    await rig.time.advance(10_000);
+    harness.disk.failBatches = 1;
+    harness.disk.failOpens = 3;
+    const lost = harness.writer.write('a', '1');
+    expect(await harness.run(captureErrorCode(() => lost))).to.equal('unknown');
+    expect(harness.store.state).to.equal('fenced');
+    expect(await captureErrorCode(() => harness.writer.write('b', '1'))).to.equal('fenced');
+    expect(await captureErrorCode(() => harness.store.sync())).to.equal('fenced');
+    await harness.time.advance(10_000);
     expect(reopened).to.equal(1);
-    expect(rig.store.state).to.equal('ok');
-    rig.writer.rows.clear();
-    await rig.run(rig.writer.write('b', '2'));
-    expect(await rig.read('old')).to.equal('v');
-    expect(await rig.read('b')).to.equal('2');
-    expect(rig.store.lostRecords).to.equal(0);
+    expect(harness.store.state).to.equal('ok');
+    harness.writer.rows.clear();
+    await harness.run(harness.writer.write('b', '2'));
+    expect(await harness.read('old')).to.equal('v');
+    expect(await harness.read('b')).to.equal('2');
+    expect(harness.store.lostRecords).to.equal(0);
   });
 
   it('makes a read wait while storage reopens, and fails it after a timeout', async () => {
-    const rig = await started(3);
-    rig.disk.failBatches = 1;
-    rig.disk.slowness = 1000;
-    rig.writer.write('a', '1');
-    while (rig.store.state !== 'fenced') await rig.time.advance(1);
-    await rig.time.advance(15);
-    expect(await rig.read('old')).to.equal('v');
-    rig.disk.slowness = 10;
+    const harness = await createHarness(3);
+    harness.disk.failBatches = 1;
+    harness.disk.slowness = 1000;
+    harness.writer.write('a', '1');
+    while (harness.store.state !== 'fenced') await harness.time.advance(1);
+    await harness.time.advance(15);
+    expect(await harness.read('old')).to.equal('v');
+    harness.disk.slowness = 10;
 
-    await rig.time.advance(1000);
-    expect(String(rig.store.state)).to.equal('ok');
-    rig.disk.failBatches = 1;
-    rig.disk.failOpens = 1000;
-    rig.writer.write('a', '2');
-    while (rig.store.state !== 'fenced') await rig.time.advance(1);
-    await rig.time.advance(200);
-    const failure = await rig.run(failureOf((async () => rig.store.get(keyOf('old')))()));
+    await harness.time.advance(1000);
+    expect(String(harness.store.state)).to.equal('ok');
+    harness.disk.failBatches = 1;
+    harness.disk.failOpens = 1000;
+    harness.writer.write('a', '2');
+    while (harness.store.state !== 'fenced') await harness.time.advance(1);
+    await harness.time.advance(200);
+    const failure = await harness.run(
+      captureError((async () => harness.store.get(testDataKey('old')))()),
+    );
     expect(failure).to.include({ code: 'io' });
-    expect(await codeOf(() => rig.store.snapshot())).to.equal('io');
-    await rig.run(rig.store.close());
+    expect(await captureErrorCode(() => harness.store.snapshot())).to.equal('io');
+    await harness.run(harness.store.close());
   });
 
   it('loses no acknowledged write when a full disk regains space', async () => {
     for (let seed = 0; seed < 20; seed += 1) {
-      const rig = await started(seed);
-      rig.disk.setRoom(2000);
+      const harness = await createHarness(seed);
+      harness.disk.setFreeBytes(2000);
       let acknowledged = -1;
-      for (let index = 0; index < 100 && rig.store.state !== 'fenced'; index += 1) {
-        const failure = await rig.run(failureOf(rig.writer.write(`k${index}`, 'x'.repeat(50))));
+      for (let index = 0; index < 100 && harness.store.state !== 'fenced'; index += 1) {
+        const failure = await harness.run(
+          captureError(harness.writer.write(`k${index}`, 'x'.repeat(50))),
+        );
         if (failure === undefined) acknowledged = index;
       }
-      expect(await codeOf(() => rig.writer.write('b', '1'))).to.equal('full');
-      rig.disk.setRoom(0);
-      await rig.time.advance(20_000);
-      expect(rig.store.state, 'no free space besides the ballast').to.equal('fenced');
-      expect(await rig.read('old')).to.equal('v');
-      expect(await codeOf(() => rig.writer.write('b', '1'))).to.equal('full');
+      expect(await captureErrorCode(() => harness.writer.write('b', '1'))).to.equal('full');
+      harness.disk.setFreeBytes(0);
+      await harness.time.advance(20_000);
+      expect(harness.store.state, 'no free space besides the ballast').to.equal('fenced');
+      expect(await harness.read('old')).to.equal('v');
+      expect(await captureErrorCode(() => harness.writer.write('b', '1'))).to.equal('full');
 
-      rig.disk.setRoom(Number.POSITIVE_INFINITY);
-      await rig.time.advance(6000);
-      rig.writer.rows.clear();
-      await rig.run(rig.writer.write('after', 'v'));
-      rig.crash('power');
-      expect((await rig.start()).lost).to.equal(0);
-      expect(await rig.sound(), `seed ${seed}`).to.equal(true);
+      harness.disk.setFreeBytes(Number.POSITIVE_INFINITY);
+      await harness.time.advance(6000);
+      harness.writer.rows.clear();
+      await harness.run(harness.writer.write('after', 'v'));
+      harness.crash('power');
+      expect((await harness.start()).lost).to.equal(0);
+      expect(await harness.isIntact(), `seed ${seed}`).to.equal(true);
       for (let index = 0; index <= acknowledged; index += 1) {
-        expect(await rig.read(`k${index}`)).to.equal('x'.repeat(50));
+        expect(await harness.read(`k${index}`)).to.equal('x'.repeat(50));
       }
-      expect(await rig.read('after')).to.equal('v');
+      expect(await harness.read('after')).to.equal('v');
     }
   });
 
   it('counts acknowledged batches that are missing after storage reopens', async () => {
-    const rig = await started(5);
-    rig.disk.loseBatches = 1;
-    await rig.run(rig.writer.write('lost', 'v'));
-    await rig.run(rig.writer.write('kept', 'v'));
-    rig.disk.failBatches = 1;
-    rig.disk.failedBatches = 'lose';
-    await rig.run(failureOf(rig.writer.write('x', 'v')));
-    await rig.time.advance(1000);
-    expect(rig.store.lostRecords).to.be.at.least(1);
-    expect(rig.store.state).to.equal('degraded');
-    expect(await rig.read('kept')).to.equal('v');
-    expect(await rig.read('lost')).to.equal(undefined);
+    const harness = await createHarness(5);
+    harness.disk.loseBatches = 1;
+    await harness.run(harness.writer.write('lost', 'v'));
+    await harness.run(harness.writer.write('kept', 'v'));
+    harness.disk.failBatches = 1;
+    harness.disk.failedBatches = 'lose';
+    await harness.run(captureError(harness.writer.write('x', 'v')));
+    await harness.time.advance(1000);
+    expect(harness.store.lostRecords).to.be.at.least(1);
+    expect(harness.store.state).to.equal('degraded');
+    expect(await harness.read('kept')).to.equal('v');
+    expect(await harness.read('lost')).to.equal(undefined);
   });
 
   it('closes during recovery without writing a clean shutdown marker', async () => {
-    const rig = await started(6);
-    rig.disk.failBatches = 1;
-    rig.disk.failOpens = 5;
-    await rig.run(failureOf(rig.writer.write('a', '1')));
-    await rig.run(rig.store.close({ epoch: 1, lastTimestamp: 1 }));
-    rig.disk.failOpens = 0;
-    expect((await rig.start()).marker).to.equal(undefined);
-    expect(await rig.sound()).to.equal(true);
+    const harness = await createHarness(6);
+    harness.disk.failBatches = 1;
+    harness.disk.failOpens = 5;
+    await harness.run(captureError(harness.writer.write('a', '1')));
+    await harness.run(harness.store.close({ epoch: 1, lastTimestamp: 1 }));
+    harness.disk.failOpens = 0;
+    expect((await harness.start()).marker).to.equal(undefined);
+    expect(await harness.isIntact()).to.equal(true);
   });
 
   it('fails the startup integrity check when a batch fails before it completes', async () => {
-    const rig = new StoreRig(7);
-    rig.disk.failBatches = 1;
-    await rig.start();
-    expect(await rig.sound()).to.equal(false);
-    await rig.time.advance(1000);
-    expect(rig.store.state).to.equal('ok');
+    const harness = new StoreHarness(7);
+    harness.disk.failBatches = 1;
+    await harness.start();
+    expect(await harness.isIntact()).to.equal(false);
+    await harness.time.advance(1000);
+    expect(harness.store.state).to.equal('ok');
   });
 
   it('serves reads after starting on a full disk, and accepts writes once space is freed', async () => {
     for (let seed = 0; seed < 20; seed += 1) {
       const buffered = seed % 2 === 0 ? { bufferBytes: 2 ** 12 } : undefined;
-      const rig = new StoreRig(seed, { appendfsync: 'always', ballastBytes: 20_000, buffered });
-      await rig.start();
-      await rig.sound();
+      const harness = new StoreHarness(seed, {
+        appendfsync: 'always',
+        ballastBytes: 20_000,
+        buffered,
+      });
+      await harness.start();
+      await harness.isIntact();
       for (let index = 0; index < 20; index += 1) {
-        await rig.run(rig.writer.write(`k${index}`, 'x'.repeat(50)));
+        await harness.run(harness.writer.write(`k${index}`, 'x'.repeat(50)));
       }
-      rig.crash(seed % 3 === 0 ? 'power' : 'process');
-      rig.disk.setRoom(0);
-      expect((await rig.start()).problems).to.deep.equal([]);
-      expect(rig.store.state).to.equal('fenced');
-      expect(await codeOf(() => rig.writer.write('late', '1'))).to.equal('full');
-      rig.disk.setRoom(0);
-      await rig.time.advance(10_000);
-      expect(rig.store.records).to.equal(20);
+      harness.crash(seed % 3 === 0 ? 'power' : 'process');
+      harness.disk.setFreeBytes(0);
+      expect((await harness.start()).problems).to.deep.equal([]);
+      expect(harness.store.state).to.equal('fenced');
+      expect(await captureErrorCode(() => harness.writer.write('late', '1'))).to.equal('full');
+      harness.disk.setFreeBytes(0);
+      await harness.time.advance(10_000);
+      expect(harness.store.records).to.equal(20);
       for (let index = 0; index < 20; index += 1) {
-        expect(await rig.read(`k${index}`)).to.equal('x'.repeat(50));
+        expect(await harness.read(`k${index}`)).to.equal('x'.repeat(50));
       }
-      const batches = rig.store.cursor({ ...familyRange('batch'), reverse: true });
-      const numbers = (await rig.run(batches.next(1000))).map(({ key }) => parseBatchKey(key) ?? 0);
+      const batches = harness.store.cursor({ ...familyRange('batch'), reverse: true });
+      const numbers = (await harness.run(batches.next(1000))).map(
+        ({ key }) => parseBatchKey(key) ?? 0,
+      );
       expect(numbers).to.deep.equal([...numbers].sort((a, b) => b - a));
-      expect(numbers[0]).to.equal(rig.store.lastBatch);
+      expect(numbers[0]).to.equal(harness.store.lastBatch);
 
-      rig.disk.setRoom(Number.POSITIVE_INFINITY);
-      await rig.time.advance(10_000);
-      rig.writer.rows.delete('late');
-      await rig.run(rig.writer.write('late', 'v'));
-      expect(await rig.read('late')).to.equal('v');
-      expect(rig.store.lostRecords).to.equal(0);
+      harness.disk.setFreeBytes(Number.POSITIVE_INFINITY);
+      await harness.time.advance(10_000);
+      harness.writer.rows.delete('late');
+      await harness.run(harness.writer.write('late', 'v'));
+      expect(await harness.read('late')).to.equal('v');
+      expect(harness.store.lostRecords).to.equal(0);
     }
   });
 
   it('runs without a ballast file when the disk is too full to create one', async () => {
-    const rig = new StoreRig(8);
-    rig.disk.setRoom(10_000);
-    await rig.start();
-    await rig.run(rig.writer.write('a', '1'));
-    expect(await rig.sound()).to.equal(true);
+    const harness = new StoreHarness(8);
+    harness.disk.setFreeBytes(10_000);
+    await harness.start();
+    await harness.run(harness.writer.write('a', '1'));
+    expect(await harness.isIntact()).to.equal(true);
   });
 });

@@ -8,8 +8,8 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import type { Appendfsync } from '../../../lib/storage/engine/group-commit.ts';
-import { keyOf } from '../../contract/store-contract.ts';
-import { StoreRig } from './store-rig.ts';
+import { testDataKey } from '../../contract/store-contract.ts';
+import { StoreHarness } from './store-rig.ts';
 
 interface Written {
   readonly value: string | undefined;
@@ -20,7 +20,7 @@ interface Written {
 const keysCount = 6;
 
 class Model {
-  readonly rig: StoreRig;
+  readonly harness: StoreHarness;
   readonly #mode: Appendfsync;
   readonly #written = Array.from({ length: keysCount }, (): Written[] => [
     { value: undefined, state: 'durable' },
@@ -28,12 +28,12 @@ class Model {
   #count = 0;
   #stale = true;
   /** True after a power failure, which may lose writes that were acknowledged but not synced. */
-  #forgiven = false;
+  #mayLoseUnsynced = false;
   powerCut = false;
 
   constructor(seed: number, mode: Appendfsync, bufferBytes?: number) {
     this.#mode = mode;
-    this.rig = new StoreRig(seed, {
+    this.harness = new StoreHarness(seed, {
       appendfsync: mode,
       ballastBytes: 1000,
       // These small limits make the engine reopen frequently.
@@ -53,29 +53,29 @@ class Model {
   }
 
   below(count: number): number {
-    return this.rig.time.random.below(count);
+    return this.harness.time.random.below(count);
   }
 
   async start(): Promise<void> {
-    const report = await this.rig.start();
+    const report = await this.harness.start();
     const mayLose = this.powerCut && this.#mode !== 'always';
     if (!mayLose) expect(report.problems).to.deep.equal([]);
     this.powerCut = false;
     for (let key = 0; key < keysCount; key += 1) {
-      this.#settle(key, await this.rig.read(`k${key}`));
+      this.#checkRecovered(key, await this.harness.read(`k${key}`));
     }
     this.#stale = true;
     await this.#load();
-    if (this.below(2) === 0 && !mayLose) expect(await this.rig.sound()).to.equal(true);
+    if (this.below(2) === 0 && !mayLose) expect(await this.harness.isIntact()).to.equal(true);
   }
 
   /**
    * Checks that the recovered value is allowed by the key's history, and makes it the latest entry.
    */
-  #settle(key: number, found: string | undefined): void {
+  #checkRecovered(key: number, found: string | undefined): void {
     const history = this.#written[key] ?? [];
     const from = history.findLastIndex(
-      ({ state }) => state === 'durable' || (state === 'acknowledged' && !this.#forgiven),
+      ({ state }) => state === 'durable' || (state === 'acknowledged' && !this.#mayLoseUnsynced),
     );
     const at = history.findIndex(
       ({ value, state }, index) => index >= from && value === found && state !== 'refused',
@@ -83,7 +83,8 @@ class Model {
     expect(at, `k${key} holds ${found} after ${JSON.stringify(history)}`).to.be.at.least(0);
     // A value that survived a power failure is durable. After a process crash it may still be
     // unsynced.
-    const durable = this.#mode === 'always' || this.#forgiven || history[at]?.state === 'durable';
+    const durable =
+      this.#mode === 'always' || this.#mayLoseUnsynced || history[at]?.state === 'durable';
     this.#written[key] = durable
       ? [{ value: found, state: 'durable' }]
       : [...history.slice(0, at), { value: found, state: 'acknowledged' }];
@@ -93,16 +94,16 @@ class Model {
   async #load(): Promise<void> {
     while (this.#stale) {
       this.#stale = false;
-      this.rig.writer.rows.clear();
+      this.harness.writer.rows.clear();
       try {
         for (let key = 0; key < keysCount; key += 1) {
-          const row = await this.rig.run(this.rig.store.get(keyOf(`k${key}`)));
-          if (row !== undefined) this.rig.writer.rows.set(`k${key}`, row);
+          const row = await this.harness.run(this.harness.store.get(testDataKey(`k${key}`)));
+          if (row !== undefined) this.harness.writer.rows.set(`k${key}`, row);
         }
       } catch (error) {
         // The store was fenced during the reload, and the read timed out waiting for the reopen.
         if (!(error instanceof StoreError && error.code === 'io')) throw error;
-        this.rig.disk.setRoom(Number.POSITIVE_INFINITY);
+        this.harness.disk.setFreeBytes(Number.POSITIVE_INFINITY);
         await this.awaitFenceLifted();
         this.#stale = true;
       }
@@ -110,13 +111,13 @@ class Model {
   }
 
   async write(): Promise<void> {
-    if (this.rig.store.state !== 'fenced') await this.#load();
+    if (this.harness.store.state !== 'fenced') await this.#load();
     const key = this.below(keysCount);
     this.#count += 1;
     const value = this.below(4) === 0 ? undefined : `v${this.#count}`;
     const written: Written = { value, state: 'sent' };
     this.#written[key]?.push(written);
-    this.rig.writer.write(`k${key}`, value).listen(
+    this.harness.writer.write(`k${key}`, value).listen(
       () => {
         written.state = this.#mode === 'always' ? 'durable' : 'acknowledged';
       },
@@ -130,7 +131,7 @@ class Model {
   async sync(): Promise<void> {
     const covered = this.#written.map((history) => history.length);
     try {
-      await this.rig.run(this.rig.store.sync());
+      await this.harness.run(this.harness.store.sync());
     } catch {
       return;
     }
@@ -143,14 +144,14 @@ class Model {
 
   crash(kind: 'process' | 'power'): void {
     this.powerCut = kind === 'power';
-    this.#forgiven = this.powerCut;
-    this.rig.crash(kind);
+    this.#mayLoseUnsynced = this.powerCut;
+    this.harness.crash(kind);
   }
 
   async stop(): Promise<void> {
-    this.#forgiven = false;
-    const synced = this.rig.store.state !== 'fenced';
-    await this.rig.run(this.rig.store.close({ epoch: 1, lastTimestamp: 1 }));
+    this.#mayLoseUnsynced = false;
+    const synced = this.harness.store.state !== 'fenced';
+    await this.harness.run(this.harness.store.close({ epoch: 1, lastTimestamp: 1 }));
     if (!synced) return;
     for (const written of this.#written.flat()) {
       if (written.state === 'acknowledged') written.state = 'durable';
@@ -158,28 +159,28 @@ class Model {
   }
 
   async awaitFenceLifted(): Promise<void> {
-    while (this.rig.store.state === 'fenced') await this.rig.time.advance(100);
+    while (this.harness.store.state === 'fenced') await this.harness.time.advance(100);
   }
 }
 
-async function live(model: Model): Promise<void> {
+async function runProcess(model: Model): Promise<void> {
   await model.start();
   for (let step = 0; step < 12; step += 1) {
     for (let count = model.below(6); count > 0; count -= 1) await model.write();
     if (model.below(4) === 0) await model.sync();
-    if (model.below(8) === 0) model.rig.disk.failBatches = 1;
-    if (model.below(8) === 0) model.rig.disk.failOpens = 1;
-    if (model.below(10) === 0) model.rig.disk.setRoom(model.below(3000));
-    await model.rig.time.advance(model.below(3000) / 1000);
-    if (model.rig.store.state === 'fenced') {
-      model.rig.disk.setRoom(Number.POSITIVE_INFINITY);
-      model.rig.disk.failOpens = model.below(2);
+    if (model.below(8) === 0) model.harness.disk.failBatches = 1;
+    if (model.below(8) === 0) model.harness.disk.failOpens = 1;
+    if (model.below(10) === 0) model.harness.disk.setFreeBytes(model.below(3000));
+    await model.harness.time.advance(model.below(3000) / 1000);
+    if (model.harness.store.state === 'fenced') {
+      model.harness.disk.setFreeBytes(Number.POSITIVE_INFINITY);
+      model.harness.disk.failOpens = model.below(2);
       if (model.below(3) > 0) await model.awaitFenceLifted();
     }
   }
-  model.rig.disk.setRoom(Number.POSITIVE_INFINITY);
-  model.rig.disk.failBatches = 0;
-  model.rig.disk.failOpens = 0;
+  model.harness.disk.setFreeBytes(Number.POSITIVE_INFINITY);
+  model.harness.disk.failBatches = 0;
+  model.harness.disk.failOpens = 0;
   const end = model.below(3);
   if (end === 0) await model.stop();
   else model.crash(end === 1 ? 'process' : 'power');
@@ -197,10 +198,10 @@ describe('Store under random operations and faults', () => {
       await fc.assert(
         fc.asyncProperty(fc.nat(2 ** 31), async (seed) => {
           const model = new Model(seed, mode, bufferBytes);
-          for (let life = 0; life < 4; life += 1) await live(model);
+          for (let run = 0; run < 4; run += 1) await runProcess(model);
           const cut = model.powerCut;
           await model.start();
-          const sound = await model.rig.sound();
+          const sound = await model.harness.isIntact();
           if (!(cut && mode !== 'always')) expect(sound).to.equal(true);
         }),
         { numRuns: bufferBytes === undefined ? 60 : 25 },

@@ -6,11 +6,16 @@ import {
   type BufferedStorageOptions,
 } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import { Store, type StoreOptions } from '../../../lib/storage/engine/store.ts';
-import { keyOf, storeOptions, textOf, Writer } from '../../contract/store-contract.ts';
+import {
+  rowText,
+  storeOptions,
+  TestStoreWriter,
+  testDataKey,
+} from '../../contract/store-contract.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
-export interface StoreRigOptions extends Partial<StoreOptions> {
+export interface StoreHarnessOptions extends Partial<StoreOptions> {
   /**
    * If set, puts a commit log in front of the disk. Otherwise the store writes to the disk
    * directly.
@@ -18,19 +23,19 @@ export interface StoreRigOptions extends Partial<StoreOptions> {
   readonly buffered?: BufferedStorageOptions | undefined;
 }
 
-export class StoreRig {
+export class StoreHarness {
   readonly time: VirtualTime;
   readonly disk: SimStorage;
-  readonly #options: StoreRigOptions;
-  #life = 0;
+  readonly #options: StoreHarnessOptions;
+  #generation = 0;
   store: Store;
-  writer: Writer;
+  writer: TestStoreWriter;
 
-  constructor(seed: number, options: StoreRigOptions = {}) {
+  constructor(seed: number, options: StoreHarnessOptions = {}) {
     this.time = new VirtualTime(seed);
     this.disk = new SimStorage(this.time.timers(), this.time.random);
     this.#options = options;
-    [this.store, this.writer] = this.#process();
+    [this.store, this.writer] = this.#createProcess();
   }
 
   run<T>(work: PromiseLike<T> | T): Promise<T> {
@@ -40,30 +45,30 @@ export class StoreRig {
   /** Simulates a process start and returns the recovery report. */
   async start(): Promise<OpenReport> {
     const rows = this.writer.rows;
-    [this.store, this.writer] = this.#process(rows);
+    [this.store, this.writer] = this.#createProcess(rows);
     return this.run(this.store.open());
   }
 
   crash(kind: 'process' | 'power'): void {
-    this.#life += 1;
+    this.#generation += 1;
     this.disk.crash(kind);
   }
 
-  async sound(): Promise<boolean> {
+  async isIntact(): Promise<boolean> {
     return (await this.run(this.store.verified)).intact;
   }
 
   async read(name: string): Promise<string | undefined> {
-    return textOf(await this.run(this.store.get(keyOf(name))));
+    return rowText(await this.run(this.store.get(testDataKey(name))));
   }
 
-  #process(rows?: ReadonlyMap<string, Buffer>): [Store, Writer] {
-    const life = this.#life;
-    const system = this.time.system(() => life === this.#life);
+  #createProcess(rows?: ReadonlyMap<string, Buffer>): [Store, TestStoreWriter] {
+    const generation = this.#generation;
+    const system = this.time.system(() => generation === this.#generation);
     const { buffered } = this.#options;
     const storage =
       buffered === undefined ? this.disk : new BufferedStorage(this.disk, system, buffered);
     const store = new Store(storage, system, { ...storeOptions, ...this.#options });
-    return [store, new Writer(store, system, rows)];
+    return [store, new TestStoreWriter(store, system, rows)];
   }
 }

@@ -12,7 +12,7 @@ import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts
 import { type LiveTable, Manifest } from '../../../lib/storage/engine/level/manifest.ts';
 import { checkTable } from '../../../lib/storage/engine/level/table-check.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
-import { storeOptions, Writer } from '../../contract/store-contract.ts';
+import { storeOptions, TestStoreWriter } from '../../contract/store-contract.ts';
 import { SeededRandom } from '../../sim/seeded-random.ts';
 import { silentLog } from '../../support/logs.ts';
 import { inspectInChild } from './inspect-child.ts';
@@ -40,7 +40,7 @@ describe('LevelDB table validation', () => {
       const storage = new LevelStorage(join(home, 'data'), system);
       const store = new Store(storage, system, storeOptions);
       await store.open();
-      const writer = new Writer(store, system);
+      const writer = new TestStoreWriter(store, system);
       for (let index = half; index < recordsCount; index += 2) {
         writer.write(`k${index}`, valueAt(index));
       }
@@ -135,20 +135,20 @@ describe('LevelDB table validation', () => {
     const seed = system.random.u48() % 2 ** 31;
     const random = new SeededRandom(seed);
     const directories: string[] = [];
-    const places: string[] = [];
+    const flips: string[] = [];
     for (let count = 0; count < flipsCount; count += 1) {
       const at = random.below(file.length);
       const bits = 1 + random.below(255);
-      places.push(`${at} ^ ${bits}`);
+      flips.push(`${at} ^ ${bits}`);
       directories.push(await damaged(`flip${count}`, flipped(at, bits)));
     }
     const { signal, outcomes } = await inspectInChild(directories);
-    expect(signal, `seed ${seed}, at ${places[outcomes.length]}`).to.equal(null);
+    expect(signal, `seed ${seed}, at ${flips[outcomes.length]}`).to.equal(null);
     expect(outcomes).to.have.length(flipsCount);
     for (const [index, outcome] of outcomes.entries()) {
-      const what = `seed ${seed}, at ${places[index]}: ${JSON.stringify(outcome)}`;
-      expect(outcome, what).to.include({ wrong: 0 });
-      if (outcome['sound'] === true) expect(outcome, what).to.include({ missing: 0 });
+      const label = `seed ${seed}, at ${flips[index]}: ${JSON.stringify(outcome)}`;
+      expect(outcome, label).to.include({ wrong: 0 });
+      if (outcome['sound'] === true) expect(outcome, label).to.include({ missing: 0 });
     }
   });
 

@@ -4,11 +4,11 @@ import { CompactionThrottle } from '../../../lib/storage/engine/level/write-pace
 const megabyte = 1e6;
 
 function pauseAfter(tables: number, megabytes = 1): number {
-  const pace = new CompactionThrottle(() => tables);
+  const throttle = new CompactionThrottle(() => tables);
   let pauseMs = 0;
   for (let at = 0; at < megabytes * 10; at += 1) {
-    pace.recordWrite(megabyte / 10);
-    pauseMs += pace.takeDelayMs();
+    throttle.recordWrite(megabyte / 10);
+    pauseMs += throttle.takeDelayMs();
   }
   return pauseMs;
 }
@@ -27,16 +27,16 @@ describe('CompactionThrottle', () => {
 
   it('returns each delay once and counts tables only after enough bytes are written', () => {
     let counted = 0;
-    const pace = new CompactionThrottle(() => {
+    const throttle = new CompactionThrottle(() => {
       counted += 1;
       return 11;
     });
-    for (let at = 0; at < 100; at += 1) pace.recordWrite(1000);
+    for (let at = 0; at < 100; at += 1) throttle.recordWrite(1000);
     expect(counted).to.equal(0);
-    expect(pace.takeDelayMs()).to.equal(0);
-    pace.recordWrite(megabyte);
+    expect(throttle.takeDelayMs()).to.equal(0);
+    throttle.recordWrite(megabyte);
     expect(counted).to.equal(1);
-    expect(pace.takeDelayMs()).to.be.greaterThan(0);
-    expect(pace.takeDelayMs()).to.equal(0);
+    expect(throttle.takeDelayMs()).to.be.greaterThan(0);
+    expect(throttle.takeDelayMs()).to.equal(0);
   });
 });

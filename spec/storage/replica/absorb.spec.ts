@@ -13,11 +13,11 @@ import { timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
 import { rowBodyStart } from '../../../lib/storage/engine/row.ts';
 import { mergeIncoming, withBorrowedRecord } from '../../../lib/storage/records/incoming.ts';
 import { liveKeysCounter } from '../../../lib/storage/records/tallies.ts';
-import { failureOf } from '../../contract/storage-contract.ts';
-import { closeRecord, siblingOf } from '../../model/causal/arbitraries.ts';
-import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
+import { captureError } from '../../contract/storage-contract.ts';
+import { siblingForDot, smallRecord } from '../../model/causal/arbitraries.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
 
-const place = placeOf('k');
+const recordKey = recordKeyOf('k');
 
 /**
  * Copies a record into buffers that are overwritten on the next tick, like those of a peer message.
@@ -39,9 +39,9 @@ function stored(record: Record): Buffer {
 describe('merging a record from a peer', () => {
   it('gives the same result as a full merge when the fast path skips decoding', () => {
     fc.assert(
-      fc.property(closeRecord(), closeRecord(), (held, incoming) => {
-        const merged = mergeIncoming({ vv: held.vv, record: held }, incoming);
-        expect(merged ?? held).to.deep.equal(mergeRecords(held, incoming));
+      fc.property(smallRecord(), smallRecord(), (local, incoming) => {
+        const merged = mergeIncoming({ vv: local.vv, record: local }, incoming);
+        expect(merged ?? local).to.deep.equal(mergeRecords(local, incoming));
       }),
       { numRuns: 2000 },
     );
@@ -49,10 +49,10 @@ describe('merging a record from a peer', () => {
 
   it('does not resurrect a value that was deleted without a tombstone', () => {
     const dot = { actor: 1, stamp: 5 };
-    const written = putSibling(emptyRecord, [], siblingOf(dot));
+    const written = putSibling(emptyRecord, [], siblingForDot(dot));
     const deleted = removeSiblings(written, written.vv);
     const other = { actor: 2, stamp: 9 };
-    const stale = putSibling(written, [], siblingOf(other));
+    const stale = putSibling(written, [], siblingForDot(other));
     const merged = mergeIncoming({ vv: deleted.vv, record: deleted }, stale);
     expect(merged?.siblings.map((sibling) => sibling.dot)).to.deep.equal([other]);
   });
@@ -61,32 +61,34 @@ describe('merging a record from a peer', () => {
     await fc.assert(
       fc.asyncProperty(
         fc.nat(1e6),
-        fc.array(closeRecord(), { minLength: 1, maxLength: 6 }),
+        fc.array(smallRecord(), { minLength: 1, maxLength: 6 }),
         async (seed, records) => {
-          const rig = await ReplicaRig.started(seed);
-          const other = await ReplicaRig.started(seed);
+          const harness = await ReplicaHarness.started(seed);
+          const other = await ReplicaHarness.started(seed);
           let expected = emptyRecord;
           for (const record of records) {
             // About half of the records come from a node that has seen the local state.
             const next = record.vv.length % 2 === 0 ? record : mergeRecords(expected, record);
             expected = mergeRecords(expected, next);
-            await rig.run(rig.replica.merge(place, next));
-            const succeeded = other.replica.applySuccessor(place, stored(next));
+            await harness.run(harness.replica.merge(recordKey, next));
+            const succeeded = other.replica.applySuccessor(recordKey, stored(next));
             if (succeeded !== undefined) {
               await other.run(succeeded.afterCommit(true));
               expect(expected).to.deep.equal(next);
             } else {
-              const told = await other.run(other.replica.merge(place, next));
-              expect(told.vv).to.deep.equal(expected.vv);
+              const result = await other.run(other.replica.merge(recordKey, next));
+              expect(result.vv).to.deep.equal(expected.vv);
             }
           }
-          const left = async ({ store }: ReplicaRig): Promise<unknown> => [
-            (await store.get(place.storageKey))?.toString('hex'),
+          const storedState = async ({ store }: ReplicaHarness): Promise<unknown> => [
+            (await store.get(recordKey.storageKey))?.toString('hex'),
             store.sums,
-            store.counter(liveKeysCounter(place.db)),
+            store.counter(liveKeysCounter(recordKey.db)),
           ];
-          expect(await other.run(left(other))).to.deep.equal(await rig.run(left(rig)));
-          await rig.end();
+          expect(await other.run(storedState(other))).to.deep.equal(
+            await harness.run(storedState(harness)),
+          );
+          await harness.end();
           await other.end();
         },
       ),
@@ -98,33 +100,33 @@ describe('merging a record from a peer', () => {
     await fc.assert(
       fc.asyncProperty(
         fc.nat(1e6),
-        fc.array(closeRecord(), { minLength: 1, maxLength: 6 }),
+        fc.array(smallRecord(), { minLength: 1, maxLength: 6 }),
         fc.array(fc.nat(5), { maxLength: 6 }),
         async (seed, records, again) => {
-          const rig = await ReplicaRig.started(seed);
+          const harness = await ReplicaHarness.started(seed);
           const repeated = again.map((index) => records[index % records.length] ?? emptyRecord);
           let expected = emptyRecord;
-          const answers = [...records, ...repeated].map((record) => {
+          const results = [...records, ...repeated].map((record) => {
             expected = mergeRecords(expected, record);
-            return [rig.replica.merge(place, borrowed(record)), expected] as const;
+            return [harness.replica.merge(recordKey, borrowed(record)), expected] as const;
           });
-          for (const [answer, now] of answers) {
-            const told = await rig.run(answer);
-            expect(told.vv).to.deep.equal(now.vv);
-            expect(told.siblings.map(({ dot }) => dot)).to.deep.equal(
+          for (const [pending, now] of results) {
+            const result = await harness.run(pending);
+            expect(result.vv).to.deep.equal(now.vv);
+            expect(result.siblings.map(({ dot }) => dot)).to.deep.equal(
               now.siblings.map(({ dot }) => dot),
             );
           }
-          expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(expected);
-          await rig.crash();
-          expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(expected);
-          const backwards = await ReplicaRig.started(seed + 1);
+          expect(await harness.run(harness.replica.readRecord(recordKey))).to.deep.equal(expected);
+          await harness.crash();
+          expect(await harness.run(harness.replica.readRecord(recordKey))).to.deep.equal(expected);
+          const backwards = await ReplicaHarness.started(seed + 1);
           for (const record of records.toReversed()) {
-            await backwards.run(backwards.replica.merge(place, borrowed(record)));
+            await backwards.run(backwards.replica.merge(recordKey, borrowed(record)));
           }
-          const found = await backwards.run(backwards.replica.readRecord(place));
+          const found = await backwards.run(backwards.replica.readRecord(recordKey));
           expect(found).to.deep.equal(expected);
-          await rig.end();
+          await harness.end();
           await backwards.end();
         },
       ),
@@ -133,27 +135,27 @@ describe('merging a record from a peer', () => {
   });
 
   it('returns copied values when the local record has siblings that the peer did not send', async () => {
-    const rig = await ReplicaRig.started(3);
-    const first = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
-    const second = putSibling(emptyRecord, [], siblingOf({ actor: 2, stamp: 5 }));
+    const harness = await ReplicaHarness.started(3);
+    const first = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
+    const second = putSibling(emptyRecord, [], siblingForDot({ actor: 2, stamp: 5 }));
     // Incoming buffers are reused only if the local row needs no asynchronous disk read.
-    rig.disk.get = () => undefined;
-    const one = await rig.run(rig.replica.merge(place, first));
+    harness.disk.get = () => undefined;
+    const one = await harness.run(harness.replica.merge(recordKey, first));
     expect(one.siblings[0]?.bytes).to.equal(first.siblings[0]?.bytes);
-    const both = await rig.run(rig.replica.merge(place, second));
-    await rig.run(rig.replica.mutate(place, setting('x'.repeat(20))));
+    const both = await harness.run(harness.replica.merge(recordKey, second));
+    await harness.run(harness.replica.mutate(recordKey, setMutation('x'.repeat(20))));
     expect(both).to.deep.equal(mergeRecords(first, second));
-    await rig.end();
+    await harness.end();
   });
 
   it('copies a borrowed record only when it is used asynchronously', () => {
-    const record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+    const record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
     let take = (): Record => emptyRecord;
-    const begun = withBorrowedRecord(record, (later) => {
+    const result = withBorrowedRecord(record, (later) => {
       take = later;
       return 'begun';
     });
-    expect(begun).to.equal('begun');
+    expect(result).to.equal('begun');
     const bytes = record.siblings[0]?.bytes;
     bytes?.fill('#');
     expect(take().siblings[0]?.bytes.toString()).to.equal('1/5/0');
@@ -161,155 +163,168 @@ describe('merging a record from a peer', () => {
   });
 
   it('waits for the pending commit of a duplicate record instead of writing it again', async () => {
-    const rig = await ReplicaRig.started(4);
-    const record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
+    const harness = await ReplicaHarness.started(4);
+    const record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
     let first = false;
-    const writing = rig.run(rig.replica.merge(place, record)).then(() => {
+    const writing = harness.run(harness.replica.merge(recordKey, record)).then(() => {
       first = true;
     });
-    const before = rig.store.batches;
-    await rig.run(rig.replica.merge(place, record));
+    const before = harness.store.batches;
+    await harness.run(harness.replica.merge(recordKey, record));
     await writing;
-    expect([first, rig.store.batches - before]).to.deep.equal([true, 1]);
-    await rig.end();
+    expect([first, harness.store.batches - before]).to.deep.equal([true, 1]);
+    await harness.end();
   });
 
   it('keeps the local actor of a key after merging a remote write', async () => {
-    const rig = await ReplicaRig.started(5);
-    const own = await rig.run(rig.replica.mutate(place, setting('1')));
+    const harness = await ReplicaHarness.started(5);
+    const own = await harness.run(harness.replica.mutate(recordKey, setMutation('1')));
     const foreign = putSibling(
       own,
       own.vv,
-      siblingOf({ actor: 1, stamp: timestampFromMs(rig.time.wallMs) }),
+      siblingForDot({ actor: 1, stamp: timestampFromMs(harness.time.wallMs) }),
     );
-    await rig.run(rig.replica.merge(place, foreign));
-    const next = await rig.run(rig.replica.mutate(place, setting('2')));
+    await harness.run(harness.replica.merge(recordKey, foreign));
+    const next = await harness.run(harness.replica.mutate(recordKey, setMutation('2')));
     expect(next.siblings[0]?.dot.actor).to.equal(own.siblings[0]?.dot.actor);
     expect(next.vv).to.have.length(2);
-    await rig.end();
+    await harness.end();
   });
 
   it('replaces a corrupt local row with the record from a peer', async () => {
-    const rig = await ReplicaRig.started(6);
-    const own = await rig.run(rig.replica.mutate(place, setting('1')));
-    await rig.crash();
-    rig.disk.flipBit((key) => key.equals(place.storageKey));
-    await rig.crash();
-    const failure = await failureOf((async () => rig.run(rig.replica.readRecord(place)))());
+    const harness = await ReplicaHarness.started(6);
+    const own = await harness.run(harness.replica.mutate(recordKey, setMutation('1')));
+    await harness.crash();
+    harness.disk.flipBit((key) => key.equals(recordKey.storageKey));
+    await harness.crash();
+    const failure = await captureError(
+      (async () => harness.run(harness.replica.readRecord(recordKey)))(),
+    );
     expect(failure).to.be.instanceOf(StoreError);
-    await rig.run(rig.replica.merge(place, own));
-    expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(own);
-    await rig.crash();
-    expect(await rig.run(rig.store.verified)).to.deep.equal({ intact: true });
-    await rig.end();
+    await harness.run(harness.replica.merge(recordKey, own));
+    expect(await harness.run(harness.replica.readRecord(recordKey))).to.deep.equal(own);
+    await harness.crash();
+    expect(await harness.run(harness.store.verified)).to.deep.equal({ intact: true });
+    await harness.end();
   });
 
   it('deletes a corrupt local row when the incoming record is empty or flushed', async () => {
     for (const flushed of [false, true]) {
-      const rig = await ReplicaRig.started(10);
-      const own = await rig.run(rig.replica.mutate(place, setting('1')));
-      await rig.run(rig.replica.mutate(placeOf('l'), setting('1')));
-      if (flushed) await rig.run(rig.replica.flush([0]));
-      await rig.crash();
-      rig.disk.flipBit((key) => key.equals(place.storageKey));
-      await rig.crash();
-      const brought = flushed ? own : emptyRecord;
-      const told = await rig.run(rig.replica.merge(place, brought));
-      expect(told).to.deep.equal(emptyRecord);
-      expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(emptyRecord);
-      expect(await rig.run(rig.store.get(place.storageKey))).to.equal(undefined);
-      await rig.time.advance(200);
-      expect(rig.store.counter(liveKeysCounter(0))).to.equal(flushed ? 0 : 1);
-      await rig.run(rig.replica.mutate(place, setting('2')));
-      expect(rig.store.counter(liveKeysCounter(0))).to.equal(flushed ? 1 : 2);
-      await rig.crash();
-      expect(await rig.run(rig.store.verified)).to.deep.equal({ intact: true });
-      await rig.end();
+      const harness = await ReplicaHarness.started(10);
+      const own = await harness.run(harness.replica.mutate(recordKey, setMutation('1')));
+      await harness.run(harness.replica.mutate(recordKeyOf('l'), setMutation('1')));
+      if (flushed) await harness.run(harness.replica.flush([0]));
+      await harness.crash();
+      harness.disk.flipBit((key) => key.equals(recordKey.storageKey));
+      await harness.crash();
+      const incoming = flushed ? own : emptyRecord;
+      const result = await harness.run(harness.replica.merge(recordKey, incoming));
+      expect(result).to.deep.equal(emptyRecord);
+      expect(await harness.run(harness.replica.readRecord(recordKey))).to.deep.equal(emptyRecord);
+      expect(await harness.run(harness.store.get(recordKey.storageKey))).to.equal(undefined);
+      await harness.time.advance(200);
+      expect(harness.store.counter(liveKeysCounter(0))).to.equal(flushed ? 0 : 1);
+      await harness.run(harness.replica.mutate(recordKey, setMutation('2')));
+      expect(harness.store.counter(liveKeysCounter(0))).to.equal(flushed ? 1 : 2);
+      await harness.crash();
+      expect(await harness.run(harness.store.verified)).to.deep.equal({ intact: true });
+      await harness.end();
     }
   });
 
   it('writes nothing when an empty record is merged into an absent key', async () => {
-    const rig = await ReplicaRig.started(11);
-    const { batches } = rig.store;
-    await rig.run(rig.replica.merge(place, emptyRecord));
-    await rig.run(rig.store.verified);
-    expect(rig.store.batches - batches, 'only the batch of the integrity check').to.be.at.most(1);
-    expect(rig.store.records).to.equal(0);
-    await rig.end();
+    const harness = await ReplicaHarness.started(11);
+    const { batches } = harness.store;
+    await harness.run(harness.replica.merge(recordKey, emptyRecord));
+    await harness.run(harness.store.verified);
+    expect(harness.store.batches - batches, 'only the batch of the integrity check').to.be.at.most(
+      1,
+    );
+    expect(harness.store.records).to.equal(0);
+    await harness.end();
   });
 
   it('counts a key once when a merge finds and replaces its corrupt row', async () => {
-    const rig = await ReplicaRig.started(12);
+    const harness = await ReplicaHarness.started(12);
     // The value is too large to cache, so the row is read from disk.
-    const own = await rig.run(rig.replica.mutate(place, setting('x'.repeat(2 ** 20))));
-    await rig.run(rig.store.verified);
-    rig.disk.flipBit((key) => key.equals(place.storageKey));
-    await rig.run(rig.replica.merge(place, own));
-    await rig.time.advance(200);
-    expect(rig.store.corruptRecords).to.equal(1);
-    expect(rig.store.counter(liveKeysCounter(0))).to.equal(1);
-    await rig.end();
+    const own = await harness.run(
+      harness.replica.mutate(recordKey, setMutation('x'.repeat(2 ** 20))),
+    );
+    await harness.run(harness.store.verified);
+    harness.disk.flipBit((key) => key.equals(recordKey.storageKey));
+    await harness.run(harness.replica.merge(recordKey, own));
+    await harness.time.advance(200);
+    expect(harness.store.corruptRecords).to.equal(1);
+    expect(harness.store.counter(liveKeysCounter(0))).to.equal(1);
+    await harness.end();
   });
 
   it('rolls back a merged record when its commit fails', async () => {
-    const rig = await ReplicaRig.started(7);
-    const held = await rig.run(rig.replica.mutate(place, setting('1')));
-    await rig.run(rig.store.verified);
-    rig.disk.failBatches = 1;
-    rig.disk.failedBatches = 'lose';
-    const record = putSibling(held, held.vv, siblingOf({ actor: 1, stamp: 5 }));
-    expect(await failureOf(rig.run(rig.replica.merge(place, record)))).to.be.instanceOf(StoreError);
+    const harness = await ReplicaHarness.started(7);
+    const local = await harness.run(harness.replica.mutate(recordKey, setMutation('1')));
+    await harness.run(harness.store.verified);
+    harness.disk.failBatches = 1;
+    harness.disk.failedBatches = 'lose';
+    const record = putSibling(local, local.vv, siblingForDot({ actor: 1, stamp: 5 }));
+    expect(
+      await captureError(harness.run(harness.replica.merge(recordKey, record))),
+    ).to.be.instanceOf(StoreError);
     // Use a key known to be absent, because a disk read could last until the write fence is lifted.
-    const refused = rig.replica.merge(placeOf('absent'), record);
-    expect(await failureOf(rig.run(refused)), 'fenced').to.be.instanceOf(StoreError);
-    expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(held);
-    await rig.awaitFenceLifted();
-    expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(held);
-    await rig.run(rig.replica.merge(place, record));
-    expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(mergeRecords(held, record));
-    await rig.end();
+    const refused = harness.replica.merge(recordKeyOf('absent'), record);
+    expect(await captureError(harness.run(refused)), 'fenced').to.be.instanceOf(StoreError);
+    expect(await harness.run(harness.replica.readRecord(recordKey))).to.deep.equal(local);
+    await harness.awaitFenceLifted();
+    expect(await harness.run(harness.replica.readRecord(recordKey))).to.deep.equal(local);
+    await harness.run(harness.replica.merge(recordKey, record));
+    expect(await harness.run(harness.replica.readRecord(recordKey))).to.deep.equal(
+      mergeRecords(local, record),
+    );
+    await harness.end();
   });
 
   it('advances the clock to peer timestamps, but only counts those far in the future', async () => {
-    const rig = await ReplicaRig.started(8);
-    const near = timestampFromMs(rig.time.wallMs + 900);
-    const wild = timestampFromMs(rig.time.wallMs + 60_000);
+    const harness = await ReplicaHarness.started(8);
+    const near = timestampFromMs(harness.time.wallMs + 900);
+    const skewed = timestampFromMs(harness.time.wallMs + 60_000);
     const record = [
       { actor: 1, stamp: near },
-      { actor: 2, stamp: wild },
-    ].reduce((all, dot) => putSibling(all, [], siblingOf(dot)), emptyRecord);
-    await rig.run(rig.replica.merge(place, record));
-    expect([rig.clock.last, rig.replica.peerTimestamps.skewedRecords]).to.deep.equal([near, 1]);
-    expect(await rig.run(rig.replica.readRecord(place))).to.deep.equal(record);
-    const own = await rig.run(rig.replica.mutate(placeOf('l'), setting('1')));
+      { actor: 2, stamp: skewed },
+    ].reduce((all, dot) => putSibling(all, [], siblingForDot(dot)), emptyRecord);
+    await harness.run(harness.replica.merge(recordKey, record));
+    expect([harness.clock.last, harness.replica.peerTimestamps.skewedRecords]).to.deep.equal([
+      near,
+      1,
+    ]);
+    expect(await harness.run(harness.replica.readRecord(recordKey))).to.deep.equal(record);
+    const own = await harness.run(harness.replica.mutate(recordKeyOf('l'), setMutation('1')));
     expect(own.siblings[0]?.dot.stamp).to.equal(near + 1);
-    await rig.end();
+    await harness.end();
   });
 
   it('raises the flush timestamp for peer clock skew only as far as a restart can explain', async () => {
-    const rig = await ReplicaRig.started(8);
-    const { peerTimestamps } = rig.replica;
-    const restarted = timestampFromMs(rig.time.wallMs + 9_000);
-    const wild = timestampFromMs(rig.time.wallMs + 3_600_000);
-    const from = (stamp: number) => putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp }));
-    await rig.run(rig.replica.merge(place, from(restarted)));
-    expect(rig.clock.last).to.be.below(restarted);
+    const harness = await ReplicaHarness.started(8);
+    const { peerTimestamps } = harness.replica;
+    const restarted = timestampFromMs(harness.time.wallMs + 9_000);
+    const skewed = timestampFromMs(harness.time.wallMs + 3_600_000);
+    const from = (stamp: number) => putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp }));
+    await harness.run(harness.replica.merge(recordKey, from(restarted)));
+    expect(harness.clock.last).to.be.below(restarted);
     expect(peerTimestamps.newestPlausible).to.equal(restarted);
-    await rig.run(rig.replica.merge(place, from(wild)));
+    await harness.run(harness.replica.merge(recordKey, from(skewed)));
     expect(peerTimestamps.newestPlausible).to.be.within(
       restarted + 1,
-      timestampFromMs(rig.time.wallMs + 15_000),
+      timestampFromMs(harness.time.wallMs + 15_000),
     );
-    await rig.end();
+    await harness.end();
   });
 
   it('stores a replicated record in the normal row format with no local actors', async () => {
-    const rig = await ReplicaRig.started(9);
-    const record = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
-    await rig.run(rig.replica.merge(place, record));
-    const row = await rig.run(rig.store.get(place.storageKey));
+    const harness = await ReplicaHarness.started(9);
+    const record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
+    await harness.run(harness.replica.merge(recordKey, record));
+    const row = await harness.run(harness.store.get(recordKey.storageKey));
     // An all-zero header: live, with no cleanup time, epoch or actors.
     expect(row?.subarray(rowBodyStart, rowBodyStart + 14)).to.deep.equal(Buffer.alloc(14));
-    await rig.end();
+    await harness.end();
   });
 });

@@ -8,15 +8,15 @@ import {
   CollectionManager,
   type CollectionManagerOptions,
 } from '../../../lib/storage/replica/collections/collections.ts';
-import { placeOf, ReplicaRig } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf } from './replica-rig.ts';
 
-const bytesMax = 100_000;
+const maxBytes = 100_000;
 
 /** Creates a manager with no storage, so an evicted collection comes back as a new, empty one. */
 function emptyCollections(): CollectionManager {
   const flushed = FlushTimestamps.none(1);
   const options: Partial<CollectionManagerOptions> = {
-    maxBytes: bytesMax,
+    maxBytes,
     flushed: () => flushed,
     mayHoldElements: () => false,
   };
@@ -28,10 +28,10 @@ function use(
   name: string,
   elements: number,
 ): Collection | undefined {
-  const head = placeOf(name);
-  const collection = collections.find(head, undefined);
+  const meta = recordKeyOf(name);
+  const collection = collections.find(meta, undefined);
   for (let n = 0; n < elements; n += 1) collection?.of(1).set(`${n}`, 'x');
-  collections.elementChanged(elementRecordKey(head, 'hash', Buffer.from('none')), undefined);
+  collections.elementChanged(elementRecordKey(meta, 'hash', Buffer.from('none')), undefined);
   return collection;
 }
 
@@ -39,7 +39,7 @@ describe('collection cache', () => {
   it('keeps an oversized collection cached while small ones are added', () => {
     const collections = emptyCollections();
     const large = use(collections, 'large', 2000);
-    expect(collections.bytes).to.be.above(2 * bytesMax);
+    expect(collections.bytes).to.be.above(2 * maxBytes);
     for (let n = 0; n < 20; n += 1) use(collections, `small:${n}`, 1);
     expect(use(collections, 'large', 0)).to.equal(large);
   });
@@ -48,7 +48,7 @@ describe('collection cache', () => {
     const collections = emptyCollections();
     const large = use(collections, 'large', 2000);
     for (let n = 0; n < 1000; n += 1) use(collections, `small:${n}`, 1);
-    expect(collections.bytes).to.be.below(bytesMax + 2000);
+    expect(collections.bytes).to.be.below(maxBytes + 2000);
     expect(use(collections, 'large', 0)).not.to.equal(large);
   });
 
@@ -59,21 +59,21 @@ describe('collection cache', () => {
       use(collections, `small:${n}`, 1);
       expect(use(collections, 'used', 0)).to.equal(used);
     }
-    expect(collections.bytes).to.be.below(bytesMax + 2000);
+    expect(collections.bytes).to.be.below(maxBytes + 2000);
   });
 
   it('releases the key of the last written element once the write commits', async () => {
-    const rig = await ReplicaRig.started(1);
-    const { staging, elements } = rig.replica;
-    const head = placeOf('session');
-    await rig.run(elements.collections.load(head, undefined));
-    const place = elementRecordKey(head, 'hash', Buffer.from('seen'));
+    const harness = await ReplicaHarness.started(1);
+    const { staging, elements } = harness.replica;
+    const meta = recordKeyOf('session');
+    await harness.run(elements.collections.load(meta, undefined));
+    const recordKey = elementRecordKey(meta, 'hash', Buffer.from('seen'));
     const dot = { actor: 8, stamp: 5 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('now'))] };
-    const latest = () => elements.collections.peek(head)?.lastUncommitted;
-    const decided = () => expect(latest()).to.equal(place);
-    await rig.run(staging.merge([{ recordKey: place, record }], decided, 'peer'));
-    expect([elements.collections.countOf(head), latest()]).to.deep.equal([1, undefined]);
-    await rig.end();
+    const latest = () => elements.collections.peek(meta)?.lastUncommitted;
+    const onApplied = () => expect(latest()).to.equal(recordKey);
+    await harness.run(staging.merge([{ recordKey, record }], onApplied, 'peer'));
+    expect([elements.collections.countOf(meta), latest()]).to.deep.equal([1, undefined]);
+    await harness.end();
   });
 });

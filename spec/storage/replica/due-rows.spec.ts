@@ -4,14 +4,14 @@ import { cleanupIndexKey } from '../../../lib/storage/engine/keys.ts';
 import type { KeyRange } from '../../../lib/storage/engine/storage.ts';
 import type { Store } from '../../../lib/storage/engine/store.ts';
 import { CleanupIndexReader } from '../../../lib/storage/replica/due-rows.ts';
-import { placeOf } from './replica-rig.ts';
+import { recordKeyOf } from './replica-rig.ts';
 
 const rowsCount = 2500;
 
 describe('CleanupIndexReader', () => {
   it('visits due entries in time order without holding a cursor open', async () => {
     const keys = Array.from({ length: rowsCount }, (_, index) =>
-      cleanupIndexKey('expired', 1000 + index, placeOf(`key:${index}`).storageKey),
+      cleanupIndexKey('expired', 1000 + index, recordKeyOf(`key:${index}`).storageKey),
     );
     let open = 0;
     const cursor = ({ from, to }: KeyRange) => {

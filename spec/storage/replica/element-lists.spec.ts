@@ -10,128 +10,131 @@ import {
   maxCachedElementNames,
 } from '../../../lib/storage/replica/rows/element-lists.ts';
 import { readPage } from '../../../lib/storage/replica/rows/row-pages.ts';
-import { placeOf, ReplicaRig } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf } from './replica-rig.ts';
 
 const actor = 8;
 
 const elementOf = (key: string, name: unknown): RecordKey =>
-  elementRecordKey(placeOf(key), 'set', Buffer.from(`${name}`));
+  elementRecordKey(recordKeyOf(key), 'set', Buffer.from(`${name}`));
 
-function write({ replica }: ReplicaRig, key: string, name: unknown, stamp: number) {
+function write({ replica }: ReplicaHarness, key: string, name: unknown, stamp: number) {
   const dot = { actor, stamp };
   const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(0))] };
   return replica.merge(elementOf(key, name), record);
 }
 
-const deleteUpTo = ({ replica }: ReplicaRig, key: string, stamp: number) =>
-  replica.merge(placeOf(key), { vv: [{ actor, stamp }], siblings: [] });
+const deleteUpTo = ({ replica }: ReplicaHarness, key: string, stamp: number) =>
+  replica.merge(recordKeyOf(key), { vv: [{ actor, stamp }], siblings: [] });
 
-const deadOf = ({ replica, store, time }: ReplicaRig): DeadElementCleaner =>
+const createCleaner = ({ replica, store, time }: ReplicaHarness): DeadElementCleaner =>
   new DeadElementCleaner(replica, store, time.system(), () => false);
 
 describe('ElementNameCache', () => {
   it('stays within its memory budget and drops the names of a collection that grows too large', () => {
     const lists = new ElementNameCache(100_000);
     const keys = Array.from({ length: 2000 }, (_, at) => `key ${at}`);
-    lists.startEmpty(placeOf('in use'));
+    lists.startEmpty(recordKeyOf('in use'));
     for (const key of keys) {
-      lists.startEmpty(placeOf(key));
+      lists.startEmpty(recordKeyOf(key));
       for (const one of [key, 'in use']) lists.add(elementOf(one, 'name'), 50);
     }
-    expect(keys.filter((key) => lists.countOf(placeOf(key)) === 1)).to.have.length.within(150, 500);
+    expect(keys.filter((key) => lists.countOf(recordKeyOf(key)) === 1)).to.have.length.within(
+      150,
+      500,
+    );
     for (let name = 1; name < maxCachedElementNames; name += 1)
       lists.add(elementOf('in use', name), 50);
-    expect(lists.countOf(placeOf('in use'))).to.equal(maxCachedElementNames);
+    expect(lists.countOf(recordKeyOf('in use'))).to.equal(maxCachedElementNames);
     lists.add(elementOf('in use', 'one more'), 50);
-    expect(lists.countOf(placeOf('in use'))).to.equal(undefined);
+    expect(lists.countOf(recordKeyOf('in use'))).to.equal(undefined);
   });
 
   it('drops a long list of element names when a large row is added', () => {
     const lists = new ElementNameCache(1e6);
-    lists.startScan(placeOf('queue'))([], true);
+    lists.startScan(recordKeyOf('queue'))([], true);
     for (let name = 0; name < 2 * maxCachedElementNames; name += 1)
       lists.add(elementOf('queue', name), 50);
-    expect(lists.countOf(placeOf('queue'))).to.equal(2 * maxCachedElementNames);
+    expect(lists.countOf(recordKeyOf('queue'))).to.equal(2 * maxCachedElementNames);
     lists.add(elementOf('queue', 'large'), 100_000);
-    expect(lists.countOf(placeOf('queue'))).to.equal(undefined);
+    expect(lists.countOf(recordKeyOf('queue'))).to.equal(undefined);
   });
 
   it('does not cache names from a scan of over 20,000 rows, even if they are deleted meanwhile', () => {
     const lists = new ElementNameCache(1e6);
-    const learnt = lists.startScan(placeOf('large'));
+    const onPage = lists.startScan(recordKeyOf('large'));
     for (let name = 0; name <= 20_000; name += 1) {
       const element = elementOf('large', name);
-      learnt([{ key: element.storageKey, value: Buffer.alloc(50) }], name === 20_000);
+      onPage([{ key: element.storageKey, value: Buffer.alloc(50) }], name === 20_000);
       lists.remove(element);
     }
-    expect(lists.countOf(placeOf('large'))).to.equal(undefined);
+    expect(lists.countOf(recordKeyOf('large'))).to.equal(undefined);
   });
 
   it('never omits a stored element despite concurrent writes, scans and failed commits', async () => {
-    const does = fc.constantFrom('add', 'add', 'drop', 'read', 'read', 'forget', 'fail', 'wait');
-    const step = fc.record({ does, name: fc.nat(4), ms: fc.nat(2) });
-    const head = placeOf('cart');
-    const holds = fc.asyncProperty(
+    const action = fc.constantFrom('add', 'add', 'drop', 'read', 'read', 'forget', 'fail', 'wait');
+    const step = fc.record({ action, name: fc.nat(4), ms: fc.nat(2) });
+    const meta = recordKeyOf('cart');
+    const property = fc.asyncProperty(
       fc.nat(),
       fc.array(step, { size: '+1' }),
       async (seed, steps) => {
-        const rig = await ReplicaRig.started(seed);
-        const { replica, store, disk, time } = rig;
-        const dead = deadOf(rig);
-        for (const [at, { does, name, ms }] of steps.entries()) {
-          const deeds = {
-            add: () => write(rig, 'cart', name, at + 1),
+        const harness = await ReplicaHarness.started(seed);
+        const { replica, store, disk, time } = harness;
+        const cleaner = createCleaner(harness);
+        for (const [at, { action, name, ms }] of steps.entries()) {
+          const actions = {
+            add: () => write(harness, 'cart', name, at + 1),
             drop: () => replica.maintenance.remove(elementOf('cart', name)),
-            read: () => dead.cleanKey(head),
+            read: () => cleaner.cleanKey(meta),
             forget: () => replica.rows.elementNames.clear(),
             fail: () => (name === 0 ? disk.failBatches++ : 0),
             wait: () => undefined,
           };
-          (async () => deeds[does]())().catch(noop);
-          if (does === 'wait') await time.advance(ms);
+          (async () => actions[action]())().catch(noop);
+          if (action === 'wait') await time.advance(ms);
         }
         await time.advance(100);
-        await rig.awaitFenceLifted();
-        const listed = replica.rows.elementNames.recordKeysOf(head)?.map(({ id }) => id);
-        const { rows } = await rig.run(readPage(store, elementRange(head.storageKey), 10));
+        await harness.awaitFenceLifted();
+        const listed = replica.rows.elementNames.recordKeysOf(meta)?.map(({ id }) => id);
+        const { rows } = await harness.run(readPage(store, elementRange(meta.storageKey), 10));
         const stored = rows.map(({ key }) => key.toString('latin1'));
         expect(listed ?? stored).to.include.members(stored);
-        expect(replica.rows.mayHoldElements(head) || stored.length === 0).to.equal(true);
+        expect(replica.rows.mayHoldElements(meta) || stored.length === 0).to.equal(true);
       },
     );
-    await fc.assert(holds, { numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
   });
 });
 
 describe('cleanup of a long-lived queue', () => {
   it('opens no more cursors to clean up a queue after its first scan', async () => {
-    const rig = await ReplicaRig.started(1);
-    const { replica, store } = rig;
-    const dead = deadOf(rig);
-    const [each, head] = [maxCachedElementNames + 10, placeOf('queue')];
+    const harness = await ReplicaHarness.started(1);
+    const { replica, store } = harness;
+    const cleaner = createCleaner(harness);
+    const [each, meta] = [maxCachedElementNames + 10, recordKeyOf('queue')];
     const cursors: number[] = [];
     const cursor = store.cursor.bind(store);
     const push = (round: number) => {
       const stamps = Array.from({ length: each }, (_, at) => round * each + at + 1);
-      return rig.run(Promise.all(stamps.map((stamp) => write(rig, 'queue', stamp, stamp))));
+      return harness.run(Promise.all(stamps.map((stamp) => write(harness, 'queue', stamp, stamp))));
     };
     await push(0);
     for (const round of [1, 2, 3, 4]) {
       await push(round);
-      await rig.run(deleteUpTo(rig, 'queue', round * each));
+      await harness.run(deleteUpTo(harness, 'queue', round * each));
       store.cursor = (range) => {
         cursors.push(round);
         return cursor(range);
       };
-      expect(await rig.run(dead.cleanKey(head))).to.equal(false);
+      expect(await harness.run(cleaner.cleanKey(meta))).to.equal(false);
       store.cursor = cursor;
-      expect([store.records, replica.rows.elementNames.countOf(head)]).to.deep.equal([
+      expect([store.records, replica.rows.elementNames.countOf(meta)]).to.deep.equal([
         each + 1,
         each,
       ]);
     }
     expect(new Set(cursors)).to.deep.equal(new Set([1]));
-    await rig.end();
+    await harness.end();
   });
 });
 
@@ -142,13 +145,15 @@ describe('cleanup of small deleted collections', () => {
    * Counts the cursors and commits needed to read the keys' elements, remove them and verify that
    * none remain.
    */
-  async function costOfEnding(before: (rig: ReplicaRig) => Promise<void>) {
-    const rig = await ReplicaRig.started(1);
-    await rig.time.advance(1000);
-    await rig.run(Promise.all(keys.flatMap((key) => [1, 2, 3].map((n) => write(rig, key, n, n)))));
-    await before(rig);
-    await rig.run(Promise.all(keys.map((key) => deleteUpTo(rig, key, 3))));
-    const { replica, store, disk } = rig;
+  async function measureCleanup(before: (harness: ReplicaHarness) => Promise<void>) {
+    const harness = await ReplicaHarness.started(1);
+    await harness.time.advance(1000);
+    await harness.run(
+      Promise.all(keys.flatMap((key) => [1, 2, 3].map((n) => write(harness, key, n, n)))),
+    );
+    await before(harness);
+    await harness.run(Promise.all(keys.map((key) => deleteUpTo(harness, key, 3))));
+    const { replica, store, disk } = harness;
     const cost = { cursors: 0, commits: 0 };
     const cursor = store.cursor.bind(store);
     store.cursor = (range) => {
@@ -158,26 +163,28 @@ describe('cleanup of small deleted collections', () => {
     disk.onBatch = () => {
       cost.commits += 1;
     };
-    const dead = deadOf(rig);
-    const heads = keys.map((key) => placeOf(key));
-    const seen = await rig.run(Promise.all(heads.map((head) => dead.elementVersionVector(head))));
-    expect(seen).to.deep.equal(heads.map(() => [{ actor, stamp: 3 }]));
-    for (const head of heads) replica.elements.markCleared(head);
-    await rig.run(dead.removeAll(() => false, noop));
+    const cleaner = createCleaner(harness);
+    const metas = keys.map((key) => recordKeyOf(key));
+    const seen = await harness.run(
+      Promise.all(metas.map((meta) => cleaner.elementVersionVector(meta))),
+    );
+    expect(seen).to.deep.equal(metas.map(() => [{ actor, stamp: 3 }]));
+    for (const meta of metas) replica.elements.markCleared(meta);
+    await harness.run(cleaner.removeAll(() => false, noop));
     expect(store.records).to.equal(keys.length);
-    for (const head of [...heads, ...heads]) expect(await dead.cleanKey(head)).to.equal(true);
-    await rig.end();
+    for (const meta of [...metas, ...metas]) expect(await cleaner.cleanKey(meta)).to.equal(true);
+    await harness.end();
     return cost;
   }
 
   it('cleans up recently created collections without cursors and in shared commits', async () => {
-    const { cursors, commits } = await costOfEnding(async () => undefined);
+    const { cursors, commits } = await measureCleanup(async () => undefined);
     expect(cursors).to.equal(0);
     expect(commits).to.be.below(5);
   });
 
   it('uses one cursor to clean up each collection created before the last restart', async () => {
-    const { cursors } = await costOfEnding((rig) => rig.crash());
+    const { cursors } = await measureCleanup((harness) => harness.crash());
     expect(cursors).to.equal(keys.length);
   });
 });

@@ -5,11 +5,11 @@ import {
   KeyBloomFilter,
 } from '../../../lib/storage/replica/rows/key-filter.ts';
 import { SeededRandom } from '../../sim/seeded-random.ts';
-import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
 
 const seed = 20260;
 
-function places(count: number, random: SeededRandom) {
+function randomKeys(count: number, random: SeededRandom) {
   return Array.from({ length: count }, () => ({
     memoryHash: random.u48() % 2 ** 32,
     slot: random.below(16384),
@@ -21,7 +21,7 @@ function places(count: number, random: SeededRandom) {
 function filterOf(found: readonly BloomFilterKey[]): KeyBloomFilter {
   const filter = new KeyBloomFilter();
   filter.beginRecount();
-  for (const place of found) filter.found(place);
+  for (const filterKey of found) filter.found(filterKey);
   filter.endRecount(true);
   return filter;
 }
@@ -41,22 +41,27 @@ describe('KeyBloomFilter', () => {
   });
 
   it('has no false negatives after the Bloom filter grows to several layers', () => {
-    const added = places(300_000, new SeededRandom(seed));
+    const added = randomKeys(300_000, new SeededRandom(seed));
     const filter = filterOf(added.slice(0, 150_000));
-    for (const place of added.slice(150_000)) filter.add(place);
-    expect(added.every((place) => filter.mayHold(place))).to.equal(true);
+    for (const filterKey of added.slice(150_000)) filter.add(filterKey);
+    expect(added.every((filterKey) => filter.mayHold(filterKey))).to.equal(true);
   });
 
   it('keeps the Bloom filter false positive rate below 3%', () => {
     const random = new SeededRandom(seed);
-    const filter = filterOf(places(300_000, random));
-    const wrong = places(50_000, random).filter((place) => filter.mayHold(place)).length;
-    expect(wrong).to.be.below(1500);
+    const filter = filterOf(randomKeys(300_000, random));
+    const falsePositives = randomKeys(50_000, random).filter((filterKey) =>
+      filter.mayHold(filterKey),
+    ).length;
+    expect(falsePositives).to.be.below(1500);
   });
 
   it('does not mistake plain keys for collections, even with 300,000 keys', () => {
     const random = new SeededRandom(seed);
-    const keys = places(300_000, random).map((place) => ({ ...place, hash32: place.memoryHash }));
+    const keys = randomKeys(300_000, random).map((filterKey) => ({
+      ...filterKey,
+      hash32: filterKey.memoryHash,
+    }));
     const filter = filterOf(keys);
     const [{ slot, db, hash32 }] = keys as [(typeof keys)[0]];
     filter.addElement({ slot, db, hash32, memoryHash: 1 });
@@ -67,9 +72,9 @@ describe('KeyBloomFilter', () => {
   it('requests a rebuild when most keys are deleted and keeps keys added during the rebuild', () => {
     const random = new SeededRandom(seed);
     const [gone, kept, late] = [
-      places(1_300_000, random),
-      places(1000, random),
-      places(10, random),
+      randomKeys(1_300_000, random),
+      randomKeys(1000, random),
+      randomKeys(10, random),
     ];
     const filter = filterOf(gone);
     expect([filter.needsRebuild(1_300_000), filter.needsRebuild(100_000)]).to.deep.equal([
@@ -77,35 +82,37 @@ describe('KeyBloomFilter', () => {
       true,
     ]);
     filter.beginRecount();
-    for (const place of kept) filter.found(place);
-    for (const place of late) filter.add(place);
-    expect(late.every((place) => filter.mayHold(place))).to.equal(true);
+    for (const filterKey of kept) filter.found(filterKey);
+    for (const filterKey of late) filter.add(filterKey);
+    expect(late.every((filterKey) => filter.mayHold(filterKey))).to.equal(true);
     filter.endRecount(true);
-    expect([...kept, ...late].every((place) => filter.mayHold(place))).to.equal(true);
-    expect(gone.filter((place) => filter.mayHold(place)).length).to.be.below(20_000);
+    expect([...kept, ...late].every((filterKey) => filter.mayHold(filterKey))).to.equal(true);
+    expect(gone.filter((filterKey) => filter.mayHold(filterKey)).length).to.be.below(20_000);
     expect(filter.needsRebuild(0)).to.equal(false);
   });
 
   it('includes keys whose writes were in flight when the filter rebuild started', async () => {
-    const rig = await ReplicaRig.started(1);
-    await rig.time.advance(1000);
+    const harness = await ReplicaHarness.started(1);
+    await harness.time.advance(1000);
     for (let round = 0; round < 20; round += 1) {
       // Some of these writes are submitted but uncommitted when the snapshot is taken.
       const writes: MaybePromise<unknown>[] = [];
       for (let index = 0; index < 40; index += 1) {
-        if (index === 10) rig.store.recount();
-        writes.push(rig.replica.mutate(placeOf(`k${round}.${index}`), setting('v')));
-        await rig.time.advance(0.05 * round);
+        if (index === 10) harness.store.recount();
+        writes.push(harness.replica.mutate(recordKeyOf(`k${round}.${index}`), setMutation('v')));
+        await harness.time.advance(0.05 * round);
       }
-      await rig.run(Promise.all(writes));
-      await rig.time.advance(100);
+      await harness.run(Promise.all(writes));
+      await harness.time.advance(100);
       for (let index = 0; index < 40; index += 1) {
-        rig.replica.rows.clearCache();
-        const held = await rig.run(rig.replica.readVisible(placeOf(`k${round}.${index}`)));
+        harness.replica.rows.clearCache();
+        const held = await harness.run(
+          harness.replica.readVisible(recordKeyOf(`k${round}.${index}`)),
+        );
         expect(held?.bytes.toString(), `${round}.${index}`).to.equal('v');
       }
     }
-    expect(rig.replica.rows.peekForUpdate(placeOf('never'))).to.have.length(0);
-    await rig.end();
+    expect(harness.replica.rows.peekForUpdate(recordKeyOf('never'))).to.have.length(0);
+    await harness.end();
   });
 });

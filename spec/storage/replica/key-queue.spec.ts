@@ -81,17 +81,17 @@ describe('KeyQueue', () => {
   it('calls the idle callback once no key is locked', async () => {
     const queue = new KeyQueue();
     const disk = new Deferred<void>();
-    let told = 0;
-    const tell = (): void => {
-      told += 1;
+    let calls = 0;
+    const onIdle = (): void => {
+      calls += 1;
     };
-    queue.onIdle(tell);
-    expect(told).to.equal(1);
+    queue.onIdle(onIdle);
+    expect(calls).to.equal(1);
     const held = queue.run('a', () => disk);
-    queue.onIdle(tell);
-    expect(told).to.equal(1);
+    queue.onIdle(onIdle);
+    expect(calls).to.equal(1);
     disk.resolve();
-    expect(told).to.equal(2);
+    expect(calls).to.equal(2);
     await held;
   });
 

@@ -12,7 +12,7 @@ import { ElementService } from '../../../lib/replication/coordinator/reads/eleme
 import { FlushTimestamps } from '../../../lib/storage/records/flush-stamps.ts';
 import { elementRecordKey } from '../../../lib/storage/records/place.ts';
 import { Sweeper } from '../../../lib/storage/replica/sweeper.ts';
-import { placeOf, ReplicaRig } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf } from './replica-rig.ts';
 
 const many = 6000;
 const actor = 8;
@@ -25,68 +25,72 @@ function member(stamp: number): Record {
 }
 
 describe('bulk cleanup of dead element rows', () => {
-  let rig: ReplicaRig;
+  let harness: ReplicaHarness;
   let sweeper: Sweeper;
   /** Ends the simulated client load that blocks background work. */
-  let relax: () => void;
+  let resumeBackground: () => void;
 
-  const absorb = (key: string, stamp: number) =>
-    rig.replica.merge(
-      elementRecordKey(placeOf(key), 'set', Buffer.from(`${stamp}`)),
+  const mergeElement = (key: string, stamp: number) =>
+    harness.replica.merge(
+      elementRecordKey(recordKeyOf(key), 'set', Buffer.from(`${stamp}`)),
       member(stamp),
     );
   const fill = (key: string, count = many) =>
-    rig.run(Promise.all(Array.from({ length: count }, (_, at) => absorb(key, at + 1))));
-  const remove = (key: string) => rig.run(rig.replica.merge(placeOf(key), deleted));
-  const sweep = (key: string) => rig.replica.elements.markCleared(placeOf(key));
-  const rowsInAWhile = async (): Promise<number> => {
-    await rig.time.advance(20_000);
-    return rig.store.records;
+    harness.run(Promise.all(Array.from({ length: count }, (_, at) => mergeElement(key, at + 1))));
+  const remove = (key: string) => harness.run(harness.replica.merge(recordKeyOf(key), deleted));
+  const sweep = (key: string) => harness.replica.elements.markCleared(recordKeyOf(key));
+  const rowsAfterSweep = async (): Promise<number> => {
+    await harness.time.advance(20_000);
+    return harness.store.records;
   };
 
   beforeEach(async () => {
-    rig = await ReplicaRig.started(1);
+    harness = await ReplicaHarness.started(1);
     const pause = new Promise<void>((resolve) => {
-      relax = resolve;
+      resumeBackground = resolve;
     });
-    rig.slice = () => pause;
+    harness.slice = () => pause;
     const options = { databases: 3, isSingleNode: () => false };
-    sweeper = new Sweeper(rig.replica, rig.store, rig.time.system(), options);
+    sweeper = new Sweeper(harness.replica, harness.store, harness.time.system(), options);
     sweeper.start(FlushTimestamps.none(3));
   });
 
   afterEach(async () => {
-    relax();
-    await rig.run(sweeper.stop());
-    await rig.end();
+    resumeBackground();
+    await harness.run(sweeper.stop());
+    await harness.end();
   });
 
   it('throttles the cleanup of a large collection without delaying that of a small one', async () => {
     await fill('large');
     await remove('large');
     sweep('large');
-    const left = await rowsInAWhile();
-    expect(left).to.be.within(500, 1000);
+    const remaining = await rowsAfterSweep();
+    expect(remaining).to.be.within(500, 1000);
     await fill('small', 10);
     await remove('small');
     sweep('small');
-    expect(await rowsInAWhile(), 'only the tombstone of the small key is added').to.equal(left + 1);
-    relax();
-    expect(await rowsInAWhile(), 'the two keys').to.equal(2);
+    expect(await rowsAfterSweep(), 'only the tombstone of the small key is added').to.equal(
+      remaining + 1,
+    );
+    resumeBackground();
+    expect(await rowsAfterSweep(), 'the two keys').to.equal(2);
   });
 
   it('stops throttling the cleanup when the same key is deleted again', async () => {
     let slices = 0;
-    rig.slice = () => {
+    harness.slice = () => {
       slices += 1;
-      return new Promise((resolve) => rig.time.timers().after(1000, resolve));
+      return new Promise((resolve) => harness.time.timers().after(1000, resolve));
     };
     await fill('large', 3 * many);
-    await rig.run(rig.replica.merge(placeOf('large'), { ...deleted, vv: member(3 * many).vv }));
+    await harness.run(
+      harness.replica.merge(recordKeyOf('large'), { ...deleted, vv: member(3 * many).vv }),
+    );
     sweep('large');
-    await rig.time.advance(3000);
+    await harness.time.advance(3000);
     sweep('large');
-    expect(await rowsInAWhile(), 'the key').to.equal(1);
+    expect(await rowsAfterSweep(), 'the key').to.equal(1);
     expect(slices).to.be.within(1, 5);
   });
 
@@ -95,28 +99,30 @@ describe('bulk cleanup of dead element rows', () => {
     sweeper.onInconsistent = ({ key }) => hidden.push(key.toString());
     await fill('large', many + 1);
     await remove('large');
-    await rowsInAWhile();
-    relax();
-    expect(await rowsInAWhile()).to.equal(2);
+    await rowsAfterSweep();
+    resumeBackground();
+    expect(await rowsAfterSweep()).to.equal(2);
     expect(hidden).to.include('large');
   });
 
   it('ignores a deleted element replicated by an owner that has not cleaned it up', async () => {
     await remove('large');
-    await rig.run(Promise.all([absorb('large', many), absorb('large', many + 1)]));
-    expect(rig.store.records).to.equal(2);
+    await harness.run(Promise.all([mergeElement('large', many), mergeElement('large', many + 1)]));
+    expect(harness.store.records).to.equal(2);
   });
 
   it('omits nearly all dead elements when another owner requests the collection', async () => {
-    await rig.run(sweeper.stop());
+    await harness.run(sweeper.stop());
     await fill('large', many + 1);
     await remove('large');
     const request = encodeElementsRequest({
       lastSyncId: 0,
-      meta: placeOf('large'),
+      meta: recordKeyOf('large'),
       resumeAfter: firstElementCursor,
     });
-    const page = decodeElementsPage(await rig.run(new ElementService(rig).handle('n2', request)));
+    const page = decodeElementsPage(
+      await harness.run(new ElementService(harness).handle('n2', request)),
+    );
     const names = page.elements.map(({ element }) => element.toString('latin1', 1));
     expect(page.hasMore).to.equal(false);
     expect(names).to.include(`${many + 1}`);
@@ -125,9 +131,9 @@ describe('bulk cleanup of dead element rows', () => {
 
   it('throttles the deletion of flushed rows while clients are busy', async () => {
     await fill('large');
-    await rig.run(rig.replica.flush([0]));
-    expect(await rowsInAWhile()).to.be.within(500, 1000);
-    relax();
-    expect(await rowsInAWhile()).to.equal(0);
+    await harness.run(harness.replica.flush([0]));
+    expect(await rowsAfterSweep()).to.be.within(500, 1000);
+    resumeBackground();
+    expect(await rowsAfterSweep()).to.equal(0);
   });
 });

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { noop } from '../../../lib/base/later.ts';
 import { elementRecordKey } from '../../../lib/storage/records/place.ts';
 import { PendingWrite, PendingWriteOverlay } from '../../../lib/storage/replica/rows/overlay.ts';
-import { placeOf } from './replica-rig.ts';
+import { recordKeyOf } from './replica-rig.ts';
 
 const keys = ['a', 'b', 'c'];
 
@@ -25,16 +25,16 @@ describe('PendingWriteOverlay', () => {
         } else if (one === 'commit') {
           for (const { pending } of open.splice(0, 1)) overlay.remove(pending);
         } else {
-          const head = placeOf(one.key);
-          const place = one.name === '' ? head : elementRecordKey(head, 'set', one.name);
-          const pending = new PendingWrite(place, Buffer.of(1), { low: 0, high: 0 }, noop);
+          const meta = recordKeyOf(one.key);
+          const recordKey = one.name === '' ? meta : elementRecordKey(meta, 'set', one.name);
+          const pending = new PendingWrite(recordKey, Buffer.of(1), { low: 0, high: 0 }, noop);
           overlay.add(pending);
           open.push({ ...one, pending });
         }
         for (const key of keys) {
           const elements = open.filter((row) => row.key === key && row.name !== '');
           const newest = new Map(elements.map(({ name, pending }) => [name, pending]));
-          expect(overlay.elementsOf(placeOf(key))).to.have.members([...newest.values()]);
+          expect(overlay.elementsOf(recordKeyOf(key))).to.have.members([...newest.values()]);
         }
       }
     });

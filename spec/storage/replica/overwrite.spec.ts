@@ -4,10 +4,10 @@ import { plainSibling, putSibling } from '../../../lib/model/causal/record.ts';
 import type { CurrentRecord } from '../../../lib/storage/records/current.ts';
 import { expiringKeysCounter, liveKeysCounter } from '../../../lib/storage/records/tallies.ts';
 import type { MutationResult } from '../../../lib/storage/replica/replica.ts';
-import { closeRecord } from '../../model/causal/arbitraries.ts';
-import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
+import { smallRecord } from '../../model/causal/arbitraries.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
 
-const place = placeOf('k');
+const recordKey = recordKeyOf('k');
 const text = fc.string({ maxLength: 200 });
 /** TTL in milliseconds, or 0 for none. */
 const expiry = fc.constantFrom(0, 0, -1, 50, 60_000);
@@ -15,7 +15,7 @@ const step = fc.oneof(
   { weight: 6, arbitrary: fc.record({ kind: fc.constant('set' as const), text, expiry }) },
   {
     weight: 2,
-    arbitrary: fc.record({ kind: fc.constant('absorb' as const), record: closeRecord() }),
+    arbitrary: fc.record({ kind: fc.constant('absorb' as const), record: smallRecord() }),
   },
   fc.constant({ kind: 'put beside' as const }),
   fc.constant({ kind: 'claim the future' as const }),
@@ -32,17 +32,21 @@ function putBeside(current: CurrentRecord): MutationResult<void> {
 }
 
 /** Applies any step except `set`, for which the two replicas use different code paths. */
-async function take(rig: ReplicaRig, next: Exclude<Step, { kind: 'set' }>): Promise<void> {
-  const { replica } = rig;
-  const { vv } = await rig.run(replica.readRecord(place));
-  if (next.kind === 'absorb') await rig.run(replica.merge(place, next.record));
-  else if (next.kind === 'put beside') await rig.run(replica.mutate(place, putBeside));
-  else if (next.kind === 'delete') await rig.run(replica.merge(place, { vv, siblings: [] }));
-  else if (next.kind === 'flush') await rig.run(replica.flush([place.db]));
-  else if (next.kind === 'crash') await rig.crash();
+async function applyStep(
+  harness: ReplicaHarness,
+  next: Exclude<Step, { kind: 'set' }>,
+): Promise<void> {
+  const { replica } = harness;
+  const { vv } = await harness.run(replica.readRecord(recordKey));
+  if (next.kind === 'absorb') await harness.run(replica.merge(recordKey, next.record));
+  else if (next.kind === 'put beside') await harness.run(replica.mutate(recordKey, putBeside));
+  else if (next.kind === 'delete')
+    await harness.run(replica.merge(recordKey, { vv, siblings: [] }));
+  else if (next.kind === 'flush') await harness.run(replica.flush([recordKey.db]));
+  else if (next.kind === 'crash') await harness.crash();
   else {
     const later = vv.map(({ actor, stamp }) => ({ actor, stamp: stamp + 4096 * 3_600_000 }));
-    await rig.run(replica.merge(place, { vv: later, siblings: [] }));
+    await harness.run(replica.merge(recordKey, { vv: later, siblings: [] }));
   }
 }
 
@@ -50,55 +54,62 @@ describe('SET fast path', () => {
   it('stores identical bytes through the SET fast path and the general write path', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), fc.array(step, { maxLength: 12 }), async (seed, steps) => {
-        const [quick, careful] = [await ReplicaRig.started(seed), await ReplicaRig.started(seed)];
+        const [fast, general] = [
+          await ReplicaHarness.started(seed),
+          await ReplicaHarness.started(seed),
+        ];
         for (const next of steps) {
           if (next.kind !== 'set') {
-            await take(quick, next);
-            await take(careful, next);
+            await applyStep(fast, next);
+            await applyStep(general, next);
             continue;
           }
           const bytes = Buffer.from(next.text);
-          const expireAtMs = next.expiry && Math.round(quick.time.wallMs) + next.expiry;
-          const written = quick.replica.overwrite(place, { bytes, expireAtMs });
+          const expireAtMs = next.expiry && Math.round(fast.time.wallMs) + next.expiry;
+          const written = fast.replica.overwrite(recordKey, { bytes, expireAtMs });
           bytes.fill('#');
-          const decide = setting(next.text, expireAtMs);
-          if (written !== undefined) await quick.run(written.afterCommit(true));
-          else await quick.run(quick.replica.mutate(place, decide, 'overwrite'));
-          await careful.run(careful.replica.mutate(place, decide, 'overwrite'));
+          const execute = setMutation(next.text, expireAtMs);
+          if (written !== undefined) await fast.run(written.afterCommit(true));
+          else await fast.run(fast.replica.mutate(recordKey, execute, 'overwrite'));
+          await general.run(general.replica.mutate(recordKey, execute, 'overwrite'));
         }
-        const left = async ({ store, replica }: ReplicaRig): Promise<unknown> => [
-          (await store.get(place.storageKey))?.toString('hex'),
+        const storedState = async ({ store, replica }: ReplicaHarness): Promise<unknown> => [
+          (await store.get(recordKey.storageKey))?.toString('hex'),
           store.sums,
-          store.counter(liveKeysCounter(place.db)),
-          store.counter(expiringKeysCounter(place.db)),
-          (await replica.readVisible(place))?.bytes.toString(),
+          store.counter(liveKeysCounter(recordKey.db)),
+          store.counter(expiringKeysCounter(recordKey.db)),
+          (await replica.readVisible(recordKey))?.bytes.toString(),
         ];
-        expect(await quick.run(left(quick))).to.deep.equal(await careful.run(left(careful)));
-        await quick.end();
-        await careful.end();
+        expect(await fast.run(storedState(fast))).to.deep.equal(
+          await general.run(storedState(general)),
+        );
+        await fast.end();
+        await general.end();
       }),
       { numRuns: 300 },
     );
   });
 
   it('does not expose a write to non-blocking reads until it commits', async () => {
-    const rig = await ReplicaRig.started(1);
+    const harness = await ReplicaHarness.started(1);
     const seen = new Set<string | undefined>();
     for (const text of ['1', '2', '3', '4', '5', '6', '7', '8']) {
-      const { replica } = rig;
-      const glance = (): string | undefined => {
-        const row = replica.peek(place);
-        return row && (replica.valueReader.visibleIn(place.db, row)?.bytes.toString() ?? 'none');
+      const { replica } = harness;
+      const peek = (): string | undefined => {
+        const row = replica.peek(recordKey);
+        return (
+          row && (replica.valueReader.visibleIn(recordKey.db, row)?.bytes.toString() ?? 'none')
+        );
       };
-      const before = glance();
-      const written = replica.mutate(place, setting(text));
-      const during = glance();
+      const before = peek();
+      const written = replica.mutate(recordKey, setMutation(text));
+      const during = peek();
       seen.add(during);
       expect([before, undefined]).to.include(during);
-      await rig.run(written);
-      expect(glance()).to.equal(text);
+      await harness.run(written);
+      expect(peek()).to.equal(text);
     }
     expect(seen.size).to.be.above(2);
-    await rig.end();
+    await harness.end();
   });
 });

@@ -5,10 +5,10 @@ import { PurgedKeyTimestamps } from '../../../lib/storage/replica/past-lives.ts'
 describe('PurgedKeyTimestamps', () => {
   it('tracks a purged key separately from the same name in other databases', () => {
     const locator = new KeyLocator(Buffer.alloc(32, 7));
-    const places = Array.from({ length: 16 }, (_, db) => locator.locate(db, Buffer.from('k')));
-    const lives = new PurgedKeyTimestamps();
-    lives.record(places[3] as (typeof places)[0], 5);
-    const expected = places.map(({ db }) => (db === 3 ? 5 : 0));
-    expect(places.map((place) => lives.lastWriteOf(place))).to.deep.equal(expected);
+    const recordKeys = Array.from({ length: 16 }, (_, db) => locator.locate(db, Buffer.from('k')));
+    const purged = new PurgedKeyTimestamps();
+    purged.record(recordKeys[3] as (typeof recordKeys)[0], 5);
+    const expected = recordKeys.map(({ db }) => (db === 3 ? 5 : 0));
+    expect(recordKeys.map((recordKey) => purged.lastWriteOf(recordKey))).to.deep.equal(expected);
   });
 });

@@ -34,17 +34,17 @@ describe('RecordCache', () => {
         // shortcut.
         const keys = Array.from({ length: 201 }, (_, number) => key(number));
         operations.forEach(({ kind, number, length }, step) => {
-          const its = keys[number] as Buffer;
+          const keyBytes = keys[number] as Buffer;
           if (kind === 'put') {
             const row = Buffer.alloc(length, `${number}.${step};`);
-            cache.put(hashOf(number), its, row);
+            cache.put(hashOf(number), keyBytes, row);
             rows.set(number, row);
           } else if (kind === 'remove') {
-            cache.remove(hashOf(number), its);
+            cache.remove(hashOf(number), keyBytes);
             rows.delete(number);
           }
           cache.prefetch(Uint32Array.of(hashOf(number), hashOf(step)));
-          const found = cache.get(hashOf(number), its);
+          const found = cache.get(hashOf(number), keyBytes);
           if (found !== undefined)
             expect(found.equals(rows.get(number) ?? Buffer.of(1))).to.equal(true);
           expect(cache.bytes).to.be.at.most(256 * 1024);
@@ -72,12 +72,12 @@ describe('RecordCache', () => {
   });
 
   it('stays within its memory limit and keeps the newest rows', () => {
-    const bytesMax = 2 * 1024 * 1024;
-    const cache = new RecordCache(bytesMax);
+    const maxBytes = 2 * 1024 * 1024;
+    const cache = new RecordCache(maxBytes);
     for (let number = 0; number < 100_000; number += 1) {
       cache.put(Math.imul(number, 0x9e3779b9) >>> 0, key(number), Buffer.alloc(100, number % 251));
     }
-    expect(cache.bytes).to.be.at.most(bytesMax);
+    expect(cache.bytes).to.be.at.most(maxBytes);
     expect(cache.count).to.be.within(5_000, 20_000);
     const newest = cache.get(Math.imul(99_999, 0x9e3779b9) >>> 0, key(99_999));
     expect(newest?.[0]).to.equal(99_999 % 251);
@@ -85,8 +85,8 @@ describe('RecordCache', () => {
 
   it('reuses the space of deleted rows instead of growing the cache', () => {
     const cache = new RecordCache(64 * 1024 * 1024);
-    const lasting = Array.from({ length: 100 }, (_, number) => key(-1 - number));
-    for (const [number, one] of lasting.entries())
+    const longLived = Array.from({ length: 100 }, (_, number) => key(-1 - number));
+    for (const [number, one] of longLived.entries())
       cache.put(number, one, Buffer.alloc(100, number));
     const hashOf = (number: number): number => Math.imul(number, 0x9e3779b9) >>> 0;
     for (let number = 0; number < 40_000; number += 1) {
@@ -95,8 +95,8 @@ describe('RecordCache', () => {
       if (before >= 0) cache.put(hashOf(before), key(before), Buffer.alloc(0));
     }
     expect(cache.bytes).to.be.below(4 * 1024 * 1024);
-    const found = lasting.map((one, number) => cache.get(number, one)?.[0]);
-    expect(found).to.deep.equal(lasting.map((_, number) => number));
+    const found = longLived.map((one, number) => cache.get(number, one)?.[0]);
+    expect(found).to.deep.equal(longLived.map((_, number) => number));
   });
 
   it('does not evict a row that is read regularly', () => {
@@ -119,21 +119,21 @@ describe('RecordCache', () => {
   });
 
   it('caches a large row without copying it, borrowing memory from the slabs until it is evicted', () => {
-    const bytesMax = 4 * 1024 * 1024;
-    const cache = new RecordCache(bytesMax);
+    const maxBytes = 4 * 1024 * 1024;
+    const cache = new RecordCache(maxBytes);
     const fill = (): number => {
       for (let number = 0; number < 100_000; number += 1) {
         cache.put(Math.imul(number, 0x9e3779b9) >>> 0, key(number), Buffer.alloc(100));
       }
       return cache.count;
     };
-    const usual = fill();
+    const baseline = fill();
     const row = Buffer.alloc(1_500_000);
     cache.put(7, key(-1), row);
     expect(cache.get(7, key(-1)) === row).to.equal(true);
-    expect(cache.bytes).to.be.at.most(bytesMax);
-    expect(cache.count).to.be.below(0.7 * usual);
-    expect(fill()).to.be.above(0.9 * usual);
+    expect(cache.bytes).to.be.at.most(maxBytes);
+    expect(cache.count).to.be.below(0.7 * baseline);
+    expect(fill()).to.be.above(0.9 * baseline);
     expect(cache.get(7, key(-1))?.length).to.equal(undefined);
   });
 });

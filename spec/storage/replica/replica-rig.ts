@@ -26,7 +26,7 @@ const databases = 3;
 const ringKey = Buffer.alloc(32, 7);
 const locator = new KeyLocator(ringKey);
 
-export function placeOf(name: string, db = 0): RecordKey {
+export function recordKeyOf(name: string, db = 0): RecordKey {
   return locator.locate(db, Buffer.from(name));
 }
 
@@ -36,7 +36,7 @@ export function nodeId(digit: number): Buffer {
 }
 
 /** Returns a mutation that performs an unconditional SET. */
-export function setting(
+export function setMutation(
   text: string,
   expireAtMs = 0,
 ): (current: CurrentRecord) => MutationResult<Record> {
@@ -48,7 +48,7 @@ export function setting(
   };
 }
 
-export class ReplicaRig {
+export class ReplicaHarness {
   readonly time: VirtualTime;
   readonly disk: SimStorage;
   /** Throttled background work awaits this before each time slice. Tests may replace it. */
@@ -56,8 +56,8 @@ export class ReplicaRig {
   quotaBytes = Number.POSITIVE_INFINITY;
   /** The warnings logged so far, as message and fields. */
   readonly warnings: (readonly [string, object | undefined])[] = [];
-  #life = 0;
-  #parts: {
+  #generation = 0;
+  #components: {
     readonly store: Store;
     readonly clock: HybridClock;
     readonly replica: Replica;
@@ -70,45 +70,45 @@ export class ReplicaRig {
   private constructor(time: VirtualTime) {
     this.time = time;
     this.disk = new SimStorage(this.time.timers(), this.time.random);
-    this.#parts = this.#process();
+    this.#components = this.#createProcess();
   }
 
   /** Creates and opens a replica. Pass `time` to share a clock with other nodes. */
-  static async started(seed: number, time = new VirtualTime(seed)): Promise<ReplicaRig> {
-    const rig = new ReplicaRig(time);
-    await rig.#open();
-    return rig;
+  static async started(seed: number, time = new VirtualTime(seed)): Promise<ReplicaHarness> {
+    const harness = new ReplicaHarness(time);
+    await harness.#open();
+    return harness;
   }
 
   get store(): Store {
-    return this.#parts.store;
+    return this.#components.store;
   }
 
   get clock(): HybridClock {
-    return this.#parts.clock;
+    return this.#components.clock;
   }
 
   get replica(): Replica {
-    return this.#parts.replica;
+    return this.#components.replica;
   }
 
   get hints(): HintStore {
-    return this.#parts.hints;
+    return this.#components.hints;
   }
 
   get scanner(): KeyScanner {
-    return this.#parts.scanner;
+    return this.#components.scanner;
   }
 
   get slotCounts(): SlotCounts {
-    return this.#parts.slotCounts;
+    return this.#components.slotCounts;
   }
 
   get trees(): MerkleTrees {
-    return this.#parts.trees;
+    return this.#components.trees;
   }
 
-  get tallies(): readonly number[] {
+  get hintCounters(): readonly number[] {
     const { pending, loadBearing, bytes } = this.hints;
     return [pending, loadBearing, bytes];
   }
@@ -118,9 +118,9 @@ export class ReplicaRig {
   }
 
   async crash(kind: 'process' | 'power' = 'process'): Promise<void> {
-    this.#life += 1;
+    this.#generation += 1;
     this.disk.crash(kind);
-    this.#parts = this.#process();
+    this.#components = this.#createProcess();
     await this.#open();
   }
 
@@ -133,25 +133,25 @@ export class ReplicaRig {
     await this.run(this.store.close());
   }
 
-  #process() {
-    const life = this.#life;
+  #createProcess() {
+    const generation = this.#generation;
     const warning = (message: string, fields?: object): number =>
       this.warnings.push([message, fields]);
     const log = { ...silentLog, warning };
-    const system = { ...this.time.system(() => life === this.#life), log };
+    const system = { ...this.time.system(() => generation === this.#generation), log };
     const clock = new HybridClock(0);
     const filter = new KeyBloomFilter();
     const slotCounts = new SlotCounts();
     const trees = new MerkleTrees();
     trees.init(ringKey, true);
     const discovery = new CollectionDiscovery();
-    const counted = { filter, observer: trees, slotCounts, discovery, isReady: undefined };
+    const recountDeps = { filter, observer: trees, slotCounts, discovery, isReady: undefined };
     const store: Store = new Store(this.disk, system, {
       appendfsync: 'always',
       ballastBytes: 1000,
       lastTimestamp: () => clock.last,
       background: { slice: () => Promise.resolve() },
-      startRecount: (snapshot) => startRecount(snapshot, { ...counted, store }),
+      startRecount: (snapshot) => startRecount(snapshot, { ...recountDeps, store }),
       onFence: () => replica.rollBack(),
       onReopened: () => replica.reopened(),
     });
@@ -171,7 +171,7 @@ export class ReplicaRig {
   }
 
   async #open(): Promise<void> {
-    const { store, clock, replica, hints } = this.#parts;
+    const { store, clock, replica, hints } = this.#components;
     const { ceiling } = await this.run(store.open());
     clock.advanceTo(ceiling);
     const bytes = await this.run(readNodeMetadata(store, flushMetaName));

@@ -10,13 +10,13 @@ import { visibleSibling } from '../../../lib/model/causal/visible.ts';
 import { SlotSet } from '../../../lib/model/ring/slot-set.ts';
 import { scanCursorStep, scanPositionOf } from '../../../lib/storage/engine/keys.ts';
 import type { ReplicaScanEntry, ReplicaScanPage } from '../../../lib/storage/replica/scanner.ts';
-import { closeRecord, siblingOf } from '../../model/causal/arbitraries.ts';
-import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
+import { siblingForDot, smallRecord } from '../../model/causal/arbitraries.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
 
 const end = 16384 * 2 ** 32;
 
 async function entriesOf(
-  rig: ReplicaRig,
+  harness: ReplicaHarness,
   to: number,
   count: number,
   slots?: SlotSet,
@@ -24,8 +24,8 @@ async function entriesOf(
   const entries: ReplicaScanEntry[] = [];
   let from: number | undefined = 0;
   while (from !== undefined) {
-    const page: ReplicaScanPage = await rig.run(
-      rig.scanner.ringPage(0, { from, to, slots }, count),
+    const page: ReplicaScanPage = await harness.run(
+      harness.scanner.ringPage(0, { from, to, slots }, count),
     );
     const last = page.entries.at(-1);
     if (page.next !== undefined) {
@@ -43,30 +43,30 @@ describe('replica pages for a ring-wide SCAN', () => {
   it('returns each record of the database once and in order, up to the end position', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), fc.integer({ min: 1, max: 9 }), async (seed, count) => {
-        const rig = await ReplicaRig.started(seed);
-        const { random } = rig.time;
-        const records = fc.sample(closeRecord(), { numRuns: 40, seed });
-        const held = new Map<string, Record>();
+        const harness = await ReplicaHarness.started(seed);
+        const { random } = harness.time;
+        const records = fc.sample(smallRecord(), { numRuns: 40, seed });
+        const stored = new Map<string, Record>();
         for (const [index, record] of records.entries()) {
           // The same key name in two databases has the same scan position.
-          const place = placeOf(`k${index % 30}`, index < 30 ? 0 : 1);
-          await rig.run(rig.replica.merge(place, record));
-          if (index < 30 && record.vv.length > 0) held.set(`k${index}`, record);
+          const recordKey = recordKeyOf(`k${index % 30}`, index < 30 ? 0 : 1);
+          await harness.run(harness.replica.merge(recordKey, record));
+          if (index < 30 && record.vv.length > 0) stored.set(`k${index}`, record);
         }
         const to = random.below(2) === 0 ? end : Math.floor(end / 2);
-        const entries = await entriesOf(rig, to, count);
-        const expected = [...held.keys()].filter(
-          (name) => scanPositionOf(placeOf(name).storageKey) < to,
+        const entries = await entriesOf(harness, to, count);
+        const expected = [...stored.keys()].filter(
+          (name) => scanPositionOf(recordKeyOf(name).storageKey) < to,
         );
         expect(entries.map(({ key }) => String(key)).sort()).to.deep.equal(expected.sort());
         const positions = entries.map(({ position }) => position);
         expect(positions).to.deep.equal(positions.toSorted((a, b) => a - b));
-        for (const { key, position, visible: shown } of entries) {
-          const record = held.get(String(key)) ?? emptyRecord;
-          expect(position).to.equal(scanPositionOf(placeOf(String(key)).storageKey));
-          expect(shown).to.equal(visibleSibling(record, rig.time.wallMs) !== undefined);
+        for (const { key, position, visible: isVisible } of entries) {
+          const record = stored.get(String(key)) ?? emptyRecord;
+          expect(position).to.equal(scanPositionOf(recordKeyOf(String(key)).storageKey));
+          expect(isVisible).to.equal(visibleSibling(record, harness.time.wallMs) !== undefined);
         }
-        await rig.end();
+        await harness.end();
       }),
       { numRuns: 25 },
     );
@@ -80,40 +80,42 @@ describe('replica pages for a ring-wide SCAN', () => {
     const counts = fc.constantFrom(1, 3, 10, 1000);
     await fc.assert(
       fc.asyncProperty(fc.nat(1e6), ranges, counts, async (seed, wanted, count) => {
-        const rig = await ReplicaRig.started(seed);
+        const harness = await ReplicaHarness.started(seed);
         const names = Array.from({ length: 60 }, (_, index) => `k${index}`);
-        await rig.run(
-          Promise.all(names.map((name) => rig.replica.mutate(placeOf(name), setting('v')))),
+        await harness.run(
+          Promise.all(
+            names.map((name) => harness.replica.mutate(recordKeyOf(name), setMutation('v'))),
+          ),
         );
         const slots = SlotSet.of(wanted);
-        const to = rig.time.random.below(2) === 0 ? end : Math.floor(end / 2);
-        const entries = await entriesOf(rig, to, count, slots);
+        const to = harness.time.random.below(2) === 0 ? end : Math.floor(end / 2);
+        const entries = await entriesOf(harness, to, count, slots);
         const expected = names
-          .map((name) => placeOf(name))
+          .map((name) => recordKeyOf(name))
           .filter(({ slot, storageKey }) => slots.has(slot) && scanPositionOf(storageKey) < to)
           .map(({ storageKey }) => scanPositionOf(storageKey));
         expect(entries.map(({ position }) => position)).to.deep.equal(
           expected.sort((a, b) => a - b),
         );
-        expect(await rig.run(rig.scanner.count(0, slots))).to.deep.equal({
-          keys: names.filter((name) => slots.has(placeOf(name).slot)).length,
+        expect(await harness.run(harness.scanner.count(0, slots))).to.deep.equal({
+          keys: names.filter((name) => slots.has(recordKeyOf(name).slot)).length,
           expires: 0,
         });
-        await rig.end();
+        await harness.end();
       }),
       { numRuns: 40 },
     );
   });
 
   it('reads almost no rows outside the requested slots', async () => {
-    const rig = await ReplicaRig.started(5);
+    const harness = await ReplicaHarness.started(5);
     const names = Array.from({ length: 2000 }, (_, index) => `k${index}`);
-    await rig.run(
-      Promise.all(names.map((name) => rig.replica.mutate(placeOf(name), setting('v')))),
+    await harness.run(
+      Promise.all(names.map((name) => harness.replica.mutate(recordKeyOf(name), setMutation('v')))),
     );
     let rows = 0;
-    const open = rig.disk.cursor.bind(rig.disk);
-    rig.disk.cursor = (range) => {
+    const open = harness.disk.cursor.bind(harness.disk);
+    harness.disk.cursor = (range) => {
       const cursor = open(range);
       const next = async (count: number) => {
         const page = await cursor.next(count);
@@ -124,33 +126,33 @@ describe('replica pages for a ring-wide SCAN', () => {
     };
     const every = Array.from({ length: 16 }, (_, run) => run * 1024);
     const slots = SlotSet.of(every.map((start) => ({ start, end: start + 63 })));
-    const entries = await entriesOf(rig, end, 1000, slots);
+    const entries = await entriesOf(harness, end, 1000, slots);
     expect(entries.length).to.be.within(80, 180);
     expect(rows).to.be.within(entries.length, entries.length + every.length);
-    await rig.end();
+    await harness.end();
   });
 
   it('ranks deletes and TTL changes above the write that they replace', async () => {
-    const rig = await ReplicaRig.started(2);
-    const value = { ...siblingOf({ actor: 1, stamp: 5 }), order: 5 };
+    const harness = await ReplicaHarness.started(2);
+    const value = { ...siblingForDot({ actor: 1, stamp: 5 }), order: 5 };
     const written = putSibling(emptyRecord, [], value);
-    const kept = { ...value, dot: { actor: 2, stamp: 8 }, order: 5 };
+    const rewritten = { ...value, dot: { actor: 2, stamp: 8 }, order: 5 };
     const cases = {
       written,
       deleted: removeSiblings(written, written.vv),
       tombstone: putSibling(written, written.vv, {
-        ...siblingOf({ actor: 1, stamp: 8 }),
+        ...siblingForDot({ actor: 1, stamp: 8 }),
         order: 8,
       }),
-      persisted: putSibling(written, written.vv, kept),
+      persisted: putSibling(written, written.vv, rewritten),
     };
     for (const [name, record] of Object.entries(cases)) {
-      await rig.run(rig.replica.merge(placeOf(name), record));
+      await harness.run(harness.replica.merge(recordKeyOf(name), record));
     }
     const ranks = new Map(
-      (await entriesOf(rig, end, 10)).map(({ key, order, stamp, visible: shown }) => [
+      (await entriesOf(harness, end, 10)).map(({ key, order, stamp, visible: isVisible }) => [
         String(key),
-        [order, stamp, shown],
+        [order, stamp, isVisible],
       ]),
     );
     expect(Object.fromEntries(ranks)).to.deep.equal({
@@ -159,20 +161,21 @@ describe('replica pages for a ring-wide SCAN', () => {
       tombstone: [8, 8, false],
       persisted: [5, 8, true],
     });
-    await rig.end();
+    await harness.end();
   });
 });
 
 describe('scanning a small database next to a large one', () => {
   it('finds the only key of a small database in one SCAN page and with RANDOMKEY', async () => {
-    const rig = await ReplicaRig.started(3);
-    const written = putSibling(emptyRecord, [], siblingOf({ actor: 1, stamp: 5 }));
-    for (let n = 0; n < 1000; n += 1) await rig.run(rig.replica.merge(placeOf(`k${n}`), written));
-    await rig.run(rig.replica.merge(placeOf('only', 1), written));
-    const page = await rig.run(rig.scanner.page(1, 0, 10));
+    const harness = await ReplicaHarness.started(3);
+    const written = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
+    for (let n = 0; n < 1000; n += 1)
+      await harness.run(harness.replica.merge(recordKeyOf(`k${n}`), written));
+    await harness.run(harness.replica.merge(recordKeyOf('only', 1), written));
+    const page = await harness.run(harness.scanner.page(1, 0, 10));
     expect([page.keys.map(String), page.next]).to.deep.equal([['only'], undefined]);
-    expect(String(await rig.run(rig.scanner.randomKey(1)))).to.equal('only');
-    expect(await rig.run(rig.scanner.randomKey(2))).to.equal(undefined);
-    await rig.end();
+    expect(String(await harness.run(harness.scanner.randomKey(1)))).to.equal('only');
+    expect(await harness.run(harness.scanner.randomKey(2))).to.equal(undefined);
+    await harness.end();
   });
 });

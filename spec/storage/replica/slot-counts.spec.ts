@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import type { MaybePromise } from '../../../lib/base/later.ts';
 import { SlotSet } from '../../../lib/model/ring/slot-set.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
-import { placeOf, ReplicaRig, setting } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
 
 const all = SlotSet.of([{ start: 0, end: slotCount - 1 }]);
 const names = Array.from({ length: 12 }, (_, index) => `key ${index}`);
@@ -36,29 +36,29 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 /** Starts a step and returns its result without waiting for it. */
-function start(rig: ReplicaRig, step: Step): MaybePromise<unknown> {
+function start(harness: ReplicaHarness, step: Step): MaybePromise<unknown> {
   if (step.kind === 'set') {
     const { ttlMs } = step;
-    return rig.replica.mutate(placeOf(step.name, step.db), (current) => {
-      const { record } = setting('v')(current);
+    return harness.replica.mutate(recordKeyOf(step.name, step.db), (current) => {
+      const { record } = setMutation('v')(current);
       if (record === undefined || ttlMs === 0) return { ...(record && { record }), result: 0 };
       const expireAtMs = current.nowMs + ttlMs;
       const siblings = record.siblings.map((sibling) => ({ ...sibling, expireAtMs }));
       return { record: { ...record, siblings }, result: 0 };
     });
   }
-  if (step.kind === 'flush') return rig.replica.flush([step.db]);
-  if (step.kind === 'recount') rig.store.recount();
+  if (step.kind === 'flush') return harness.replica.flush([step.db]);
+  if (step.kind === 'recount') harness.store.recount();
   return undefined;
 }
 
 /** Counts the keys in each test key's slot by scanning storage. */
-async function found(rig: ReplicaRig): Promise<number[]> {
+async function countByScan(harness: ReplicaHarness): Promise<number[]> {
   const counts: number[] = [];
   for (const key of names) {
-    const { slot } = placeOf(key);
+    const { slot } = recordKeyOf(key);
     const set = SlotSet.of([{ start: slot, end: slot }]);
-    counts.push((await rig.run(rig.scanner.count(0, set))).keys);
+    counts.push((await harness.run(harness.scanner.count(0, set))).keys);
   }
   return counts;
 }
@@ -67,35 +67,35 @@ describe('SlotCounts', () => {
   it('keeps per-slot key counts exact despite writes, flushes and crashes during a recount', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(), fc.array(step, { maxLength: 40 }), async (seed, steps) => {
-        const rig = await ReplicaRig.started(seed);
-        let begun: MaybePromise<unknown>[] = [];
+        const harness = await ReplicaHarness.started(seed);
+        let inFlight: MaybePromise<unknown>[] = [];
         for (const one of steps) {
           if (one.kind === 'crash') {
-            await rig.run(Promise.all(begun));
-            begun = [];
-            await rig.crash();
-          } else if (one.kind === 'advance') await rig.time.advance(one.byMs);
-          else begun.push(start(rig, one));
+            await harness.run(Promise.all(inFlight));
+            inFlight = [];
+            await harness.crash();
+          } else if (one.kind === 'advance') await harness.time.advance(one.byMs);
+          else inFlight.push(start(harness, one));
         }
-        await rig.run(Promise.all(begun));
-        await rig.run(rig.store.verified);
-        while (rig.store.state === 'checking') await rig.time.advance(10);
-        const { slotCounts } = rig;
+        await harness.run(Promise.all(inFlight));
+        await harness.run(harness.store.verified);
+        while (harness.store.state === 'checking') await harness.time.advance(10);
+        const { slotCounts } = harness;
         expect(slotCounts.complete).to.equal(true);
-        const counted = names.map((key) => slotCounts.of(placeOf(key).slot).keys);
-        expect(counted).to.deep.equal(await found(rig));
-        expect(slotCounts.sum(all)).to.deep.equal(await rig.run(rig.scanner.count(0, all)));
-        await rig.end();
+        const counted = names.map((key) => slotCounts.of(recordKeyOf(key).slot).keys);
+        expect(counted).to.deep.equal(await countByScan(harness));
+        expect(slotCounts.sum(all)).to.deep.equal(await harness.run(harness.scanner.count(0, all)));
+        await harness.end();
       }),
       { numRuns: 150 },
     );
   });
 
   it('reports slot counts as incomplete until the first scan finishes', async () => {
-    const rig = await ReplicaRig.started(1);
-    expect(rig.slotCounts.complete).to.equal(false);
-    await rig.run(rig.store.verified);
-    expect(rig.slotCounts.complete).to.equal(true);
-    await rig.end();
+    const harness = await ReplicaHarness.started(1);
+    expect(harness.slotCounts.complete).to.equal(false);
+    await harness.run(harness.store.verified);
+    expect(harness.slotCounts.complete).to.equal(true);
+    await harness.end();
   });
 });

@@ -14,24 +14,24 @@ const bytes = Buffer.alloc(0);
 
 /** A model collection: the live siblings of each element, plus the watermark under test. */
 class Elements {
-  readonly shown = new Map<number, readonly Sibling[]>();
+  readonly live = new Map<number, readonly Sibling[]>();
   watermark: PurgeWatermark = noWatermark;
   /** Timestamps of the removals whose rows have not been purged yet. */
   removed: number[] = [];
   #stamp = 0;
 
   write(name: number): void {
-    const before = this.shown.get(name);
-    const dot = this.#draw();
-    this.shown.set(name, [plainSibling(dot, bytes)]);
+    const before = this.live.get(name);
+    const dot = this.#nextDot();
+    this.live.set(name, [plainSibling(dot, bytes)]);
     if (before !== undefined) this.#changed(dot, before, false);
   }
 
   remove(name: number): void {
-    const before = this.shown.get(name);
+    const before = this.live.get(name);
     if (before === undefined) return;
-    const dot = this.#draw();
-    this.shown.delete(name);
+    const dot = this.#nextDot();
+    this.live.delete(name);
     this.removed.push(dot.stamp);
     this.#changed(dot, before, true);
   }
@@ -40,18 +40,18 @@ class Elements {
   receive(name: number): void {
     this.#stamp += 1;
     const other = plainSibling({ actor: 3, stamp: this.#stamp }, bytes);
-    this.shown.set(name, [other, ...(this.shown.get(name) ?? [])]);
+    this.live.set(name, [other, ...(this.live.get(name) ?? [])]);
     this.watermark = noWatermark;
   }
 
-  #draw(): Dot {
+  #nextDot(): Dot {
     this.#stamp += 1;
     return { actor: self, stamp: this.#stamp };
   }
 
   #changed(dot: Dot, before: readonly Sibling[], isRemoved: boolean): void {
     const replaced = before.map((sibling) => sibling.dot);
-    this.watermark = advanceWatermark(this.watermark, dot, replaced, isRemoved, this.shown.size);
+    this.watermark = advanceWatermark(this.watermark, dot, replaced, isRemoved, this.live.size);
     this.removed = this.removed.filter((stamp) => stamp > this.watermark.deadUpTo);
   }
 }
@@ -73,7 +73,7 @@ describe('PurgeWatermark', () => {
         let next = 0;
         for (const { kind, times, at } of changes) {
           for (let time = 0; time < (kind === 'receive' ? 1 : times); time += 1) {
-            const names = elements.shown.keys();
+            const names = elements.live.keys();
             const [oldest = 0] = names;
             if (kind === 'push') elements.write(next++);
             else if (kind === 'pop') elements.remove(oldest);
@@ -81,7 +81,7 @@ describe('PurgeWatermark', () => {
             else if (kind === 'remove') elements.remove(oldest + at + time);
             else elements.receive(oldest + at);
           }
-          for (const siblings of elements.shown.values()) {
+          for (const siblings of elements.live.values()) {
             for (const { dot } of siblings) {
               if (dot.actor === self) expect(dot.stamp).to.be.above(elements.watermark.deadUpTo);
             }

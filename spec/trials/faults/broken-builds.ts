@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { Mutant } from '../../sim/mutants.ts';
-import { plantMutant } from '../../sim/plant.ts';
+import { applyMutant } from '../../sim/plant.ts';
 
 export const brokenBuilds: readonly Mutant[] = [
   {
@@ -88,8 +88,8 @@ export interface BrokenBuild {
   remove(): Promise<void>;
 }
 
-export async function breakBuild(name: string): Promise<BrokenBuild> {
-  const { directory, remove } = await plantMutant(name, brokenBuilds);
+export async function createBrokenBuild(name: string): Promise<BrokenBuild> {
+  const { directory, remove } = await applyMutant(name, brokenBuilds);
   const bundle = join(directory, 'scripts', 'bundle.sh');
   execFileSync('npx', ['--no', '--', 'sh', bundle], { cwd: directory, stdio: 'inherit' });
   return { entry: join(directory, 'dist', 'main.js'), remove };

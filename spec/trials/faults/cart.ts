@@ -8,11 +8,11 @@ import type { Operation } from './history.ts';
 
 const separator = ' ';
 
-export function cartOf(items: Iterable<string>): string {
+export function encodeCart(items: Iterable<string>): string {
   return [...items].join(separator);
 }
 
-export function itemsOf(siblings: readonly string[]): Set<string> {
+export function mergeCartItems(siblings: readonly string[]): Set<string> {
   return new Set(siblings.flatMap((value) => (value === '' ? [] : value.split(separator))));
 }
 
@@ -21,14 +21,14 @@ export interface CartVerdict {
   readonly back: readonly string[];
 }
 
-export function judgeCart(live: readonly string[], writes: readonly Operation[]): CartVerdict {
-  const found = itemsOf(live);
+export function checkCart(live: readonly string[], writes: readonly Operation[]): CartVerdict {
+  const found = mergeCartItems(live);
   const added = new Set<string>();
   /** Maps each removed item to whether its removal was acknowledged. */
   const removed = new Map<string, boolean>();
   for (const { value = '', seen = [], outcome } of writes) {
     if (outcome === 'refused') continue;
-    const [before, after] = [itemsOf(seen), itemsOf([value])];
+    const [before, after] = [mergeCartItems(seen), mergeCartItems([value])];
     for (const item of after) if (outcome === 'ok' && !before.has(item)) added.add(item);
     for (const item of before) {
       if (!after.has(item)) removed.set(item, outcome === 'ok' || removed.get(item) === true);
@@ -36,6 +36,8 @@ export function judgeCart(live: readonly string[], writes: readonly Operation[])
   }
   return {
     lost: [...added].filter((item) => !found.has(item) && !removed.has(item)),
-    back: [...removed].flatMap(([item, isSure]) => (isSure && found.has(item) ? [item] : [])),
+    back: [...removed].flatMap(([item, isAcknowledged]) =>
+      isAcknowledged && found.has(item) ? [item] : [],
+    ),
   };
 }

@@ -3,17 +3,17 @@
  * probe on write-once keys. Probes are sent on schedule whether or not earlier probes have
  * completed, so an outage shows in every request that was due during it.
  */
-import { Stream } from '../../support/open-load.ts';
-import type { Connection } from '../../support/steady-load.ts';
-import { pick, sleep } from '../trial.ts';
+import { RequestStream } from '../../support/open-load.ts';
+import type { WorkloadClient } from '../../support/steady-load.ts';
+import { pickRandom, sleep } from '../trial.ts';
 import type { Operation } from './history.ts';
-import { Journal } from './journal.ts';
-import { del, get, set, type Turn, workloads } from './workloads.ts';
+import { OperationJournal } from './journal.ts';
+import { del, get, set, type WorkloadStep, workloads } from './workloads.ts';
 
 /**
  * Interval between a client's operations. Five freshly started nodes must sustain it on two cores.
  */
-const beatMs = 200;
+const intervalMs = 200;
 /** Probe rate per node. */
 const probesPerSecond = 100;
 /** Fractions of the probes that are reads and deletes. The rest are writes. */
@@ -21,37 +21,37 @@ const readShare = 0.4;
 const deleteShare = 0.05;
 const valueBytes = 100;
 /** How long to wait for in-flight requests when the workload stops. */
-const patienceMs = 10_000;
-export const onceWorkload = 'once';
+const drainTimeoutMs = 10_000;
+export const writeOnceWorkload = 'once';
 
-interface Asked {
-  connect(): Connection;
+interface Target {
+  connect(): WorkloadClient;
 }
 
-export class Clients {
-  readonly journal = new Journal();
-  readonly #connections: Connection[] = [];
+export class WorkloadClients {
+  readonly journal = new OperationJournal();
+  readonly #connections: WorkloadClient[] = [];
   readonly #written: string[] = [];
-  readonly #probes: Stream[] = [];
+  readonly #probes: RequestStream[] = [];
   readonly #loops: Promise<void>[] = [];
   #count = 0;
-  #isOver = false;
+  #isStopped = false;
 
-  start(nodes: readonly Asked[]): this {
-    for (const [node, asked] of nodes.entries()) {
+  start(nodes: readonly Target[]): this {
+    for (const [node, target] of nodes.entries()) {
       for (const workload of workloads) {
-        const connection = this.#connect(asked);
+        const connection = this.#connect(target);
         const loop = this.#repeat(() => {
           const key = `${workload.name}:${Math.floor(Math.random() * workload.keysCount)}`;
-          return workload.run(this.#turn(node, connection, key));
+          return workload.run(this.#createStep(node, connection, key));
         });
         this.#loops.push(loop);
       }
-      const connection = this.#connect(asked);
-      const beganMs = this.journal.nowMs;
+      const connection = this.#connect(target);
+      const startMs = this.journal.nowMs;
       const probe = (_: number, dueMs: number): Promise<void> =>
-        this.#once(node, connection, beganMs + dueMs);
-      this.#probes.push(new Stream(probesPerSecond, probe));
+        this.#sendProbe(node, connection, startMs + dueMs);
+      this.#probes.push(new RequestStream(probesPerSecond, probe));
     }
     return this;
   }
@@ -61,44 +61,44 @@ export class Clients {
    * history.
    */
   async stop(): Promise<readonly Operation[]> {
-    this.#isOver = true;
-    const answered = Promise.all([...this.#loops, ...this.#probes.map((probe) => probe.stop())]);
-    await Promise.race([answered, sleep(patienceMs)]);
+    this.#isStopped = true;
+    const drained = Promise.all([...this.#loops, ...this.#probes.map((probe) => probe.stop())]);
+    await Promise.race([drained, sleep(drainTimeoutMs)]);
     for (const connection of this.#connections) connection.disconnect();
-    await answered;
+    await drained;
     return this.journal.operations;
   }
 
-  #connect(asked: Asked): Connection {
-    const connection = asked.connect();
+  #connect(target: Target): WorkloadClient {
+    const connection = target.connect();
     this.#connections.push(connection);
     return connection;
   }
 
-  #turn(node: number, connection: Connection, key: string): Turn {
+  #createStep(node: number, connection: WorkloadClient, key: string): WorkloadStep {
     this.#count += 1;
     return { journal: this.journal, node, connection, key, name: String(this.#count) };
   }
 
   async #repeat(step: () => Promise<unknown>): Promise<void> {
-    while (!this.#isOver) {
-      const nextMs = this.journal.nowMs + beatMs;
+    while (!this.#isStopped) {
+      const nextMs = this.journal.nowMs + intervalMs;
       await step();
       await sleep(Math.max(0, nextMs - this.journal.nowMs));
     }
   }
 
-  async #once(node: number, connection: Connection, atMs: number): Promise<void> {
+  async #sendProbe(node: number, connection: WorkloadClient, atMs: number): Promise<void> {
     const drawn = Math.random();
     if (drawn < readShare && this.#written.length > 0) {
-      await get(this.#turn(node, connection, pick(this.#written)), atMs);
+      await get(this.#createStep(node, connection, pickRandom(this.#written)), atMs);
     } else if (drawn < readShare + deleteShare && this.#written.length > 0) {
-      await del(this.#turn(node, connection, pick(this.#written)), atMs);
+      await del(this.#createStep(node, connection, pickRandom(this.#written)), atMs);
     } else {
-      const turn = this.#turn(node, connection, `${onceWorkload}:${this.#count}`);
-      const name = turn.name.padEnd(valueBytes, '.');
-      const { outcome } = await set({ ...turn, name }, atMs);
-      if (outcome === 'ok') this.#written.push(turn.key);
+      const step = this.#createStep(node, connection, `${writeOnceWorkload}:${this.#count}`);
+      const name = step.name.padEnd(valueBytes, '.');
+      const { outcome } = await set({ ...step, name }, atMs);
+      if (outcome === 'ok') this.#written.push(step.key);
     }
   }
 }

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { judgeBasket, judgeQueue, judgeSession, sessionMs } from './collections.ts';
+import { checkQueue, checkSession, checkSet, sessionMs } from './collections.ts';
 import type { Operation } from './history.ts';
 
 const about = { node: 0, key: 'k', outcome: 'ok' } as const;
@@ -19,19 +19,19 @@ function read(found: readonly string[], atMs: number): Operation {
 describe('the set checker', () => {
   it('reports a missing member as lost if it was acknowledged and never removed', () => {
     const changes = [added('a'), added('b'), added('c', { outcome: 'uncertain' }), removed('b')];
-    expect(judgeBasket([], changes).lost).to.deep.equal(['a']);
-    expect(judgeBasket(['a'], changes).lost).to.deep.equal([]);
+    expect(checkSet([], changes).lost).to.deep.equal(['a']);
+    expect(checkSet(['a'], changes).lost).to.deep.equal([]);
   });
 
   it('reports a removed member that reappears, unless its SADD was uncertain', () => {
     const inDoubt = added('c', { outcome: 'uncertain' });
     const changes = [added('a'), added('b'), inDoubt, removed('a'), removed('c')];
-    expect(judgeBasket(['a', 'b', 'c'], changes).back).to.deep.equal(['a']);
+    expect(checkSet(['a', 'b', 'c'], changes).back).to.deep.equal(['a']);
   });
 
   it('reports a member that was never added or whose SADD was rejected', () => {
     const changes = [added('a'), added('b', { outcome: 'refused' })];
-    expect(judgeBasket(['a', 'b', 'z'], changes).invented).to.deep.equal(['b', 'z']);
+    expect(checkSet(['a', 'b', 'z'], changes).invented).to.deep.equal(['b', 'z']);
   });
 });
 
@@ -47,30 +47,30 @@ describe('the queue checker', () => {
 
   it('reports an item as lost if it is neither queued nor delivered', () => {
     const changes = [added('a'), added('b'), added('c', { outcome: 'uncertain' }), taken('b')];
-    expect(judgeQueue([], changes).lost).to.deep.equal(['a']);
-    expect(judgeQueue(['a'], changes).lost).to.deep.equal([]);
-    expect(judgeQueue([], [...changes, inDoubt]).lost).to.deep.equal([]);
+    expect(checkQueue([], changes).lost).to.deep.equal(['a']);
+    expect(checkQueue(['a'], changes).lost).to.deep.equal([]);
+    expect(checkQueue([], [...changes, inDoubt]).lost).to.deep.equal([]);
   });
 
   it('reports items that were delivered more than twice or never pushed', () => {
     const twice = [added('a'), taken('a'), taken('a')];
-    expect(judgeQueue([], twice).repeated).to.deep.equal([]);
-    expect(judgeQueue([], [...twice, taken('a')]).repeated).to.deep.equal(['a']);
-    expect(judgeQueue(['z'], [taken('y')]).invented).to.deep.equal(['z', 'y']);
+    expect(checkQueue([], twice).repeated).to.deep.equal([]);
+    expect(checkQueue([], [...twice, taken('a')]).repeated).to.deep.equal(['a']);
+    expect(checkQueue(['z'], [taken('y')]).invented).to.deep.equal(['z', 'y']);
   });
 });
 
 describe('the session checker', () => {
   it('reports a session that outlives the TTL of its last refresh', () => {
     const refreshes = [added('a'), added('b', { atMs: 1000, endMs: 1001 })];
-    expect(judgeSession(read(['b'], sessionMs + 1500), refreshes)).to.equal('fine');
-    expect(judgeSession(read(['b'], sessionMs + 2500), refreshes)).to.equal('outlived');
-    expect(judgeSession(read([], sessionMs + 2500), refreshes)).to.equal('fine');
+    expect(checkSession(read(['b'], sessionMs + 1500), refreshes)).to.equal('fine');
+    expect(checkSession(read(['b'], sessionMs + 2500), refreshes)).to.equal('outlived');
+    expect(checkSession(read([], sessionMs + 2500), refreshes)).to.equal('fine');
   });
 
   it('reports a read as stale if it lacks a recently written field', () => {
-    expect(judgeSession(read(['b'], 100), [added('a'), added('b')])).to.equal('stale');
-    expect(judgeSession(read(['a'], 100), [added('a')])).to.equal('fine');
-    expect(judgeSession(read([], sessionMs), [added('a')])).to.equal('fine');
+    expect(checkSession(read(['b'], 100), [added('a'), added('b')])).to.equal('stale');
+    expect(checkSession(read(['a'], 100), [added('a')])).to.equal('fine');
+    expect(checkSession(read([], sessionMs), [added('a')])).to.equal('fine');
   });
 });

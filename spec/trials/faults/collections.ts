@@ -4,14 +4,14 @@
  * supersedes the addition it observed. A session is a hash whose TTL is refreshed on use; it must
  * neither lose recent writes nor outlive its TTL. A queue must not lose items.
  */
-import { itemsOf, judgeCart } from './cart.ts';
+import { checkCart, mergeCartItems } from './cart.ts';
 import type { Operation } from './history.ts';
 
 export const sessionMs = 3000;
 /** Tolerance for clock differences between clients and nodes, and for delays on a busy machine. */
 const slackMs = 1000;
 
-export interface BasketVerdict {
+export interface SetVerdict {
   readonly lost: readonly string[];
   readonly back: readonly string[];
   readonly invented: readonly string[];
@@ -21,12 +21,12 @@ export interface BasketVerdict {
  * Checks the members of a set. In `changes`, SADD is a write of the member, and SREM is an empty
  * write with the member in `seen`.
  */
-export function judgeBasket(live: readonly string[], changes: readonly Operation[]): BasketVerdict {
+export function checkSet(live: readonly string[], changes: readonly Operation[]): SetVerdict {
   const issued = changes.filter(({ outcome }) => outcome !== 'refused');
-  const known = itemsOf(issued.map(({ value = '' }) => value));
+  const known = mergeCartItems(issued.map(({ value = '' }) => value));
   // An uncertain SADD may have been applied twice, the second time after the removal.
   const added = new Set(changes.map(({ value, outcome }) => (outcome === 'ok' ? value : '')));
-  const { lost, back } = judgeCart(live, changes);
+  const { lost, back } = checkCart(live, changes);
   return {
     lost,
     back: back.filter((item) => added.has(item)),
@@ -47,25 +47,25 @@ export interface QueueVerdict {
  * a delete is a pop with its item in `found`. Each uncertain pop may account for one missing item,
  * because the nodes may still be waiting for its delivery to be confirmed.
  */
-export function judgeQueue(live: readonly string[], changes: readonly Operation[]): QueueVerdict {
-  const takes = changes.filter(({ action }) => action === 'delete');
-  const times = new Map<string, number>();
-  for (const item of takes.flatMap(({ found = [] }) => found)) {
-    times.set(item, (times.get(item) ?? 0) + 1);
+export function checkQueue(live: readonly string[], changes: readonly Operation[]): QueueVerdict {
+  const pops = changes.filter(({ action }) => action === 'delete');
+  const deliveries = new Map<string, number>();
+  for (const item of pops.flatMap(({ found = [] }) => found)) {
+    deliveries.set(item, (deliveries.get(item) ?? 0) + 1);
   }
-  const there = new Set(live);
+  const queued = new Set(live);
   const added = changes.filter(
     ({ action, outcome }) => action === 'write' && outcome !== 'refused',
   );
   const missing = added.flatMap(({ outcome, value = '' }) =>
-    outcome === 'ok' && !there.has(value) && !times.has(value) ? [value] : [],
+    outcome === 'ok' && !queued.has(value) && !deliveries.has(value) ? [value] : [],
   );
-  const inDoubt = takes.filter(({ outcome }) => outcome === 'uncertain').length;
+  const uncertainPops = pops.filter(({ outcome }) => outcome === 'uncertain').length;
   const known = new Set(added.map(({ value }) => value));
   return {
-    lost: missing.length > inDoubt ? missing : [],
-    repeated: [...times].flatMap(([item, count]) => (count > 2 ? [item] : [])),
-    invented: [...there, ...times.keys()].filter((item) => !known.has(item)),
+    lost: missing.length > uncertainPops ? missing : [],
+    repeated: [...deliveries].flatMap(([item, count]) => (count > 2 ? [item] : [])),
+    invented: [...queued, ...deliveries.keys()].filter((item) => !known.has(item)),
   };
 }
 
@@ -75,7 +75,7 @@ export type SessionVerdict = 'fine' | 'stale' | 'outlived';
  * Checks one read of a session. Each refresh stores its value as a field and resets the TTL to
  * `sessionMs`.
  */
-export function judgeSession(
+export function checkSession(
   { found = [], atMs, endMs }: Operation,
   refreshes: readonly Operation[],
 ): SessionVerdict {

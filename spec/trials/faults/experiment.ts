@@ -3,26 +3,31 @@
  * recovery, and another healthy period. It then waits for the replicas to converge and reads every
  * key.
  */
-import { infoOf, type RingNode, type RingProcess, until } from '../../support/ring-process.ts';
-import { Lab } from '../lab.ts';
-import { lastingUnequalOf } from '../lost.ts';
-import { sleep, times } from '../trial.ts';
-import { Clients, onceWorkload } from './clients.ts';
+import {
+  type RingNode,
+  type RingProcess,
+  readInfoField,
+  until,
+} from '../../support/ring-process.ts';
+import { TrialHarness } from '../lab.ts';
+import { waitForConvergence } from '../lost.ts';
+import { runConcurrently, sleep } from '../trial.ts';
+import { WorkloadClients, writeOnceWorkload } from './clients.ts';
 import { type Fault, nodesCount } from './fault.ts';
 import type { Operation } from './history.ts';
-import { Journal } from './journal.ts';
-import { type Findings, judge } from './judge.ts';
+import { OperationJournal } from './journal.ts';
+import { checkHistory, type Findings } from './judge.ts';
 import { longestOutage } from './outages.ts';
-import { readWhole, type Turn } from './workloads.ts';
+import { readEntireKey, type WorkloadStep } from './workloads.ts';
 
-const calmMs = 4000;
-const holdMs = 10_000;
-const wellTimeoutMs = 180_000;
-const readTogether = 50;
+const healthyMs = 4000;
+const defaultFaultMs = 10_000;
+const recoveryTimeoutMs = 180_000;
+const readConcurrency = 50;
 /** Sampling interval for the write-once keys whose replicas are compared. */
-const comparedOnceEvery = 20;
+const compareSampleInterval = 20;
 
-export interface Figures extends Findings {
+export interface FaultMetrics extends Findings {
   /**
    * Time from the end of the fault until all nodes were up and all hints delivered. Undefined if
    * the ring did not recover.
@@ -42,8 +47,8 @@ export interface Figures extends Findings {
   readonly falseSuspicions: number;
 }
 
-export interface Run {
-  readonly figures: Figures;
+export interface FaultRun {
+  readonly figures: FaultMetrics;
   readonly history: readonly Operation[];
   /** Start of the fault and end of the recovery, in milliseconds since the run started. */
   readonly fromMs: number;
@@ -55,55 +60,63 @@ export interface Run {
 /**
  * Runs the experiment on a new ring. `minutes` is the duration of the fault, or 0 for the default.
  */
-export async function experiment(faults: readonly Fault[], minutes: number): Promise<Run> {
-  const lab = new Lab(faults.flatMap(({ equipment = [] }) => equipment));
+export async function runExperiment(faults: readonly Fault[], minutes: number): Promise<FaultRun> {
+  const lab = new TrialHarness(faults.flatMap(({ fixtures = [] }) => fixtures));
   try {
     const directives = faults.flatMap((fault) => fault.directives ?? []);
     await lab.start({ nodes: nodesCount, directives });
-    return await suffer(lab, faults, minutes > 0 ? minutes * 60_000 : holdMs);
+    return await injectAndMeasure(lab, faults, minutes > 0 ? minutes * 60_000 : defaultFaultMs);
   } finally {
     await lab.close();
   }
 }
 
-async function suffer(lab: Lab, faults: readonly Fault[], forMs: number): Promise<Run> {
+async function injectAndMeasure(
+  lab: TrialHarness,
+  faults: readonly Fault[],
+  forMs: number,
+): Promise<FaultRun> {
   const { ring } = lab;
-  const clients = new Clients().start(ring.nodes);
+  const clients = new WorkloadClients().start(ring.nodes);
   const { journal } = clients;
-  await sleep(calmMs);
+  await sleep(healthyMs);
   const fromMs = journal.nowMs;
-  const victims = victimsOf(faults);
+  const victims = assignVictims(faults);
   const struck = victims.flat();
   const others = ring.nodes.filter((_, index) => !struck.includes(index));
   const before = await suspicions(others);
-  const ends = await Promise.all(faults.map((fault, at) => fault.strike(lab, victims[at] ?? [])));
+  const ends = await Promise.all(faults.map((fault, at) => fault.inject(lab, victims[at] ?? [])));
   await sleep(forMs);
-  const forgotten = await forgottenBy(others, ring);
+  const forgotten = await findMissingMembers(others, ring);
   const endMs = journal.nowMs;
   await Promise.all(ends.map((end) => end()));
-  const healedMs = await until('the ring has recovered', () => isWhole(ring), wellTimeoutMs).then(
+  const healedMs = await until(
+    'the ring has recovered',
+    () => isRecovered(ring),
+    recoveryTimeoutMs,
+  ).then(
     () => journal.nowMs - endMs,
     () => undefined,
   );
   const toMs = journal.nowMs;
-  await sleep(calmMs);
+  await sleep(healthyMs);
   const history = await clients.stop();
   const falseSuspicions = (await suspicions(others)) - before;
-  const unequal = await unequalAtLast(ring, history);
-  const finals = await readAll(ring, new Journal(journal), history);
+  const unequal = await checkConvergence(ring, history);
+  const finals = await readAll(ring, new OperationJournal(journal), history);
 
   const isSpared = (node: number): boolean => others.length === 0 || !struck.includes(node);
-  const noticed = history.filter(
-    ({ key, node, atMs }) => key.startsWith(onceWorkload) && atMs >= fromMs && isSpared(node),
+  const probes = history.filter(
+    ({ key, node, atMs }) => key.startsWith(writeOnceWorkload) && atMs >= fromMs && isSpared(node),
   );
-  const found = judge(history, finals);
-  const isAgreed = faults.every((fault) => fault.isAgreed === true);
+  const found = checkHistory(history, finals);
+  const isAgreed = faults.every((fault) => fault.hasConsistentLiveness === true);
   const figures = {
     ...found,
     wrong: isAgreed ? [...found.wrong, ...found.miscounted] : found.wrong,
     ...{ healedMs, unequal, forgotten, falseSuspicions },
-    outageMs: longestOutage(noticed),
-    slowestMs: noticed.reduce((most, { atMs, endMs: end }) => Math.max(most, end - atMs), 0),
+    outageMs: longestOutage(probes),
+    slowestMs: probes.reduce((most, { atMs, endMs: end }) => Math.max(most, end - atMs), 0),
   };
   return { figures, history, fromMs, toMs, struck };
 }
@@ -111,7 +124,7 @@ async function suffer(lab: Lab, faults: readonly Fault[], forMs: number): Promis
 /**
  * Assigns victims from the last node downwards, so that simultaneous faults hit different nodes.
  */
-function victimsOf(faults: readonly Fault[]): readonly (readonly number[])[] {
+function assignVictims(faults: readonly Fault[]): readonly (readonly number[])[] {
   let next = nodesCount;
   return faults.map(({ victims }) =>
     Array.from({ length: victims }, () => {
@@ -122,11 +135,11 @@ function victimsOf(faults: readonly Fault[]): readonly (readonly number[])[] {
 }
 
 async function suspicions(nodes: readonly RingNode[]): Promise<number> {
-  const counts = await infoOf(nodes, 'suspicions_refuted');
+  const counts = await readInfoField(nodes, 'suspicions_refuted');
   return counts.reduce((sum, count) => sum + count, 0);
 }
 
-async function forgottenBy(
+async function findMissingMembers(
   others: readonly RingNode[],
   { nodes }: RingProcess,
 ): Promise<readonly string[]> {
@@ -139,46 +152,46 @@ async function forgottenBy(
   return found.flat();
 }
 
-async function isWhole(ring: RingProcess): Promise<boolean> {
-  const stati = await Promise.all(ring.nodes.map((node) => node.status()));
-  const isUp = stati.every(
+async function isRecovered(ring: RingProcess): Promise<boolean> {
+  const statuses = await Promise.all(ring.nodes.map((node) => node.status()));
+  const isUp = statuses.every(
     ({ transition, members }) =>
       transition === 0 &&
       members.length === ring.nodes.length &&
       members.every(({ state }) => state === 'up'),
   );
-  return isUp && (await infoOf(ring.nodes, 'hints_pending')).every((count) => count === 0);
+  return isUp && (await readInfoField(ring.nodes, 'hints_pending')).every((count) => count === 0);
 }
 
-async function unequalAtLast(
+async function checkConvergence(
   ring: RingProcess,
   history: readonly Operation[],
 ): Promise<readonly string[]> {
   const keys = [...new Set(history.map(({ key }) => key))].filter(
-    (key, at) => !key.startsWith(onceWorkload) || at % comparedOnceEvery === 0,
+    (key, at) => !key.startsWith(writeOnceWorkload) || at % compareSampleInterval === 0,
   );
-  return lastingUnequalOf(ring, keys, wellTimeoutMs);
+  return waitForConvergence(ring, keys, recoveryTimeoutMs);
 }
 
 /** Performs the final reads: shared keys through every node, and write-once keys through one. */
 async function readAll(
   ring: RingProcess,
-  journal: Journal,
+  journal: OperationJournal,
   history: readonly Operation[],
 ): Promise<readonly Operation[]> {
   const keys = [...new Set(history.map(({ key }) => key))];
-  const turns = keys.flatMap((key, at): Turn[] => {
-    const nodes = key.startsWith(onceWorkload) ? [at % ring.nodes.length] : ring.nodes.keys();
+  const steps = keys.flatMap((key, at): WorkloadStep[] => {
+    const nodes = key.startsWith(writeOnceWorkload) ? [at % ring.nodes.length] : ring.nodes.keys();
     return [...nodes].map((node) => {
       const { client } = ring.node(node);
       return { journal, node, connection: client, key, name: '' };
     });
   });
-  await times(turns.length, readTogether, async (index) => {
-    const turn = turns[index];
-    if (turn === undefined) return;
-    await until(`a read of ${turn.key} through node ${turn.node} succeeds`, async () => {
-      const { outcome, error } = await readWhole(turn);
+  await runConcurrently(steps.length, readConcurrency, async (index) => {
+    const step = steps[index];
+    if (step === undefined) return;
+    await until(`a read of ${step.key} through node ${step.node} succeeds`, async () => {
+      const { outcome, error } = await readEntireKey(step);
       if (outcome !== 'ok') throw new Error(error);
       return true;
     });

@@ -4,28 +4,28 @@ import { readdirSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import type { RingNode } from '../../support/ring-process.ts';
 import { sleep } from '../trial.ts';
-import { type End, type Fault, only, repeatedly } from './fault.ts';
+import { type EndFault, type Fault, repeatUntilEnded, singleVictim } from './fault.ts';
 
 const hourMs = 3_600_000;
 const idleClients = 500;
 const changeTimeoutMs = 120_000;
-const nothingToEnd: End = async () => {};
+const nothingToEnd: EndFault = async () => {};
 
-export const peopleFaults: readonly Fault[] = [
-  clock('clock-ahead', 'the clock of one node is an hour ahead', hourMs),
-  clock('clock-behind', 'the clock of one node is an hour behind', -hourMs),
+export const operationalFaults: readonly Fault[] = [
+  clockSkewFault('clock-ahead', 'the clock of one node is an hour ahead', hourMs),
+  clockSkewFault('clock-behind', 'the clock of one node is an hour behind', -hourMs),
   {
     name: 'clock-jumps',
     summary: 'the clock of one node alternates every second between 30 s ahead and 30 s behind',
-    equipment: ['clocks'],
+    fixtures: ['clocks'],
     victims: 1,
-    strike: async ({ clocks }, victims) => {
-      const stop = repeatedly(1000, async (round) =>
-        clocks.set(only(victims), round % 2 === 0 ? 30_000 : -30_000),
+    inject: async ({ clocks }, victims) => {
+      const stop = repeatUntilEnded(1000, async (round) =>
+        clocks.set(singleVictim(victims), round % 2 === 0 ? 30_000 : -30_000),
       );
       return async () => {
         await stop();
-        clocks.set(only(victims), 0);
+        clocks.set(singleVictim(victims), 0);
       };
     },
   },
@@ -33,15 +33,15 @@ export const peopleFaults: readonly Fault[] = [
     name: 'no-descriptors',
     summary: `${idleClients} clients connect to a node with only 30 spare file descriptors`,
     victims: 1,
-    strike: async ({ ring }, victims) => {
-      const node = ring.node(only(victims));
+    inject: async ({ ring }, victims) => {
+      const node = ring.node(singleVictim(victims));
       const open = readdirSync(`/proc/${node.pid}/fd`).length;
-      const limit = limitOf(node);
-      setLimit(node, String(open + 30));
+      const limit = readFileLimit(node);
+      setFileLimit(node, String(open + 30));
       const clients = Array.from({ length: idleClients }, () => socketTo(node));
       return async () => {
         for (const client of clients) client.destroy();
-        setLimit(node, limit);
+        setFileLimit(node, limit);
       };
     },
   },
@@ -49,15 +49,15 @@ export const peopleFaults: readonly Fault[] = [
     name: 'abused',
     summary: 'clients of one node send garbage, ignore large replies and reconnect rapidly',
     victims: 1,
-    strike: async ({ ring }, victims) => abuse(ring.node(only(victims))),
+    inject: async ({ ring }, victims) => abuse(ring.node(singleVictim(victims))),
   },
   {
     name: 'node-joins',
     summary: 'a sixth node joins and then leaves',
     victims: 0,
-    strike: async ({ ring }) => {
+    inject: async ({ ring }) => {
       const node = await ring.add();
-      await ring.settled(changeTimeoutMs);
+      await ring.waitUntilStable(changeTimeoutMs);
       return () => ring.leave(node, changeTimeoutMs);
     },
   },
@@ -65,11 +65,11 @@ export const peopleFaults: readonly Fault[] = [
     name: 'node-replaced',
     summary: 'one node is killed permanently and replaced by an empty node',
     victims: 1,
-    strike: async ({ ring }, victims) => {
-      const node = ring.node(only(victims));
+    inject: async ({ ring }, victims) => {
+      const node = ring.node(singleVictim(victims));
       await node.kill('SIGKILL');
       rmSync(node.dir, { recursive: true });
-      await ring.restart(only(victims), '--replace-node', node.name);
+      await ring.restart(singleVictim(victims), '--replace-node', node.name);
       return nothingToEnd;
     },
   },
@@ -77,37 +77,37 @@ export const peopleFaults: readonly Fault[] = [
     name: 'weights',
     summary: 'the weight of one node is doubled and then restored',
     victims: 0,
-    strike: async ({ ring }) => {
-      const weigh = async (weight: string): Promise<void> => {
+    inject: async ({ ring }) => {
+      const setWeight = async (weight: string): Promise<void> => {
         await ring.node(1).client.call('DYN.RING', 'WEIGHT', ring.node(0).name, weight);
-        await ring.settled(changeTimeoutMs);
+        await ring.waitUntilStable(changeTimeoutMs);
       };
-      await weigh('2');
-      return () => weigh('1');
+      await setWeight('2');
+      return () => setWeight('1');
     },
   },
 ];
 
-function clock(name: string, summary: string, offsetMs: number): Fault {
+function clockSkewFault(name: string, summary: string, offsetMs: number): Fault {
   return {
     name,
     summary,
-    equipment: ['clocks'],
+    fixtures: ['clocks'],
     victims: 1,
-    strike: async ({ clocks }, victims) => {
-      clocks.set(only(victims), offsetMs);
-      return async () => clocks.set(only(victims), 0);
+    inject: async ({ clocks }, victims) => {
+      clocks.set(singleVictim(victims), offsetMs);
+      return async () => clocks.set(singleVictim(victims), 0);
     },
   };
 }
 
 /** Returns the soft limit on open files. Unlike the hard limit, it can be raised again. */
-function limitOf({ pid }: RingNode): string {
+function readFileLimit({ pid }: RingNode): string {
   const options = ['--nofile', '--output', 'SOFT', '--noheadings', '--raw', '--pid'];
   return execFileSync('prlimit', [...options, String(pid)], { encoding: 'utf8' }).trim();
 }
 
-function setLimit({ pid }: RingNode, limit: string): void {
+function setFileLimit({ pid }: RingNode, limit: string): void {
   execFileSync('prlimit', [`--nofile=${limit}:`, '--pid', String(pid)]);
 }
 
@@ -116,12 +116,12 @@ function socketTo({ host, port }: RingNode): Socket {
 }
 
 /** Cycles through several kinds of client misbehaviour until the fault ends. */
-async function abuse(node: RingNode): Promise<End> {
+async function abuse(node: RingNode): Promise<EndFault> {
   const greedy = socketTo(node);
   greedy.pause();
   const large = 'x'.repeat(1024 * 1024);
   greedy.write(`*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n$${large.length}\r\n${large}\r\n`);
-  const stop = repeatedly(20, async (round) => {
+  const stop = repeatUntilEnded(20, async (round) => {
     const socket = socketTo(node);
     const noise = Buffer.from(Array.from({ length: 1000 }, () => Math.random() * 256));
     const tricks = [

@@ -1,19 +1,19 @@
 /** Process faults: kills, pauses, CPU starvation and restarts. */
 import { sleep } from '../trial.ts';
-import { type Fault, nodesCount, only, repeatedly } from './fault.ts';
+import { type Fault, nodesCount, repeatUntilEnded, singleVictim } from './fault.ts';
 
 const downMs = 1000;
-const awayMs = 30_000;
+const extraDownMs = 30_000;
 
 export const processFaults: readonly Fault[] = [
   {
     name: 'killed',
     summary: 'kill -9 of one node, restarted 10 s later',
-    isAgreed: true,
+    hasConsistentLiveness: true,
     victims: 1,
-    strike: async ({ ring }, victims) => {
-      await ring.node(only(victims)).kill('SIGKILL');
-      return () => ring.restart(only(victims));
+    inject: async ({ ring }, victims) => {
+      await ring.node(singleVictim(victims)).kill('SIGKILL');
+      return () => ring.restart(singleVictim(victims));
     },
   },
   {
@@ -21,18 +21,18 @@ export const processFaults: readonly Fault[] = [
     summary: 'one node is down for 40 s with hinted handoff disabled',
     directives: ['--hint-quota-bytes', '0'],
     victims: 1,
-    strike: async ({ ring }, victims) => {
-      await ring.node(only(victims)).kill('SIGKILL');
-      await sleep(awayMs);
-      return () => ring.restart(only(victims));
+    inject: async ({ ring }, victims) => {
+      await ring.node(singleVictim(victims)).kill('SIGKILL');
+      await sleep(extraDownMs);
+      return () => ring.restart(singleVictim(victims));
     },
   },
   {
     name: 'killed-often',
     summary: 'kill -9 of two nodes alternately, every 2 s, each down for 1 s',
     victims: 2,
-    strike: async ({ ring }, victims) =>
-      repeatedly(downMs, async (round) => {
+    inject: async ({ ring }, victims) =>
+      repeatUntilEnded(downMs, async (round) => {
         const victim = victims[round % victims.length] ?? 0;
         await ring.node(victim).kill('SIGKILL');
         await sleep(downMs);
@@ -42,9 +42,9 @@ export const processFaults: readonly Fault[] = [
   {
     name: 'all-killed',
     summary: 'kill -9 of all nodes at once, restarted without seeds',
-    isAgreed: true,
+    hasConsistentLiveness: true,
     victims: nodesCount,
-    strike: async ({ ring }) => {
+    inject: async ({ ring }) => {
       await ring.killAll('SIGKILL');
       await ring.restartAllWithoutSeeds();
       return async () => {};
@@ -54,18 +54,18 @@ export const processFaults: readonly Fault[] = [
     name: 'paused',
     summary: 'SIGSTOP of one node, SIGCONT 10 s later',
     victims: 1,
-    strike: async ({ ring }, victims) => {
-      await ring.node(only(victims)).kill('SIGSTOP');
-      return () => ring.node(only(victims)).kill('SIGCONT');
+    inject: async ({ ring }, victims) => {
+      await ring.node(singleVictim(victims)).kill('SIGSTOP');
+      return () => ring.node(singleVictim(victims)).kill('SIGCONT');
     },
   },
   {
     name: 'starved',
     summary: 'one node runs for only 50 ms out of every 500 ms',
     victims: 1,
-    strike: async ({ ring }, victims) => {
-      const node = ring.node(only(victims));
-      return repeatedly(50, async () => {
+    inject: async ({ ring }, victims) => {
+      const node = ring.node(singleVictim(victims));
+      return repeatUntilEnded(50, async () => {
         await node.kill('SIGSTOP');
         await sleep(450);
         await node.kill('SIGCONT');
@@ -75,13 +75,13 @@ export const processFaults: readonly Fault[] = [
   {
     name: 'rolling-restart',
     summary: 'SIGTERM and start of every node, one after the other',
-    isAgreed: true,
+    hasConsistentLiveness: true,
     victims: nodesCount,
-    strike: async ({ ring }) => {
+    inject: async ({ ring }) => {
       for (const [index, node] of ring.nodes.entries()) {
         await node.kill('SIGTERM');
         await ring.restart(index);
-        await ring.allUp();
+        await ring.waitUntilAllUp();
       }
       return async () => {};
     },

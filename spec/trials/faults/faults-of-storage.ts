@@ -4,12 +4,12 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from '../../support/ports.ts';
+import { reservePorts } from '../../support/ports.ts';
 import { RingNode, type RingProcess } from '../../support/ring-process.ts';
 import { DiskImages } from '../disk-images.ts';
-import type { Lab } from '../lab.ts';
+import type { TrialHarness } from '../lab.ts';
 import { sleep } from '../trial.ts';
-import { type End, type Fault, nodesCount, only, repeatedly } from './fault.ts';
+import { type EndFault, type Fault, nodesCount, repeatUntilEnded, singleVictim } from './fault.ts';
 
 const downMs = 3000;
 const cutOffMs = 5000;
@@ -17,24 +17,24 @@ const damagedBytes = 8;
 /**
  * Age of the restored backup. It is old enough for peers to detect that the disk was rolled back.
  */
-const goneBackMs = 100_000;
-const nothingToEnd: End = async () => {};
+const backupAgeMs = 100_000;
+const nothingToEnd: EndFault = async () => {};
 
 export const storageFaults: readonly Fault[] = [
   {
     name: 'power-cut',
     summary: 'one node loses power and its unsynced writes',
-    equipment: ['disks'],
+    fixtures: ['disks'],
     victims: 1,
-    strike: (lab, victims) => cutPower(lab, victims),
+    inject: (lab, victims) => cutPower(lab, victims),
   },
   {
     name: 'power-cut-of-all',
     summary: 'all nodes lose power at once, with appendfsync always',
-    equipment: ['disks'],
+    fixtures: ['disks'],
     directives: ['--appendfsync', 'always'],
     victims: nodesCount,
-    strike: async (lab) => {
+    inject: async (lab) => {
       const restart = await cutPower(
         lab,
         lab.ring.nodes.map((_, index) => index),
@@ -46,16 +46,16 @@ export const storageFaults: readonly Fault[] = [
   {
     name: 'disk-full',
     summary: 'the disk of one node fills up completely, then space is freed',
-    equipment: ['disks'],
+    fixtures: ['disks'],
     victims: 1,
-    strike: async ({ ring }, victims) => {
-      const filler = join(DiskImages.mountOf(ring.node(only(victims))), 'filler');
+    inject: async ({ ring }, victims) => {
+      const filler = join(DiskImages.mountOf(ring.node(singleVictim(victims))), 'filler');
       const fill = async (): Promise<void> => {
         // Also consume any space that the node frees.
         execFileSync('sh', ['-c', `cat /dev/zero >> ${filler} || true`], { stdio: 'ignore' });
       };
       await fill();
-      const stop = repeatedly(200, fill);
+      const stop = repeatUntilEnded(200, fill);
       return async () => {
         await stop();
         rmSync(filler);
@@ -65,11 +65,11 @@ export const storageFaults: readonly Fault[] = [
   {
     name: 'disk-slow',
     summary: 'the disk of one node blocks writes for 400 ms out of every 500 ms',
-    equipment: ['disks'],
+    fixtures: ['disks'],
     victims: 1,
-    strike: async ({ ring }, victims) => {
-      const mount = DiskImages.mountOf(ring.node(only(victims)));
-      return repeatedly(100, async () => {
+    inject: async ({ ring }, victims) => {
+      const mount = DiskImages.mountOf(ring.node(singleVictim(victims)));
+      return repeatUntilEnded(100, async () => {
         execFileSync('fsfreeze', ['--freeze', mount]);
         await sleep(400);
         execFileSync('fsfreeze', ['--unfreeze', mount]);
@@ -77,61 +77,61 @@ export const storageFaults: readonly Fault[] = [
     },
   },
   ...['log', 'ldb', 'MANIFEST', 'CURRENT'].map((kind) =>
-    whileDown({
+    offlineFault({
       name: `damaged-${kind.toLowerCase()}`,
       summary: `one node is killed and ${damagedBytes} bytes are corrupted in each ${kind} file`,
-      change: ({ dir }) => damage(join(dir, 'level'), kind),
+      change: ({ dir }) => corruptFiles(join(dir, 'level'), kind),
     }),
   ),
-  whileDown({
+  offlineFault({
     name: 'damaged-commit-log',
     summary: `one node is killed and ${damagedBytes} bytes are corrupted in each commit log file`,
-    change: ({ dir }) => damage(dir, 'commit-log'),
+    change: ({ dir }) => corruptFiles(dir, 'commit-log'),
   }),
-  whileDown({
+  offlineFault({
     name: 'wiped',
     summary: 'one node is killed and restarts with an empty disk',
-    change: ({ dir }) => empty(dir),
+    change: ({ dir }) => wipe(dir),
   }),
   {
     name: 'cut-off-and-lost',
     summary: 'one node is isolated for 5 s and then loses its disk',
-    equipment: ['links'],
+    fixtures: ['links'],
     victims: 1,
-    strike: async ({ ring, links }, victims) => {
-      const node = ring.node(only(victims));
+    inject: async ({ ring, links }, victims) => {
+      const node = ring.node(singleVictim(victims));
       const others = [...ring.nodes.keys()].filter((index) => !victims.includes(index));
-      links.between(victims, others, { isCut: true });
+      links.setBetween(victims, others, { isCut: true });
       await sleep(cutOffMs);
       await node.kill('SIGKILL');
-      empty(node.dir);
+      wipe(node.dir);
       links.reset((from, to) => victims.includes(from) || victims.includes(to));
-      links.between(victims, others);
-      return () => restartOrEmpty(ring, only(victims));
+      links.setBetween(victims, others);
+      return () => restartOrWipe(ring, singleVictim(victims));
     },
   },
   {
     name: 'gone-back',
     summary: 'one node is killed and restarts from a backup that is 100 s old',
     victims: 1,
-    strike: async ({ ring }, victims) => {
-      const node = ring.node(only(victims));
+    inject: async ({ ring }, victims) => {
+      const node = ring.node(singleVictim(victims));
       const backup = `${node.dir}-backup`;
       await node.kill('SIGTERM');
       cpSync(node.dir, backup, { recursive: true });
-      await ring.restart(only(victims));
-      await sleep(goneBackMs);
+      await ring.restart(singleVictim(victims));
+      await sleep(backupAgeMs);
       await node.kill('SIGKILL');
       rmSync(node.dir, { recursive: true });
       renameSync(backup, node.dir);
-      return () => restartOrEmpty(ring, only(victims));
+      return () => restartOrWipe(ring, singleVictim(victims));
     },
   },
   {
     name: 'exchanged',
     summary: 'two nodes are killed and restart with their disks swapped',
     victims: 2,
-    strike: async ({ ring }, victims) => {
+    inject: async ({ ring }, victims) => {
       const [one, other] = victims.map((index) => ring.node(index));
       if (one === undefined || other === undefined)
         throw new Error('swapping disks needs two nodes');
@@ -148,23 +148,26 @@ export const storageFaults: readonly Fault[] = [
     name: 'cloned',
     summary: 'a second process starts from a copy of the disk of a running node',
     victims: 1,
-    strike: async ({ ring }, victims) => {
-      const node = ring.node(only(victims));
-      const twin = new RingNode(only(victims), await freePorts(1), { nodes: 1 });
+    inject: async ({ ring }, victims) => {
+      const node = ring.node(singleVictim(victims));
+      const twin = new RingNode(singleVictim(victims), await reservePorts(1), { nodes: 1 });
       await node.kill('SIGTERM');
       cpSync(node.dir, twin.dir, { recursive: true });
-      await ring.restart(only(victims));
+      await ring.restart(singleVictim(victims));
       twin.spawn(['--seeds', ring.seeds]);
       return async () => {
         await twin.kill('SIGKILL');
         await node.kill('SIGTERM');
-        await ring.restart(only(victims));
+        await ring.restart(singleVictim(victims));
       };
     },
   },
 ];
 
-async function cutPower({ ring, disks }: Lab, victims: readonly number[]): Promise<End> {
+async function cutPower(
+  { ring, disks }: TrialHarness,
+  victims: readonly number[],
+): Promise<EndFault> {
   const nodes = victims.map((index) => ring.node(index));
   for (const node of nodes) await node.kill('SIGSTOP');
   const images = nodes.map((node) => disks.copy(node));
@@ -178,7 +181,7 @@ async function cutPower({ ring, disks }: Lab, victims: readonly number[]): Promi
 }
 
 /** Creates a fault that kills a node and applies `change` to its data directory. */
-function whileDown({
+function offlineFault({
   name,
   summary,
   change,
@@ -191,12 +194,12 @@ function whileDown({
     name,
     summary,
     victims: 1,
-    strike: async ({ ring }, victims) => {
-      const node = ring.node(only(victims));
+    inject: async ({ ring }, victims) => {
+      const node = ring.node(singleVictim(victims));
       await node.kill('SIGKILL');
       change(node);
       await sleep(downMs);
-      return () => restartOrEmpty(ring, only(victims));
+      return () => restartOrWipe(ring, singleVictim(victims));
     },
   };
 }
@@ -206,23 +209,23 @@ function whileDown({
  * advises and tries again. A node that is running but not yet ready is left to rebuild from its
  * peers.
  */
-async function restartOrEmpty(ring: RingProcess, index: number): Promise<void> {
+async function restartOrWipe(ring: RingProcess, index: number): Promise<void> {
   const node = ring.node(index);
   try {
     await ring.restart(index);
   } catch {
     if (node.child.process.exitCode === null) return;
     console.log(`        ${node.name} failed to start: ${node.child.stderr.trim()}`);
-    empty(node.dir);
+    wipe(node.dir);
     await ring.restart(index);
   }
 }
 
-function empty(directory: string): void {
+function wipe(directory: string): void {
   for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true });
 }
 
-function damage(directory: string, kind: string): void {
+function corruptFiles(directory: string, kind: string): void {
   for (const name of readdirSync(directory).filter((one) => one.includes(kind))) {
     const bytes = readFileSync(join(directory, name));
     for (let count = 0; count < damagedBytes && bytes.length > 0; count += 1) {

@@ -1,21 +1,21 @@
 /** Network faults: partitions, latency, low bandwidth, connection resets and packet loss. */
-import { cut, mend } from '../namespaces.ts';
-import type { Condition } from '../peer-links.ts';
-import { pick, sleep } from '../trial.ts';
-import { type Fault, nodesCount, only, repeatedly } from './fault.ts';
+import { partitionNodes, reconnectNodes } from '../namespaces.ts';
+import type { LinkCondition } from '../peer-links.ts';
+import { pickRandom, sleep } from '../trial.ts';
+import { type Fault, nodesCount, repeatUntilEnded, singleVictim } from './fault.ts';
 
 const all = Array.from({ length: nodesCount }, (_, index) => index);
-const isCut: Condition = { isCut: true };
+const isCut: LinkCondition = { isCut: true };
 
 const without = (victims: readonly number[]): number[] =>
   all.filter((index) => !victims.includes(index));
 
 /** Creates a fault that applies `condition` to all links between two groups of nodes. */
-function split(
+function linkFault(
   name: string,
   summary: string,
   victims: number,
-  condition: Condition,
+  condition: LinkCondition,
   sides: (victims: readonly number[]) => readonly [readonly number[], readonly number[]] = (
     victims,
   ) => [victims, without(victims)],
@@ -23,23 +23,23 @@ function split(
   return {
     name,
     summary,
-    equipment: ['links'],
+    fixtures: ['links'],
     victims,
-    strike: async ({ links }, victims) => {
+    inject: async ({ links }, victims) => {
       const [ones, others] = sides(victims);
-      links.between(ones, others, condition);
-      return async () => links.between(ones, others);
+      links.setBetween(ones, others, condition);
+      return async () => links.setBetween(ones, others);
     },
   };
 }
 
 export const networkFaults: readonly Fault[] = [
-  split('isolated', 'one node is partitioned from all others', 1, isCut),
-  split('halves', 'two nodes are partitioned from the other three', 0, isCut, () => [
+  linkFault('isolated', 'one node is partitioned from all others', 1, isCut),
+  linkFault('halves', 'two nodes are partitioned from the other three', 0, isCut, () => [
     [0, 1],
     [2, 3, 4],
   ]),
-  split(
+  linkFault(
     'bridge',
     'two pairs of nodes are partitioned from each other; the fifth node reaches both',
     0,
@@ -52,11 +52,11 @@ export const networkFaults: readonly Fault[] = [
   {
     name: 'one-way',
     summary: 'one node can receive but cannot send',
-    equipment: ['links'],
+    fixtures: ['links'],
     victims: 1,
-    strike: async ({ links }, victims) => {
-      const set = (condition?: Condition): void => {
-        for (const other of without(victims)) links.set(only(victims), other, condition);
+    inject: async ({ links }, victims) => {
+      const set = (condition?: LinkCondition): void => {
+        for (const other of without(victims)) links.set(singleVictim(victims), other, condition);
       };
       set(isCut);
       return async () => set();
@@ -65,28 +65,28 @@ export const networkFaults: readonly Fault[] = [
   {
     name: 'flapping',
     summary: 'one node is isolated for 1 s out of every 2 s',
-    equipment: ['links'],
+    fixtures: ['links'],
     victims: 1,
-    strike: async ({ links }, victims) =>
-      repeatedly(1000, async () => {
-        links.between(victims, without(victims), isCut);
+    inject: async ({ links }, victims) =>
+      repeatUntilEnded(1000, async () => {
+        links.setBetween(victims, without(victims), isCut);
         await sleep(1000);
-        links.between(victims, without(victims));
+        links.setBetween(victims, without(victims));
       }),
   },
-  split('slow-link', '100 ms of extra latency to and from one node', 1, { delayMs: 100 }),
-  split('narrow-link', '50 KB/s each way for each connection of one node', 1, {
+  linkFault('slow-link', '100 ms of extra latency to and from one node', 1, { delayMs: 100 }),
+  linkFault('narrow-link', '50 KB/s each way for each connection of one node', 1, {
     bytesPerSecond: 50_000,
   }),
   {
     name: 'lossy',
     summary: 'every 100 ms, a random link stalls for 250 ms',
-    equipment: ['links'],
+    fixtures: ['links'],
     victims: 0,
-    strike: async ({ links }) =>
-      repeatedly(100, async () => {
-        const one = pick(all);
-        const other = pick(without([one]));
+    inject: async ({ links }) =>
+      repeatUntilEnded(100, async () => {
+        const one = pickRandom(all);
+        const other = pickRandom(without([one]));
         links.set(one, other, isCut);
         setTimeout(() => links.set(one, other), 250);
       }),
@@ -94,32 +94,32 @@ export const networkFaults: readonly Fault[] = [
   {
     name: 'resets',
     summary: 'every 200 ms, the connections between two random nodes are reset',
-    equipment: ['links'],
+    fixtures: ['links'],
     victims: 0,
-    strike: async ({ links }) =>
-      repeatedly(200, async () => {
-        const pair = [pick(all), pick(all)];
+    inject: async ({ links }) =>
+      repeatUntilEnded(200, async () => {
+        const pair = [pickRandom(all), pickRandom(all)];
         links.reset((from, to) => from !== to && pair.includes(from) && pair.includes(to));
       }),
   },
   {
     name: 'cable-pulled',
     summary: 'all peer packets of one node are dropped, including connection attempts',
-    equipment: ['cables'],
+    fixtures: ['cables'],
     victims: 1,
-    strike: async (_, victims) => {
-      cut(victims);
-      return async () => mend(victims);
+    inject: async (_, victims) => {
+      partitionNodes(victims);
+      return async () => reconnectNodes(victims);
     },
   },
   {
     name: 'switch-fails',
     summary: 'all packets between two nodes and the other three are dropped',
-    equipment: ['cables'],
+    fixtures: ['cables'],
     victims: 0,
-    strike: async () => {
-      cut([0, 1]);
-      return async () => mend([0, 1]);
+    inject: async () => {
+      partitionNodes([0, 1]);
+      return async () => reconnectNodes([0, 1]);
     },
   },
 ];

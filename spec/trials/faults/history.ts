@@ -33,7 +33,7 @@ export interface Operation {
   readonly endMs: number;
 }
 
-export function isChange({ action, found }: Operation): boolean {
+export function isMutation({ action, found }: Operation): boolean {
   return action !== 'read' && found?.length !== 0;
 }
 
@@ -42,7 +42,7 @@ export function toNdjson(operations: readonly Operation[]): string {
 }
 
 /** Groups operations by key, ordered by send time. */
-export function byKey(operations: readonly Operation[]): Map<string, Operation[]> {
+export function groupByKey(operations: readonly Operation[]): Map<string, Operation[]> {
   const keys = new Map<string, Operation[]>();
   for (const operation of operations.toSorted((a, b) => a.atMs - b.atMs)) {
     const row = keys.get(operation.key);

@@ -1,9 +1,9 @@
 /** Checks the history of a fault run against the guarantees of each workload. */
-import { judgeCart } from './cart.ts';
-import { judgeBasket, judgeQueue, judgeSession } from './collections.ts';
-import { byKey, isChange, type Operation } from './history.ts';
-import { inventedValues, lostValues } from './siblings.ts';
-import { counterBounds, judgeRead } from './single-value.ts';
+import { checkCart } from './cart.ts';
+import { checkQueue, checkSession, checkSet } from './collections.ts';
+import { groupByKey, isMutation, type Operation } from './history.ts';
+import { findLostValues, findPhantomValues } from './siblings.ts';
+import { checkRead, counterBounds } from './single-value.ts';
 
 export interface Findings {
   /** Number of acknowledged writes, deletes and increments. */
@@ -30,9 +30,12 @@ export interface Findings {
 /**
  * Checks a history. `finals` are reads of every key, taken after the ring recovered and converged.
  */
-export function judge(history: readonly Operation[], finals: readonly Operation[]): Findings {
-  const lastReads = byKey(finals);
-  const tally: Tally = {
+export function checkHistory(
+  history: readonly Operation[],
+  finals: readonly Operation[],
+): Findings {
+  const lastReads = groupByKey(finals);
+  const totals: Totals = {
     lost: [],
     wrong: [],
     miscounted: [],
@@ -40,21 +43,21 @@ export function judge(history: readonly Operation[], finals: readonly Operation[
     itemsBack: 0,
     siblingsMost: 0,
   };
-  for (const [key, operations] of byKey(history)) {
-    const changes = operations.filter(isChange);
-    const reads = operations.filter(isAnsweredRead);
-    const rule = rules.get(key.slice(0, key.indexOf(':'))) ?? singleValue;
-    rule({ key, changes, reads, last: lastReads.get(key) ?? [] }, tally);
+  for (const [key, operations] of groupByKey(history)) {
+    const changes = operations.filter(isMutation);
+    const reads = operations.filter(isSuccessfulRead);
+    const rule = rules.get(key.slice(0, key.indexOf(':'))) ?? checkRegisterKey;
+    rule({ key, changes, reads, last: lastReads.get(key) ?? [] }, totals);
   }
-  const changes = history.filter(isChange);
+  const changes = history.filter(isMutation);
   const count = (outcome: string): number =>
     changes.filter((one) => one.outcome === outcome).length;
   return {
     acknowledged: count('ok'),
     uncertain: count('uncertain'),
     refused: count('refused'),
-    reads: history.filter(isAnsweredRead).length,
-    ...tally,
+    reads: history.filter(isSuccessfulRead).length,
+    ...totals,
   };
 }
 
@@ -65,7 +68,7 @@ interface KeyHistory {
   readonly last: readonly Operation[];
 }
 
-interface Tally {
+interface Totals {
   readonly lost: string[];
   readonly wrong: string[];
   readonly miscounted: string[];
@@ -74,111 +77,112 @@ interface Tally {
   siblingsMost: number;
 }
 
-type Rule = (history: KeyHistory, tally: Tally) => void;
+type Rule = (history: KeyHistory, totals: Totals) => void;
 
 const rules: ReadonlyMap<string, Rule> = new Map([
-  ['siblings', siblings],
-  ['cart', cart],
-  ['counter', counter],
-  ['basket', basket],
-  ['session', session],
-  ['queue', queue],
-  ['board', queue],
-  ['feed', queue],
-  ['bank', bank],
+  ['siblings', checkSiblingsKey],
+  ['cart', checkCartKey],
+  ['counter', checkCounterKey],
+  ['basket', checkSetKey],
+  ['session', checkSessionKey],
+  ['queue', checkQueueKey],
+  ['board', checkQueueKey],
+  ['feed', checkQueueKey],
+  ['bank', checkBankKey],
 ]);
 
-function singleValue({ changes, reads, last }: KeyHistory, tally: Tally): void {
+function checkRegisterKey({ changes, reads, last }: KeyHistory, totals: Totals): void {
   for (const read of reads) {
-    const verdict = judgeRead(read, changes);
-    if (verdict === 'wrong') tally.wrong.push(shown(read));
-    if (verdict === 'stale') tally.stale += 1;
+    const verdict = checkRead(read, changes);
+    if (verdict === 'wrong') totals.wrong.push(describeRead(read));
+    if (verdict === 'stale') totals.stale += 1;
   }
-  const isOff = (read: Operation): boolean => judgeRead(read, changes) !== 'fine';
-  tally.lost.push(...last.filter(isOff).map(shown));
+  const isIncorrect = (read: Operation): boolean => checkRead(read, changes) !== 'fine';
+  totals.lost.push(...last.filter(isIncorrect).map(describeRead));
 }
 
-function siblings({ key, changes, reads, last }: KeyHistory, tally: Tally): void {
-  countSiblings(reads, tally);
+function checkSiblingsKey({ key, changes, reads, last }: KeyHistory, totals: Totals): void {
+  countSiblings(reads, totals);
   for (const { found = [], node } of [...reads, ...last]) {
-    const invented = inventedValues(found, changes);
+    const invented = findPhantomValues(found, changes);
     if (invented.length > 0)
-      tally.wrong.push(`${key} returned unexpected ${invented} on n${node + 1}`);
+      totals.wrong.push(`${key} returned unexpected ${invented} on n${node + 1}`);
   }
   for (const { found = [], node } of last) {
-    const missing = lostValues(found, changes);
-    if (missing.length > 0) tally.lost.push(`${key} is missing ${missing} on n${node + 1}`);
+    const missing = findLostValues(found, changes);
+    if (missing.length > 0) totals.lost.push(`${key} is missing ${missing} on n${node + 1}`);
   }
 }
 
-function cart({ key, changes, reads, last }: KeyHistory, tally: Tally): void {
-  countSiblings(reads, tally);
+function checkCartKey({ key, changes, reads, last }: KeyHistory, totals: Totals): void {
+  countSiblings(reads, totals);
   for (const { found = [], node } of last) {
-    const { lost, back } = judgeCart(found, changes);
-    if (lost.length > 0) tally.lost.push(`${key} is missing ${lost} on n${node + 1}`);
-    tally.itemsBack = Math.max(tally.itemsBack, back.length);
+    const { lost, back } = checkCart(found, changes);
+    if (lost.length > 0) totals.lost.push(`${key} is missing ${lost} on n${node + 1}`);
+    totals.itemsBack = Math.max(totals.itemsBack, back.length);
   }
 }
 
-function countSiblings(reads: readonly Operation[], tally: Tally): void {
+function countSiblings(reads: readonly Operation[], totals: Totals): void {
   for (const { found = [] } of reads) {
-    tally.siblingsMost = Math.max(tally.siblingsMost, found.length);
+    totals.siblingsMost = Math.max(totals.siblingsMost, found.length);
   }
 }
 
-function basket({ key, changes, reads, last }: KeyHistory, tally: Tally): void {
+function checkSetKey({ key, changes, reads, last }: KeyHistory, totals: Totals): void {
   for (const { found = [], node } of [...reads, ...last]) {
-    const { invented } = judgeBasket(found, changes);
+    const { invented } = checkSet(found, changes);
     if (invented.length > 0)
-      tally.wrong.push(`${key} returned unexpected ${invented} on n${node + 1}`);
+      totals.wrong.push(`${key} returned unexpected ${invented} on n${node + 1}`);
   }
   for (const { found = [], node } of last) {
-    const { lost, back } = judgeBasket(found, changes);
-    if (lost.length > 0) tally.lost.push(`${key} is missing ${lost} on n${node + 1}`);
-    if (back.length > 0) tally.wrong.push(`${key} resurrected ${back} on n${node + 1}`);
+    const { lost, back } = checkSet(found, changes);
+    if (lost.length > 0) totals.lost.push(`${key} is missing ${lost} on n${node + 1}`);
+    if (back.length > 0) totals.wrong.push(`${key} resurrected ${back} on n${node + 1}`);
   }
 }
 
-function queue({ key, changes, last }: KeyHistory, tally: Tally): void {
+function checkQueueKey({ key, changes, last }: KeyHistory, totals: Totals): void {
   for (const { found = [], node } of last) {
-    const { lost, repeated, invented } = judgeQueue(found, changes);
-    if (lost.length > 0) tally.lost.push(`${key} is missing ${lost} on n${node + 1}`);
-    if (repeated.length > 0) tally.wrong.push(`${key} delivered ${repeated} more than twice`);
+    const { lost, repeated, invented } = checkQueue(found, changes);
+    if (lost.length > 0) totals.lost.push(`${key} is missing ${lost} on n${node + 1}`);
+    if (repeated.length > 0) totals.wrong.push(`${key} delivered ${repeated} more than twice`);
     if (invented.length > 0)
-      tally.wrong.push(`${key} returned unexpected ${invented} on n${node + 1}`);
+      totals.wrong.push(`${key} returned unexpected ${invented} on n${node + 1}`);
   }
 }
 
-function session({ changes, reads, last }: KeyHistory, tally: Tally): void {
+function checkSessionKey({ changes, reads, last }: KeyHistory, totals: Totals): void {
   for (const read of [...reads, ...last]) {
-    const verdict = judgeSession(read, changes);
-    if (verdict === 'outlived') tally.wrong.push(`${shown(read)}, but should have expired`);
-    if (verdict === 'stale') tally.stale += 1;
+    const verdict = checkSession(read, changes);
+    if (verdict === 'outlived') totals.wrong.push(`${describeRead(read)}, but should have expired`);
+    if (verdict === 'stale') totals.stale += 1;
   }
 }
 
-function counter({ key, changes, last }: KeyHistory, tally: Tally): void {
+function checkCounterKey({ key, changes, last }: KeyHistory, totals: Totals): void {
   const [least, most] = counterBounds(changes);
   const counts = last.map(({ found }) => Number(found?.[0] ?? 0));
-  const odd = counts.find((count) => count < least || count > most);
-  if (odd !== undefined) tally.miscounted.push(`${key} is ${odd}, expected ${least}..${most}`);
+  const outOfBounds = counts.find((count) => count < least || count > most);
+  if (outOfBounds !== undefined)
+    totals.miscounted.push(`${key} is ${outOfBounds}, expected ${least}..${most}`);
 }
 
 /** Checks that transfers keep the total balance at zero. */
-function bank({ key, reads, last }: KeyHistory, tally: Tally): void {
+function checkBankKey({ key, reads, last }: KeyHistory, totals: Totals): void {
   for (const { found = [], node, atMs } of [...reads, ...last]) {
     const sum = found.reduce((total, balance) => total + Number(balance), 0);
     if (sum === 0) continue;
     const when = `after ${(atMs / 1000).toFixed(1)} s`;
-    tally.miscounted.push(`${key} had ${found.join(' + ')} = ${sum} at n${node + 1} ${when}`);
+    totals.miscounted.push(`${key} had ${found.join(' + ')} = ${sum} at n${node + 1} ${when}`);
   }
 }
 
-function isAnsweredRead({ action, outcome }: Operation): boolean {
+function isSuccessfulRead({ action, outcome }: Operation): boolean {
   return action === 'read' && outcome === 'ok';
 }
 
-function shown({ key, found, node, atMs }: Operation): string {
+function describeRead({ key, found, node, atMs }: Operation): string {
   const value = found?.[0]?.slice(0, 20) ?? 'missing';
   return `${key} was ${value} at n${node + 1} after ${(atMs / 1000).toFixed(1)} s`;
 }

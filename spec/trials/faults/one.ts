@@ -4,12 +4,12 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { faultNamed } from './catalogue.ts';
-import { experiment } from './experiment.ts';
+import { findFault } from './catalogue.ts';
+import { runExperiment } from './experiment.ts';
 import { toNdjson } from './history.ts';
 
 const [directory = '', minutes, ...names] = process.argv.slice(2);
-const { history, ...run } = await experiment(names.map(faultNamed), Number(minutes));
+const { history, ...run } = await runExperiment(names.map(findFault), Number(minutes));
 writeFileSync(join(directory, 'history.ndjson'), toNdjson(history));
 writeFileSync(join(directory, 'run.json'), JSON.stringify(run));
 process.exit(0);

@@ -1,25 +1,25 @@
 /** Formats the results of the fault suite as console rows and as report files. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { svgOf } from '../../../bench/chart.ts';
+import { renderChartSvg } from '../../../bench/chart.ts';
 import { root } from '../../support/root.ts';
-import { onceWorkload } from './clients.ts';
-import type { Figures, Run } from './experiment.ts';
-import { timelineOf } from './timeline.ts';
+import { writeOnceWorkload } from './clients.ts';
+import type { FaultMetrics, FaultRun } from './experiment.ts';
+import { createTimelineChart } from './timeline.ts';
 
-export interface Result {
+export interface FaultResult {
   readonly name: string;
   readonly summary: string;
   /** Directory that contains the history of the run. */
   readonly directory: string;
-  readonly run?: Run;
+  readonly run?: FaultRun;
   /** The reason why the run produced no result. */
   readonly failure?: string;
 }
 
 interface Column {
   readonly title: string;
-  readonly of: (figures: Figures) => string | number;
+  readonly of: (figures: FaultMetrics) => string | number;
 }
 
 const columns: readonly Column[] = [
@@ -40,15 +40,15 @@ const columns: readonly Column[] = [
 const nameWidth = 18;
 const cellWidth = 8;
 
-export const tableHead = row('fault', (column) => column.title);
+export const tableHeader = row('fault', (column) => column.title);
 
-export function rowOf({ name, run }: Result): string {
+export function formatResultRow({ name, run }: FaultResult): string {
   return row(name, ({ of }) => (run === undefined ? '-' : of(run.figures)));
 }
 
-export function totalRow(results: readonly Result[]): string {
+export function formatTotals(results: readonly FaultResult[]): string {
   const all = results.flatMap(({ run }) => (run === undefined ? [] : [run.figures]));
-  const sum = (of: (figures: Figures) => number): number =>
+  const sum = (of: (figures: FaultMetrics) => number): number =>
     all.reduce((total, figures) => total + of(figures), 0);
   const writes = sum(({ acknowledged }) => acknowledged);
   const lost = sum((figures) => figures.lost.length);
@@ -59,26 +59,26 @@ export function totalRow(results: readonly Result[]): string {
   );
 }
 
-const shownMax = 3;
+const maxShown = 3;
 
 /** Lists the violations of a run, with examples and the location of its history. */
-export function troubleOf({ run, failure, directory }: Result): readonly string[] {
+export function listViolations({ run, failure, directory }: FaultResult): readonly string[] {
   if (run === undefined) return [`no result: ${failure}`];
   const { lost, wrong, unequal, forgotten, healedMs } = run.figures;
   const some = (what: string, found: readonly string[]): string[] =>
-    found.length === 0 ? [] : [`${what}: ${found.slice(0, shownMax).join('; ')}`];
-  const trouble = [
+    found.length === 0 ? [] : [`${what}: ${found.slice(0, maxShown).join('; ')}`];
+  const violations = [
     ...some('lost', lost),
     ...some('wrong', wrong),
     ...some('replicas differ', unequal),
     ...some('members dropped from the ring', forgotten),
     ...(healedMs === undefined ? ['the ring did not recover'] : []),
   ];
-  return trouble.length === 0 ? [] : [...trouble, `history: ${directory}`];
+  return violations.length === 0 ? [] : [...violations, `history: ${directory}`];
 }
 
 /** Writes the summary table and a timeline chart for each run. */
-export function writeReport(results: readonly Result[]): void {
+export function writeReport(results: readonly FaultResult[]): void {
   const directory = join(root, 'bench', 'results');
   mkdirSync(join(directory, 'faults'), { recursive: true });
   const cells = (texts: readonly (string | number)[]): string => `| ${texts.join(' | ')} |`;
@@ -88,12 +88,12 @@ export function writeReport(results: readonly Result[]): void {
     const link = `[${name}](faults/${name}.svg)`;
     return [cells([link, summary, ...columns.map(({ of }) => of(run.figures))])];
   });
-  const lines = [cells(titles), cells(titles.map(() => '---')), ...rows, '', totalRow(results)];
+  const lines = [cells(titles), cells(titles.map(() => '---')), ...rows, '', formatTotals(results)];
   writeFileSync(join(directory, 'faults.md'), `${lines.join('\n')}\n`);
   for (const { name, summary, run } of results) {
     if (run === undefined) continue;
-    const history = run.history.filter(({ key }) => key.startsWith(onceWorkload));
-    const svg = svgOf(timelineOf(`${name}: ${summary}`, { ...run, history }));
+    const history = run.history.filter(({ key }) => key.startsWith(writeOnceWorkload));
+    const svg = renderChartSvg(createTimelineChart(`${name}: ${summary}`, { ...run, history }));
     writeFileSync(join(directory, 'faults', `${name}.svg`), svg);
   }
 }

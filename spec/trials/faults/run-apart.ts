@@ -4,21 +4,21 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hubPrefix, makeNamespaces, removeNamespaces } from '../namespaces.ts';
+import { createNamespaces, hubPrefix, removeNamespaces } from '../namespaces.ts';
 import { type Fault, nodesCount } from './fault.ts';
 import type { Operation } from './history.ts';
-import type { Result } from './report.ts';
+import type { FaultResult } from './report.ts';
 
 const runner = join(import.meta.dirname, 'one.ts');
 
 /** Runs one experiment. `entry` overrides the server script, which defaults to `dist/main.js`. */
-export async function runApart(
+export async function runInSubprocess(
   faults: readonly Fault[],
   minutes?: number,
   entry?: string,
-): Promise<Result> {
+): Promise<FaultResult> {
   const directory = mkdtempSync(join(tmpdir(), 'redynamo-faults-'));
-  const hasCables = faults.some(({ equipment = [] }) => equipment.includes('cables'));
+  const hasCables = faults.some(({ fixtures = [] }) => fixtures.includes('cables'));
   const names = faults.map(({ name }) => name);
   const own = [
     process.execPath,
@@ -29,18 +29,18 @@ export async function runApart(
     ...names,
   ];
   const [command = '', ...args] = hasCables ? [...hubPrefix, ...own] : own;
-  if (hasCables) makeNamespaces(nodesCount);
+  if (hasCables) createNamespaces(nodesCount);
   const env = { ...process.env, ...(entry !== undefined && { REDYNAMO_ENTRY: entry }) };
   const child = spawn(command, args, { stdio: ['ignore', 'inherit', 'pipe'], env });
-  let complaint = '';
+  let stderr = '';
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    complaint += text;
+    stderr += text;
   });
   const [code] = await once(child, 'close');
   if (hasCables) removeNamespaces(nodesCount);
   const summary = faults.map((fault) => fault.summary).join('; ');
   const about = { name: names.join('+'), summary, directory };
-  if (code !== 0) return { ...about, failure: reasonIn(complaint) ?? `exit code ${code}` };
+  if (code !== 0) return { ...about, failure: findErrorLine(stderr) ?? `exit code ${code}` };
   const lines = readFileSync(join(directory, 'history.ndjson'), 'utf8').trimEnd().split('\n');
   const history = lines.map((line) => JSON.parse(line) as Operation);
   return {
@@ -50,6 +50,6 @@ export async function runApart(
 }
 
 /** Returns the line of stderr on which Node.js reported an uncaught error. */
-function reasonIn(complaint: string): string | undefined {
-  return complaint.split('\n').find((line) => /^\S*Error\b/.test(line));
+function findErrorLine(stderr: string): string | undefined {
+  return stderr.split('\n').find((line) => /^\S*Error\b/.test(line));
 }

@@ -8,31 +8,31 @@ import type { Operation } from './history.ts';
  * Returns the acknowledged values that are neither live nor transitively superseded by a live
  * value.
  */
-export function lostValues(
+export function findLostValues(
   live: readonly string[],
   writes: readonly Operation[],
 ): readonly string[] {
-  const isKept = new Set(live);
+  const liveValues = new Set(live);
   const replacedBy = replacements(writes);
-  const standsFor = (value: string): boolean => {
+  const hasLiveSuccessor = (value: string): boolean => {
     const waiting = [value];
-    const met = new Set(waiting);
+    const visited = new Set(waiting);
     for (const next of waiting) {
-      if (isKept.has(next)) return true;
+      if (liveValues.has(next)) return true;
       for (const newer of replacedBy.get(next) ?? []) {
-        if (!met.has(newer)) waiting.push(newer);
-        met.add(newer);
+        if (!visited.has(newer)) waiting.push(newer);
+        visited.add(newer);
       }
     }
     return false;
   };
   return writes.flatMap(({ value = '', outcome }) =>
-    outcome === 'ok' && !standsFor(value) ? [value] : [],
+    outcome === 'ok' && !hasLiveSuccessor(value) ? [value] : [],
   );
 }
 
 /** Returns the live values that were never written or whose write was rejected. */
-export function inventedValues(
+export function findPhantomValues(
   live: readonly string[],
   writes: readonly Operation[],
 ): readonly string[] {

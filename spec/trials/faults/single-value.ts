@@ -6,10 +6,10 @@
  */
 import type { Operation } from './history.ts';
 
-export type Verdict = 'fine' | 'stale' | 'wrong';
+export type ReadVerdict = 'fine' | 'stale' | 'wrong';
 
 /** Classifies a read, given all writes and deletes of its key. */
-export function judgeRead(read: Operation, changes: readonly Operation[]): Verdict {
+export function checkRead(read: Operation, changes: readonly Operation[]): ReadVerdict {
   const [found] = read.found ?? [];
   const issued = changes.filter(({ outcome }) => outcome !== 'refused');
   const known = issued.filter(({ outcome, endMs }) => outcome === 'ok' && endMs < read.atMs);

@@ -1,15 +1,22 @@
 /**
  * Runs the faults singly or in pairs, each on a new ring, and prints a row as each run finishes.
  */
-import { lacksOf } from '../lab.ts';
-import type { Wish } from '../trial.ts';
-import { breakBuild } from './broken-builds.ts';
-import { catalogue, faultNamed } from './catalogue.ts';
-import { drawPairs } from './pairs.ts';
-import { type Result, rowOf, tableHead, totalRow, troubleOf, writeReport } from './report.ts';
-import { runApart } from './run-apart.ts';
+import { missingPrerequisites } from '../lab.ts';
+import type { TrialOptions } from '../trial.ts';
+import { createBrokenBuild } from './broken-builds.ts';
+import { allFaults, findFault } from './catalogue.ts';
+import { pickFaultPairs } from './pairs.ts';
+import {
+  type FaultResult,
+  formatResultRow,
+  formatTotals,
+  listViolations,
+  tableHeader,
+  writeReport,
+} from './report.ts';
+import { runInSubprocess } from './run-apart.ts';
 
-export interface SuiteOptions extends Wish {
+export interface SuiteOptions extends TrialOptions {
   /** If set, runs this many pairs of simultaneous faults, picked using `seed`. */
   readonly pairs: number | undefined;
   /** Name of a deliberately broken build to test instead of the current build. */
@@ -23,25 +30,25 @@ export async function runFaults(
   names: readonly string[],
   { minutes, pairs, seed, build, isReported }: SuiteOptions,
 ): Promise<boolean> {
-  const chosen = names.length === 0 ? catalogue : names.map(faultNamed);
+  const chosen = names.length === 0 ? allFaults : names.map(findFault);
   const plans =
-    pairs === undefined ? chosen.map((fault) => [fault]) : drawPairs(chosen, pairs, seed);
-  const broken = build === undefined ? undefined : await breakBuild(build);
-  const results: Result[] = [];
-  console.log(tableHead);
+    pairs === undefined ? chosen.map((fault) => [fault]) : pickFaultPairs(chosen, pairs, seed);
+  const broken = build === undefined ? undefined : await createBrokenBuild(build);
+  const results: FaultResult[] = [];
+  console.log(tableHeader);
   for (const faults of plans) {
-    const lacks = lacksOf(faults.flatMap(({ equipment = [] }) => equipment));
-    if (lacks.length > 0) {
-      console.log(`${faults.map(({ name }) => name).join('+')}: skipped, ${lacks.join(', ')}`);
+    const missing = missingPrerequisites(faults.flatMap(({ fixtures = [] }) => fixtures));
+    if (missing.length > 0) {
+      console.log(`${faults.map(({ name }) => name).join('+')}: skipped, ${missing.join(', ')}`);
       continue;
     }
-    const result = await runApart(faults, minutes, broken?.entry);
+    const result = await runInSubprocess(faults, minutes, broken?.entry);
     results.push(result);
-    console.log(rowOf(result));
-    for (const trouble of troubleOf(result)) console.log(`  ${trouble}`);
+    console.log(formatResultRow(result));
+    for (const violation of listViolations(result)) console.log(`  ${violation}`);
   }
-  console.log(totalRow(results));
+  console.log(formatTotals(results));
   if (isReported) writeReport(results);
   await broken?.remove();
-  return results.every((result) => troubleOf(result).length === 0);
+  return results.every((result) => listViolations(result).length === 0);
 }

@@ -1,11 +1,14 @@
 /** Charts the throughput and p99 latency of a run in half-second buckets. */
 import type { Chart, Point } from '../../../bench/chart.ts';
-import type { Run } from './experiment.ts';
+import type { FaultRun } from './experiment.ts';
 import type { Operation } from './history.ts';
 
-const spanMs = 500;
+const bucketMs = 500;
 
-export function timelineOf(title: string, { history, fromMs, toMs, struck }: Run): Chart {
+export function createTimelineChart(
+  title: string,
+  { history, fromMs, toMs, struck }: FaultRun,
+): Chart {
   const groups = [
     { name: 'clients of faulty nodes', isIn: (node: number) => struck.includes(node) },
     { name: 'clients of healthy nodes', isIn: (node: number) => !struck.includes(node) },
@@ -18,11 +21,11 @@ export function timelineOf(title: string, { history, fromMs, toMs, struck }: Run
     panels: [
       {
         y: { label: 'replies per second' },
-        series: groups.map(({ name, asked }) => ({ name, points: answered(asked) })),
+        series: groups.map(({ name, asked }) => ({ name, points: throughputPoints(asked) })),
       },
       {
         y: { label: 'p99, ms', isLog: true },
-        series: groups.map(({ name, asked }) => ({ name, points: waits(asked) })),
+        series: groups.map(({ name, asked }) => ({ name, points: latencyPoints(asked) })),
       },
     ],
     marks: [{ from: fromMs / 1000, to: toMs / 1000, label: 'fault and recovery' }],
@@ -30,34 +33,34 @@ export function timelineOf(title: string, { history, fromMs, toMs, struck }: Run
 }
 
 /** Returns successful replies per second, bucketed by completion time. */
-function answered(asked: readonly Operation[]): readonly Point[] {
-  const answers = asked.filter(({ outcome }) => outcome === 'ok');
-  return bySpan(
-    answers,
+function throughputPoints(asked: readonly Operation[]): readonly Point[] {
+  const successes = asked.filter(({ outcome }) => outcome === 'ok');
+  return aggregateBuckets(
+    successes,
     ({ endMs }) => endMs,
-    (span) => (span.length * 1000) / spanMs,
+    (span) => (span.length * 1000) / bucketMs,
   );
 }
 
 /**
  * Returns p99 latency, bucketed by scheduled send time so that an outage appears when it happened.
  */
-function waits(asked: readonly Operation[]): readonly Point[] {
-  return bySpan(asked, ({ atMs }) => atMs, p99);
+function latencyPoints(asked: readonly Operation[]): readonly Point[] {
+  return aggregateBuckets(asked, ({ atMs }) => atMs, p99);
 }
 
-function bySpan(
+function aggregateBuckets(
   operations: readonly Operation[],
   msOf: (operation: Operation) => number,
   figureOf: (span: readonly Operation[]) => number,
 ): readonly Point[] {
   const spans: Operation[][] = [];
   for (const operation of operations) {
-    const at = Math.floor(msOf(operation) / spanMs);
+    const at = Math.floor(msOf(operation) / bucketMs);
     while (spans.length <= at) spans.push([]);
     spans[at]?.push(operation);
   }
-  return spans.map((span, at): Point => [(at * spanMs) / 1000, figureOf(span)]);
+  return spans.map((span, at): Point => [(at * bucketMs) / 1000, figureOf(span)]);
 }
 
 function p99(span: readonly Operation[]): number {
