@@ -141,10 +141,10 @@ describe('MaybePromise and Deferred', () => {
     expect(events).to.deep.equal([1, 'failed: lost']);
   });
 
-  const steps = ['expect', 'confirm', 'settle', 'fail', 'shape', 'shape with an error'] as const;
+  const steps = ['expect', 'confirm', 'settle', 'fail', 'map', 'shape with an error'] as const;
 
   it('gives the same result for `map` and `then` under any order of events', () => {
-    const end = (method: 'shape' | 'then', order: readonly (typeof steps)[number][]): unknown => {
+    const end = (method: 'map' | 'then', order: readonly (typeof steps)[number][]): unknown => {
       const deferred = new Deferred<string>();
       let mapped = deferred;
       const act = {
@@ -169,7 +169,7 @@ describe('MaybePromise and Deferred', () => {
     };
     fc.assert(
       fc.property(fc.array(fc.constantFrom(...steps), { maxLength: 8 }), (order) => {
-        expect(end('shape', order)).to.equal(end('then', order));
+        expect(end('map', order)).to.equal(end('then', order));
       }),
     );
   });

@@ -520,7 +520,7 @@ export function transportContract(name: string, make: () => Promise<TransportHar
       for (const [bytes, line] of [
         [tooLong, /broke the protocol: a frame is too long/],
         [Buffer.alloc(15), /broke the protocol: a frame is too short/],
-        [frameOf(201, 0, ''), /broke the protocol: kind 201 is no request/],
+        [frameOf(201, 0, ''), /broke the protocol: frame type 201 is not a request/],
       ] as const) {
         await harness.run(new FakePeer(harness.machine(2), b).sendUntilClosed(bytes));
         expect(b.log.warnings.at(-1)).to.match(line);
@@ -532,7 +532,7 @@ export function transportContract(name: string, make: () => Promise<TransportHar
       const a = await start(0);
       const machine = harness.machine(2);
       const listener = await listenAsFakePeer(machine, frameOf(7, 1, 'a request'));
-      const logged = a.log.line(/broke the protocol: kind 7 is no answer/);
+      const logged = a.log.line(/broke the protocol: frame type 7 is not a reply/);
       const address = { host: machine.host, port: listener.port };
       a.transport.dial(address);
       await harness.run(logged);

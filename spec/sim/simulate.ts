@@ -85,7 +85,7 @@ export async function simulate(plan: SimPlan): Promise<SimOutcome> {
       checkHintHandoff(deps, clients, { host, hint, record });
     },
     onPruned: (host, key, gone) => purges.prune(host, key, gone),
-    onNewSibling: (where, history, sibling) => purges.appears(where, history, sibling),
+    onNewSibling: (where, history, sibling) => purges.checkNewSibling(where, history, sibling),
     reportViolation,
     mark,
   });
@@ -102,7 +102,7 @@ export async function simulate(plan: SimPlan): Promise<SimOutcome> {
   const nemesis = new Nemesis(checks, clients);
   for (const [node, machine] of ring.machines.entries()) {
     const { host, disk } = machine;
-    ledger.watch({ host, disk, isOut: () => isOut(ring, node) }, (changes) => {
+    ledger.watch({ host, disk, hasLeft: () => isOut(ring, node) }, (changes) => {
       layouts.observeBatch(host, changes);
       for (const { key, row } of changes) {
         ring.trace.addToHash(key);

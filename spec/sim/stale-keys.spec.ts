@@ -139,7 +139,7 @@ describe('a coordinator with a stale or missing record of a key', () => {
     const setCuts = async (...pairs: readonly (readonly [number, number])[]): Promise<void> => {
       for (const from of [0, 1, 2]) {
         for (const to of [0, 1, 2].filter((at) => at !== from)) {
-          ring[pairs.some((pair) => pair.includes(from) && pair.includes(to)) ? 'cut' : 'mend'](
+          ring[pairs.some((pair) => pair.includes(from) && pair.includes(to)) ? 'cut' : 'heal'](
             from,
             to,
           );

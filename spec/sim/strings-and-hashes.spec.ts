@@ -145,7 +145,7 @@ describe('a SET that reaches its quorum through a fallback node', () => {
     const [first = 0, second = 0, third = 0] = owners.map((name) => Number(name.slice(1)) - 1);
     const keys = Array.from({ length: 20 }, (_, at) => `{k}${at}`);
     for (const kind of Object.values(antiEntropyKinds)) ring.droppedKinds.add(kind);
-    const link = (how: 'cut' | 'mend'): void => {
+    const link = (how: 'cut' | 'heal'): void => {
       for (const other of ring.present.filter((at) => at !== first)) {
         ring[how](first, other);
         ring[how](other, first);
@@ -157,7 +157,7 @@ describe('a SET that reaches its quorum through a fallback node', () => {
     for (const key of keys) expect(await ring.run(second, 'SADD', key, 'a')).to.equal(1);
     ring.crash(second, 'process');
     await ring.time.advance(2000);
-    link('mend');
+    link('heal');
     const isBack = async () => (await ring.info(first)).get('members_up') === '4';
     await ring.until(isBack, 20_000, 'the first owner sees the others');
     for (const key of keys) expect(await ring.run(third, 'SET', key, 'v')).to.equal('+OK');

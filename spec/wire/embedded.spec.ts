@@ -113,7 +113,7 @@ describe('an embedded node', () => {
       [{ prot: 1, maxmemory: '2gb' }, /'prot'\n.*'maxmemory 2gb' is not supported/],
       [{ port: 'many' }, /^bad value for 'port'/],
       ['redis.conf', /^start\(\) takes an object/],
-      [{ port: null }, /^bad value for 'port': must be text, a number/],
+      [{ port: null }, /^bad value for 'port': must be a string, a number/],
       [{ port: other.port, dir }, /the port is in use$/],
     ] as const) {
       const given =

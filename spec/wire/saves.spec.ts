@@ -97,7 +97,9 @@ describe('SAVE and DYN.LOAD', () => {
     const { port, dir } = server();
     writeFileSync(join(dir, 'notes.txt'), 'mine');
     await send(port, 'CONFIG', 'SET', 'dbfilename', 'notes.txt');
-    expect(messageOf(await send(port, 'SAVE'))).to.match(/^ERR notes.txt is there and is no dump/);
+    expect(messageOf(await send(port, 'SAVE'))).to.match(
+      /^ERR notes.txt already exists and is not a dump/,
+    );
     expect(readFileSync(join(dir, 'notes.txt'), 'utf8')).to.equal('mine');
     expect(messageOf(await send(port, 'CONFIG', 'SET', 'dbfilename', '../x'))).to.match(/a path/);
     await send(port, 'CONFIG', 'SET', 'dbfilename', 'missing.rdb');

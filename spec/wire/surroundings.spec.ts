@@ -168,7 +168,7 @@ describe('an unsupported Node.js version', () => {
     const exit = await spawnRedynamo([], ['env', `NODE_OPTIONS=--import=${old}`]).exited;
     expect(exit).to.include({ code: 1, stdout: '' });
     expect(exit.stderr).to.match(
-      /^redynamo: .*: it needs Node.js 20.15, 22.2 or newer, .* v[\d.]+\n$/,
+      /^redynamo: .*: Node.js 20.15, 22.2 or newer is required, .* v[\d.]+\n$/,
     );
   });
 });

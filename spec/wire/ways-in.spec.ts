@@ -94,7 +94,7 @@ describe('TLS and Unix socket listeners', () => {
     expect(await failure({})).to.match(
       /tls-ca-cert-file or tls-ca-cert-dir to verify client certificates; set one of them, or set tls-auth-clients/,
     );
-    expect(await failure({ 'tls-auth-clients': 'no' })).to.match(/tls-port needs tls-cert-file/);
+    expect(await failure({ 'tls-auth-clients': 'no' })).to.match(/tls-port requires tls-cert-file/);
     expect(
       await failure({ ...server, 'tls-auth-clients': 'no', 'tls-key-file': '/nowhere' }),
     ).to.match(/tls-key-file: ENOENT/);

@@ -37,10 +37,7 @@ function prefetch(elements: readonly Element[]): void {
 const orderings = Object.fromEntries(
   Object.entries(comparators).map(([order, compare]) => {
     const prefixOf = sortPrefixByOrder[order as ElementOrder];
-    return [
-      order,
-      { prefixOf, prefixAt: prefixOf, compare, read: identity, hasValue, fetch: prefetch },
-    ];
+    return [order, { prefixOf, prefixAt: prefixOf, compare, read: identity, hasValue, prefetch }];
   }),
 ) as { readonly [order in ElementOrder]: Ordering<MutableElement> };
 

@@ -151,7 +151,8 @@ export class TransactionReplication implements CommitWaiter {
     this.#ownLeft -= 1;
     if (this.#ownLeft > 0) return;
     if (this.#apart !== undefined) {
-      for (const replication of this.#apart) replication[this.#hasOwnFailed ? 'fail' : 'settle']();
+      for (const replication of this.#apart)
+        replication[this.#hasOwnFailed ? 'reject' : 'resolve']();
     } else if (this.#hasOwnFailed) this.#missed();
     else this.#heldBy(this.#deps.ring.self);
   }

@@ -148,7 +148,7 @@ export async function createRingComponents(
   const members = { ring, membership };
   const leadership = createLeadership(deps, members, {
     ...{ terms, inFlight, forwardedTransactions },
-    acceptsWrites: () => ring.takesWrites(ring.self) && !hooks.isClockSkewed(),
+    acceptsWrites: () => ring.acceptsWrites(ring.self) && !hooks.isClockSkewed(),
     isBehind: () => !hooks.hasCaughtUp(),
     // With W = 1, the coordinator's own acknowledgement suffices, so its distance from peers does
     // not matter.

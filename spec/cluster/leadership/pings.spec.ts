@@ -64,7 +64,9 @@ describe('pings', () => {
   it("carries the sender's boot nonce, disk state and layout progress", () => {
     pings(0).receive(4, pings(1).body(), 123);
     const disk = { nonce: 2 ** 47 + 1, opened: 2 ** 40, synced: 7 };
-    expect(received).to.deep.equal([[4, { disk, isEmptied: false, trackers, sentAfterMs: 123 }]]);
+    expect(received).to.deep.equal([
+      [4, { disk, isWiped: false, progress: trackers, sentAfterMs: 123 }],
+    ]);
     trackers = { adopted: 9, complete: 9, reading: 9, oldest: 9 };
     pings(0).receive(4, pings(1).body(), 124);
     expect(received[1]?.[1].progress).to.deep.equal(trackers);
@@ -105,7 +107,7 @@ describe('pings', () => {
         3,
         {
           nonce,
-          abilities: localCapabilities,
+          capabilities: localCapabilities,
           term: 3,
           nearestMs: 3,
           common: localCapabilities,
@@ -114,7 +116,14 @@ describe('pings', () => {
       ],
       [
         4,
-        { nonce, abilities: 0, term: firstTerm, nearestMs: undefined, common: 0, isDamaged: false },
+        {
+          nonce,
+          capabilities: 0,
+          term: firstTerm,
+          nearestMs: undefined,
+          common: 0,
+          isDamaged: false,
+        },
       ],
     ]);
   });

@@ -44,7 +44,7 @@ describe('ClockSkewMonitor', () => {
     expect(monitor.refusal).to.deep.equal({
       scope: 'writes',
       text:
-        'CLUSTERDOWN the clock of this node is 2592000 s ahead of those of the others: it takes ' +
+        'CLUSTERDOWN the clock of this node is 2592000 s ahead of the other members; ' +
         'writes are refused until it is corrected',
     });
     monitor.check([-5000, -5000]);

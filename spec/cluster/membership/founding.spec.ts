@@ -247,7 +247,7 @@ describe('creating a multi-node ring', () => {
     expect(a.joined).to.equal(undefined);
     expect(a.log.filter((line) => line.startsWith('waiting'))).to.have.length(3);
     expect(a.hasLogged(/^waiting .*"c:17000: no answer"\]/)).to.equal(true);
-    expect(b.hasLogged(/^waiting .*"a:17000: to found"/)).to.equal(true);
+    expect(b.hasLogged(/^waiting .*"a:17000: to create the ring"/)).to.equal(true);
     c.start({ seeds });
     expectOneRing(await harness.waitForRing(a, b, c));
   });
@@ -399,7 +399,7 @@ describe('creating a multi-node ring', () => {
     b.start({ info: { weight: 5 } });
     const [state] = await harness.waitForRing(b);
     expect(state?.members[state.self]?.weight).to.equal(1);
-    expect(b.hasLogged(/^weight belongs to the layout/)).to.equal(true);
+    expect(b.hasLogged(/^weight is part of the ring layout/)).to.equal(true);
   });
 
   it('refuses to start if the stored layout is corrupt or missing', async () => {

@@ -143,9 +143,9 @@ describe('joining a ring', () => {
     const [d] = harness.nodes('d') as [MembershipTestNode];
     d.start({ seeds: ['a'], replace: 'b' });
     await harness.time.advance(1000);
-    expect(d.hasLogged(/not admit this node yet .*whether b is dead is not certain/)).to.equal(
-      true,
-    );
+    expect(
+      d.hasLogged(/not admit this node yet .*b is unreachable but not yet confirmed down/),
+    ).to.equal(true);
     await waitForReplacement(dead, a, c, d);
     expect(d.ring.members.map(({ name }) => name).sort()).to.deep.equal(['a', 'c', 'd']);
   });
@@ -156,7 +156,7 @@ describe('joining a ring', () => {
     d.start({ seeds: ['a'], info: { name: 'b' } });
     await harness.time.advance(3000);
     expect(d.error).to.be.instanceOf(IdentityError);
-    expect(String(d.error)).to.match(/a living member is called b/);
+    expect(String(d.error)).to.match(/a live member is already named b/);
     expect(a.ring.layout.version).to.equal(2);
   });
 

@@ -204,7 +204,7 @@ describe('stored ring membership', () => {
     disk.corrupt('ring-0');
     disk.corrupt('ring-1');
     await disk.open();
-    expect(await loadError()).to.match(/the stored ring table is damaged: restore the data dir/);
+    expect(await loadError()).to.match(/the ring of this node is damaged: restore the data dir/);
   });
 
   it('fails to load when both tables are missing, except in a single-node ring', async () => {

@@ -143,7 +143,7 @@ describe('dispatcher', () => {
   });
 
   const storeErrors = [
-    ['fenced', /^-MISCONF Errors writing to the data directory: .*; reads go on$/],
+    ['fenced', /^-MISCONF Errors writing to the data directory: .*; reads are still served$/],
     ['full', /^-MISCONF .*no space left on device.*Writes are refused until/],
     ['unknown', /^-UNCERTAIN acknowledged by 0 of 1, the disk failed during the write$/],
     ['corrupt', /^-UNAVAILABLE need 1 replica, 0 usable: the record is corrupt on this node$/],

@@ -149,25 +149,25 @@ describe('a granted lease', () => {
   };
 
   it('cannot be renewed after the grantor steps down', async () => {
-    const leadership = { isLending: true };
+    const leadership = { grantsLeases: true };
     const { request } = startGrantor(leadership);
     await request(transactionKinds.acquireLease, encodeLeaseRequest(1, [recordKey]));
     expect(request(transactionKinds.renewLease, encodeLeaseId(1))).to.have.length(0);
-    leadership.isLending = false;
+    leadership.grantsLeases = false;
     expect(() => request(transactionKinds.renewLease, encodeLeaseId(1))).to.throw(
       wireText.notCoordinator,
     );
   });
 
   it('is refused if the grantor steps down while waiting for the keys', async () => {
-    const leadership = { isLending: true };
+    const leadership = { grantsLeases: true };
     const { request, txnLocks } = startGrantor(leadership);
     const done = new Deferred<void>();
     void txnLocks.withLocks([recordKey.slot], () => done);
     const response = Promise.resolve(
       request(transactionKinds.acquireLease, encodeLeaseRequest(1, [recordKey])),
     );
-    leadership.isLending = false;
+    leadership.grantsLeases = false;
     done.resolve();
     const [outcome] = await Promise.allSettled([response]);
     expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
@@ -175,7 +175,9 @@ describe('a granted lease', () => {
 
   it('is released even if the grantor failed to store the commit', async () => {
     const corrupt = new StoreError('corrupt', 'a row');
-    const { request, txnLocks } = startGrantor({ isLending: true }, () => Promise.reject(corrupt));
+    const { request, txnLocks } = startGrantor({ grantsLeases: true }, () =>
+      Promise.reject(corrupt),
+    );
     await request(transactionKinds.acquireLease, encodeLeaseRequest(1, [recordKey]));
     const [stored] = await Promise.allSettled([
       request(transactionKinds.commit, encodeCommit(1, [])),

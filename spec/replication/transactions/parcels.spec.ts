@@ -13,7 +13,7 @@ const popped: readonly PoppedElements[] = [
 const timeoutMs = 1000;
 
 /** Creates one of two owners and counts how often it requeues a pop. */
-function createOwner({ wentOnAtMs: resumedAtMs = 0 } = {}) {
+function createOwner({ resumedAtMs = 0 } = {}) {
   const time = new ManualTime();
   let requeues = 0;
   const stored: boolean[] = [];
@@ -66,7 +66,7 @@ describe('an unacknowledged pop', () => {
   });
 
   it('is requeued later by an owner that stalled and may have missed the acknowledgement', async () => {
-    const { pops, requeuesAfter } = createOwner({ wentOnAtMs: timeoutMs });
+    const { pops, requeuesAfter } = createOwner({ resumedAtMs: timeoutMs });
     pops.trackReplicated(1, popped);
     expect(await requeuesAfter(3 * timeoutMs)).to.equal(0);
     expect(await requeuesAfter(2 * timeoutMs)).to.equal(1);

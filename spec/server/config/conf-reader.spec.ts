@@ -71,7 +71,7 @@ describe('ConfReader', () => {
     expect(other).to.equal('default on nopass ~* &* +@all');
     const wrong: readonly (readonly [string, RegExp])[] = [
       ['user app >secret +nothing', /'\+nothing' of user app is wrong: Unknown command/],
-      ['user app >secret secret', /a rule of user app is wrong: Syntax error/],
+      ['user app >secret secret', /invalid rule for user app: Syntax error/],
       ['user app >secret (+get', /unmatched parenthesis in the rules of user app/],
       ['user "a b" >secret', /a name without spaces/],
     ];
