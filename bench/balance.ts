@@ -10,8 +10,12 @@
  * The tables are also written to results/balance.md, and the chart to results/balance.svg.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { type MembershipChange, nextLayout, planTransfers } from '../lib/model/ring/changes.ts';
 import { createInitialLayout, type MemberCandidate } from '../lib/model/ring/claim.ts';
+import {
+  type MembershipChange,
+  nextLayout,
+  planTransfers,
+} from '../lib/model/ring/layout-changes.ts';
 import { slotCount } from '../lib/model/ring/slots.ts';
 import { identicalCandidates, memberId } from '../spec/model/ring/arbitraries.ts';
 import { randomStream } from '../spec/sim/seeded-random.ts';

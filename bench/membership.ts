@@ -15,7 +15,7 @@ import {
   GossipHarness,
   type GossipNode,
   testNodeId,
-} from '../spec/cluster/gossip/gossip-world.ts';
+} from '../spec/cluster/gossip/gossip-harness.ts';
 import { parseOptions } from '../spec/support/script-options.ts';
 
 const { values } = parseOptions(import.meta.url, {

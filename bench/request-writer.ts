@@ -8,7 +8,7 @@ import {
   type KeyDistribution,
   type KeySpace,
   keyDistributions,
-} from './key-choice.ts';
+} from './key-distributions.ts';
 
 export type Request = readonly string[];
 

@@ -5,8 +5,8 @@
 import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { StoreError } from './base/errors.ts';
+import type { Log } from './base/runtime/interfaces.ts';
 import { ListenError } from './base/runtime/listening.ts';
-import type { Log } from './base/runtime/ports.ts';
 import { IdentityError } from './cluster/membership/identity.ts';
 import { parseCommandLine } from './server/config/command-line.ts';
 import { ConfReader } from './server/config/conf-reader.ts';
@@ -18,7 +18,7 @@ import {
   shouldDaemonize,
   spawnDaemon,
   writePidFile,
-} from './server/launch/background.ts';
+} from './server/launch/daemonize.ts';
 import { type LaunchedNode, launch, version } from './server/launch/launch.ts';
 import { openLog } from './server/launch/log.ts';
 import { notifyServiceManager } from './server/launch/service-manager.ts';

@@ -21,7 +21,7 @@ const allowedPackages: readonly (readonly [place: string, names: readonly string
   ['base/hashable.ts', ['node:crypto']],
   ['redis/lua/sha1.ts', ['node:crypto']],
   ['base/runtime/system.ts', ['node:crypto', 'node:perf_hooks', 'node:timers', 'node:zlib']],
-  ['base/runtime/process-view.ts', ['node:os', 'node:perf_hooks']],
+  ['base/runtime/process-stats.ts', ['node:os', 'node:perf_hooks']],
   ['storage/engine/level/level-storage.ts', ['classic-level', 'node:path']],
   ['storage/engine/level/level-view.ts', ['classic-level']],
   ['storage/engine/level/disk-files.ts', ['node:fs', 'node:fs/promises', 'node:path', 'node:util']],
@@ -36,7 +36,7 @@ const allowedPackages: readonly (readonly [place: string, names: readonly string
   ['base/runtime/directories.ts', ['node:fs', 'node:path']],
   ['base/runtime/log-file.ts', ['node:fs', 'node:path']],
   ['server/launch/arguments.ts', ['node:child_process', 'node:fs']],
-  ['server/launch/background.ts', ['node:fs']],
+  ['server/launch/daemonize.ts', ['node:fs']],
   ['server/launch/log.ts', ['node:path', 'pino']],
   ['server/launch/service-manager.ts', ['node:child_process']],
   ['server/launch/signals.ts', ['node:inspector', 'node:tty']],
@@ -62,7 +62,7 @@ const allowedPackages: readonly (readonly [place: string, names: readonly string
  */
 const ioAdapters = new Set([
   'base/runtime/system.ts',
-  'base/runtime/process-view.ts',
+  'base/runtime/process-stats.ts',
   'storage/engine/level/level-storage.ts',
   'cluster/transport/tcp-sockets.ts',
   'server/clients/resp-server.ts',
@@ -71,7 +71,7 @@ const ioAdapters = new Set([
 /** Files and folders that may use real clocks, timers or the `process` global. */
 const ambientAllowed = [
   'base/runtime/system.ts',
-  'base/runtime/process-view.ts',
+  'base/runtime/process-stats.ts',
   'storage/engine/level/level-storage.ts',
   'storage/engine/level/disk-files.ts',
   'server/clients/',
@@ -87,8 +87,8 @@ const ambient =
   /\b(Date\.now|new Date|Math\.random|setTimeout|setInterval|setImmediate|performance\.|process\.|queueMicrotask|console\.)/;
 
 const pure = /^(base(?!\/runtime)|redis|model\/(causal|ring|strings))\/|peer-frames|-core\.ts$/;
-/** Exempt from the purity check, because base/later.ts bridges promises and synchronous values. */
-const promiseAllowed = new Set(['base/later.ts']);
+/** Exempt from the purity check, because base/maybe-promise.ts bridges promises and synchronous values. */
+const promiseAllowed = new Set(['base/maybe-promise.ts']);
 
 function layerOf(path: string): number {
   if (!path.includes('/')) return areas.length;
@@ -238,12 +238,15 @@ describe('the structure of lib', () => {
     ],
     [
       'an async function in a pure module',
-      { path: 'replication/coordinator/common/get-core.ts', text: 'async function get() {}' },
+      {
+        path: 'replication/coordinator/common/read-quorum-tracker.ts',
+        text: 'async function get() {}',
+      },
       findPurityViolations,
     ],
     [
       'a comment that refers to a missing file',
-      { path: 'base/a.ts', text: '/** As in storage/gone.ts and base/later.ts. */' },
+      { path: 'base/a.ts', text: '/** As in storage/gone.ts and base/maybe-promise.ts. */' },
       findStaleFileReferences,
     ],
   ];

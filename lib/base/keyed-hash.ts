@@ -1,7 +1,7 @@
 /**
  * HalfSipHash-2-4. The 32-bit variant orders storage keys within a slot (storage/engine/keys.ts),
  * and the 64-bit variant hashes records for the Merkle trees
- * (replication/antientropy/hash-trees.ts). It is keyed, so an attacker without the ring key cannot
+ * (replication/antientropy/merkle-trees.ts). It is keyed, so an attacker without the ring key cannot
  * force collisions, and it uses 32-bit words, so it needs no BigInt.
  *
  * The storage format, SCAN cursors and Merkle trees depend on this hash, so it must never change.

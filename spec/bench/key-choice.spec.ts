@@ -1,6 +1,10 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { type KeyDistribution, keyDistributions, zipfianRanks } from '../../bench/key-choice.ts';
+import {
+  type KeyDistribution,
+  keyDistributions,
+  zipfianRanks,
+} from '../../bench/key-distributions.ts';
 import { SeededRandom } from '../sim/seeded-random.ts';
 
 const drawsCount = 100_000;

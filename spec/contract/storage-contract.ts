@@ -1,7 +1,7 @@
 /** Contract tests that every `Storage` implementation must pass. */
 import { expect } from 'chai';
 import { StoreError } from '../../lib/base/errors.ts';
-import type { System } from '../../lib/base/runtime/ports.ts';
+import type { System } from '../../lib/base/runtime/interfaces.ts';
 import type { Cursor, RowChange, Storage, StorageEntry } from '../../lib/storage/engine/storage.ts';
 import { SimFiles } from '../sim/sim-files.ts';
 

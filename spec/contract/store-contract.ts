@@ -1,7 +1,7 @@
 /** Contract tests for `Store` on top of any undamaged `Storage` implementation. */
 import { expect } from 'chai';
-import { andThen, type Deferred } from '../../lib/base/later.ts';
-import type { System } from '../../lib/base/runtime/ports.ts';
+import { andThen, type Deferred } from '../../lib/base/maybe-promise.ts';
+import type { System } from '../../lib/base/runtime/interfaces.ts';
 import type { StoreChange } from '../../lib/storage/engine/batch-row.ts';
 import { cleanupIndexKey, dataKey, nodeMetadataKey } from '../../lib/storage/engine/keys.ts';
 import { buildChecksummedRow, rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/row.ts';

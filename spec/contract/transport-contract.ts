@@ -2,8 +2,8 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../lib/base/bytes.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
-import { Deferred } from '../../lib/base/later.ts';
-import { type System, sleepFor } from '../../lib/base/runtime/ports.ts';
+import { Deferred } from '../../lib/base/maybe-promise.ts';
+import { type System, sleepFor } from '../../lib/base/runtime/interfaces.ts';
 import {
   AcceptorHandshake,
   DiallerHandshake,

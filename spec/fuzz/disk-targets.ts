@@ -16,7 +16,7 @@ import {
   parseHintKey,
 } from '../../lib/storage/engine/keys.ts';
 import { isRowIntact } from '../../lib/storage/engine/row.ts';
-import { FlushTimestamps } from '../../lib/storage/records/flush-stamps.ts';
+import { FlushTimestamps } from '../../lib/storage/records/flush-timestamps.ts';
 import {
   decodeRecordRow,
   encodeRecordRow,

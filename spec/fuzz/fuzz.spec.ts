@@ -3,10 +3,10 @@
  * as time allows. Deliberately broken decoders verify that each check detects violations.
  */
 import { expect } from 'chai';
+import { checkDecoder, type FuzzFailure } from './decoder-checks.ts';
 import { fuzzNode } from './node.ts';
 import { codecTarget, type FuzzTarget, streamTarget } from './target.ts';
 import { targets } from './targets.ts';
-import { checkDecoder, type FuzzFailure } from './verdict.ts';
 
 const inputsPerTarget = 100;
 const nodesCount = 5;

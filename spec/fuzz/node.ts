@@ -1,18 +1,18 @@
 /**
  * Fuzzes a member of a small ring with mutated peer requests. Handlers may throw only the errors
- * that are returned to the peer (`cluster/transport/served-link.ts`); any other error would crash
+ * that are returned to the peer (`cluster/transport/inbound-link.ts`); any other error would crash
  * the process.
  */
 import { CodecError } from '../../lib/base/byte-reader.ts';
 import { RedisError, StoreError } from '../../lib/base/errors.ts';
-import { runWithCallbacks } from '../../lib/base/later.ts';
+import { runWithCallbacks } from '../../lib/base/maybe-promise.ts';
 import type { PeerRequestHandler } from '../../lib/cluster/transport/transport.ts';
 import { coordinatorKinds } from '../../lib/replication/coordinator/common/peer-kinds.ts';
-import { nodeIdOf, ReplicationHarness } from '../replication/coordinator/small-world.ts';
+import { nodeIdOf, ReplicationHarness } from '../replication/coordinator/replication-harness.ts';
 import { randomStream } from '../sim/seeded-random.ts';
+import type { FuzzFailure } from './decoder-checks.ts';
 import { generateFuzzInput } from './inputs.ts';
 import { peerTargets } from './peer-targets.ts';
-import type { FuzzFailure } from './verdict.ts';
 
 /** Maps each request kind to the fuzz target that provides its corpus. */
 const bodies: readonly (readonly [kind: number, target: string])[] = [

@@ -7,7 +7,7 @@ import { RedisError, StoreError } from '../../lib/base/errors.ts';
 import { Pings } from '../../lib/cluster/leadership/pings.ts';
 import { RingClock } from '../../lib/cluster/membership/ring-clock.ts';
 import { type Frame, FrameReader, FrameWriter } from '../../lib/cluster/transport/peer-frames.ts';
-import { decodeBatch, encodeBatch } from '../../lib/commands/forwarding/delegated.ts';
+import { decodeBatch, encodeBatch } from '../../lib/commands/forwarding/forwarded-batch.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../lib/model/causal/record-codec.ts';
 import { encodeEndpoint } from '../../lib/model/ring/client-endpoint.ts';
 import { SlotSet } from '../../lib/model/ring/slot-set.ts';
@@ -26,7 +26,7 @@ import {
   encodeLeafHashes,
   encodePurgeEntries,
   purgeActions,
-} from '../../lib/replication/antientropy/reaping-messages.ts';
+} from '../../lib/replication/antientropy/reaper-messages.ts';
 import {
   decodeDifferingPartitions,
   decodeLeafRequest,
@@ -87,7 +87,7 @@ import {
   encodeTransferPage,
   encodeTransferRequest,
 } from '../../lib/replication/handoff/transfer-messages.ts';
-import { FlushTimestamps } from '../../lib/storage/records/flush-stamps.ts';
+import { FlushTimestamps } from '../../lib/storage/records/flush-timestamps.ts';
 import type { Replica } from '../../lib/storage/replica/replica.ts';
 import {
   clock,

@@ -1,6 +1,6 @@
 /**
  * `npm run fuzz` feeds mutated inputs to every decoder of untrusted bytes (`targets.ts`) and to a
- * running node (`node.ts`). `verdict.ts` defines the properties that are checked.
+ * running node (`node.ts`). `decoder-checks.ts` defines the properties that are checked.
  *
  *   --seconds n   time per target (default 2)
  *   --only NAME   run a single target
@@ -10,10 +10,10 @@
  */
 
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
+import { checkDecoder, type FuzzFailure } from './decoder-checks.ts';
 import { type DecodeScaling, measureDecodeScaling } from './growth.ts';
 import { fuzzNode, requestsPerNode } from './node.ts';
 import { targets } from './targets.ts';
-import { checkDecoder, type FuzzFailure } from './verdict.ts';
 
 interface Row {
   readonly name: string;

@@ -2,14 +2,14 @@
 import fc from 'fast-check';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import type { Member } from '../../lib/cluster/gossip/member.ts';
-import type { MemberInfo } from '../../lib/cluster/gossip/member-facts.ts';
+import type { MemberInfo } from '../../lib/cluster/gossip/member-info.ts';
 import type { Record } from '../../lib/model/causal/record.ts';
 import { siblingKind } from '../../lib/model/causal/record.ts';
 import type { VersionVector } from '../../lib/model/causal/version-vector.ts';
 import { createInitialLayout } from '../../lib/model/ring/claim.ts';
 import type { Layout } from '../../lib/model/ring/layout.ts';
 import type { Update } from '../../lib/model/strings/update.ts';
-import { KeyLocator, type RecordKey } from '../../lib/storage/records/place.ts';
+import { KeyLocator, type RecordKey } from '../../lib/storage/records/record-key.ts';
 import { anyRecord, anyVector } from '../model/causal/arbitraries.ts';
 import { identicalCandidates, memberId } from '../model/ring/arbitraries.ts';
 import { silentLog } from '../support/logs.ts';

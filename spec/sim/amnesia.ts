@@ -5,9 +5,10 @@
  *
  *   C6  a delete removes the fields that its client was shown, and all other fields survive
  */
-import { runWorkload, type WorkloadHarness, type WorkloadResult } from './errands.ts';
+
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimOutcome } from './simulate.ts';
+import { runWorkload, type WorkloadHarness, type WorkloadResult } from './workload-harness.ts';
 
 /** Time allowed for a write to reach all owners. */
 const replicationMs = 30;

@@ -3,7 +3,7 @@
  * network partitions and power cuts. Invariant: at most one ring is ever created, and all nodes
  * join it once the faults end.
  */
-import { MembershipHarness } from '../cluster/membership/sites.ts';
+import { MembershipHarness } from '../cluster/membership/membership-harness.ts';
 import type { SimOutcome } from './simulate.ts';
 import { Trace } from './trace.ts';
 

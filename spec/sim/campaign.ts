@@ -6,8 +6,8 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { root, typeScriptNodeArgs } from '../support/root.ts';
+import { applyMutant } from './apply-mutant.ts';
 import { isOfKind, type PlanKind } from './kinds.ts';
-import { applyMutant } from './plant.ts';
 import type { SimOutcome } from './simulate.ts';
 
 export interface CampaignOptions {

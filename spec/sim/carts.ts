@@ -10,6 +10,10 @@
  *   C2  all nodes give the same replies, and HLEN equals the number of readable fields
  *   C6  setting a TTL removes no fields
  */
+
+import type { SeededRandom } from './seeded-random.ts';
+import type { SimRing } from './sim-ring.ts';
+import type { SimOutcome } from './simulate.ts';
 import {
   maxTimestampLeadMs,
   reconcileMs,
@@ -17,10 +21,7 @@ import {
   runWorkload,
   type WorkloadHarness,
   type WorkloadResult,
-} from './errands.ts';
-import type { SeededRandom } from './seeded-random.ts';
-import type { SimRing } from './sim-ring.ts';
-import type { SimOutcome } from './simulate.ts';
+} from './workload-harness.ts';
 
 /** Long enough that no key expires during a run. */
 const ttlSeconds = '100000';

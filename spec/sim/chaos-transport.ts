@@ -4,8 +4,8 @@
  * requests. A duplicate is sent later and its reply is discarded. Forwarded writes and pings (which
  * carry clock readings) are never duplicated: nodes send them at most once, and TCP preserves that.
  */
-import { Deferred } from '../../lib/base/later.ts';
-import type { Timers } from '../../lib/base/runtime/ports.ts';
+import { Deferred } from '../../lib/base/maybe-promise.ts';
+import type { Timers } from '../../lib/base/runtime/interfaces.ts';
 import { membershipKinds } from '../../lib/cluster/membership/peer-kinds.ts';
 import {
   type PeerAddress,

@@ -1,15 +1,16 @@
 /**
  * The simulated clients. Each client sends its groups of operations in order, keeps one connection
  * per node and remembers the causal contexts that it receives. This file issues operations and
- * records their outcomes; judge.ts checks each reply as it arrives.
+ * records their outcomes; reply-checker.ts checks each reply as it arrives.
  */
 
-import type { Timer } from '../../lib/base/runtime/ports.ts';
+import type { Timer } from '../../lib/base/runtime/interfaces.ts';
 import type { VersionVector } from '../../lib/model/causal/version-vector.ts';
+import type { CheckerContext, OperationHistory, TrackedOperation } from './checker-context.ts';
 import { decodeContextVector } from './context-text.ts';
-import { ReplyChecker } from './judge.ts';
 import type { IssuedOperations } from './ledger.ts';
 import type { SimPlan } from './plan.ts';
+import { ReplyChecker } from './reply-checker.ts';
 import {
   classifyReply,
   commandFor,
@@ -22,7 +23,6 @@ import {
   timeoutMultiplier,
   waitTimeoutMs,
 } from './requests.ts';
-import type { CheckerContext, OperationHistory, TrackedOperation } from './running.ts';
 import type { CommandArg, SimConnection } from './sim-connection.ts';
 import type { Operation, OperationKind } from './workload.ts';
 

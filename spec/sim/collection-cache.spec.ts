@@ -1,6 +1,6 @@
 /** Collections that outgrow `cache-bytes` together, on a single node and on a ring. */
 import { expect } from 'chai';
-import { CollectionLoader } from '../../lib/storage/replica/collections/collection-reading.ts';
+import { CollectionLoader } from '../../lib/storage/replica/collections/collection-loader.ts';
 import { SeededRandom } from './seeded-random.ts';
 import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';

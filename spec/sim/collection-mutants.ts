@@ -46,7 +46,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'carts',
     edits: [
       {
-        file: 'lib/server/node/command-ports.ts',
+        file: 'lib/server/node/command-wiring.ts',
         find: 'const body = (txn: Transaction): void => txn.reconcile(db, key);',
         replace: 'const body = (_one: Transaction): void => undefined;',
       },
@@ -58,7 +58,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'carts',
     edits: [
       {
-        file: 'lib/storage/replica/row-changes.ts',
+        file: 'lib/storage/replica/record-writer.ts',
         find: 'this.#dotSource = { actors, clock };',
         replace: 'this.#dotSource = { actors: new ElementActorAllocator(actors), clock };',
       },
@@ -95,7 +95,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'carts',
     edits: [
       {
-        file: 'lib/storage/replica/dead-elements.ts',
+        file: 'lib/storage/replica/dead-element-cleaner.ts',
         find: "if (meta.isElement || !this.#replica.rows.mayHoldElements(meta)) return 'empty';",
         replace: "if (meta !== undefined) return 'empty';",
       },
@@ -120,7 +120,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'amnesia',
     edits: [
       {
-        file: 'lib/storage/records/actor-rule.ts',
+        file: 'lib/storage/records/actor-allocator.ts',
         find: '    return { actor: this.#actors.epoch, localActors: noActors };',
         replace: '    return { actor: 7, localActors: noActors };',
       },
@@ -149,7 +149,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'overwrites',
     edits: [
       {
-        file: 'lib/replication/transactions/reconciling.ts',
+        file: 'lib/replication/transactions/reconcile.ts',
         find: '    if (visibleSibling(others, nowMs) !== undefined) return others;\n',
         replace: '',
       },
@@ -161,7 +161,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'overwrites',
     edits: [
       {
-        file: 'lib/replication/transactions/reconciling.ts',
+        file: 'lib/replication/transactions/reconcile.ts',
         find: 'if (kind === 0 || compareVersions(',
         replace: 'if (kind >= 0 || compareVersions(',
       },
@@ -197,7 +197,7 @@ export const collectionMutants: readonly Mutant[] = [
     only: 'overwrites',
     edits: [
       {
-        file: 'lib/replication/transactions/quorum-drafts.ts',
+        file: 'lib/replication/transactions/quorum-loader.ts',
         find: 'if (this.#isBehind(recordKey, record))',
         replace: 'if (this.#isBehind(recordKey, record) && r < 0)',
       },

@@ -9,13 +9,13 @@
  */
 import { emptyRecord, type Record } from '../../lib/model/causal/record.ts';
 import { coversDot } from '../../lib/model/causal/version-vector.ts';
-import { withoutFlushed } from '../../lib/model/causal/visible.ts';
+import { withoutFlushed } from '../../lib/model/causal/visibility.ts';
+import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
-import { formatDot, siblingContent } from './dots.ts';
+import { formatDot, siblingContent } from './key-history.ts';
 import { isOverwrittenInBatch } from './overlaid.ts';
 import type { SimPlan } from './plan.ts';
 import { isError } from './requests.ts';
-import type { CheckerContext } from './running.ts';
 import type { CommandArg } from './sim-connection.ts';
 import type { SimRing } from './sim-ring.ts';
 

@@ -4,10 +4,16 @@
  *
  *   DB  all members end up with the raised count, the writes after the flush, and none before it
  */
-import { nodes, runWorkload, type WorkloadHarness, type WorkloadResult } from './errands.ts';
+
 import type { SeededRandom } from './seeded-random.ts';
 import type { CommandArg } from './sim-connection.ts';
 import type { SimOutcome } from './simulate.ts';
+import {
+  nodes,
+  runWorkload,
+  type WorkloadHarness,
+  type WorkloadResult,
+} from './workload-harness.ts';
 
 export function simulateDatabases(seed: number): Promise<SimOutcome> {
   return runWorkload(seed, 'databases', runScenario);

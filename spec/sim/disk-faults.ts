@@ -5,9 +5,9 @@
  * damaged, because no peer could restore them.
  */
 import { emptyRecord } from '../../lib/model/causal/record.ts';
+import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
 import { clientKeyOfRow } from './ledger.ts';
-import type { CheckerContext } from './running.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import { SimStorage } from './sim-storage.ts';
 

@@ -1,6 +1,6 @@
 /** Owners whose disks are full, either intermittently or all at once. */
 import { expect } from 'chai';
-import { noop } from '../../lib/base/later.ts';
+import { noop } from '../../lib/base/maybe-promise.ts';
 import { SimRing } from './sim-ring.ts';
 
 const full = 0;

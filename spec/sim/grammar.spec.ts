@@ -6,7 +6,7 @@ import {
   createKeysScript,
   randomCommandsFromSyntax,
   readAllKeysScript,
-} from '../wire/by-grammar.ts';
+} from '../wire/syntax-fuzzer.ts';
 import type { SimConnection } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';
 

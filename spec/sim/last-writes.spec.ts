@@ -1,6 +1,6 @@
 /** A coordinator that crashes while it appends a write to its commit log. */
 import { expect } from 'chai';
-import { noop } from '../../lib/base/later.ts';
+import { noop } from '../../lib/base/maybe-promise.ts';
 import { SimRing } from './sim-ring.ts';
 
 describe('a write whose coordinator crashes while logging it', () => {

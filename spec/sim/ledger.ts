@@ -12,13 +12,13 @@
  *   I25  a node's timestamps always increase, even across restarts
  */
 import { fromMapKey, mapKey } from '../../lib/base/bytes.ts';
+import type { Timestamp } from '../../lib/model/causal/hybrid-clock.ts';
 import {
   emptyRecord,
   type Record,
   type Sibling,
   siblingKind,
 } from '../../lib/model/causal/record.ts';
-import type { Timestamp } from '../../lib/model/causal/stamp-clock.ts';
 import {
   coversDot,
   joinVectors,
@@ -29,9 +29,9 @@ import { decodeBatchRow } from '../../lib/storage/engine/batch-row.ts';
 import { keyFamilies, nodeMetadataKey, parseDataKey } from '../../lib/storage/engine/keys.ts';
 import { isRowIntact, rowBodyEnd, rowBodyStart } from '../../lib/storage/engine/row.ts';
 import type { RowChange } from '../../lib/storage/engine/storage.ts';
-import { FlushTimestamps, flushMetaName } from '../../lib/storage/records/flush-stamps.ts';
+import { FlushTimestamps, flushMetaName } from '../../lib/storage/records/flush-timestamps.ts';
 import { decodeRecordRow, type StoredRecord } from '../../lib/storage/records/stored-record.ts';
-import { formatDot, KeyHistory, type KnownWrite, siblingContent } from './dots.ts';
+import { formatDot, KeyHistory, type KnownWrite, siblingContent } from './key-history.ts';
 import type { SimStorage } from './sim-storage.ts';
 
 /** The ledger's view of client operations: their state and the versions that they may supersede. */

@@ -11,7 +11,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-healthy',
     edits: [
       {
-        file: 'lib/commands/transactions/together.ts',
+        file: 'lib/commands/transactions/atomic-handler.ts',
         find: "if (node === 'several') return crossShard(call, copyArguments(args));",
         replace: 'if (node !== undefined) return crossShard(call, copyArguments(args));',
       },
@@ -23,7 +23,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'transfers',
     edits: [
       {
-        file: 'lib/replication/transactions/ring-units.ts',
+        file: 'lib/replication/transactions/ring-transaction-manager.ts',
         find: '    const { lease, release } = await this.#take(recordKeys, request);\n',
         replace:
           '    const { lease, release } = await this.#take(recordKeys, request);\n    lease.release();\n',
@@ -48,7 +48,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-restarts',
     edits: [
       {
-        file: 'lib/cluster/leadership/succession.ts',
+        file: 'lib/cluster/leadership/leadership.ts',
         find: '      await this.#yielder.yieldTo(from, decodeTerm(body));',
         replace: '      this.#yielder.recordTerm(from, decodeTerm(body));',
       },
@@ -96,7 +96,7 @@ export const linearMutants: readonly Mutant[] = [
     only: 'linear-crowd',
     edits: [
       {
-        file: 'lib/storage/replica/draft.ts',
+        file: 'lib/storage/replica/staged-record.ts',
         find: 'return !this.#isReplicated && !this.isChanged;',
         replace: 'return !this.#isReplicated && this.isChanged;',
       },

@@ -2,7 +2,7 @@
  * A simulation whose clients record a history, which is then checked for linearizability against
  * the sequential Redis model.
  */
-import { Deferred } from '../../lib/base/later.ts';
+import { Deferred } from '../../lib/base/maybe-promise.ts';
 import { DoubleReply } from '../../lib/redis/resp/reply.ts';
 import { checkLinearizability, formatFinding } from '../linearizability/checker.ts';
 import { formatOperation, type Reply } from '../linearizability/history.ts';

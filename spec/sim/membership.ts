@@ -6,12 +6,12 @@
  *   refuted     no member was suspected more often than the injected faults explain
  */
 
+import type { CheckerContext } from './checker-context.ts';
 import { runWithRetries } from './convergence.ts';
 import type { Nemesis } from './nemesis.ts';
-import type { RingStatusReply } from './people.ts';
+import type { RingStatusReply } from './operator-commands.ts';
 import type { SimPlan } from './plan.ts';
 import { isError } from './requests.ts';
-import type { CheckerContext } from './running.ts';
 
 const agreementTimeoutMs = 30_000;
 const pollMs = 200;

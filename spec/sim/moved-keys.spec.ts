@@ -2,7 +2,7 @@
  * Commands on keys whose coordinator changes, while nodes learn of each step at different times.
  */
 import { expect } from 'chai';
-import { noop } from '../../lib/base/later.ts';
+import { noop } from '../../lib/base/maybe-promise.ts';
 import { SimRing } from './sim-ring.ts';
 
 /** Commands whose reply equals the number of times that they have run on the key. */

@@ -6,7 +6,7 @@
 import { collectionMutants } from './collection-mutants.ts';
 import type { PlanKind } from './kinds.ts';
 import { linearMutants } from './linear-mutants.ts';
-import { transactionMutants } from './unit-mutants.ts';
+import { transactionMutants } from './transaction-mutants.ts';
 
 export interface MutantEdit {
   readonly file: string;
@@ -34,7 +34,7 @@ export const mutants: readonly Mutant[] = [
     only: 'bootstrap',
     edits: [
       {
-        file: 'lib/cluster/membership/founding.ts',
+        file: 'lib/cluster/membership/ring-bootstrap.ts',
         find: "parseAddresses(joining ?? '')",
         replace: '[]',
       },
@@ -66,7 +66,7 @@ export const mutants: readonly Mutant[] = [
     only: 'databases',
     edits: [
       {
-        file: 'lib/storage/records/flush-stamps.ts',
+        file: 'lib/storage/records/flush-timestamps.ts',
         find: 'Math.max(this.#timestamps.length, other.#timestamps.length)',
         replace: 'this.#timestamps.length',
       },
@@ -79,7 +79,7 @@ export const mutants: readonly Mutant[] = [
     runs: 4000,
     edits: [
       {
-        file: 'lib/storage/records/actor-rule.ts',
+        file: 'lib/storage/records/actor-allocator.ts',
         find: '    this.#random = random;\n    this.#current = this.#randomEpoch();',
         replace: '    this.#random = random;\n    this.#current = 1;',
       },
@@ -92,12 +92,12 @@ export const mutants: readonly Mutant[] = [
     runs: 4000,
     edits: [
       {
-        file: 'lib/storage/engine/first-open.ts',
+        file: 'lib/storage/engine/startup-open.ts',
         find: '    await removeShutdownMarker(files);\n',
         replace: '',
       },
       {
-        file: 'lib/storage/engine/first-open.ts',
+        file: 'lib/storage/engine/startup-open.ts',
         find: 'return marker.lastBatch === check.lastNumber && check.missing === 0 ?',
         replace: 'return check.missing === 0 ?',
       },
@@ -114,7 +114,7 @@ export const mutants: readonly Mutant[] = [
     only: 'small',
     edits: [
       {
-        file: 'lib/storage/records/actor-rule.ts',
+        file: 'lib/storage/records/actor-allocator.ts',
         find: '    const actor = deriveActorId(timestamp, known.epoch);',
         replace: '    const actor = this.#current;',
       },
@@ -126,12 +126,12 @@ export const mutants: readonly Mutant[] = [
     only: 'small',
     edits: [
       {
-        file: 'lib/storage/replica/rows/rows.ts',
+        file: 'lib/storage/replica/rows/row-store.ts',
         find: '    if (!this.#queue.idle) {',
         replace: '    if (Math.max(0, 0) > 0) {',
       },
       {
-        file: 'lib/storage/replica/rows/rows.ts',
+        file: 'lib/storage/replica/rows/row-store.ts',
         find: 'return isPromise(fetched) ? this.#queue.run(recordKey.id, () => fetched) : fetched;',
         replace: 'return fetched;',
       },
@@ -158,7 +158,7 @@ export const mutants: readonly Mutant[] = [
         replace: '',
       },
       {
-        file: 'lib/replication/coordinator/common/put-core.ts',
+        file: 'lib/replication/coordinator/common/write-quorum-tracker.ts',
         find: 'other.member === copy.member || ',
         replace: '',
       },
@@ -181,7 +181,7 @@ export const mutants: readonly Mutant[] = [
     why: 'commands of one connection overtake each other on a key',
     edits: [
       {
-        file: 'lib/commands/session/in-flight.ts',
+        file: 'lib/commands/session/keys-in-flight.ts',
         find: '    this.#drained ??= new Deferred();',
         replace: '',
       },
@@ -192,7 +192,7 @@ export const mutants: readonly Mutant[] = [
     why: 'EXEC does not recheck watched keys',
     edits: [
       {
-        file: 'lib/commands/transactions/versions.ts',
+        file: 'lib/commands/transactions/key-versions.ts',
         find: 'if (watched.length === 0) return false;',
         replace: 'if (watched.length >= 0) return false;',
       },
@@ -214,7 +214,7 @@ export const mutants: readonly Mutant[] = [
     why: 'WAIT counts owners that lack the write',
     edits: [
       {
-        file: 'lib/replication/coordinator/holders.ts',
+        file: 'lib/replication/coordinator/key-replica-count.ts',
         find: 'return hasSeenAll && count(record) === count(merged);',
         replace: 'return true;',
       },
@@ -226,7 +226,7 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/cluster/membership/ballot-core.ts',
+        file: 'lib/cluster/membership/paxos.ts',
         find: 'return Math.floor(acceptors / 2) + 1;',
         replace: 'return Math.min(1, acceptors);',
       },
@@ -238,7 +238,7 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/cluster/membership/ballot-core.ts',
+        file: 'lib/cluster/membership/paxos.ts',
         find: 'if (isHigherBallot(acceptor.promised, vote.ballot)) return undefined;',
         replace: '',
       },
@@ -262,17 +262,17 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/replication/handoff/filling.ts',
+        file: 'lib/replication/handoff/partition-bootstrap.ts',
         find: 'return pulled >= Math.max(wanted, needed);',
         replace: 'return pulled >= Math.min(wanted, needed, 1);',
       },
       {
-        file: 'lib/replication/handoff/filling.ts',
+        file: 'lib/replication/handoff/partition-bootstrap.ts',
         find: 'const reachable = sources.filter(',
         replace: 'const reachable = sources.toReversed().filter(',
       },
       {
-        file: 'lib/replication/handoff/filling.ts',
+        file: 'lib/replication/handoff/partition-bootstrap.ts',
         find: 'if (await this.#pull(source, slots)) pulled += 1;',
         replace: 'if (pulled === 0 && (await this.#pull(source, slots))) pulled += 1;',
       },
@@ -296,7 +296,7 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/replication/handoff/offload.ts',
+        file: 'lib/replication/handoff/partition-cleanup.ts',
         find: 'if (record.vv.length > 0 && !isHeld) {',
         replace: 'if (record.vv.length > 0 && !isHeld && owners.length === 0) {',
       },
@@ -348,7 +348,7 @@ export const mutants: readonly Mutant[] = [
     only: 'patient',
     edits: [
       {
-        file: 'lib/server/node/healing.ts',
+        file: 'lib/server/node/anti-entropy-tasks.ts',
         find: 'hints.slotsSince(sinceMs)',
         replace: 'Buffer.alloc(slotSetBytes)',
       },
@@ -382,7 +382,7 @@ export const mutants: readonly Mutant[] = [
     why: "a Merkle tree keeps the hash of a record's previous version",
     edits: [
       {
-        file: 'lib/replication/antientropy/hash-trees.ts',
+        file: 'lib/replication/antientropy/merkle-trees.ts',
         find: 'if (before !== undefined) this.#xorRowHash(',
         replace: 'if (before?.length === 0) this.#xorRowHash(',
       },
@@ -394,7 +394,7 @@ export const mutants: readonly Mutant[] = [
     only: 'changing',
     edits: [
       {
-        file: 'lib/replication/handoff/handoff.ts',
+        file: 'lib/replication/handoff/hinted-handoff.ts',
         find: 'this.#pushAndRemove(target, hint, owners)',
         replace: 'this.#pushAndRemove(target, hint, [])',
       },
@@ -413,39 +413,39 @@ export const mutants: readonly Mutant[] = [
         replace: 'for (const member of this.ownerSets(slot).toReversed().flat()) {',
       },
       {
-        file: 'lib/storage/replica/upkeep.ts',
+        file: 'lib/storage/replica/record-maintenance.ts',
         find: '    return this.drop(recordKey, (current) => current.equals(row));',
         replace:
           '    left.set(recordKey.id, readMine(row));\n    return this.drop(recordKey, (current) => current.equals(row));',
       },
       {
-        file: 'lib/storage/replica/upkeep.ts',
+        file: 'lib/storage/replica/record-maintenance.ts',
         find: "} from '../records/stored-record.ts';",
         replace: "  readMine,\n} from '../records/stored-record.ts';",
       },
       {
-        file: 'lib/storage/replica/upkeep.ts',
+        file: 'lib/storage/replica/record-maintenance.ts',
         find: 'import type { RecordWriter }',
         replace: 'import { left, type RecordWriter }',
       },
       {
-        file: 'lib/storage/replica/row-changes.ts',
+        file: 'lib/storage/replica/record-writer.ts',
         find: 'export interface RecordWriterOptions {',
         replace: 'export const left = new Map();\n\nexport interface RecordWriterOptions {',
       },
       {
-        file: 'lib/storage/replica/row-changes.ts',
+        file: 'lib/storage/replica/record-writer.ts',
         find: '    if (row !== undefined && storedCollectionKind(row) !== 0) {',
         replace:
           '    current.left = left.get(recordKey.id);\n    if (row !== undefined && storedCollectionKind(row) !== 0) {',
       },
       {
-        file: 'lib/storage/records/current.ts',
+        file: 'lib/storage/records/current-record.ts',
         find: 'this.row === undefined ? noActors :',
         replace: 'this.row === undefined ? (this.left ?? noActors) :',
       },
       {
-        file: 'lib/storage/records/current.ts',
+        file: 'lib/storage/records/current-record.ts',
         find: '  #localActors: LocalActors | undefined;',
         replace: '  left: LocalActors | undefined;\n  #localActors: LocalActors | undefined;',
       },

@@ -1,10 +1,11 @@
 /** Injects the faults of a plan and reverts each one when its duration ends. */
+
+import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
 import { DiskFaults } from './disk-faults.ts';
 import { SimOperators } from './operators.ts';
 import type { Fault, InfrastructureFault, ScheduledFault } from './plan.ts';
 import { isHarmless, isRingChange } from './ring-changes.ts';
-import type { CheckerContext } from './running.ts';
 
 const restartRetryMs = 500;
 /** Disk slowdown factor at which a commit takes tens of milliseconds. */

@@ -6,13 +6,14 @@
  *
  *   agreement  an acknowledged change appears in some layout, and a refused change in none
  */
+
+import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
+import { type ProcessControl, sendAdminCommand, sendRingCommand } from './operator-commands.ts';
 import { ForeignNodes } from './outsiders.ts';
-import { type ProcessControl, sendAdminCommand, sendRingCommand } from './people.ts';
 import { NodeRemovals } from './removals.ts';
 import { isError } from './requests.ts';
 import type { RingChange } from './ring-changes.ts';
-import type { CheckerContext } from './running.ts';
 
 const pollMs = 200;
 

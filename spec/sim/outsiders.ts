@@ -5,12 +5,12 @@
  *   I24   their data never enters the ring, and neither a clone nor its original accepts writes
  *         once they have detected each other
  */
-import { toPlainReply } from '../support/fake-ports.ts';
+import { toPlainReply } from '../support/fake-node.ts';
+import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
-import { type ProcessControl, poisonValue } from './people.ts';
+import { type ProcessControl, poisonValue } from './operator-commands.ts';
 import { isError } from './requests.ts';
 import type { RingChange } from './ring-changes.ts';
-import type { CheckerContext } from './running.ts';
 import type { SimMachine } from './sim-machine.ts';
 
 /** Time within which a clone and its original detect each other if there are no faults. */

@@ -1,7 +1,8 @@
 /** Edits to a key are batched into one write, which keeps only the last SETRANGE at each offset. */
+
+import type { OperationHistory } from './checker-context.ts';
 import type { WriteLedger } from './ledger.ts';
 import { setRangeOffsets } from './requests.ts';
-import type { OperationHistory } from './running.ts';
 
 /** True if the operation is a SETRANGE and a concurrent SETRANGE at the same offset was stored. */
 export function isOverwrittenInBatch(

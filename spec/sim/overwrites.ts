@@ -10,6 +10,9 @@
  */
 import { encodeDump } from '../../lib/redis/rdb/dump.ts';
 import type { RdbValue } from '../../lib/redis/rdb/value.ts';
+import type { SeededRandom } from './seeded-random.ts';
+import type { CommandArg } from './sim-connection.ts';
+import type { SimOutcome } from './simulate.ts';
 import {
   maxTimestampLeadMs,
   reconcileMs,
@@ -17,10 +20,7 @@ import {
   runWorkload,
   type WorkloadHarness,
   type WorkloadResult,
-} from './errands.ts';
-import type { SeededRandom } from './seeded-random.ts';
-import type { CommandArg } from './sim-connection.ts';
-import type { SimOutcome } from './simulate.ts';
+} from './workload-harness.ts';
 
 /** Long enough that no key expires during a run. */
 const ttlSeconds = '100000';

@@ -3,8 +3,8 @@
  * while other nodes pause, restart, join or leave. The same commands are then run sequentially on a
  * single node and the replies are compared.
  */
-import { noop } from '../../lib/base/later.ts';
-import { type Random, sleepFor } from '../../lib/base/runtime/ports.ts';
+import { noop } from '../../lib/base/maybe-promise.ts';
+import { type Random, sleepFor } from '../../lib/base/runtime/interfaces.ts';
 import { randomStream, type SeededRandom } from './seeded-random.ts';
 import type { CommandArg } from './sim-connection.ts';
 import { SimRing } from './sim-ring.ts';

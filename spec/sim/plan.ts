@@ -7,7 +7,7 @@
 import type { MessageFaultRates } from './chaos-transport.ts';
 import { noChaos } from './chaos-transport.ts';
 import type { DiskDamageKind } from './disk-faults.ts';
-import { createLongPlan } from './patience.ts';
+import { createLongPlan } from './long-plan.ts';
 import { type RingChange, type RunShape, randomRingChanges } from './ring-changes.ts';
 import { randomStream, type SeededRandom } from './seeded-random.ts';
 import { type PlanSize, planSizeOf, planSizes } from './sizes.ts';

@@ -8,17 +8,18 @@
  *   C3  without failures no element is delivered twice; otherwise at most once per partition side
  *
  * Elements popped for a client that received no reply are requeued before the final check
- * (lib/replication/transactions/parcels.ts).
+ * (lib/replication/transactions/unacked-pops.ts).
  */
+
+import type { SeededRandom } from './seeded-random.ts';
+import type { SimOutcome } from './simulate.ts';
 import {
   nodes,
   type Requests,
   runWorkload,
   type WorkloadHarness,
   type WorkloadResult,
-} from './errands.ts';
-import type { SeededRandom } from './seeded-random.ts';
-import type { SimOutcome } from './simulate.ts';
+} from './workload-harness.ts';
 
 const faultKinds = ['crash', 'restart', 'pause', 'cut', 'damage', 'join', 'leave'] as const;
 const scenarios = ['none', ...faultKinds, 'all'] as const;

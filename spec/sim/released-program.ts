@@ -1,10 +1,10 @@
 /** Runs release 5394cea on a simulated machine, for tests of mixed-version rings. */
 import { dirname, join } from 'node:path';
-import { Deferred } from '../../lib/base/later.ts';
+import { Deferred } from '../../lib/base/maybe-promise.ts';
 import type { Dispatch } from '../../lib/commands/core/dispatch.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { decodeReply } from '../../lib/redis/resp/reply-codec.ts';
-import { createProcessDeps } from '../support/fake-ports.ts';
+import { createProcessDeps } from '../support/fake-node.ts';
 import { buildRelease } from '../support/released-build.ts';
 import type { NodeRelease } from './sim-machine.ts';
 

@@ -9,16 +9,16 @@ import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { siblingKind } from '../../lib/model/causal/record.ts';
 import { encodeRecordRow } from '../../lib/storage/records/stored-record.ts';
 import { silentLog } from '../support/logs.ts';
+import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
 import {
   type ProcessControl,
   poisonValue,
   type RingStatusReply,
   sendRingCommand,
-} from './people.ts';
+} from './operator-commands.ts';
 import { isError } from './requests.ts';
 import type { RingChange } from './ring-changes.ts';
-import type { CheckerContext } from './running.ts';
 
 const { hashes } = createRealSystem(silentLog);
 

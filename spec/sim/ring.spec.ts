@@ -1,6 +1,6 @@
 /** Scenario tests for the ring's guarantees, with real nodes on a simulated network and disks. */
 import { expect } from 'chai';
-import { noop } from '../../lib/base/later.ts';
+import { noop } from '../../lib/base/maybe-promise.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { SimRing, type SimRingOptions } from './sim-ring.ts';
 

@@ -11,7 +11,7 @@
  *                    small, usual, large, swinging, patient: one plan size (sizes.ts)
  *                    changing: plans that change the ring
  *                    amnesia, carts, overwrites, queues, sessions, transfers: application
- *                      workloads (errands.ts)
+ *                      workloads (workload-harness.ts)
  *                    linear: linearizability tests (linear-plan.ts); for a single scenario, use
  *                      linear-healthy, -crowd, -pauses, -restarts, -clocks or -distances
  *                    bootstrap: create a ring from partial DNS answers
@@ -21,11 +21,12 @@
  *
  * Failures are printed with their trace and a command that reproduces them, and the exit code is 1.
  * A campaign of at least `minRunsForCoverage` runs also fails if it misses a state in
- * `sometimes.ts`.
+ * `coverage-marks.ts`.
  */
 
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
 import { Campaign, type CampaignSummary } from './campaign.ts';
+import { minRunsForCoverage, missingCoverageMarks } from './coverage-marks.ts';
 import { isLinear, planKinds, simulateSeed } from './kinds.ts';
 import { shrinkLinear, simulateLinear } from './linear.ts';
 import { createLinearPlan } from './linear-plan.ts';
@@ -33,7 +34,6 @@ import { type Mutant, mutantRuns, mutants } from './mutants.ts';
 import { createPlan } from './plan.ts';
 import { formatPlanTable, shrink } from './shrink.ts';
 import { type SimOutcome, simulate } from './simulate.ts';
-import { minRunsForCoverage, missingCoverageMarks } from './sometimes.ts';
 
 /** Number of runs between progress lines. */
 const runsPerLine = 1000;

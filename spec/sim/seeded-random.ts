@@ -2,7 +2,7 @@
  * Seeded random numbers. `randomStream` gives each simulated component an independent sequence, so
  * a change in how many numbers one component consumes does not affect the others.
  */
-import type { Random } from '../../lib/base/runtime/ports.ts';
+import type { Random } from '../../lib/base/runtime/interfaces.ts';
 
 /** Changes the sequence of every seed, to expose tests that pass only by luck. */
 const salt = Number(process.env['SIM_SALT'] ?? 0);

@@ -6,9 +6,10 @@
  *
  *   C3  expired fields are never returned or counted again, and later writes are visible
  */
-import { runWorkload, type WorkloadHarness, type WorkloadResult } from './errands.ts';
+
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimOutcome } from './simulate.ts';
+import { runWorkload, type WorkloadHarness, type WorkloadResult } from './workload-harness.ts';
 
 /** Upper bound on the clock skew between nodes. */
 const slackMs = 100;

@@ -6,9 +6,9 @@
  *
  * As in the real server, request buffers are borrowed: they are overwritten after dispatch.
  */
-import { Deferred } from '../../lib/base/later.ts';
+import { Deferred } from '../../lib/base/maybe-promise.ts';
 import type { Session } from '../../lib/commands/session/session.ts';
-import { toPlainReply } from '../support/fake-ports.ts';
+import { toPlainReply } from '../support/fake-node.ts';
 import type { SimMachine } from './sim-machine.ts';
 
 export type CommandArg = string | number | Buffer;

@@ -3,7 +3,7 @@
  * power failure the file has either its new or its old contents.
  */
 import { ownedCopy } from '../../lib/base/bytes.ts';
-import type { Random } from '../../lib/base/runtime/ports.ts';
+import type { Random } from '../../lib/base/runtime/interfaces.ts';
 import type { DataFiles, LogFile } from '../../lib/storage/engine/storage.ts';
 
 interface SimFile {

@@ -4,8 +4,8 @@
  * be paused. While it is paused, its events are queued.
  */
 import { ownedCopy } from '../../lib/base/bytes.ts';
-import { Deferred, isPromise } from '../../lib/base/later.ts';
-import type { Clock, Log, System } from '../../lib/base/runtime/ports.ts';
+import { Deferred, isPromise } from '../../lib/base/maybe-promise.ts';
+import type { Clock, Log, System } from '../../lib/base/runtime/interfaces.ts';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { PubSub } from '../../lib/cluster/pubsub/pubsub.ts';
 import type { Sockets } from '../../lib/cluster/transport/sockets.ts';
@@ -16,7 +16,7 @@ import { ClientRegistry } from '../../lib/server/clients/client-registry.ts';
 import { Config } from '../../lib/server/config/config.ts';
 import { createNode, type Node } from '../../lib/server/node/node.ts';
 import type { Storage } from '../../lib/storage/engine/storage.ts';
-import { createProcessDeps, toPlainReply } from '../support/fake-ports.ts';
+import { createProcessDeps, toPlainReply } from '../support/fake-node.ts';
 import { silentLog } from '../support/logs.ts';
 import { SimStorage } from './sim-storage.ts';
 import type { VirtualTime } from './virtual-time.ts';

@@ -8,8 +8,9 @@
  *
  * Chunks are borrowed: a machine's previous chunk is overwritten when it receives the next one.
  */
+
+import type { Random, Timer, Timers } from '../../lib/base/runtime/interfaces.ts';
 import { ListenError } from '../../lib/base/runtime/listening.ts';
-import type { Random, Timer, Timers } from '../../lib/base/runtime/ports.ts';
 import type {
   Listener,
   Socket,

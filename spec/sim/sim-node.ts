@@ -2,15 +2,15 @@
  * A single real node (`createNode`) on a simulated disk and virtual time. Tests can send it
  * commands, crash it and restart it on the same disk.
  */
-import { Deferred, isPromise, type MaybePromise } from '../../lib/base/later.ts';
-import type { System } from '../../lib/base/runtime/ports.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../lib/base/maybe-promise.ts';
+import type { System } from '../../lib/base/runtime/interfaces.ts';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { PeerTransport } from '../../lib/cluster/transport/peer-transport.ts';
 import { Session } from '../../lib/commands/session/session.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
 import { Config } from '../../lib/server/config/config.ts';
 import { createNode, type Node } from '../../lib/server/node/node.ts';
-import { createProcessDeps, toPlainReply } from '../support/fake-ports.ts';
+import { createProcessDeps, toPlainReply } from '../support/fake-node.ts';
 import { silentLog } from '../support/logs.ts';
 import { SimNetwork } from './sim-network.ts';
 import { SimStorage } from './sim-storage.ts';

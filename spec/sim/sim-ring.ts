@@ -2,12 +2,12 @@
  * A deterministic ring in one process: real nodes on simulated machines, connected by a simulated
  * network. It observes replication only through commands that any client could send.
  */
-import type { Deferred } from '../../lib/base/later.ts';
-import type { System } from '../../lib/base/runtime/ports.ts';
+import type { Deferred } from '../../lib/base/maybe-promise.ts';
+import type { System } from '../../lib/base/runtime/interfaces.ts';
 import { PeerTransport } from '../../lib/cluster/transport/peer-transport.ts';
 import type { Session } from '../../lib/commands/session/session.ts';
 import type { Reply } from '../../lib/redis/resp/reply.ts';
-import { toPlainReply } from '../support/fake-ports.ts';
+import { toPlainReply } from '../support/fake-node.ts';
 import { ChaosTransport, type MessageFaultRates, noChaos } from './chaos-transport.ts';
 import { type CommandArg, SimConnection } from './sim-connection.ts';
 import { type NodeRelease, SimMachine } from './sim-machine.ts';

@@ -10,8 +10,8 @@
  */
 import { emptyBytes, fromMapKey, mapKey, ownedCopy } from '../../lib/base/bytes.ts';
 import { StoreError } from '../../lib/base/errors.ts';
-import type { MaybePromise } from '../../lib/base/later.ts';
-import type { Random, Timers } from '../../lib/base/runtime/ports.ts';
+import type { MaybePromise } from '../../lib/base/maybe-promise.ts';
+import type { Random, Timers } from '../../lib/base/runtime/interfaces.ts';
 import type {
   Cursor,
   KeyRange,

@@ -66,7 +66,7 @@ export const planSizes = {
     keys: [30, 40],
     shape: rebalancingShape,
   },
-  /** Long-running plans, which are generated separately in patience.ts. */
+  /** Long-running plans, which are generated separately in long-plan.ts. */
   patient: { ...usual, share: 0.003 },
 } as const satisfies { readonly [name: string]: PlanSize };
 

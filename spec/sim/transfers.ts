@@ -15,15 +15,15 @@
  * INCRs can. After cuts and long pauses such anomalies are counted but do not fail the run.
  */
 import { refusalPattern } from '../linearizability/recorder.ts';
+import type { SeededRandom } from './seeded-random.ts';
+import type { SimOutcome } from './simulate.ts';
 import {
   nodes,
   type Requests,
   runWorkload,
   type WorkloadHarness,
   type WorkloadResult,
-} from './errands.ts';
-import type { SeededRandom } from './seeded-random.ts';
-import type { SimOutcome } from './simulate.ts';
+} from './workload-harness.ts';
 
 const scenarios = [
   ...(['none', 'crowd', 'crash', 'crash', 'dark', 'dark', 'restart', 'restart'] as const),

@@ -1,6 +1,6 @@
 /** Mixed-version rings: counters during upgrades and downgrades, and capability checks. */
 import { expect } from 'chai';
-import { Deferred } from '../../lib/base/later.ts';
+import { Deferred } from '../../lib/base/maybe-promise.ts';
 import { loadReleasedNode } from './released-program.ts';
 import type { NodeRelease } from './sim-machine.ts';
 import { SimRing } from './sim-ring.ts';

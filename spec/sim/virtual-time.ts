@@ -4,7 +4,7 @@
  * callback. Scheduling the callbacks in batches gives 5 million ticks per second instead of 1
  * million.
  */
-import type { Clock, Random, System, Timer, Timers } from '../../lib/base/runtime/ports.ts';
+import type { Clock, Random, System, Timer, Timers } from '../../lib/base/runtime/interfaces.ts';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { silentLog } from '../support/logs.ts';
 import { EventHeap, type ScheduledEvent } from './event-heap.ts';

@@ -1,6 +1,6 @@
 /** Silent and recording loggers for tests. */
-import { Deferred } from '../../lib/base/later.ts';
-import type { Log } from '../../lib/base/runtime/ports.ts';
+import { Deferred } from '../../lib/base/maybe-promise.ts';
+import type { Log } from '../../lib/base/runtime/interfaces.ts';
 
 export const silentLog: Log = {
   debug: () => undefined,

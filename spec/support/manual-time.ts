@@ -2,7 +2,7 @@
  * A clock that advances only when a test tells it to, for code that otherwise uses real sockets or
  * promises. Simulations of whole rings use `sim/virtual-time.ts` instead.
  */
-import type { Clock, Log, System, Timer, Timers } from '../../lib/base/runtime/ports.ts';
+import type { Clock, Log, System, Timer, Timers } from '../../lib/base/runtime/interfaces.ts';
 import { createRealSystem } from '../../lib/base/runtime/system.ts';
 import { silentLog } from './logs.ts';
 

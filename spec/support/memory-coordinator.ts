@@ -5,12 +5,12 @@
  */
 import { expect } from 'chai';
 import { mapKey, ownedCopy } from '../../lib/base/bytes.ts';
-import { andThen, Deferred, type MaybePromise } from '../../lib/base/later.ts';
+import { andThen, Deferred, type MaybePromise } from '../../lib/base/maybe-promise.ts';
 import type { AccessPath } from '../../lib/commands/metadata/command-metadata.ts';
+import { HybridClock } from '../../lib/model/causal/hybrid-clock.ts';
 import { emptyRecord, type Record } from '../../lib/model/causal/record.ts';
-import { HybridClock } from '../../lib/model/causal/stamp-clock.ts';
 import type { Dot, VersionVector } from '../../lib/model/causal/version-vector.ts';
-import { visibleSibling } from '../../lib/model/causal/visible.ts';
+import { visibleSibling } from '../../lib/model/causal/visibility.ts';
 import { partitionOf, slotOf } from '../../lib/model/ring/slots.ts';
 import type { Update, VisibleValue } from '../../lib/model/strings/update.ts';
 import {
@@ -31,8 +31,8 @@ import {
   isBlindSet,
 } from '../../lib/replication/coordinator/common/update-core.ts';
 import { scanCursorStep } from '../../lib/storage/engine/keys.ts';
-import { noActors } from '../../lib/storage/records/actor-rule.ts';
-import type { StoredKey } from '../../lib/storage/replica/draft.ts';
+import { noActors } from '../../lib/storage/records/actor-allocator.ts';
+import type { StoredKey } from '../../lib/storage/replica/staged-record.ts';
 
 export interface MemoryCoordinatorOptions {
   readonly wallMs: () => number;

@@ -9,9 +9,9 @@ import { createCluster } from 'redis';
 import { type RingNode, type RingProcess, until } from '../support/ring-process.ts';
 import { Child, isInstalled } from '../support/server-process.ts';
 import { maxLatencyMs, SteadyLoad, summarizeErrors } from '../support/steady-load.ts';
-import type { TrialHarness } from './lab.ts';
-import { findLostWrites } from './lost.ts';
+import { findLostWrites } from './data-checks.ts';
 import { pickRandom, sleep, type Trial, type TrialReport } from './trial.ts';
+import type { TrialHarness } from './trial-harness.ts';
 
 const nodesCount = 5;
 const loops = 20;

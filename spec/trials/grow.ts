@@ -5,10 +5,10 @@
  */
 import { type RingProcess, readInfoField, until } from '../support/ring-process.ts';
 import { SteadyLoad, summarizeErrors, valueForKey } from '../support/steady-load.ts';
-import type { TrialHarness } from './lab.ts';
-import { checkCounters, findLostWrites } from './lost.ts';
-import { timeRingChange } from './timed.ts';
+import { checkCounters, findLostWrites } from './data-checks.ts';
+import { timeRingChange } from './time-ring-change.ts';
 import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
+import type { TrialHarness } from './trial-harness.ts';
 
 const keysCount = 20_000;
 const maxNodes = 5;

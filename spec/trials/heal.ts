@@ -6,9 +6,9 @@
  */
 import { type RingNode, type RingProcess, readInfoField, until } from '../support/ring-process.ts';
 import { SteadyLoad } from '../support/steady-load.ts';
-import type { TrialHarness } from './lab.ts';
-import { waitForConvergence } from './lost.ts';
+import { waitForConvergence } from './data-checks.ts';
 import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
+import type { TrialHarness } from './trial-harness.ts';
 
 const nodesCount = 4;
 const downMs = 60_000;

@@ -4,9 +4,9 @@
  */
 import type { RingNode, RingProcess } from '../support/ring-process.ts';
 import { compareCosts, type MeasuredCommands, measureMs, randomBelow } from './costs.ts';
-import type { TrialHarness } from './lab.ts';
+import { readMemoryMb } from './resource-usage.ts';
 import { runConcurrently, type Trial, type TrialReport } from './trial.ts';
-import { readMemoryMb } from './vitals.ts';
+import type { TrialHarness } from './trial-harness.ts';
 
 /** The shared hash tag gives both keys the same coordinator, so their latencies are comparable. */
 const large = '{hash}large';

@@ -7,19 +7,11 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Redis } from 'ioredis';
-import { RequestStream } from '../support/open-load.ts';
+import { RequestStream } from '../support/open-loop-load.ts';
 import { type RingProcess, readInfoField, until } from '../support/ring-process.ts';
 import { root } from '../support/root.ts';
 import { errorPrefix, valueForKey } from '../support/steady-load.ts';
-import type { TrialHarness } from './lab.ts';
-import { findLostWrites, waitForConvergence } from './lost.ts';
-import {
-  runConcurrently,
-  sleep,
-  type Trial,
-  type TrialOptions,
-  type TrialReport,
-} from './trial.ts';
+import { findLostWrites, waitForConvergence } from './data-checks.ts';
 import {
   busyKey,
   checkUsageIsStable,
@@ -27,7 +19,15 @@ import {
   type ResourceUsage,
   sampleResourceUsage,
   usageTableHeader,
-} from './vitals.ts';
+} from './resource-usage.ts';
+import {
+  runConcurrently,
+  sleep,
+  type Trial,
+  type TrialOptions,
+  type TrialReport,
+} from './trial.ts';
+import type { TrialHarness } from './trial-harness.ts';
 
 const defaultMinutes = 10;
 const persistentKeys = Array.from({ length: 5000 }, (_, index) => `lasting:${index}`);

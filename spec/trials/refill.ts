@@ -3,11 +3,11 @@
  * latency. Then measures the startup time after a clean stop and after a kill.
  */
 import { rmSync } from 'node:fs';
-import { OpenLoopLoad } from '../support/open-load.ts';
+import { OpenLoopLoad } from '../support/open-loop-load.ts';
 import { until } from '../support/ring-process.ts';
 import { percentile, summarizeErrors, valueForKey } from '../support/steady-load.ts';
-import type { TrialHarness } from './lab.ts';
 import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
+import type { TrialHarness } from './trial-harness.ts';
 
 const keysCount = 1_000_000;
 const batchSize = 50;

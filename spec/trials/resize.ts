@@ -4,12 +4,12 @@
  * latency. The only permitted effect on clients is slightly higher latency.
  */
 import { median } from '../../bench/table.ts';
-import { OpenLoopLoad } from '../support/open-load.ts';
+import { OpenLoopLoad } from '../support/open-loop-load.ts';
 import { type RingNode, type RingProcess, readInfoField, until } from '../support/ring-process.ts';
 import { percentile, SteadyLoad, summarizeErrors, valueForKey } from '../support/steady-load.ts';
-import type { TrialHarness } from './lab.ts';
-import { findLostWrites } from './lost.ts';
+import { findLostWrites } from './data-checks.ts';
 import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
+import type { TrialHarness } from './trial-harness.ts';
 
 const keysCount = 100_000;
 const connections = 20;

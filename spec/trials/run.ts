@@ -14,23 +14,23 @@
  *     --as-one-redis FAULT                run the linearizability trial `as-one-redis-FAULT`
  */
 import { exitWithUsageError, parseOptions } from '../support/script-options.ts';
-import { linearizabilityTrials } from './as-one-redis.ts';
 import { clusterClientsTrial } from './cluster-clients.ts';
 import { allFaults } from './faults/catalogue.ts';
 import { runFaults, type SuiteOptions } from './faults/suite.ts';
 import { growTrial } from './grow.ts';
 import { healTrial } from './heal.ts';
 import { jobTrials } from './jobs.ts';
-import { missingPrerequisites, TrialHarness } from './lab.ts';
 import { largeHashTrials } from './large-hash.ts';
 import { leaderboardTrials } from './leaderboard.ts';
-import { steadyStateTrials } from './level.ts';
+import { linearizabilityTrials } from './linearizability.ts';
 import { soakTrial } from './months.ts';
 import { partitionTrial } from './partition.ts';
 import { rebuildTrial } from './refill.ts';
 import { replaceTrial } from './replace.ts';
 import { resizeTrial } from './resize.ts';
+import { steadyStateTrials } from './steady-state.ts';
 import { type Trial, TrialReport } from './trial.ts';
+import { missingPrerequisites, TrialHarness } from './trial-harness.ts';
 import { twoOperatorsTrial } from './two-operators.ts';
 import { zonesTrial } from './zones.ts';
 

@@ -1,4 +1,4 @@
-import type { FaultFixture, TrialHarness } from './lab.ts';
+import type { FaultFixture, TrialHarness } from './trial-harness.ts';
 
 /** A long-running test on a ring of real processes. */
 export interface Trial {

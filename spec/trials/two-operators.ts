@@ -3,8 +3,8 @@
  * by consensus, so one change must win on every node and the other must be rejected.
  */
 import type { RingNode, RingProcess, RingStatus } from '../support/ring-process.ts';
-import type { TrialHarness } from './lab.ts';
 import { pickRandom, type Trial, type TrialReport } from './trial.ts';
+import type { TrialHarness } from './trial-harness.ts';
 
 const nodesCount = 5;
 const rounds = 20;

@@ -3,8 +3,8 @@
  * a replica in each zone, and every node must own its weighted share to within one partition.
  */
 import { slotCount, slotOf } from '../../lib/model/ring/slots.ts';
-import type { TrialHarness } from './lab.ts';
 import type { Trial, TrialReport } from './trial.ts';
+import type { TrialHarness } from './trial-harness.ts';
 
 const zoneNames = ['a', 'b', 'c'];
 const weights = [1, 2];

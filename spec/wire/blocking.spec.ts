@@ -1,7 +1,7 @@
 /** Tests blocking commands against redis-server, on a single node and across a ring. */
 import { expect } from 'chai';
 import type { Redis } from 'ioredis';
-import { compareWithRedis } from '../support/beside-redis.ts';
+import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { until, useRing } from '../support/ring-process.ts';
 
 const { raw } = String;

@@ -1,15 +1,15 @@
 /**
  * Differential tests: the same requests go to redis-server 7 and to Redynamo, and the replies are
  * compared byte for byte in RESP2 and RESP3. Known differences are listed with their reasons in
- * `meant-to-differ.ts`, and a test fails if one of them no longer differs.
+ * `known-differences.ts`, and a test fails if one of them no longer differs.
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { RawClient } from '../support/raw-client.ts';
 import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
 import { type Protocol, transcribe } from '../support/transcript.ts';
-import { knownDifferences } from './meant-to-differ.ts';
-import { randomCommands } from './random-dialogue.ts';
+import { knownDifferences } from './known-differences.ts';
+import { randomCommands } from './random-commands.ts';
 import { rawProtocolInputs, scenarios } from './scenarios.ts';
 
 describeIfInstalled('redis-server', 'Redynamo compared with redis-server', () => {

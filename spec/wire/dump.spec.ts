@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { ListpackWriter } from '../../lib/redis/rdb/listpack-writer.ts';
 import { dumpPayload, rdbString, ziplist, zipmap } from '../redis/rdb/old-encodings.ts';
-import { compareWithRedis } from '../support/beside-redis.ts';
+import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { RawClient, type RawReply } from '../support/raw-client.ts';
 import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
 

@@ -1,7 +1,7 @@
 /** Compares every hash command with redis-server, including errors and boundary values. */
 import fc from 'fast-check';
-import { compareWithRedis } from '../support/beside-redis.ts';
-import { arbitraryCommand } from './random-dialogue.ts';
+import { compareWithRedis } from '../support/compare-with-redis.ts';
+import { arbitraryCommand } from './random-commands.ts';
 
 const { raw } = String;
 

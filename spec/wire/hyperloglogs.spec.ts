@@ -1,10 +1,10 @@
 /** Tests that HyperLogLogs have the same encoding and estimates as in Redis. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { compareWithRedis } from '../support/beside-redis.ts';
+import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { describeIfInstalled, RealRedis, useServer } from '../support/server-process.ts';
-import { arbitraryCommand } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-commands.ts';
 
 const { raw } = String;
 

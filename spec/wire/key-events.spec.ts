@@ -1,5 +1,5 @@
 /** Compares the `new` and `keymiss` keyspace notifications with redis-server. */
-import { compareWithRedis } from '../support/beside-redis.ts';
+import { compareWithRedis } from '../support/compare-with-redis.ts';
 
 const { raw } = String;
 

@@ -1,11 +1,11 @@
 /** Tests the generic key commands on every data type. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { compareWithRedis } from '../support/beside-redis.ts';
+import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { until } from '../support/ring-process.ts';
 import { useServer } from '../support/server-process.ts';
-import { arbitraryCommand } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-commands.ts';
 
 const { raw } = String;
 

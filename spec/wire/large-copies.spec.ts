@@ -1,10 +1,10 @@
 /**
  * Tests copying and restoring collections that are too large for one time slice
- * (commands/collections/filling.ts).
+ * (commands/collections/snapshot-writes.ts).
  */
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
-import { compareWithRedis } from '../support/beside-redis.ts';
+import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { useRing } from '../support/ring-process.ts';
 import { ServerProcess, useServer } from '../support/server-process.ts';
 

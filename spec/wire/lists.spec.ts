@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { compareWithRedis } from '../support/beside-redis.ts';
+import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { captureKeyEvents } from '../support/key-events.ts';
 import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
 import { listScenarios, listWritesScript, randomListCommands } from './list-scenarios.ts';

@@ -1,10 +1,10 @@
 /** Compares every set command with redis-server, including errors and boundary values. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { compareWithRedis } from '../support/beside-redis.ts';
+import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { useServer } from '../support/server-process.ts';
 import { transcribe } from '../support/transcript.ts';
-import { arbitraryCommand } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-commands.ts';
 
 const { raw } = String;
 

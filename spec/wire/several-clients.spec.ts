@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import { encodeRequest, RawClient } from '../support/raw-client.ts';
 import { splitFrames } from '../support/resp-frames.ts';
 import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
-import { arbitraryCommand } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-commands.ts';
 
 const key = fc.constantFrom('a', 'b', 'c');
 const value = fc.constantFrom('1', '2', 'x');

@@ -1,10 +1,10 @@
 /** Compares every sorted set command with redis-server, including errors and boundary values. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { compareWithRedis } from '../support/beside-redis.ts';
+import { compareWithRedis } from '../support/compare-with-redis.ts';
 import { captureKeyEvents } from '../support/key-events.ts';
 import { describeIfInstalled, useRedis, useServer } from '../support/server-process.ts';
-import { arbitraryCommand } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-commands.ts';
 
 const { raw } = String;
 

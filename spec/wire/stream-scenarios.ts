@@ -1,6 +1,6 @@
 /** Stream scenarios for differential tests, in the format of `scenarios.ts`. */
 import fc from 'fast-check';
-import { arbitraryCommand } from './random-dialogue.ts';
+import { arbitraryCommand } from './random-commands.ts';
 
 const { raw } = String;
 

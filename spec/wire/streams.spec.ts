@@ -1,4 +1,4 @@
-import { compareWithRedis } from '../support/beside-redis.ts';
+import { compareWithRedis } from '../support/compare-with-redis.ts';
 import {
   consumerGroupScenarios,
   randomStreamCommands,

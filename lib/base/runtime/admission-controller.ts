@@ -17,8 +17,8 @@
  * cause, and the baseline adapts to the new latency.
  */
 import { Fifo } from '../fifo.ts';
-import { runWithCallbacks } from '../later.ts';
-import type { System, Timer } from './ports.ts';
+import { runWithCallbacks } from '../maybe-promise.ts';
+import type { System, Timer } from './interfaces.ts';
 
 export interface BackgroundThrottle {
   /** Resolves when the next slice of background work may start. */

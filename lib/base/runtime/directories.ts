@@ -4,12 +4,12 @@
  */
 import { mkdirSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { encodeLossless } from '../byte-text.ts';
 import { isError } from '../errors.ts';
+import { encodeLossless } from '../lossless-utf8.ts';
 
 /**
  * Creates a directory and its parents, and throws the first file system error. `path` may contain
- * arbitrary bytes (see byte-text.ts).
+ * arbitrary bytes (see lossless-utf8.ts).
  */
 export function makeDirectories(path: string, mode = 0o777): void {
   const name = encodeLossless(resolve(path));

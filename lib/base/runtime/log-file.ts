@@ -8,8 +8,8 @@
  */
 import { closeSync, constants, fstatSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { encodeLossless } from '../byte-text.ts';
 import { isError } from '../errors.ts';
+import { encodeLossless } from '../lossless-utf8.ts';
 import { makeDirectories } from './directories.ts';
 
 const maxBufferedBytes = 1024 * 1024;

@@ -4,7 +4,7 @@ import { performance } from 'node:perf_hooks';
 import realTimers from 'node:timers';
 import { crc32 } from 'node:zlib';
 import { readU48 } from '../bytes.ts';
-import type { Clock, Hashes, Log, Random, System, Timer, Timers } from './ports.ts';
+import type { Clock, Hashes, Log, Random, System, Timer, Timers } from './interfaces.ts';
 
 // Captured at load time, because the tests of an embedding application may install fake timers.
 const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = realTimers;

@@ -20,7 +20,7 @@ import {
   memberIdBytes,
 } from './member-entry.ts';
 import { bucketCount, digestBytes } from './member-table.ts';
-import { maxAccusers } from './suspicion-core.ts';
+import { maxAccusers } from './suspicion-timeout.ts';
 
 export interface Rumour {
   readonly entry: MemberEntry;

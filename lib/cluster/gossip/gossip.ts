@@ -18,11 +18,10 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { Deferred, noop } from '../../base/later.ts';
-import type { System, Timer } from '../../base/runtime/ports.ts';
+import { Deferred, noop } from '../../base/maybe-promise.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { PeerId, PeerRequest, Transport } from '../transport/transport.ts';
-import { LocalHealth, stallGraceMs } from './awareness-core.ts';
-import { MemberTableSync } from './differences.ts';
+import { RumourDisseminator } from './disseminator.ts';
 import {
   decodeGossipMessage,
   encodeGossipUpdate,
@@ -30,13 +29,14 @@ import {
   type GossipMessage,
   type Rumour,
 } from './gossip-messages.ts';
+import { LocalHealth, stallGraceMs } from './local-health.ts';
 import { type MemberEntry, mergeEntries, mergeNonces } from './member-entry.ts';
-import type { MemberInfo } from './member-facts.ts';
+import type { MemberInfo } from './member-info.ts';
 import { MemberTable } from './member-table.ts';
 import { gossipKinds } from './peer-kinds.ts';
 import { Probes, probeRoundMs } from './probes.ts';
-import { RumourDisseminator } from './spreading.ts';
 import { Suspicions } from './suspicions.ts';
+import { MemberTableSync } from './table-sync.ts';
 
 export interface GossipOptions {
   /** This node's entry: alive, with the incarnation of the current process. */

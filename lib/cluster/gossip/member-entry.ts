@@ -15,7 +15,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import type { PeerId } from '../transport/transport.ts';
-import { type MemberInfo, readMemberInfo, writeMemberInfo } from './member-facts.ts';
+import { type MemberInfo, readMemberInfo, writeMemberInfo } from './member-info.ts';
 
 /** Ordered from best to worst. The indexes are part of the wire format. */
 export const gossipStates = ['alive', 'suspect', 'down', 'left'] as const;

@@ -14,10 +14,10 @@
 
 import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { Deferred } from '../../base/later.ts';
-import type { System, Timer } from '../../base/runtime/ports.ts';
+import { Deferred } from '../../base/maybe-promise.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
-import type { LocalHealth } from './awareness-core.ts';
+import type { LocalHealth } from './local-health.ts';
 import { memberIdBytes } from './member-entry.ts';
 import type { MemberTable } from './member-table.ts';
 import { gossipKinds } from './peer-kinds.ts';

@@ -3,10 +3,10 @@
  * time is marked down. If the deadline passes during a local process pause, the timer restarts,
  * because the refutation may be waiting unread in a socket.
  */
-import type { System, Timer } from '../../base/runtime/ports.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { PeerId } from '../transport/transport.ts';
-import type { LocalHealth } from './awareness-core.ts';
-import { maxAccusers, suspicionTimeoutMs } from './suspicion-core.ts';
+import type { LocalHealth } from './local-health.ts';
+import { maxAccusers, suspicionTimeoutMs } from './suspicion-timeout.ts';
 
 export interface SuspicionsOptions {
   readonly periodMs: number;

@@ -17,12 +17,12 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import { noop } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import { nodeMetadataKey } from '../../storage/engine/keys.ts';
-import { encodeNodeMetadata } from '../../storage/engine/meta.ts';
+import { encodeNodeMetadata } from '../../storage/engine/node-metadata.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { corruptRow, readMetadataRow } from '../membership/kept-rows.ts';
+import { corruptRow, readMetadataRow } from '../membership/mirrored-rows.ts';
 
 /** Each name's index is its bit in a ping. Append only, up to 31 names. */
 const capabilityNames = [

@@ -6,7 +6,7 @@
  * Only one member steps down at a time. Otherwise, if all were slow, the remaining members would
  * soon carry the entire load. A random delay determines which goes first.
  */
-import type { System } from '../../base/runtime/ports.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 
 export interface CoordinatorFitnessDeps {
   readonly system: Pick<System, 'clock' | 'random'>;

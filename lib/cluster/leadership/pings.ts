@@ -5,7 +5,7 @@
  * - the boot nonce, so that peers can later confirm a clean shutdown (rule: actor lifetime)
  * - the wall clock, so that operators can see clock skew
  * - layout change progress (cluster/membership/topology.ts)
- * - storage batch numbers (cluster/membership/disk-memory.ts)
+ * - storage batch numbers (cluster/membership/disk-rollback-detector.ts)
  * - flush timestamps, so that a node learns of any flush it missed
  * - the sender's capabilities (capabilities.ts)
  *
@@ -14,8 +14,8 @@
  *   varint capabilities | varint term (terms.ts) | ring time u48 (ms) |
  *   varint 1 + round trip to the nearest member in ms, or 0 (remoteness.ts) |
  *   varint capabilities common to all members |
- *   u8 1 if the sender may have lost records (common/damage.ts) |
- *   u8 1 if this process has wiped its disk (replication/handoff/refill.ts) |
+ *   u8 1 if the sender may have lost records (common/damage-tracker.ts) |
+ *   u8 1 if this process has wiped its disk (replication/handoff/node-rebuild.ts) |
  *   u8 1 if its disk is full (full-disks.ts) | client endpoint (model/ring/client-endpoint.ts)
  *
  * There is one flush timestamp per database, so n is also the sender's number of databases.
@@ -25,11 +25,11 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import type { Timestamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { type ClientEndpoint, readEndpoint } from '../../model/ring/client-endpoint.ts';
-import { type FlushTimestamps, maxDatabases } from '../../storage/records/flush-stamps.ts';
+import { type FlushTimestamps, maxDatabases } from '../../storage/records/flush-timestamps.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { DiskState } from '../membership/disk-memory.ts';
+import type { DiskState } from '../membership/disk-rollback-detector.ts';
 import type { PingReport } from '../membership/membership.ts';
 import type { RingClock } from '../membership/ring-clock.ts';
 import type { LayoutProgress } from '../membership/topology.ts';

@@ -3,7 +3,7 @@
  * coordinator in the next layout waits for this announcement from all other members
  * (`RingView.isDisputed`), so two nodes never coordinate a key at once.
  */
-import type { InFlight } from './under-way.ts';
+import type { InFlight } from './in-flight.ts';
 
 export interface LayoutRetirementDeps {
   /** The oldest layout version that this node uses for coordination. */

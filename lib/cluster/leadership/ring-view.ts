@@ -4,12 +4,12 @@
  * survive a layout change.
  */
 import { RedisError } from '../../base/errors.ts';
-import { Deferred } from '../../base/later.ts';
+import { Deferred } from '../../base/maybe-promise.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { type ActiveLayouts, PreferenceLists } from '../../model/ring/preference-list.ts';
 import { partitionOf } from '../../model/ring/slots.ts';
 import type { Member, PeerStatus } from '../gossip/member.ts';
-import { emptyMemberInfo } from '../gossip/member-facts.ts';
+import { emptyMemberInfo } from '../gossip/member-info.ts';
 import type { Topology } from '../membership/topology.ts';
 import {
   type Capability,
@@ -203,7 +203,7 @@ export class RingView {
   }
 
   /**
-   * True if the member has announced that it coordinates (see `succession.ts`). Does not check
+   * True if the member has announced that it coordinates (see `leadership.ts`). Does not check
    * liveness.
    */
   isCoordinating(member: number): boolean {

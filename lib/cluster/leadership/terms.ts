@@ -1,9 +1,9 @@
 /**
  * Tracks which members are coordinating writes. A node increments its term on every leadership
- * transition (see `succession.ts`) and coordinates while the term is odd. Nodes running release
+ * transition (see `leadership.ts`) and coordinates while the term is odd. Nodes running release
  * 5394cea have no term and always count as coordinating.
  */
-import type { Clock } from '../../base/runtime/ports.ts';
+import type { Clock } from '../../base/runtime/interfaces.ts';
 
 /** A leadership counter that only increases during the life of a process. */
 export type Term = number;

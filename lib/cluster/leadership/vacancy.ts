@@ -1,11 +1,12 @@
 /**
  * Handles slots that briefly have no coordinator, because all owners have just started or have
  * stepped down together after their machine stalled. Writes then wait at the sender (see
- * `hold-back.ts`). An owner that has stepped down would reject them. A starting owner would queue
+ * `reroute-queue.ts`). An owner that has stepped down would reject them. A starting owner would queue
  * them until it has acquired leadership, which in turn waits for the sender's in-flight writes.
  */
+
+import type { Leadership } from './leadership.ts';
 import type { RingView } from './ring-view.ts';
-import type { Leadership } from './succession.ts';
 import type { MemberTerms } from './terms.ts';
 
 /**

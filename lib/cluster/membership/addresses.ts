@@ -1,6 +1,6 @@
 /**
  * Tracks each member's name, host and ports. Members announce these in introductions when a link
- * comes up (`keeper.ts`) and by gossip, and this class decides which announcements to trust.
+ * comes up (`member-connector.ts`) and by gossip, and this class decides which announcements to trust.
  * Addresses are stored with the layouts (`topology.ts`). Zone and weight come only from the layout.
  */
 import type { Member } from '../gossip/member.ts';

@@ -18,9 +18,9 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { ownedCopy } from '../../base/bytes.ts';
 import { decodeLayout, encodeLayout, type Layout } from '../../model/ring/layout.ts';
 import type { Member } from '../gossip/member.ts';
-import { readMemberInfo, writeMemberInfo } from '../gossip/member-facts.ts';
-import type { Acceptor, Ballot, Vote } from './ballot-core.ts';
+import { readMemberInfo, writeMemberInfo } from '../gossip/member-info.ts';
 import { nodeIdBytes } from './identity.ts';
+import type { Acceptor, Ballot, Vote } from './paxos.ts';
 
 export const proposalIdBytes = 8;
 

@@ -1,5 +1,5 @@
 /**
- * The `discover` request, by which nodes without a ring learn of each other (see `gathering.ts`).
+ * The `discover` request, by which nodes without a ring learn of each other (see `ring-formation.ts`).
  *
  *   request  u8 1 | u8 is a proposal | address of the sender; an empty host is that of the link
  *   reply    u8 1 | u8 is available | varint count | contacts

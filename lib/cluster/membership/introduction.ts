@@ -12,8 +12,8 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
-import type { Hashes } from '../../base/runtime/ports.ts';
-import { type MemberInfo, readMemberInfo, writeMemberInfo } from '../gossip/member-facts.ts';
+import type { Hashes } from '../../base/runtime/interfaces.ts';
+import { type MemberInfo, readMemberInfo, writeMemberInfo } from '../gossip/member-info.ts';
 import type { PeerId } from '../transport/transport.ts';
 import {
   decodeIdentity,

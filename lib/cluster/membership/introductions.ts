@@ -5,8 +5,8 @@
 import { assert } from '../../base/assert.ts';
 import { CodecError } from '../../base/byte-reader.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, type Deferred, type MaybePromise, noop } from '../../base/later.ts';
-import { type System, sleepFor } from '../../base/runtime/ports.ts';
+import { andThen, type Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
+import { type System, sleepFor } from '../../base/runtime/interfaces.ts';
 import {
   type PeerAddress,
   PeerError,
@@ -36,8 +36,8 @@ import type { RingMembership } from './ring-rows.ts';
 import { addressKey } from './seeds.ts';
 
 /**
- * Handles membership messages, either while the node waits for a ring (`gathering.ts`) or once it
- * has one (`keeper.ts`).
+ * Handles membership messages, either while the node waits for a ring (`ring-formation.ts`) or once it
+ * has one (`member-connector.ts`).
  */
 export interface MembershipPhase {
   /** Builds this node's introduction. `address` is set if this node dialled the peer. */

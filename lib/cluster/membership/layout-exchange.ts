@@ -9,8 +9,8 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { Deferred } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import type { Deferred } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import { type Layout, layoutFingerprint } from '../../model/ring/layout.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import { membershipKinds } from './peer-kinds.ts';

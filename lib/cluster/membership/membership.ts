@@ -1,33 +1,33 @@
 /**
  * Wires together the membership components of a running node: failure detection (`peer-health.ts`
  * for routing, `gossip.ts` for operators), layout change progress (`topology.ts`), agreement on new
- * layouts (`ballots.ts`, `ring-changes.ts`), admission of new nodes (`joining.ts`) and the checks
- * that stop this node from serving (`standing.ts`).
+ * layouts (`layout-consensus.ts`, `ring-changes.ts`), admission of new nodes (`join-admission.ts`) and the checks
+ * that stop this node from serving (`serving-state.ts`).
  */
 
 import { decodeErrorCode, type ErrorCode, wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { type MaybePromise, noop } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import { type MaybePromise, noop } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { Gossip } from '../gossip/gossip.ts';
 import type { Member, PeerStatus } from '../gossip/member.ts';
 import type { MemberEntry } from '../gossip/member-entry.ts';
-import { emptyMemberInfo } from '../gossip/member-facts.ts';
+import { emptyMemberInfo } from '../gossip/member-info.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
 import { isSameLocation } from './addresses.ts';
-import { LayoutConsensus } from './ballots.ts';
-import { DiskRollbackDetector, type DiskState } from './disk-memory.ts';
-import type { JoinedRing } from './founding.ts';
-import { JoinAdmission } from './joining.ts';
+import { BootNonces } from './boot-nonces.ts';
+import { CloneDetector } from './clone-detector.ts';
+import { DiskRollbackDetector, type DiskState } from './disk-rollback-detector.ts';
+import { JoinAdmission } from './join-admission.ts';
+import { LayoutConsensus } from './layout-consensus.ts';
 import { LayoutExchange } from './layout-exchange.ts';
-import { BootNonces } from './nonces.ts';
 import { PeerHealth } from './peer-health.ts';
+import type { JoinedRing } from './ring-bootstrap.ts';
 import { RingChanges } from './ring-changes.ts';
 import { nextBootEpoch, saveBootEpoch } from './ring-rows.ts';
-import { ServingState } from './standing.ts';
+import { ServingState } from './serving-state.ts';
 import { isSameProgress, type LayoutProgress } from './topology.ts';
-import { CloneDetector } from './twins.ts';
 
 export interface MembershipDeps {
   readonly store: Store;

@@ -7,13 +7,13 @@
 
 import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
-import type { System, Timer } from '../../base/runtime/ports.ts';
+import { andThen, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { PeerStatus } from '../gossip/member.ts';
 import { PeerError, type PeerId, type Transport } from '../transport/transport.ts';
+import { MinRoundTrip } from './min-round-trip.ts';
 import { healthTickMs, PeerHealthCore } from './peer-health-core.ts';
 import { membershipKinds } from './peer-kinds.ts';
-import { MinRoundTrip } from './shortest-trip.ts';
 
 export interface PeerHealthOptions {
   /** A peer that sends nothing for this long is marked down. */

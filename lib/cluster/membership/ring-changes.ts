@@ -1,18 +1,18 @@
 import { isUnavailable, RedisError } from '../../base/errors.ts';
-import { Deferred } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import { Deferred } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import type { Layout } from '../../model/ring/layout.ts';
 import {
   type MembershipChange,
   nextLayout,
   planTransfers,
   type TransferPlan,
-} from '../../model/ring/changes.ts';
-import type { Layout } from '../../model/ring/layout.ts';
+} from '../../model/ring/layout-changes.ts';
 import type { Member, PeerStatus } from '../gossip/member.ts';
 import type { PeerId } from '../transport/transport.ts';
 import { type Proposal, proposalIdBytes } from './ballot-messages.ts';
-import type { LayoutConsensus } from './ballots.ts';
-import { changeInProgressError } from './proposing.ts';
+import type { LayoutConsensus } from './layout-consensus.ts';
+import { changeInProgressError } from './proposer.ts';
 import type { Topology } from './topology.ts';
 
 export interface RingChangesDeps {

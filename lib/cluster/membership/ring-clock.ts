@@ -11,8 +11,8 @@
  * starting node adopts the time of the serving members. A single-node ring uses its wall clock, as
  * Redis does.
  */
-import type { Clock } from '../../base/runtime/ports.ts';
-import { clockSkewMs, maxClockSkewMs, medians } from './clock-watch.ts';
+import type { Clock } from '../../base/runtime/interfaces.ts';
+import { clockSkewMs, maxClockSkewMs, medians } from './clock-skew-monitor.ts';
 
 /** The clock values in a ping, as Unix time in ms. */
 export interface ClockReport {

@@ -20,13 +20,13 @@ import { assert } from '../../base/assert.ts';
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { StoreError } from '../../base/errors.ts';
-import { type Deferred, noop } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import { type Deferred, noop } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { StoreChange } from '../../storage/engine/batch-row.ts';
 import { backupIdentityKey, nodeMetadataKey } from '../../storage/engine/keys.ts';
-import { encodeMetadataRow, encodeNodeMetadata } from '../../storage/engine/meta.ts';
+import { encodeMetadataRow, encodeNodeMetadata } from '../../storage/engine/node-metadata.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { flushMetaName, reclaimedMetaName } from '../../storage/records/flush-stamps.ts';
+import { flushMetaName, reclaimedMetaName } from '../../storage/records/flush-timestamps.ts';
 import {
   decodeIdentity,
   encodeIdentity,
@@ -44,14 +44,14 @@ import {
   removeMirrored,
   sealMirrored,
   writeSynced,
-} from './kept-rows.ts';
+} from './mirrored-rows.ts';
 import { decodeRingTable, encodeRingTable, type RingTable } from './ring-table.ts';
 
 const nodeFormat = 1;
 const ringFormat = 2;
 /** The two rows that store alternate generations of the ring table. */
 export const ringRowNames = ['ring-0', 'ring-1'] as const;
-/** The row that stores this node's Paxos acceptor state (see `ballots.ts`). */
+/** The row that stores this node's Paxos acceptor state (see `layout-consensus.ts`). */
 export const ballotRow = 'ballot';
 const names = {
   node: 'node',

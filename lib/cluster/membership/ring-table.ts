@@ -11,7 +11,7 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { decodeLayout, encodeLayout, type Layout } from '../../model/ring/layout.ts';
 import type { Member } from '../gossip/member.ts';
-import { readMemberInfo, writeMemberInfo } from '../gossip/member-facts.ts';
+import { readMemberInfo, writeMemberInfo } from '../gossip/member-info.ts';
 import { nodeIdBytes } from './identity.ts';
 
 const estimatedMemberBytes = 64;

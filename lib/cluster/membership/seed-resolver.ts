@@ -1,6 +1,6 @@
 /** Keeps the addresses of the configured seeds up to date. A DNS name may list many nodes. */
-import { runWithCallbacks } from '../../base/later.ts';
-import type { System, Timer } from '../../base/runtime/ports.ts';
+import { runWithCallbacks } from '../../base/maybe-promise.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { PeerAddress, Transport } from '../transport/transport.ts';
 
 export interface ResolvedSeed {

@@ -4,7 +4,7 @@
  * addresses to the same peer.
  */
 
-import type { Clock } from '../../base/runtime/ports.ts';
+import type { Clock } from '../../base/runtime/interfaces.ts';
 import type { Member } from '../gossip/member.ts';
 import { formatPeerAddress } from '../transport/dialler.ts';
 import type { PeerAddress, PeerId } from '../transport/transport.ts';

@@ -16,8 +16,8 @@
  *
  * Invariant: an adopted layout is on disk before anything depends on it.
  */
-import { andThen, type Deferred, type MaybePromise, noop } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import { andThen, type Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { partitionsOwned } from '../../model/ring/preference-list.ts';
 import type { Store } from '../../storage/engine/store.ts';

@@ -5,7 +5,7 @@
  *
  * Delivery is at most once, as in Redis: messages lost to a broken link or a crash are not resent.
  */
-import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
+import { andThen, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { ChannelKind, PublishKind } from './channels.ts';
 import { deliverToSubscribers, type Subscriber, type Topic, Topics } from './topics.ts';
 

@@ -10,8 +10,8 @@
 import type { ByteWriter } from '../../base/byte-writer.ts';
 import { wireText } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { type Deferred, isPromise, type MaybePromise, noop } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import { type Deferred, isPromise, type MaybePromise, noop } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { PeerId, PeerRequest, Transport } from '../transport/transport.ts';
 import { invalidateAllMessage, invalidationTopic, type PublishKind } from './channels.ts';
 import { pubsubKinds } from './peer-kinds.ts';

@@ -4,8 +4,8 @@
  *
  * After a failure the member's state is unknown, so all subscriptions are resent.
  */
-import { Deferred, type MaybePromise } from '../../base/later.ts';
-import type { Timer, Timers } from '../../base/runtime/ports.ts';
+import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
+import type { Timer, Timers } from '../../base/runtime/interfaces.ts';
 import { PeerError } from '../transport/transport.ts';
 import type { SubscriberCount } from './pubsub-messages.ts';
 import type { Topic } from './topics.ts';

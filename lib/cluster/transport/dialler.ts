@@ -6,9 +6,8 @@
  *   ready -> resting        another address reaches the same peer; `start` dials again
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import { Deferred } from '../../base/later.ts';
-import type { Timer } from '../../base/runtime/ports.ts';
-import { PendingCalls } from './calls.ts';
+import { Deferred } from '../../base/maybe-promise.ts';
+import type { Timer } from '../../base/runtime/interfaces.ts';
 import type { Handshake } from './handshake.ts';
 import {
   maxBackoffMs,
@@ -20,6 +19,7 @@ import {
 } from './limits.ts';
 import { type Frame, frameHeaderBytes, pingKind, replyKinds } from './peer-frames.ts';
 import { type LinkContext, type LinkOwner, PeerLink } from './peer-link.ts';
+import { PendingCalls } from './pending-calls.ts';
 import type { Sockets } from './sockets.ts';
 import { type PeerAddress, PeerError, type PeerErrorCode, type PeerId } from './transport.ts';
 import { UnsentCalls } from './unsent-calls.ts';

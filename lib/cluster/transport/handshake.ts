@@ -15,9 +15,9 @@
  * strictly alternate, so any bytes beyond the expected message are a protocol violation.
  */
 import { assert } from '../../base/assert.ts';
-import { encodeLossless } from '../../base/byte-text.ts';
 import { emptyBytes, readU48, writeU48 } from '../../base/bytes.ts';
-import type { Hashes } from '../../base/runtime/ports.ts';
+import { encodeLossless } from '../../base/lossless-utf8.ts';
+import type { Hashes } from '../../base/runtime/interfaces.ts';
 
 export const handshakeVersion = 2;
 export const nonceBytes = 16;

@@ -8,8 +8,7 @@
  * a single write at the end of that tick.
  */
 
-import type { System, Timer } from '../../base/runtime/ports.ts';
-import type { PeerLogLimiter } from './complaints.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { type Handshake, type HandshakeRefused, handshakeRefusals } from './handshake.ts';
 import {
   connectTimeoutMs,
@@ -18,6 +17,7 @@ import {
   refusalLingerMs,
 } from './limits.ts';
 import { type Frame, FrameReader, FrameWriter } from './peer-frames.ts';
+import type { PeerLogLimiter } from './peer-log-limiter.ts';
 import type { Socket, SocketEvents } from './sockets.ts';
 import type { PeerId } from './transport.ts';
 

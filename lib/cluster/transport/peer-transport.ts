@@ -8,10 +8,9 @@
  * is never closed in favour of another, because it may have requests in flight.
  */
 import { assert } from '../../base/assert.ts';
-import { Deferred, type MaybePromise } from '../../base/later.ts';
+import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { listenOnAll } from '../../base/runtime/listening.ts';
-import type { System, Timer } from '../../base/runtime/ports.ts';
-import { PeerLogLimiter } from './complaints.ts';
 import { Dialler, type DiallerDeps, failedPeerCall, formatPeerAddress } from './dialler.ts';
 import {
   AcceptorHandshake,
@@ -19,6 +18,7 @@ import {
   type HandshakeParty,
   nonceBytes,
 } from './handshake.ts';
+import { InboundLink, type InboundLinkDeps } from './inbound-link.ts';
 import {
   deadlineStepMs,
   keepaliveIntervalMs,
@@ -27,7 +27,7 @@ import {
 } from './limits.ts';
 import { maxRequestKind } from './peer-frames.ts';
 import { type LinkContext, PeerLink } from './peer-link.ts';
-import { InboundLink, type InboundLinkDeps } from './served-link.ts';
+import { PeerLogLimiter } from './peer-log-limiter.ts';
 import type { Listener, Socket, SocketEvents, Sockets } from './sockets.ts';
 import type { PeerAddress, PeerId, PeerRequestHandler, Transport } from './transport.ts';
 

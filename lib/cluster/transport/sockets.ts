@@ -2,7 +2,7 @@
  * The byte-stream interface under the peer transport. TCP and the simulated network both implement
  * it, so they share the code for handshakes, framing, deadlines and reconnecting.
  */
-import type { MaybePromise } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { PeerAddress } from './transport.ts';
 
 /**

@@ -4,9 +4,9 @@
  */
 import dns from 'node:dns';
 import { createServer, isIP, type Socket as NetSocket, connect as netConnect } from 'node:net';
-import type { MaybePromise } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { Log } from '../../base/runtime/interfaces.ts';
 import { exclusiveListenOptions, ListenError } from '../../base/runtime/listening.ts';
-import type { Log } from '../../base/runtime/ports.ts';
 import { sharedReads, withSharedReads } from '../../base/runtime/shared-reads.ts';
 import type { Listener, Socket, SocketEvents, Sockets } from './sockets.ts';
 import type { PeerAddress } from './transport.ts';

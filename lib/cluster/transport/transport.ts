@@ -23,7 +23,7 @@ import {
   StoreError,
   type StoreErrorCode,
 } from '../../base/errors.ts';
-import type { Deferred, MaybePromise } from '../../base/later.ts';
+import type { Deferred, MaybePromise } from '../../base/maybe-promise.ts';
 
 export type PeerId = string;
 

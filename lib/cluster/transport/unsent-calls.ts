@@ -2,7 +2,7 @@
  * Queues the calls made while a broken link is reconnecting, and sends them once it is ready. A
  * call that fails in this queue has definitely not reached the peer.
  */
-import { Deferred } from '../../base/later.ts';
+import { Deferred } from '../../base/maybe-promise.ts';
 import { maxPendingCalls } from './limits.ts';
 import { PeerError, type PeerErrorCode } from './transport.ts';
 

@@ -2,10 +2,10 @@
  * The ACL command, which manages this node's users. Rules are parsed and evaluated in `redis/acl/`.
  */
 import { RedisError } from '../../base/errors.ts';
+import { allowsChannel } from '../../redis/acl/access-check.ts';
 import { categories } from '../../redis/acl/catalogue.ts';
-import { allowsChannel } from '../../redis/acl/decision.ts';
 import { describeSelector, describeUserFlags } from '../../redis/acl/description.ts';
-import { joinSelectors } from '../../redis/acl/rights.ts';
+import { joinSelectors } from '../../redis/acl/permissions.ts';
 import { hasSpaces, type Selector } from '../../redis/acl/selector.ts';
 import { DoubleReply, MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';

@@ -1,7 +1,7 @@
 /** Derives a command's Redis ACL categories from its flags and its group. */
 import { categories } from '../../redis/acl/catalogue.ts';
 import type { Command } from '../core/command.ts';
-import { categoryOverrides } from '../metadata/command-facts.ts';
+import { categoryOverrides } from '../metadata/command-attributes.ts';
 import type { CommandGroup } from '../metadata/command-metadata.ts';
 
 const categoryOfGroup: { readonly [group in CommandGroup]?: string } = {

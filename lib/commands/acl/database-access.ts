@@ -1,6 +1,6 @@
 /** The databases that a request accesses, for users restricted by Valkey's `db=` rule. */
 import { parseInteger } from '../../base/units.ts';
-import type { DatabaseAccessRequest } from '../../redis/acl/decision.ts';
+import type { DatabaseAccessRequest } from '../../redis/acl/access-check.ts';
 import type { CommandEntry } from '../core/command.ts';
 import { isKeyword } from '../protocol/arguments.ts';
 import type { QueuedRequest, Session } from '../session/session.ts';

@@ -1,5 +1,5 @@
 /** Records denied commands and failed logins for ACL LOG. */
-import type { Denial } from '../../redis/acl/decision.ts';
+import type { Denial } from '../../redis/acl/access-check.ts';
 import type { DeniedAccess } from '../../redis/acl/denial-log.ts';
 import { formatClientInfo } from '../core/client-line.ts';
 import type { CommandContext, CommandEntry } from '../core/command.ts';

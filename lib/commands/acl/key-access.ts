@@ -1,10 +1,10 @@
 /**
  * Derives how a command accesses its keys (Redis' key-spec flags) from its command table entry and
- * the exceptions in `command-facts.ts`.
+ * the exceptions in `command-attributes.ts`.
  */
 
 import type { CommandEntry } from '../core/command.ts';
-import { type KeyAccessFlags, keyAccess } from '../metadata/command-facts.ts';
+import { type KeyAccessFlags, keyAccess } from '../metadata/command-attributes.ts';
 import { isKeyword } from '../protocol/arguments.ts';
 
 const readAccess: KeyAccessFlags = ['RO', 'access'];

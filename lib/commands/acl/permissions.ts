@@ -10,8 +10,8 @@ import {
   type Denial,
   findAclDenial,
   type KeyAccessRequest,
-} from '../../redis/acl/decision.ts';
-import type { UserPermissions } from '../../redis/acl/rights.ts';
+} from '../../redis/acl/access-check.ts';
+import type { UserPermissions } from '../../redis/acl/permissions.ts';
 import type { CommandContext, CommandEntry, QueuedCommand } from '../core/command.ts';
 import { isKeyword } from '../protocol/arguments.ts';
 import type { Session } from '../session/session.ts';

@@ -9,7 +9,7 @@ import { rangesByMaster, type SlotMapMember } from '../../model/ring/slot-map.ts
 import type { SlotRange } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { MapReply, PreparedReply, type Reply, Verbatim } from '../../redis/resp/reply.ts';
-import type { ClientSlotMap, ClientSlotMapMember } from './shown-map.ts';
+import type { ClientSlotMap, ClientSlotMapMember } from './client-slot-map.ts';
 
 type Field = readonly [name: string, value: Reply];
 type View = (map: ClientSlotMap) => PreparedReply;

@@ -5,7 +5,7 @@
  * supported, because the ring handles it automatically.
  */
 import { RedisError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
@@ -14,13 +14,13 @@ import { helpSubcommand } from '../core/help.ts';
 import { argument, parseClampedInteger } from '../protocol/arguments.ts';
 import { clusterDisabledError } from '../protocol/errors.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
+import { clientSlotMap } from './client-slot-map.ts';
 import {
   clusterInfoReply,
   clusterNodesReply,
   clusterShardsReply,
   clusterSlotsReply,
 } from './cluster-views.ts';
-import { clientSlotMap } from './shown-map.ts';
 
 /** Wraps a handler so that it fails unless `cluster-enabled yes` is set. */
 function requireClusterMode(handler: Handler): Handler {

@@ -7,7 +7,7 @@
 
 import type { ErrorCode } from '../../base/error-codes.ts';
 import { hasCode, isUnavailable, RedisError } from '../../base/errors.ts';
-import { Deferred, isPromise, type MaybePromise } from '../../base/later.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import { keysAfterNumkeys } from '../metadata/command-metadata.ts';
@@ -18,7 +18,7 @@ import {
   numkeysRewriter,
   popFirstNonEmptyHandler,
   type SingleKeyRewriter,
-} from './key-by-key.ts';
+} from './cross-shard.ts';
 
 /**
  * Called when an attempt fails because a key has changed type or a consumer group was deleted.
@@ -48,7 +48,7 @@ export interface BlockingCommand {
   readonly consumedKey?: (reply: Reply, args: readonly Buffer[]) => Buffer | undefined;
   /**
    * Names the client's wait queue. A new element wakes one client per queue
-   * (replication/transactions/waiting-room.ts).
+   * (replication/transactions/wait-queues.ts).
    */
   readonly queueOf?: (args: readonly Buffer[]) => string;
   /** Returns the request to use for retries, if it differs from the original. */
@@ -57,7 +57,7 @@ export interface BlockingCommand {
   readonly unblockError?: UnblockErrorResolver;
   /**
    * Set if popped elements are requeued when the reply is lost
-   * (replication/transactions/parcels.ts), which makes it safe to retry an uncertain attempt.
+   * (replication/transactions/unacked-pops.ts), which makes it safe to retry an uncertain attempt.
    */
   readonly requeuesIfUnacked?: true;
 }

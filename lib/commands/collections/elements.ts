@@ -6,15 +6,15 @@
 import { fromMapKey, mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { matchesScanPattern } from '../../base/glob.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import type { DatabaseKey } from '../../replication/transactions/unit.ts';
+import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import type { PointLookupMode } from '../../storage/replica/look-up.ts';
+import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
-import { notifyKeyChanged, notifyKeyMiss, recordWriteForWait } from '../keyspace/key-notes.ts';
+import { notifyKeyChanged, notifyKeyMiss, recordWriteForWait } from '../keyspace/key-effects.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
 import {
   argument,
@@ -23,9 +23,13 @@ import {
   parseClampedInteger,
   parseScanCursor,
 } from '../protocol/arguments.ts';
-import { atomicHandler, atomicOnlyHandler, currentTransaction } from '../transactions/together.ts';
-import { type PreparedSnapshot, shouldUseSnapshot, writeSnapshotSync } from './filling.ts';
-import { mapWithHeartbeats } from './pacing.ts';
+import {
+  atomicHandler,
+  atomicOnlyHandler,
+  currentTransaction,
+} from '../transactions/atomic-handler.ts';
+import { mapWithHeartbeats } from './heartbeat-loops.ts';
+import { type PreparedSnapshot, shouldUseSnapshot, writeSnapshotSync } from './snapshot-writes.ts';
 
 /** A command handler that also receives the elements of the command's first key. */
 export type ElementsHandler = (
@@ -180,7 +184,7 @@ export function notifyCollectionChanged(
  */
 export const maxCopiedElements = 100_000;
 /**
- * Maximum number of elements that a command may copy as snapshot chunks (filling.ts), which are
+ * Maximum number of elements that a command may copy as snapshot chunks (snapshot-writes.ts), which are
  * sent to each owner in a single message.
  */
 export const maxChunkedElements = 2_000_000;

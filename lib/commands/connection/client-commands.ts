@@ -15,7 +15,7 @@ import {
   clientTracking,
   clientTrackingInfo,
 } from './client-tracking.ts';
-import { runOnAllMembers, sumIntegerReplies } from './clients-of-ring.ts';
+import { runOnAllMembers, sumIntegerReplies } from './ring-clients.ts';
 
 /**
  * Validates and decodes a client name or library attribute, which must be printable ASCII without

@@ -1,10 +1,10 @@
 /** CLIENT LIST, CLIENT INFO and CLIENT KILL. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { andThen } from '../../base/later.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import { ok, type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import { formatClientInfo } from '../core/client-line.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
-import type { CommandDeps } from '../core/ports.ts';
+import type { CommandDeps } from '../core/deps.ts';
 import {
   isKeyword,
   OptionReader,
@@ -13,7 +13,7 @@ import {
 } from '../protocol/arguments.ts';
 import type { Client } from '../session/clients.ts';
 import { isSubscribed } from '../session/session.ts';
-import { runOnAllMembers, sumIntegerReplies } from './clients-of-ring.ts';
+import { runOnAllMembers, sumIntegerReplies } from './ring-clients.ts';
 
 /** All Redis client types are accepted, but only `normal` and `pubsub` ever match a connection. */
 const clientTypes: readonly string[] = ['normal', 'slave', 'replica', 'pubsub', 'master'];

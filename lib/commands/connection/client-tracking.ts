@@ -4,7 +4,7 @@
  */
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { MapReply, ok, type Reply, SetReply } from '../../redis/resp/reply.ts';
 import type { CommandContext } from '../core/command.ts';
 import { isKeyword, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';

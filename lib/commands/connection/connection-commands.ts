@@ -22,7 +22,7 @@ import {
 } from '../protocol/arguments.ts';
 import { notAllowedInClusterError, wrongArgumentCount } from '../protocol/errors.ts';
 import { redisVersion } from '../protocol/redis-version.ts';
-import { unsubscribeFromAll } from '../pubsub/subscribed.ts';
+import { unsubscribeFromAll } from '../pubsub/subscription-state.ts';
 import { isResp2Subscriber } from '../session/session.ts';
 import { defaultUserName } from '../session/users.ts';
 import { isClusterEnabled } from '../settings/settings.ts';

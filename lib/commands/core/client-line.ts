@@ -6,7 +6,7 @@
 import type { Client } from '../session/clients.ts';
 import { isSubscribed } from '../session/session.ts';
 import { defaultUserName } from '../session/users.ts';
-import type { CommandDeps, ConnectionsDeps } from './ports.ts';
+import type { CommandDeps, ConnectionsDeps } from './deps.ts';
 
 type ClientLineDeps = Pick<CommandDeps, 'connections' | 'system'>;
 

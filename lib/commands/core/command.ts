@@ -4,12 +4,12 @@
  * parses its arguments, calls the coordinator and returns a reply. It never touches a socket.
  */
 
-import type { MaybePromise } from '../../base/later.ts';
-import { mapResult } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { mapResult } from '../../base/maybe-promise.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { ErrorReply } from '../../redis/resp/reply.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
-import type { Transaction } from '../../replication/transactions/unit.ts';
+import type { Transaction } from '../../replication/transactions/transaction.ts';
 import type { Diagnostics } from '../diagnostics/diagnostics.ts';
 import type { Statistics } from '../diagnostics/statistics.ts';
 import { CommandCounters } from '../diagnostics/statistics.ts';
@@ -25,9 +25,9 @@ import { isKeyword, retainArguments } from '../protocol/arguments.ts';
 import { toErrorReply, wrongArgumentCount } from '../protocol/errors.ts';
 import type { FunctionCache } from '../script-cache/function-cache.ts';
 import type { ScriptCache } from '../script-cache/script-cache.ts';
-import type { ClientPause } from '../session/pause.ts';
+import type { ClientPause } from '../session/client-pause.ts';
 import type { QueuedRequest, Session } from '../session/session.ts';
-import type { CommandDeps } from './ports.ts';
+import type { CommandDeps } from './deps.ts';
 
 /**
  * The session and services available to a command handler. It is immutable, so a handler may retain
@@ -94,7 +94,7 @@ export function stableAcrossRetries<T>(
  */
 export type Handler = (call: CommandContext, args: readonly Buffer[]) => MaybePromise<Reply>;
 
-/** Batches concurrent edits of one string; see `edit-lines.ts`. */
+/** Batches concurrent edits of one string; see `edit-queues.ts`. */
 export interface EditScheduler {
   run(call: CommandContext, args: readonly Buffer[], handler: Handler): MaybePromise<Reply>;
 }

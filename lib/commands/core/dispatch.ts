@@ -3,7 +3,7 @@
  * returns replies. Connections know nothing else about the lower layers, and the simulator's
  * clients call the same methods.
  */
-import type { MaybePromise } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { PipelineOverlap } from '../metadata/command-metadata.ts';
 import type { Session } from '../session/session.ts';

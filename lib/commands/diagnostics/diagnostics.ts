@@ -1,17 +1,22 @@
 /** Feeds executed commands to MONITOR, and slow commands to SLOWLOG and LATENCY. */
-import { addListener, isPromise, type Listener, type MaybePromise } from '../../base/later.ts';
-import type { TimeSpan, WaitReason, WaitTracker } from '../../base/runtime/long-waits.ts';
-import type { Clock, System } from '../../base/runtime/ports.ts';
+import {
+  addListener,
+  isPromise,
+  type Listener,
+  type MaybePromise,
+} from '../../base/maybe-promise.ts';
+import type { Clock, System } from '../../base/runtime/interfaces.ts';
+import type { TimeSpan, WaitReason, WaitTracker } from '../../base/runtime/wait-tracker.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import { PreparedReply, type Reply, SimpleString } from '../../redis/resp/reply.ts';
-import type { Transaction } from '../../replication/transactions/unit.ts';
+import type { Transaction } from '../../replication/transactions/transaction.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import type { Client } from '../session/clients.ts';
 import type { Session } from '../session/session.ts';
 import type { Settings } from '../settings/settings.ts';
 import { LatencyMonitor } from './latency-monitor.ts';
-import { type CapturePage, RequestCapture } from './request-notes.ts';
-import { quoteArgument, redactPasswords } from './shown-requests.ts';
+import { type CapturePage, RequestCapture } from './request-capture.ts';
+import { quoteArgument, redactPasswords } from './request-format.ts';
 import { SlowLog } from './slow-log.ts';
 import type { CommandCounters } from './statistics.ts';
 

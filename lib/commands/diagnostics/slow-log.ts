@@ -1,9 +1,9 @@
 /**
  * Stores the most recent slow requests for SLOWLOG. Durations include time spent waiting for the
- * disk and for other nodes. Arguments are truncated as in Redis (request-notes.ts), which bounds
+ * disk and for other nodes. Arguments are truncated as in Redis (request-capture.ts), which bounds
  * the size of the log.
  */
-import type { WaitTracker } from '../../base/runtime/long-waits.ts';
+import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
 import type { Session } from '../session/session.ts';
 import type { Settings } from '../settings/settings.ts';
 

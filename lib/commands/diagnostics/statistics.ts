@@ -4,10 +4,10 @@
  */
 
 import { errorPrefix } from '../../base/error-codes.ts';
-import { noop } from '../../base/later.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import type { ErrorReply } from '../../redis/resp/reply.ts';
 import { errorPrefixes } from '../protocol/error-prefixes.ts';
-import { DurationHistogram } from './durations.ts';
+import { DurationHistogram } from './duration-histogram.ts';
 
 /** Statistics for one command or subcommand, such as `get` or `client|list`. */
 export class CommandCounters {

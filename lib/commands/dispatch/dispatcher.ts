@@ -8,7 +8,7 @@
  */
 
 import { NotCoordinator } from '../../base/errors.ts';
-import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
+import { andThen, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
 import {
   ErrorReply,
   noReply,
@@ -23,14 +23,14 @@ import { aclDenialMessage, checkSessionPermissions } from '../acl/permissions.ts
 import { SlotCoverageGuard } from '../cluster/coverage.ts';
 import type { Command, CommandContext } from '../core/command.ts';
 import { type CommandEntry, CommandIndex } from '../core/command.ts';
+import type { CommandDeps } from '../core/deps.ts';
 import type { Dispatch } from '../core/dispatch.ts';
-import type { CommandDeps } from '../core/ports.ts';
 import { Diagnostics } from '../diagnostics/diagnostics.ts';
 import { Statistics } from '../diagnostics/statistics.ts';
-import { createPeerSession, runForwardedBatch } from '../forwarding/delegated.ts';
+import { createPeerSession, runForwardedBatch } from '../forwarding/forwarded-batch.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
 import { largeRequestArguments, type PipelineOverlap } from '../metadata/command-metadata.ts';
-import { resetCachingAfter } from '../notifications/client-caches.ts';
+import { resetCachingAfter } from '../notifications/client-tracking.ts';
 import { KeyspaceNotifier } from '../notifications/notifier.ts';
 import { retainArguments } from '../protocol/arguments.ts';
 import {
@@ -44,12 +44,12 @@ import {
 } from '../protocol/errors.ts';
 import { FunctionCache } from '../script-cache/function-cache.ts';
 import { ScriptCache } from '../script-cache/script-cache.ts';
-import { type CommandMetrics, collectCommandMetrics } from '../server/measures.ts';
-import { KeysInFlight } from '../session/in-flight.ts';
-import { ClientPause } from '../session/pause.ts';
+import { type CommandMetrics, collectCommandMetrics } from '../server/command-metrics.ts';
+import { ClientPause } from '../session/client-pause.ts';
+import { KeysInFlight } from '../session/keys-in-flight.ts';
 import { isResp2Subscriber, type QueuedRequest, Session } from '../session/session.ts';
 import { parseCommandRenames } from '../settings/renames.ts';
-import { EditQueues, maxQueuedEditBytes } from '../string/edit-lines.ts';
+import { EditQueues, maxQueuedEditBytes } from '../string/edit-queues.ts';
 import { resetMultiState } from '../transactions/transactions.ts';
 import { commandTable } from './table.ts';
 

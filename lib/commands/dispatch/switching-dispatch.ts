@@ -2,7 +2,7 @@
  * A dispatcher whose underlying node can be replaced. When an empty node joins a ring, it restarts
  * in-process with that ring's key and settings while its clients stay connected.
  */
-import type { MaybePromise } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { CommandEntry } from '../core/command.ts';
 import type { Dispatch } from '../core/dispatch.ts';

@@ -28,7 +28,7 @@ import { setCommands } from '../set/sets.ts';
 import { sortCommands } from '../sort/sort.ts';
 import { sortedSetCommands } from '../sorted-set/sorted-sets.ts';
 import { streamCommands } from '../stream/streams.ts';
-import { bitmapCommands } from '../string/bits.ts';
+import { bitmapCommands } from '../string/bitmap-commands.ts';
 import { stringCommands } from '../string/strings.ts';
 import { transactionCommands } from '../transactions/transactions.ts';
 

@@ -6,7 +6,7 @@
  * is renamed first. That includes loaded dumps, because a load can skip keys.
  */
 import { isError, RedisError, StoreError } from '../../base/errors.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import { isDumpFile, isOwnDumpFile } from '../../redis/rdb/dump-file.ts';
 import type { DataFiles } from '../../storage/engine/storage.ts';
 import {

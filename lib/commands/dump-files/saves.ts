@@ -1,7 +1,7 @@
 /** Runs one save at a time, and tracks the results for LASTSAVE, INFO and metrics. */
 import { RedisError } from '../../base/errors.ts';
-import { noop } from '../../base/later.ts';
-import type { Clock, System } from '../../base/runtime/ports.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import type { Clock, System } from '../../base/runtime/interfaces.ts';
 import type { DataFiles } from '../../storage/engine/storage.ts';
 import { DumpDirectory, type DumpSource } from './dump-directory.ts';
 

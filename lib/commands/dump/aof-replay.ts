@@ -8,12 +8,12 @@
 
 import { errorPrefix } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import type { MaybePromise } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { DumpPart } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { CommandContext, CommandEntry } from '../core/command.ts';
 import type { Dispatch } from '../core/dispatch.ts';
-import { quoteArgument } from '../diagnostics/shown-requests.ts';
+import { quoteArgument } from '../diagnostics/request-format.ts';
 import { argument, parseClampedInteger } from '../protocol/arguments.ts';
 import { errorPrefixes } from '../protocol/error-prefixes.ts';
 import { Session } from '../session/session.ts';

@@ -1,11 +1,12 @@
 /** Converts between a collection's elements and its RDB representation. */
+
+import { assignListPositions } from '../../model/collections/list-positions.ts';
 import type { Element } from '../../model/collections/ordering.ts';
-import { assignListPositions } from '../../model/collections/positions.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import type { RdbCollection, RdbGroup, RdbStream } from '../../redis/rdb/value.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import type { ElementKind } from '../../storage/engine/element-keys.ts';
-import { collectWithHeartbeats, mapWithHeartbeats } from '../collections/pacing.ts';
+import { collectWithHeartbeats, mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import { type CommandContext, wallMsOf } from '../core/command.ts';
 import { listConsumerGroups } from '../stream/consumer-group.ts';
 import { Stream } from '../stream/stream.ts';
@@ -20,7 +21,7 @@ import {
   groupElementName,
   groupPendingPrefix,
   streamMetadataName,
-} from '../stream/stream-elements.ts';
+} from '../stream/stream-format.ts';
 
 export function toRdbCollection(call: CommandContext, elements: KeyElements): RdbCollection {
   const pairs = ({ name, value }: Element): [string, string] => [name, value];

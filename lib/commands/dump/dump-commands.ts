@@ -5,20 +5,20 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import { ownedCopy } from '../../base/bytes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
 import { decodeDump, encodeDump, isValidDump } from '../../redis/rdb/dump.ts';
 import { UnsupportedValue } from '../../redis/rdb/extensions.ts';
 import type { RdbCollection, RdbValue } from '../../redis/rdb/value.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import type { Transaction } from '../../replication/transactions/unit.ts';
-import { databaseKeyId } from '../../replication/transactions/unit.ts';
+import type { Transaction } from '../../replication/transactions/transaction.ts';
+import { databaseKeyId } from '../../replication/transactions/transaction.ts';
 import { anyElementsOf, replaceElements, replaceWithSnapshot } from '../collections/elements.ts';
 import {
   type PreparedSnapshot,
   prepareSnapshot,
   shouldUseSnapshot,
-} from '../collections/filling.ts';
+} from '../collections/snapshot-writes.ts';
 import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
 import { collectionKindOf, lookUpAny, updateKey } from '../keyspace/access.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
@@ -32,8 +32,8 @@ import {
   parseExpiryAllowingPast,
   parseInt64Argument,
 } from '../protocol/arguments.ts';
-import { noCommonOwnerError, throwCrossShardError } from '../transactions/apart.ts';
-import { atomicHandler, currentTransaction } from '../transactions/together.ts';
+import { atomicHandler, currentTransaction } from '../transactions/atomic-handler.ts';
+import { noCommonOwnerError, throwCrossShardError } from '../transactions/cross-shard.ts';
 import { fromRdbCollection, toRdbCollection } from './contents.ts';
 
 const restoreEvent: KeyEvent = { letter: 'g', name: 'restore' };

@@ -3,14 +3,14 @@ import { RedisError } from '../../base/errors.ts';
 import type { UnsupportedKey } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
-import type { CommandDeps } from '../core/ports.ts';
-import { quoteArgument } from '../diagnostics/shown-requests.ts';
+import type { CommandDeps } from '../core/deps.ts';
+import { quoteArgument } from '../diagnostics/request-format.ts';
 import { OptionReader } from '../protocol/arguments.ts';
 import { replayAof } from './aof-replay.ts';
 import type { AofSupport } from './aof-support.ts';
+import { createInternalContext, withNewSession } from './internal-context.ts';
 import { LoadError, readSource, type SourcePart } from './source-reader.ts';
 import { type SourceChoice, selectSource } from './source-selection.ts';
-import { createInternalContext, withNewSession } from './unseen.ts';
 
 /** How many unsupported keys an error names, and how much of each name it shows. */
 const maxNamedKeys = 20;

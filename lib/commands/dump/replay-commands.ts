@@ -2,11 +2,12 @@
  * Commands and options that Redis 8 and Valkey 9 write to an AOF and Redis 7.0
  * lacks. A conditional command is logged only if its condition held, so conditions are dropped.
  */
+
+import { maxValueOf } from '../../base/arrays.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
-import { andThen } from '../../base/later.ts';
-import { maxValueOf } from '../../base/lists.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import { encodeScore } from '../../model/collections/scores.ts';
 import { slotOf } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';

@@ -11,12 +11,12 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import { maxU48 } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen } from '../../base/later.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import { decodeDump, encodeDump, isValidDump } from '../../redis/rdb/dump.ts';
 import type { DumpedKey, UnsupportedKey } from '../../redis/rdb/dump-file.ts';
 import { hashWithFieldExpiry, UnsupportedValue } from '../../redis/rdb/extensions.ts';
 import { ok } from '../../redis/resp/reply.ts';
-import type { CommandDeps } from '../core/ports.ts';
+import type { CommandDeps } from '../core/deps.ts';
 import { argument, expiryForms, parseClampedInteger } from '../protocol/arguments.ts';
 import { type Args, buildRequest, type ReplayTable, toKeyword } from './replay-table.ts';
 

@@ -1,6 +1,6 @@
 /** Replays the stream commands that appear in an AOF but that clients cannot send here. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { andThen } from '../../base/later.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import { releasedConsumer } from '../../redis/rdb/value.ts';
 import { ok } from '../../redis/resp/reply.ts';
 import { atomicOnKeys } from '../collections/elements.ts';
@@ -18,14 +18,14 @@ import {
   listConsumerGroups,
   requireConsumerGroup,
 } from '../stream/consumer-group.ts';
+import type { Stream } from '../stream/stream.ts';
 import {
   nameArgument,
   openStream,
   parseStreamIds,
   rawArguments,
   streamWriteHandler,
-} from '../stream/on-stream.ts';
-import type { Stream } from '../stream/stream.ts';
+} from '../stream/stream-handlers.ts';
 import type { StreamId } from '../stream/stream-id.ts';
 import { type TrimOptions, TrimOptionsParser, trimStream } from '../stream/trimming.ts';
 import { type Args, type ReplayTable, toKeyword } from './replay-table.ts';

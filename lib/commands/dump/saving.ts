@@ -5,15 +5,15 @@
  */
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen } from '../../base/later.ts';
-import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
+import { andThen } from '../../base/maybe-promise.ts';
+import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
 import { type DumpedKey, DumpFileWriter } from '../../redis/rdb/dump-file.ts';
 import { ErrorReply, ok, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import { maxScanPageKeys } from '../../replication/coordinator/common/coordinator.ts';
 import type { Command, CommandContext, CommandEntry, Handler } from '../core/command.ts';
 import { msToSeconds } from '../dump-files/saves.ts';
 import { OptionReader } from '../protocol/arguments.ts';
-import { createInternalContext, withNewSession } from './unseen.ts';
+import { createInternalContext, withNewSession } from './internal-context.ts';
 
 /**
  * Limits on each batch of keys read. The size of a batch in bytes is estimated from the previous

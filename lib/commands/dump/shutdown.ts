@@ -3,7 +3,7 @@
  * Redis, the node keeps running if that dump fails, unless FORCE is given.
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import type { MaybePromise } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { noReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext } from '../core/command.ts';
 import { OptionReader } from '../protocol/arguments.ts';

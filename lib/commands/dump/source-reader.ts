@@ -3,7 +3,7 @@ import { CodecError } from '../../base/byte-reader.ts';
 import { StoreError } from '../../base/errors.ts';
 import { AofReader, type LoggedCommand, startsCommandLog } from '../../redis/rdb/aof-reader.ts';
 import { DumpFileReader, type DumpPart } from '../../redis/rdb/dump-file.ts';
-import type { CommandDeps } from '../core/ports.ts';
+import type { CommandDeps } from '../core/deps.ts';
 
 /** The files cannot be loaded. Raised before anything is stored. */
 export class LoadError extends Error {}

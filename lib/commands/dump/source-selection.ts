@@ -8,7 +8,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { createdAtMs, isOwnDumpFile } from '../../redis/rdb/dump-file.ts';
 import type { DirectoryEntry } from '../../storage/engine/level/disk-files.ts';
-import type { CommandDeps } from '../core/ports.ts';
+import type { CommandDeps } from '../core/deps.ts';
 import { parseManifest } from './aof-manifest.ts';
 import type { AofSupport } from './aof-support.ts';
 import { scratchDirectory } from './aof-support.ts';

@@ -5,7 +5,7 @@
  */
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen } from '../../base/later.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import type { OpenedContext } from '../../model/causal/context.ts';
 import {
   compareVersions,
@@ -18,7 +18,7 @@ import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
 import { secondArgumentKey } from '../metadata/command-metadata.ts';
 import { argument, OptionReader } from '../protocol/arguments.ts';
-import { TrackedContexts } from '../session/seen-contexts.ts';
+import { TrackedContexts } from '../session/tracked-contexts.ts';
 
 const keyMismatch = 'BADCONTEXT the contexts belong to different keys';
 

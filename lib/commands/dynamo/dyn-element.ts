@@ -4,7 +4,7 @@
  */
 import { fromMapKey, mapKey, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { Bulk, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyExplanation } from '../../replication/coordinator/common/coordinator.ts';
@@ -13,10 +13,10 @@ import type { ElementKind } from '../../storage/engine/element-keys.ts';
 import { atomicOnFirstKey, elementsToRead } from '../collections/elements.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import { collectionKindOf } from '../keyspace/access.ts';
-import { listItemAt } from '../list/reading.ts';
+import { listItemAt } from '../list/list-reads.ts';
 import { argument, isKeyword } from '../protocol/arguments.ts';
 import { scoreReply } from '../sorted-set/replies.ts';
-import { decodeStreamEntry, entryElementName } from '../stream/stream-elements.ts';
+import { decodeStreamEntry, entryElementName } from '../stream/stream-format.ts';
 import { parseStreamId } from '../stream/stream-id.ts';
 
 /** How clients identify an element of one collection type, and how its value is returned. */

@@ -1,6 +1,6 @@
 /** DYN.RING: reports the ring's members and a key's owners, and changes membership and weights. */
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
 import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';

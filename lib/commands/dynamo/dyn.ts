@@ -5,10 +5,10 @@
  */
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import { liveSiblings } from '../../model/causal/visible.ts';
+import { liveSiblings } from '../../model/causal/visibility.ts';
 import { MapReply, type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type {
   KeyExplanation,
@@ -29,7 +29,7 @@ import {
   parseExpiry,
   parseIntegerInRange,
 } from '../protocol/arguments.ts';
-import { version } from '../transactions/versions.ts';
+import { version } from '../transactions/key-versions.ts';
 import { contextCommand } from './dyn-context.ts';
 import { explainElement, getElement, hasFieldOption } from './dyn-element.ts';
 import { ringCommand } from './dyn-ring.ts';

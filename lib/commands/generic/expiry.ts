@@ -2,7 +2,7 @@
  * Expiry and TTL commands. A TTL is converted to an absolute time once, using this node's wall
  * clock, and a time in the past deletes the key. The key's coordinator evaluates NX, XX, GT and LT.
  */
-import { andThen, mapResult } from '../../base/later.ts';
+import { andThen, mapResult } from '../../base/maybe-promise.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { type Command, type Handler, wallMsOf } from '../core/command.ts';
 import { lookUpAny, updateKey } from '../keyspace/access.ts';

@@ -4,9 +4,9 @@
  * for the current value and an idle time of 0.
  */
 import { RedisError } from '../../base/errors.ts';
-import { andThen } from '../../base/later.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import { recordBytes } from '../../model/causal/record-codec.ts';
-import { visibleSibling } from '../../model/causal/visible.ts';
+import { visibleSibling } from '../../model/causal/visibility.ts';
 import { parseInt64 } from '../../model/strings/integers.ts';
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';

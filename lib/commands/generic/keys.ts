@@ -1,5 +1,5 @@
 /** DEL, UNLINK, EXISTS, TOUCH and TYPE. Each key in a request is a separate operation. */
-import { andThen } from '../../base/later.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { SimpleString } from '../../redis/resp/reply.ts';
 import type { Command, Handler } from '../core/command.ts';

@@ -6,16 +6,21 @@
  */
 import { ownedCopy } from '../../base/bytes.ts';
 import { hasCode, RedisError, StoreError } from '../../base/errors.ts';
-import { andThen, Deferred, type MaybePromise, runWithCallbacks } from '../../base/later.ts';
+import {
+  andThen,
+  Deferred,
+  type MaybePromise,
+  runWithCallbacks,
+} from '../../base/maybe-promise.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import { visibleSibling } from '../../model/causal/visible.ts';
+import { visibleSibling } from '../../model/causal/visibility.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
-import type { DatabaseKey } from '../../replication/transactions/unit.ts';
+import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import { countKeyLookup } from '../collections/elements.ts';
 import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
 import { collectionKindOf, updateKey } from '../keyspace/access.ts';
-import { notifyKeyChanged } from '../keyspace/key-notes.ts';
+import { notifyKeyChanged } from '../keyspace/key-effects.ts';
 import { removeCovered } from '../keyspace/tracked.ts';
 import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { type KeyEvent, keyEvents } from '../notifications/notifier.ts';
@@ -28,8 +33,8 @@ import {
 } from '../protocol/arguments.ts';
 import { notAllowedInClusterError, toErrorReply } from '../protocol/errors.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
-import { atomicHandler } from '../transactions/together.ts';
-import { copyElements } from './copies.ts';
+import { atomicHandler } from '../transactions/atomic-handler.ts';
+import { copyElements } from './copy-collection.ts';
 
 const copyNotInCluster = 'ERR Copying to another database is not allowed in cluster mode';
 const sameObject = 'ERR source and destination objects are the same';

@@ -5,15 +5,15 @@
  */
 import { mapKey, ownedCopy } from '../../base/bytes.ts';
 import { matchesScanPattern } from '../../base/glob.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
-import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import {
   type KeyScanPage,
   maxScanPageKeys,
 } from '../../replication/coordinator/common/coordinator.ts';
-import type { Transaction } from '../../replication/transactions/unit.ts';
+import type { Transaction } from '../../replication/transactions/transaction.ts';
 import { scanCursorStep } from '../../storage/engine/keys.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { readEach } from '../keyspace/fan-out.ts';

@@ -1,5 +1,5 @@
 /**
- * Geospatial commands. A geospatial index is a sorted set whose scores are geohashes (`cells.ts`).
+ * Geospatial commands. A geospatial index is a sorted set whose scores are geohashes (`geohash.ts`).
  */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
@@ -20,7 +20,7 @@ import type { KeywordSpec } from '../metadata/command-metadata.ts';
 import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import { argument, parseLeadingFlags } from '../protocol/arguments.ts';
-import { type GeoPosition, positionOfScore, scoreOfPosition, toGeohashString } from './cells.ts';
+import { type GeoPosition, positionOfScore, scoreOfPosition, toGeohashString } from './geohash.ts';
 import { parseDistanceUnit, parseGeoPosition } from './request.ts';
 import { distanceReply, georadius, geosearch, geosearchstore, positionReply } from './search.ts';
 import { haversineDistance } from './shapes.ts';

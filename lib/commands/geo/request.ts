@@ -13,7 +13,7 @@ import {
   parseClampedInteger,
   parseDoubleArgument,
 } from '../protocol/arguments.ts';
-import { type GeoPosition, mercatorBounds, positionOfScore } from './cells.ts';
+import { type GeoPosition, mercatorBounds, positionOfScore } from './geohash.ts';
 import type { SearchShape } from './shapes.ts';
 
 export interface GeoSearchRequest {

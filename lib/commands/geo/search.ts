@@ -5,7 +5,7 @@
 import { fromMapKey } from '../../base/bytes.ts';
 import { formatFixed } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';
-import { heartbeatMinItems } from '../../base/long-turns.ts';
+import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
 import { decodeScore, encodeScore } from '../../model/collections/scores.ts';
 import { DecimalReply, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
@@ -15,13 +15,13 @@ import {
   elementsToRead,
   storeElements,
 } from '../collections/elements.ts';
-import { mapWithHeartbeats, sortWithHeartbeats } from '../collections/pacing.ts';
+import { mapWithHeartbeats, sortWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import type { KeywordSpec } from '../metadata/command-metadata.ts';
 import { targetKeys } from '../metadata/command-metadata.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import { argument, firstTwoKeys } from '../protocol/arguments.ts';
-import { type GeoPosition, positionOfScore, scoreRangeOfCell } from './cells.ts';
+import { type GeoPosition, positionOfScore, scoreRangeOfCell } from './geohash.ts';
 import {
   commonGeoOptions,
   defaultGeoSearch,

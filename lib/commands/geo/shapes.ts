@@ -9,7 +9,7 @@ import {
   type GeoPosition,
   maxGeohashStep,
   neighbourCell,
-} from './cells.ts';
+} from './geohash.ts';
 
 const earthRadius = 6372797.560856;
 /** Half the length of the equator in the Mercator projection. */

@@ -25,8 +25,8 @@ import {
   toBulkOrNull,
   withArgumentCheck,
 } from '../collections/elements.ts';
-import { mapWithHeartbeats } from '../collections/pacing.ts';
-import { checkSampleArgs, sampleElements, sampleWithReplacement } from '../collections/picks.ts';
+import { mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
+import { checkSampleArgs, sampleElements, sampleWithReplacement } from '../collections/sampling.ts';
 import type { Command, CommandContext } from '../core/command.ts';
 import { firstArgumentKey } from '../metadata/command-metadata.ts';
 import { hashEvent } from '../notifications/notifier.ts';

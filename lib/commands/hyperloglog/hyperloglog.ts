@@ -4,7 +4,7 @@
  * through other nodes.
  */
 import { byteAt } from '../../base/bytes.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { lookUpForWrite, lookUpString, updateKey } from '../keyspace/access.ts';
@@ -12,7 +12,7 @@ import { readEach } from '../keyspace/fan-out.ts';
 import { allArgumentKeys, firstArgumentKey } from '../metadata/command-metadata.ts';
 import type { KeyEvent } from '../notifications/notifier.ts';
 import { argument, firstKey } from '../protocol/arguments.ts';
-import { atomicOnlyHandler } from '../transactions/together.ts';
+import { atomicOnlyHandler } from '../transactions/atomic-handler.ts';
 import { estimateCardinality } from './estimate.ts';
 import { HllSketch } from './sketch.ts';
 import { registerCount } from './sparse.ts';

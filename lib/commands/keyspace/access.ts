@@ -5,7 +5,7 @@
  */
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
-import { andThen, isPromise, type MaybePromise } from '../../base/later.ts';
+import { andThen, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
 import { siblingKind } from '../../model/causal/record.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -15,7 +15,7 @@ import { type ElementKind, elementKindOf } from '../../storage/engine/element-ke
 import type { CommandContext } from '../core/command.ts';
 import type { Statistics } from '../diagnostics/statistics.ts';
 import { eventsOfUpdate, type KeyEvent, keyEvents } from '../notifications/notifier.ts';
-import { notifyKeyChanged, notifyKeyMiss, recordWriteForWait } from './key-notes.ts';
+import { notifyKeyChanged, notifyKeyMiss, recordWriteForWait } from './key-effects.ts';
 import {
   type Deletion,
   previousValue,

@@ -3,21 +3,21 @@
  * tracked by its connection (DYN.CONTEXT TRACK).
  */
 import { ownedCopy } from '../../base/bytes.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { emptyRecord, type Record } from '../../model/causal/record.ts';
 import {
   coversDot,
   emptyVersionVector,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
-import { holdsCollection, visibleSibling } from '../../model/causal/visible.ts';
+import { holdsCollection, visibleSibling } from '../../model/causal/visibility.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { PutRequest, UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
-import type { DatabaseKey } from '../../replication/transactions/unit.ts';
+import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 import { type CommandContext, wallMsOf } from '../core/command.ts';
 import { eventsOfUpdate, type KeyEvent, keyEvents } from '../notifications/notifier.ts';
-import type { TrackedContexts } from '../session/seen-contexts.ts';
-import { notifyKeyChanged, recordWriteForWait } from './key-notes.ts';
+import type { TrackedContexts } from '../session/tracked-contexts.ts';
+import { notifyKeyChanged, recordWriteForWait } from './key-effects.ts';
 
 /** Deletes only the siblings that the context covers, as DYN.DEL does. Returns the new context. */
 export function removeCovered(

@@ -13,8 +13,8 @@ import type { Command, Handler } from '../core/command.ts';
 import { collectionKindOf, peekKey } from '../keyspace/access.ts';
 import { allButLastArgumentKeys, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { argument, firstKey } from '../protocol/arguments.ts';
-import { type ListEnd, listEnds, parseListEnd, popFromFirstList } from './items.ts';
-import { createListMoveHandler, type ListEndsParser } from './moving.ts';
+import { createListMoveHandler, type ListEndsParser } from './list-move.ts';
+import { type ListEnd, listEnds, parseListEnd, popFromFirstList } from './list-operations.ts';
 
 /** Name of the wait queue. Clients blocked on another data type wait in a separate queue. */
 const waitQueue = 'list';

@@ -2,6 +2,7 @@
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { nullArray } from '../../redis/resp/reply.ts';
+import { numkeysRewriter, popFirstNonEmptyHandler } from '../collections/cross-shard.ts';
 import {
   collectionReader,
   collectionWriter,
@@ -11,14 +12,13 @@ import {
   toBulks,
   withArgumentCheck,
 } from '../collections/elements.ts';
-import { numkeysRewriter, popFirstNonEmptyHandler } from '../collections/key-by-key.ts';
 import { parseMultiPopRequest } from '../collections/pop-request.ts';
 import type { Command, Handler } from '../core/command.ts';
 import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { argument, parseClampedInteger, parseIntegerInRange } from '../protocol/arguments.ts';
 import { wrongArgumentCount } from '../protocol/errors.ts';
 import { blockingListCommands } from './blocking-lists.ts';
-import { isInsertBefore, linsert, lrem, lset, ltrim } from './changing.ts';
+import { createListMoveHandler, type ListEndsParser } from './list-move.ts';
 import {
   type ListEnd,
   listEnds,
@@ -26,9 +26,9 @@ import {
   popFromFirstList,
   popItems,
   pushItems,
-} from './items.ts';
-import { createListMoveHandler, type ListEndsParser } from './moving.ts';
-import { lindex, lpos, lrange, parseListRange, parseLposOptions } from './reading.ts';
+} from './list-operations.ts';
+import { lindex, lpos, lrange, parseListRange, parseLposOptions } from './list-reads.ts';
+import { isInsertBefore, linsert, lrem, lset, ltrim } from './list-writes.ts';
 
 /** Implements LPUSH and RPUSH or, with `mustExist`, LPUSHX and RPUSHX. */
 function pushHandler(end: ListEnd, mustExist = false): ElementsHandler {

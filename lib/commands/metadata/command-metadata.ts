@@ -2,7 +2,7 @@
  * Describes commands without reference to how they are executed. Sessions and diagnostics depend on
  * these types; `command.ts` adds the handlers.
  */
-import type { PointLookupMode } from '../../storage/replica/look-up.ts';
+import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
 import { isKeyword } from '../protocol/arguments.ts';
 
 /** Redis command flags, as reported by COMMAND INFO. */
@@ -65,7 +65,7 @@ export type CommandGroup =
  *   overwrite  a blind write, which the coordinator stores without reading first
  *   change     a read-modify-write, which the coordinator runs in arrival order
  *   unit       a transaction, queued behind earlier ones and batched with other waiters
- *   edit       a `change` or `unit`, queued behind other edits of the key (edit-lines.ts)
+ *   edit       a `change` or `unit`, queued behind other edits of the key (edit-queues.ts)
  *   context    DYN.PUT, DYN.DEL
  *   local      served by this node only
  */

@@ -1,20 +1,20 @@
 /**
- * Publishes key changes as client-side caching invalidations (`client-caches.ts`) and as Redis
- * keyspace notifications. `key-notes.ts` calls the notifier for every write, so handlers do not
+ * Publishes key changes as client-side caching invalidations (`client-tracking.ts`) and as Redis
+ * keyspace notifications. `key-effects.ts` calls the notifier for every write, so handlers do not
  * need to. `eventsByUpdateKind` maps each kind of write to its events.
  *
  * The node that coordinated a write publishes its events, once the write is visible to reads.
  */
 
-import type { System } from '../../base/runtime/ports.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { Update, UpdateKind } from '../../model/strings/update.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
 import type { Clients } from '../session/clients.ts';
 import type { Session } from '../session/session.ts';
 import type { Settings } from '../settings/settings.ts';
-import { ClientTracking } from './client-caches.ts';
-import { MissedInvalidations } from './untold-changes.ts';
+import { ClientTracking } from './client-tracking.ts';
+import { MissedInvalidations } from './missed-invalidations.ts';
 
 /** A keyspace event. `letter` identifies its class in notify-keyspace-events. */
 export interface KeyEvent {

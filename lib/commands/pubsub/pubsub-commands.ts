@@ -12,7 +12,7 @@ import { helpSubcommand } from '../core/help.ts';
 import { argument } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
-import { createSubscribeHandler, createUnsubscribeHandler } from './subscribing.ts';
+import { createSubscribeHandler, createUnsubscribeHandler } from './subscribe-handlers.ts';
 
 /**
  * Inside a transaction, the message is published only once the transaction's writes are visible.

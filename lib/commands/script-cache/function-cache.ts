@@ -9,8 +9,8 @@
  * comparison if its function is in a known library.
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
-import { noop } from '../../base/later.ts';
-import type { Clock } from '../../base/runtime/ports.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import type { Clock } from '../../base/runtime/interfaces.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { loadLibrary } from '../../redis/lua/function-library.ts';
 import type { FunctionLibrary } from '../../redis/lua/host.ts';

@@ -2,14 +2,14 @@
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { MapReply, ok, type Reply, SetReply, SimpleString } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
 import { argument, isKeyword, OptionReader } from '../protocol/arguments.ts';
 import { wrongSubcommand } from '../protocol/errors.ts';
 import { type CompiledLibrary, findLibraryByFunction } from '../script-cache/function-cache.ts';
-import { createCrossShardRejection, noCommonOwnerError } from '../transactions/apart.ts';
+import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
 import {
   compileNewLibrary,
   deleteLibraries,
@@ -22,7 +22,7 @@ import {
 } from './libraries.ts';
 import { dumpLibraries, restoreLibraries } from './library-dumps.ts';
 import { parseScriptArguments, runScript, scriptKillHandler } from './run-script.ts';
-import { createQueuedScriptHandler } from './script-line.ts';
+import { createQueuedScriptHandler } from './script-queue.ts';
 
 function load(call: CommandContext, args: readonly Buffer[]): Promise<Reply> {
   const options = new OptionReader(args, 2);

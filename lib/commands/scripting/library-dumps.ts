@@ -2,7 +2,7 @@
 import { CodecError } from '../../base/byte-reader.ts';
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen } from '../../base/later.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import { decodeLibraryDump, encodeLibraryDump, isValidDump } from '../../redis/rdb/dump.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
 import type { CommandContext, Handler } from '../core/command.ts';

@@ -9,7 +9,7 @@ import { wireText } from '../../base/error-codes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import type { CommandReply, ScriptFlag, ScriptReply, ScriptRun } from '../../redis/lua/host.ts';
-import { ScriptMemoryMonitor } from '../../redis/lua/memory-watch.ts';
+import { ScriptMemoryMonitor } from '../../redis/lua/memory-monitor.ts';
 import {
   DoubleReply,
   ErrorReply,
@@ -19,21 +19,21 @@ import {
   SimpleString,
   Verbatim,
 } from '../../redis/resp/reply.ts';
-import { notLoaded } from '../../replication/transactions/unit.ts';
+import { notLoaded } from '../../replication/transactions/transaction.ts';
 import { logAclDenial } from '../acl/denials.ts';
 import { checkSessionPermissions, scriptDenialMessage } from '../acl/permissions.ts';
 import type { CommandEntry } from '../core/command.ts';
 import { type CommandContext, type Handler, stableAcrossRetries } from '../core/command.ts';
-import type { CommandDeps } from '../core/ports.ts';
+import type { CommandDeps } from '../core/deps.ts';
 import { argument, parseClampedInteger } from '../protocol/arguments.ts';
-import type { TrackedContexts } from '../session/seen-contexts.ts';
 import { Session } from '../session/session.ts';
+import type { TrackedContexts } from '../session/tracked-contexts.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
 import {
   contextInTransaction,
   currentTransaction,
   runInTransaction,
-} from '../transactions/together.ts';
+} from '../transactions/atomic-handler.ts';
 
 /** An EVAL script or a library function. */
 interface Runnable {

@@ -1,7 +1,7 @@
 /** The EVAL family and SCRIPT. See `run-script.ts` for script execution. */
 import { mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { Script } from '../../redis/lua/host.ts';
 import { sha1 as sha1Of } from '../../redis/lua/sha1.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
@@ -9,10 +9,10 @@ import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
 import { argument, isKeyword } from '../protocol/arguments.ts';
 import type { CachedScript } from '../script-cache/script-cache.ts';
-import { createCrossShardRejection, noCommonOwnerError } from '../transactions/apart.ts';
-import { currentTransaction } from '../transactions/together.ts';
+import { currentTransaction } from '../transactions/atomic-handler.ts';
+import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
 import { parseScriptArguments, runScript, scriptKillHandler } from './run-script.ts';
-import { createQueuedScriptHandler } from './script-line.ts';
+import { createQueuedScriptHandler } from './script-queue.ts';
 
 const noScript = 'NOSCRIPT No matching script. Please use EVAL.';
 

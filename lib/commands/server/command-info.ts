@@ -1,7 +1,7 @@
 /**
  * COMMAND describes the command table to clients. Cluster clients (redis-py, go-redis) use it to
  * find the keys of a request, and redis-cli uses it for hints. The replies have the Redis 7 format
- * and are derived from the command table and `command-facts.ts`.
+ * and are derived from the command table and `command-attributes.ts`.
  */
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
@@ -10,7 +10,7 @@ import { aclCategoriesOf } from '../acl/categories.ts';
 import { keyAccessAt, keyAccessFlagsOf, overwriteAccess } from '../acl/key-access.ts';
 import type { Command, CommandContext, CommandEntry } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';
-import { commandComplexities, commandTips } from '../metadata/command-facts.ts';
+import { commandComplexities, commandTips } from '../metadata/command-attributes.ts';
 import type { KeyPositions, KeywordSpec } from '../metadata/command-metadata.ts';
 import { keysAfterNumkeys } from '../metadata/command-metadata.ts';
 import { isKeyword } from '../protocol/arguments.ts';

@@ -2,10 +2,11 @@
  * CONFIG subcommands. They cover Redynamo's own directives and the Redis directives that clients
  * query.
  */
-import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
+
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
+import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
 import { MapReply, ok, type Reply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';

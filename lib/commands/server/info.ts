@@ -4,11 +4,11 @@
  * Fields of unsupported features (replicas, eviction, child processes, ...) are reported as
  * constants if monitoring tools expect them.
  */
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
 import { formatHumanSize } from '../../base/units.ts';
 import { type Reply, Verbatim } from '../../redis/resp/reply.ts';
 import type { CommandContext } from '../core/command.ts';
-import type { InfoFields } from '../core/ports.ts';
+import type { InfoFields } from '../core/deps.ts';
 import { redisVersion } from '../protocol/redis-version.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
 

@@ -1,6 +1,6 @@
 /** Server commands: INFO, TIME, ROLE, DEBUG SLEEP and REPLICAOF NO ONE. */
 import { RedisError } from '../../base/errors.ts';
-import { Deferred, type MaybePromise } from '../../base/later.ts';
+import { Deferred, type MaybePromise } from '../../base/maybe-promise.ts';
 import { type Reply, SimpleString } from '../../redis/resp/reply.ts';
 import { type Command, type CommandContext, stableAcrossRetries } from '../core/command.ts';
 import { helpSubcommand } from '../core/help.ts';

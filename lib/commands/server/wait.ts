@@ -8,7 +8,7 @@
  * nothing gets the full replica count of its database.
  */
 import { RedisError } from '../../base/errors.ts';
-import { Deferred } from '../../base/later.ts';
+import { Deferred } from '../../base/maybe-promise.ts';
 import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
 import type { Command, CommandContext } from '../core/command.ts';
 import { argument, parseClampedInteger } from '../protocol/arguments.ts';

@@ -1,10 +1,10 @@
-import type { MaybePromise } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { ClientSubscriptions } from '../../cluster/pubsub/channels.ts';
 import { type Reply, ReplySequence } from '../../redis/resp/reply.ts';
-import type { PopRecipient, UnackedPop } from '../../replication/transactions/unit.ts';
+import type { PopRecipient, UnackedPop } from '../../replication/transactions/transaction.ts';
 import type { CommandMetadata } from '../metadata/command-metadata.ts';
-import type { KeysInFlight } from './in-flight.ts';
-import type { TrackedContexts } from './seen-contexts.ts';
+import type { KeysInFlight } from './keys-in-flight.ts';
+import type { TrackedContexts } from './tracked-contexts.ts';
 import type { User } from './users.ts';
 import type { WrittenKeys } from './written-keys.ts';
 
@@ -126,7 +126,7 @@ export class Session implements PopRecipient {
   /** For an internal session, such as a script's, the client session that it acts for. */
   caller: Session | undefined;
 
-  /** Total size of this connection's queued string edits, such as APPEND (edit-lines.ts). */
+  /** Total size of this connection's queued string edits, such as APPEND (edit-queues.ts). */
   editBytes = 0;
 
   /** Keys of the commands in flight. Used only in a multi-node ring. */

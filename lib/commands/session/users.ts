@@ -5,10 +5,12 @@
  * A `User` is updated in place, so permission changes apply to its existing connections. Names are
  * latin1 strings with one character per byte.
  */
-import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
+
 import { RedisError } from '../../base/errors.ts';
-import { noop } from '../../base/later.ts';
-import type { Hashes, Log, System } from '../../base/runtime/ports.ts';
+import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import type { Hashes, Log, System } from '../../base/runtime/interfaces.ts';
+import { parseAclFile } from '../../redis/acl/acl-file.ts';
 import type { AclCatalogue } from '../../redis/acl/catalogue.ts';
 import { DenialLog } from '../../redis/acl/denial-log.ts';
 import { describePermissions } from '../../redis/acl/description.ts';
@@ -20,9 +22,8 @@ import {
   hasFullAccess,
   joinSelectors,
   type UserPermissions,
-} from '../../redis/acl/rights.ts';
+} from '../../redis/acl/permissions.ts';
 import type { Selector } from '../../redis/acl/selector.ts';
-import { parseAclFile } from '../../redis/acl/user-lines.ts';
 import type { Settings } from '../settings/settings.ts';
 
 /** The identity and authentication state of a session. */

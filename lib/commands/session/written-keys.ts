@@ -11,7 +11,7 @@ import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
-import type { DatabaseKey } from '../../replication/transactions/unit.ts';
+import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
 
 export const maxWrittenKeys = 1000;
 /** Above this many keys, their slots are polled first, which takes only two messages per member. */

@@ -23,7 +23,7 @@ import {
   sampleDistinct,
   sampleElements,
   sampleWithReplacement,
-} from '../collections/picks.ts';
+} from '../collections/sampling.ts';
 import type { Command, CommandContext, Handler } from '../core/command.ts';
 import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { setEvent } from '../notifications/notifier.ts';
@@ -33,8 +33,8 @@ import {
   parseClampedInteger,
   parseInt64Argument,
 } from '../protocol/arguments.ts';
-import { setOperationCommands } from './algebra.ts';
-import { isIntset, orderedSetMembers } from './members.ts';
+import { isIntset, orderedSetMembers } from './member-order.ts';
+import { setOperationCommands } from './set-operations.ts';
 
 const notPositive = 'ERR value is out of range, must be positive';
 

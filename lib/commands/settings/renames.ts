@@ -2,7 +2,7 @@
  * Parses `rename-command`, which renames or disables commands. The directive's value is a list of
  * pairs, such as `flushall "" config admin-config`, where `""` disables the command.
  */
-import { encodeLossless } from '../../base/byte-text.ts';
+import { encodeLossless } from '../../base/lossless-utf8.ts';
 
 export const disabledCommandName = '""';
 

@@ -5,9 +5,9 @@
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
 import { collatorOf } from '../../base/collation.ts';
 import { notAnInteger, RedisError, wrongType } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import { assignListPositions } from '../../model/collections/list-positions.ts';
 import type { Element } from '../../model/collections/ordering.ts';
-import { assignListPositions } from '../../model/collections/positions.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
 import {
@@ -20,7 +20,7 @@ import {
   collectWithHeartbeats,
   mapWithHeartbeats,
   sortWithHeartbeats,
-} from '../collections/pacing.ts';
+} from '../collections/heartbeat-loops.ts';
 import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
 import { collectionKindOf, lookUpAny } from '../keyspace/access.ts';
 import { firstArgumentKey, targetKeys } from '../metadata/command-metadata.ts';
@@ -32,9 +32,9 @@ import {
   parseClampedInteger,
   parseDoubleArgument,
 } from '../protocol/arguments.ts';
-import { orderedSetMembers } from '../set/members.ts';
+import { orderedSetMembers } from '../set/member-order.ts';
 import { isClusterEnabled } from '../settings/settings.ts';
-import { atomicOnlyHandler } from '../transactions/together.ts';
+import { atomicOnlyHandler } from '../transactions/atomic-handler.ts';
 
 const invalidScoreError = "ERR One or more scores can't be converted into double";
 

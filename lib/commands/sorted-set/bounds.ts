@@ -6,7 +6,7 @@ import { mapKey } from '../../base/bytes.ts';
 import { parseDouble } from '../../base/double-text.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
-import type { RankIndex } from '../../model/collections/ranked.ts';
+import type { RankIndex } from '../../model/collections/rank-index.ts';
 import { encodeScore } from '../../model/collections/scores.ts';
 import { parseClampedInteger } from '../protocol/arguments.ts';
 

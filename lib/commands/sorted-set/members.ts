@@ -10,7 +10,7 @@ import {
   notifyCollectionChanged,
   toBulkOrNull,
 } from '../collections/elements.ts';
-import { sampleElements, sampleWithReplacement } from '../collections/picks.ts';
+import { sampleElements, sampleWithReplacement } from '../collections/sampling.ts';
 import type { Handler } from '../core/command.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import { argument, parseClampedInteger } from '../protocol/arguments.ts';

@@ -6,13 +6,13 @@ import { RedisError, syntaxError } from '../../base/errors.ts';
 import type { Element } from '../../model/collections/ordering.ts';
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import { numkeysRewriter, popFirstNonEmptyHandler } from '../collections/cross-shard.ts';
 import {
   atomicOnFirstKey,
   elementsToChange,
   notifyCollectionChanged,
 } from '../collections/elements.ts';
-import { numkeysRewriter, popFirstNonEmptyHandler } from '../collections/key-by-key.ts';
-import { sliceWithHeartbeats } from '../collections/pacing.ts';
+import { sliceWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import { type MultiPopRequest, parseMultiPopRequest } from '../collections/pop-request.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import { keysAfterNumkeys } from '../metadata/command-metadata.ts';

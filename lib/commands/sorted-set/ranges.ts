@@ -10,7 +10,7 @@ import {
   notifyCollectionChanged,
   storeElements,
 } from '../collections/elements.ts';
-import { mapWithHeartbeats, sliceWithHeartbeats } from '../collections/pacing.ts';
+import { mapWithHeartbeats, sliceWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import type { CommandContext, Handler } from '../core/command.ts';
 import { sortedSetEvent } from '../notifications/notifier.ts';
 import {

@@ -2,7 +2,7 @@
 import type { Element } from '../../model/collections/ordering.ts';
 import { decodeScore } from '../../model/collections/scores.ts';
 import { Bulk, DoubleReply, PairsReply, type Reply } from '../../redis/resp/reply.ts';
-import { mapWithHeartbeats } from '../collections/pacing.ts';
+import { mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
 import type { CommandContext } from '../core/command.ts';
 
 /** A sorted set member. `value` is its encoded score. */

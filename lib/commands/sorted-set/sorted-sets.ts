@@ -10,15 +10,19 @@ import {
   pointReader,
   withArgumentCheck,
 } from '../collections/elements.ts';
-import { checkSampleArgs } from '../collections/picks.ts';
+import { checkSampleArgs } from '../collections/sampling.ts';
 import type { Command } from '../core/command.ts';
 import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
-import { zadd, zincrby } from './additions.ts';
-import { createZsetOperationHandler, createZsetStoreHandler, zintercard } from './algebra.ts';
 import { blockingSortedSetCommands } from './blocking-pops.ts';
 import { zmscore, zrandmember, zrank, zrem, zscan, zscore } from './members.ts';
 import { zmpop, zpop } from './pops.ts';
 import { zcount, zrange, zrangestore, zremrange } from './ranges.ts';
+import {
+  createZsetOperationHandler,
+  createZsetStoreHandler,
+  zintercard,
+} from './sorted-set-operations.ts';
+import { zadd, zincrby } from './zadd.ts';
 
 const group = 'sorted-set';
 const onKey = { group, keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;

@@ -20,7 +20,7 @@ import {
   groupPrefix,
   type PendingEntry,
   stripPrefix,
-} from './stream-elements.ts';
+} from './stream-format.ts';
 import { minStreamId, type StreamId } from './stream-id.ts';
 
 export interface Consumer {

@@ -1,10 +1,10 @@
 /** Delivers stream entries to the consumers of a group. */
 import { nullArray, type Reply } from '../../redis/resp/reply.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
-import { streamEntryReply } from './on-stream.ts';
-import { advanceGroupState } from './progress.ts';
+import { advanceGroupState } from './group-lag.ts';
 import type { Stream, StreamEntry } from './stream.ts';
-import type { PendingEntry } from './stream-elements.ts';
+import type { PendingEntry } from './stream-format.ts';
+import { streamEntryReply } from './stream-handlers.ts';
 import { formatStreamId, maxStreamId, nextStreamId, type StreamId } from './stream-id.ts';
 
 /** The consumer on whose behalf entries are read or claimed. */

@@ -15,6 +15,8 @@ import {
   requireConsumerGroup,
 } from './consumer-group.ts';
 import { takeFirst } from './delivery.ts';
+import type { Stream } from './stream.ts';
+import type { PendingEntry } from './stream-format.ts';
 import {
   nameArgument,
   parseStreamIds,
@@ -22,9 +24,7 @@ import {
   type StreamContext,
   streamReadHandler,
   streamWriteHandler,
-} from './on-stream.ts';
-import type { Stream } from './stream.ts';
-import type { PendingEntry } from './stream-elements.ts';
+} from './stream-handlers.ts';
 import {
   formatStreamId,
   maxStreamId,

@@ -1,7 +1,7 @@
 /** Stream operations, implemented on top of the key's collection elements. */
 import type { Element } from '../../model/collections/ordering.ts';
 import type { KeyElements } from '../../replication/transactions/key-elements.ts';
-import type { StreamStats } from './progress.ts';
+import type { StreamStats } from './group-lag.ts';
 import {
   decodeStreamEntry,
   decodeStreamMetadata,
@@ -16,7 +16,7 @@ import {
   type StreamMetadata,
   streamMetadataName,
   stripPrefix,
-} from './stream-elements.ts';
+} from './stream-format.ts';
 import { maxStreamId, minStreamId, type StreamId, type StreamIdRange } from './stream-id.ts';
 
 /** Whether elements are ordered by name or by value. */

@@ -1,10 +1,10 @@
 /** The command table entries of all stream commands. */
 import type { Command } from '../core/command.ts';
-import { streamClaimCommands } from './claiming.ts';
-import { streamEntryCommands } from './entries.ts';
+import { streamClaimCommands } from './claim-commands.ts';
+import { streamEntryCommands } from './entry-commands.ts';
 import { consumerGroupCommands } from './group-commands.ts';
-import { xinfoCommands } from './info.ts';
-import { streamReadCommands } from './reading.ts';
+import { streamReadCommands } from './read-commands.ts';
+import { xinfoCommands } from './xinfo.ts';
 
 export const streamCommands: readonly Command[] = [
   ...streamEntryCommands,

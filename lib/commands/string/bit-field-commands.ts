@@ -1,9 +1,10 @@
 /** BITFIELD and BITFIELD_RO, which access several integers within a string atomically. */
+
+import { maxValueOf } from '../../base/arrays.ts';
 import { emptyBytes, pooledCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
-import { maxValueOf } from '../../base/lists.ts';
-import { maxRingStringBytes } from '../../model/strings/apply.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import { maxRingStringBytes } from '../../model/strings/apply-update.ts';
 import { numberIfExact, parseInt64 } from '../../model/strings/integers.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
@@ -19,7 +20,7 @@ import {
   parseInt64Argument,
   parseIntegerInRange,
 } from '../protocol/arguments.ts';
-import { atomicOnlyHandler } from '../transactions/together.ts';
+import { atomicOnlyHandler } from '../transactions/atomic-handler.ts';
 import {
   applyOverflowMode,
   type BitFieldType,
@@ -28,7 +29,7 @@ import {
   writeBitField,
 } from './bit-fields.ts';
 import { invalidBitOffsetError, parseBitOffset } from './bit-offsets.ts';
-import { viaEditQueue } from './edit-lines.ts';
+import { viaEditQueue } from './edit-queues.ts';
 
 const invalidTypeError =
   'ERR Invalid bitfield type. Use something like i16 u8. ' +

@@ -1,15 +1,16 @@
 /** BITOP combines strings bitwise. Shorter inputs are padded with zeros. */
+
+import { maxValueOf } from '../../base/arrays.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, syntaxError } from '../../base/errors.ts';
-import { andThen } from '../../base/later.ts';
-import { maxValueOf } from '../../base/lists.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import type { Command, Handler } from '../core/command.ts';
 import { lookUpString, updateKey } from '../keyspace/access.ts';
 import { readEach } from '../keyspace/fan-out.ts';
 import { keyEvents } from '../notifications/notifier.ts';
 import { argument } from '../protocol/arguments.ts';
-import { createCrossShardRejection, noCommonOwnerError } from '../transactions/apart.ts';
-import { atomicHandler } from '../transactions/together.ts';
+import { atomicHandler } from '../transactions/atomic-handler.ts';
+import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
 
 type Combine = (target: Buffer, source: Buffer) => void;
 

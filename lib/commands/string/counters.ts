@@ -4,7 +4,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { RedisError } from '../../base/errors.ts';
-import { type MaybePromise, mapResult } from '../../base/later.ts';
+import { type MaybePromise, mapResult } from '../../base/maybe-promise.ts';
 import { int64Min, parseInteger } from '../../model/strings/integers.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';

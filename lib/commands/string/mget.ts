@@ -7,8 +7,8 @@
  * values are. A ring has no such guarantee, and sizes its slices by bytes.
  */
 import { hashableKey } from '../../base/hashable.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
-import { yieldToEventLoop } from '../../base/runtime/in-turns.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import { yieldToEventLoop } from '../../base/runtime/time-slicing.ts';
 import { AggregateHeader, noReply, type Reply, ReplySequence } from '../../redis/resp/reply.ts';
 import { replyBytes } from '../../redis/resp/reply-size.ts';
 import type { CommandContext, Handler } from '../core/command.ts';

@@ -3,7 +3,7 @@
  * (`model/strings/`), which the key's coordinator applies. A handler only parses the arguments,
  * submits the update and builds the reply from the old and new state.
  */
-import { andThen, mapResult } from '../../base/later.ts';
+import { andThen, mapResult } from '../../base/maybe-promise.ts';
 import type { Update } from '../../model/strings/update.ts';
 import { noExpireCondition } from '../../model/strings/update.ts';
 import { ok, type Reply } from '../../redis/resp/reply.ts';
@@ -30,7 +30,7 @@ import {
   parseExpiry,
 } from '../protocol/arguments.ts';
 import { counterCommands } from './counters.ts';
-import { multiKeyStringCommands } from './many-values.ts';
+import { multiKeyStringCommands } from './multi-key-commands.ts';
 import { substringCommands } from './substrings.ts';
 
 type SetUpdate = Extract<Update, { kind: 'set' }>;

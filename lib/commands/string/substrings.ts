@@ -1,7 +1,7 @@
 /** Substring commands: APPEND, STRLEN, GETRANGE, SETRANGE and LCS. */
 import { emptyBytes, pooledCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, mapResult } from '../../base/later.ts';
+import { andThen, mapResult } from '../../base/maybe-promise.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import { MapReply, type Reply } from '../../redis/resp/reply.ts';
 import type { UpdateResult } from '../../replication/coordinator/common/coordinator.ts';
@@ -10,7 +10,7 @@ import { isCollection, lookUpAny, lookUpString, updateKey } from '../keyspace/ac
 import { readEach } from '../keyspace/fan-out.ts';
 import { firstArgumentKey, firstTwoArgumentKeys } from '../metadata/command-metadata.ts';
 import { argument, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
-import { viaEditQueue } from './edit-lines.ts';
+import { viaEditQueue } from './edit-queues.ts';
 import { lcsTableBytes, longestCommonSubsequence } from './lcs.ts';
 
 const append: Handler = (call, args) =>

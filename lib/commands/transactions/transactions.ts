@@ -1,28 +1,28 @@
 /**
  * MULTI, EXEC, DISCARD, WATCH and UNWATCH. The dispatcher queues the commands, and EXEC runs them
- * as one batch (batches.ts). WATCH records each key's version. EXEC reads the versions again inside
+ * as one batch (exec-routing.ts). WATCH records each key's version. EXEC reads the versions again inside
  * the transaction and aborts if any has changed.
  */
 
+import { fastFlatMap } from '../../base/arrays.ts';
 import { assert } from '../../base/assert.ts';
 import { ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
-import { fastFlatMap } from '../../base/lists.ts';
-import { maxReroutes } from '../../cluster/leadership/succession.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import { maxReroutes } from '../../cluster/leadership/leadership.ts';
 import { ErrorReply, ok, type Reply } from '../../redis/resp/reply.ts';
-import { databaseKeyId } from '../../replication/transactions/unit.ts';
+import { databaseKeyId } from '../../replication/transactions/transaction.ts';
 import { logAclDenial } from '../acl/denials.ts';
 import { checkExecPermissions, execDenialMessage } from '../acl/permissions.ts';
 import type { Command, CommandContext, QueuedCommand } from '../core/command.ts';
 import { isExecutable } from '../core/command.ts';
-import { requireMembersSupport } from '../forwarding/first-release.ts';
+import { requireMembersSupport } from '../forwarding/legacy-commands.ts';
 import { readEach } from '../keyspace/fan-out.ts';
 import { execAbortError } from '../protocol/errors.ts';
-import { withMessagesDeferred } from '../pubsub/subscribed.ts';
+import { withMessagesDeferred } from '../pubsub/subscription-state.ts';
 import type { Session } from '../session/session.ts';
-import { routeExec } from './batches.ts';
-import { currentKeyVersion } from './versions.ts';
+import { routeExec } from './exec-routing.ts';
+import { currentKeyVersion } from './key-versions.ts';
 
 /** Maximum number of keys that one connection may watch. */
 export const maxWatchedKeys = 10_000;

@@ -42,7 +42,7 @@ export interface ContextCodec {
 }
 
 /**
- * The cryptographic functions that the codec needs; a subset of `Hashes` in base/runtime/ports.ts.
+ * The cryptographic functions that the codec needs; a subset of `Hashes` in base/runtime/interfaces.ts.
  */
 export interface ContextHashes {
   hmacSha256(key: Uint8Array, ...parts: readonly Uint8Array[]): Buffer;

@@ -26,6 +26,7 @@ import {
   writeU48,
   writeVarint,
 } from '../../base/bytes.ts';
+import type { Timestamp } from './hybrid-clock.ts';
 import {
   findRecordViolation,
   type Record,
@@ -33,7 +34,6 @@ import {
   type SiblingKind,
   siblingKind,
 } from './record.ts';
-import type { Timestamp } from './stamp-clock.ts';
 import type { Dot, VersionVector } from './version-vector.ts';
 
 export const recordFormat = 1;

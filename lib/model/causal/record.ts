@@ -18,7 +18,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { maxU48 } from '../../base/bytes.ts';
-import type { Timestamp } from './stamp-clock.ts';
+import type { Timestamp } from './hybrid-clock.ts';
 import {
   compareDots,
   coversDot,

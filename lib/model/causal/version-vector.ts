@@ -12,9 +12,9 @@
  */
 import { assert } from '../../base/assert.ts';
 import { maxU48 } from '../../base/bytes.ts';
-import { type Timestamp, timestampToMs } from './stamp-clock.ts';
+import { type Timestamp, timestampToMs } from './hybrid-clock.ts';
 
-/** The 48-bit ID under which a node writes a key. Assigned in storage/records/actor-rule.ts. */
+/** The 48-bit ID under which a node writes a key. Assigned in storage/records/actor-allocator.ts. */
 export type Actor = number;
 
 /** Uniquely identifies a write. */

@@ -10,7 +10,7 @@ import { hashElementName } from './element-hash.ts';
 import type { ElementStore } from './element-store.ts';
 import { MapStore } from './map-store.ts';
 import type { Element, ElementOrder } from './ordering.ts';
-import { RankIndex } from './ranked.ts';
+import { RankIndex } from './rank-index.ts';
 import { SlabStore } from './slab-store.ts';
 
 /**

@@ -1,5 +1,5 @@
 /**
- * Sort orders for collection elements. Cache misses dominate search time, so the index (ranked.ts)
+ * Sort orders for collection elements. Cache misses dominate search time, so the index (rank-index.ts)
  * stores a numeric prefix of each sort key in a contiguous array and reads the element only when
  * prefixes are equal.
  *

@@ -3,7 +3,7 @@
  * garbage collection work and use less than half the memory, and a lookup costs two cache misses.
  * Each element has a stable integer ID, which sorted indexes use as its handle.
  */
-import { OffsetIndex } from '../../base/place-index.ts';
+import { OffsetIndex } from '../../base/offset-index.ts';
 import { consumePrefetched } from '../../base/prefetch.ts';
 import { hashElementName } from './element-hash.ts';
 import type { ElementStore } from './element-store.ts';

@@ -15,7 +15,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Layout } from './layout.ts';
 import { computePartitionTargets, createPlacementGoal } from './loads.ts';
-import { orderOwners } from './places.ts';
+import { orderOwners } from './owner-order.ts';
 
 export interface MemberCandidate {
   /** Node ID, as 40 hex digits. */

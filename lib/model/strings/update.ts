@@ -1,6 +1,6 @@
 /**
  * Describes a write to a string key as data: a kind and its arguments. The update is sent to the
- * coordinator, which applies it to the current value with the pure functions in `apply.ts`. The
+ * coordinator, which applies it to the current value with the pure functions in `apply-update.ts`. The
  * command's reply is derived from the values before and after.
  */
 

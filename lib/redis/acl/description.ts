@@ -3,7 +3,7 @@
  * reproduces the same permissions.
  */
 import type { AclCatalogue } from './catalogue.ts';
-import type { UserPermissions } from './rights.ts';
+import type { UserPermissions } from './permissions.ts';
 import { applyToSelector, emptySelector, type KeyPattern, type Selector } from './selector.ts';
 
 export interface SelectorText {

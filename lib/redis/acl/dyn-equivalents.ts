@@ -3,7 +3,7 @@
  * commands, so `+@all -del` still lets the user delete keys with DYN.DEL.
  */
 import { lowerAscii, splitAscii, trimAscii } from '../../base/ascii.ts';
-import type { UserPermissions } from './rights.ts';
+import type { UserPermissions } from './permissions.ts';
 
 const equivalents: { readonly [dynCommand: string]: readonly string[] } = {
   // With FIELD it reads one element of any collection.

@@ -16,7 +16,7 @@ import { formatLuaError, runLuaChunk, toLuaStrings } from './run.ts';
 import { openScriptSession } from './session.ts';
 import { functionNamePattern, invalidNameMessage, parseLibraryShebang } from './shebang.ts';
 import { LuaSyntaxError } from './syntax/lexer.ts';
-import { failCall, toLuaError } from './values/failure.ts';
+import { failCall, toLuaError } from './values/errors.ts';
 import { machine } from './values/machine.ts';
 import { isStringLike, toLuaString } from './values/numbers.ts';
 import { pairsOf } from './values/traversal.ts';

@@ -6,7 +6,7 @@ import { stringArgument } from './library/arguments.ts';
 import { decodeLuaString, replyToLuaValue, singleFieldTable } from './replies.ts';
 import { currentScriptSession } from './session.ts';
 import { sha1 } from './sha1.ts';
-import { failMemory } from './values/failure.ts';
+import { failMemory } from './values/errors.ts';
 import { luaStringToBytes, luaStringToCachedBytes } from './values/latin1.ts';
 import { machine, maxLuaStringBytes, spendFuelForBytes, spendOneFuel } from './values/machine.ts';
 import { isStringLike, toNumber } from './values/numbers.ts';

@@ -3,7 +3,7 @@ import { isBytes } from '../../base/bytes.ts';
 import { formatDecimal, formatDouble } from '../../base/double-text.ts';
 import type { CommandReply, ScriptReply } from './host.ts';
 import { truncateAtNul } from './library/patterns.ts';
-import { replaceInSlices } from './library/replacing.ts';
+import { replaceInSlices } from './library/replace-in-slices.ts';
 import { releaseStack, reserveStack } from './values/call.ts';
 import { bytesToLuaString, luaStringToBytes } from './values/latin1.ts';
 import { maxLuaStringBytes, spendFuel, spendFuelForBytes, spendOneFuel } from './values/machine.ts';

@@ -4,7 +4,7 @@ import { resetJsonSettings } from './library/json.ts';
 import { decodeLuaString, ScriptReplyBuilder, toScriptErrorReply } from './replies.ts';
 import { openScriptSession } from './session.ts';
 import type { LuaChunk } from './values/chunk.ts';
-import { toLuaError } from './values/failure.ts';
+import { toLuaError } from './values/errors.ts';
 import { bytesToLuaString } from './values/latin1.ts';
 import { machine } from './values/machine.ts';
 import { isStringLike, toLuaString } from './values/numbers.ts';

@@ -11,7 +11,7 @@
  */
 import { type ByteReader, CodecError } from '../../base/byte-reader.ts';
 import { mapKey } from '../../base/bytes.ts';
-import { noop } from '../../base/later.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import { crc64Of } from './crc64.ts';
 import {
   readExpiringListpack,

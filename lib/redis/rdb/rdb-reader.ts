@@ -9,7 +9,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.ts';
 import { mapKey } from '../../base/bytes.ts';
-import { noop } from '../../base/later.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import { decompressLzf } from './lzf.ts';
 import { readIntegerAsText } from './packed-lists.ts';
 

@@ -1,7 +1,7 @@
 /** Writes the RDB primitives that `RdbReader` reads. Strings are never compressed. */
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey } from '../../base/bytes.ts';
-import { noop } from '../../base/later.ts';
+import { noop } from '../../base/maybe-promise.ts';
 
 const initialBytes = 256;
 /** Maximum length of a 32-bit integer in decimal. */

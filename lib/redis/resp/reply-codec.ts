@@ -23,8 +23,8 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKeyPooled } from '../../base/bytes.ts';
 import { decodeErrorCode } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { noop } from '../../base/later.ts';
-import { heartbeatMinItems } from '../../base/long-turns.ts';
+import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import { minRepeatedBytes, RepeatedValues } from './repeated-values.ts';
 import {
   DecimalReply,

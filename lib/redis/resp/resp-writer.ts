@@ -22,8 +22,8 @@ import {
   writeLatin1,
 } from '../../base/bytes.ts';
 import { formatDecimal, formatDouble } from '../../base/double-text.ts';
-import { noop } from '../../base/later.ts';
-import { heartbeatMinItems } from '../../base/long-turns.ts';
+import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import { type AggregateHeader, Bulk, type MapReply, ok, queued, type Reply } from './reply.ts';
 import { Backlog, BackloggedReply } from './reply-backlog.ts';
 import { decodeReply } from './reply-codec.ts';

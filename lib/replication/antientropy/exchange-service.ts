@@ -7,9 +7,10 @@ import { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
-import type { MaybePromise } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
+import type { AntiEntropyDeps } from './anti-entropy-deps.ts';
 import {
   differingIndexes,
   leavesPerRequest,
@@ -31,7 +32,6 @@ import {
   writeLargeLeafMarker,
   writeLeafSummary,
 } from './sync-messages.ts';
-import type { AntiEntropyDeps } from './sync-ports.ts';
 
 /** No more leaves are added to a response once it exceeds this size. */
 const targetResponseBytes = 256 * 1024;

@@ -13,7 +13,8 @@ import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
 import { isTransientError, PeerError, type PeerId } from '../../cluster/transport/transport.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import type { RecordKey } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { AntiEntropyDeps } from './anti-entropy-deps.ts';
 import { type LeafEntry, type LeafRecords, leafKeyRange, xorHashInto } from './leaf-reader.ts';
 import { leavesPerSlot } from './leaves.ts';
 import { antiEntropyKinds } from './peer-kinds.ts';
@@ -28,7 +29,6 @@ import {
   type RecordSummary,
   type TreeNodeHashes,
 } from './sync-messages.ts';
-import type { AntiEntropyDeps } from './sync-ports.ts';
 
 /**
  * The result of an anti-entropy exchange.

@@ -1,5 +1,5 @@
 /**
- * Finds the records that a former owner may drop (replication/handoff/offload.ts) because all
+ * Finds the records that a former owner may drop (replication/handoff/partition-cleanup.ts) because all
  * current owners have them on disk. Merkle tree leaves are compared first, which is cheap.
  * Individual records are compared only where a leaf differs, usually because of later writes.
  */
@@ -7,9 +7,9 @@
 import type { PeerId } from '../../cluster/transport/transport.ts';
 import type { PagedRecord } from '../../storage/replica/record-pages.ts';
 import { leafIndexOf } from './leaves.ts';
-import type { ReaperClient } from './owners.ts';
+import type { ReaperClient } from './reaper-client.ts';
+import type { LeafHash, PurgeEntry } from './reaper-messages.ts';
 import type { ReaperService } from './reaper-service.ts';
-import type { LeafHash, PurgeEntry } from './reaping-messages.ts';
 
 interface DropCandidate extends PurgeEntry {
   readonly leaf: number;

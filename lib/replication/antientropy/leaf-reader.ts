@@ -5,8 +5,8 @@
  */
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
-import type { Clock } from '../../base/runtime/ports.ts';
-import { timestampToMs } from '../../model/causal/stamp-clock.ts';
+import type { Clock } from '../../base/runtime/interfaces.ts';
+import { timestampToMs } from '../../model/causal/hybrid-clock.ts';
 import {
   databaseOf,
   dataRange,
@@ -16,11 +16,11 @@ import {
 } from '../../storage/engine/keys.ts';
 import type { Cursor, KeyRange, StorageEntry } from '../../storage/engine/storage.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { parseRecordKey, type RecordKey } from '../../storage/records/place.ts';
+import { parseRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 import { isDeadRow, maxTimestampInRow } from '../../storage/records/stored-record.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import type { MerkleTrees } from './hash-trees.ts';
 import { leavesPerSlot, positionsPerLeaf } from './leaves.ts';
+import type { MerkleTrees } from './merkle-trees.ts';
 
 export interface LeafEntry extends Hash64 {
   readonly recordKey: RecordKey;

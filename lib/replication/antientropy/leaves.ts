@@ -1,4 +1,4 @@
-/** The leaf arrays of the Merkle trees (hash-trees.ts), and a buffer for updates to them. */
+/** The leaf arrays of the Merkle trees (merkle-trees.ts), and a buffer for updates to them. */
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { consumePrefetched } from '../../base/prefetch.ts';
 import { slotCount } from '../../model/ring/slots.ts';

@@ -3,7 +3,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { hash64Equals } from '../../base/keyed-hash.ts';
-import { noop } from '../../base/later.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import type { PeerRequestHandler } from '../../cluster/transport/transport.ts';
 import { prunableDots } from '../../model/causal/record.ts';
 import {
@@ -12,18 +12,18 @@ import {
   joinVectors,
   type VersionVector,
 } from '../../model/causal/version-vector.ts';
-import { activeSnapshotsInRow, storedCollectionKind } from '../../storage/records/head-row.ts';
+import { deletedRecordsCounter, expiredRecordsCounter } from '../../storage/records/counters.ts';
 import { supersedes } from '../../storage/records/incoming.ts';
-import type { RecordKey } from '../../storage/records/place.ts';
+import { activeSnapshotsInRow, storedCollectionKind } from '../../storage/records/meta-row.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
 import {
   isDeadRow,
   isSoleExpiringWrite,
   readRecord,
   versionVectorIn,
 } from '../../storage/records/stored-record.ts';
-import { deletedRecordsCounter, expiredRecordsCounter } from '../../storage/records/tallies.ts';
 import { antiEntropyKinds } from './peer-kinds.ts';
-import type { ReaperDeps } from './reaper-ports.ts';
+import type { ReaperDeps } from './reaper-deps.ts';
 import {
   deadRecordActions,
   decodeLeafHashes,
@@ -32,7 +32,7 @@ import {
   type PurgeAction,
   type PurgeEntry,
   type ReaperRequest,
-} from './reaping-messages.ts';
+} from './reaper-messages.ts';
 
 /** Each message takes about 5 ms to process. */
 const messagesPerSlice = 3;

@@ -32,23 +32,23 @@
  * without it (storage/replica/sweeper.ts).
  */
 
-import type { Timer } from '../../base/runtime/ports.ts';
+import type { Timer } from '../../base/runtime/interfaces.ts';
 import { isTransientError, type PeerId } from '../../cluster/transport/transport.ts';
 import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import { type CleanupIndexKind, parseCleanupIndexKey } from '../../storage/engine/keys.ts';
-import { parseRecordKey, type RecordKey } from '../../storage/records/place.ts';
-import { processCleanupEntry } from '../../storage/replica/attend.ts';
-import { CleanupIndexReader } from '../../storage/replica/due-rows.ts';
-import type { ReaperClient } from './owners.ts';
+import { parseRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
+import { processCleanupEntry } from '../../storage/replica/cleanup-entry.ts';
+import { CleanupIndexReader } from '../../storage/replica/cleanup-index-reader.ts';
 import { antiEntropyKinds } from './peer-kinds.ts';
-import type { ReaperDeps } from './reaper-ports.ts';
-import type { PurgeCandidate, ReaperService } from './reaper-service.ts';
+import type { ReaperClient } from './reaper-client.ts';
+import type { ReaperDeps } from './reaper-deps.ts';
 import {
   decodePurgeEntries,
   encodePurgeEntries,
   maxPurgeEntries,
   type PurgeEntry,
-} from './reaping-messages.ts';
+} from './reaper-messages.ts';
+import type { PurgeCandidate, ReaperService } from './reaper-service.ts';
 
 /** Confirmed records that have the same owners and are waiting for the grace period to end. */
 interface Batch {

@@ -10,7 +10,7 @@
  * chunks.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { Log } from '../../base/runtime/ports.ts';
+import type { Log } from '../../base/runtime/interfaces.ts';
 import type { RowTotals } from '../../storage/engine/batch-row.ts';
 import {
   allocateRow,
@@ -21,8 +21,8 @@ import {
   writeRowChecksum,
 } from '../../storage/engine/row.ts';
 import type { DataFiles } from '../../storage/engine/storage.ts';
-import type { MerkleTrees } from './hash-trees.ts';
 import { leafCount } from './leaves.ts';
+import type { MerkleTrees } from './merkle-trees.ts';
 
 const fileName = 'hash-trees';
 const version = 2;

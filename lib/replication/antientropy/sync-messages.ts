@@ -22,7 +22,7 @@ import { allocPooled } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { KeyRange } from '../../storage/engine/storage.ts';
-import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
+import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
 import { leafCount, leavesPerSlot } from './leaves.ts';
 
 export interface TreeNodeHashes {

@@ -4,16 +4,16 @@
  */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import type { RecordKey } from '../../storage/records/place.ts';
-import type { HintKind } from '../../storage/records/standing.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { HintKind } from '../../storage/records/record-state.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { queryAllMembers } from './common/ask-all.ts';
 import type { KeyExplanation } from './common/coordinator.ts';
-import { headerForRead } from './common/heads.ts';
-import { noReplicaVersion, readReplicaVersion } from './common/holding.ts';
-import type { PeerCallDeps, SlotHashes } from './common/parts.ts';
+import type { PeerCallDeps, SlotHashes } from './common/deps.ts';
+import { headerForRead } from './common/message-header.ts';
 import { coordinatorKinds } from './common/peer-kinds.ts';
+import { queryAllMembers } from './common/query-members.ts';
+import { noReplicaVersion, readReplicaVersion } from './common/replica-version.ts';
 import { encodeReadRequest } from './reads/read-messages.ts';
 
 export interface KeyReportDeps {

@@ -1,17 +1,23 @@
 /**
  * The coordinator of a single-node ring, where N = R = W = 1. Its `exclusive` runs the body
- * immediately; locking is provided by `gated-coordinator.ts`.
+ * immediately; locking is provided by `locking-coordinator.ts`.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { RedisError, StoreError } from '../../base/errors.ts';
-import { andThen, isPromise, type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
+import {
+  andThen,
+  isPromise,
+  type MaybePromise,
+  noop,
+  runWithCallbacks,
+} from '../../base/maybe-promise.ts';
 import type { Record } from '../../model/causal/record.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import { partitionOf } from '../../model/ring/slots.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
-import type { KeyLocator } from '../../storage/records/place.ts';
-import { expiringKeysCounter, liveKeysCounter } from '../../storage/records/tallies.ts';
+import { expiringKeysCounter, liveKeysCounter } from '../../storage/records/counters.ts';
+import type { KeyLocator } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import { copyPutRequest, copyUpdate } from './common/borrowed.ts';
@@ -26,8 +32,8 @@ import type {
   UpdateResult,
   WriteOptions,
 } from './common/coordinator.ts';
-import { readReplicaVersion } from './common/holding.ts';
 import type { OperationCounts } from './common/operation-counts.ts';
+import { readReplicaVersion } from './common/replica-version.ts';
 import {
   BlindSetResult,
   executePut,

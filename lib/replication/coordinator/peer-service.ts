@@ -4,11 +4,11 @@
  * (rule: flush by timestamp).
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import { andThen } from '../../base/later.ts';
+import { andThen } from '../../base/maybe-promise.ts';
 import type { PeerId, PeerRequestHandler } from '../../cluster/transport/transport.ts';
-import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import type { SlotLocks } from './common/gates.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { coordinatorKinds } from './common/peer-kinds.ts';
+import type { SlotLocks } from './common/slot-locks.ts';
 import { localKeyReport } from './explain.ts';
 import type { ElementServiceDeps } from './reads/element-service.ts';
 import { ElementService } from './reads/element-service.ts';
@@ -25,12 +25,12 @@ import {
   localKeyCounts,
   scanLocalPage,
 } from './ring-scan.ts';
-import { encodeLocalSlotHashes } from './slot-holders.ts';
-import { handleForwardBatch } from './writes/bundled-forwards.ts';
+import { encodeLocalSlotHashes } from './slot-replica-count.ts';
+import { handleForwardBatch } from './writes/batched-forwards.ts';
 import type { ForwardServiceDeps } from './writes/forward-service.ts';
 import { ForwardService } from './writes/forward-service.ts';
-import type { ReplicaWriteServiceDeps } from './writes/keep-service.ts';
-import { ReplicaWriteService } from './writes/keep-service.ts';
+import type { ReplicaWriteServiceDeps } from './writes/replica-write-service.ts';
+import { ReplicaWriteService } from './writes/replica-write-service.ts';
 import type { WriteCoordinator } from './writes/write-coordinator.ts';
 
 interface PeerServiceDeps

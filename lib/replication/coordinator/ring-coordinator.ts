@@ -5,23 +5,23 @@
  */
 import type { RedisError } from '../../base/errors.ts';
 import { hasCode, NotCoordinator } from '../../base/errors.ts';
-import { andThen, type Deferred, isPromise, type MaybePromise } from '../../base/later.ts';
+import { andThen, type Deferred, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import type { WaitTracker } from '../../base/runtime/long-waits.ts';
-import type { System } from '../../base/runtime/ports.ts';
-import type { RerouteQueue, RerouteTicket } from '../../cluster/leadership/hold-back.ts';
-import type { FailedPeerDrain } from '../../cluster/leadership/last-messages.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
+import type { InFlight, OperationCohort } from '../../cluster/leadership/in-flight.ts';
+import { maxReroutes } from '../../cluster/leadership/leadership.ts';
+import type { FailedPeerDrain } from '../../cluster/leadership/peer-drain.ts';
+import type { RerouteQueue, RerouteTicket } from '../../cluster/leadership/reroute-queue.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import { maxReroutes } from '../../cluster/leadership/succession.ts';
-import type { InFlight, OperationCohort } from '../../cluster/leadership/under-way.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { Record } from '../../model/causal/record.ts';
-import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
 import type { Update, VisibleValue } from '../../model/strings/update.ts';
 import type { Element } from '../../storage/engine/element-keys.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import type { KeyLocator, RecordKey } from '../../storage/records/place.ts';
+import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { clusterDatabase } from '../../storage/replica/rows/slot-counts.ts';
@@ -40,30 +40,30 @@ import type {
   UpdateResult,
   WriteOptions,
 } from './common/coordinator.ts';
-import type { DamageTracker } from './common/damage.ts';
-import type { TimeoutQueue } from './common/delay-line.ts';
-import type { ExpiryBarrier } from './common/expiries.ts';
-import type { OperationCounts } from './common/operation-counts.ts';
+import type { DamageTracker } from './common/damage-tracker.ts';
 import type {
   LeadershipView,
   OperationSettings,
   Quorum,
   SlotHashes,
   TermsView,
-} from './common/parts.ts';
+} from './common/deps.ts';
+import type { ExpiryBarrier } from './common/expiry-barrier.ts';
+import type { OperationCounts } from './common/operation-counts.ts';
 import { isCoordinatedHere, ownerRoutes, sloppyRoutes } from './common/routes.ts';
 import type { Throttle } from './common/throttle.ts';
-import type { UnreplicatedTransactions } from './common/undelivered.ts';
+import type { TimeoutQueue } from './common/timeout-queue.ts';
+import type { UnreplicatedTransactions } from './common/unreplicated-transactions.ts';
 import { isBlindSet } from './common/update-core.ts';
 import { explainKey } from './explain.ts';
-import { countKeyReplicas } from './holders.ts';
-import type { MasterSlots } from './own-slots.ts';
+import { countKeyReplicas } from './key-replica-count.ts';
+import type { MasterSlots } from './master-slots.ts';
 import { countSiblings, type DigestReads, resolveVisibleValue } from './reads/digest-reads.ts';
 import { QuorumRead } from './reads/quorum-read.ts';
 import { flushRing } from './ring-flush.ts';
 import { countRingKeys, randomKeyOfRing, scanRing } from './ring-scan.ts';
-import { countSlotReplicas } from './slot-holders.ts';
-import { BatchedForwards } from './writes/bundled-forwards.ts';
+import { countSlotReplicas } from './slot-replica-count.ts';
+import { BatchedForwards } from './writes/batched-forwards.ts';
 import {
   type ForwardPlan,
   forwardWrite,
@@ -315,7 +315,7 @@ export class RingCoordinator implements Coordinator {
     return this.#runWrite(recordKey, (attempt) => this.#put(recordKey, ownedRequest, attempt));
   }
 
-  /** Locking is provided by `gated-coordinator.ts`. */
+  /** Locking is provided by `locking-coordinator.ts`. */
   exclusive<T>(
     _db: number,
     _keys: readonly Buffer[],

@@ -7,14 +7,14 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { RedisError } from '../../base/errors.ts';
-import { type Timestamp, timestampFromMs } from '../../model/causal/stamp-clock.ts';
+import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { queryAllMembers } from './common/ask-all.ts';
+import type { PeerCallDeps } from './common/deps.ts';
 import type { OperationCounts } from './common/operation-counts.ts';
-import type { PeerCallDeps } from './common/parts.ts';
 import { coordinatorKinds } from './common/peer-kinds.ts';
-import { tooFewReplicasError } from './common/unanswered.ts';
+import { queryAllMembers } from './common/query-members.ts';
+import { tooFewReplicasError } from './common/quorum-errors.ts';
 
 export interface FlushRequest {
   readonly stamp: Timestamp;

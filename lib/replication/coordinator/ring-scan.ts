@@ -22,19 +22,19 @@ import { SlotSet, slotSetBytes } from '../../model/ring/slot-set.ts';
 import { slotCount, slotOf } from '../../model/ring/slots.ts';
 import { slotAt } from '../../storage/engine/keys.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { expiringKeysCounter, liveKeysCounter } from '../../storage/records/tallies.ts';
+import { expiringKeysCounter, liveKeysCounter } from '../../storage/records/counters.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import {
   type ReplicaScanEntry,
   type ReplicaScanPage,
   scanPositionEnd,
 } from '../../storage/replica/scanner.ts';
-import { queryAllMembers, withDiskTimeout } from './common/ask-all.ts';
 import type { DatabaseCounts, KeyScanPage } from './common/coordinator.ts';
-import { overlappingR } from './common/get-core.ts';
-import type { OperationSettings, PeerCallDeps } from './common/parts.ts';
+import type { OperationSettings, PeerCallDeps } from './common/deps.ts';
 import { coordinatorKinds } from './common/peer-kinds.ts';
-import { tooFewReplicasError } from './common/unanswered.ts';
+import { queryAllMembers, withDiskTimeout } from './common/query-members.ts';
+import { tooFewReplicasError } from './common/quorum-errors.ts';
+import { overlappingR } from './common/read-quorum-tracker.ts';
 
 export interface RingScanDeps extends PeerCallDeps {
   readonly scanner: KeyScanner;

@@ -2,18 +2,18 @@
  * Sends a record to its owners, which acknowledge only after syncing it to disk. Only then may the
  * sender delete its copy (rule: sync before delete).
  */
-import { andThen, Deferred } from '../../base/later.ts';
+import { andThen, Deferred } from '../../base/maybe-promise.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord } from '../../model/causal/record-codec.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import type { RecordKey } from '../../storage/records/place.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
-import { delayedMergeAccess, isPeerCorruptionError } from '../coordinator/common/damage.ts';
+import { delayedMergeAccess, isPeerCorruptionError } from '../coordinator/common/damage-tracker.ts';
 import { timeoutForSize } from '../coordinator/common/deadlines.ts';
-import { headerForWrite } from '../coordinator/common/heads.ts';
-import type { OperationSettings } from '../coordinator/common/parts.ts';
+import type { OperationSettings } from '../coordinator/common/deps.ts';
+import { headerForWrite } from '../coordinator/common/message-header.ts';
 import { coordinatorKinds } from '../coordinator/common/peer-kinds.ts';
 import {
   decodeReplicate,

@@ -1,5 +1,5 @@
 /**
- * Wire format of a slot range transfer to a new owner (transfers.ts).
+ * Wire format of a slot range transfer to a new owner (transfer-service.ts).
  *
  *   transfer  varint version | varint slot from | varint slot to (exclusive)
  *             | varint length | storage key to resume after (empty for the first page)
@@ -15,11 +15,11 @@ import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import type { Hash64 } from '../../base/keyed-hash.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { Record } from '../../model/causal/record.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../model/causal/record-codec.ts';
-import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { slotCount } from '../../model/ring/slots.ts';
-import { parseRecordKey, type RecordKey, readRecordKey } from '../../storage/records/place.ts';
+import { parseRecordKey, type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
 import type { SlotInterval } from '../../storage/replica/record-pages.ts';
 import { hashBytes, readHash64, writeHash64 } from '../antientropy/sync-messages.ts';
 

@@ -3,9 +3,9 @@
  * coordinator's results, overlaid with the transaction's own writes.
  */
 import { hashableKey } from '../../base/hashable.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
-import { visibleSibling } from '../../model/causal/visible.ts';
-import type { StagedRecord } from '../../storage/replica/draft.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import { visibleSibling } from '../../model/causal/visibility.ts';
+import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import type {
   Coordinator,
   DatabaseCounts,

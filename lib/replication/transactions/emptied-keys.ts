@@ -12,9 +12,9 @@ import {
   siblingKind,
 } from '../../model/causal/record.ts';
 import { type Actor, coversDot, joinVectors } from '../../model/causal/version-vector.ts';
-import { snapshotActor } from '../../storage/records/fills.ts';
-import type { RecordKey } from '../../storage/records/place.ts';
-import type { StagedRecord } from '../../storage/replica/draft.ts';
+import { snapshotActor } from '../../storage/records/base-snapshots.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 
 /** The coordinator's view of the owners of its keys. */
 export interface KeyOwnersView {
@@ -24,7 +24,7 @@ export interface KeyOwnersView {
   areAllUp(recordKey: RecordKey): boolean;
   /** True if read and write quorums overlap (R + W > N). */
   quorumsOverlap(recordKey: RecordKey): boolean;
-  /** Schedules a check of the key's metadata against its elements on a quorum (reconciling.ts). */
+  /** Schedules a check of the key's metadata against its elements on a quorum (reconcile.ts). */
   reconcile(recordKey: RecordKey): void;
 }
 

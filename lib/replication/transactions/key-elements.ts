@@ -10,8 +10,8 @@ import { assert } from '../../base/assert.ts';
 import { fromMapKeyPooled } from '../../base/bytes.ts';
 import { RedisError, wrongType } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
-import { heartbeatMinItems } from '../../base/long-turns.ts';
-import type { Random } from '../../base/runtime/ports.ts';
+import { heartbeatMinItems } from '../../base/heartbeat-thresholds.ts';
+import type { Random } from '../../base/runtime/interfaces.ts';
 import {
   plainSibling,
   putCoveringAll,
@@ -27,24 +27,24 @@ import {
   type VersionVector,
   withDot,
 } from '../../model/causal/version-vector.ts';
-import { holdsCollection, visibleSibling } from '../../model/causal/visible.ts';
-import { type CopyDestination, ElementsCopy } from '../../model/collections/copying.ts';
-import { ChunkWriter } from '../../model/collections/crates.ts';
+import { holdsCollection, visibleSibling } from '../../model/causal/visibility.ts';
+import { ChunkWriter } from '../../model/collections/chunks.ts';
 import { Elements } from '../../model/collections/elements.ts';
+import { type CopyDestination, ElementsCopy } from '../../model/collections/elements-copy.ts';
 import type { Element, ElementOrder } from '../../model/collections/ordering.ts';
-import type { RankIndex } from '../../model/collections/ranked.ts';
+import type { RankIndex } from '../../model/collections/rank-index.ts';
 import { chunkKey, type ElementKind, elementKinds } from '../../storage/engine/element-keys.ts';
+import { encodeCollectionMeta, snapshotActor } from '../../storage/records/base-snapshots.ts';
 import {
   concurrentElementValues,
   visibleElementValue,
 } from '../../storage/records/element-values.ts';
-import { encodeCollectionMeta, snapshotActor } from '../../storage/records/fills.ts';
 import {
   chunkRecordKey,
   elementRecordKey,
   parseRecordKey,
   type RecordKey,
-} from '../../storage/records/place.ts';
+} from '../../storage/records/record-key.ts';
 import { type Collection, sortOrderByKind } from '../../storage/replica/collections/collection.ts';
 import {
   type CollectionSummary,
@@ -55,14 +55,14 @@ import {
   advanceWatermark,
   type PurgeWatermark,
 } from '../../storage/replica/collections/watermark.ts';
-import type { StagedRecord } from '../../storage/replica/draft.ts';
+import type { StagedRecord } from '../../storage/replica/staged-record.ts';
 import {
   createOwnElementsTombstone,
   type KeyOwnersView,
   maySupersedeAllElements,
 } from './emptied-keys.ts';
-import { dropEmptyWinningCollection } from './reconciling.ts';
-import { overrideSnapshotElement } from './uncrated.ts';
+import { dropEmptyWinningCollection } from './reconcile.ts';
+import { overrideSnapshotElement } from './snapshot-overrides.ts';
 
 /** Elements that a transaction has popped from one key for its client. */
 export interface PoppedElements {
@@ -73,7 +73,7 @@ export interface PoppedElements {
   readonly expireAtMs?: number;
 }
 
-/** The operations that the enclosing transaction provides (unit-view.ts). */
+/** The operations that the enclosing transaction provides (transaction-view.ts). */
 export interface TransactionChanges {
   openElement(recordKey: RecordKey): StagedRecord;
   /** Like `openElement`, but aborts the run if any record that it needs is not loaded yet. */
@@ -112,7 +112,7 @@ export class KeyElements {
   readonly #changes: TransactionChanges;
   /**
    * Undefined if the collection is not in memory. Elements are then read and written individually
-   * (look-up.ts).
+   * (point-lookup.ts).
    */
   readonly #known: Collection | undefined;
   #isNew = false;

@@ -3,16 +3,16 @@
  * coordinator of each of its keys. It registers again when the coordinator changes or may have lost
  * the registration.
  */
-import { noop } from '../../base/later.ts';
-import type { Timer } from '../../base/runtime/ports.ts';
-import type { KeyLocator } from '../../storage/records/place.ts';
-import { copyRecordKey, type RecordKey } from '../../storage/records/place.ts';
-import type { LeadershipView, PeerCallDeps, TermsView } from '../coordinator/common/parts.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import type { Timer } from '../../base/runtime/interfaces.ts';
+import type { KeyLocator } from '../../storage/records/record-key.ts';
+import { copyRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
+import type { LeadershipView, PeerCallDeps, TermsView } from '../coordinator/common/deps.ts';
 import { ownerRoutes } from '../coordinator/common/routes.ts';
-import { RetryPacer } from './paced-tries.ts';
 import { transactionKinds } from './peer-kinds.ts';
+import { RetryPacer } from './retry-pacer.ts';
 import { encodeWaitJoin, encodeWaitLeave } from './wait-messages.ts';
-import type { WaitQueues } from './waiting-room.ts';
+import type { WaitQueues } from './wait-queues.ts';
 
 /** Interval between checks for a change of coordinator. */
 const tickMs = 200;

@@ -4,7 +4,7 @@
  */
 import { allocPooled, copyInto, pooledCopy, view } from '../../base/bytes.ts';
 import { type Sibling, siblingKind } from '../../model/causal/record.ts';
-import type { ApplyLimits } from '../../model/strings/apply.ts';
+import type { ApplyLimits } from '../../model/strings/apply-update.ts';
 import type { Update } from '../../model/strings/update.ts';
 
 /** Overwrites `old` with `bytes`, starting at `offset`. */

@@ -20,7 +20,7 @@ export const transactionKinds = {
   wake: 58,
   /** Unregisters a blocked client. */
   leave: 59,
-  /** Like `commit`, for a transaction that only popped elements; see `parcels.ts`. */
+  /** Like `commit`, for a transaction that only popped elements; see `unacked-pops.ts`. */
   commitWithPop: 70,
   /** Reports that the given pops were delivered to their clients or requeued. */
   ackPops: 71,

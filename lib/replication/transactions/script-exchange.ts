@@ -4,7 +4,7 @@
  * from its peers.
  */
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
-import { type MaybePromise, noop } from '../../base/later.ts';
+import { type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { PeerId, Transport } from '../../cluster/transport/transport.ts';
 import { transactionKinds } from './peer-kinds.ts';
 

@@ -11,7 +11,7 @@
 import { ByteReader } from '../../base/byte-reader.ts';
 import { ByteWriter } from '../../base/byte-writer.ts';
 import { fromMapKey, mapKey } from '../../base/bytes.ts';
-import { type RecordKey, readRecordKey } from '../../storage/records/place.ts';
+import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
 
 const initialBufferBytes = 64;
 

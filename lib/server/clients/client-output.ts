@@ -3,7 +3,7 @@
  * in request order as soon as they are ready, batched into as few system calls as possible.
  */
 import type { Socket } from 'node:net';
-import { Deferred } from '../../base/later.ts';
+import { Deferred } from '../../base/maybe-promise.ts';
 import type { Session } from '../../commands/session/session.ts';
 import type { OutputLimit } from '../../commands/settings/settings.ts';
 import type { OutputPages } from '../../redis/resp/resp-writer.ts';

@@ -17,8 +17,8 @@
  */
 import type { Socket } from 'node:net';
 import { isBytes } from '../../base/bytes.ts';
-import { addListener, isExpected, isPromise, type MaybePromise } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import { addListener, isExpected, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { CommandEntry } from '../../commands/core/command.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
 import { isKeyword, retainArguments } from '../../commands/protocol/arguments.ts';
@@ -32,6 +32,7 @@ import type { OutputPages } from '../../redis/resp/resp-writer.ts';
 import { ByteWindow } from './byte-window.ts';
 import { ClientOutput } from './client-output.ts';
 import type { ClientRegistry } from './client-registry.ts';
+import type { ConnectionScheduler, SchedulableConnection } from './connection-scheduler.ts';
 import {
   authenticationTimeoutMs,
   type ClientLimits,
@@ -42,7 +43,6 @@ import {
 } from './limits.ts';
 import { PipelineWindow } from './pipeline-window.ts';
 import type { PendingReply, ReplyQueue, ReplyReceiver } from './reply-queue.ts';
-import type { ConnectionScheduler, SchedulableConnection } from './turns.ts';
 
 /** Dependencies shared by all connections of a server. */
 export interface ConnectionDeps {

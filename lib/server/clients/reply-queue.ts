@@ -6,7 +6,7 @@
  * Invariant: the output can always be sent, and precedes all bytes held by pending replies.
  */
 import Denque from 'denque';
-import type { Listener } from '../../base/later.ts';
+import type { Listener } from '../../base/maybe-promise.ts';
 import type { Reply } from '../../redis/resp/reply.ts';
 import { type OutputPages, type Protocol, ReplyWriter } from '../../redis/resp/resp-writer.ts';
 import type { ReplyEstimate } from './byte-window.ts';

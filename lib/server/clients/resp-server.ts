@@ -9,8 +9,8 @@
  * alternating groups and the number of commits would double.
  */
 import type { Socket } from 'node:net';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { listenOnAll } from '../../base/runtime/listening.ts';
-import type { System, Timer } from '../../base/runtime/ports.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
 import { Session } from '../../commands/session/session.ts';
 import type { UserRegistry } from '../../commands/session/users.ts';
@@ -20,6 +20,7 @@ import { admissionError, isLoopback } from './admission.ts';
 import { certificateIdentities } from './client-certificates.ts';
 import type { ClientRegistry } from './client-registry.ts';
 import { Connection, type ConnectionDeps } from './connection.ts';
+import { ConnectionScheduler } from './connection-scheduler.ts';
 import { ClientLimits, sweepPeriodMs } from './limits.ts';
 import {
   type ClientListener,
@@ -30,7 +31,6 @@ import {
   type TlsListener,
   type TlsOptions,
 } from './listeners.ts';
-import { ConnectionScheduler } from './turns.ts';
 
 export interface RespServerOptions {
   /** Addresses in the syntax of the `bind` directive, such as `*`, `-::*` or `127.0.0.1`. */

@@ -2,7 +2,7 @@
  * Parses the command line, which has redis-server's syntax: `redynamo [file.conf] [--directive
  * value ...] [-]`.
  */
-import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
+import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
 import { splitInline } from '../../redis/resp/inline.ts';
 import { ConfigError, findDirective } from './config.ts';
 

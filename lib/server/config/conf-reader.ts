@@ -4,9 +4,9 @@
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
 import { isError } from '../../base/errors.ts';
 import { globMatches } from '../../base/glob.ts';
+import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
 import { parseConfLines } from './conf-text.ts';
 import { type Config, ConfigError, findDirective } from './config.ts';
 

@@ -4,7 +4,7 @@
  * words by Redis' rules, and words may contain arbitrary bytes.
  */
 import { trimAscii } from '../../base/ascii.ts';
-import { decodeLossless } from '../../base/byte-text.ts';
+import { decodeLossless } from '../../base/lossless-utf8.ts';
 import { splitInline } from '../../redis/resp/inline.ts';
 
 export interface ConfLine {

@@ -3,12 +3,12 @@
  * reproduces the running configuration.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { encodeLossless } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
+import { encodeLossless } from '../../base/lossless-utf8.ts';
 import { ConfReader } from './conf-reader.ts';
 import { allDirectives, Config } from './config.ts';
 import { replaceFile } from './replace-file.ts';
-import { rewriteConfText } from './rewriting.ts';
+import { rewriteConfText } from './rewrite-text.ts';
 import type { Directive } from './values.ts';
 
 /** Replaces the configuration file atomically. Throws a `RedisError` on an I/O error. */

@@ -3,7 +3,7 @@
  *
  * If a directive appears twice, the last value wins. For cumulative directives (`quorum-db`,
  * `client-output-buffer-limit`, `save`), a line replaces only earlier lines with the same first
- * argument. Values are strings that can represent arbitrary bytes (`base/byte-text.ts`).
+ * argument. Values are strings that can represent arbitrary bytes (`base/lossless-utf8.ts`).
  */
 import { splitAscii } from '../../base/ascii.ts';
 import { RedisError } from '../../base/errors.ts';

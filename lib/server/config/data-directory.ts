@@ -3,8 +3,8 @@
  */
 import { closeSync, fsyncSync, openSync, readdirSync, readSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
-import { decodeLossless, encodeLossless, isValidUtf8Text } from '../../base/byte-text.ts';
 import { emptyBytes } from '../../base/bytes.ts';
+import { decodeLossless, encodeLossless, isValidUtf8Text } from '../../base/lossless-utf8.ts';
 import { makeDirectories } from '../../base/runtime/directories.ts';
 import { isOwnDumpFile } from '../../redis/rdb/dump-file.ts';
 import type { Config } from './config.ts';

@@ -5,7 +5,7 @@
  * `redis-directives.ts`.
  */
 import { clusterDirectives } from './cluster-directives.ts';
-import { renameCommandValue } from './renaming.ts';
+import { renameCommandValue } from './rename-command.ts';
 import { tlsDirectives } from './tls-directives.ts';
 import { userRules } from './user-rules.ts';
 import {

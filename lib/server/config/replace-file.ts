@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
+import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
 
 /**
  * Calls `write` to fill a temporary file, which then replaces the file at `path`. Symbolic links

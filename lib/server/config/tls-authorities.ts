@@ -1,7 +1,7 @@
 /** Loads the CA certificates that verify clients: `tls-ca-cert-file` and `tls-ca-cert-dir`. */
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { decodeLossless, encodeLossless } from '../../base/byte-text.ts';
+import { decodeLossless, encodeLossless } from '../../base/lossless-utf8.ts';
 
 const certificateStart = /(?<=^|\xef\xbb\xbf)(?=-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----)/m;
 /** The names that `openssl rehash` creates. Redis ignores all other files in the directory. */

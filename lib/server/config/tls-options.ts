@@ -3,7 +3,7 @@ import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'no
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { createSecureContext, DEFAULT_CIPHERS, type SecureVersion } from 'node:tls';
-import { encodeLossless } from '../../base/byte-text.ts';
+import { encodeLossless } from '../../base/lossless-utf8.ts';
 import type { TlsOptions } from '../clients/listeners.ts';
 import { type Config, ConfigError } from './config.ts';
 import { CaDirectory, isCertificate, parseBundle } from './tls-authorities.ts';

@@ -3,14 +3,14 @@
  * as hashes.
  */
 import { createHash } from 'node:crypto';
-import { encodeLossless } from '../../base/byte-text.ts';
+import { encodeLossless } from '../../base/lossless-utf8.ts';
 import { aclCatalogue } from '../../commands/dispatch/catalogue.ts';
 import {
   type AclRuleContext,
   applyAclRules,
   defaultPermissions,
   joinSelectors,
-} from '../../redis/acl/rights.ts';
+} from '../../redis/acl/permissions.ts';
 import { hasSpaces } from '../../redis/acl/selector.ts';
 import type { DirectiveValueType } from './values.ts';
 

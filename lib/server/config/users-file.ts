@@ -1,7 +1,7 @@
 /** Reads and writes the ACL file (`aclfile`), which defines all users of this node. */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { encodeLossless } from '../../base/byte-text.ts';
 import { RedisError } from '../../base/errors.ts';
+import { encodeLossless } from '../../base/lossless-utf8.ts';
 import type { AclFile } from '../../commands/session/users.ts';
 import { normalizeFileEncoding } from './conf-text.ts';
 import { type Config, ConfigError } from './config.ts';

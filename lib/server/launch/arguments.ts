@@ -5,7 +5,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { decodeLossless } from '../../base/byte-text.ts';
+import { decodeLossless } from '../../base/lossless-utf8.ts';
 
 /** Set for a child whose standard input holds its arguments, as a JSON array. */
 const pipedMarker = 'REDYNAMO_ARGUMENTS_ON_STDIN';

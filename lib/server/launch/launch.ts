@@ -4,12 +4,12 @@
  * module, so it must not change process-wide state.
  */
 import { RedisError } from '../../base/errors.ts';
-import type { Log, System } from '../../base/runtime/ports.ts';
+import type { Log, System } from '../../base/runtime/interfaces.ts';
 import {
   createProcessSampler,
   maxOpenFiles,
   systemMemoryLimit,
-} from '../../base/runtime/process-view.ts';
+} from '../../base/runtime/process-stats.ts';
 import { createRealSystem } from '../../base/runtime/system.ts';
 import { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { PeerTransport } from '../../cluster/transport/peer-transport.ts';

@@ -1,8 +1,8 @@
 /** The server log: JSON lines, filtered by `loglevel` and written to `logfile`. */
 import { type Logger, pino } from 'pino';
+import type { Log, LogLevel } from '../../base/runtime/interfaces.ts';
 import { LogFile } from '../../base/runtime/log-file.ts';
-import type { Log, LogLevel } from '../../base/runtime/ports.ts';
-import { LogRateLimiter } from '../../base/runtime/repetitions.ts';
+import { LogRateLimiter } from '../../base/runtime/log-rate-limiter.ts';
 import { type Config, ConfigError } from '../config/config.ts';
 import { resolveDirectivePath } from '../config/data-directory.ts';
 

@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
-import type { Log } from '../../base/runtime/ports.ts';
+import type { Log } from '../../base/runtime/interfaces.ts';
 import type { UserRegistry } from '../../commands/session/users.ts';
 import { isDeniedByProtectedMode } from '../clients/admission.ts';
 import type { TlsOptions } from '../clients/listeners.ts';

@@ -3,8 +3,8 @@
  * node without sockets, so a log that is larger than memory is replayed on disk.
  */
 import { RedisError } from '../../base/errors.ts';
-import { noop } from '../../base/later.ts';
-import type { Log, ProcessStats, System } from '../../base/runtime/ports.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import type { Log, ProcessStats, System } from '../../base/runtime/interfaces.ts';
 import { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { PeerTransport } from '../../cluster/transport/peer-transport.ts';
 import type { Sockets } from '../../cluster/transport/sockets.ts';

@@ -3,7 +3,7 @@
  * to a Unix socket, so this runs `systemd-notify`, which ships with systemd.
  */
 import { spawn } from 'node:child_process';
-import type { Log } from '../../base/runtime/ports.ts';
+import type { Log } from '../../base/runtime/interfaces.ts';
 
 export function notifyServiceManager(state: 'READY=1' | 'STOPPING=1', log: Log): void {
   if (process.env['NOTIFY_SOCKET'] === undefined) return;

@@ -7,7 +7,7 @@
  * otherwise a process in a small container would be killed once its cache filled up.
  */
 
-import type { Log } from '../../base/runtime/ports.ts';
+import type { Log } from '../../base/runtime/interfaces.ts';
 import type { Config } from '../config/config.ts';
 
 /**

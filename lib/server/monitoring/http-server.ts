@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { lstatSync, unlinkSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
 import { connect, type ListenOptions } from 'node:net';
+import type { Log } from '../../base/runtime/interfaces.ts';
 import { exclusiveListenOptions, ListenError, listenOnAll } from '../../base/runtime/listening.ts';
-import type { Log } from '../../base/runtime/ports.ts';
 import { isLoopback } from '../clients/admission.ts';
 import { type HttpResponse, type Monitored, respond } from './routes.ts';
 

@@ -1,5 +1,5 @@
-import { noop } from '../../base/later.ts';
-import { type Timers, waitAtMost } from '../../base/runtime/ports.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import { type Timers, waitAtMost } from '../../base/runtime/interfaces.ts';
 
 /** Maximum time that a scrape waits for peers. */
 export const refreshWaitMs = 100;

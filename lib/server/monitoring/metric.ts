@@ -1,5 +1,5 @@
 /** The row type of the metric table, and constructors for its common shapes. */
-import type { DurationHistogram } from '../../commands/diagnostics/durations.ts';
+import type { DurationHistogram } from '../../commands/diagnostics/duration-histogram.ts';
 import type { Snapshot } from './snapshot.ts';
 
 export const metricPrefix = 'redynamo_';

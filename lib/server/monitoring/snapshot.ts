@@ -1,7 +1,7 @@
 /** The data from which one response to `/metrics` is rendered. */
-import type { MemberView } from '../../commands/core/ports.ts';
+import type { MemberView } from '../../commands/core/deps.ts';
+import type { CommandMetrics } from '../../commands/server/command-metrics.ts';
 import type { KeyCounts } from '../../commands/server/info.ts';
-import type { CommandMetrics } from '../../commands/server/measures.ts';
 
 /** A running process returns to `starting` when DYN.RING JOIN restarts its node. */
 export const phases = ['starting', 'running', 'stopping'] as const;

@@ -2,27 +2,27 @@
  * Assembles, starts and stops the node's distributed components: membership, partition ownership,
  * request routing, data movement and anti-entropy.
  */
-import type { MaybePromise } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import type { WaitTracker } from '../../base/runtime/long-waits.ts';
-import { type System, sleepFor, type Timer } from '../../base/runtime/ports.ts';
-import type { RerouteQueue } from '../../cluster/leadership/hold-back.ts';
+import { type System, sleepFor, type Timer } from '../../base/runtime/interfaces.ts';
+import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
+import type { RerouteQueue } from '../../cluster/leadership/reroute-queue.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import { SlotMapCache } from '../../cluster/leadership/slot-maps.ts';
+import { SlotMapCache } from '../../cluster/leadership/slot-map-cache.ts';
 import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
-import type { MemberConnector } from '../../cluster/membership/keeper.ts';
+import type { MemberConnector } from '../../cluster/membership/member-connector.ts';
 import type { Membership } from '../../cluster/membership/membership.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import { RingPubSubPeers } from '../../cluster/pubsub/ring-peers.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
-import type { Ring } from '../../commands/core/ports.ts';
-import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import type { MerkleTrees } from '../../replication/antientropy/hash-trees.ts';
+import type { Ring } from '../../commands/core/deps.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
-import { keysInSlot, MasterSlots } from '../../replication/coordinator/own-slots.ts';
-import { DataMovement } from '../../replication/handoff/movement.ts';
+import { keysInSlot, MasterSlots } from '../../replication/coordinator/master-slots.ts';
+import { DataMovement } from '../../replication/handoff/data-movement.ts';
 import {
   type KnownScripts,
   ScriptExchange,
@@ -34,17 +34,17 @@ import type { SlotCounts } from '../../storage/replica/rows/slot-counts.ts';
 import type { KeyScanner } from '../../storage/replica/scanner.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
+import { AntiEntropyTasks } from './anti-entropy-tasks.ts';
+import { BatchForwarder } from './batch-forwarder.ts';
 import { ClientEndpoints } from './client-endpoints.ts';
 import { DatabaseCount } from './database-count.ts';
-import { BatchForwarder } from './delegation.ts';
-import { AntiEntropyTasks } from './healing.ts';
 import { Operations } from './operations.ts';
-import { ServingGuard } from './refusals.ts';
-import { createRingComponents, getPeerSilenceMs, type RingComponents } from './ring-parts.ts';
+import { createRingComponents, getPeerSilenceMs, type RingComponents } from './ring-components.ts';
 import { minWriteQuorum } from './ring-settings.ts';
+import { logRingSizeWarnings } from './ring-size-warnings.ts';
 import { ringStatus } from './ring-status.ts';
 import { RingTime } from './ring-time.ts';
-import { logRingSizeWarnings } from './size-advice.ts';
+import { ServingGuard } from './serving-guard.ts';
 
 interface CoordinationDeps {
   readonly system: System;

@@ -9,14 +9,14 @@
  * Invariant: every database that holds keys can be selected.
  */
 import { RedisError, StoreError } from '../../base/errors.ts';
-import { type MaybePromise, noop } from '../../base/later.ts';
-import type { Log, System } from '../../base/runtime/ports.ts';
+import { type MaybePromise, noop } from '../../base/maybe-promise.ts';
+import type { Log, System } from '../../base/runtime/interfaces.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import { functionsDb } from '../../commands/script-cache/function-cache.ts';
 import type { Store } from '../../storage/engine/store.ts';
-import { maxDatabases } from '../../storage/records/flush-stamps.ts';
-import { hintsCounter, liveKeysCounter } from '../../storage/records/tallies.ts';
-import { encodeFlushTimestampRows } from '../../storage/replica/flushes.ts';
+import { hintsCounter, liveKeysCounter } from '../../storage/records/counters.ts';
+import { maxDatabases } from '../../storage/records/flush-timestamps.ts';
+import { encodeFlushTimestampRows } from '../../storage/replica/flush-manager.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import { type Config, ConfigError } from '../config/config.ts';
 import { checkDatabaseQuorums } from '../config/database-quorums.ts';

@@ -3,19 +3,19 @@
  */
 
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
-import type { InfoFields } from '../../commands/core/ports.ts';
+import type { InfoFields } from '../../commands/core/deps.ts';
 import type { SaveManager } from '../../commands/dump-files/saves.ts';
 import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
 import type { Store, StoreState } from '../../storage/engine/store.ts';
-import { deletedRecordsCounter, expiredRecordsCounter } from '../../storage/records/tallies.ts';
+import { deletedRecordsCounter, expiredRecordsCounter } from '../../storage/records/counters.ts';
 import type { HintStore } from '../../storage/replica/hint-store.ts';
 import type { Replica } from '../../storage/replica/replica.ts';
 import type { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
 import type { Coordination } from './coordination.ts';
-import type { DataLossTracker } from './losses.ts';
+import type { DataLossTracker } from './data-loss-tracker.ts';
 import type { Readiness } from './readiness.ts';
 
 interface DynamoInfoDeps {

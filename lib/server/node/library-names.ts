@@ -6,10 +6,10 @@
  *   row `libraries` = u8 version 1 | space-separated names in latin1
  */
 import { StoreError } from '../../base/errors.ts';
-import { noop } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
-import { encodeNodeMetadata, readNodeMetadata } from '../../storage/engine/meta.ts';
+import { encodeNodeMetadata, readNodeMetadata } from '../../storage/engine/node-metadata.ts';
 import type { Store } from '../../storage/engine/store.ts';
 
 const rowName = 'libraries';

@@ -1,6 +1,6 @@
 /** Collects the state of a running node for `/metrics`. */
 
-import type { System } from '../../base/runtime/ports.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import type { KeyCounts } from '../../commands/server/info.ts';
 import type { Config } from '../config/config.ts';

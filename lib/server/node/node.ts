@@ -5,49 +5,53 @@
  */
 
 import { StoreError } from '../../base/errors.ts';
-import { Deferred, noop, runWithCallbacks } from '../../base/later.ts';
+import { Deferred, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import { WaitTracker } from '../../base/runtime/long-waits.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { WaitTracker } from '../../base/runtime/wait-tracker.ts';
 import { hasCapability, loadCommonCapabilities } from '../../cluster/leadership/capabilities.ts';
 import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
-import { type JoinedRing, RingBootstrap } from '../../cluster/membership/founding.ts';
-import type { MemberConnector } from '../../cluster/membership/keeper.ts';
-import { corruptRow, readMetadataRow, readMirrored } from '../../cluster/membership/kept-rows.ts';
+import type { MemberConnector } from '../../cluster/membership/member-connector.ts';
+import {
+  corruptRow,
+  readMetadataRow,
+  readMirrored,
+} from '../../cluster/membership/mirrored-rows.ts';
+import { type JoinedRing, RingBootstrap } from '../../cluster/membership/ring-bootstrap.ts';
 import { RingClock } from '../../cluster/membership/ring-clock.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
 import type { Transport } from '../../cluster/transport/transport.ts';
 import type { Command } from '../../commands/core/command.ts';
+import type { ProcessView } from '../../commands/core/deps.ts';
 import type { Dispatch } from '../../commands/core/dispatch.ts';
-import type { ProcessView } from '../../commands/core/ports.ts';
 import type { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
 import type { AofSupport } from '../../commands/dump/aof-support.ts';
 import { SaveManager } from '../../commands/dump-files/saves.ts';
 import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
 import type { Clients, TrafficCounters } from '../../commands/session/clients.ts';
 import type { UserRegistry } from '../../commands/session/users.ts';
-import { HybridClock } from '../../model/causal/stamp-clock.ts';
-import { MerkleTrees } from '../../replication/antientropy/hash-trees.ts';
+import { HybridClock } from '../../model/causal/hybrid-clock.ts';
+import { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts';
 import {
   restoreMerkleTrees,
   saveMerkleTrees,
   type TreeFileDeps,
 } from '../../replication/antientropy/saved-trees.ts';
 import { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
-import type { OpenReport } from '../../storage/engine/first-open.ts';
 import type { Appendfsync } from '../../storage/engine/group-commit.ts';
 import { nodeMetadataKey } from '../../storage/engine/keys.ts';
+import type { OpenReport } from '../../storage/engine/startup-open.ts';
 import type { Storage } from '../../storage/engine/storage.ts';
 import { Store } from '../../storage/engine/store.ts';
 import {
   FlushTimestamps,
   flushMetaName,
   reclaimedMetaName,
-} from '../../storage/records/flush-stamps.ts';
-import { startRecount } from '../../storage/replica/census.ts';
-import { CollectionDiscovery } from '../../storage/replica/collections/found-keys.ts';
+} from '../../storage/records/flush-timestamps.ts';
+import { CollectionDiscovery } from '../../storage/replica/collections/collection-discovery.ts';
 import { HintStore } from '../../storage/replica/hint-store.ts';
+import { startRecount } from '../../storage/replica/recount.ts';
 import { Replica } from '../../storage/replica/replica.ts';
 import { KeyBloomFilter } from '../../storage/replica/rows/key-filter.ts';
 import { SlotCounts } from '../../storage/replica/rows/slot-counts.ts';
@@ -55,11 +59,11 @@ import { KeyScanner } from '../../storage/replica/scanner.ts';
 import { Sweeper } from '../../storage/replica/sweeper.ts';
 import type { Config } from '../config/config.ts';
 import type { NodeSnapshot } from '../monitoring/snapshot.ts';
-import { createDispatcher } from './command-ports.ts';
+import { createDispatcher } from './command-wiring.ts';
 import { Coordination } from './coordination.ts';
+import { DataLossTracker } from './data-loss-tracker.ts';
 import { openDatabases, warnOfHiddenKeys } from './database-count.ts';
 import { loadLibraryNames } from './library-names.ts';
-import { DataLossTracker } from './losses.ts';
 import { createMetricsCollector } from './metrics-collector.ts';
 import { ringBootstrapOptions } from './peer-options.ts';
 import { Readiness } from './readiness.ts';
@@ -313,7 +317,7 @@ async function establishRing(
 }
 
 /**
- * Loads the flush timestamps at startup (storage/records/flush-stamps.ts). Throws if both copies
+ * Loads the flush timestamps at startup (storage/records/flush-timestamps.ts). Throws if both copies
  * are corrupt, because flushed keys would otherwise reappear.
  */
 async function loadFlushTimestamps(

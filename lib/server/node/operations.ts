@@ -3,18 +3,18 @@
  * the same interface. The node switches to the replicated path as soon as a second member is
  * admitted, and back when the last other member has left.
  */
-import { noop } from '../../base/later.ts';
+import { noop } from '../../base/maybe-promise.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
-import { wakesBlockedClients } from '../../commands/stream/stream-elements.ts';
+import { wakesBlockedClients } from '../../commands/stream/stream-format.ts';
 import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
-import { SlotLocks } from '../../replication/coordinator/common/gates.ts';
+import { SlotLocks } from '../../replication/coordinator/common/slot-locks.ts';
+import { LocalCoordinator } from '../../replication/coordinator/local-coordinator.ts';
 import {
   type CoordinatorBackend,
   LockingCoordinator,
-} from '../../replication/coordinator/gated-coordinator.ts';
-import { LocalCoordinator } from '../../replication/coordinator/local-coordinator.ts';
-import type { MasterSlots } from '../../replication/coordinator/own-slots.ts';
+} from '../../replication/coordinator/locking-coordinator.ts';
+import type { MasterSlots } from '../../replication/coordinator/master-slots.ts';
 import {
   type PeerRequestCategory,
   PeerService,
@@ -26,14 +26,14 @@ import type { RingCoordinatorDeps } from '../../replication/coordinator/ring-coo
 import { RingCoordinator } from '../../replication/coordinator/ring-coordinator.ts';
 import { WriteCoordinator } from '../../replication/coordinator/writes/write-coordinator.ts';
 import { KeyWaits } from '../../replication/transactions/key-waits.ts';
-import { LocalTransactionManager } from '../../replication/transactions/local-units.ts';
-import { UnackedPops } from '../../replication/transactions/parcels.ts';
-import { RingTransactionManager } from '../../replication/transactions/ring-units.ts';
-import type { TransactionManager } from '../../replication/transactions/unit.ts';
-import { TransactionService } from '../../replication/transactions/unit-service.ts';
-import { WaitQueues } from '../../replication/transactions/waiting-room.ts';
+import { LocalTransactionManager } from '../../replication/transactions/local-transaction-manager.ts';
+import { RingTransactionManager } from '../../replication/transactions/ring-transaction-manager.ts';
+import type { TransactionManager } from '../../replication/transactions/transaction.ts';
+import { TransactionService } from '../../replication/transactions/transaction-service.ts';
+import { UnackedPops } from '../../replication/transactions/unacked-pops.ts';
+import { WaitQueues } from '../../replication/transactions/wait-queues.ts';
 import { elementKinds, parseElementKey } from '../../storage/engine/element-keys.ts';
-import { parentRecordKey, type RecordKey } from '../../storage/records/place.ts';
+import { parentRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
 
 export interface OperationsDeps {
   readonly topology: Topology;

@@ -3,7 +3,7 @@
  * configuration.
  */
 
-import type { RingBootstrapOptions } from '../../cluster/membership/founding.ts';
+import type { RingBootstrapOptions } from '../../cluster/membership/ring-bootstrap.ts';
 import { parseAddresses } from '../../cluster/membership/seeds.ts';
 import { maxClusterNameBytes } from '../../cluster/transport/handshake.ts';
 import { maxDialDelayMs } from '../../cluster/transport/limits.ts';

@@ -3,9 +3,9 @@
  * rely on this class.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { Clock } from '../../base/runtime/ports.ts';
+import type { Clock } from '../../base/runtime/interfaces.ts';
 import { toErrorReply } from '../../commands/protocol/errors.ts';
-import { tooFewReplicasError } from '../../replication/coordinator/common/unanswered.ts';
+import { tooFewReplicasError } from '../../replication/coordinator/common/quorum-errors.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import type { Coordination } from './coordination.ts';
 

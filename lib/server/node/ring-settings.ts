@@ -4,8 +4,8 @@
  */
 
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import { maxRingStringBytes } from '../../model/strings/apply.ts';
-import type { OperationSettings, Quorum } from '../../replication/coordinator/common/parts.ts';
+import { maxRingStringBytes } from '../../model/strings/apply-update.ts';
+import type { OperationSettings, Quorum } from '../../replication/coordinator/common/deps.ts';
 import type { Config } from '../config/config.ts';
 import { databaseQuorums } from '../config/database-quorums.ts';
 

@@ -4,7 +4,7 @@ import type { Gossip } from '../../cluster/gossip/gossip.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 import type { PeerId } from '../../cluster/transport/transport.ts';
-import type { MemberView, Ring } from '../../commands/core/ports.ts';
+import type { MemberView, Ring } from '../../commands/core/deps.ts';
 import type { Layout } from '../../model/ring/layout.ts';
 import { countPartitions, partitionsOwned } from '../../model/ring/preference-list.ts';
 

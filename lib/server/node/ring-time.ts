@@ -3,11 +3,11 @@
  * detects skew of the local clock.
  */
 
-import type { Log } from '../../base/runtime/ports.ts';
+import type { Log } from '../../base/runtime/interfaces.ts';
 import type { RingView } from '../../cluster/leadership/ring-view.ts';
-import { ClockSkewMonitor } from '../../cluster/membership/clock-watch.ts';
+import { ClockSkewMonitor } from '../../cluster/membership/clock-skew-monitor.ts';
 import type { RingClock } from '../../cluster/membership/ring-clock.ts';
-import type { Refusal } from '../../cluster/membership/standing.ts';
+import type { Refusal } from '../../cluster/membership/serving-state.ts';
 import type { Topology } from '../../cluster/membership/topology.ts';
 
 export class RingTime {

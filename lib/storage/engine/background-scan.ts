@@ -7,7 +7,7 @@
  */
 import { StoreError } from '../../base/errors.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import {
   applyCounterChange,
   type BatchRow,

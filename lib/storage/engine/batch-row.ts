@@ -12,7 +12,7 @@
 import { assert } from '../../base/assert.ts';
 import { readTimestamp, timestampBytes, writeTimestamp } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import type { Timestamp } from '../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { buildChecksummedRow, type Crc32, isRowIntact, rowBodyEnd, rowBodyStart } from './row.ts';
 import type { RowChange } from './storage.ts';
 

@@ -4,8 +4,8 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import { Deferred, isPromise, type MaybePromise } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import { CorruptRows } from './corrupt-rows.ts';
 import { parseDataKey } from './keys.ts';
 import { isRowIntact } from './row.ts';

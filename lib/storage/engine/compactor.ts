@@ -10,7 +10,7 @@
  */
 import { StoreError } from '../../base/errors.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
-import { type System, sleepFor } from '../../base/runtime/ports.ts';
+import { type System, sleepFor } from '../../base/runtime/interfaces.ts';
 import { slotRange } from './keys.ts';
 import type { KeyRange, Storage } from './storage.ts';
 

@@ -12,7 +12,7 @@
  * estimated from the bytes accepted for writing.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { System, Timer } from '../../base/runtime/ports.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 
 const mb = 1024 * 1024;
 const measureEveryMs = 1000;

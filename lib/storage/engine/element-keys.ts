@@ -8,8 +8,8 @@
  *   meta | 1 | 'size'
  *
  * The elements are followed by chunks, which hold thousands of elements each
- * (model/collections/crates.ts). A chunk is keyed by the dot of its base snapshot
- * (storage/records/fills.ts) and an index:
+ * (model/collections/chunks.ts). A chunk is keyed by the dot of its base snapshot
+ * (storage/records/base-snapshots.ts) and an index:
  *
  *   meta | 6 | dot | 0 u32
  *   meta | 6 | dot | 1 u32

@@ -11,7 +11,7 @@
  * (ballast.ts).
  */
 import { StoreError } from '../../base/errors.ts';
-import type { System, Timer } from '../../base/runtime/ports.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import type { Ballast } from './ballast.ts';
 import type { DataFiles, OpenMode } from './storage.ts';
 

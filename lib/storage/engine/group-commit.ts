@@ -10,10 +10,10 @@
  */
 import { assert } from '../../base/assert.ts';
 import { StoreError } from '../../base/errors.ts';
-import { Deferred, noop } from '../../base/later.ts';
-import type { WaitTracker } from '../../base/runtime/long-waits.ts';
-import type { System, Timer } from '../../base/runtime/ports.ts';
-import { type Timestamp, timestampFromMs } from '../../model/causal/stamp-clock.ts';
+import { Deferred, noop } from '../../base/maybe-promise.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
+import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
+import { type Timestamp, timestampFromMs } from '../../model/causal/hybrid-clock.ts';
 import {
   applyCounterChange,
   type BatchRow,

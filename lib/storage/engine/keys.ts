@@ -10,7 +10,7 @@
  *                           a hint for another node
  *   m  name                 node metadata; checksummed
  *   p  number u48           an unacknowledged pop; checksummed
- *                           (replication/transactions/stored-parcels.ts)
+ *                           (replication/transactions/pop-store.ts)
  *   e  atMs u48 | data key  cleanup index: a sibling expires at or after atMs
  *   f  atMs u48 | data key  cleanup index: the last live sibling expired at atMs
  *   g  atMs u48 | data key  cleanup index: the record was deleted at atMs

@@ -3,7 +3,7 @@
  * lend out the ballast or restore it.
  */
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import type { Ballast } from './ballast.ts';
 import { Compactor } from './compactor.ts';
 import { DiskSpace } from './disk-space.ts';

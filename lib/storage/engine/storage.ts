@@ -8,7 +8,7 @@
  * failure is a `StoreError`: `locked`, `cannot-open`, `corrupt`, `full`, `io` or `closed`.
  */
 import type { StoreError } from '../../base/errors.ts';
-import type { MaybePromise } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 
 export interface StorageEntry {
   readonly key: Buffer;
@@ -100,7 +100,7 @@ export interface Storage {
 
 /**
  * A storage engine with its own manifest and log, which it replays and resets on open
- * (renewed-engine.ts).
+ * (reopening-engine.ts).
  */
 export interface StorageEngine extends Storage {
   /** Returns the size of the manifest that the next open must replay. */

@@ -14,24 +14,28 @@
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import { Deferred, type MaybePromise, noop } from '../../base/later.ts';
+import { Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
-import type { WaitTracker } from '../../base/runtime/long-waits.ts';
-import type { System } from '../../base/runtime/ports.ts';
-import type { Timestamp } from '../../model/causal/stamp-clock.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import type { RecountVisitor } from './background-scan.ts';
 import { Ballast } from './ballast.ts';
 import type { CounterChange, RowTotals, StoreChange } from './batch-row.ts';
 import { CheckedReads } from './checked-reads.ts';
-import { BatchWatermark, unverifiedMarkerFileName, writeShutdownMarker } from './clean-stop.ts';
 import type { DiskSpace } from './disk-space.ts';
 import { WriteFence } from './fence.ts';
-import { type OpenReport, openStorageAtStartup, type StartupOpenResult } from './first-open.ts';
 import { type Appendfsync, GroupCommit } from './group-commit.ts';
+import { IntegrityCheck, type IntegrityResult } from './integrity-check.ts';
 import { type BatchCheckResult, checkBatchRows } from './open-check.ts';
 import { explainOpenFailure } from './open-failure.ts';
 import { SpaceReclaimer } from './reclaimer.ts';
-import { IntegrityCheck, type IntegrityResult } from './self-check.ts';
+import {
+  BatchWatermark,
+  unverifiedMarkerFileName,
+  writeShutdownMarker,
+} from './shutdown-marker.ts';
+import { type OpenReport, openStorageAtStartup, type StartupOpenResult } from './startup-open.ts';
 import type { Cursor, KeyRange, OpenMode, OpenResult, Snapshot, Storage } from './storage.ts';
 import type { CommitWaiter } from './write-batch.ts';
 

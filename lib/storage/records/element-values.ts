@@ -5,7 +5,7 @@
 import { mapKey } from '../../base/bytes.ts';
 import { type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
 import { coversDot, type VersionVector } from '../../model/causal/version-vector.ts';
-import { liveSiblings, winningSibling } from '../../model/causal/visible.ts';
+import { liveSiblings, winningSibling } from '../../model/causal/visibility.ts';
 
 /** Returns all concurrent values of an element as strings, with the winning value first. */
 export function concurrentElementValues(

@@ -3,7 +3,7 @@
  * records use borrowed buffers, and are copied only if the local row must first be read from disk.
  */
 import { ownedCopy } from '../../base/bytes.ts';
-import type { MaybePromise } from '../../base/later.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
 import { mergeRecords, type Record } from '../../model/causal/record.ts';
 import {
   compareDots,

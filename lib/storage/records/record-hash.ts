@@ -9,8 +9,8 @@
  * too.
  */
 import { type Hash64, halfSipHash64 } from '../../base/keyed-hash.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { maxCausalStateBytes, peekCausalState } from '../../model/causal/record-codec.ts';
-import type { Timestamp } from '../../model/causal/stamp-clock.ts';
 import { chunkIndexBytes, isChunkKey } from '../engine/element-keys.ts';
 import { rowBodyEnd } from '../engine/row.ts';
 import { recordStart } from './stored-record.ts';

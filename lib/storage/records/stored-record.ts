@@ -2,9 +2,9 @@
  * Encodes the row of a record or hint. Its header holds node-local metadata that is never
  * replicated:
  *
- *   local actors  The epoch and actors under which this node writes the key (actor-rule.ts).
+ *   local actors  The epoch and actors under which this node writes the key (actor-allocator.ts).
  *                 They are stored with the record so that losing the record retires them.
- *   status        The record state (standing.ts) and cleanup time, so that the row alone
+ *   status        The record state (record-state.ts) and cleanup time, so that the row alone
  *                 determines its contribution to the counters and the cleanup index.
  *
  *   body = state u8 | cleanup time u48 | epoch u48 | actors n u8 | n times u48
@@ -12,6 +12,14 @@
  */
 import { assert } from '../../base/assert.ts';
 import { copyInto, readU48, view, writeU48 } from '../../base/bytes.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import {
+  findActorIndex,
+  overwriteBytes,
+  type PlainWrite,
+  peekSingleExpiringDot,
+  writeOverwrite,
+} from '../../model/causal/overwrite.ts';
 import type { Record } from '../../model/causal/record.ts';
 import {
   decodeRecord,
@@ -19,16 +27,8 @@ import {
   recordBytes,
   writeRecord,
 } from '../../model/causal/record-codec.ts';
-import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import {
-  findActorIndex,
-  overwriteBytes,
-  type PlainWrite,
-  peekSingleExpiringDot,
-  writeOverwrite,
-} from '../../model/causal/successor.ts';
 import type { VersionVector } from '../../model/causal/version-vector.ts';
-import { isExpired } from '../../model/causal/visible.ts';
+import { isExpired } from '../../model/causal/visibility.ts';
 import {
   allocateRow,
   type Crc32,
@@ -36,7 +36,7 @@ import {
   rowBodyStart,
   writeRowChecksum,
 } from '../engine/row.ts';
-import { deriveActorId, type LocalActors } from './actor-rule.ts';
+import { deriveActorId, type LocalActors } from './actor-allocator.ts';
 import {
   computeRecordStatus,
   isDeadState,
@@ -44,7 +44,7 @@ import {
   type RecordState,
   type RecordStatus,
   recordStateCodes,
-} from './standing.ts';
+} from './record-state.ts';
 
 const states = Object.keys(recordStateCodes) as readonly RecordState[];
 const live = liveRecordStatus(0);

@@ -1,8 +1,8 @@
-/** Reclaims disk space by deleting records that FLUSHDB has completely hidden (flush-stamps.ts). */
+/** Reclaims disk space by deleting records that FLUSHDB has completely hidden (flush-timestamps.ts). */
 import { StoreError } from '../../base/errors.ts';
 import { dataRange, parseDataKey } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
-import { parseRecordKey } from '../records/place.ts';
+import { parseRecordKey } from '../records/record-key.ts';
 import type { Replica } from './replica.ts';
 import { readRowPages } from './rows/row-pages.ts';
 

@@ -5,15 +5,13 @@
  */
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { StoreError } from '../../base/errors.ts';
-import type { MaybePromise } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import { SlotSet } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
 import type { CounterChange } from '../engine/batch-row.ts';
 import { hintRangeAfterNode, parseHintKey } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
-import { parseRecordKey, RecordKey } from '../records/place.ts';
-import { readRecordStatus } from '../records/stored-record.ts';
 import {
   countHint,
   countHintRow,
@@ -21,10 +19,12 @@ import {
   hintBytesCounter,
   hintsCounter,
   quorumHintsCounter,
-} from '../records/tallies.ts';
+} from '../records/counters.ts';
+import { parseRecordKey, RecordKey } from '../records/record-key.ts';
+import { readRecordStatus } from '../records/stored-record.ts';
 import { OldestHintTracker } from './oldest-hint.ts';
 import type { PendingWrite } from './rows/overlay.ts';
-import type { RowStore } from './rows/rows.ts';
+import type { RowStore } from './rows/row-store.ts';
 
 interface HintMutation<T> {
   /** The new row. An empty buffer deletes the hint, and undefined leaves it unchanged. */

@@ -13,17 +13,17 @@
  */
 import { emptyBytes, ownedCopy } from '../../base/bytes.ts';
 import { RedisError } from '../../base/errors.ts';
-import { andThen, type MaybePromise } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { mergeRecords, type Record } from '../../model/causal/record.ts';
-import type { Timestamp } from '../../model/causal/stamp-clock.ts';
-import { withoutFlushed } from '../../model/causal/visible.ts';
+import { withoutFlushed } from '../../model/causal/visibility.ts';
 import { hintKey, hintRange, hintRangeAfterNode, parseHintKey } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
-import { type CurrentRecord, CurrentRow } from '../records/current.ts';
+import { type CurrentRecord, CurrentRow } from '../records/current-record.ts';
 import { mergedRecordForReply, mergeIncoming, withBorrowedRecord } from '../records/incoming.ts';
-import { parseRecordKey, RecordKey } from '../records/place.ts';
-import type { HintKind } from '../records/standing.ts';
+import { parseRecordKey, RecordKey } from '../records/record-key.ts';
+import type { HintKind } from '../records/record-state.ts';
 import { encodeRecordRow, readRecord, readRecordStatus } from '../records/stored-record.ts';
 import { requireSpace } from './growth.ts';
 import { HintRows, hintCreatedAtMs, hintGrowthBytes } from './hint-rows.ts';

@@ -4,8 +4,8 @@
  * is requested and the previous oldest hint is gone or unknown.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { MaybePromise } from '../../base/later.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import { hintRangeAfterNode } from '../engine/keys.ts';
 import type { Store } from '../engine/store.ts';
 import { readRecordStatus } from '../records/stored-record.ts';

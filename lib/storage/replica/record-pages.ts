@@ -7,11 +7,11 @@
  * Corrupt rows are listed separately, since another owner has a copy.
  */
 import type { Record } from '../../model/causal/record.ts';
-import { withoutFlushed } from '../../model/causal/visible.ts';
+import { withoutFlushed } from '../../model/causal/visibility.ts';
 import { keySuccessor, slotRange } from '../engine/keys.ts';
 import type { KeyRange } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
-import { parseRecordKey, type RecordKey } from '../records/place.ts';
+import { parseRecordKey, type RecordKey } from '../records/record-key.ts';
 import { readRecord } from '../records/stored-record.ts';
 import type { Replica } from './replica.ts';
 

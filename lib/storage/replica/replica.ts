@@ -8,29 +8,29 @@
  * dropped and the epoch is renewed in the same tick.
  */
 import { ownedCopy } from '../../base/bytes.ts';
-import { andThen, type MaybePromise, noop, runWithCallbacks } from '../../base/later.ts';
+import { andThen, type MaybePromise, noop, runWithCallbacks } from '../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
-import { runTimeSliced } from '../../base/runtime/in-turns.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { runTimeSliced } from '../../base/runtime/time-slicing.ts';
+import type { HybridClock, Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { overwriteTimestamp, peekExpiry, peekMaxTimestamp } from '../../model/causal/overwrite.ts';
 import { plainSibling, putCoveringAll, type Record } from '../../model/causal/record.ts';
-import type { HybridClock, Timestamp } from '../../model/causal/stamp-clock.ts';
-import { overwriteTimestamp, peekExpiry, peekMaxTimestamp } from '../../model/causal/successor.ts';
-import { holdsCollection, withoutFlushed } from '../../model/causal/visible.ts';
+import { holdsCollection, withoutFlushed } from '../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../model/strings/update.ts';
 import type { Store } from '../engine/store.ts';
-import { ActorAllocator } from '../records/actor-rule.ts';
-import { statusAfterOverwrite } from '../records/agenda.ts';
+import { ActorAllocator } from '../records/actor-allocator.ts';
+import { statusAfterOverwrite } from '../records/cleanup-index.ts';
 import {
   type CurrentRecord,
   type CurrentRow,
   type DotSource,
   LazyRecord,
-} from '../records/current.ts';
-import type { FlushTimestamps } from '../records/flush-stamps.ts';
-import { storedCollectionKind } from '../records/head-row.ts';
+} from '../records/current-record.ts';
+import type { FlushTimestamps } from '../records/flush-timestamps.ts';
 import { mergedRecordForReply, mergeIncoming, withBorrowedRecord } from '../records/incoming.ts';
-import type { RecordKey } from '../records/place.ts';
-import { liveRecordStatus, type RecordStatus } from '../records/standing.ts';
+import { storedCollectionKind } from '../records/meta-row.ts';
+import type { RecordKey } from '../records/record-key.ts';
+import { liveRecordStatus, type RecordStatus } from '../records/record-state.ts';
 import {
   encodeOverwriteRow,
   encodeRecordRow,
@@ -40,13 +40,10 @@ import {
   recordStart,
   rowFromEncodedRecord,
 } from '../records/stored-record.ts';
-import { ElementTracker } from './collections/element-watch.ts';
-import type { CollectionDiscovery } from './collections/found-keys.ts';
-import { CollectionPreloader } from './collections/read-ahead.ts';
-import { VectorPruneCandidates } from './crowded-records.ts';
-import { RecordStaging } from './drafts.ts';
-import { FlushManager } from './flushes.ts';
-import { PrunedActors } from './forgotten-actors.ts';
+import type { CollectionDiscovery } from './collections/collection-discovery.ts';
+import { CollectionPreloader } from './collections/collection-preloader.ts';
+import { ElementTracker } from './collections/element-tracker.ts';
+import { FlushManager } from './flush-manager.ts';
 import {
   type DiskCapacity,
   hasSpaceFor,
@@ -54,20 +51,23 @@ import {
   requireSpaceForResult,
   valueBytes,
 } from './growth.ts';
-import type { PurgedKeyTimestamps } from './past-lives.ts';
-import { PeerTimestamps } from './peer-stamps.ts';
-import { VisibleValueReader } from './plain-reader.ts';
-import { RecordWriter } from './row-changes.ts';
+import { PeerTimestamps } from './peer-timestamps.ts';
+import { VectorPruneCandidates } from './prune-candidates.ts';
+import { PrunedActors } from './pruned-actors.ts';
+import type { PurgedKeyTimestamps } from './purged-key-timestamps.ts';
+import { RecordMaintenance } from './record-maintenance.ts';
+import { RecordStaging } from './record-staging.ts';
+import { RecordWriter } from './record-writer.ts';
 import type { PendingWrite } from './rows/overlay.ts';
-import type { RecordObserver } from './rows/record-follower.ts';
+import type { RecordObserver } from './rows/record-observer.ts';
 import {
   nameCacheShare,
   nonEmpty,
   type RowOperationResult,
   RowStore,
   type RowStoreOptions,
-} from './rows/rows.ts';
-import { RecordMaintenance } from './upkeep.ts';
+} from './rows/row-store.ts';
+import { VisibleValueReader } from './value-reader.ts';
 
 export interface ReplicaOptions extends RowStoreOptions {
   readonly databases: number;

@@ -5,7 +5,7 @@
  * repeated if the data is unchanged.
  */
 import { StoreError } from '../../base/errors.ts';
-import type { System } from '../../base/runtime/ports.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
 import { newWinnerView } from '../../model/causal/record-codec.ts';
 import type { SlotSet } from '../../model/ring/slot-set.ts';
 import { slotCount } from '../../model/ring/slots.ts';
@@ -20,10 +20,10 @@ import {
 } from '../engine/keys.ts';
 import type { StorageEntry } from '../engine/storage.ts';
 import type { Store } from '../engine/store.ts';
-import { countedRecordState, liveKeysCounter } from '../records/tallies.ts';
-import type { ScanRank } from './plain-reader.ts';
+import { countedRecordState, liveKeysCounter } from '../records/counters.ts';
 import type { Replica } from './replica.ts';
 import type { SlotCount } from './rows/slot-counts.ts';
+import type { ScanRank } from './value-reader.ts';
 
 export interface ScanPage {
   /** The position at which to continue; undefined at the end. */

@@ -7,22 +7,22 @@
  * owners, purging requires their agreement (replication/antientropy/reaper.ts).
  */
 import { StoreError } from '../../base/errors.ts';
-import { noop } from '../../base/later.ts';
-import type { System, Timer } from '../../base/runtime/ports.ts';
+import { noop } from '../../base/maybe-promise.ts';
+import type { System, Timer } from '../../base/runtime/interfaces.ts';
 import { type CleanupIndexKind, cleanupIndexRange, parseCleanupIndexKey } from '../engine/keys.ts';
-import { encodeNodeMetadata } from '../engine/meta.ts';
+import { encodeNodeMetadata } from '../engine/node-metadata.ts';
 import type { Store } from '../engine/store.ts';
-import { FlushTimestamps, reclaimedMetaName } from '../records/flush-stamps.ts';
-import { parseRecordKey, type RecordKey } from '../records/place.ts';
-import { computeRecordStatus, isDeadState } from '../records/standing.ts';
+import { FlushTimestamps, reclaimedMetaName } from '../records/flush-timestamps.ts';
+import { parseRecordKey, type RecordKey } from '../records/record-key.ts';
+import { computeRecordStatus, isDeadState } from '../records/record-state.ts';
 import { isDeadRow, type StoredRecord } from '../records/stored-record.ts';
-import { processCleanupEntry } from './attend.ts';
-import { DeadElementCleaner } from './dead-elements.ts';
-import { CleanupIndexReader, forEachKeyPage } from './due-rows.ts';
+import { processCleanupEntry } from './cleanup-entry.ts';
+import { CleanupIndexReader, forEachKeyPage } from './cleanup-index-reader.ts';
+import { DeadElementCleaner } from './dead-element-cleaner.ts';
 import { removeFlushedRecords } from './flushed-records.ts';
+import type { MaintenanceAction } from './record-maintenance.ts';
 import type { Replica } from './replica.ts';
 import type { PendingWrite } from './rows/overlay.ts';
-import type { MaintenanceAction } from './upkeep.ts';
 
 const periodMs = 100;
 /** Number of records processed before yielding to clients. */

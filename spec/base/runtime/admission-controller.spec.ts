@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { AdmissionController } from '../../../lib/base/runtime/admission-controller.ts';
-import type { Timer } from '../../../lib/base/runtime/ports.ts';
+import type { Timer } from '../../../lib/base/runtime/interfaces.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
 /** Simulates clients whose latency rises while background work runs. */

@@ -3,22 +3,22 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import {
-  LocalHealth,
-  maxHealthScore,
-  stallGraceMs,
-  startGraceMs,
-  timerStallMs,
-} from '../../../lib/cluster/gossip/awareness-core.ts';
-import {
   decodeGossipMessage,
   encodeBucketDigests,
   encodeBucketEntries,
   encodeGossipUpdate,
   encodeRumour,
 } from '../../../lib/cluster/gossip/gossip-messages.ts';
-import { RumourQueue, retransmitLimit } from '../../../lib/cluster/gossip/rumours-core.ts';
-import { suspicionTimeoutMs } from '../../../lib/cluster/gossip/suspicion-core.ts';
-import { createMemberEntry, testNodeId } from './gossip-world.ts';
+import {
+  LocalHealth,
+  maxHealthScore,
+  stallGraceMs,
+  startGraceMs,
+  timerStallMs,
+} from '../../../lib/cluster/gossip/local-health.ts';
+import { RumourQueue, retransmitLimit } from '../../../lib/cluster/gossip/rumour-queue.ts';
+import { suspicionTimeoutMs } from '../../../lib/cluster/gossip/suspicion-timeout.ts';
+import { createMemberEntry, testNodeId } from './gossip-harness.ts';
 
 describe('suspicion timeout', () => {
   it('drops from six times the minimum to the minimum as two peers confirm the suspicion', () => {

@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import { encodeBucketEntries, encodeRumour } from '../../../lib/cluster/gossip/gossip-messages.ts';
 import { gossipKinds } from '../../../lib/cluster/gossip/peer-kinds.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
-import { createMemberEntry, GossipHarness, type GossipNode, testNodeId } from './gossip-world.ts';
+import { createMemberEntry, GossipHarness, type GossipNode, testNodeId } from './gossip-harness.ts';
 
 const minuteMs = 60_000;
 /** Long enough for the startup grace period to end. */
@@ -346,14 +346,12 @@ describe('gossip', () => {
       nonce: 3000,
       cloneNonces,
     });
-    harness
-      .node(0)
-      .running.learn({
-        ...createMemberEntry(1),
-        incarnation: 2 ** 21,
-        state: 'suspect',
-        cloneNonces,
-      });
+    harness.node(0).running.learn({
+      ...createMemberEntry(1),
+      incarnation: 2 ** 21,
+      state: 'suspect',
+      cloneNonces,
+    });
     await harness.time.advance(3000);
     expect(harness.node(4).running.entry(testNodeId(1))).to.deep.include({ nonce: 2, cloneNonces });
     expect(harness.node(1).running.refuted).to.equal(1);

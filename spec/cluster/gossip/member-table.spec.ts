@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { gossipStates, type MemberEntry } from '../../../lib/cluster/gossip/member-entry.ts';
 import { bucketIndexOf, MemberTable } from '../../../lib/cluster/gossip/member-table.ts';
-import { createMemberEntry, testNodeId } from './gossip-world.ts';
+import { createMemberEntry, testNodeId } from './gossip-harness.ts';
 
 const puts = fc.array(
   fc.record({

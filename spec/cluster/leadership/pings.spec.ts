@@ -9,7 +9,7 @@ import type { PingReport } from '../../../lib/cluster/membership/membership.ts';
 import { RingClock } from '../../../lib/cluster/membership/ring-clock.ts';
 import type { LayoutProgress } from '../../../lib/cluster/membership/topology.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
-import { ReplicaHarness } from '../../storage/replica/replica-rig.ts';
+import { ReplicaHarness } from '../../storage/replica/replica-harness.ts';
 
 const databases = 3;
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
+import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
 import { LayoutRetirement } from '../../../lib/cluster/leadership/retirement.ts';
-import { InFlight } from '../../../lib/cluster/leadership/under-way.ts';
 
 const soon = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 

@@ -8,12 +8,12 @@ import {
 import { RingView } from '../../../lib/cluster/leadership/ring-view.ts';
 import { loadMembership } from '../../../lib/cluster/membership/ring-rows.ts';
 import { Topology } from '../../../lib/cluster/membership/topology.ts';
-import { type MembershipChange, nextLayout } from '../../../lib/model/ring/changes.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
+import { type MembershipChange, nextLayout } from '../../../lib/model/ring/layout-changes.ts';
 import { identicalCandidates, memberId } from '../../model/ring/arbitraries.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
-import { settings } from '../membership/sites.ts';
+import { settings } from '../membership/membership-harness.ts';
 import { Disk } from '../membership/stores.ts';
 import { membersOf } from '../membership/voters.ts';
 

@@ -6,7 +6,7 @@ import {
   MembershipHarness,
   type MembershipTestNode,
   type MembershipTestNodeOptions,
-} from './sites.ts';
+} from './membership-harness.ts';
 
 const byName = { seeds: ['ring'], bootstrap: true };
 const expecting = { seeds: ['ring'], expectedNodes: 3 };

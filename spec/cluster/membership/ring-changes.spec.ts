@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import type { RingChanges } from '../../../lib/cluster/membership/ring-changes.ts';
 import { encodeLayout } from '../../../lib/model/ring/layout.ts';
-import { MembershipHarness, type MembershipTestNode } from './sites.ts';
+import { MembershipHarness, type MembershipTestNode } from './membership-harness.ts';
 
 const inProgress = 'ERR another change is in progress';
 

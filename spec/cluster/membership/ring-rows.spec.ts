@@ -19,10 +19,10 @@ import {
   type RingTable,
 } from '../../../lib/cluster/membership/ring-table.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
-import { encodeNodeMetadata } from '../../../lib/storage/engine/meta.ts';
+import { encodeNodeMetadata } from '../../../lib/storage/engine/node-metadata.ts';
 import { identicalCandidates, memberId } from '../../model/ring/arbitraries.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
-import { settings } from './sites.ts';
+import { settings } from './membership-harness.ts';
 import { Disk } from './stores.ts';
 
 const nodeId = Buffer.from(memberId(0), 'hex');

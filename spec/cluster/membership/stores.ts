@@ -1,7 +1,7 @@
 /**
  * Stores on simulated disks that can be crashed and corrupted, for testing persisted node metadata.
  */
-import type { System } from '../../../lib/base/runtime/ports.ts';
+import type { System } from '../../../lib/base/runtime/interfaces.ts';
 import { nodeMetadataKey } from '../../../lib/storage/engine/keys.ts';
 import type { OpenResult } from '../../../lib/storage/engine/storage.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';

@@ -1,17 +1,22 @@
 /** Tests each step of a layout change, with progress reports arriving in any order. */
 import { expect } from 'chai';
-import { isPromise, type MaybePromise, noop, runWithCallbacks } from '../../../lib/base/later.ts';
+import {
+  isPromise,
+  type MaybePromise,
+  noop,
+  runWithCallbacks,
+} from '../../../lib/base/maybe-promise.ts';
 import { loadMembership, saveRing } from '../../../lib/cluster/membership/ring-rows.ts';
 import type { RingTable } from '../../../lib/cluster/membership/ring-table.ts';
 import { type LayoutProgress, Topology } from '../../../lib/cluster/membership/topology.ts';
 import type { PeerId } from '../../../lib/cluster/transport/transport.ts';
-import { type MembershipChange, nextLayout } from '../../../lib/model/ring/changes.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
+import { type MembershipChange, nextLayout } from '../../../lib/model/ring/layout-changes.ts';
 import { partitionsOwned } from '../../../lib/model/ring/preference-list.ts';
 import { identicalCandidates, memberId } from '../../model/ring/arbitraries.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
-import { settings } from './sites.ts';
+import { settings } from './membership-harness.ts';
 import { Disk } from './stores.ts';
 import { membersOf } from './voters.ts';
 

@@ -2,10 +2,10 @@
  * A harness of simulated members that run only layout consensus. Each can be crashed and restarted,
  * and persists the layouts that it adopts.
  */
-import { type MaybePromise, noop } from '../../../lib/base/later.ts';
+import { type MaybePromise, noop } from '../../../lib/base/maybe-promise.ts';
 import type { Member } from '../../../lib/cluster/gossip/member.ts';
 import type { Proposal } from '../../../lib/cluster/membership/ballot-messages.ts';
-import { LayoutConsensus } from '../../../lib/cluster/membership/ballots.ts';
+import { LayoutConsensus } from '../../../lib/cluster/membership/layout-consensus.ts';
 import { loadMembership, saveRing } from '../../../lib/cluster/membership/ring-rows.ts';
 import { PeerTransport } from '../../../lib/cluster/transport/peer-transport.ts';
 import type { PeerId } from '../../../lib/cluster/transport/transport.ts';
@@ -14,7 +14,7 @@ import { encodeLayout, type Layout } from '../../../lib/model/ring/layout.ts';
 import { identicalCandidates } from '../../model/ring/arbitraries.ts';
 import { SimNetwork } from '../../sim/sim-network.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
-import { peerPort, settings } from './sites.ts';
+import { peerPort, settings } from './membership-harness.ts';
 import { Disk } from './stores.ts';
 
 export const partitions = 16;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import type { PeerTransportOptions } from '../../../lib/cluster/transport/peer-transport.ts';
 import {
   describeCallFailure,
@@ -7,7 +7,7 @@ import {
   Node,
   transportContract,
 } from '../../contract/transport-contract.ts';
-import { createSimTransportHarness, hostOf, type SimTransportHarness } from './sim-rig.ts';
+import { createSimTransportHarness, hostOf, type SimTransportHarness } from './sim-harness.ts';
 
 transportContract('SimNetwork', async () => createSimTransportHarness());
 

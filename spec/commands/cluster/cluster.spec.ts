@@ -9,7 +9,7 @@ import {
 } from '../../../lib/model/ring/slot-map.ts';
 import { PreparedReply, type Reply } from '../../../lib/redis/resp/reply.ts';
 import { OutputPages, ReplyWriter } from '../../../lib/redis/resp/resp-writer.ts';
-import { FakeNode } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-node.ts';
 
 const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(40)) as [
   string,

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { Deferred, noop } from '../../../lib/base/later.ts';
+import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
 import { blockingHandler } from '../../../lib/commands/collections/blocking.ts';
 import type { CommandContext } from '../../../lib/commands/core/command.ts';
 import { Statistics } from '../../../lib/commands/diagnostics/statistics.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { ByteReader } from '../../../lib/base/byte-reader.ts';
-import { heartbeatMinItems } from '../../../lib/base/long-turns.ts';
+import { heartbeatMinItems } from '../../../lib/base/heartbeat-thresholds.ts';
 import {
   maxChunkedElements,
   maxCopiedElements,

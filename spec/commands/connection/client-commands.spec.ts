@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { FakeNode } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-node.ts';
 
 describe('CLIENT', () => {
   it('SETNAME stores the connection name, and an empty name clears it', () => {

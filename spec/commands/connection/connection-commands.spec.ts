@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { FakeNode } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-node.ts';
 
 describe('PING during an outage', () => {
   it('returns the outage error until the node recovers', () => {

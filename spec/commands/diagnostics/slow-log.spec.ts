@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import type { Command } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
-import { FakeNode } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-node.ts';
 
 describe('the slow log', () => {
   const replies: Deferred<Reply>[] = [];

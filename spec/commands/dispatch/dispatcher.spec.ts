@@ -2,13 +2,13 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { AssertionFailure } from '../../../lib/base/assert.ts';
 import { RedisError, StoreError } from '../../../lib/base/errors.ts';
-import { Deferred, isPromise } from '../../../lib/base/later.ts';
+import { Deferred, isPromise } from '../../../lib/base/maybe-promise.ts';
 import type { Command, Handler } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import type { PipelineOverlap } from '../../../lib/commands/metadata/command-metadata.ts';
 import { errorPrefixes } from '../../../lib/commands/protocol/error-prefixes.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
-import { FakeNode, toPlainReply } from '../../support/fake-ports.ts';
+import { FakeNode, toPlainReply } from '../../support/fake-node.ts';
 
 /** Defines a test-only command. */
 function command(name: string, handler: Handler, overrides: Partial<Command> = {}): Command {

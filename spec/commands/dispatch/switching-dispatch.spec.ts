@@ -1,8 +1,8 @@
 /** Tests that clients stay connected while the underlying node is replaced. */
 import { expect } from 'chai';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { SwitchingDispatch } from '../../../lib/commands/dispatch/switching-dispatch.ts';
-import { FakeNode, toPlainReply } from '../../support/fake-ports.ts';
+import { FakeNode, toPlainReply } from '../../support/fake-node.ts';
 
 const loading = '-LOADING Redis is loading the dataset in memory';
 

@@ -3,12 +3,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { noop } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/maybe-promise.ts';
 import { decodeSaveRecord } from '../../../lib/commands/dump-files/save-record.ts';
 import { SaveManager } from '../../../lib/commands/dump-files/saves.ts';
 import { DumpFileWriter } from '../../../lib/redis/rdb/dump-file.ts';
 import { SimFiles } from '../../sim/sim-files.ts';
-import { FakeNode } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-node.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 import { root } from '../../support/root.ts';
 

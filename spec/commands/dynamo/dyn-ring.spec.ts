@@ -1,11 +1,11 @@
 /** Tests the replies of DYN.RING and the membership changes that it requests. */
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { Deferred } from '../../../lib/base/later.ts';
-import type { MemberView } from '../../../lib/commands/core/ports.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
+import type { MemberView } from '../../../lib/commands/core/deps.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { OutputPages, ReplyWriter } from '../../../lib/redis/resp/resp-writer.ts';
-import { CommandHarness } from '../../support/command-bench.ts';
+import { CommandHarness } from '../../support/command-harness.ts';
 
 const selfId = '1'.repeat(40);
 

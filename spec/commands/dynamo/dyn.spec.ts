@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
-import type { Argument } from '../../support/command-bench.ts';
-import { CommandHarness } from '../../support/command-bench.ts';
+import type { Argument } from '../../support/command-harness.ts';
+import { CommandHarness } from '../../support/command-harness.ts';
 
 const syntax = '-ERR syntax error';
 const badContext = /^-BADCONTEXT /;

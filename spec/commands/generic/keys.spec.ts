@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { CommandHarness } from '../../support/command-bench.ts';
+import { CommandHarness } from '../../support/command-harness.ts';
 
 const syntax = '-ERR syntax error';
 const noInteger = '-ERR value is not an integer or out of range';

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { andThen } from '../../../lib/base/later.ts';
+import { andThen } from '../../../lib/base/maybe-promise.ts';
 import { largeRequestArguments } from '../../../lib/commands/metadata/command-metadata.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
-import { FakeNode, toPlainReply } from '../../support/fake-ports.ts';
+import { FakeNode, toPlainReply } from '../../support/fake-node.ts';
 
 const count = 2 * largeRequestArguments + 100;
 const keys = Array.from({ length: count }, (_, index) => `k${index}`);

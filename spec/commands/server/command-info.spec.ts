@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { MapReply, type Reply, SetReply } from '../../../lib/redis/resp/reply.ts';
-import { FakeNode, toPlainReply } from '../../support/fake-ports.ts';
+import { FakeNode, toPlainReply } from '../../support/fake-node.ts';
 import { root } from '../../support/root.ts';
 
 const redisRows = readFileSync(join(root, 'spec/commands/server/redis-7-rows.txt'), 'utf8')

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { Command } from '../../../lib/commands/core/command.ts';
 import { keyCommands } from '../../../lib/commands/generic/keys.ts';
-import { bitmapCommands } from '../../../lib/commands/string/bits.ts';
+import { bitmapCommands } from '../../../lib/commands/string/bitmap-commands.ts';
 import { stringCommands } from '../../../lib/commands/string/strings.ts';
 
 /**

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { FakeNode, toPlainReply } from '../../support/fake-ports.ts';
+import { FakeNode, toPlainReply } from '../../support/fake-node.ts';
 
 describe('INFO', () => {
   async function info(line: string): Promise<string> {

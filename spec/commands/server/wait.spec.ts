@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { Deferred, isPromise } from '../../../lib/base/later.ts';
+import { Deferred, isPromise } from '../../../lib/base/maybe-promise.ts';
 import { maxWrittenKeys } from '../../../lib/commands/session/written-keys.ts';
-import { FakeNode } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-node.ts';
 
 describe('WAIT', () => {
   it('returns N - 1 when the connection has written nothing', async () => {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { ConfigError } from '../../../lib/server/config/config.ts';
-import { FakeNode } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-node.ts';
 
 describe('rename-command', () => {
   it('reports a disabled command as unknown', () => {

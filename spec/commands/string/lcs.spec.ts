@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { longestCommonSubsequence } from '../../../lib/commands/string/lcs.ts';
-import { CommandHarness } from '../../support/command-bench.ts';
+import { CommandHarness } from '../../support/command-harness.ts';
 
 /** Reference implementation: the LCS length by its recursive definition. */
 function lengthOf(a: string, b: string): number {

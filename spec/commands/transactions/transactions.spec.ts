@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import type { Command } from '../../../lib/commands/core/command.ts';
 import { commandTable } from '../../../lib/commands/dispatch/table.ts';
 import { maxWatchedKeys } from '../../../lib/commands/transactions/transactions.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
-import { FakeNode } from '../../support/fake-ports.ts';
+import { FakeNode } from '../../support/fake-node.ts';
 
 describe('MULTI', () => {
   it('queues commands and returns their replies in order on EXEC', async () => {

@@ -6,6 +6,7 @@
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
+import { HybridClock } from '../../../lib/model/causal/hybrid-clock.ts';
 import {
   emptyRecord,
   mergeRecords,
@@ -18,7 +19,6 @@ import {
   siblingKind,
 } from '../../../lib/model/causal/record.ts';
 import { decodeRecord, recordBytes, writeRecord } from '../../../lib/model/causal/record-codec.ts';
-import { HybridClock } from '../../../lib/model/causal/stamp-clock.ts';
 import {
   compareVersions,
   coversDot,

@@ -15,7 +15,7 @@ import {
   recordBytes,
   writeRecord,
 } from '../../../lib/model/causal/record-codec.ts';
-import { winningSibling } from '../../../lib/model/causal/visible.ts';
+import { winningSibling } from '../../../lib/model/causal/visibility.ts';
 import { anyRecord, smallRecord } from './arbitraries.ts';
 
 function encode(record: Record, before = 0, after = 0): Buffer {

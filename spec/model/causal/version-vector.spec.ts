@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
+import { timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
 import {
   compareVersions,
   coversDot,

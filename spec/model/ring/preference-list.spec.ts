@@ -1,9 +1,9 @@
 /** Tests the order of owners and fallbacks, both in a stable ring and during a layout change. */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { type MembershipChange, nextLayout } from '../../../lib/model/ring/changes.ts';
 import { createInitialLayout } from '../../../lib/model/ring/claim.ts';
 import type { Layout } from '../../../lib/model/ring/layout.ts';
+import { type MembershipChange, nextLayout } from '../../../lib/model/ring/layout-changes.ts';
 import {
   type ActiveLayouts,
   countPartitions,

@@ -3,9 +3,9 @@ import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { aclCatalogue } from '../../../lib/commands/dispatch/catalogue.ts';
+import { parseAclFile } from '../../../lib/redis/acl/acl-file.ts';
 import { describePermissions as describeRights } from '../../../lib/redis/acl/description.ts';
-import { applyAclRules, defaultPermissions } from '../../../lib/redis/acl/rights.ts';
-import { parseAclFile } from '../../../lib/redis/acl/user-lines.ts';
+import { applyAclRules, defaultPermissions } from '../../../lib/redis/acl/permissions.ts';
 
 const sha256 = (text: string) => createHash('sha256').update(text, 'latin1').digest('hex');
 const terms = { catalogue: aclCatalogue, sha256, allChannels: false };

@@ -68,7 +68,7 @@ describe('RDB file', () => {
     for (const header of ['REDIS0079', 'VALKEY999']) {
       expect(readWithHeader(header), header).to.throw(CodecError, 'unsupported RDB version');
     }
-    expect(readWithHeader('VALKYRIES')).to.throw(CodecError, 'no dump');
+    expect(readWithHeader('VALKYRIES')).to.throw(CodecError, 'not a Redis or Valkey dump');
   });
 
   it('detects whether a file was written by this server', () => {

@@ -1,19 +1,19 @@
 /** Tests anti-entropy between two owners whose replicas of a large collection differ. */
 import { expect } from 'chai';
-import { noop } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/maybe-promise.ts';
 import type { Transport } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
+import type { AntiEntropyDeps } from '../../../lib/replication/antientropy/anti-entropy-deps.ts';
 import { AntiEntropyExchange } from '../../../lib/replication/antientropy/exchange.ts';
 import { ExchangeService } from '../../../lib/replication/antientropy/exchange-service.ts';
 import { LeafReader } from '../../../lib/replication/antientropy/leaf-reader.ts';
-import type { AntiEntropyDeps } from '../../../lib/replication/antientropy/sync-ports.ts';
 import {
   repairCorruptRecord,
   syncRecordWithPeer,
-} from '../../../lib/replication/coordinator/writes/record-trade.ts';
-import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
-import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
-import { nodeIdOf, ReplicationHarness } from '../coordinator/small-world.ts';
+} from '../../../lib/replication/coordinator/writes/record-repair.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
+import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
+import { nodeIdOf, ReplicationHarness } from '../coordinator/replication-harness.ts';
 
 const partitions = 16;
 const all = Array.from({ length: partitions }, (_, at) => at);

@@ -3,16 +3,16 @@ import { emptyBytes } from '../../../lib/base/bytes.ts';
 import { PeerError } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling, putCoveringAll, siblingKind } from '../../../lib/model/causal/record.ts';
 import { SlotSet, slotSetBytes } from '../../../lib/model/ring/slot-set.ts';
-import { ReaperClient } from '../../../lib/replication/antientropy/owners.ts';
 import { antiEntropyKinds } from '../../../lib/replication/antientropy/peer-kinds.ts';
 import { Reaper } from '../../../lib/replication/antientropy/reaper.ts';
-import type { ReaperDeps } from '../../../lib/replication/antientropy/reaper-ports.ts';
+import { ReaperClient } from '../../../lib/replication/antientropy/reaper-client.ts';
+import type { ReaperDeps } from '../../../lib/replication/antientropy/reaper-deps.ts';
+import { decodePurgeEntries } from '../../../lib/replication/antientropy/reaper-messages.ts';
 import { ReaperService } from '../../../lib/replication/antientropy/reaper-service.ts';
-import { decodePurgeEntries } from '../../../lib/replication/antientropy/reaping-messages.ts';
-import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { Sweeper } from '../../../lib/storage/replica/sweeper.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
-import { ReplicaHarness, recordKeyOf, setMutation } from '../../storage/replica/replica-rig.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from '../../storage/replica/replica-harness.ts';
 
 const graceMs = 90_000;
 /** The longest pause between two slices of background work. */

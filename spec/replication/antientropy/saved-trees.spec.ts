@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
-import { MerkleTrees } from '../../../lib/replication/antientropy/hash-trees.ts';
+import { MerkleTrees } from '../../../lib/replication/antientropy/merkle-trees.ts';
 import {
   restoreMerkleTrees,
   saveMerkleTrees,
 } from '../../../lib/replication/antientropy/saved-trees.ts';
 import { rowBodyStart, writeRowChecksum } from '../../../lib/storage/engine/row.ts';
-import { ReplicaHarness, recordKeyOf, setMutation } from '../../storage/replica/replica-rig.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from '../../storage/replica/replica-harness.ts';
 import { silentLog } from '../../support/logs.ts';
 
 const { crc32 } = createRealSystem(silentLog).hashes;

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { isPromise, type MaybePromise } from '../../../lib/base/later.ts';
+import { isPromise, type MaybePromise } from '../../../lib/base/maybe-promise.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
 import { SimNode } from '../../sim/sim-node.ts';
-import { toPlainReply } from '../../support/fake-ports.ts';
+import { toPlainReply } from '../../support/fake-node.ts';
 
 /** Starts a request and immediately overwrites its buffers, as the server does in the next tick. */
 function execute(

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { noop } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { CollectionCatchUp } from '../../../lib/replication/coordinator/reads/catch-up.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
-import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
-import { largeCollectionSize } from '../../../lib/storage/replica/collections/found-keys.ts';
-import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
-import { nodeIdOf, ReplicationHarness } from './small-world.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
+import { largeCollectionSize } from '../../../lib/storage/replica/collections/collection-discovery.ts';
+import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
+import { nodeIdOf, ReplicationHarness } from './replication-harness.ts';
 
 function createElements(
   meta: RecordKey,

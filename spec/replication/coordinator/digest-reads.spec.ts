@@ -1,16 +1,16 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
-import { visibleSibling } from '../../../lib/model/causal/visible.ts';
+import { visibleSibling } from '../../../lib/model/causal/visibility.ts';
 import type { VisibleValue } from '../../../lib/model/strings/update.ts';
 import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { compareStatus } from '../../../lib/replication/coordinator/reads/read-messages.ts';
-import type { RecordKey } from '../../../lib/storage/records/place.ts';
+import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { smallRecord } from '../../model/causal/arbitraries.ts';
-import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
-import { nodeIdOf, ReplicationHarness, type ReplicationTestNode } from './small-world.ts';
+import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
+import { nodeIdOf, ReplicationHarness, type ReplicationTestNode } from './replication-harness.ts';
 
 const records = fc.array(
   smallRecord().filter(({ vv }) => vv.length > 0),

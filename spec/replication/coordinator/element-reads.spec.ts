@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { addListener, Deferred, noop } from '../../../lib/base/later.ts';
+import { addListener, Deferred, noop } from '../../../lib/base/maybe-promise.ts';
 import { PeerError, type Transport } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
-import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
-import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
-import { nodeIdOf, ReplicationHarness } from './small-world.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
+import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
+import { nodeIdOf, ReplicationHarness } from './replication-harness.ts';
 
 function createElements(
   meta: RecordKey,

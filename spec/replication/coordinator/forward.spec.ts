@@ -2,24 +2,24 @@
 import { expect } from 'chai';
 import { wireText } from '../../../lib/base/error-codes.ts';
 import { NotCoordinator } from '../../../lib/base/errors.ts';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import {
   PeerError,
   type PeerId,
   type Transport,
 } from '../../../lib/cluster/transport/transport.ts';
-import { SlotLocks } from '../../../lib/replication/coordinator/common/gates.ts';
+import { SlotLocks } from '../../../lib/replication/coordinator/common/slot-locks.ts';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { RingCoordinator } from '../../../lib/replication/coordinator/ring-coordinator.ts';
-import { BatchedForwards } from '../../../lib/replication/coordinator/writes/bundled-forwards.ts';
+import { BatchedForwards } from '../../../lib/replication/coordinator/writes/batched-forwards.ts';
 import {
   forwardWrite,
   RerouteRequired,
 } from '../../../lib/replication/coordinator/writes/forward.ts';
 import { encodeForward } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
 import { ForwardService } from '../../../lib/replication/coordinator/writes/forward-service.ts';
-import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
-import { nodeIdOf, ReplicationHarness } from './small-world.ts';
+import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
+import { nodeIdOf, ReplicationHarness } from './replication-harness.ts';
 
 describe('a forwarded write', () => {
   for (const [what, isWaiting] of [

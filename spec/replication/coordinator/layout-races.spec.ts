@@ -1,23 +1,23 @@
 /** Requests that race with a layout change. Each test fixes the order of the events. */
 import { expect } from 'chai';
 import { RedisError } from '../../../lib/base/errors.ts';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import type { PeerRequest } from '../../../lib/cluster/transport/transport.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
-import { SlotLocks } from '../../../lib/replication/coordinator/common/gates.ts';
+import { SlotLocks } from '../../../lib/replication/coordinator/common/slot-locks.ts';
 import { scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
 import { encodeForward } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
 import { ForwardService } from '../../../lib/replication/coordinator/writes/forward-service.ts';
 import { Replication } from '../../../lib/replication/coordinator/writes/replication.ts';
-import type { RecordKey } from '../../../lib/storage/records/place.ts';
+import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { captureError } from '../../contract/storage-contract.ts';
-import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
+import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import {
   joinChange,
   nodeIdOf,
   ReplicationHarness,
   type ReplicationTestNode,
-} from './small-world.ts';
+} from './replication-harness.ts';
 
 const dot = { actor: 1, stamp: 1 };
 const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('value'))] };

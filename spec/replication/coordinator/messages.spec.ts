@@ -5,7 +5,7 @@ import { ByteWriter } from '../../../lib/base/byte-writer.ts';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { decodeRecord, encodeRecord } from '../../../lib/model/causal/record-codec.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
-import type { KeyMessageHeader } from '../../../lib/replication/coordinator/common/heads.ts';
+import type { KeyMessageHeader } from '../../../lib/replication/coordinator/common/message-header.ts';
 import {
   decodeHint,
   decodeReplicate,
@@ -33,7 +33,7 @@ import {
   withLayoutVersion,
 } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
 import { dataKey } from '../../../lib/storage/engine/keys.ts';
-import { KeyLocator, parseRecordKey } from '../../../lib/storage/records/place.ts';
+import { KeyLocator, parseRecordKey } from '../../../lib/storage/records/record-key.ts';
 import { anyRecord, anyStamp, anyVector } from '../../model/causal/arbitraries.ts';
 
 const locator = new KeyLocator(Buffer.alloc(32, 7));

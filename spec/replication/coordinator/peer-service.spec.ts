@@ -3,15 +3,15 @@ import { expect } from 'chai';
 import { CodecError } from '../../../lib/base/byte-reader.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
 import { makeVersionVector } from '../../../lib/model/causal/version-vector.ts';
-import { headerForWrite } from '../../../lib/replication/coordinator/common/heads.ts';
+import { headerForWrite } from '../../../lib/replication/coordinator/common/message-header.ts';
 import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
 import {
   decodeReplicateResponse,
   encodeReplicate,
   replicateFlags,
 } from '../../../lib/replication/coordinator/common/replicate-messages.ts';
-import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
-import { nodeIdOf, ReplicationHarness } from './small-world.ts';
+import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
+import { nodeIdOf, ReplicationHarness } from './replication-harness.ts';
 
 describe('PeerService', () => {
   it('rejects a count or random-key request without a database number', async () => {

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
+import { timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
 import { plainSibling, type Record } from '../../../lib/model/causal/record.ts';
-import { timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
-import { winningSibling } from '../../../lib/model/causal/visible.ts';
-import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
-import { ReplicationHarness } from './small-world.ts';
+import { winningSibling } from '../../../lib/model/causal/visibility.ts';
+import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
+import { ReplicationHarness } from './replication-harness.ts';
 
 function written(text: string): Record {
   const dot = { actor: 1, stamp: 1 };

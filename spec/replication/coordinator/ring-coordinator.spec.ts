@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
 import { RingCoordinator } from '../../../lib/replication/coordinator/ring-coordinator.ts';
-import { ReplicationHarness, type ReplicationTestNode } from './small-world.ts';
+import { ReplicationHarness, type ReplicationTestNode } from './replication-harness.ts';
 
 const key = Buffer.from('k');
 const set = { kind: 'set', bytes: Buffer.from('new'), expireAtMs: 0 } as const;

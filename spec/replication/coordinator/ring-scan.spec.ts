@@ -7,10 +7,10 @@ import {
 } from '../../../lib/model/causal/record.ts';
 import { countRingKeys, scanRing } from '../../../lib/replication/coordinator/ring-scan.ts';
 import { parseDataKey } from '../../../lib/storage/engine/keys.ts';
-import type { RecordKey } from '../../../lib/storage/records/place.ts';
+import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { siblingForDot } from '../../model/causal/arbitraries.ts';
-import { recordKeyOf } from '../../storage/replica/replica-rig.ts';
-import { joinChange, ReplicationHarness } from './small-world.ts';
+import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
+import { joinChange, ReplicationHarness } from './replication-harness.ts';
 
 const recordKeys = Array.from({ length: 30 }, (_, index) => recordKeyOf(`k${index}`));
 const nameOf = ({ storageKey }: RecordKey): string => String(parseDataKey(storageKey).key);

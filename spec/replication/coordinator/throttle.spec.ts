@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { Deferred } from '../../../lib/base/later.ts';
-import { WaitTracker } from '../../../lib/base/runtime/long-waits.ts';
-import { InFlight } from '../../../lib/cluster/leadership/under-way.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
+import { WaitTracker } from '../../../lib/base/runtime/wait-tracker.ts';
+import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
 import { Throttle } from '../../../lib/replication/coordinator/common/throttle.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 

@@ -2,10 +2,10 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { Elements } from '../../../lib/model/collections/elements.ts';
-import { DeadElementCleaner } from '../../../lib/storage/replica/dead-elements.ts';
+import { DeadElementCleaner } from '../../../lib/storage/replica/dead-element-cleaner.ts';
 import { removeFlushedRecords } from '../../../lib/storage/replica/flushed-records.ts';
-import { ReplicaHarness, recordKeyOf } from '../../storage/replica/replica-rig.ts';
-import { LocalTransactionHarness } from './local-bench.ts';
+import { ReplicaHarness, recordKeyOf } from '../../storage/replica/replica-harness.ts';
+import { LocalTransactionHarness } from './local-harness.ts';
 
 const key = Buffer.from('cart');
 

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { KeyWaits } from '../../../lib/replication/transactions/key-waits.ts';
 import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
-import { WaitQueues } from '../../../lib/replication/transactions/waiting-room.ts';
-import { KeyLocator } from '../../../lib/storage/records/place.ts';
+import { WaitQueues } from '../../../lib/replication/transactions/wait-queues.ts';
+import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 
 type Deps = ConstructorParameters<typeof KeyWaits>[0];

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
-import { Deferred, noop } from '../../../lib/base/later.ts';
+import { Deferred, noop } from '../../../lib/base/maybe-promise.ts';
 import type { PeerRequestHandler } from '../../../lib/cluster/transport/transport.ts';
 import { ScriptExchange } from '../../../lib/replication/transactions/script-exchange.ts';
 

@@ -2,7 +2,7 @@
  * A fake dispatcher for connection tests, with commands that reply on demand, return large replies
  * or close the connection. `TestServer` serves it on a free port.
  */
-import { andThen, Deferred, type MaybePromise } from '../../../lib/base/later.ts';
+import { andThen, Deferred, type MaybePromise } from '../../../lib/base/maybe-promise.ts';
 import type { Dispatch } from '../../../lib/commands/core/dispatch.ts';
 import type { PipelineOverlap } from '../../../lib/commands/metadata/command-metadata.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
@@ -10,7 +10,7 @@ import { ErrorReply, noReply, ok, pong, type Reply } from '../../../lib/redis/re
 import { ClientRegistry } from '../../../lib/server/clients/client-registry.ts';
 import { RespServer } from '../../../lib/server/clients/resp-server.ts';
 import { Config } from '../../../lib/server/config/config.ts';
-import { createUsers } from '../../support/fake-ports.ts';
+import { createUsers } from '../../support/fake-node.ts';
 import { RecordingLog } from '../../support/logs.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 

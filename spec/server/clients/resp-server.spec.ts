@@ -14,7 +14,7 @@ import {
   unauthenticatedOutputPauseBytes,
 } from '../../../lib/server/clients/limits.ts';
 import { RespServer } from '../../../lib/server/clients/resp-server.ts';
-import { createUsers } from '../../support/fake-ports.ts';
+import { createUsers } from '../../support/fake-node.ts';
 import { encodeRequest, RawClient, type RawClientOptions } from '../../support/raw-client.ts';
 import { TestServer } from './fake-dispatch.ts';
 

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect } from 'chai';
-import { encodeLossless } from '../../../lib/base/byte-text.ts';
+import { encodeLossless } from '../../../lib/base/lossless-utf8.ts';
 import { ConfReader } from '../../../lib/server/config/conf-reader.ts';
 import { Config, ConfigError } from '../../../lib/server/config/config.ts';
 import { loadConfigText, withFiles } from './conf-file.ts';

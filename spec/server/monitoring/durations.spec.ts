@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { DurationHistogram } from '../../../lib/commands/diagnostics/durations.ts';
+import { DurationHistogram } from '../../../lib/commands/diagnostics/duration-histogram.ts';
 
 describe('latency histogram buckets', () => {
   it('counts durations up to and including each bucket bound, even beyond 32 bits', () => {

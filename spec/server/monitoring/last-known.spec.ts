@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { LastKnown, refreshWaitMs } from '../../../lib/server/monitoring/last-known.ts';
 import { ManualTime } from '../../support/manual-time.ts';
 

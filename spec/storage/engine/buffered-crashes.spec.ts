@@ -6,7 +6,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { mapKey } from '../../../lib/base/bytes.ts';
-import { noop } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/maybe-promise.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
 import type { Cursor, OpenResult, RowChange } from '../../../lib/storage/engine/storage.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { StoreError } from '../../../lib/base/errors.ts';
-import { sleepFor } from '../../../lib/base/runtime/ports.ts';
+import { sleepFor } from '../../../lib/base/runtime/interfaces.ts';
 import { Compactor } from '../../../lib/storage/engine/compactor.ts';
 import { familyRange } from '../../../lib/storage/engine/keys.ts';
 import type { KeyRange } from '../../../lib/storage/engine/storage.ts';

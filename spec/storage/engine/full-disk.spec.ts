@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { StoreError } from '../../../lib/base/errors.ts';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
 import { dataRange } from '../../../lib/storage/engine/keys.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';

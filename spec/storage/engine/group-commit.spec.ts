@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { timestampFromMs } from '../../../lib/model/causal/stamp-clock.ts';
+import { timestampFromMs } from '../../../lib/model/causal/hybrid-clock.ts';
 import { initialBatchRow, maxBatchRows } from '../../../lib/storage/engine/batch-row.ts';
 import { type Appendfsync, GroupCommit } from '../../../lib/storage/engine/group-commit.ts';
 import { batchKey } from '../../../lib/storage/engine/keys.ts';

@@ -10,9 +10,9 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import type { StoreError } from '../../../lib/base/errors.ts';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
-import { singleNodeFileName } from '../../../lib/storage/engine/clean-stop.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { BufferedStorage } from '../../../lib/storage/engine/log/buffered-storage.ts';
+import { singleNodeFileName } from '../../../lib/storage/engine/shutdown-marker.ts';
 import { Store } from '../../../lib/storage/engine/store.ts';
 import {
   rowText,

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
-import { LevelWriter } from '../../../lib/storage/engine/level/engine-bytes.ts';
 import { checkLevelFiles } from '../../../lib/storage/engine/level/engine-check.ts';
+import { LevelWriter } from '../../../lib/storage/engine/level/level-coding.ts';
 import {
   encodeLevelLog,
   LevelLogReader,
   logBlockBytes,
-} from '../../../lib/storage/engine/level/engine-log.ts';
+} from '../../../lib/storage/engine/level/level-log.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { Manifest, versionEditTags } from '../../../lib/storage/engine/level/manifest.ts';
 import { captureError, put } from '../../contract/storage-contract.ts';

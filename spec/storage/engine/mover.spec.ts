@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { StoreError } from '../../../lib/base/errors.ts';
+import { BufferFlusher } from '../../../lib/storage/engine/log/buffer-flusher.ts';
 import { CommitLog } from '../../../lib/storage/engine/log/commit-log.ts';
-import { BufferFlusher } from '../../../lib/storage/engine/log/mover.ts';
 import { ObjectBuffer } from '../../../lib/storage/engine/log/object-buffer.ts';
 import { SimStorage } from '../../sim/sim-storage.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';

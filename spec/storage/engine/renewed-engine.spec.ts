@@ -16,7 +16,7 @@ import {
   testDataKey,
 } from '../../contract/store-contract.ts';
 import { silentLog } from '../../support/logs.ts';
-import { StoreHarness } from './store-rig.ts';
+import { StoreHarness } from './store-harness.ts';
 
 const checkIntervalMs = 50;
 

@@ -1,11 +1,11 @@
 /** Tests that the store detects and counts silent disk corruption and never serves corrupt data. */
 import { expect } from 'chai';
-import { noop } from '../../../lib/base/later.ts';
-import { singleNodeFileName } from '../../../lib/storage/engine/clean-stop.ts';
+import { noop } from '../../../lib/base/maybe-promise.ts';
 import { nodeMetadataKey } from '../../../lib/storage/engine/keys.ts';
+import { singleNodeFileName } from '../../../lib/storage/engine/shutdown-marker.ts';
 import { captureErrorCode } from '../../contract/storage-contract.ts';
 import { testDataKey } from '../../contract/store-contract.ts';
-import { StoreHarness } from './store-rig.ts';
+import { StoreHarness } from './store-harness.ts';
 
 const isRecord = (key: Buffer): boolean => key[0] === testDataKey('')[0];
 

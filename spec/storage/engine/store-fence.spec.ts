@@ -4,12 +4,12 @@
  */
 import { expect } from 'chai';
 import { StoreError } from '../../../lib/base/errors.ts';
-import type { Deferred } from '../../../lib/base/later.ts';
+import type { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { familyRange, parseBatchKey } from '../../../lib/storage/engine/keys.ts';
 import type { StoreOptions } from '../../../lib/storage/engine/store.ts';
 import { captureError, captureErrorCode } from '../../contract/storage-contract.ts';
 import { testDataKey } from '../../contract/store-contract.ts';
-import { StoreHarness } from './store-rig.ts';
+import { StoreHarness } from './store-harness.ts';
 
 async function createHarness(
   seed: number,

@@ -9,7 +9,7 @@ import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import type { Appendfsync } from '../../../lib/storage/engine/group-commit.ts';
 import { testDataKey } from '../../contract/store-contract.ts';
-import { StoreHarness } from './store-rig.ts';
+import { StoreHarness } from './store-harness.ts';
 
 interface Written {
   readonly value: string | undefined;

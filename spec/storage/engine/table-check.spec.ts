@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createRealSystem } from '../../../lib/base/runtime/system.ts';
-import { LevelCorruptionError } from '../../../lib/storage/engine/level/engine-bytes.ts';
+import { LevelCorruptionError } from '../../../lib/storage/engine/level/level-coding.ts';
 import { LevelStorage } from '../../../lib/storage/engine/level/level-storage.ts';
 import { type LiveTable, Manifest } from '../../../lib/storage/engine/level/manifest.ts';
 import { checkTable } from '../../../lib/storage/engine/level/table-check.ts';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { CompactionThrottle } from '../../../lib/storage/engine/level/write-pace.ts';
+import { CompactionThrottle } from '../../../lib/storage/engine/level/compaction-throttle.ts';
 
 const megabyte = 1e6;
 

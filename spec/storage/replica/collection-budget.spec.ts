@@ -1,12 +1,12 @@
 /** Memory limits of collections on a replica: replicated growth, prefetching and parallel loads. */
 import { expect } from 'chai';
-import { noop } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
-import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
 import { Collection } from '../../../lib/storage/replica/collections/collection.ts';
-import { largeCollectionSize } from '../../../lib/storage/replica/collections/found-keys.ts';
-import { LocalTransactionHarness } from '../../replication/transactions/local-bench.ts';
-import { ReplicaHarness, recordKeyOf } from './replica-rig.ts';
+import { largeCollectionSize } from '../../../lib/storage/replica/collections/collection-discovery.ts';
+import { LocalTransactionHarness } from '../../replication/transactions/local-harness.ts';
+import { ReplicaHarness, recordKeyOf } from './replica-harness.ts';
 
 /** Half the size of the harness's record cache. */
 const budgetBytes = 512 * 1024;

@@ -1,14 +1,14 @@
 import { expect } from 'chai';
-import { noop } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { elementKinds } from '../../../lib/storage/engine/element-keys.ts';
-import { noActors } from '../../../lib/storage/records/actor-rule.ts';
-import { elementRecordKey } from '../../../lib/storage/records/place.ts';
-import { computeRecordStatus } from '../../../lib/storage/records/standing.ts';
+import { noActors } from '../../../lib/storage/records/actor-allocator.ts';
+import { elementRecordKey } from '../../../lib/storage/records/record-key.ts';
+import { computeRecordStatus } from '../../../lib/storage/records/record-state.ts';
 import { encodeRecordRow } from '../../../lib/storage/records/stored-record.ts';
 import { Collection } from '../../../lib/storage/replica/collections/collection.ts';
-import { CollectionLoader } from '../../../lib/storage/replica/collections/collection-reading.ts';
-import { ReplicaHarness, recordKeyOf } from './replica-rig.ts';
+import { CollectionLoader } from '../../../lib/storage/replica/collections/collection-loader.ts';
+import { ReplicaHarness, recordKeyOf } from './replica-harness.ts';
 
 describe('CollectionLoader', () => {
   it('applies writes made during a load incrementally and in order', async () => {

@@ -1,14 +1,14 @@
 import { expect } from 'chai';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import type { Store } from '../../../lib/storage/engine/store.ts';
-import { FlushTimestamps } from '../../../lib/storage/records/flush-stamps.ts';
-import { elementRecordKey } from '../../../lib/storage/records/place.ts';
+import { FlushTimestamps } from '../../../lib/storage/records/flush-timestamps.ts';
+import { elementRecordKey } from '../../../lib/storage/records/record-key.ts';
 import type { Collection } from '../../../lib/storage/replica/collections/collection.ts';
 import {
   CollectionManager,
   type CollectionManagerOptions,
-} from '../../../lib/storage/replica/collections/collections.ts';
-import { ReplicaHarness, recordKeyOf } from './replica-rig.ts';
+} from '../../../lib/storage/replica/collections/collection-manager.ts';
+import { ReplicaHarness, recordKeyOf } from './replica-harness.ts';
 
 const maxBytes = 100_000;
 

@@ -3,11 +3,11 @@ import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { emptyRecord, type Record } from '../../../lib/model/causal/record.ts';
 import { familyRange, hintKey } from '../../../lib/storage/engine/keys.ts';
-import { elementRecordKey } from '../../../lib/storage/records/place.ts';
-import type { HintKind } from '../../../lib/storage/records/standing.ts';
+import { elementRecordKey } from '../../../lib/storage/records/record-key.ts';
+import type { HintKind } from '../../../lib/storage/records/record-state.ts';
 import { captureError } from '../../contract/storage-contract.ts';
 import { smallRecord } from '../../model/causal/arbitraries.ts';
-import { nodeId, ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
+import { nodeId, ReplicaHarness, recordKeyOf, setMutation } from './replica-harness.ts';
 
 const a = nodeId(1);
 const names = ['x', 'y', 'z'];

@@ -1,16 +1,16 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { noop } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
 import { elementRange } from '../../../lib/storage/engine/element-keys.ts';
-import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/place.ts';
-import { DeadElementCleaner } from '../../../lib/storage/replica/dead-elements.ts';
+import { elementRecordKey, type RecordKey } from '../../../lib/storage/records/record-key.ts';
+import { DeadElementCleaner } from '../../../lib/storage/replica/dead-element-cleaner.ts';
 import {
   ElementNameCache,
   maxCachedElementNames,
-} from '../../../lib/storage/replica/rows/element-lists.ts';
+} from '../../../lib/storage/replica/rows/element-name-cache.ts';
 import { readPage } from '../../../lib/storage/replica/rows/row-pages.ts';
-import { ReplicaHarness, recordKeyOf } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf } from './replica-harness.ts';
 
 const actor = 8;
 

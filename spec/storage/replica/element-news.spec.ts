@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { ElementChangeLog } from '../../../lib/storage/replica/collections/element-news.ts';
+import { ElementChangeLog } from '../../../lib/storage/replica/collections/element-change-log.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
 
 const createLog = (): ElementChangeLog => new ElementChangeLog(new VirtualTime(1).random);

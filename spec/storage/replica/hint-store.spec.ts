@@ -3,10 +3,10 @@ import fc from 'fast-check';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { emptyRecord, mergeRecords, type Record } from '../../../lib/model/causal/record.ts';
 import { familyRange } from '../../../lib/storage/engine/keys.ts';
-import type { HintKind } from '../../../lib/storage/records/standing.ts';
+import type { HintKind } from '../../../lib/storage/records/record-state.ts';
 import { captureError } from '../../contract/storage-contract.ts';
 import { smallRecord } from '../../model/causal/arbitraries.ts';
-import { nodeId, ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
+import { nodeId, ReplicaHarness, recordKeyOf, setMutation } from './replica-harness.ts';
 
 const a = nodeId(1);
 const b = nodeId(255);

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import type { MaybePromise } from '../../../lib/base/later.ts';
+import type { MaybePromise } from '../../../lib/base/maybe-promise.ts';
 import {
   type BloomFilterKey,
   KeyBloomFilter,
 } from '../../../lib/storage/replica/rows/key-filter.ts';
 import { SeededRandom } from '../../sim/seeded-random.ts';
-import { ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from './replica-harness.ts';
 
 const seed = 20260;
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Deferred } from '../../../lib/base/later.ts';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { KeyQueue } from '../../../lib/storage/replica/rows/key-queue.ts';
 
 describe('KeyQueue', () => {

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { noop } from '../../../lib/base/later.ts';
-import { elementRecordKey } from '../../../lib/storage/records/place.ts';
+import { noop } from '../../../lib/base/maybe-promise.ts';
+import { elementRecordKey } from '../../../lib/storage/records/record-key.ts';
 import { PendingWrite, PendingWriteOverlay } from '../../../lib/storage/replica/rows/overlay.ts';
-import { recordKeyOf } from './replica-rig.ts';
+import { recordKeyOf } from './replica-harness.ts';
 
 const keys = ['a', 'b', 'c'];
 

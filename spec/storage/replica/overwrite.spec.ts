@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { plainSibling, putSibling } from '../../../lib/model/causal/record.ts';
-import type { CurrentRecord } from '../../../lib/storage/records/current.ts';
-import { expiringKeysCounter, liveKeysCounter } from '../../../lib/storage/records/tallies.ts';
+import { expiringKeysCounter, liveKeysCounter } from '../../../lib/storage/records/counters.ts';
+import type { CurrentRecord } from '../../../lib/storage/records/current-record.ts';
 import type { MutationResult } from '../../../lib/storage/replica/replica.ts';
 import { smallRecord } from '../../model/causal/arbitraries.ts';
-import { ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from './replica-harness.ts';
 
 const recordKey = recordKeyOf('k');
 const text = fc.string({ maxLength: 200 });

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { noop } from '../../../lib/base/later.ts';
+import { noop } from '../../../lib/base/maybe-promise.ts';
 import { plainSibling } from '../../../lib/model/causal/record.ts';
-import { elementRecordKey } from '../../../lib/storage/records/place.ts';
-import { largeCollectionSize } from '../../../lib/storage/replica/collections/found-keys.ts';
-import { ReplicaHarness, recordKeyOf } from './replica-rig.ts';
+import { elementRecordKey } from '../../../lib/storage/records/record-key.ts';
+import { largeCollectionSize } from '../../../lib/storage/replica/collections/collection-discovery.ts';
+import { ReplicaHarness, recordKeyOf } from './replica-harness.ts';
 
 describe('CollectionPreloader', () => {
   for (const [title, count, inMemory] of [

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import type { Record } from '../../../lib/model/causal/record.ts';
-import { withoutFlushed } from '../../../lib/model/causal/visible.ts';
+import { withoutFlushed } from '../../../lib/model/causal/visibility.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
 import { cleanupIndexRange } from '../../../lib/storage/engine/keys.ts';
-import type { RecordKey } from '../../../lib/storage/records/place.ts';
-import { deletedRecordsCounter, liveKeysCounter } from '../../../lib/storage/records/tallies.ts';
+import { deletedRecordsCounter, liveKeysCounter } from '../../../lib/storage/records/counters.ts';
+import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
 import {
   type PagedRecord,
   type PageLimits,
@@ -13,7 +13,7 @@ import {
   type SlotInterval,
 } from '../../../lib/storage/replica/record-pages.ts';
 import { smallRecord } from '../../model/causal/arbitraries.ts';
-import { ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from './replica-harness.ts';
 
 const everything: SlotInterval = { from: 0, to: slotCount };
 const wide: PageLimits = { bytes: 1e6, rows: 1e6 };

@@ -6,12 +6,12 @@ import {
   type Record,
   removeSiblings,
 } from '../../../lib/model/causal/record.ts';
-import { visibleSibling } from '../../../lib/model/causal/visible.ts';
+import { visibleSibling } from '../../../lib/model/causal/visibility.ts';
 import { SlotSet } from '../../../lib/model/ring/slot-set.ts';
 import { scanCursorStep, scanPositionOf } from '../../../lib/storage/engine/keys.ts';
 import type { ReplicaScanEntry, ReplicaScanPage } from '../../../lib/storage/replica/scanner.ts';
 import { siblingForDot, smallRecord } from '../../model/causal/arbitraries.ts';
-import { ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from './replica-harness.ts';
 
 const end = 16384 * 2 ** 32;
 

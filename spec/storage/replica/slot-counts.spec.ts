@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import type { MaybePromise } from '../../../lib/base/later.ts';
+import type { MaybePromise } from '../../../lib/base/maybe-promise.ts';
 import { SlotSet } from '../../../lib/model/ring/slot-set.ts';
 import { slotCount } from '../../../lib/model/ring/slots.ts';
-import { ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from './replica-harness.ts';
 
 const all = SlotSet.of([{ start: 0, end: slotCount - 1 }]);
 const names = Array.from({ length: 12 }, (_, index) => `key ${index}`);

@@ -8,16 +8,16 @@ import {
 } from '../../../lib/model/causal/record.ts';
 import { emptyVersionVector } from '../../../lib/model/causal/version-vector.ts';
 import { cleanupIndexRange } from '../../../lib/storage/engine/keys.ts';
-import type { CurrentRecord } from '../../../lib/storage/records/current.ts';
-import { FlushTimestamps } from '../../../lib/storage/records/flush-stamps.ts';
 import {
   expiredRecordsCounter,
   expiringKeysCounter,
   liveKeysCounter,
-} from '../../../lib/storage/records/tallies.ts';
+} from '../../../lib/storage/records/counters.ts';
+import type { CurrentRecord } from '../../../lib/storage/records/current-record.ts';
+import { FlushTimestamps } from '../../../lib/storage/records/flush-timestamps.ts';
 import type { MutationResult } from '../../../lib/storage/replica/replica.ts';
 import { Sweeper } from '../../../lib/storage/replica/sweeper.ts';
-import { ReplicaHarness, recordKeyOf, setMutation } from './replica-rig.ts';
+import { ReplicaHarness, recordKeyOf, setMutation } from './replica-harness.ts';
 
 const recordKey = recordKeyOf('k');
 

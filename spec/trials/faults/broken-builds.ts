@@ -4,8 +4,8 @@
  */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
+import { applyMutant } from '../../sim/apply-mutant.ts';
 import type { Mutant } from '../../sim/mutants.ts';
-import { applyMutant } from '../../sim/plant.ts';
 
 export const brokenBuilds: readonly Mutant[] = [
   {
@@ -13,12 +13,12 @@ export const brokenBuilds: readonly Mutant[] = [
     why: 'a write is acknowledged as soon as one node has it',
     edits: [
       {
-        file: 'lib/replication/coordinator/common/put-core.ts',
+        file: 'lib/replication/coordinator/common/write-quorum-tracker.ts',
         find: 'this.#w = w;',
         replace: 'this.#w = Math.min(1, w);',
       },
       {
-        file: 'lib/replication/coordinator/writes/bundled-writes.ts',
+        file: 'lib/replication/coordinator/writes/batched-writes.ts',
         find: 'Math.min(this.#needs.w, this.#owners.length)',
         replace: 'Math.min(1, this.#needs.w)',
       },
@@ -29,7 +29,7 @@ export const brokenBuilds: readonly Mutant[] = [
     why: 'hints are dropped instead of delivered when their target returns',
     edits: [
       {
-        file: 'lib/replication/handoff/handoff.ts',
+        file: 'lib/replication/handoff/hinted-handoff.ts',
         find: 'await pushRecordDurably(this.#deps, recordKey, record, to);',
         replace: 'await pushRecordDurably(this.#deps, recordKey, record, to.slice(0, 0));',
       },

@@ -1,9 +1,9 @@
 /** All faults, in the order in which the suite runs them. */
 import type { Fault } from './fault.ts';
-import { operationalFaults } from './faults-of-people.ts';
-import { processFaults } from './faults-of-processes.ts';
-import { storageFaults } from './faults-of-storage.ts';
-import { networkFaults } from './faults-of-the-network.ts';
+import { networkFaults } from './network-faults.ts';
+import { operationalFaults } from './operational-faults.ts';
+import { processFaults } from './process-faults.ts';
+import { storageFaults } from './storage-faults.ts';
 
 export const allFaults: readonly Fault[] = [
   ...[...processFaults, ...networkFaults],

@@ -3,7 +3,7 @@
  * probe on write-once keys. Probes are sent on schedule whether or not earlier probes have
  * completed, so an outage shows in every request that was due during it.
  */
-import { RequestStream } from '../../support/open-load.ts';
+import { RequestStream } from '../../support/open-loop-load.ts';
 import type { WorkloadClient } from '../../support/steady-load.ts';
 import { pickRandom, sleep } from '../trial.ts';
 import type { Operation } from './history.ts';

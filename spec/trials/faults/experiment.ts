@@ -9,14 +9,14 @@ import {
   readInfoField,
   until,
 } from '../../support/ring-process.ts';
-import { TrialHarness } from '../lab.ts';
-import { waitForConvergence } from '../lost.ts';
+import { waitForConvergence } from '../data-checks.ts';
 import { runConcurrently, sleep } from '../trial.ts';
+import { TrialHarness } from '../trial-harness.ts';
+import { checkHistory, type Findings } from './check-history.ts';
 import { WorkloadClients, writeOnceWorkload } from './clients.ts';
 import { type Fault, nodesCount } from './fault.ts';
 import type { Operation } from './history.ts';
 import { OperationJournal } from './journal.ts';
-import { checkHistory, type Findings } from './judge.ts';
 import { longestOutage } from './outages.ts';
 import { readEntireKey, type WorkloadStep } from './workloads.ts';
 

@@ -1,7 +1,7 @@
 /** The definition of an injectable fault, and helpers shared by the fault tables. */
 
-import type { FaultFixture, TrialHarness } from '../lab.ts';
 import { sleep } from '../trial.ts';
+import type { FaultFixture, TrialHarness } from '../trial-harness.ts';
 
 /** Number of nodes in the ring under test. */
 export const nodesCount = 5;

@@ -1,8 +1,9 @@
 /**
  * Runs the faults singly or in pairs, each on a new ring, and prints a row as each run finishes.
  */
-import { missingPrerequisites } from '../lab.ts';
+
 import type { TrialOptions } from '../trial.ts';
+import { missingPrerequisites } from '../trial-harness.ts';
 import { createBrokenBuild } from './broken-builds.ts';
 import { allFaults, findFault } from './catalogue.ts';
 import { pickFaultPairs } from './pairs.ts';
@@ -14,7 +15,7 @@ import {
   tableHeader,
   writeReport,
 } from './report.ts';
-import { runInSubprocess } from './run-apart.ts';
+import { runInSubprocess } from './run-in-subprocess.ts';
 
 export interface SuiteOptions extends TrialOptions {
   /** If set, runs this many pairs of simultaneous faults, picked using `seed`. */

@@ -6,7 +6,7 @@ import { LuaChunk } from '../values/chunk.ts';
 import type { LuaFunction, LuaValue, Table } from '../values/value.ts';
 import { ConstantPool } from './constants.ts';
 import { operations } from './operations.ts';
-import { SourceMarkers } from './placement.ts';
+import { SourceMarkers } from './source-markers.ts';
 import { StatementEmitter } from './statements.ts';
 
 export interface CompiledLua {

@@ -2,7 +2,7 @@
  * Resolves globals at compile time. Scripts cannot modify globals or library tables, so a name such
  * as `string.format` is looked up only once.
  */
-import type { Expression } from '../syntax/tree.ts';
+import type { Expression } from '../syntax/ast.ts';
 import type { LuaFunction, LuaValue } from '../values/value.ts';
 import { Table } from '../values/value.ts';
 

@@ -15,16 +15,16 @@ import {
   stripParentheses,
   type TableNode,
   type UnaryNode,
-} from '../syntax/tree.ts';
-import type { ConstantPool } from './constants.ts';
+} from '../syntax/ast.ts';
 import {
   describeExpression,
   isTrivialExpression,
   jsNumberLiteral,
   jsStringLiteral,
   staticTypeOf,
-} from './facts.ts';
-import type { SourceMarkers } from './placement.ts';
+} from './analysis.ts';
+import type { ConstantPool } from './constants.ts';
+import type { SourceMarkers } from './source-markers.ts';
 
 /**
  * Maps each Lua operator to its JavaScript equivalent for numbers, if any, and to the runtime

@@ -1,7 +1,7 @@
 /** Runtime support for compiled scripts. Generated code refers to these functions by name. */
 import { callable, callSpread, getMetamethod, overflow } from '../values/call.ts';
 import { pausable, started, startedSpread } from '../values/coroutine.ts';
-import { failCall } from '../values/failure.ts';
+import { failCall } from '../values/errors.ts';
 import { machine, maxDepth, refuel } from '../values/machine.ts';
 import { toNumber } from '../values/numbers.ts';
 import {

@@ -6,13 +6,13 @@ import type {
   IndexNode,
   Statement,
   Variable,
-} from '../syntax/tree.ts';
-import { isMultiValued } from '../syntax/tree.ts';
+} from '../syntax/ast.ts';
+import { isMultiValued } from '../syntax/ast.ts';
 import type { Table } from '../values/value.ts';
+import { describeExpression, jsStringLiteral, staticTypeOf } from './analysis.ts';
 import type { ConstantPool } from './constants.ts';
 import { ExpressionEmitter } from './expressions.ts';
-import { describeExpression, jsStringLiteral, staticTypeOf } from './facts.ts';
-import type { SourceMarkers } from './placement.ts';
+import type { SourceMarkers } from './source-markers.ts';
 
 const takeFuel = 'if(--m.fuel<0)refuel();';
 /** Fixed stack cost of a function call, in words. */

@@ -1,5 +1,5 @@
 /** Argument checks and conversions for Lua library functions. Argument numbers start at 1. */
-import { failArgument, failType } from '../values/failure.ts';
+import { failArgument, failType } from '../values/errors.ts';
 import { formatLuaNumber, toNumber } from '../values/numbers.ts';
 import { failReadOnly } from '../values/operators.ts';
 import type { LuaFunction, LuaValue } from '../values/value.ts';

@@ -1,7 +1,7 @@
 /** Lua's base library of global functions. */
 import { markSingleResult } from '../compiler/constants.ts';
 import { getMetamethod, invoke, metatableOf } from '../values/call.ts';
-import { failArgument, raiseLuaError, toLuaError } from '../values/failure.ts';
+import { failArgument, raiseLuaError, toLuaError } from '../values/errors.ts';
 import { machine, spendFuel, spendOneFuel } from '../values/machine.ts';
 import { formatLuaNumber, isStringLike, toLuaString, toNumber } from '../values/numbers.ts';
 import { equal, failReadOnly, index } from '../values/operators.ts';

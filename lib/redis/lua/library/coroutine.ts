@@ -2,7 +2,7 @@
 
 import { errorPositionPrefix } from '../values/call-stack.ts';
 import { Coroutine, coroutineYield } from '../values/coroutine.ts';
-import { failArgument, toLuaError } from '../values/failure.ts';
+import { failArgument, toLuaError } from '../values/errors.ts';
 import { machine } from '../values/machine.ts';
 import { isStringLike, toLuaString } from '../values/numbers.ts';
 import {

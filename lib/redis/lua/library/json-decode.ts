@@ -1,6 +1,6 @@
 /** Implements cjson.decode, including cjson's error messages. */
 import { releaseStack, reserveStack } from '../values/call.ts';
-import { raiseLuaError } from '../values/failure.ts';
+import { raiseLuaError } from '../values/errors.ts';
 import { bytesToLuaString } from '../values/latin1.ts';
 import { spendFuel, spendFuelForBytes } from '../values/machine.ts';
 import { parseLuaNumber } from '../values/numbers.ts';

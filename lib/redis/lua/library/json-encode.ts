@@ -1,13 +1,13 @@
 /** Implements cjson.encode. */
 import { formatNonFinite } from '../../../base/double-text.ts';
 import { releaseStack, reserveStack } from '../values/call.ts';
-import { failArgument, failMemory, raiseLuaError } from '../values/failure.ts';
+import { failArgument, failMemory, raiseLuaError } from '../values/errors.ts';
 import { maxLuaStringBytes, spendFuel, spendFuelForBytes } from '../values/machine.ts';
 import { formatLuaGeneral } from '../values/numbers.ts';
 import { pairsOf } from '../values/traversal.ts';
 import { type LuaValue, Table, typeName, Userdata } from '../values/value.ts';
 import type { JsonSettings } from './json-settings.ts';
-import { replaceInSlices } from './replacing.ts';
+import { replaceInSlices } from './replace-in-slices.ts';
 
 const escapes: { readonly [char: string]: string } = {
   '\b': '\\b',

@@ -1,5 +1,5 @@
 /** The cjson settings that scripts can change. */
-import { failArgument } from '../values/failure.ts';
+import { failArgument } from '../values/errors.ts';
 import { isTruthy, type LuaResults, type LuaValue } from '../values/value.ts';
 import { intArgument, stringArgument } from './arguments.ts';
 

@@ -1,6 +1,6 @@
 /** Lua's `cjson` library. */
 import { markSingleResult } from '../compiler/constants.ts';
-import { failArgument } from '../values/failure.ts';
+import { failArgument } from '../values/errors.ts';
 import { type LuaValue, Table, Userdata } from '../values/value.ts';
 import { stringArgument } from './arguments.ts';
 import { JsonDecoder } from './json-decode.ts';

@@ -1,6 +1,6 @@
 /** Lua's `mathLibrary` library. */
 import { markSingleResult } from '../compiler/constants.ts';
-import { failArgument, raiseLuaError } from '../values/failure.ts';
+import { failArgument, raiseLuaError } from '../values/errors.ts';
 import { machine } from '../values/machine.ts';
 import { power } from '../values/operators.ts';
 import { type LuaResults, type LuaValue, none } from '../values/value.ts';

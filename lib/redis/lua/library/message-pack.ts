@@ -1,7 +1,7 @@
 /** Lua's `cmsgpack` library. */
 import { markSingleResult } from '../compiler/constants.ts';
 import { releaseStack, reserveStack } from '../values/call.ts';
-import { failArgument, failMemory, raiseLuaError } from '../values/failure.ts';
+import { failArgument, failMemory, raiseLuaError } from '../values/errors.ts';
 import {
   maxLuaStringBytes,
   spendFuel,

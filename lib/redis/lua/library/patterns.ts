@@ -4,7 +4,7 @@
  * recursion counts toward the stack limit.
  */
 import { overflow } from '../values/call.ts';
-import { raiseLuaError } from '../values/failure.ts';
+import { raiseLuaError } from '../values/errors.ts';
 import {
   machine,
   maxDepth,

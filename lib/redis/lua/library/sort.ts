@@ -3,7 +3,7 @@
  * elements end up in the same order.
  */
 import { invoke, releaseStack, reserveStack } from '../values/call.ts';
-import { raiseLuaError } from '../values/failure.ts';
+import { raiseLuaError } from '../values/errors.ts';
 import { spendFuel } from '../values/machine.ts';
 import { lessThan } from '../values/operators.ts';
 import type { Table } from '../values/value.ts';

@@ -1,6 +1,6 @@
 /** Lua's `structLibrary` library, which packs and unpacks binary data using a format such as `>I2s`. */
 import { markSingleResult } from '../compiler/constants.ts';
-import { failArgument, failMemory, raiseLuaError } from '../values/failure.ts';
+import { failArgument, failMemory, raiseLuaError } from '../values/errors.ts';
 import { bytesToLuaString, luaStringToBytes } from '../values/latin1.ts';
 import { maxLuaStringBytes, spendFuel, spendFuelForBytes } from '../values/machine.ts';
 import type { LuaResults, LuaValue } from '../values/value.ts';

@@ -1,7 +1,7 @@
 /** Lua's `table` library. */
 import { markSingleResult } from '../compiler/constants.ts';
 import { invoke } from '../values/call.ts';
-import { failMemory, raiseLuaError } from '../values/failure.ts';
+import { failMemory, raiseLuaError } from '../values/errors.ts';
 import {
   maxLuaStringBytes,
   spendFuel,

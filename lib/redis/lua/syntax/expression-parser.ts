@@ -1,7 +1,5 @@
 /** Parses Lua 5.1 expressions, with the same error messages as the reference parser. */
 import { modulo, power } from '../values/operators.ts';
-import type { Lexer, Token } from './lexer.ts';
-import type { Scopes } from './scopes.ts';
 import {
   type BinaryOperator,
   type CallNode,
@@ -11,7 +9,9 @@ import {
   type MethodCallNode,
   stripParentheses,
   type TableNode,
-} from './tree.ts';
+} from './ast.ts';
+import type { Lexer, Token } from './lexer.ts';
+import type { Scopes } from './scopes.ts';
 
 /** Left and right precedence of each binary operator. */
 const precedence: ReadonlyMap<string, readonly [left: number, right: number]> = new Map<

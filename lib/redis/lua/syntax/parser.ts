@@ -1,8 +1,9 @@
 /** Parses Lua 5.1 statements and chunks. */
+
+import type { AssignmentTarget, Expression, FunctionNode, Statement, Variable } from './ast.ts';
 import { ExpressionParser } from './expression-parser.ts';
 import { Lexer } from './lexer.ts';
 import { Scopes } from './scopes.ts';
-import type { AssignmentTarget, Expression, FunctionNode, Statement, Variable } from './tree.ts';
 
 const blockTerminators = new Set(['<eof>', 'end', 'else', 'elseif', 'until']);
 

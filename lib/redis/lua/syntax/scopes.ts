@@ -1,5 +1,5 @@
 /** Tracks lexical scopes during parsing and resolves names to local variables. */
-import type { FunctionNode, Variable } from './tree.ts';
+import type { FunctionNode, Variable } from './ast.ts';
 
 interface Scope {
   readonly variable: Variable;

@@ -3,7 +3,7 @@
  */
 
 import { errorPositionPrefix } from './call-stack.ts';
-import { failCall } from './failure.ts';
+import { failCall } from './errors.ts';
 import { machine, markExhausted, maxDepth, spendFuel } from './machine.ts';
 import {
   first,

@@ -4,7 +4,7 @@
  * 0, as in `Site.names`.
  */
 import { getMetamethod, invokeMetamethod, stringMetatable } from './call.ts';
-import { failOperand } from './failure.ts';
+import { failOperand } from './errors.ts';
 import {
   machine,
   markExhausted,

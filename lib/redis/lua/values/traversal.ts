@@ -1,6 +1,6 @@
 /** Iterators for `for ... in`. Tables are traversed directly, without a Lua call per iteration. */
 import { callable, releaseStack, reserveStack } from './call.ts';
-import { failType } from './failure.ts';
+import { failType } from './errors.ts';
 import { spendOneFuel } from './machine.ts';
 import {
   failOperation,

@@ -18,7 +18,6 @@ import {
   formatFrameOrigin,
   type LuaStackFrame,
 } from './call-stack.ts';
-import { isArrayIndex, TableLayout } from './layout.ts';
 import {
   markExhausted,
   maxTableEntries,
@@ -27,6 +26,7 @@ import {
   spendFuelForBytes,
   Thread,
 } from './machine.ts';
+import { isArrayIndex, TableLayout } from './table-layout.ts';
 
 export type LuaValue =
   | undefined

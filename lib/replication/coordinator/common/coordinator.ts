@@ -6,7 +6,7 @@
  * `borrows` is set. Operations fail with a RedisError (`CLUSTERDOWN`, `UNCERTAIN`, `MISCONF`, ...),
  * which is thrown if the call completes synchronously and rejects the promise otherwise.
  */
-import type { MaybePromise } from '../../../base/later.ts';
+import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Update, VisibleValue } from '../../../model/strings/update.ts';

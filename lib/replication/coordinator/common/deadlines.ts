@@ -3,10 +3,10 @@
  * store.
  */
 import { RedisError } from '../../../base/errors.ts';
-import type { MaybePromise } from '../../../base/later.ts';
-import type { System, Timer } from '../../../base/runtime/ports.ts';
-import type { TimeoutQueue } from './delay-line.ts';
-import type { OperationSettings } from './parts.ts';
+import type { MaybePromise } from '../../../base/maybe-promise.ts';
+import type { System, Timer } from '../../../base/runtime/interfaces.ts';
+import type { OperationSettings } from './deps.ts';
+import type { TimeoutQueue } from './timeout-queue.ts';
 
 /** The minimum throughput assumed of every link and disk. */
 const bytesPerMs = 10_000;

@@ -21,12 +21,12 @@ export class OperationCounts {
   secondRounds = 0;
   /**
    * Popped elements that were requeued because delivery to the client was not confirmed
-   * (replication/transactions/parcels.ts).
+   * (replication/transactions/unacked-pops.ts).
    */
   elementsReturned = 0;
   readRepairs = 0;
   hintsDelivered = 0;
-  /** Anti-entropy counters (replication/antientropy/sync-ports.ts). Never reset. */
+  /** Anti-entropy counters (replication/antientropy/anti-entropy-deps.ts). Never reset. */
   readonly sync = { exchanges: 0, recordsSent: 0, recordsRepaired: 0 };
   /** Number of read repairs in flight. Never reset. */
   repairsInFlight = 0;

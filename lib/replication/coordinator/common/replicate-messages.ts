@@ -7,12 +7,13 @@
  *   hint           header | target node id (20) | record   -> empty
  *
  * Records use the storage encoding (model/causal/record-codec.ts). The header is defined in
- * heads.ts.
+ * message-header.ts.
  */
+
+import { appendItem } from '../../../base/arrays.ts';
 import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { ownedCopy, timestampBytes, varintBytes } from '../../../base/bytes.ts';
-import { appendItem } from '../../../base/lists.ts';
 import { nodeIdBytes } from '../../../cluster/membership/identity.ts';
 import { addRecord } from '../../../model/causal/message-codec.ts';
 import type { Record } from '../../../model/causal/record.ts';
@@ -22,7 +23,7 @@ import {
   type KeyMessageHeader,
   startKeyMessage,
   writeKeyHeader,
-} from './heads.ts';
+} from './message-header.ts';
 
 /** Part of the wire format: append only. */
 export const replicateFlags = {

@@ -7,11 +7,11 @@
  * brief silence would send writes to different owners.
  */
 import { NotCoordinator } from '../../../base/errors.ts';
+import type { Leadership } from '../../../cluster/leadership/leadership.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
-import type { Leadership } from '../../../cluster/leadership/succession.ts';
 import type { PeerRequest } from '../../../cluster/transport/transport.ts';
-import type { RecordKey } from '../../../storage/records/place.ts';
-import type { OperationSettings } from './parts.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
+import type { OperationSettings } from './deps.ts';
 
 /** True if this node coordinates writes to the key. */
 export function isCoordinatedHere(

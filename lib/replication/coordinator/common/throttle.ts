@@ -17,10 +17,10 @@ import {
   isPromise,
   type Listener,
   type MaybePromise,
-} from '../../../base/later.ts';
-import type { WaitTracker } from '../../../base/runtime/long-waits.ts';
-import type { Clock } from '../../../base/runtime/ports.ts';
-import type { InFlight, OperationCohort } from '../../../cluster/leadership/under-way.ts';
+} from '../../../base/maybe-promise.ts';
+import type { Clock } from '../../../base/runtime/interfaces.ts';
+import type { WaitTracker } from '../../../base/runtime/wait-tracker.ts';
+import type { InFlight, OperationCohort } from '../../../cluster/leadership/in-flight.ts';
 
 export interface ThrottleOptions {
   /** Upper bound for the adaptive concurrency limit. */

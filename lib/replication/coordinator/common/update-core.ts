@@ -32,11 +32,11 @@ import {
   visibleSibling,
   winningSibling,
   withoutCollections,
-} from '../../../model/causal/visible.ts';
-import { type ApplyLimits, applyUpdate } from '../../../model/strings/apply.ts';
+} from '../../../model/causal/visibility.ts';
+import { type ApplyLimits, applyUpdate } from '../../../model/strings/apply-update.ts';
 import type { Update, UpdateEffect, VisibleValue } from '../../../model/strings/update.ts';
-import { type CurrentRecord, LazyRecord } from '../../../storage/records/current.ts';
-import { activeSnapshots, encodeCollectionMeta } from '../../../storage/records/fills.ts';
+import { activeSnapshots, encodeCollectionMeta } from '../../../storage/records/base-snapshots.ts';
+import { type CurrentRecord, LazyRecord } from '../../../storage/records/current-record.ts';
 import type { MutationResult } from '../../../storage/replica/replica.ts';
 import type { PutRequest, UpdateResult } from './coordinator.ts';
 

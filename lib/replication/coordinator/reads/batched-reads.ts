@@ -4,8 +4,8 @@
  * the next read, so twenty concurrent increments of a counter cost one round trip instead of
  * twenty. They then execute in order, each on the result of the previous one.
  */
-import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
-import type { RecordKey } from '../../../storage/records/place.ts';
+import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/maybe-promise.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { QuorumRecord } from './digest-reads.ts';
 
 interface Waiter {

@@ -1,14 +1,14 @@
 /**
- * Warms up a node before it resumes coordinating (`succession.ts`). The node loads its large
+ * Warms up a node before it resumes coordinating (`leadership.ts`). The node loads its large
  * collections, which takes seconds, and fetches the changes that it missed from the other owners.
  * They coordinate all keys in the meantime.
  */
-import { type MaybePromise, noop } from '../../../base/later.ts';
-import type { System } from '../../../base/runtime/ports.ts';
+import { type MaybePromise, noop } from '../../../base/maybe-promise.ts';
+import type { System } from '../../../base/runtime/interfaces.ts';
 import type { Store } from '../../../storage/engine/store.ts';
-import type { RecordKey } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import type { OperationSettings } from '../common/parts.ts';
+import type { OperationSettings } from '../common/deps.ts';
 import type { ElementReads } from './element-reads.ts';
 
 interface CatchUpDeps {

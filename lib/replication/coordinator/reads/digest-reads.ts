@@ -10,17 +10,25 @@
 import type { ByteReader } from '../../../base/byte-reader.ts';
 import type { ByteWriter } from '../../../base/byte-writer.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
-import { Deferred, isPromise, type MaybePromise } from '../../../base/later.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../../base/maybe-promise.ts';
 import { emptyRecord, mergeRecords, type Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
-import { haveSameWinner, visibleSibling, withoutFlushed } from '../../../model/causal/visible.ts';
+import {
+  haveSameWinner,
+  visibleSibling,
+  withoutFlushed,
+} from '../../../model/causal/visibility.ts';
 import type { VisibleValue } from '../../../model/strings/update.ts';
-import type { RecordKey } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import { type BatchedRequest, type BatchTarget, RequestBatcher } from '../common/bundles.ts';
-import type { TimeoutListener } from '../common/delay-line.ts';
-import type { ExpiryBarrier } from '../common/expiries.ts';
+import type { ExpiryBarrier } from '../common/expiry-barrier.ts';
 import { coordinatorKinds } from '../common/peer-kinds.ts';
+import {
+  type BatchedRequest,
+  type BatchTarget,
+  RequestBatcher,
+} from '../common/request-batcher.ts';
+import type { TimeoutListener } from '../common/timeout-queue.ts';
 import { QuorumRead, type QuorumReadDeps } from './quorum-read.ts';
 import { compareStatus, stateDigest, writeComparison } from './read-messages.ts';
 import { writeBack } from './write-back.ts';

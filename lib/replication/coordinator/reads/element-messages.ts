@@ -15,7 +15,7 @@ import { ByteReader } from '../../../base/byte-reader.ts';
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
-import { type RecordKey, readRecordKey } from '../../../storage/records/place.ts';
+import { type RecordKey, readRecordKey } from '../../../storage/records/record-key.ts';
 
 const initialBufferBytes = 128;
 

@@ -1,33 +1,34 @@
 /**
  * Brings the coordinator's replica of a collection up to date with a read quorum. Usually the other
- * owners respond that nothing has changed (storage/replica/collections/element-news.ts). Otherwise,
+ * owners respond that nothing has changed (storage/replica/collections/element-change-log.ts). Otherwise,
  * for example after a change of coordinator, they send their elements, which are merged locally.
  * Slot hashes are compared before a large collection is transferred in full.
  */
 import { pooledCopy } from '../../../base/bytes.ts';
 import { NotCoordinator, StoreError } from '../../../base/errors.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
+import { LinkedMap } from '../../../base/linked-map.ts';
 import {
   andThen,
   Deferred,
   type MaybePromise,
   noop,
   runWithCallbacks,
-} from '../../../base/later.ts';
-import { LinkedMap } from '../../../base/linked-map.ts';
-import { sleepFor } from '../../../base/runtime/ports.ts';
+} from '../../../base/maybe-promise.ts';
+import { sleepFor } from '../../../base/runtime/interfaces.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord, decodeVersionVector } from '../../../model/causal/record-codec.ts';
-import { withoutFlushed } from '../../../model/causal/visible.ts';
+import { withoutFlushed } from '../../../model/causal/visibility.ts';
 import type { Store } from '../../../storage/engine/store.ts';
-import { parseRecordKey, type RecordKey } from '../../../storage/records/place.ts';
+import { parseRecordKey, type RecordKey } from '../../../storage/records/record-key.ts';
 import { encodedRecordInRow } from '../../../storage/records/stored-record.ts';
-import { largeCollectionSize } from '../../../storage/replica/collections/found-keys.ts';
-import type { DamageTracker } from '../common/damage.ts';
+import { largeCollectionSize } from '../../../storage/replica/collections/collection-discovery.ts';
+import type { DamageTracker } from '../common/damage-tracker.ts';
 import { timeoutForSize } from '../common/deadlines.ts';
-import type { SlotHashes } from '../common/parts.ts';
+import type { SlotHashes } from '../common/deps.ts';
 import { coordinatorKinds } from '../common/peer-kinds.ts';
-import { tooFewReplicasError } from '../common/unanswered.ts';
+import { tooFewReplicasError } from '../common/quorum-errors.ts';
+import { findDifferingElements } from './differing-elements.ts';
 import {
   decodeElementsPage,
   type ElementsPage,
@@ -35,7 +36,6 @@ import {
   firstElementCursor,
 } from './element-messages.ts';
 import { QuorumRead, type QuorumReadDeps, repairQuorumSize } from './quorum-read.ts';
-import { findDifferingElements } from './unlike-elements.ts';
 
 interface ElementReadDeps extends QuorumReadDeps {
   readonly damage: DamageTracker;

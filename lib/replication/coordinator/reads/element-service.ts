@@ -4,20 +4,20 @@
 import { pooledCopy } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
 import { hash64Equals } from '../../../base/keyed-hash.ts';
-import type { MaybePromise } from '../../../base/later.ts';
+import type { MaybePromise } from '../../../base/maybe-promise.ts';
 import type { PeerId } from '../../../cluster/transport/transport.ts';
+import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
 import { encodeRecord } from '../../../model/causal/record-codec.ts';
-import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
-import { withoutFlushed } from '../../../model/causal/visible.ts';
+import { withoutFlushed } from '../../../model/causal/visibility.ts';
 import { elementRange } from '../../../storage/engine/element-keys.ts';
 import { keySuccessor } from '../../../storage/engine/keys.ts';
 import type { StorageEntry } from '../../../storage/engine/storage.ts';
 import type { Store } from '../../../storage/engine/store.ts';
-import { supersedesElement } from '../../../storage/records/head-row.ts';
-import { parseRecordKey, type RecordKey } from '../../../storage/records/place.ts';
+import { supersedesElement } from '../../../storage/records/meta-row.ts';
+import { parseRecordKey, type RecordKey } from '../../../storage/records/record-key.ts';
 import { encodedRecordInRow, readRecord } from '../../../storage/records/stored-record.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import type { SlotHashes } from '../common/parts.ts';
+import type { SlotHashes } from '../common/deps.ts';
 import {
   decodeElementsRequest,
   type ElementsPage,

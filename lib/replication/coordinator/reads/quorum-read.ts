@@ -17,24 +17,28 @@ import {
   type MaybePromise,
   noop,
   runWithCallbacks,
-} from '../../../base/later.ts';
+} from '../../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../../model/causal/record.ts';
-import type { RecordKey } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import { isPeerCorruptionError } from '../common/damage.ts';
+import { isPeerCorruptionError } from '../common/damage-tracker.ts';
 import { timeoutForSize } from '../common/deadlines.ts';
-import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from '../common/delay-line.ts';
-import { overlappingR, ReadQuorumTracker, type ReplicaResponse } from '../common/get-core.ts';
-import { headerForRead, headerForWrite } from '../common/heads.ts';
+import type { OperationSettings, PeerCallDeps } from '../common/deps.ts';
+import { headerForRead, headerForWrite } from '../common/message-header.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
-import type { OperationSettings, PeerCallDeps } from '../common/parts.ts';
 import { coordinatorKinds } from '../common/peer-kinds.ts';
+import { tooFewReplicasError } from '../common/quorum-errors.ts';
+import {
+  overlappingR,
+  ReadQuorumTracker,
+  type ReplicaResponse,
+} from '../common/read-quorum-tracker.ts';
 import { encodeReplicate } from '../common/replicate-messages.ts';
-import { tooFewReplicasError } from '../common/unanswered.ts';
-import type { UnreplicatedTransactions } from '../common/undelivered.ts';
+import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from '../common/timeout-queue.ts';
+import type { UnreplicatedTransactions } from '../common/unreplicated-transactions.ts';
 import {
   decodeReadResponse,
   encodeReadRequest,

@@ -19,8 +19,12 @@ import {
   encodeCausalState,
   recordBytes,
 } from '../../../model/causal/record-codec.ts';
-import { type RecordKey, readBorrowedRecordKey } from '../../../storage/records/place.ts';
-import { decodeKeyHeader, type KeyMessageHeader, startKeyMessage } from '../common/heads.ts';
+import { type RecordKey, readBorrowedRecordKey } from '../../../storage/records/record-key.ts';
+import {
+  decodeKeyHeader,
+  type KeyMessageHeader,
+  startKeyMessage,
+} from '../common/message-header.ts';
 
 /**
  * Selects what a replica returns for a read.

@@ -1,16 +1,16 @@
 /** Serves peers' reads from the local replica or from hints. */
 import { ByteWriter } from '../../../base/byte-writer.ts';
 import { sameBytes } from '../../../base/bytes.ts';
-import { andThen, type MaybePromise } from '../../../base/later.ts';
+import { andThen, type MaybePromise } from '../../../base/maybe-promise.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { encodeCausalState, recordBytes } from '../../../model/causal/record-codec.ts';
-import type { LazyRecord } from '../../../storage/records/current.ts';
-import type { RecordKey } from '../../../storage/records/place.ts';
+import type { LazyRecord } from '../../../storage/records/current-record.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
-import { rejectStaleLayout } from '../common/heads.ts';
-import type { UnreplicatedTransactions } from '../common/undelivered.ts';
+import { rejectStaleLayout } from '../common/message-header.ts';
+import type { UnreplicatedTransactions } from '../common/unreplicated-transactions.ts';
 import {
   compareStatus,
   type DigestComparison,

@@ -3,17 +3,17 @@
  * written back to the others before the read returns; otherwise a later read from different owners
  * could return the older value (Attiya, Bar-Noy and Dolev, 1995).
  */
-import { Deferred, noop, runWithCallbacks } from '../../../base/later.ts';
+import { Deferred, noop, runWithCallbacks } from '../../../base/maybe-promise.ts';
 import type { Record } from '../../../model/causal/record.ts';
-import type { RecordKey } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { atDeadline, timeoutForSize } from '../common/deadlines.ts';
-import type { TimeoutQueue } from '../common/delay-line.ts';
-import { headerForWrite } from '../common/heads.ts';
-import type { PeerCallDeps } from '../common/parts.ts';
+import type { PeerCallDeps } from '../common/deps.ts';
+import { headerForWrite } from '../common/message-header.ts';
 import { coordinatorKinds } from '../common/peer-kinds.ts';
 import { encodeReplicate } from '../common/replicate-messages.ts';
-import type { UnreplicatedTransactions } from '../common/undelivered.ts';
+import type { TimeoutQueue } from '../common/timeout-queue.ts';
+import type { UnreplicatedTransactions } from '../common/unreplicated-transactions.ts';
 
 /**
  * Resolves once each of `members` has stored the record or failed, or at the deadline of the read

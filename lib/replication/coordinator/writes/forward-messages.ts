@@ -16,7 +16,7 @@ import {
   type KeyMessageHeader,
   maxKeyHeaderBytes,
   startKeyMessage,
-} from '../common/heads.ts';
+} from '../common/message-header.ts';
 
 export type ForwardedWrite =
   | {

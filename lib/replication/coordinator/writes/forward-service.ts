@@ -1,18 +1,23 @@
 /** Coordinates the writes that other nodes forward (`forward.ts`). */
 import { NotCoordinator, RedisError } from '../../../base/errors.ts';
-import { andThen, Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
-import type { System } from '../../../base/runtime/ports.ts';
+import {
+  andThen,
+  Deferred,
+  type MaybePromise,
+  runWithCallbacks,
+} from '../../../base/maybe-promise.ts';
+import type { System } from '../../../base/runtime/interfaces.ts';
+import type { InFlight } from '../../../cluster/leadership/in-flight.ts';
 import type { RingView } from '../../../cluster/leadership/ring-view.ts';
-import type { InFlight } from '../../../cluster/leadership/under-way.ts';
 import type { PeerRequest } from '../../../cluster/transport/transport.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { copyPutRequest, copyUpdate } from '../common/borrowed.ts';
 import type { UpdateResult } from '../common/coordinator.ts';
 import { requestExpiredMessage, withStartDeadline } from '../common/deadlines.ts';
-import type { SlotLocks } from '../common/gates.ts';
-import { rejectStaleLayout } from '../common/heads.ts';
-import type { LeadershipView } from '../common/parts.ts';
+import type { LeadershipView } from '../common/deps.ts';
+import { rejectStaleLayout } from '../common/message-header.ts';
 import { rejectUnlessCoordinator } from '../common/routes.ts';
+import type { SlotLocks } from '../common/slot-locks.ts';
 import { isBlindSet } from '../common/update-core.ts';
 import { decodeForward, encodeUpdateResult, encodeVersionVector } from './forward-messages.ts';
 import type { WriteCoordinator } from './write-coordinator.ts';

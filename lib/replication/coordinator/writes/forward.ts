@@ -6,21 +6,22 @@
  *
  * The receiver executes or rejects the write and never forwards it again.
  */
+
+import { appendItem } from '../../../base/arrays.ts';
 import { isUnavailable, NotCoordinator, RedisError, StoreError } from '../../../base/errors.ts';
-import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/later.ts';
-import { appendItem } from '../../../base/lists.ts';
-import type { OperationCohort } from '../../../cluster/leadership/under-way.ts';
+import { Deferred, type MaybePromise, runWithCallbacks } from '../../../base/maybe-promise.ts';
+import type { OperationCohort } from '../../../cluster/leadership/in-flight.ts';
 import { isRefusedWith, PeerError } from '../../../cluster/transport/transport.ts';
-import type { RecordKey } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { atDeadline, timeoutForSize } from '../common/deadlines.ts';
-import type { TimeoutQueue } from '../common/delay-line.ts';
-import { headerForForward, isStaleLayoutError } from '../common/heads.ts';
+import type { LeadershipView, PeerCallDeps, TermsView } from '../common/deps.ts';
+import { headerForForward, isStaleLayoutError } from '../common/message-header.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
-import type { LeadershipView, PeerCallDeps, TermsView } from '../common/parts.ts';
 import { coordinatorKinds } from '../common/peer-kinds.ts';
-import { tooFewReplicasError } from '../common/unanswered.ts';
-import { type BatchedForwards, maxBatchedForwardBytes } from './bundled-forwards.ts';
+import { tooFewReplicasError } from '../common/quorum-errors.ts';
+import type { TimeoutQueue } from '../common/timeout-queue.ts';
+import { type BatchedForwards, maxBatchedForwardBytes } from './batched-forwards.ts';
 import { encodeForward, type ForwardedWrite, withLayoutVersion } from './forward-messages.ts';
 import type { WriteQuorumOptions } from './write-coordinator.ts';
 
@@ -54,7 +55,7 @@ export interface ForwardPlan<T> {
 }
 
 /**
- * Signals that a write must be rerouted (`hold-back.ts`), because its coordinator stepped down
+ * Signals that a write must be rerouted (`reroute-queue.ts`), because its coordinator stepped down
  * before starting it or uses a newer layout. The write restarts as a new operation: a node
  * acquiring leadership waits for all earlier writes, so none of those may wait for that node.
  *

@@ -4,12 +4,12 @@
  * execution aborts before changing anything and is retried once it is available.
  */
 import { RedisError, StoreError } from '../../../base/errors.ts';
-import type { Deferred } from '../../../base/later.ts';
+import type { Deferred } from '../../../base/maybe-promise.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { coversDot } from '../../../model/causal/version-vector.ts';
-import { holdsCollection } from '../../../model/causal/visible.ts';
-import type { CurrentRecord } from '../../../storage/records/current.ts';
-import type { RecordKey } from '../../../storage/records/place.ts';
+import { holdsCollection } from '../../../model/causal/visibility.ts';
+import type { CurrentRecord } from '../../../storage/records/current-record.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
 import { QuorumRead } from '../reads/quorum-read.ts';
 import type { SharedWriteState, WritePlan } from './write-plan.ts';
 
@@ -19,7 +19,7 @@ import type { SharedWriteState, WritePlan } from './write-plan.ts';
 const lacksElements = new Error("the collection's elements must be read first");
 /** Thrown when a write has a client context and the local view of a collection may be stale. */
 const lacksKey = new Error('the key must be read first');
-/** Thrown when an earlier write to the same key has not executed yet (`undecided.ts`). */
+/** Thrown when an earlier write to the same key has not executed yet (`unexecuted-writes.ts`). */
 const comesLater = new Error('an earlier write to the key must execute first');
 
 export class WritePrerequisites {

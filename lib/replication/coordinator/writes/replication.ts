@@ -13,22 +13,26 @@
  * produced, so resending is idempotent.
  */
 import type { RedisError } from '../../../base/errors.ts';
-import { Deferred, type MaybePromise, noop, runWithCallbacks } from '../../../base/later.ts';
+import {
+  Deferred,
+  type MaybePromise,
+  noop,
+  runWithCallbacks,
+} from '../../../base/maybe-promise.ts';
 import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import { decodeRecord } from '../../../model/causal/record-codec.ts';
 import type { CommitWaiter } from '../../../storage/engine/write-batch.ts';
-import type { RecordKey } from '../../../storage/records/place.ts';
-import type { HintKind } from '../../../storage/records/standing.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
+import type { HintKind } from '../../../storage/records/record-state.ts';
 import type { HintStore } from '../../../storage/replica/hint-store.ts';
 import type { Replica } from '../../../storage/replica/replica.ts';
 import { timeoutForSize } from '../common/deadlines.ts';
-import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from '../common/delay-line.ts';
-import { headerForWrite, isStaleLayoutError } from '../common/heads.ts';
+import type { PeerCallDeps } from '../common/deps.ts';
+import { headerForWrite, isStaleLayoutError } from '../common/message-header.ts';
 import type { OperationCounts } from '../common/operation-counts.ts';
-import type { PeerCallDeps } from '../common/parts.ts';
 import { coordinatorKinds } from '../common/peer-kinds.ts';
-import { WriteQuorumTracker } from '../common/put-core.ts';
+import { uncertainWriteError } from '../common/quorum-errors.ts';
 import {
   decodeReplicate,
   decodeReplicateResponse,
@@ -36,7 +40,8 @@ import {
   encodeReplicate,
   replicateFlags,
 } from '../common/replicate-messages.ts';
-import { uncertainWriteError } from '../common/unanswered.ts';
+import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from '../common/timeout-queue.ts';
+import { WriteQuorumTracker } from '../common/write-quorum-tracker.ts';
 
 export interface ReplicationDeps extends PeerCallDeps {
   readonly background: AdmissionController;

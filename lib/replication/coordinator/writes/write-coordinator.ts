@@ -11,16 +11,16 @@
  * copies (`borrowed.ts`).
  */
 import { RedisError } from '../../../base/errors.ts';
-import type { Deferred, MaybePromise } from '../../../base/later.ts';
+import type { Deferred, MaybePromise } from '../../../base/maybe-promise.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
 import type { Update } from '../../../model/strings/update.ts';
-import type { RecordKey } from '../../../storage/records/place.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
 import { encodedRecordInRow, readRecord } from '../../../storage/records/stored-record.ts';
 import type { PutRequest, UpdateResult } from '../common/coordinator.ts';
 import { atDeadline } from '../common/deadlines.ts';
-import type { SlotLocks } from '../common/gates.ts';
-import { RingReadiness } from '../common/ring-waits.ts';
-import { UnexecutedWrites } from '../common/undecided.ts';
+import { RingReadiness } from '../common/ring-readiness.ts';
+import type { SlotLocks } from '../common/slot-locks.ts';
+import { UnexecutedWrites } from '../common/unexecuted-writes.ts';
 import {
   type BlindSet,
   BlindSetResult,
@@ -29,10 +29,10 @@ import {
   isBlindSet,
 } from '../common/update-core.ts';
 import { BatchedReads } from '../reads/batched-reads.ts';
-import { readBeforeWrite } from '../reads/deciding-reads.ts';
 import type { DigestReads } from '../reads/digest-reads.ts';
 import type { ElementReads } from '../reads/element-reads.ts';
-import { BatchedWrites } from './bundled-writes.ts';
+import { readBeforeWrite } from '../reads/read-before-write.ts';
+import { BatchedWrites } from './batched-writes.ts';
 import { QuorumWrite, startSecondRound } from './quorum-write.ts';
 import { Replication } from './replication.ts';
 import type { QuorumWriteDeps, SharedWriteState, WritePlan } from './write-plan.ts';

@@ -1,22 +1,22 @@
 /** The parameters and dependencies of a quorum write (quorum-write.ts). */
 
-import type { FailedPeerDrain } from '../../../cluster/leadership/last-messages.ts';
-import type { InFlight } from '../../../cluster/leadership/under-way.ts';
+import type { InFlight } from '../../../cluster/leadership/in-flight.ts';
+import type { FailedPeerDrain } from '../../../cluster/leadership/peer-drain.ts';
 import type { Record } from '../../../model/causal/record.ts';
 import type { VersionVector } from '../../../model/causal/version-vector.ts';
-import type { CurrentRecord } from '../../../storage/records/current.ts';
+import type { CurrentRecord } from '../../../storage/records/current-record.ts';
 import type { MutationResult } from '../../../storage/replica/replica.ts';
 import type { UpdateResult } from '../common/coordinator.ts';
-import type { DamageTracker } from '../common/damage.ts';
-import type { ExpiryBarrier } from '../common/expiries.ts';
-import type { SlotLocks } from '../common/gates.ts';
-import type { LeadershipView, TermsView } from '../common/parts.ts';
-import type { RingReadiness } from '../common/ring-waits.ts';
-import type { UnexecutedWrites } from '../common/undecided.ts';
+import type { DamageTracker } from '../common/damage-tracker.ts';
+import type { LeadershipView, TermsView } from '../common/deps.ts';
+import type { ExpiryBarrier } from '../common/expiry-barrier.ts';
+import type { RingReadiness } from '../common/ring-readiness.ts';
+import type { SlotLocks } from '../common/slot-locks.ts';
+import type { UnexecutedWrites } from '../common/unexecuted-writes.ts';
 import type { BatchedReads } from '../reads/batched-reads.ts';
 import type { ElementReads } from '../reads/element-reads.ts';
 import type { QuorumReadDeps } from '../reads/quorum-read.ts';
-import type { BatchedWrites } from './bundled-writes.ts';
+import type { BatchedWrites } from './batched-writes.ts';
 import type { ReplicationDeps } from './replication.ts';
 
 export interface QuorumWriteDeps extends QuorumReadDeps, ReplicationDeps {

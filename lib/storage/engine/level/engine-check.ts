@@ -12,9 +12,9 @@ import type { StoreError } from '../../../base/errors.ts';
 import { damagedFileError } from '../open-failure.ts';
 import type { DataFiles } from '../storage.ts';
 import type { DiskFiles } from './disk-files.ts';
-import { LevelCorruptionError } from './engine-bytes.ts';
+import { findDuplicateLogRecord } from './duplicate-records.ts';
+import { LevelCorruptionError } from './level-coding.ts';
 import { type LiveTable, Manifest } from './manifest.ts';
-import { findDuplicateLogRecord } from './repeated-log.ts';
 import { checkTable } from './table-check.ts';
 
 /** Databases up to this size are always checked in full, which takes about a second. */

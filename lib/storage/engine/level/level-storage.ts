@@ -16,10 +16,10 @@ import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { type MaybePromise, noop } from '../../../base/later.ts';
-import { type System, sleepFor } from '../../../base/runtime/ports.ts';
-import { shutdownMarkerFileName, unverifiedMarkerFileName } from '../clean-stop.ts';
+import { type MaybePromise, noop } from '../../../base/maybe-promise.ts';
+import { type System, sleepFor } from '../../../base/runtime/interfaces.ts';
 import { familyRange } from '../keys.ts';
+import { shutdownMarkerFileName, unverifiedMarkerFileName } from '../shutdown-marker.ts';
 import type {
   Cursor,
   DataFiles,
@@ -31,6 +31,7 @@ import type {
   StorageEngine,
   StorageFailureHandler,
 } from '../storage.ts';
+import { CompactionThrottle } from './compaction-throttle.ts';
 import {
   DiskFiles,
   directoryBytes,
@@ -42,7 +43,6 @@ import {
   toStoreError,
 } from './disk-files.ts';
 import { checkLevelFiles, manifestName, readManifest } from './engine-check.ts';
-import { ShutdownInventory } from './left-files.ts';
 import {
   fromLevelValue,
   type Level,
@@ -52,8 +52,8 @@ import {
   toLevelValue,
 } from './level-view.ts';
 import { compactionPendingFileName, salvage } from './salvage.ts';
-import { shortenManifest } from './short-manifest.ts';
-import { CompactionThrottle } from './write-pace.ts';
+import { shortenManifest } from './shorten-manifest.ts';
+import { ShutdownInventory } from './shutdown-inventory.ts';
 
 const levelOptions = {
   keyEncoding: 'buffer',

@@ -13,8 +13,8 @@ import {
   LevelCorruptionError,
   LevelReader,
   LevelWriter,
-} from './engine-bytes.ts';
-import { encodeLevelLog, LevelLogReader } from './engine-log.ts';
+} from './level-coding.ts';
+import { encodeLevelLog, LevelLogReader } from './level-log.ts';
 
 export interface LiveTable {
   readonly level: number;

@@ -11,15 +11,15 @@
  */
 import { emptyBytes } from '../../../base/bytes.ts';
 import type { DataFiles } from '../storage.ts';
+import { findDuplicateLogRecord } from './duplicate-records.ts';
 import {
   compareInternalKeys,
   internalKeyTagBytes,
   LevelCorruptionError,
   LevelWriter,
-} from './engine-bytes.ts';
-import { encodeLevelLog } from './engine-log.ts';
+} from './level-coding.ts';
+import { encodeLevelLog } from './level-log.ts';
 import { type LiveTable, Manifest, versionEditTags } from './manifest.ts';
-import { findDuplicateLogRecord } from './repeated-log.ts';
 import { encodeLevelTable, readableEntries } from './salvaged-table.ts';
 import { checkTable } from './table-check.ts';
 

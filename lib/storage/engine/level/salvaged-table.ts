@@ -13,7 +13,7 @@ import {
   LevelWriter,
   maskedChecksum,
   matchesMaskedChecksum,
-} from './engine-bytes.ts';
+} from './level-coding.ts';
 import {
   blockTrailerBytes,
   footerBytes,

@@ -19,7 +19,7 @@ import {
   LevelCorruptionError,
   LevelReader,
   matchesMaskedChecksum,
-} from './engine-bytes.ts';
+} from './level-coding.ts';
 import type { LiveTable } from './manifest.ts';
 
 interface BlockHandle {

@@ -1,18 +1,18 @@
 /**
  * Puts a commit log and an object buffer in front of a storage engine (Dynamo, section 6.1). A
  * batch commits with a single log append, however busy the engine is. Its rows are served from the
- * buffer until they are flushed to the engine (mover.ts) in larger batches that coalesce repeated
+ * buffer until they are flushed to the engine (buffer-flusher.ts) in larger batches that coalesce repeated
  * writes to a key. Clients therefore rarely wait for the engine, and the engine does less work.
  *
  * The buffer is unordered, but it indexes records by slot and cleanup index entries by time.
- * Cursors over those ranges merge the buffer with the engine (overlaid-cursor.ts), so a short-lived
+ * Cursors over those ranges merge the buffer with the engine (merging-cursor.ts), so a short-lived
  * key is often gone before it would be flushed. Snapshots and all other cursors wait for earlier
  * writes to be flushed and then read the engine.
  */
 import { maxBorrowedBytes, ownedCopy } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { type MaybePromise, noop } from '../../../base/later.ts';
-import type { System, Timer } from '../../../base/runtime/ports.ts';
+import { type MaybePromise, noop } from '../../../base/maybe-promise.ts';
+import type { System, Timer } from '../../../base/runtime/interfaces.ts';
 import type {
   Cursor,
   DataFiles,
@@ -25,12 +25,12 @@ import type {
   StorageEngine,
   StorageFailureHandler,
 } from '../storage.ts';
+import { BufferFlusher, readLastFlushedFrame } from './buffer-flusher.ts';
 import { CommitLog } from './commit-log.ts';
-import { deferredCursor, deferredSnapshot } from './late-views.ts';
-import { BufferFlusher, readLastFlushedFrame } from './mover.ts';
+import { deferredCursor, deferredSnapshot } from './deferred-views.ts';
+import { type CursorWindow, firstCursorWindow, MergingCursor } from './merging-cursor.ts';
 import { ObjectBuffer } from './object-buffer.ts';
-import { type CursorWindow, firstCursorWindow, MergingCursor } from './overlaid-cursor.ts';
-import { ReopeningEngine } from './renewed-engine.ts';
+import { ReopeningEngine } from './reopening-engine.ts';
 import { type RowListRange, rowListsForRange } from './row-lists.ts';
 
 const defaultBufferBytes = 32 * 1024 * 1024;
@@ -55,7 +55,7 @@ const reopenFreeBytes = 64 * 1024 * 1024;
 export interface BufferedStorageOptions {
   /** Must be a power of two. */
   readonly bufferBytes?: number;
-  /** These options control when the engine is reopened (renewed-engine.ts). */
+  /** These options control when the engine is reopened (reopening-engine.ts). */
   readonly maxManifestBytes?: number;
   readonly checkIntervalMs?: number;
   readonly reopenFreeBytes?: number;

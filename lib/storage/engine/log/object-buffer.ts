@@ -15,7 +15,7 @@
  */
 import { assert } from '../../../base/assert.ts';
 import { arrayBufferView, copyInto, ownedCopy, view } from '../../../base/bytes.ts';
-import { OffsetIndex } from '../../../base/place-index.ts';
+import { OffsetIndex } from '../../../base/offset-index.ts';
 import { consumePrefetched } from '../../../base/prefetch.ts';
 import { hashOfRowKey } from '../keys.ts';
 import type { KeyRange, RowChange } from '../storage.ts';

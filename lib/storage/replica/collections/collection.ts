@@ -7,13 +7,13 @@
  */
 import { assert } from '../../../base/assert.ts';
 import { readLatin1 } from '../../../base/bytes.ts';
+import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
 import { siblingKind } from '../../../model/causal/record.ts';
 import {
   decodeVersionVector,
   newWinnerView,
   peekWinner,
 } from '../../../model/causal/record-codec.ts';
-import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
 import {
   compareVersions,
   coversDot,
@@ -22,15 +22,15 @@ import {
   joinVectors,
   type VersionVector,
 } from '../../../model/causal/version-vector.ts';
-import { withoutFlushed } from '../../../model/causal/visible.ts';
+import { withoutFlushed } from '../../../model/causal/visibility.ts';
 import { Elements } from '../../../model/collections/elements.ts';
 import type { ElementOrder } from '../../../model/collections/ordering.ts';
 import { elementKinds } from '../../engine/element-keys.ts';
 import { visibleElementValue, winningElementSibling } from '../../records/element-values.ts';
-import { activeSnapshotsInRow } from '../../records/head-row.ts';
-import type { RecordKey } from '../../records/place.ts';
+import { activeSnapshotsInRow } from '../../records/meta-row.ts';
+import type { RecordKey } from '../../records/record-key.ts';
 import { readRecord, recordStart, versionVectorIn } from '../../records/stored-record.ts';
-import { BaseSnapshotLoader } from './opened-fills.ts';
+import { BaseSnapshotLoader } from './snapshot-loader.ts';
 import { type CollectionSummary, summarize, summaryBytes } from './summary.ts';
 import { noWatermark, type PurgeWatermark } from './watermark.ts';
 
@@ -73,7 +73,7 @@ export class Collection {
    * wrote different types.
    */
   #kinds = new Map<number, Elements>();
-  /** Dots of the base snapshots on which later element writes build (fills.ts). */
+  /** Dots of the base snapshots on which later element writes build (base-snapshots.ts). */
   #snapshots: VersionVector;
   /** Holds the elements of the base snapshots while the collection is loading. */
   #snapshotLoader: BaseSnapshotLoader | undefined;

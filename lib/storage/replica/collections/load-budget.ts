@@ -4,8 +4,9 @@
  * waits nor counts, which guarantees progress. Large loads stop at half of the budget, so that
  * small ones are not stuck behind them.
  */
-import { Deferred, type MaybePromise } from '../../../base/later.ts';
+
 import { LinkedMap } from '../../../base/linked-map.ts';
+import { Deferred, type MaybePromise } from '../../../base/maybe-promise.ts';
 
 /** Allowance for the page that is being decoded and the page that is being fetched. */
 const pagesBytes = 128 * 1024;

@@ -12,7 +12,7 @@
  * (rule: actor lifetime). It is reset when a remote write arrives.
  */
 
-import type { Timestamp } from '../../../model/causal/stamp-clock.ts';
+import type { Timestamp } from '../../../model/causal/hybrid-clock.ts';
 import type { Actor, Dot } from '../../../model/causal/version-vector.ts';
 
 export interface PurgeWatermark {

@@ -15,7 +15,7 @@
  * bound.
  */
 import { assert } from '../../../base/assert.ts';
-import type { HashLocation } from './record-follower.ts';
+import type { HashLocation } from './record-observer.ts';
 
 const initialCapacity = 64 * 1024;
 const wordsPerBlock = 16;

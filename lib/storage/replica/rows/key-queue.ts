@@ -4,7 +4,7 @@
  * Without this, two read-modify-writes could interleave around an `await` and lose an update.
  */
 import { Fifo } from '../../../base/fifo.ts';
-import { Deferred, isPromise, type MaybePromise } from '../../../base/later.ts';
+import { Deferred, isPromise, type MaybePromise } from '../../../base/maybe-promise.ts';
 
 /**
  * Runs a queued operation. Returns true if it continues asynchronously and keeps the key locked.

@@ -4,14 +4,14 @@
  * tracked, because batches commit in order.
  */
 import { sameBytes } from '../../../base/bytes.ts';
-import { ChainedHashTable, type HashTableItem } from '../../../base/chains.ts';
+import { ChainedHashTable, type HashTableItem } from '../../../base/chained-hash-table.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
-import { Deferred } from '../../../base/later.ts';
+import { Deferred } from '../../../base/maybe-promise.ts';
 import type { CommitWaiter } from '../../engine/write-batch.ts';
-import { isElementOf, type RecordKey } from '../../records/place.ts';
+import { isElementOf, type RecordKey } from '../../records/record-key.ts';
 
 export class PendingWrite implements Hash64, HashTableItem<PendingWrite> {
-  /** The Merkle tree hash delta to apply on commit (record-follower.ts). */
+  /** The Merkle tree hash delta to apply on commit (record-observer.ts). */
   low: number;
   high: number;
   readonly recordKey: RecordKey;

@@ -3,7 +3,7 @@
  * collection is the main reason that a Node server trails Redis at p99.
  *
  * Rows are appended to slabs and found through an integer index on their keyed hash
- * (base/place-index.ts). A replacement of the same length is written in place; otherwise it is
+ * (base/offset-index.ts). A replacement of the same length is written in place; otherwise it is
  * appended and the old entry becomes dead space. A mostly dead slab is compacted and reused. If
  * there is none and the budget is exhausted, the oldest slab is evicted, and only rows that were
  * read since they were written get a second chance.
@@ -14,15 +14,15 @@
  * caches the absence of a key and does not count as live data. `get` returns a view that the next
  * `put` may overwrite.
  *
- * Entries larger than a quarter of a slab are stored separately (long-rows.ts). They may use up to
+ * Entries larger than a quarter of a slab are stored separately (large-row-cache.ts). They may use up to
  * half of the budget, which the slabs give up and reclaim as needed.
  */
 import { assert } from '../../../base/assert.ts';
 import { arrayBufferView, copyInto } from '../../../base/bytes.ts';
-import { OffsetIndex } from '../../../base/place-index.ts';
+import { OffsetIndex } from '../../../base/offset-index.ts';
 import { consumePrefetched } from '../../../base/prefetch.ts';
 import { matchesClientKey } from '../../engine/keys.ts';
-import { LargeRowCache, type LargeRowEntry } from './long-rows.ts';
+import { LargeRowCache, type LargeRowEntry } from './large-row-cache.ts';
 
 const headerBytes = 16;
 /** Number of 32-bit words in a CPU cache line. */

@@ -1,7 +1,7 @@
 /** Collects rows of several keys for an atomic commit. */
 import type { Hash64 } from '../../../base/keyed-hash.ts';
 import type { CounterChange, StoreChange } from '../../engine/batch-row.ts';
-import type { RecordKey } from '../../records/place.ts';
+import type { RecordKey } from '../../records/record-key.ts';
 
 /**
  * Accepts a key's new row (empty for a delete) and the related changes that must commit in the same

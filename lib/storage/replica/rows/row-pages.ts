@@ -1,7 +1,7 @@
 /**
  * Pages through stored rows with a new cursor for each page. Processing a page may wait for other
  * nodes, and an open cursor would prevent the engine from being reopened
- * (storage/engine/log/renewed-engine.ts).
+ * (storage/engine/log/reopening-engine.ts).
  */
 import { keySuccessor } from '../../engine/keys.ts';
 import type { KeyRange, StorageEntry } from '../../engine/storage.ts';

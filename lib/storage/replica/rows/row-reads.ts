@@ -1,9 +1,9 @@
-/** Reads rows from storage after a cache miss (rows.ts). */
+/** Reads rows from storage after a cache miss (row-store.ts). */
 import { emptyBytes } from '../../../base/bytes.ts';
 import { StoreError } from '../../../base/errors.ts';
-import { isPromise, type MaybePromise, noop } from '../../../base/later.ts';
+import { isPromise, type MaybePromise, noop } from '../../../base/maybe-promise.ts';
 import type { Store } from '../../engine/store.ts';
-import type { RecordKey } from '../../records/place.ts';
+import type { RecordKey } from '../../records/record-key.ts';
 
 /**
  * How a row is accessed. `read` and `read-past` cache the absence of a key. `read-past` and

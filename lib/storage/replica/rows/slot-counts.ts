@@ -5,15 +5,15 @@
  * Slot counts are not stored. They are rebuilt from a snapshot by the recount scan, after every
  * open and whenever the counters are recomputed. Writes that commit during the scan update both the
  * current and the new counts. The result is exact because the snapshot is taken in the tick in
- * which the recount starts, with no batch in flight (storage/engine/self-check.ts): each batch is
+ * which the recount starts, with no batch in flight (storage/engine/integrity-check.ts): each batch is
  * either in the snapshot or committed after it.
  */
 
 import type { SlotSet } from '../../../model/ring/slot-set.ts';
 import { slotCount } from '../../../model/ring/slots.ts';
 import type { CounterChange } from '../../engine/batch-row.ts';
-import type { RecordState } from '../../records/standing.ts';
-import { expiringKeysCounter, liveKeysCounter } from '../../records/tallies.ts';
+import { expiringKeysCounter, liveKeysCounter } from '../../records/counters.ts';
+import type { RecordState } from '../../records/record-state.ts';
 
 /** The only database of a Redis Cluster. */
 export const clusterDatabase = 0;

@@ -1,0 +1,89 @@
+/**
+ * Tracks the current and previous boot nonce of each peer. Every process picks a random nonce and
+ * sends it in its pings. After a clean shutdown, a node may reuse its epoch only if a peer confirms
+ * that the process that wrote the shutdown marker was its immediate predecessor
+ * (rule: actor lifetime). Otherwise the data directory might be an old copy.
+ *
+ *   recall  u48 sender's nonce -> u48 its previous nonce, or 0
+ */
+import { allocPooled, readU48, writeU48 } from '../../base/bytes.ts';
+import { wireText } from '../../base/error-codes.ts';
+import { RedisError } from '../../base/errors.ts';
+import { Deferred } from '../../base/maybe-promise.ts';
+import type { PeerId, Transport } from '../transport/transport.ts';
+import { membershipKinds } from './peer-kinds.ts';
+
+interface NonceHistory {
+  current: number;
+  /** The previous boot nonce, or 0 if none is known. */
+  previous: number;
+}
+
+const nonceBytes = 6;
+const recallTimeoutMs = 1000;
+
+export class BootNonces {
+  readonly #transport: Transport;
+  readonly #ownNonce: number;
+  readonly #known = new Map<PeerId, NonceHistory>();
+  readonly #isMember: (peer: PeerId) => boolean;
+
+  /** `isMember` restricts which peers are queried and answered. */
+  constructor(transport: Transport, ownNonce: number, isMember: (peer: PeerId) => boolean) {
+    this.#transport = transport;
+    this.#ownNonce = ownNonce;
+    this.#isMember = isMember;
+  }
+
+  start(): void {
+    this.#transport.handle(membershipKinds.recall, ({ from, body }) => {
+      if (!this.#isMember(from) || body.length !== nonceBytes) {
+        throw new RedisError(wireText.notMember);
+      }
+      this.record(from, readU48(body, 0));
+      return nonceBody(this.#historyOf(from).previous);
+    });
+  }
+
+  /** Records a peer's current boot nonce. */
+  record(peer: PeerId, nonce: number): void {
+    const known = this.#historyOf(peer);
+    if (known.current === nonce) return;
+    known.previous = known.current;
+    known.current = nonce;
+  }
+
+  /**
+   * Resolves once a peer confirms that `nonce` belonged to this node's previous process. Peers are
+   * queried as they connect. Never resolves if no peer remembers the nonce.
+   */
+  confirmPrevious(nonce: number, members: readonly PeerId[]): Deferred<void> {
+    const confirmed = new Deferred<void>();
+    const query = (peer: PeerId): void => {
+      if (!confirmed.pending || !this.#isMember(peer)) return;
+      const body = nonceBody(this.#ownNonce);
+      this.#transport.call(peer, membershipKinds.recall, body, recallTimeoutMs).listen(
+        (reply) => {
+          const isOurs = reply.length === nonceBytes && readU48(reply, 0) === nonce;
+          if (isOurs && nonce !== 0) confirmed.resolve();
+        },
+        () => undefined,
+      );
+    };
+    this.#transport.onConnected(query);
+    for (const peer of members) if (this.#transport.isConnected(peer)) query(peer);
+    return confirmed;
+  }
+
+  #historyOf(peer: PeerId): NonceHistory {
+    const known = this.#known.get(peer) ?? { current: 0, previous: 0 };
+    this.#known.set(peer, known);
+    return known;
+  }
+}
+
+function nonceBody(nonce: number): Buffer {
+  const body = allocPooled(nonceBytes);
+  writeU48(body, nonce, 0);
+  return body;
+}

@@ -1,0 +1,174 @@
+/**
+ * An inbound peer link. It dispatches requests to handlers and sends the replies in completion
+ * order. Every reply carries a reading of the local clock, and a request that echoes that reading
+ * must have been sent after it.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import { runWithCallbacks } from '../../base/maybe-promise.ts';
+import {
+  maxConcurrentRequests,
+  maxRequestAgeMs,
+  maxUnsentBytes,
+  minTrafficGapMs,
+} from './limits.ts';
+import {
+  type Frame,
+  frameHeaderBytes,
+  maxRequestKind,
+  pingKind,
+  replyKinds,
+} from './peer-frames.ts';
+import type { LinkContext, LinkOwner, PeerLink } from './peer-link.ts';
+import { type PeerId, type PeerRequestHandler, refusalText } from './transport.ts';
+
+export interface InboundLinkDeps {
+  readonly context: LinkContext;
+  handlerOf(kind: number): PeerRequestHandler | undefined;
+  onReady(inbound: InboundLink): void;
+  onClosed(inbound: InboundLink): void;
+}
+
+/** Request ID of heartbeat frames, which reply to no request. */
+const heartbeatId = 0;
+
+export class InboundLink implements LinkOwner {
+  readonly dialled = undefined;
+  readonly #deps: InboundLinkDeps;
+  #link: PeerLink | undefined;
+  #inFlightCount = 0;
+  #receivedSinceKeepalive = false;
+  #sentSinceKeepalive = false;
+  #receivedAtMs = 0;
+  /** The duration and end time of the most recent gap in incoming traffic. */
+  #lastGap = { ms: 0, endedAtMs: 0 };
+
+  constructor(deps: InboundLinkDeps) {
+    this.#deps = deps;
+  }
+
+  set link(link: PeerLink) {
+    this.#link = link;
+  }
+
+  /** Empty until the handshake has completed. */
+  get peerId(): PeerId {
+    return this.#link?.peerId ?? '';
+  }
+
+  end(reason: string): void {
+    this.#link?.end(reason);
+  }
+
+  close(): void {
+    this.#link?.close();
+  }
+
+  /**
+   * Called every `keepaliveIntervalMs`. Sends a heartbeat if data is arriving but no reply has gone
+   * out, as during a slow, large request. Closes the link once the peer has been idle for so long
+   * that any request would be stale.
+   */
+  keepalive(nowMs: number): void {
+    const link = this.#link;
+    if (link === undefined) return;
+    link.keepalive(nowMs);
+    if (link.silentMs > maxRequestAgeMs) link.end('the peer is not responding');
+    else if (this.#receivedSinceKeepalive && !this.#sentSinceKeepalive)
+      this.#ok(heartbeatId, emptyBytes);
+    this.#receivedSinceKeepalive = false;
+    this.#sentSinceKeepalive = false;
+  }
+
+  sendHeartbeat(): void {
+    this.#ok(heartbeatId, emptyBytes);
+    this.#link?.flush();
+  }
+
+  onReady(): void {
+    this.#receivedAtMs = this.#nowMs();
+    this.#deps.onReady(this);
+  }
+
+  onReceived(): void {
+    this.#receivedSinceKeepalive = true;
+    const nowMs = this.#nowMs();
+    const ms = nowMs - this.#receivedAtMs;
+    if (ms > minTrafficGapMs) this.#lastGap = { ms, endedAtMs: nowMs };
+    this.#receivedAtMs = nowMs;
+  }
+
+  onClosed(): void {
+    this.#deps.onClosed(this);
+  }
+
+  onFrame(frame: Frame): void {
+    const { kind, requestId } = frame;
+    const ageMs = Math.max(0, this.#nowMs() - frame.token);
+    if (kind === pingKind) this.#ok(requestId, emptyBytes);
+    else if (kind > maxRequestKind) this.#link?.abort(`frame type ${kind} is not a request`);
+    else if (ageMs > maxRequestAgeMs) this.#refuse(requestId, 'ERR stale request');
+    else if (this.#isBusy()) this.#refuse(requestId, 'BUSY too many requests are being handled');
+    else this.#handle(frame, ageMs);
+  }
+
+  #handle({ kind, requestId, body, token }: Frame, ageMs: number): void {
+    const handler = this.#deps.handlerOf(kind);
+    if (handler === undefined) {
+      this.#refuse(requestId, `ERR unknown request kind ${kind}`);
+      return;
+    }
+    const from = this.#link?.peerId ?? '';
+    const fromHost = this.#link?.remoteHost ?? '';
+    const { ms, endedAtMs } = this.#lastGap;
+    const delayedMs = token < endedAtMs ? ms : undefined;
+    this.#inFlightCount += 1;
+    runWithCallbacks(
+      () => handler({ from, fromHost, body, ageMs, delayedMs }),
+      (reply) => {
+        this.#inFlightCount -= 1;
+        this.#ok(requestId, reply);
+      },
+      (error) => {
+        this.#inFlightCount -= 1;
+        this.#fail(requestId, error);
+      },
+    );
+  }
+
+  #isBusy(): boolean {
+    const unsentBytes = this.#link?.unsentBytes ?? 0;
+    return this.#inFlightCount >= maxConcurrentRequests || unsentBytes >= maxUnsentBytes;
+  }
+
+  #ok(requestId: number, body: Buffer): void {
+    if (body.length + frameHeaderBytes <= this.#deps.context.maxFrameBytes) {
+      this.#sendReply(replyKinds.ok, requestId, body);
+    } else this.#refuse(requestId, 'ERR the reply exceeds the maximum frame size');
+  }
+
+  #refuse(requestId: number, text: string): void {
+    this.#sendReply(replyKinds.refused, requestId, Buffer.from(text));
+  }
+
+  /**
+   * Sends an expected error to the peer. Any other error is a bug and is rethrown locally instead.
+   */
+  #fail(requestId: number, error: unknown): void {
+    const text = refusalText(error);
+    if (text !== undefined) this.#refuse(requestId, text);
+    else this.#deps.context.system.timers.soon(() => raise(error));
+  }
+
+  #sendReply(kind: number, requestId: number, body: Buffer): void {
+    this.#sentSinceKeepalive = true;
+    this.#link?.send(kind, requestId, Math.floor(this.#nowMs()), body);
+  }
+
+  #nowMs(): number {
+    return this.#deps.context.system.clock.monotonicMs();
+  }
+}
+
+function raise(error: unknown): never {
+  throw error;
+}

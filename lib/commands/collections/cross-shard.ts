@@ -1,0 +1,106 @@
+/**
+ * Runs multi-key collection commands when no single node owns all the keys, which can happen in a
+ * ring with more than N nodes. Keys are processed one at a time, each on one of its owners. The
+ * command is not atomic: other clients' writes may interleave.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import { decodeScore } from '../../model/collections/scores.ts';
+import { ErrorReply, NullArray, nullArray, type Reply } from '../../redis/resp/reply.ts';
+import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
+import type { CommandContext, Handler } from '../core/command.ts';
+import { forwardBatch } from '../forwarding/forwarded-batch.ts';
+import { recordWriteForWait } from '../keyspace/key-effects.ts';
+import type { KeyEvent } from '../notifications/notifier.ts';
+import { RelayedError } from '../protocol/errors.ts';
+import { contextInTransaction } from '../transactions/atomic-handler.ts';
+import { createCrossShardRejection, noCommonOwnerError } from '../transactions/cross-shard.ts';
+import { atomicOnKeys, checkCopyLimit, storeElements } from './elements.ts';
+
+type Keys = (args: readonly Buffer[]) => readonly Buffer[];
+
+/** Rewrites a multi-key request to use only the key at index `at` among its keys. */
+export type SingleKeyRewriter = (args: readonly Buffer[], at: number) => readonly Buffer[];
+
+export function isNullReply(reply: Reply): boolean {
+  return reply === null || reply instanceof NullArray;
+}
+
+/** Creates a handler that pops from the first non-empty key. */
+export function popFirstNonEmptyHandler(
+  keysOf: Keys,
+  pop: Handler,
+  forSingleKey: SingleKeyRewriter,
+): Handler {
+  const popSingleKey = atomicOnKeys(keysOf, pop);
+  return atomicOnKeys(keysOf, pop, async (call, args) => {
+    for (const at of keysOf(args).keys()) {
+      const reply = await popSingleKey(call, forSingleKey(args, at));
+      if (!isNullReply(reply)) return reply;
+    }
+    return nullArray;
+  });
+}
+
+/**
+ * Returns a `SingleKeyRewriter` for validated requests of the form `... numkeys key [key ...] ...`.
+ */
+export function numkeysRewriter(countAt: number): SingleKeyRewriter {
+  return (args, at) => [
+    ...args.slice(0, countAt),
+    Buffer.from('1'),
+    args[countAt + 1 + at] as Buffer,
+    ...args.slice(countAt + 1 + Number(String(args[countAt]))),
+  ];
+}
+
+/** The result of a command such as SUNIONSTORE, with the keyspace event to publish. */
+export interface SetOperationResult {
+  readonly kind: 'set' | 'sortedSet';
+  readonly elements: readonly (readonly [name: string, value: string])[];
+  readonly event: KeyEvent;
+}
+
+/**
+ * Creates the cross-shard handler for `STORE target source ...`. `gather` computes the result,
+ * which is then stored on an owner of the target. The command is rejected if the target is also a
+ * source, because a concurrent write to it would be lost.
+ */
+export function crossShardStoreHandler(
+  keysOf: Keys,
+  gather: (call: CommandContext, args: readonly Buffer[]) => Promise<SetOperationResult>,
+): Handler {
+  const reject = createCrossShardRejection(keysOf, noCommonOwnerError('command'));
+  return async (call, args) => {
+    const [target = emptyBytes, ...sources] = keysOf(args);
+    const { session, deps } = call;
+    const node = deps.keyspace.transactions.nodeFor(session.db, [target]);
+    if (node === 'several' || sources.some((key) => key.equals(target))) return reject(call, args);
+    const { kind, elements, event } = await gather(call, args);
+    if (node !== 'here') return replaceOnPeer(call, node, target, { kind, elements, event });
+    const needs = { keys: [{ db: session.db, key: target }], r: session.r, w: session.w };
+    return deps.keyspace.transactions.run(needs, (txn) =>
+      txn.once(() => storeElements(contextInTransaction(call, txn), target, kind, elements, event)),
+    );
+  };
+}
+
+/** Replaces the key by forwarding DEL and SADD or ZADD to a peer as one transaction. */
+async function replaceOnPeer(
+  call: CommandContext,
+  peer: PeerRef,
+  key: Buffer,
+  { kind, elements }: SetOperationResult,
+): Promise<Reply> {
+  checkCopyLimit(elements.length);
+  recordWriteForWait(call, call.session.db, key);
+  const words = elements.flatMap(([name, value]) => {
+    const member = Buffer.from(name, 'latin1');
+    return kind === 'set' ? [member] : [Buffer.from(String(decodeScore(value))), member];
+  });
+  const add = [Buffer.from(kind === 'set' ? 'SADD' : 'ZADD'), key, ...words];
+  const commands = [[Buffer.from('DEL'), key], ...(words.length === 0 ? [] : [add])];
+  const replies = await forwardBatch(call, peer, { watched: [], commands, isCounted: true });
+  const failed = [replies].flat().find((reply) => reply instanceof ErrorReply);
+  if (failed instanceof ErrorReply) throw new RelayedError(failed);
+  return elements.length;
+}

@@ -1,0 +1,107 @@
+/**
+ * Writes a whole collection of any size as a base snapshot. The chunks (storage/records/base-snapshots.ts)
+ * are stored first, without blocking other clients. One small write then replaces the key's
+ * previous value with the snapshot.
+ */
+
+import { runTimeSliced } from '../../base/runtime/time-slicing.ts';
+import type { Dot } from '../../model/causal/version-vector.ts';
+import type { ChunkWriter } from '../../model/collections/chunks.ts';
+import type { Elements } from '../../model/collections/elements.ts';
+import { buildChunkedCollection } from '../../model/collections/elements-copy.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import type { DatabaseKey, Transaction } from '../../replication/transactions/transaction.ts';
+import type { ElementKind } from '../../storage/engine/element-keys.ts';
+import type { CommandContext } from '../core/command.ts';
+import type { CommandDeps } from '../core/deps.ts';
+
+/** Number of chunks sent to the key's owners in one message. */
+const chunksPerMessage = 4;
+
+/** Collections up to this size are stored as one record per element. */
+const maxUnchunkedElements = 1000;
+
+/**
+ * True if `count` elements are enough for a chunked snapshot and all ring members support the
+ * format.
+ */
+export function shouldUseSnapshot({ cluster }: CommandDeps, count: number): boolean {
+  return (
+    count > maxUnchunkedElements && (!cluster.isMultiNode || cluster.members.allSupport('crates'))
+  );
+}
+
+/** Synchronously writes the elements as a snapshot into `target`, which must be empty. */
+export function writeSnapshotSync(
+  txn: Transaction,
+  { db, key }: DatabaseKey,
+  target: KeyElements,
+  elements: Iterable<readonly [name: string, value: string]>,
+): void {
+  const destination = target.newDestination();
+  for (const _ of buildChunkedCollection(elements, { ...destination, order: undefined }))
+    txn.heartbeat();
+  const snapshot = target.newSnapshotId();
+  txn.storeChunks(db, key, { snapshot, first: 0, chunks: destination.chunks.take() });
+  if (target.fill(snapshot, destination.into)) return;
+  // A node with a fast clock has flushed the database, which hides the snapshot. Fall back to
+  // individual records, although the flush hides them too.
+  for (const [name, value] of elements) target.set(name, value);
+}
+
+/** A snapshot whose chunks are stored but not yet attached to the key. */
+export interface PreparedSnapshot {
+  readonly kind: ElementKind;
+  readonly dot: Dot;
+  readonly elements: Elements;
+}
+
+/**
+ * Stores the elements as snapshot chunks for a key, yielding to other clients between time slices.
+ */
+export async function prepareSnapshot(
+  call: CommandContext,
+  to: DatabaseKey,
+  target: KeyElements,
+  elements: Iterable<readonly [name: string, value: string]>,
+): Promise<PreparedSnapshot> {
+  const dot = target.newSnapshotId();
+  const destination = target.newDestination();
+  await storeSnapshotChunks(
+    call,
+    to,
+    dot,
+    destination.chunks,
+    buildChunkedCollection(elements, destination),
+  );
+  return { kind: target.kind, dot, elements: destination.into };
+}
+
+/** Runs `steps` to completion in time slices and stores the chunks that they add to `writer`. */
+export async function storeSnapshotChunks(
+  { deps, session }: CommandContext,
+  { db, key }: DatabaseKey,
+  snapshot: Dot,
+  writer: ChunkWriter,
+  steps: Iterator<void>,
+): Promise<void> {
+  const { transactions } = deps.keyspace;
+  const { system } = deps;
+  const { w } = session;
+  let first = 0;
+  let isDone = false;
+  function* untilFull(): Generator<void> {
+    while (!isDone && writer.readyCount < chunksPerMessage) {
+      isDone = steps.next().done === true;
+      yield;
+    }
+  }
+  while (!isDone) {
+    await runTimeSliced(untilFull(), system);
+    const chunks = writer.take();
+    await transactions.run({ keys: [], w }, (txn) =>
+      txn.storeChunks(db, key, { snapshot, first, chunks }),
+    );
+    first += chunks.length;
+  }
+}

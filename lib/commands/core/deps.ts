@@ -1,0 +1,210 @@
+/**
+ * Interfaces for the services that command handlers depend on. `node.ts` and `launch/` supply the
+ * implementations.
+ */
+
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { ProcessStats, System } from '../../base/runtime/interfaces.ts';
+import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
+import type { Member } from '../../cluster/gossip/member.ts';
+import type { FullDisks } from '../../cluster/leadership/full-disks.ts';
+import type { RerouteQueue } from '../../cluster/leadership/reroute-queue.ts';
+import type { RingView } from '../../cluster/leadership/ring-view.ts';
+import type { PlannedChange } from '../../cluster/membership/ring-changes.ts';
+import type { Refusal } from '../../cluster/membership/serving-state.ts';
+import type { PubSub } from '../../cluster/pubsub/pubsub.ts';
+import type { ContextCodec } from '../../model/causal/context.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import type { TransferPlan } from '../../model/ring/layout-changes.ts';
+import type { SlotMap } from '../../model/ring/slot-map.ts';
+import type { Coordinator } from '../../replication/coordinator/common/coordinator.ts';
+import type { KeyWaits } from '../../replication/transactions/key-waits.ts';
+import type { ScriptExchange } from '../../replication/transactions/script-exchange.ts';
+import type { TransactionManager } from '../../replication/transactions/transaction.ts';
+import type { UnackedPops } from '../../replication/transactions/unacked-pops.ts';
+import type { DataFiles } from '../../storage/engine/storage.ts';
+import type { SaveManager } from '../dump-files/saves.ts';
+import type { LibraryNameStore } from '../script-cache/function-cache.ts';
+import type { Clients, TrafficCounters } from '../session/clients.ts';
+import type { UserRegistry } from '../session/users.ts';
+import type { Settings } from '../settings/settings.ts';
+
+/** A ring member as reported by DYN.RING STATUS and CLUSTER. */
+export interface MemberView extends Member {
+  readonly state: 'up' | 'suspect' | 'down' | 'joining' | 'leaving';
+  readonly partitions: number;
+  readonly first: number;
+  readonly pending: number;
+}
+
+export interface Ring {
+  readonly version: number;
+  readonly transition: number;
+  readonly members: readonly MemberView[];
+  /** This node's id: 40 hex digits. */
+  readonly selfId: string;
+}
+
+/**
+ * Membership changes. Each resolves once the members have agreed on it, or fails with a
+ * `RedisError`.
+ */
+export interface RingChanges {
+  /** Adds this node, which must be empty, to the ring of the member at the given address. */
+  join(host: string, peerPort: number): MaybePromise<void>;
+  /** `node` is a member name or id. */
+  leave(node: string): MaybePromise<void>;
+  weight(node: string, weight: number): MaybePromise<void>;
+  /** With `force`, the member is removed even without a majority. */
+  remove(node: string, force: boolean): MaybePromise<void>;
+  plan(change: PlannedChange): TransferPlan;
+}
+
+/** A snapshot of the process for INFO. */
+export interface ProcessView extends ProcessStats {
+  /** Absolute path, or empty. */
+  readonly configFile: string;
+}
+
+/** The fields of one INFO section, in output order. */
+export type InfoFields = readonly (readonly [name: string, value: string | number])[];
+
+/** Reads, writes and waits for keys. */
+export interface KeyspaceDeps {
+  /** Replaced when the ring grows from one member to several, or shrinks back to one. */
+  readonly transactions: TransactionManager;
+  /** Used inside a transaction for operations that must run outside it. */
+  readonly coordinator: Coordinator;
+  /** Clients that are blocked on keys. */
+  readonly waits: Pick<KeyWaits, 'begin' | 'count'>;
+  /**
+   * Tracks elements that other nodes have popped for this node's clients until delivery is
+   * acknowledged.
+   */
+  readonly unackedPops: Pick<UnackedPops, 'fromReceipt'>;
+  readonly contexts: ContextCodec;
+  /** Returns the number of keys that this node stores in a slot of database 0. */
+  keysInSlot(slot: number): MaybePromise<number>;
+  /**
+   * Returns the last timestamp of a deleted key whose tombstone was purged immediately, as on a
+   * single node. Otherwise returns 0.
+   */
+  lastPurgedTimestamp(db: number, key: Buffer): Timestamp;
+  /** The size of a key's record, or undefined if the record is not in memory. */
+  storedBytes(db: number, key: Buffer): number | undefined;
+  /** Reads ahead for requests that are about to run. The keys are borrowed. */
+  prefetch(keys: readonly Buffer[]): void;
+}
+
+/** The ring, its members and the forwarding of requests to them. */
+export interface ClusterDeps {
+  /** The current state of the ring. */
+  ring(): Ring;
+  /** Checks whether all members support a feature; see `cluster/leadership/capabilities.ts`. */
+  readonly members: Pick<RingView, 'allSupport' | 'requireAll'>;
+  /** True if the ring has more than one member. The value changes as nodes join and leave. */
+  readonly isMultiNode: boolean;
+  /** The slot map for cluster clients; the same object until it changes. */
+  slotMap(): SlotMap;
+  /** The membership changes that DYN.RING can request. */
+  readonly changes: RingChanges;
+  /**
+   * Returns a counter that increases whenever routing may have changed. Commands that take the new
+   * route could overtake earlier commands that still have to be resent.
+   */
+  routingVersion(): number;
+  /** Preserves the order of command batches forwarded to peers. */
+  readonly rerouteQueue: Pick<RerouteQueue, 'canSend' | 'ticket' | 'waitToSend' | 'track'>;
+  /**
+   * Forwards a batch to a peer, which runs it with `Dispatcher.runForwarded`. The reply buffer is
+   * valid only during the current tick. Fails with `CLUSTERDOWN` if nothing was sent, and with
+   * `UNCERTAIN` otherwise.
+   */
+  forward(peer: string, body: Buffer): MaybePromise<Buffer>;
+  /** Shares cached scripts and function changes with other members. */
+  readonly scriptExchange: Pick<ScriptExchange, 'share' | 'find' | 'flush' | 'functionsChanged'>;
+}
+
+/** Whether this node is responsive and may serve requests. */
+export interface HealthDeps {
+  /**
+   * Returns the error that all requests, or all writes, currently receive, or undefined if the node
+   * is healthy. Used by PING and health checks.
+   */
+  outage(): string | undefined;
+  /**
+   * Returns the reason why this node must reject some or all client requests, or undefined if it
+   * can serve them.
+   */
+  refusal(): Refusal | undefined;
+  /** The error for a write that is refused for lack of disk space. */
+  readonly diskFullError: FullDisks['refusal'];
+  /**
+   * Call this on each iteration of a long loop, so that other members keep receiving heartbeats
+   * from this node.
+   */
+  readonly heartbeat: () => void;
+  /**
+   * True if the process has stalled since the monotonic time `sinceMs`. Requests that waited
+   * through a stall must not write, because their clients may have retried on another node.
+   */
+  stalledSince(sinceMs: number): boolean;
+}
+
+/** Client connections, their users and their subscriptions. */
+export interface ConnectionsDeps {
+  readonly clients: Clients;
+  readonly traffic: TrafficCounters;
+  readonly users: UserRegistry;
+  readonly pubsub: PubSub;
+}
+
+/** The files that commands keep in the data directory. */
+export interface DiskDeps {
+  /** Files in the data directory, used for full dumps. */
+  readonly files: Pick<DataFiles, 'names' | 'readChunks' | 'create' | 'rename' | 'remove'>;
+  readonly saves: SaveManager;
+  readonly libraryNames: LibraryNameStore;
+}
+
+/** Measurements that INFO and SLOWLOG report. */
+export interface MetricsDeps {
+  /** Recent long waits and their causes. */
+  readonly longWaits: WaitTracker;
+  /** These two methods return the fields of the `persistence` and `dynamo` INFO sections. */
+  persistence(): InfoFields;
+  dynamo(): InfoFields;
+  /** Number of records found corrupt or lost since startup. */
+  damagedRecords(): number;
+  /** Number of keys removed by expiry since startup. */
+  expiredKeys(): number;
+  /** Resets the counters of the lower layers for CONFIG RESETSTAT. */
+  resetStatistics(): void;
+}
+
+/** The identity, clock and lifecycle of the server process. */
+export interface ServerDeps {
+  readonly clientPort: number;
+  /** The product version, such as `0.1.0`. */
+  readonly version: string;
+  /** 40 hex digits, regenerated at every startup. */
+  readonly runId: string;
+  /** Returns the wall-clock time in microseconds. No two calls return the same value. */
+  timeUs(): number;
+  process(): ProcessView;
+  /** Starts a graceful shutdown. The process exits shortly afterwards. */
+  shutdown(): void;
+}
+
+/** The services available to command handlers, grouped by subject. */
+export interface CommandDeps {
+  readonly system: System;
+  readonly settings: Settings;
+  readonly keyspace: KeyspaceDeps;
+  readonly cluster: ClusterDeps;
+  readonly health: HealthDeps;
+  readonly connections: ConnectionsDeps;
+  readonly disk: DiskDeps;
+  readonly metrics: MetricsDeps;
+  readonly server: ServerDeps;
+}

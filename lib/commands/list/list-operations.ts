@@ -1,0 +1,109 @@
+/**
+ * Push, pop and move operations shared by the blocking and non-blocking list commands. They can be
+ * called inside any transaction. A list item is stored as a collection element whose name is its
+ * position (a sort key) and whose value is the item.
+ */
+import { RedisError, syntaxError } from '../../base/errors.ts';
+import { positionAfter, positionBefore } from '../../model/collections/list-positions.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import type { KeyElements } from '../../replication/transactions/key-elements.ts';
+import { elementsToChange, notifyCollectionChanged } from '../collections/elements.ts';
+import type { MultiPopRequest } from '../collections/pop-request.ts';
+import { type CommandContext, wallMsOf } from '../core/command.ts';
+import { listEvent } from '../notifications/notifier.ts';
+import { isKeyword } from '../protocol/arguments.ts';
+
+export const listEnds = ['left', 'right'] as const;
+export type ListEnd = (typeof listEnds)[number];
+
+const pushEvents = { left: listEvent('lpush'), right: listEvent('rpush') } as const;
+const popEvents = { left: listEvent('lpop'), right: listEvent('rpop') } as const;
+
+/** Parses `LEFT` or `RIGHT`. */
+export function parseListEnd(argument: Buffer | undefined): ListEnd {
+  if (isKeyword(argument, 'left')) return 'left';
+  if (isKeyword(argument, 'right')) return 'right';
+  throw new RedisError(syntaxError);
+}
+
+/** Pushes the values in order, so the last one ends up at the given end of the list. */
+export function pushItems(
+  call: CommandContext,
+  key: Buffer,
+  items: KeyElements,
+  end: ListEnd,
+  values: readonly string[],
+): void {
+  const { random } = call.deps.system;
+  const nowMs = wallMsOf(call);
+  const positionBeyond = end === 'left' ? positionBefore : positionAfter;
+  let position = items.outerName(end === 'left' ? 'first' : 'last');
+  for (const value of values) {
+    position = positionBeyond(position, nowMs, random.u48());
+    items.add(position, value);
+  }
+  notifyCollectionChanged(call, key, pushEvents[end], items);
+}
+
+/** Pops up to `count` items and returns them in pop order. */
+export function popItems(
+  call: CommandContext,
+  key: Buffer,
+  items: KeyElements,
+  end: ListEnd,
+  count = 1,
+): readonly string[] {
+  const popped = peekItems(items, end, count);
+  if (popped.length === 0) return [];
+  items.pop(popped, () => removeItems(items, popped));
+  notifyCollectionChanged(call, key, popEvents[end], items);
+  return popped.map(({ value }) => value);
+}
+
+/**
+ * The list is rewritten, instead of deleting items one by one, if that saves more than this many
+ * writes. See `KeyElements.deleteAll`.
+ */
+const rewriteThreshold = 1000;
+
+export function removeItems(items: KeyElements, removed: readonly Element[]): void {
+  items.deleteAll(removed, rewriteThreshold);
+}
+
+/** Pops an item from one list and pushes it to another, which may be the same list. */
+export function moveItem(
+  call: CommandContext,
+  from: { readonly key: Buffer; readonly end: ListEnd },
+  to: { readonly key: Buffer; readonly end: ListEnd },
+): string | undefined {
+  const source = elementsToChange(call, from.key, 'list');
+  const item = peekItem(source, from.end);
+  if (item === undefined) return undefined;
+  // Push before deleting, so that rotating a single-item list preserves its TTL.
+  pushItems(call, to.key, elementsToChange(call, to.key, 'list'), to.end, [item.value]);
+  source.delete(item.name);
+  notifyCollectionChanged(call, from.key, popEvents[from.end], source);
+  return item.value;
+}
+
+/** Pops from the first non-empty list. Returns undefined if all lists are empty. */
+export function popFromFirstList(
+  call: CommandContext,
+  { keys, end, count }: MultiPopRequest<ListEnd>,
+): { readonly key: Buffer; readonly items: readonly string[] } | undefined {
+  for (const key of keys) {
+    const items = elementsToChange(call, key, 'list');
+    if (items.size > 0) return { key, items: popItems(call, key, items, end, count) };
+  }
+  return undefined;
+}
+
+function peekItem(items: KeyElements, end: ListEnd): Element | undefined {
+  return items.ranked('name').at(end === 'left' ? 0 : items.size - 1);
+}
+
+function peekItems(items: KeyElements, end: ListEnd, count: number): readonly Element[] {
+  const { size } = items;
+  const ranked = items.ranked('name');
+  return end === 'left' ? ranked.slice(0, count) : ranked.slice(size - count, size, true);
+}

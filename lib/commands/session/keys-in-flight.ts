@@ -1,0 +1,194 @@
+/**
+ * Preserves the per-key order of a connection's pipelined commands.
+ *
+ * On a single node the replica keeps that order, so commands can start while earlier ones are in
+ * flight. In a ring they take different paths and could overtake each other: a plain SET is stored
+ * immediately, INCR reads a quorum first, and GET asks the fastest replicas. Commands on the same
+ * key therefore overlap only if they use the same path and no coordinator has changed in between.
+ * Otherwise the later command waits, while commands on other keys proceed. The database is not
+ * tracked, because SELECT never overlaps other commands.
+ *
+ * Keys are compared by hash. A collision only causes unnecessary waiting.
+ */
+import { ChainedHashTable, type HashTableItem } from '../../base/chained-hash-table.ts';
+import { addListener, Deferred, type Listener } from '../../base/maybe-promise.ts';
+import type { AccessPath } from '../metadata/command-metadata.ts';
+
+/** Commands with the same access path and routing version cannot overtake each other. */
+export interface CommandRoute {
+  readonly path: AccessPath;
+  /** See `ClusterDeps.routingVersion`. */
+  readonly routingVersion: number;
+}
+
+/**
+ * Maximum total size of a connection's requests that are waiting for earlier commands on their
+ * keys.
+ */
+const maxWaitingBytes = 1024 * 1024;
+/**
+ * Maximum total argument count of the expensive commands in flight. A command's timeout runs from
+ * its start, and an owner processes about 10,000 elements per second, so most of a thousand large
+ * SADDs would otherwise time out.
+ */
+const maxInFlightArguments = 4000;
+/** A command with more arguments than this counts as expensive. */
+const maxCheapArguments = 10;
+/**
+ * Minimum weight of a transaction, in arguments. Transactions read before they write, so on busy
+ * machines many of a thousand concurrent HSETs would time out.
+ */
+const minTransactionWeight = 12;
+
+/**
+ * A group of concurrent commands with the same key and route. The next group starts once all of
+ * them have completed.
+ */
+class InFlightGroup implements HashTableItem<InFlightGroup>, Listener<unknown> {
+  readonly hash32: number;
+  readonly route: CommandRoute;
+  next: InFlightGroup | undefined;
+  readonly #all: ChainedHashTable<InFlightGroup>;
+  /** The barrier of the most recent command that had to wait. Cleared when that command starts. */
+  #barrier: Deferred<void> | undefined;
+  #drained: Deferred<void> | undefined;
+  #pendingCount = 0;
+
+  constructor(hash32: number, route: CommandRoute, all: ChainedHashTable<InFlightGroup>) {
+    this.hash32 = hash32;
+    this.route = route;
+    this.#all = all;
+  }
+
+  /**
+   * Returns the barrier that the next command on `route` must wait for, if any. Commands that share
+   * a barrier start in the same tick, so they are routed identically.
+   */
+  barrierFor(route: CommandRoute): Deferred<void> | undefined {
+    if (this.hasRoute(route)) return this.#barrier;
+    this.#drained ??= new Deferred();
+    return this.#drained;
+  }
+
+  hasRoute({ path, routingVersion }: CommandRoute): boolean {
+    return path === this.route.path && routingVersion === this.route.routingVersion;
+  }
+
+  join(reply: PromiseLike<unknown>, barrier: Deferred<void> | undefined): void {
+    this.#pendingCount += 1;
+    addListener(reply, this);
+    if (barrier === undefined || barrier === this.#barrier) return;
+    this.#barrier = barrier;
+    void barrier.then(() => {
+      if (this.#barrier === barrier) this.#barrier = undefined;
+    });
+  }
+
+  onValue(): void {
+    this.#pendingCount -= 1;
+    if (this.#pendingCount > 0) return;
+    this.#all.remove(this);
+    const drained = this.#drained;
+    // Resolve in a microtask, so that a long chain of waiting commands does not overflow the stack.
+    if (drained !== undefined) void Promise.resolve().then(() => drained.resolve());
+  }
+
+  onError(): void {
+    this.onValue();
+  }
+}
+
+export class KeysInFlight {
+  /** The most recent command group of each key. */
+  readonly #groups = new ChainedHashTable<InFlightGroup>();
+  /** Total size of the commands that are waiting for earlier ones. */
+  waitingBytes = 0;
+  /** Total argument count of the expensive commands in flight. */
+  #argumentCount = 0;
+
+  get isEmpty(): boolean {
+    return this.#groups.size === 0;
+  }
+
+  /** True if a limit is exceeded, so the next command must wait for all pending replies. */
+  get isSaturated(): boolean {
+    return this.waitingBytes > maxWaitingBytes || this.#argumentCount > maxInFlightArguments;
+  }
+
+  /**
+   * Returns a barrier that resolves once a command can start without overtaking another, or
+   * undefined if it can start now.
+   */
+  barrierFor(route: CommandRoute, keys: readonly Buffer[]): Deferred<void> | undefined {
+    if (this.isEmpty) return undefined;
+    let first: Deferred<void> | undefined;
+    let others: Set<Deferred<void>> | undefined;
+    for (const key of keys) {
+      const barrier = this.#latest(hashOf(key))?.barrierFor(route);
+      first ??= barrier;
+      if (barrier === undefined || barrier === first) continue;
+      others ??= new Set();
+      others.add(barrier);
+    }
+    if (others === undefined) return first;
+    const all = new Deferred<void>();
+    void Promise.all([first, ...others]).then(() => all.resolve());
+    return all;
+  }
+
+  /** Tracks a command until its reply is ready. `barrier` is the result of `barrierFor`. */
+  add(
+    route: CommandRoute,
+    keys: readonly Buffer[],
+    reply: PromiseLike<unknown>,
+    barrier: Deferred<void> | undefined,
+  ): void {
+    for (const key of keys) {
+      const hash32 = hashOf(key);
+      const latest = this.#latest(hash32);
+      const group =
+        latest?.hasRoute(route) === true ? latest : this.#startGroup(hash32, route, latest);
+      group.join(reply, barrier);
+    }
+  }
+
+  /** Charges a command's argument count against the in-flight limit until its reply is ready. */
+  addWeight(path: AccessPath, argumentCount: number, reply: PromiseLike<unknown>): void {
+    const mayBeTransaction = path === 'unit' || path === 'edit';
+    const weight = mayBeTransaction ? Math.max(argumentCount, minTransactionWeight) : argumentCount;
+    if (weight <= maxCheapArguments) return;
+    this.#argumentCount += weight;
+    const end = (): void => {
+      this.#argumentCount -= weight;
+    };
+    addListener(reply, { onValue: end, onError: end });
+  }
+
+  #latest(hash32: number): InFlightGroup | undefined {
+    return this.#groups.find(hash32, always, undefined);
+  }
+
+  #startGroup(
+    hash32: number,
+    route: CommandRoute,
+    before: InFlightGroup | undefined,
+  ): InFlightGroup {
+    const group = new InFlightGroup(hash32, route, this.#groups);
+    if (before !== undefined) this.#groups.remove(before);
+    this.#groups.add(group);
+    return group;
+  }
+}
+
+function always(): boolean {
+  return true;
+}
+
+/** FNV-1a hash. It uses only signed 32-bit integers, because larger numbers are slow. */
+function hashOf(key: Buffer): number {
+  let hash = 0x811c9dc5 | 0;
+  for (let at = 0; at < key.length; at += 1) {
+    hash = Math.imul(hash ^ (key[at] as number), 0x01000193);
+  }
+  return hash;
+}

@@ -1,0 +1,177 @@
+/** Set intersection, union and difference: SINTER, SUNION, SDIFF and their variants. */
+
+import { RedisError } from '../../base/errors.ts';
+import { toHashableString } from '../../base/hashable.ts';
+import type { Element } from '../../model/collections/ordering.ts';
+import { type Reply, SetReply } from '../../redis/resp/reply.ts';
+import { crossShardStoreHandler, type SetOperationResult } from '../collections/cross-shard.ts';
+import {
+  atomicOnKeys,
+  elementsToRead,
+  namesToBulks,
+  storeElements,
+} from '../collections/elements.ts';
+import { mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
+import {
+  fetchSetSources,
+  type SetOperation,
+  type SetView,
+  setDifference,
+} from '../collections/set-sources.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
+import { allArgumentKeys } from '../metadata/command-metadata.ts';
+import { setEvent } from '../notifications/notifier.ts';
+import { argument, OptionReader, parseIntegerInRange } from '../protocol/arguments.ts';
+import { sortIfIntset } from './member-order.ts';
+
+type Operation = (sets: readonly SetView[]) => Iterable<Element>;
+
+/** Iterates over the smallest set and yields the members that all other sets contain. */
+function* intersection(sets: readonly SetView[]): Iterable<Element> {
+  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
+  for (const member of smallest ?? []) {
+    if (others.every((set) => set.has(member.name))) yield member;
+  }
+}
+
+function union(sets: readonly SetView[]): Iterable<Element> {
+  const members = new Map<string, Element>();
+  for (const set of sets)
+    for (const member of set) members.set(toHashableString(member.name), member);
+  return members.values();
+}
+
+const operations: { readonly [name in SetOperation]: Operation } = {
+  union,
+  inter: intersection,
+  diff: setDifference,
+};
+
+function readSets(call: CommandContext, keys: readonly Buffer[]): readonly SetView[] {
+  return keys.map((key) => elementsToRead(call, key, 'set'));
+}
+
+const keysOf = (args: readonly Buffer[]): readonly Buffer[] => args.slice(1);
+
+function readHandler(name: SetOperation): Handler {
+  const operation = operations[name];
+  const toReply = (sets: readonly SetView[]): Reply =>
+    new SetReply(namesToBulks(sortIfIntset([...operation(sets)])));
+  return atomicOnKeys(
+    keysOf,
+    (call, args) => toReply(readSets(call, keysOf(args))),
+    (call, args) => fetchSetSources(call, keysOf(args), name, 'sets').then(toReply),
+  );
+}
+
+function storeHandler(algebra: SetOperation): Handler {
+  const operation = operations[algebra];
+  const compute = (call: CommandContext, sets: readonly SetView[]): SetOperationResult => {
+    const elements = mapWithHeartbeats(call, operation(sets), ({ name }) => [name, ''] as const);
+    return { kind: 'set', elements, event: setEvent(`s${algebra}store`) };
+  };
+  return atomicOnKeys(
+    keysOf,
+    (call, args) => {
+      const result = compute(call, readSets(call, args.slice(2)));
+      return storeElements(call, argument(args, 1), result.kind, result.elements, result.event);
+    },
+    crossShardStoreHandler(keysOf, async (call, args) =>
+      compute(call, await fetchSetSources(call, args.slice(2), algebra, 'sets')),
+    ),
+  );
+}
+
+/** Parses `SINTERCARD numkeys key [key ...] [LIMIT limit]`. A limit of 0 means unlimited. */
+function parseSintercard(args: readonly Buffer[]): { keys: readonly Buffer[]; limit: number } {
+  const max = Number.MAX_SAFE_INTEGER;
+  const noKeys = 'ERR numkeys should be greater than 0';
+  const keysEnd = 2 + parseIntegerInRange(argument(args, 1), 1, max, noKeys);
+  if (keysEnd > args.length) {
+    throw new RedisError("ERR Number of keys can't be greater than number of args");
+  }
+  const options = new OptionReader(args, keysEnd);
+  let limit = 0;
+  while (!options.done) {
+    if (!options.take('limit')) options.reject();
+    limit = parseIntegerInRange(options.value(), 0, max, "ERR LIMIT can't be negative");
+  }
+  return { keys: args.slice(2, keysEnd), limit };
+}
+
+function countIntersection(sets: readonly SetView[], limit: number): number {
+  const members = intersection(sets)[Symbol.iterator]();
+  let count = 0;
+  while (members.next().done !== true) {
+    count += 1;
+    if (count === limit) break;
+  }
+  return count;
+}
+
+const sintercard: Handler = atomicOnKeys(
+  (args) => parseSintercard(args).keys,
+  (call, args) => {
+    const { keys, limit } = parseSintercard(args);
+    return countIntersection(readSets(call, keys), limit);
+  },
+  async (call, args) => {
+    const { keys, limit } = parseSintercard(args);
+    return countIntersection(await fetchSetSources(call, keys, 'inter', 'sets'), limit);
+  },
+);
+
+const onSets = {
+  group: 'set',
+  keys: allArgumentKeys,
+  overlaps: 'when decided',
+  since: '1.0.0',
+} as const;
+const read = { ...onSets, arity: -2, flags: ['readonly'], syntax: 'key [key ...]' } as const;
+const store = {
+  ...onSets,
+  arity: -3,
+  flags: ['write', 'denyoom'],
+  syntax: 'destination key [key ...]',
+} as const;
+
+export const setOperationCommands: readonly Command[] = [
+  {
+    ...read,
+    name: 'sinter',
+    summary: 'Intersect multiple sets',
+    handler: readHandler('inter'),
+  },
+  {
+    ...store,
+    name: 'sinterstore',
+    summary: 'Intersect multiple sets and store the resulting set in a key',
+    handler: storeHandler('inter'),
+  },
+  {
+    name: 'sintercard',
+    arity: -3,
+    flags: ['readonly', 'movablekeys'],
+    keyCountAt: 1,
+    overlaps: 'when decided',
+    group: 'set',
+    since: '7.0.0',
+    summary: 'Intersect multiple sets and return the cardinality of the result',
+    syntax: 'numkeys key [key ...] [LIMIT limit]',
+    handler: sintercard,
+  },
+  { ...read, name: 'sunion', summary: 'Add multiple sets', handler: readHandler('union') },
+  {
+    ...store,
+    name: 'sunionstore',
+    summary: 'Add multiple sets and store the resulting set in a key',
+    handler: storeHandler('union'),
+  },
+  { ...read, name: 'sdiff', summary: 'Subtract multiple sets', handler: readHandler('diff') },
+  {
+    ...store,
+    name: 'sdiffstore',
+    summary: 'Subtract multiple sets and store the resulting set in a key',
+    handler: storeHandler('diff'),
+  },
+];

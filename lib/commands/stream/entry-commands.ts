@@ -1,0 +1,264 @@
+/** Commands on the entries of a stream: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. */
+import { RedisError } from '../../base/errors.ts';
+import { nullArray, ok, type Reply } from '../../redis/resp/reply.ts';
+import { type Command, stableAcrossRetries, wallMsOf } from '../core/command.ts';
+import { firstArgumentKey } from '../metadata/command-metadata.ts';
+import { argument, OptionReader, parseClampedInteger } from '../protocol/arguments.ts';
+import { wrongArgumentCount } from '../protocol/errors.ts';
+import { currentTransaction } from '../transactions/atomic-handler.ts';
+import { parseXaddId, type StreamIdGenerator } from './id-generator.ts';
+import type { Stream } from './stream.ts';
+import {
+  parseStreamIds,
+  rawArguments,
+  streamEntryReply,
+  streamReadHandler,
+  streamWriteHandler,
+} from './stream-handlers.ts';
+import {
+  formatStreamId,
+  maxStreamId,
+  minStreamId,
+  parseEndId,
+  parseStartId,
+  parseStreamId,
+  type StreamId,
+  type StreamIdRange,
+} from './stream-id.ts';
+import { type TrimOptions, TrimOptionsParser, trimStream } from './trimming.ts';
+
+const idTooSmallError =
+  'ERR The ID specified in XADD is equal or smaller than the target stream top item';
+
+interface XaddRequest {
+  readonly generateId: StreamIdGenerator;
+  readonly fields: readonly Buffer[];
+  readonly trimming: TrimOptions | undefined;
+  readonly createsStream: boolean;
+}
+
+function parseXadd(args: readonly Buffer[]): XaddRequest {
+  const options = new OptionReader(args, 2);
+  const trimmingOptions = new TrimOptionsParser();
+  let createsStream = true;
+  for (;;) {
+    if (options.take('nomkstream')) createsStream = false;
+    else if (!trimmingOptions.take(options)) break;
+  }
+  if (options.done) throw new RedisError(wrongArgumentCount('xadd'));
+  const generateId = parseXaddId(options.value());
+  const trimming = trimmingOptions.finish(false);
+  const fields = options.rest();
+  if (fields.length === 0 || fields.length % 2 === 1) {
+    throw new RedisError(wrongArgumentCount('xadd'));
+  }
+  if (generateId({ last: minStreamId, nowMs: 0, ownerIndex: 0 }) === minStreamId) {
+    throw new RedisError('ERR The ID specified in XADD must be greater than 0-0');
+  }
+  return { generateId, fields, trimming, createsStream };
+}
+
+const xadd = streamWriteHandler(parseXadd, (stream, entry, { call, key, notify }) => {
+  const { generateId, fields, trimming, createsStream } = entry;
+  if (!createsStream && !stream.exists) return null;
+  const last = stream.lastId;
+  if (last === maxStreamId) {
+    throw new RedisError(
+      'ERR The stream has exhausted the last possible ID, unable to add more items',
+    );
+  }
+  const ownerIndex = call.coordinator.preferenceIndex(call.session.db, key);
+  const nowMs = stableAcrossRetries(call, 'now', () => wallMsOf(call));
+  const id = generateId({ last, nowMs, ownerIndex });
+  if (id <= last) throw new RedisError(idTooSmallError);
+  stream.add(id, fields);
+  // A consumer group that has already read a higher ID would never receive this entry.
+  if (call.deps.cluster.isMultiNode && stream.hasGroups) currentTransaction(call).failOnStall();
+  notify('xadd');
+  if (trimming !== undefined && trimStream(stream, trimming, call.deps.settings) > 0)
+    notify('xtrim');
+  return formatStreamId(id);
+});
+
+function parseXtrim(args: readonly Buffer[]): TrimOptions {
+  const options = new OptionReader(args, 2);
+  const trimmingOptions = new TrimOptionsParser();
+  while (!options.done) if (!trimmingOptions.take(options)) options.reject();
+  return trimmingOptions.finish(true) as TrimOptions;
+}
+
+const xtrim = streamWriteHandler(parseXtrim, (stream, trimming, { call, notify }) => {
+  const count = trimStream(stream, trimming, call.deps.settings);
+  if (count > 0) notify('xtrim');
+  return count;
+});
+
+const xdel = streamWriteHandler(rawArguments, (stream, args, { notify }) => {
+  if (!stream.exists) return 0;
+  const existing = [...new Set(parseStreamIds(args, 2))].filter((id) => stream.has(id));
+  stream.remove(existing, true);
+  if (existing.length > 0) notify('xdel');
+  return existing.length;
+});
+
+interface RangeRequest extends StreamIdRange {
+  readonly count: number;
+}
+
+function rangeParser(startAt: number, endAt: number) {
+  return (args: readonly Buffer[]): RangeRequest => {
+    const from = parseStartId(argument(args, startAt));
+    const to = parseEndId(argument(args, endAt));
+    const options = new OptionReader(args, 4);
+    let count = Number.POSITIVE_INFINITY;
+    while (!options.done) {
+      if (options.take('count')) count = Math.max(0, parseClampedInteger(options.value()));
+      else options.reject();
+    }
+    return { from, to, count };
+  };
+}
+
+function rangeReply(stream: Stream, { count, ...range }: RangeRequest, reverse: boolean): Reply {
+  if (!stream.exists) return [];
+  if (count === 0) return nullArray;
+  const found: Reply[] = [];
+  for (const entry of stream.range(range, reverse)) {
+    if (found.push(streamEntryReply(entry)) >= count) break;
+  }
+  return found;
+}
+
+const xrange = streamReadHandler(rangeParser(2, 3), (stream, range) =>
+  rangeReply(stream, range, false),
+);
+export const xrevrange = streamReadHandler(rangeParser(3, 2), (stream, range) =>
+  rangeReply(stream, range, true),
+);
+
+interface XsetidRequest {
+  readonly lastId: StreamId;
+  readonly entriesAdded: number | undefined;
+  readonly maxDeletedId: StreamId;
+}
+
+function parseXsetid(args: readonly Buffer[]): XsetidRequest {
+  const lastId = parseStreamId(argument(args, 2));
+  const options = new OptionReader(args, 3);
+  let entriesAdded: number | undefined;
+  let maxDeletedId = minStreamId;
+  while (!options.done) {
+    if (options.take('entriesadded')) {
+      entriesAdded = parseClampedInteger(options.value());
+      if (entriesAdded < 0) options.reject('ERR entries_added must be positive');
+    } else if (options.take('maxdeletedid')) {
+      maxDeletedId = parseStreamId(options.value());
+      if (lastId < maxDeletedId) {
+        options.reject(
+          'ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id',
+        );
+      }
+    } else options.reject();
+  }
+  return { lastId, entriesAdded, maxDeletedId };
+}
+
+const xsetid = streamWriteHandler(parseXsetid, (stream, request, { notify }) => {
+  if (!stream.exists) throw new RedisError('ERR no such key');
+  const { lastId, entriesAdded, maxDeletedId } = request;
+  const { length, topId, metadata } = stream;
+  if (lastId < topId) {
+    throw new RedisError(
+      'ERR The ID specified in XSETID is smaller than the target stream top item',
+    );
+  }
+  if (entriesAdded !== undefined && entriesAdded < length) {
+    throw new RedisError(
+      'ERR The entries_added specified in XSETID is smaller than the target stream length',
+    );
+  }
+  stream.metadata = {
+    lastId,
+    maxDeletedId: maxDeletedId === minStreamId ? metadata.maxDeletedId : maxDeletedId,
+    removed: entriesAdded === undefined ? metadata.removed : entriesAdded - length,
+  };
+  notify('xsetid');
+  return ok;
+});
+
+const row = { group: 'stream', keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;
+
+export const streamEntryCommands: readonly Command[] = [
+  {
+    ...row,
+    name: 'xadd',
+    arity: -5,
+    flags: ['write', 'denyoom', 'fast'],
+    since: '5.0.0',
+    summary: 'Append a new entry to a stream',
+    syntax:
+      'key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> ' +
+      'field value [field value ...]',
+    handler: xadd,
+  },
+  {
+    ...row,
+    name: 'xlen',
+    arity: 2,
+    flags: ['readonly', 'fast'],
+    since: '5.0.0',
+    summary: 'Get the number of entries in a stream',
+    syntax: 'key',
+    handler: streamReadHandler(rawArguments, ({ length }) => length),
+  },
+  {
+    ...row,
+    name: 'xrange',
+    arity: -4,
+    flags: ['readonly'],
+    since: '5.0.0',
+    summary: 'Get the entries of a stream between two ids',
+    syntax: 'key start end [COUNT count]',
+    handler: xrange,
+  },
+  {
+    ...row,
+    name: 'xrevrange',
+    arity: -4,
+    flags: ['readonly'],
+    since: '5.0.0',
+    summary: 'Get the entries of a stream between two ids, in reverse order',
+    syntax: 'key end start [COUNT count]',
+    handler: xrevrange,
+  },
+  {
+    ...row,
+    name: 'xdel',
+    arity: -3,
+    flags: ['write', 'fast'],
+    since: '5.0.0',
+    summary: 'Delete entries of a stream',
+    syntax: 'key id [id ...]',
+    handler: xdel,
+  },
+  {
+    ...row,
+    name: 'xtrim',
+    arity: -4,
+    flags: ['write'],
+    since: '5.0.0',
+    summary: 'Delete the oldest entries of a stream',
+    syntax: 'key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]',
+    handler: xtrim,
+  },
+  {
+    ...row,
+    name: 'xsetid',
+    arity: -3,
+    flags: ['write', 'denyoom', 'fast'],
+    since: '5.0.0',
+    summary: 'Set the last id of a stream',
+    syntax: 'key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]',
+    handler: xsetid,
+  },
+];

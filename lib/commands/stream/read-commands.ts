@@ -1,0 +1,330 @@
+/**
+ * XREAD and XREADGROUP read new entries from one or more streams, or a consumer's pending entries.
+ * With BLOCK, the client waits until entries are available (`blocking.ts`).
+ */
+
+import { mapKey, ownedCopy } from '../../base/bytes.ts';
+import { RedisError } from '../../base/errors.ts';
+import { GroupedReply, nullArray, type Reply } from '../../redis/resp/reply.ts';
+import { consumerGroupQueue } from '../../replication/transactions/wait-queues.ts';
+import {
+  awaitBeforeBlocking,
+  blockingHandler,
+  type UnblockErrorResolver,
+} from '../collections/blocking.ts';
+import { atomicOnKeys } from '../collections/elements.ts';
+import { mapWithHeartbeats } from '../collections/heartbeat-loops.ts';
+import { type Command, type CommandContext, type Handler, wallMsOf } from '../core/command.ts';
+import { collectionKindOf, peekKey } from '../keyspace/access.ts';
+import { recordWriteForWait } from '../keyspace/key-effects.ts';
+import {
+  argument,
+  OptionReader,
+  parseClampedInteger,
+  retainArguments,
+} from '../protocol/arguments.ts';
+import { type ConsumerGroup, requireConsumerGroup } from './consumer-group.ts';
+import { deliverNewEntries, redeliverPending, streamEntriesAfter } from './delivery.ts';
+import { xrevrange } from './entry-commands.ts';
+import type { Stream, StreamEntry } from './stream.ts';
+import { createStreamContext, openStream, streamEntryReply } from './stream-handlers.ts';
+import { maxStreamId, parseStreamId, type StreamId } from './stream-id.ts';
+
+/** The consumer that XREADGROUP reads for. */
+interface GroupReader {
+  readonly group: string;
+  readonly consumer: string;
+  /** NOACK: delivered entries are not added to the pending entries list. */
+  readonly noAck: boolean;
+}
+
+interface ReadRequest {
+  readonly reader: GroupReader | undefined;
+  /** Maximum number of entries per stream. */
+  readonly maxCount: number;
+  /** The BLOCK timeout. 0 blocks forever, and undefined does not block. */
+  readonly blockMs: number | undefined;
+  readonly keys: readonly Buffer[];
+  /**
+   * For each key: an ID, `$` (entries added from now on) or `>` (entries never delivered to the
+   * group).
+   */
+  readonly after: readonly Buffer[];
+}
+
+/**
+ * Parses everything except the IDs, which are validated together with their keys, as in Redis.
+ * `mayBlock` is false in scripts.
+ */
+function parseReadRequest(
+  args: readonly Buffer[],
+  forGroup: boolean,
+  mayBlock = true,
+): ReadRequest {
+  const options = new OptionReader(args, 1);
+  let blockMs: number | undefined;
+  let count = 0;
+  let names: readonly [string, string] | undefined;
+  let noAck = false;
+  while (!options.take('streams', 1)) {
+    if (options.take('block', 1)) {
+      if (!mayBlock) options.reject(`ERR ${argument(args, 0)} ${notFromScripts}`);
+      blockMs = parseClampedInteger(
+        options.value(),
+        'ERR timeout is not an integer or out of range',
+      );
+      if (blockMs < 0) options.reject('ERR timeout is negative');
+    } else if (options.take('count', 1)) count = Math.max(0, parseClampedInteger(options.value()));
+    else if (options.take('group', 2)) {
+      if (!forGroup) options.reject(onlyForGroups('GROUP'));
+      names = [mapKey(options.value()), mapKey(options.value())];
+    } else if (options.take('noack')) {
+      if (!forGroup) options.reject(onlyForGroups('NOACK'));
+      noAck = true;
+    } else options.reject();
+  }
+  const streams = options.rest();
+  if (streams.length % 2 === 1) throw new RedisError(unbalanced);
+  if (forGroup && names === undefined) {
+    throw new RedisError('ERR Missing GROUP option for XREADGROUP');
+  }
+  return {
+    reader: names && { group: names[0], consumer: names[1], noAck },
+    maxCount: count === 0 ? Number.POSITIVE_INFINITY : count,
+    blockMs,
+    keys: streams.slice(0, streams.length / 2),
+    after: streams.slice(streams.length / 2),
+  };
+}
+
+const unbalanced =
+  'ERR Unbalanced XREAD list of streams: for each stream key an ID or ' + "'$' must be specified.";
+const lastIdWithGroupError =
+  'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of ' +
+  'this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would ' +
+  'just return an empty result set.';
+const newIdWithoutGroupError =
+  'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> ' +
+  'option.';
+
+const notFromScripts = 'command is not allowed with BLOCK option from scripts';
+
+function onlyForGroups(option: string): string {
+  return `ERR The ${option} option is only supported by XREADGROUP. You called XREAD instead.`;
+}
+
+/** Reads the streams inside a transaction. Returns a null array if no entries are available. */
+function readStreams(call: CommandContext, request: ReadRequest): Reply {
+  // All streams are checked before the first is read.
+  const sources = request.keys.map((key, at) => openSource(call, key, request, at));
+  const found: (readonly [Buffer, Reply])[] = [];
+  for (const source of sources) {
+    const entries = readSource(call, source, request);
+    if (entries !== undefined) found.push([ownedCopy(source.key), entries]);
+  }
+  return found.length === 0 ? nullArray : new GroupedReply(found);
+}
+
+/** One of the streams named in the request. */
+interface Source {
+  readonly key: Buffer;
+  readonly stream: Stream;
+  readonly group: ConsumerGroup | undefined;
+  /** The ID after which to read, or undefined for `>`. */
+  readonly after: StreamId | undefined;
+}
+
+function openSource(
+  call: CommandContext,
+  key: Buffer,
+  { reader, after: ids }: ReadRequest,
+  at: number,
+): Source {
+  const stream = openStream(call, key);
+  const where = ' in XREADGROUP with GROUP option';
+  const group = reader && requireConsumerGroup(stream, key, reader.group, where);
+  const id = ids[at] as Buffer;
+  if (isText(id, '$')) {
+    if (reader !== undefined) throw new RedisError(lastIdWithGroupError);
+    return { key, stream, group, after: stream.lastId };
+  }
+  const isNew = isText(id, '>');
+  if (isNew && reader === undefined) throw new RedisError(newIdWithoutGroupError);
+  const after = isNew ? maxStreamId : parseStreamId(id);
+  // For a group the highest id means the same as `>`, as in Redis.
+  return { key, stream, group, after: reader && after === maxStreamId ? undefined : after };
+}
+
+function readSource(call: CommandContext, source: Source, request: ReadRequest): Reply | undefined {
+  const { key, stream, group, after } = source;
+  const { reader, maxCount } = request;
+  let found: readonly StreamEntry[];
+  if (reader === undefined || group === undefined) {
+    found = streamEntriesAfter(stream, after ?? stream.lastId, maxCount);
+  } else {
+    const { notify } = createStreamContext(call, key, stream);
+    const context = { stream, group, consumer: reader.consumer, nowMs: wallMsOf(call), notify };
+    if (after !== undefined) return redeliverPending(context, after, maxCount);
+    found = deliverNewEntries(context, maxCount, reader.noAck);
+  }
+  return found.length === 0 ? undefined : mapWithHeartbeats(call, found, streamEntryReply);
+}
+
+function isText(argument: Buffer, character: string): boolean {
+  return argument.length === 1 && argument[0] === character.charCodeAt(0);
+}
+
+function readHandler(forGroup: boolean): Handler {
+  const keysOf = (args: readonly Buffer[]): readonly Buffer[] =>
+    parseReadRequest(args, forGroup).keys;
+  const run: Handler = (call, args) => {
+    const request = parseReadRequest(args, forGroup);
+    if (forGroup) for (const key of request.keys) recordWriteForWait(call, call.session.db, key);
+    return readStreams(call, request);
+  };
+  const readOneStream = atomicOnKeys(keysOf, run);
+  /**
+   * Reads streams that have no common owner one by one. Entries already delivered to the consumer
+   * are returned even if a later stream fails.
+   */
+  const readSequentially = async (
+    call: CommandContext,
+    args: readonly Buffer[],
+  ): Promise<Reply> => {
+    const request = parseReadRequest(args, forGroup);
+    const found: (readonly [Reply, Reply])[] = [];
+    for (const at of request.keys.keys()) {
+      try {
+        const reply = await readOneStream(call, singleStreamRequest(args, request, at));
+        if (reply instanceof GroupedReply) found.push(...reply.entries);
+      } catch (error) {
+        if (!forGroup || found.length === 0) throw error;
+      }
+    }
+    return found.length === 0 ? nullArray : new GroupedReply(found);
+  };
+  const waiting = {
+    attempt: atomicOnKeys(keysOf, run, readSequentially),
+    keysOf,
+    forSingleKey: (args: readonly Buffer[], at: number) =>
+      singleStreamRequest(args, parseReadRequest(args, forGroup), at),
+    timeoutOf: (args: readonly Buffer[]) => parseReadRequest(args, forGroup).blockMs,
+    retryArgs: (args: readonly Buffer[]) => withCount(args, parseReadRequest(args, forGroup)),
+    timeoutReply: nullArray,
+  };
+  // Every group receives every entry, so each group has its own wait queue.
+  const queueOf = (args: readonly Buffer[]): string =>
+    consumerGroupQueue(parseReadRequest(args, true).reader?.group ?? '');
+  return blockingHandler(
+    forGroup ? { ...waiting, consumedKey: firstKeyOf, queueOf, unblockError } : waiting,
+  );
+}
+
+/**
+ * Chooses the error for a blocked consumer, depending on whether the stream or only its group was
+ * deleted.
+ */
+const unblockError: UnblockErrorResolver = async (_, call, args) => {
+  for (const key of parseReadRequest(args, true).keys) {
+    if (collectionKindOf(await peekKey(call, key)) === 'stream') continue;
+    return new RedisError('UNBLOCKED the stream key no longer exists');
+  }
+  return new RedisError('NOGROUP the consumer group this client was blocked on no longer exists');
+};
+
+/** As in Redis, a client that blocked without COUNT receives at most 1000 entries. */
+const defaultBlockedCount = [Buffer.from('COUNT'), Buffer.from('1000')];
+
+function withCount(args: readonly Buffer[], { maxCount, keys }: ReadRequest): readonly Buffer[] {
+  if (Number.isFinite(maxCount)) return args;
+  return args.toSpliced(args.length - 2 * keys.length - 1, 0, ...defaultBlockedCount);
+}
+
+/** Rewrites `... STREAMS key [key ...] id [id ...]` to read only the stream at index `at`. */
+function singleStreamRequest(
+  args: readonly Buffer[],
+  { keys, after: ids }: ReadRequest,
+  at: number,
+): readonly Buffer[] {
+  const from = args.length - 2 * keys.length;
+  return [...args.slice(0, from), keys[at] as Buffer, ids[at] as Buffer];
+}
+
+function firstKeyOf(reply: Reply): Buffer | undefined {
+  const [key] = (reply instanceof GroupedReply ? reply.entries[0] : undefined) ?? [];
+  return Buffer.isBuffer(key) ? key : undefined;
+}
+
+/** Scripts cannot block, so BLOCK is rejected there as soon as the parser reaches it. */
+function rejectBlockInScripts(forGroup: boolean, run: Handler): Handler {
+  return (call, args) => {
+    if (call.session.source === 'lua') parseReadRequest(args, forGroup, false);
+    return run(call, args);
+  };
+}
+
+const xreadWithIds = readHandler(false);
+
+/**
+ * A blocking XREAD resolves `$` to the stream's last ID on arrival, so that it does not miss
+ * entries added between two attempts.
+ */
+const xread: Handler = (call, args) => {
+  const { after: ids, blockMs } = parseReadRequest(args, false);
+  const waits = blockMs !== undefined && call.txn === undefined && !call.batched;
+  if (!waits || !ids.some((id) => isText(id, '$'))) return xreadWithIds(call, args);
+  const resolving = withLastIds(call, retainArguments(args));
+  return awaitBeforeBlocking(
+    call.session,
+    resolving,
+    (request, ended) => ended ?? xreadWithIds(call, request),
+  );
+};
+
+async function withLastIds(
+  call: CommandContext,
+  args: readonly Buffer[],
+): Promise<readonly Buffer[]> {
+  const { keys, after: ids } = parseReadRequest(args, false);
+  const resolvedIds = ids.map((id, at) =>
+    isText(id, '$') ? lastIdOf(call, keys[at] as Buffer) : Promise.resolve(id),
+  );
+  return [...args.slice(0, -ids.length), ...(await Promise.all(resolvedIds))];
+}
+
+/**
+ * Returns the ID of the last entry. It is equivalent to `$`, because no entry lies between it and
+ * the last generated ID.
+ */
+async function lastIdOf(call: CommandContext, key: Buffer): Promise<Buffer> {
+  const request = ['XREVRANGE', key, '+', '-', 'COUNT', '1'].map((word) => Buffer.from(word));
+  const [last] = (await xrevrange(call, request)) as readonly (readonly [string, Reply])[];
+  return Buffer.from(last === undefined ? '0-0' : last[0]);
+}
+
+const row = { group: 'stream', since: '5.0.0', path: 'unit' } as const;
+
+export const streamReadCommands: readonly Command[] = [
+  {
+    ...row,
+    name: 'xread',
+    arity: -4,
+    flags: ['readonly', 'blocking', 'movablekeys'],
+    keysAfter: { word: 'streams', from: 1 },
+    summary: 'Get the entries after the given ids from one or more streams',
+    syntax: '[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
+    handler: rejectBlockInScripts(false, xread),
+  },
+  {
+    ...row,
+    name: 'xreadgroup',
+    arity: -7,
+    flags: ['write', 'blocking', 'movablekeys'],
+    keysAfter: { word: 'streams', from: 4 },
+    summary: 'Get new or pending entries for a consumer from one or more streams',
+    syntax:
+      'GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] ' +
+      'STREAMS key [key ...] id [id ...]',
+    handler: rejectBlockInScripts(true, readHandler(true)),
+  },
+];

@@ -1,0 +1,145 @@
+/** MGET, MSET and MSETNX. MGET and MSET perform one operation per key, while MSETNX is atomic. */
+
+import { RedisError } from '../../base/errors.ts';
+import { hashableKey } from '../../base/hashable.ts';
+import { andThen, type MaybePromise } from '../../base/maybe-promise.ts';
+import { ok, type Reply } from '../../redis/resp/reply.ts';
+import type { Command, CommandContext, Handler } from '../core/command.ts';
+import { peekKey, updateKey } from '../keyspace/access.ts';
+import { readEach, writeEach } from '../keyspace/fan-out.ts';
+import {
+  allArgumentKeys,
+  alternateArgumentKeys,
+  largeRequestArguments,
+} from '../metadata/command-metadata.ts';
+import { argument, retainArguments } from '../protocol/arguments.ts';
+import { wrongArgumentCount } from '../protocol/errors.ts';
+import { atomicHandler, forwardCommand } from '../transactions/atomic-handler.ts';
+import { noCommonOwnerError, throwCrossShardError } from '../transactions/cross-shard.ts';
+import { mget } from './mget.ts';
+
+function exists(call: CommandContext, key: Buffer): MaybePromise<boolean> {
+  return andThen(peekKey(call, key, true), (stored) => stored !== undefined);
+}
+
+/** Parses the key-value pairs of MSET and MSETNX. If a key is repeated, its last value wins. */
+function parsePairs(
+  args: readonly Buffer[],
+  command: string,
+): { keys: Buffer[]; values: Buffer[] } {
+  if (args.length % 2 === 0) throw new RedisError(wrongArgumentCount(command));
+  const last = new Map<string, number>();
+  for (let at = 1; at < args.length; at += 2) last.set(hashableKey(argument(args, at)), at);
+  const indexes = [...last.values()];
+  return {
+    keys: indexes.map((at) => argument(args, at)),
+    values: indexes.map((at) => argument(args, at + 1)),
+  };
+}
+
+function setEach(
+  call: CommandContext,
+  keys: readonly Buffer[],
+  values: readonly Buffer[],
+): MaybePromise<unknown> {
+  return writeEach(call, keys, (key, index) =>
+    updateKey(call, key, { kind: 'set', bytes: argument(values, index), expireAtMs: 0 }),
+  );
+}
+
+const mset: Handler = (call, args) => {
+  const { keys, values } = parsePairs(args, 'mset');
+  return andThen(setEach(call, keys, values), () => ok);
+};
+
+/** Sets all keys if none of them exists. */
+const msetnx: Handler = (call, args) => {
+  const { keys, values } = parsePairs(args, 'msetnx');
+  return andThen(
+    readEach(call, keys, (key) => exists(call, key)),
+    (found) => {
+      if (found.includes(true)) return 0;
+      return andThen(setEach(call, keys, values), () => 1);
+    },
+  );
+};
+
+/**
+ * Fallback for when MSETNX cannot run as a transaction. It is rejected unless a single node
+ * coordinates all keys.
+ */
+const msetnxFallback: Handler = (call, args) => {
+  const { keys } = parsePairs(args, 'msetnx');
+  const { db } = call.session;
+  const target = call.mustRunLocally ? 'here' : call.coordinator.coordinatorOf(db, keys);
+  if (target === 'here') return msetnxUnderLock(call, retainArguments(args));
+  if (target === 'several') {
+    return throwCrossShardError(
+      call,
+      keys.map((key) => ({ db, key })),
+      noCommonOwnerError('command'),
+    );
+  }
+  return forwardCommand(call, target, args, keys);
+};
+
+/**
+ * Checks and writes all keys under slot locks. The locks are released once the writes have started,
+ * without waiting for the disk. A large request starts its writes in slices, so it holds the locks
+ * until they are committed.
+ */
+function msetnxUnderLock(call: CommandContext, args: readonly Buffer[]): MaybePromise<Reply> {
+  const { keys, values } = parsePairs(args, 'msetnx');
+  const started = call.coordinator.exclusive(call.session.db, keys, (inside) => {
+    const lockedCall = { ...call, coordinator: inside };
+    return andThen(
+      readEach(lockedCall, keys, (key) => exists(lockedCall, key)),
+      (found) => {
+        const free = !found.includes(true);
+        const outcome = { free, done: free ? setEach(lockedCall, keys, values) : undefined };
+        return args.length > largeRequestArguments ? andThen(outcome.done, () => outcome) : outcome;
+      },
+    );
+  });
+  return andThen(started, ({ free, done }) => andThen(done, () => (free ? 1 : 0)));
+}
+
+const onKeys = { group: 'string', overlaps: true } as const;
+const write = ['write', 'denyoom'] as const;
+
+export const multiKeyStringCommands: readonly Command[] = [
+  {
+    ...onKeys,
+    name: 'mget',
+    arity: -2,
+    flags: ['readonly', 'fast'],
+    keys: allArgumentKeys,
+    since: '1.0.0',
+    summary: 'Get the values of all the given keys',
+    syntax: 'key [key ...]',
+    handler: mget,
+  },
+  {
+    ...onKeys,
+    name: 'mset',
+    arity: -3,
+    flags: write,
+    keys: alternateArgumentKeys,
+    since: '1.0.1',
+    summary: 'Set multiple keys to multiple values',
+    syntax: 'key value [key value ...]',
+    path: 'overwrite',
+    handler: mset,
+  },
+  {
+    name: 'msetnx',
+    arity: -3,
+    flags: write,
+    keys: alternateArgumentKeys,
+    group: 'string',
+    since: '1.0.1',
+    summary: 'Set multiple keys to multiple values, only if none of the keys exist',
+    syntax: 'key value [key value ...]',
+    handler: atomicHandler(msetnx, (args) => parsePairs(args, 'msetnx').keys, msetnxFallback),
+  },
+];

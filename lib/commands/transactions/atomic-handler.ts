@@ -1,0 +1,256 @@
+/**
+ * Runs commands atomically: the commands of an EXEC or a script, or one multi-key command such as
+ * RENAME or MSETNX. They run as a transaction on a node that can update all their keys. If there is
+ * no such node, the `crossShard` fallback runs instead.
+ */
+import { assert } from '../../base/assert.ts';
+import {
+  andThen,
+  isExpected,
+  isPromise,
+  type MaybePromise,
+  mapResult,
+} from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { maxReroutes } from '../../cluster/leadership/leadership.ts';
+import { ErrorReply, type Reply } from '../../redis/resp/reply.ts';
+import type { PeerRef } from '../../replication/coordinator/common/coordinator.ts';
+import { notLoaded, type Transaction } from '../../replication/transactions/transaction.ts';
+import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
+import type { CommandContext, CommandEntry, Handler, QueuedCommand } from '../core/command.ts';
+import { forwardBatch } from '../forwarding/forwarded-batch.ts';
+import { recordWriteForWait } from '../keyspace/key-effects.ts';
+import { copyArguments } from '../protocol/arguments.ts';
+import { RelayedError, toErrorReply } from '../protocol/errors.ts';
+import type { Session } from '../session/session.ts';
+import { BlindWrites } from './blind-writes.ts';
+import { createCrossShardRejection, noCommonOwnerError } from './cross-shard.ts';
+
+/**
+ * Creates the context for a command inside a transaction. The fields are listed explicitly because
+ * a spread would produce a different object shape and slow down every function that receives both.
+ */
+export function contextInTransaction(
+  call: CommandContext,
+  txn: Transaction,
+  session: Session = call.session,
+): CommandContext {
+  return {
+    session,
+    coordinator: txn.coordinator,
+    deps: call.deps,
+    statistics: call.statistics,
+    commands: call.commands,
+    canonicalCommands: call.canonicalCommands,
+    pause: call.pause,
+    editScheduler: call.editScheduler,
+    scripts: call.scripts,
+    functions: call.functions,
+    notifier: call.notifier,
+    diagnostics: call.diagnostics,
+    batched: true,
+    txn,
+    mustRunLocally: call.mustRunLocally,
+  };
+}
+
+/** Returns the enclosing transaction of a command that always runs inside one. */
+export function currentTransaction({ txn }: CommandContext): Transaction {
+  assert(txn !== undefined, 'this command must run inside a transaction');
+  return txn;
+}
+
+/**
+ * Runs with a fork of the connection's tracked contexts, which is merged back only if the
+ * transaction commits.
+ */
+export function withForkedContexts<T>(session: Session, txn: Transaction, run: () => T): T {
+  const { contexts } = session;
+  if (contexts === undefined) return run();
+  const fork = contexts.fork();
+  session.contexts = fork;
+  try {
+    const result = run();
+    txn.onCommit(() => contexts.adopt(fork));
+    return result;
+  } finally {
+    // Restore the contexts, unless a command in the transaction turned tracking on or off.
+    if (session.contexts === fork) session.contexts = contexts;
+  }
+}
+
+/**
+ * Runs one command of a transaction synchronously. A failed command is rolled back, but a failed
+ * script keeps its earlier writes. Asynchronous commands (INFO, KEYS) and server commands (CONFIG,
+ * CLIENT) execute only once, even if the transaction restarts.
+ */
+export function runInTransaction(
+  call: CommandContext,
+  entry: CommandEntry,
+  args: readonly Buffer[],
+): Reply {
+  const txn = currentTransaction(call);
+  // A speculative run must have no visible side effects. A script's commands are checked
+  // individually.
+  const { keys, takesEffectOnCommit } = entry.row;
+  const hasVisibleEffects = keys === undefined && takesEffectOnCommit !== true && !entry.isScript;
+  if (txn.isSpeculative && hasVisibleEffects) throw notLoaded;
+  const mark = txn.mark();
+  const run = (): Reply => txn.once(() => entry.run(call, args));
+  // Each attempt starts as the original user, so AUTH and HELLO must run again.
+  const runsOnce = hasVisibleEffects && entry.notInScripts && !entry.withoutAuth;
+  // MONITOR shows the final attempt, including commands whose replies were cached by an earlier
+  // one.
+  const isMonitored = call.diagnostics.isMonitored && !call.session.isCountedByOrigin;
+  const comesFirst = isMonitored && entry.row.flags.includes('skip_monitor');
+  if (comesFirst) call.diagnostics.feedMonitors(entry, call, args);
+  const reply = runsOnce ? txn.memoize('reply', run) : run();
+  if (isMonitored && !comesFirst) call.diagnostics.feedMonitors(entry, call, args);
+  if (reply instanceof ErrorReply && entry.row.group !== 'scripting') txn.revert(mark);
+  return reply;
+}
+
+/** Runs a handler and converts a failure to an error reply. */
+export function runHandlerCatchingErrors(
+  handler: Handler,
+  call: CommandContext,
+  args: readonly Buffer[],
+): MaybePromise<Reply> {
+  try {
+    return mapResult(handler(call, args), (reply) => reply, toErrorReply);
+  } catch (error) {
+    return toErrorReply(error);
+  }
+}
+
+/** How long one client's commands may run before yielding to other clients. */
+const timeSliceMs = 20;
+
+/**
+ * Returns a function that runs as many leading commands as fit into one time slice. A retry never
+ * runs more commands than the previous attempt, so it needs no additional keys.
+ */
+export function createTimeSlicedRunner<T>(
+  { clock }: Pick<System, 'clock'>,
+  commands: readonly T[],
+): (run: (command: T) => Reply) => readonly Reply[] {
+  let limit = commands.length;
+  return (run) => {
+    const endAtMs = clock.monotonicMs() + timeSliceMs;
+    const replies: Reply[] = [];
+    for (const command of commands.slice(0, limit)) {
+      if (replies.length > 0 && clock.monotonicMs() > endAtMs) break;
+      replies.push(run(command));
+    }
+    limit = replies.length;
+    return replies;
+  };
+}
+
+export interface AtomicHandlerOptions {
+  /** See `TransactionOptions`. */
+  readonly looksUp?: PointLookupMode | undefined;
+  /** Returns the destination key of a command whose other keys are only sources. */
+  readonly targetOf?: (args: readonly Buffer[]) => Buffer;
+  /**
+   * True if the command uses no causal contexts, so it can be forwarded even when the connection
+   * tracks them.
+   */
+  readonly isForwardable?: boolean;
+}
+
+/**
+ * Wraps `handler` so that it updates the keys returned by `keysOf` atomically, in a transaction
+ * with synchronous reads and writes. If the keys have no common owner, which is possible with more
+ * than N members, `crossShard` runs key by key instead.
+ */
+export function atomicHandler(
+  handler: Handler,
+  keysOf: (args: readonly Buffer[]) => readonly Buffer[],
+  crossShard: Handler = handler,
+  { looksUp, targetOf, isForwardable }: AtomicHandlerOptions = {},
+): Handler {
+  const run = (
+    call: CommandContext,
+    args: readonly Buffer[],
+    reroutesLeft: number,
+  ): MaybePromise<Reply> => {
+    if (call.txn !== undefined) return handler(call, args);
+    const { session, deps } = call;
+    const { db, contexts } = session;
+    const keys = keysOf(args);
+    const node = deps.keyspace.transactions.nodeFor(db, keys, targetOf?.(args));
+    // The fallback spans several ticks, so the borrowed arguments must be copied.
+    if (node === 'several') return crossShard(call, copyArguments(args));
+    if (node !== 'here' && !call.mustRunLocally) {
+      if (contexts === undefined) return forwardCommand(call, node, args, keys);
+      if (!deps.keyspace.transactions.mayRunHere(db, keys)) {
+        return isForwardable
+          ? forwardCommand(call, node, args, keys)
+          : crossShard(call, copyArguments(args));
+      }
+    }
+    let retainedArgs = args;
+    const { r, w } = session;
+    const ignoresValue = targetOf && new BlindWrites(db, () => asQueue(call, retainedArgs)).ignores;
+    const named = keys.map((key) => ({ db, key }));
+    const needs = { keys: named, r, w, looksUp, ignoresValue, recipient: session };
+    const result = deps.keyspace.transactions.run(
+      needs,
+      (txn) =>
+        withForkedContexts(session, txn, () =>
+          txn.once(() => handler(contextInTransaction(call, txn), retainedArgs)),
+        ),
+      reroutesLeft > 0 && !call.mustRunLocally
+        ? () => run(call, retainedArgs, reroutesLeft - 1)
+        : undefined,
+    );
+    // Until it has executed, the transaction may restart after the request buffer has been reused.
+    if (isPromise(result) && !isExpected(result)) retainedArgs = copyArguments(args);
+    return result;
+  };
+  return (call, args) => run(call, args, maxReroutes);
+}
+
+function asQueue(
+  { canonicalCommands }: CommandContext,
+  args: readonly Buffer[],
+): readonly QueuedCommand[] {
+  const entry = canonicalCommands.find(args);
+  assert(entry !== undefined, 'a handler must receive its command under the original name');
+  return [{ entry, args }];
+}
+
+/** Like `atomicHandler`, but rejects the command instead of running it key by key. */
+export function atomicOnlyHandler(
+  handler: Handler,
+  keysOf: (args: readonly Buffer[]) => readonly Buffer[],
+  looksUp?: PointLookupMode,
+): Handler {
+  const crossShard = createCrossShardRejection(keysOf, noCommonOwnerError('command'));
+  return atomicHandler(handler, keysOf, crossShard, { looksUp, isForwardable: true });
+}
+
+/** Forwards a single command to a peer. `keys` are the command's keys. */
+export function forwardCommand(
+  call: CommandContext,
+  peer: PeerRef,
+  args: readonly Buffer[],
+  keys: readonly Buffer[],
+): MaybePromise<Reply> {
+  const onlyReads = call.canonicalCommands.find(args)?.mayWrite === false;
+  if (!onlyReads) for (const key of keys) recordWriteForWait(call, call.session.db, key);
+  return andThen(
+    forwardBatch(call, peer, { watched: [], commands: [args], isCounted: true }),
+    unwrapSingleReply,
+  );
+}
+
+/** Unwraps the reply of a single-command batch. Throws if the batch or the command failed. */
+function unwrapSingleReply(reply: Reply): Reply {
+  if (reply instanceof ErrorReply) throw new RelayedError(reply);
+  if (!Array.isArray(reply)) return reply;
+  const [only = null]: readonly Reply[] = reply;
+  if (only instanceof ErrorReply) throw new RelayedError(only);
+  return only;
+}

@@ -1,0 +1,70 @@
+/**
+ * Errors for commands whose keys must be updated atomically when no node can do so. The condition
+ * is permanent if the keys have no common owner, and temporary if their common owners are down.
+ */
+import { RedisError } from '../../base/errors.ts';
+import type { DatabaseKey } from '../../replication/transactions/transaction.ts';
+import type { CommandContext, Handler, QueuedCommand } from '../core/command.ts';
+import { isLegacyCommand } from '../forwarding/legacy-commands.ts';
+import { argument } from '../protocol/arguments.ts';
+
+const ownersDownError = 'CLUSTERDOWN need 1 node that owns all keys, 0 reachable';
+const contextTrackingError =
+  'ERR with DYN.CONTEXT TRACK on, this command must be sent to an owner of its keys';
+
+export function noCommonOwnerError(what: 'command' | 'function' | 'script'): string {
+  return `CROSSSLOT no node owns all keys of this ${what}: use the same {hash tag} in their names`;
+}
+
+/**
+ * Throws the appropriate error. `text` is used if the keys have no common owner, or if some members
+ * are too old to run transactions.
+ */
+export function throwCrossShardError(
+  { deps, session }: CommandContext,
+  keys: readonly DatabaseKey[],
+  text: string,
+): never {
+  const names = keys.map(({ key }) => key);
+  const isRemote = typeof deps.keyspace.transactions.nodeFor(session.db, names) === 'object';
+  if (session.contexts !== undefined && isRemote) throw new RedisError(contextTrackingError);
+  const areDown =
+    deps.cluster.members.allSupport('units') && deps.keyspace.transactions.haveCommonOwner(keys);
+  throw new RedisError(areDown ? ownersDownError : text);
+}
+
+/**
+ * Rejects the whole transaction if one of its commands would fail because all owners of its key are
+ * down.
+ */
+export function requireLiveOwners(call: CommandContext, queue: readonly QueuedCommand[]): void {
+  for (const command of queue) {
+    const keys = isLegacyCommand(command) ? [] : command.entry.keysOf(command.args);
+    if (anyKeyLacksLiveOwner(call, keys)) throw new RedisError(ownersDownError);
+  }
+}
+
+/**
+ * True if all owners of any of the keys are down. Always false if the ring does not support
+ * transactions.
+ */
+export function anyKeyLacksLiveOwner(
+  { deps, session }: CommandContext,
+  keys: readonly Buffer[],
+): boolean {
+  if (!deps.cluster.members.allSupport('units')) return false;
+  return keys.some((key) => deps.keyspace.transactions.nodeFor(session.db, [key]) === 'several');
+}
+
+/** Creates a cross-shard fallback that always fails, for commands that cannot run key by key. */
+export function createCrossShardRejection(
+  keysOf: (args: readonly Buffer[]) => readonly Buffer[],
+  text: string,
+): Handler {
+  return (call, args) => {
+    call.deps.cluster.members.requireAll('units', argument(args, 0).toString().toUpperCase());
+    const { db } = call.session;
+    const keys = keysOf(args).map((key) => ({ db, key }));
+    return throwCrossShardError(call, keys, text);
+  };
+}

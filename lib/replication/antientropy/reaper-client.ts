@@ -1,0 +1,100 @@
+/** Sends reaper requests to all owners of a set of records. Fails unless every owner responds. */
+import { RedisError } from '../../base/errors.ts';
+import type { PeerId } from '../../cluster/transport/transport.ts';
+import { antiEntropyKinds } from './peer-kinds.ts';
+import type { ReaperDeps } from './reaper-deps.ts';
+import {
+  encodeLeafHashes,
+  encodePurgeEntries,
+  type LeafHash,
+  maxPurgeEntries,
+  type PurgeEntry,
+} from './reaper-messages.ts';
+import type { ReaperService } from './reaper-service.ts';
+
+const timeoutMs = 10_000;
+
+export class ReaperClient {
+  readonly #deps: ReaperDeps;
+  readonly #service: ReaperService;
+
+  constructor(deps: ReaperDeps, service: ReaperService) {
+    this.#deps = deps;
+    this.#service = service;
+  }
+
+  /** Returns the entries that every owner confirms it has on disk in this state. */
+  agreed(owners: readonly PeerId[], entries: readonly PurgeEntry[]): Promise<PurgeEntry[]> {
+    const runLocally = (batch: readonly PurgeEntry[]): Promise<Buffer> =>
+      this.#service.confirm(batch);
+    return this.#agreed(owners, entries, antiEntropyKinds.confirm, encodePurgeEntries, runLocally);
+  }
+
+  /** Like `agreed`, but for whole Merkle tree leaves, which is much cheaper for the owners. */
+  agreedLeaves(owners: readonly PeerId[], leaves: readonly LeafHash[]): Promise<LeafHash[]> {
+    const runLocally = (batch: readonly LeafHash[]): Promise<Buffer> =>
+      this.#service.confirmLeaves(batch);
+    return this.#agreed(
+      owners,
+      leaves,
+      antiEntropyKinds.confirmLeaves,
+      encodeLeafHashes,
+      runLocally,
+    );
+  }
+
+  async #agreed<T>(
+    owners: readonly PeerId[],
+    items: readonly T[],
+    kind: number,
+    encode: (version: number, items: readonly T[]) => Buffer,
+    runLocally: (items: readonly T[]) => Promise<Buffer>,
+  ): Promise<T[]> {
+    const agreed: T[] = [];
+    for (let at = 0; at < items.length; at += maxPurgeEntries) {
+      const batch = items.slice(at, at + maxPurgeEntries);
+      const body = encode(this.#deps.ring.version, batch);
+      const responses = await this.#callAll(owners, kind, body, () => runLocally(batch));
+      agreed.push(
+        ...batch.filter((_, index) => responses.every((response) => response[index] === 1)),
+      );
+    }
+    return agreed;
+  }
+
+  /**
+   * Sends `entries` to all `peers`. `runLocally` supplies this node's response if it is one of
+   * them.
+   */
+  broadcast(
+    peers: readonly PeerId[],
+    kind: number,
+    entries: readonly PurgeEntry[],
+    runLocally: () => Promise<Buffer>,
+  ): Promise<readonly Buffer[]> {
+    return this.#callAll(
+      peers,
+      kind,
+      encodePurgeEntries(this.#deps.ring.version, entries),
+      runLocally,
+    );
+  }
+
+  #callAll(
+    peers: readonly PeerId[],
+    kind: number,
+    body: Buffer,
+    runLocally: () => Promise<Buffer>,
+  ): Promise<readonly Buffer[]> {
+    const { transport, ring } = this.#deps;
+    if (peers.length === 0) throw new RedisError('ERR no member owns this slot');
+    return Promise.all(
+      peers.map((peer): PromiseLike<Buffer> => {
+        if (peer === ring.self) return runLocally();
+        return transport
+          .call(peer, kind, body, timeoutMs)
+          .then((response) => Buffer.from(response));
+      }),
+    );
+  }
+}

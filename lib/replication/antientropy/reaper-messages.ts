@@ -1,0 +1,120 @@
+/**
+ * Wire format of the tombstone purge protocol (reaper.ts).
+ *
+ *   entries        varint version | varint n | n times (u8 action | hash | varint length
+ *                  | storage key | version vector, only for `leave`, `trim` and `end`)
+ *   confirm        entries -> n times u8: 1 = this state (for `leave`, or a newer one) is on
+ *                  disk and the action may proceed
+ *   purge          entries -> empty
+ *   recentStrays   varint version -> bitmap of the slots for which data may still be in flight
+ *   confirmLeaves  varint version | varint n | n times (varint leaf | hash)
+ *                  -> n times u8: 1 = the leaf hash matches and its records are on disk
+ */
+import { ByteReader } from '../../base/byte-reader.ts';
+import { ByteWriter } from '../../base/byte-writer.ts';
+import type { Hash64 } from '../../base/keyed-hash.ts';
+import { addVersionVector, readVersionVector } from '../../model/causal/message-codec.ts';
+import { emptyVersionVector, type VersionVector } from '../../model/causal/version-vector.ts';
+import { type RecordKey, readRecordKey } from '../../storage/records/record-key.ts';
+import { leafCount } from './leaves.ts';
+import { readHash64, writeHash64 } from './sync-messages.ts';
+
+/**
+ * The actions that owners can agree on for a record. Part of the wire format: append only.
+ *
+ *   reap   purge a dead record on all owners
+ *   prune  drop all actors without a sibling unless the record changed; sent by release 5394cea
+ *   leave  drop the copy on a node that no longer owns the record
+ *   trim   drop the given actors from the version vector, regardless of concurrent writes
+ *   end    make the key of an expired collection cover the given writes to its elements
+ */
+export const purgeActions = ['reap', 'prune', 'leave', 'trim', 'end'] as const;
+export type PurgeAction = (typeof purgeActions)[number];
+
+const actionsWithVector: readonly PurgeAction[] = ['leave', 'trim', 'end'];
+/** Actions that require each owner to find the record dead by its own clock. */
+export const deadRecordActions: readonly PurgeAction[] = ['reap', 'end'];
+
+/**
+ * An action on one version of a record, identified by its hash. An owner with another version keeps
+ * it.
+ */
+export interface PurgeEntry extends Hash64 {
+  readonly action: PurgeAction;
+  readonly recordKey: RecordKey;
+  /**
+   * For `leave`, the version vector of the copy to drop. For `trim`, the actors to remove. For
+   * `end`, the joined version vectors of the elements.
+   */
+  readonly seen: VersionVector | undefined;
+}
+
+/** The hash of the records in a Merkle tree leaf (merkle-trees.ts). */
+export interface LeafHash extends Hash64 {
+  readonly leaf: number;
+}
+
+/** A decoded request: the sender's layout version and the entries to act on. */
+export interface ReaperRequest<T> {
+  readonly version: number;
+  readonly entries: readonly T[];
+}
+
+const entryBytes = 48;
+const leafBytes = 12;
+/**
+ * Maximum number of entries per message. An owner processes them in one time slice of about 5 ms.
+ */
+export const maxPurgeEntries = 1000;
+
+export function encodePurgeEntries(version: number, entries: readonly PurgeEntry[]): Buffer {
+  const writer = new ByteWriter(16 + entries.length * entryBytes).varint(version);
+  writer.varint(entries.length);
+  for (const entry of entries) {
+    writer.byte(purgeActions.indexOf(entry.action));
+    writeHash64(writer, entry).lengthPrefixed(entry.recordKey.storageKey);
+    if (actionsWithVector.includes(entry.action))
+      addVersionVector(writer, entry.seen ?? emptyVersionVector);
+  }
+  return writer.finish();
+}
+
+export function decodePurgeEntries(body: Buffer): ReaperRequest<PurgeEntry> {
+  return decodeEntries('a purge request', body, (reader) => {
+    const action = purgeActions[reader.byte()];
+    if (action === undefined) throw reader.error('has an unknown action');
+    const { low, high } = readHash64(reader);
+    const recordKey = readRecordKey(reader);
+    const seen = actionsWithVector.includes(action) ? readVersionVector(reader) : undefined;
+    return { low, high, action, recordKey, seen };
+  });
+}
+
+export function encodeLeafHashes(version: number, leaves: readonly LeafHash[]): Buffer {
+  const writer = new ByteWriter(16 + leaves.length * leafBytes).varint(version);
+  writer.varint(leaves.length);
+  for (const hash of leaves) writeHash64(writer.varint(hash.leaf), hash);
+  return writer.finish();
+}
+
+export function decodeLeafHashes(body: Buffer): ReaperRequest<LeafHash> {
+  return decodeEntries('a leaf confirmation request', body, (reader) => {
+    const leaf = reader.varint();
+    if (leaf >= leafCount) throw reader.error('has an invalid leaf index');
+    return { leaf, ...readHash64(reader) };
+  });
+}
+
+function decodeEntries<T>(
+  description: string,
+  body: Buffer,
+  read: (reader: ByteReader) => T,
+): ReaperRequest<T> {
+  const reader = new ByteReader(description, body);
+  const version = reader.varint();
+  const count = reader.varint();
+  if (count > maxPurgeEntries) throw reader.error('has too many entries');
+  const entries = Array.from({ length: count }, () => read(reader));
+  reader.expectEnd();
+  return { version, entries };
+}

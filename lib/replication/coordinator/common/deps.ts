@@ -1,0 +1,56 @@
+/** Types that the dependency interfaces of several ring operations share. */
+import type { Hash64 } from '../../../base/keyed-hash.ts';
+import type { System } from '../../../base/runtime/interfaces.ts';
+import type { Leadership } from '../../../cluster/leadership/leadership.ts';
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
+import type { MemberTerms } from '../../../cluster/leadership/terms.ts';
+import type { Transport } from '../../../cluster/transport/transport.ts';
+import type { UpdateLimits } from './update-core.ts';
+
+export interface Quorum {
+  readonly n: number;
+  readonly r: number;
+  readonly w: number;
+  /**
+   * The configured W, not capped at N. A write needs this many copies if the ring grows while it is
+   * in flight.
+   */
+  readonly configuredW: number;
+}
+
+export interface OperationSettings {
+  /** `request-timeout-ms`, measured from the arrival of a request to its reply. */
+  readonly timeoutMs: number;
+  /** `quorum-strict`: hints do not count toward a quorum. */
+  readonly strict: boolean;
+  readonly limits: UpdateLimits;
+  quorum(db: number): Quorum;
+}
+
+/** This node's per-slot Merkle hashes (replication/antientropy/merkle-trees.ts). */
+export interface SlotHashes {
+  /** True if the hashes reflect all committed records. */
+  readonly complete: boolean;
+  slot(slot: number): Hash64;
+}
+
+/** Dependencies for sending requests to other members with a timeout. */
+export interface PeerCallDeps {
+  readonly ring: RingView;
+  readonly settings: () => OperationSettings;
+  readonly system: System;
+  readonly transport: Transport;
+}
+
+/** Reports whether this node currently acts as a coordinator. */
+export type LeadershipView = Pick<
+  Leadership,
+  | ('isChanging' | 'mayHaveBeenRetried' | 'grantsLeases' | 'isServing' | 'isServingSoon')
+  | ('run' | 'heartbeat' | 'onHeartbeat' | 'lostLeadershipSince' | 'stalledSince')
+>;
+
+/** Reports which other members act as coordinators. */
+export type TermsView = Pick<
+  MemberTerms,
+  'hasChangedSince' | 'hasChangedWithin' | 'hasRecentStart'
+>;

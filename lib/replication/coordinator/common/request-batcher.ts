@@ -1,0 +1,151 @@
+/**
+ * Batches requests per member. All requests made in one tick share a message, a response, a
+ * deadline and a hedge timer. The response has one status byte per request, followed by extra data
+ * for some of them. Under load dozens of requests share a message, which matters because a message
+ * costs as much as handling one request.
+ */
+import { ByteReader, CodecError } from '../../../base/byte-reader.ts';
+import { ByteWriter } from '../../../base/byte-writer.ts';
+import { pooledCopy } from '../../../base/bytes.ts';
+import type { AdmissionController } from '../../../base/runtime/admission-controller.ts';
+import { PeerError } from '../../../cluster/transport/transport.ts';
+import type { PeerCallDeps } from './deps.ts';
+import type { TimeoutEntry, TimeoutListener, TimeoutQueue } from './timeout-queue.ts';
+
+export interface RequestBatcherDeps extends PeerCallDeps {
+  readonly background: AdmissionController;
+  readonly hedge: TimeoutQueue;
+}
+
+/** The destination of a batch and the time at which it was created. */
+export interface BatchTarget {
+  readonly member: number;
+  readonly atMs: number;
+}
+
+/** One request in a batch, with callbacks for its outcome. */
+export interface BatchedRequest {
+  /** Appends the request to the message. */
+  writeTo(body: ByteWriter): void;
+  /**
+   * Receives the status code and reads any extra data from `extra`. The request may retain those
+   * bytes.
+   */
+  onResponse(target: BatchTarget, code: number, extra: ByteReader): void;
+  /** Called when the member is slower than usual. A response may still arrive. */
+  onSlow(target: BatchTarget): void;
+  /** Called when the request has failed. No response will follow. */
+  onFailure(target: BatchTarget, error: unknown): void;
+}
+
+const initialBufferBytes = 1024;
+/** A batch is sent once it reaches this size, since a larger message would delay later ones. */
+const maxBatchBytes = 64 * 1024;
+
+export class RequestBatcher {
+  readonly #deps: RequestBatcherDeps;
+  readonly #kind: number;
+  /** The batches being filled in this tick, one per member. */
+  #open: RequestBatch[] = [];
+
+  /** `kind` is a message type from `peer-kinds.ts`. */
+  constructor(deps: RequestBatcherDeps, kind: number) {
+    this.#deps = deps;
+    this.#kind = kind;
+  }
+
+  add(member: number, request: BatchedRequest): void {
+    const batch =
+      this.#open.find((candidate) => candidate.member === member) ?? this.#openBatch(member);
+    batch.add(request);
+    if (batch.isFull) {
+      this.#open.splice(this.#open.indexOf(batch), 1);
+      batch.send(this.#kind);
+    }
+  }
+
+  #openBatch(member: number): RequestBatch {
+    if (this.#open.length === 0) this.#deps.transport.beforeFlush(this.#sendAll);
+    const batch = new RequestBatch(this.#deps, member);
+    this.#open.push(batch);
+    return batch;
+  }
+
+  readonly #sendAll = (): void => {
+    const open = this.#open;
+    this.#open = [];
+    for (const batch of open) batch.send(this.#kind);
+  };
+}
+
+class RequestBatch implements BatchTarget, TimeoutListener {
+  readonly member: number;
+  readonly atMs: number;
+  readonly #deps: RequestBatcherDeps;
+  readonly #body = new ByteWriter(initialBufferBytes);
+  readonly #requests: BatchedRequest[] = [];
+  #hedgeWait: TimeoutEntry | undefined;
+
+  constructor(deps: RequestBatcherDeps, member: number) {
+    this.#deps = deps;
+    this.member = member;
+    this.atMs = deps.system.clock.monotonicMs();
+  }
+
+  get isFull(): boolean {
+    return this.#body.length >= maxBatchBytes;
+  }
+
+  add(request: BatchedRequest): void {
+    request.writeTo(this.#body);
+    this.#requests.push(request);
+  }
+
+  send(kind: number): void {
+    const { transport, ring, settings, hedge } = this.#deps;
+    // Calls to a member are aborted when it goes down. A call made after that would not be.
+    if (ring.isDown(this.member)) {
+      this.#fail(new PeerError('unreachable'));
+      return;
+    }
+    this.#hedgeWait = hedge.add(this, this.atMs);
+    transport.call(ring.idOf(this.member), kind, this.#body.finish(), settings().timeoutMs).listen(
+      (response) => this.#handleResponse(response),
+      (error) => this.#fail(error),
+    );
+  }
+
+  #fail(error: unknown): void {
+    this.#hedgeWait?.cancel();
+    for (const request of this.#requests) request.onFailure(this, error);
+  }
+
+  onTimeout(): void {
+    const { ring, hedge } = this.#deps;
+    if (!ring.isOverdue(this.member, this.#elapsedMs())) this.#hedgeWait = hedge.add(this);
+    else for (const request of this.#requests) request.onSlow(this);
+  }
+
+  /** Copies the borrowed `response`, so that requests can retain parts of it. */
+  #handleResponse(response: Buffer): void {
+    this.#hedgeWait?.cancel();
+    this.#deps.background.observe(this.#elapsedMs());
+    const codes = pooledCopy(response);
+    const codesEnd = Math.min(this.#requests.length, codes.length);
+    const extra = new ByteReader('a batch response', codes, codesEnd, codes.length);
+    let at = 0;
+    try {
+      for (; at < codesEnd; at += 1)
+        this.#requests[at]?.onResponse(this, codes[at] as number, extra);
+    } catch (error) {
+      if (!(error instanceof CodecError)) throw error;
+    }
+    if (at === this.#requests.length) return;
+    const unanswered = new PeerError('lost');
+    for (; at < this.#requests.length; at += 1) this.#requests[at]?.onFailure(this, unanswered);
+  }
+
+  #elapsedMs(): number {
+    return this.#deps.system.clock.monotonicMs() - this.atMs;
+  }
+}

@@ -1,0 +1,44 @@
+/**
+ * Performs the quorum read that precedes a write. If a coordinator died while replicating, for
+ * example in a ring-wide power failure, its last write may exist on only one member or still be in
+ * flight. Half of a transaction would be lost if the next write saw it on one key and missed it on
+ * another.
+ *
+ * The read therefore waits for the last messages of a failed member. It also queries all live
+ * owners instead of R for a while after a process stops or starts, and while any owner may have
+ * lost records.
+ */
+import { isPromise, type MaybePromise } from '../../../base/maybe-promise.ts';
+import type { FailedPeerDrain } from '../../../cluster/leadership/peer-drain.ts';
+import type { RingView } from '../../../cluster/leadership/ring-view.ts';
+import type { RecordKey } from '../../../storage/records/record-key.ts';
+import type { DamageTracker } from '../common/damage-tracker.ts';
+import type { TermsView } from '../common/deps.ts';
+
+export function readBeforeWrite<T>(
+  deps: {
+    readonly damage: DamageTracker;
+    readonly lastMessages: Pick<FailedPeerDrain, 'hasRecentDisconnect' | 'allDrained'>;
+    readonly ring: RingView;
+    readonly terms: TermsView;
+  },
+  recordKey: RecordKey,
+  r: number,
+  read: (r: number) => MaybePromise<T>,
+): MaybePromise<T> {
+  const { damage, lastMessages, ring, terms } = deps;
+  const { allDrained } = lastMessages;
+  if (isPromise(allDrained))
+    return allDrained.then(() => readBeforeWrite(deps, recordKey, r, read));
+  const owners = ring.ownersOf(recordKey.slot);
+  const isStable = !terms.hasRecentStart && !lastMessages.hasRecentDisconnect;
+  if (isStable && !damage.isPossibleAmong(owners)) return read(r);
+  // Suspect owners are left out, because they would block every write until they are marked down.
+  const readUpTo = (count: number): MaybePromise<T> => {
+    if (count <= r) return read(r);
+    const result = read(count);
+    // An owner may fail during the read, so retry with one fewer.
+    return isPromise(result) ? result.then(undefined, () => readUpTo(count - 1)) : result;
+  };
+  return readUpTo(owners.filter((owner) => ring.status(owner) === 'up').length);
+}

@@ -1,0 +1,197 @@
+/**
+ * Hinted handoff (Dynamo 4.6). Hints are delivered as soon as their target is back up, and then
+ * every second while any remain. They are sent in key order with bounded concurrency. A hint is
+ * deleted only after the target has synced it to disk, and only if it is unchanged; a hint updated
+ * in the meantime waits for the next round.
+ *
+ * After a layout change, a hint's target may have left or may no longer own the key. Such stray
+ * hints are found after each change and sent to all current owners of the key.
+ *
+ * Delivery is triggered by timers, recovering targets and layout changes, never by idleness, so a
+ * node under constant load still delivers its hints (OpenRiak #48, scylla #18761).
+ */
+import { mapKey } from '../../base/bytes.ts';
+import { StoreError } from '../../base/errors.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import type { Timer } from '../../base/runtime/interfaces.ts';
+import { PeerError } from '../../cluster/transport/transport.ts';
+import type { Layout } from '../../model/ring/layout.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import type { Hint, HintStore } from '../../storage/replica/hint-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import { isPeerCorruptionError } from '../coordinator/common/damage-tracker.ts';
+import type { PeerCallDeps } from '../coordinator/common/deps.ts';
+import type { OperationCounts } from '../coordinator/common/operation-counts.ts';
+import { allOwnersOf, pushRecordDurably } from './synced-push.ts';
+
+interface HintedHandoffDeps extends PeerCallDeps {
+  readonly background: AdmissionController;
+  readonly counts: OperationCounts;
+  readonly hints: HintStore;
+  readonly replica: Replica;
+  readonly store: Store;
+}
+
+const periodMs = 1000;
+/** Maximum number of hints in flight per target. */
+const maxInFlight = 64;
+/** Interval between searches while stray hints remain undelivered. */
+const searchMs = 5000;
+
+export class HintedHandoff {
+  readonly #deps: HintedHandoffDeps;
+  readonly #mayHaveStaleDisk: () => boolean;
+  readonly #running = new Map<number, Promise<unknown>>();
+  #timer: Timer | undefined;
+  #searching: Promise<void> | undefined;
+  #searchedAtMs = Number.NEGATIVE_INFINITY;
+  /** For each target, the layouts under which a search left no stray hints. */
+  readonly #searched = new Map<string, readonly Layout[]>();
+  #stopped = false;
+
+  /** `mayHaveStaleDisk` returns true if the hints may come from an outdated disk (node-rebuild.ts). */
+  constructor(deps: HintedHandoffDeps, mayHaveStaleDisk: () => boolean) {
+    this.#deps = deps;
+    this.#mayHaveStaleDisk = mayHaveStaleDisk;
+  }
+
+  start(): void {
+    const { system, ring } = this.#deps;
+    this.#timer = system.timers.every(periodMs, () => this.#tick());
+    ring.onChange(() => {
+      this.#searchedAtMs = Number.NEGATIVE_INFINITY;
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#timer?.cancel();
+    await Promise.all([...this.#running.values(), this.#searching]);
+  }
+
+  /** Starts delivering hints to a member that is reachable again. */
+  onPeerUp(member: number): void {
+    if (this.#stopped || this.#running.has(member) || this.#deps.hints.pending === 0) return;
+    const target = this.#deps.ring.idBytesOf(member);
+    const delivering = this.#forEachHint(target, (hint) => this.#deliver(member, hint)).finally(
+      () => this.#running.delete(member),
+    );
+    this.#running.set(member, delivering);
+  }
+
+  #tick(): void {
+    const { ring, hints, system } = this.#deps;
+    if (hints.pending === 0) return;
+    for (const member of ring.active) {
+      if (member !== ring.self && ring.status(member) === 'up') this.onPeerUp(member);
+    }
+    const nowMs = system.clock.monotonicMs();
+    if (this.#searching !== undefined || nowMs - this.#searchedAtMs < searchMs) return;
+    this.#searchedAtMs = nowMs;
+    this.#searching = this.#search().finally(() => {
+      this.#searching = undefined;
+    });
+  }
+
+  /**
+   * Searches each target's hints for strays, once per layout change. The search is repeated while
+   * some cannot be delivered or the target is no longer an active member.
+   */
+  async #search(): Promise<void> {
+    const { ring, hints, system } = this.#deps;
+    try {
+      for (const target of await hints.targets()) {
+        const { layouts } = ring;
+        const name = mapKey(target);
+        const member = ring.numberOf(target.toString('hex')) ?? notAMember;
+        if (ring.active.includes(member) && this.#searched.get(name) === layouts) continue;
+        const allDelivered = await this.#forEachHint(target, (hint) =>
+          this.#redirectStray(member, target, hint),
+        );
+        if (allDelivered && ring.layouts === layouts) this.#searched.set(name, layouts);
+      }
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      system.log.verbose('search for stray hints postponed', { reason: error.message });
+    }
+  }
+
+  /**
+   * Calls `deliver` for each hint for `target`, and returns true if all calls did. Stops at the
+   * first error, leaving the rest for the next round.
+   */
+  async #forEachHint(target: Buffer, deliver: (hint: Hint) => Promise<boolean>): Promise<boolean> {
+    const { hints, system, background } = this.#deps;
+    let allDelivered = true;
+    let from: Buffer | undefined;
+    try {
+      while (!this.#stopped) {
+        await background.slice();
+        const page = await hints.page(target, from, maxInFlight);
+        const last = page.at(-1);
+        if (last === undefined) return allDelivered;
+        if (this.#mayHaveStaleDisk()) break;
+        from = last.recordKey.storageKey;
+        const results = await Promise.all(page.map(deliver));
+        allDelivered &&= results.every((isDelivered) => isDelivered);
+      }
+    } catch (error) {
+      if (!isTransient(error)) throw error;
+      const fields = { target: target.toString('hex'), reason: error.message };
+      system.log.verbose('hinted handoff postponed', fields);
+    }
+    return false;
+  }
+
+  /** Sends a hint to its target. */
+  async #deliver(member: number, hint: Hint): Promise<boolean> {
+    const target = this.#deps.ring.idBytesOf(member);
+    if (allOwnersOf(this.#deps, hint.recordKey.slot).includes(member)) {
+      try {
+        await this.#pushAndRemove(target, hint, [member]);
+        return true;
+      } catch (error) {
+        // Keep this hint until the target has repaired its row, but continue with the others.
+        if (isPeerCorruptionError(error)) return false;
+        throw error;
+      }
+    }
+    this.#searched.delete(mapKey(target));
+    return false;
+  }
+
+  /**
+   * Sends a stray hint to all current owners. Does nothing if its target is a peer that still owns
+   * the key. The target can be this node itself, because older releases created such hints.
+   */
+  async #redirectStray(member: number, target: Buffer, hint: Hint): Promise<boolean> {
+    const { ring } = this.#deps;
+    const owners = allOwnersOf(this.#deps, hint.recordKey.slot);
+    if (owners.includes(member) && member !== ring.self) return true;
+    if (owners.some((owner) => ring.isDown(owner))) return false;
+    return this.#pushAndRemove(target, hint, owners).then(
+      () => true,
+      (error: unknown) => {
+        if (!isTransient(error)) throw error;
+        return false;
+      },
+    );
+  }
+
+  /** Sends the hint to these nodes and removes it once it is on their disks. */
+  async #pushAndRemove(
+    target: Buffer,
+    { recordKey, record, row }: Hint,
+    to: readonly number[],
+  ): Promise<void> {
+    const { hints, counts } = this.#deps;
+    await pushRecordDurably(this.#deps, recordKey, record, to);
+    if (await hints.removeIfUnchanged(target, recordKey, row)) counts.hintsDelivered += 1;
+  }
+}
+
+const notAMember = -1;
+
+function isTransient(error: unknown): error is PeerError | StoreError {
+  return error instanceof PeerError || error instanceof StoreError;
+}

@@ -1,0 +1,87 @@
+/**
+ * Reconciles a key's metadata record with its elements after both sides of a network partition have
+ * changed them (rule: collection merge).
+ *
+ *   key holds          elements            result
+ *   a collection       none left           the concurrent string if any, otherwise deleted
+ *   two collections    none of one type    the other collection
+ *   a tombstone        some exist          a collection
+ *   a string           some exist          a collection, with the string as a sibling
+ */
+import {
+  plainSibling,
+  putSibling,
+  type Record,
+  type Sibling,
+  siblingKind,
+} from '../../model/causal/record.ts';
+import {
+  compareVersions,
+  emptyVersionVector,
+  joinVectors,
+} from '../../model/causal/version-vector.ts';
+import {
+  holdsCollection,
+  visibleSibling,
+  withoutCollections,
+} from '../../model/causal/visibility.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
+import {
+  type ElementKind,
+  elementKindOf,
+  elementKinds,
+} from '../../storage/engine/element-keys.ts';
+import { encodeCollectionMeta } from '../../storage/records/base-snapshots.ts';
+import type { StagedRecord } from '../../storage/replica/staged-record.ts';
+
+/**
+ * How to reconcile a key: write this record, delete the key, recreate it as this type, or do
+ * nothing.
+ */
+export type Reconciliation = Record | 'delete' | ElementKind | undefined;
+
+export function planReconciliation(draft: StagedRecord): Reconciliation {
+  const { visibleSibling: shown, record, nowMs } = draft;
+  if (holdsCollection(record)) {
+    if (draft.collection.size > 0) return dropEmptyWinningCollection(draft);
+    const others = { ...withoutCollections(record), vv: joinVectors(record.vv, draft.elements) };
+    if (visibleSibling(others, nowMs) !== undefined) return others;
+    // An empty stream is valid, unless it was deleted concurrently.
+    const mayStay = shown?.bytes[0] === elementKinds.stream && others.siblings.length === 0;
+    return shown === undefined || mayStay ? undefined : 'delete';
+  }
+  const kind = draft.collection.anyKind;
+  if (shown === undefined) return elementKindOf(kind);
+  // Other owners may have a newer string that supersedes the elements.
+  if (kind === 0 || compareVersions(draft.stored.vv, record.vv) !== 'equal') return undefined;
+  const generation = plainSibling(draft.issue(record.vv), encodeCollectionMeta(kind, []));
+  return putSibling(record, emptyVersionVector, { ...generation, kind: siblingKind.collection });
+}
+
+/**
+ * For concurrently created collections of different types, drops the winner if it is empty. Returns
+ * undefined otherwise.
+ */
+export function dropEmptyWinningCollection({
+  collection,
+  visibleCollectionKind,
+  record,
+}: StagedRecord): Record | undefined {
+  if (visibleCollectionKind === 0 || collection.sizeOf(visibleCollectionKind) > 0) return undefined;
+  const isEmptied = ({ kind, bytes }: Sibling): boolean =>
+    kind === siblingKind.collection && bytes[0] === visibleCollectionKind;
+  const others = { vv: record.vv, siblings: record.siblings.filter((one) => !isEmptied(one)) };
+  return holdsCollection(others) ? others : undefined;
+}
+
+/**
+ * Returns a placeholder value for a deleted key if the transaction has loaded elements that the
+ * delete did not supersede. Those elements are visible immediately, so the key must appear to exist
+ * before it is recreated.
+ */
+export function survivingCollection(draft: StagedRecord): VisibleValue | undefined {
+  const kind = draft.accessedCollection?.anyKind ?? 0;
+  if (kind === 0 || draft.visibleSibling !== undefined || holdsCollection(draft.record))
+    return undefined;
+  return { bytes: Buffer.of(kind), expireAtMs: 0, kind: siblingKind.collection };
+}

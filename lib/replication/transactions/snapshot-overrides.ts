@@ -1,0 +1,63 @@
+/**
+ * Updates elements of a collection that is based on a snapshot (storage/records/base-snapshots.ts). An
+ * updated element gets its own record, which overrides the snapshot. If the element is in a chunk,
+ * that record must live as long as the chunk, or the old value would reappear. It therefore gets an
+ * `uncrated` marker sibling, next to the new value or in place of the removed one. Other element
+ * records are purged as usual.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import {
+  plainSibling,
+  putSibling,
+  type Record,
+  type SiblingKind,
+  siblingKind,
+} from '../../model/causal/record.ts';
+import {
+  coversDot,
+  emptyVersionVector,
+  joinVectors,
+  type VersionVector,
+  withDot,
+} from '../../model/causal/version-vector.ts';
+import type { StagedRecord } from '../../storage/replica/staged-record.ts';
+
+export interface SnapshotVersions {
+  readonly snapshots: VersionVector;
+  /** The version vector of the key. */
+  readonly cleared: VersionVector;
+}
+
+/**
+ * Returns the element's new record. `exists` is true if the element is currently visible. An
+ * undefined `value` removes it.
+ */
+export function overrideSnapshotElement(
+  draft: StagedRecord,
+  { snapshots, cleared }: SnapshotVersions,
+  exists: boolean,
+  value: Buffer | undefined,
+): Record {
+  let record: Record = { vv: joinVectors(draft.vv, snapshots), siblings: [] };
+  const add = (kind: SiblingKind, bytes: Buffer): void => {
+    const sibling = { ...plainSibling(draft.issue(record.vv), bytes), kind };
+    record = putSibling(record, emptyVersionVector, sibling);
+  };
+  const isChunked = isInChunk(draft.record, { snapshots, cleared }, exists);
+  if (isChunked) add(siblingKind.uncrated, emptyBytes);
+  if (value !== undefined) add(siblingKind.value, value);
+  else if (!isChunked) return { ...record, vv: withDot(record.vv, draft.issue(record.vv)) };
+  return record;
+}
+
+function isInChunk(
+  record: Record,
+  { snapshots, cleared }: SnapshotVersions,
+  exists: boolean,
+): boolean {
+  const own = record.siblings.filter(({ dot }) => !coversDot(cleared, dot));
+  // Without a sibling of its own, a visible element must come from a chunk.
+  if (own.length === 0) return exists;
+  const hasSeenAll = snapshots.every((dot) => coversDot(record.vv, dot));
+  return !hasSeenAll || own.some(({ kind }) => kind === siblingKind.uncrated);
+}

@@ -1,0 +1,41 @@
+/** The data source beneath a transaction's view: either a single node or a ring. */
+
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
+import type { KeyLocator, RecordKey } from '../../storage/records/record-key.ts';
+import type { StagedRecord } from '../../storage/replica/staged-record.ts';
+import type { Coordinator } from '../coordinator/common/coordinator.ts';
+import type { UpdateLimits } from '../coordinator/common/update-core.ts';
+import type { KeyOwnersView } from './emptied-keys.ts';
+import type { Transaction } from './transaction.ts';
+
+export interface TransactionBackend {
+  readonly outside: Coordinator;
+  readonly locator: KeyLocator;
+  readonly limits: UpdateLimits;
+  readonly nowMs: number;
+  /**
+   * Returns the locally known state of a key, for speculative runs, which only discover the keys
+   * that they need.
+   */
+  speculativeRecord(recordKey: RecordKey): StagedRecord;
+  /**
+   * Returns a timestamp for flushing `dbs`. The flush takes effect at commit and hides all records
+   * in `read`.
+   */
+  issueFlushTimestamp(
+    txn: Pick<Transaction, 'once'>,
+    dbs: readonly number[],
+    read: readonly StagedRecord[],
+  ): Timestamp;
+  /**
+   * Called for each step and change, so that a long transaction does not make the node appear dead.
+   */
+  readonly heartbeat?: ((steps?: number) => void) | undefined;
+  /** Undefined on a single node. */
+  readonly owners?: KeyOwnersView | undefined;
+  /** Removes from a client's context the actors that the key's owners have trimmed. */
+  readonly withoutTrimmedActors?:
+    | ((recordKey: RecordKey, seen: VersionVector) => VersionVector)
+    | undefined;
+}

@@ -1,0 +1,436 @@
+/**
+ * A transaction's view of the data: the stored records, overlaid with its own changes. It
+ * implements `Coordinator` synchronously, so command handlers run on it unchanged.
+ *
+ * A key that is not in memory is added to `missing`, and the run becomes speculative. It continues
+ * with a guessed value to discover which other keys it needs, so a script with a hundred keys runs
+ * twice rather than a hundred times.
+ */
+
+import { mapDefined } from '../../base/arrays.ts';
+import { maxBorrowedBytes, pooledCopy, sameBytes } from '../../base/bytes.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { plainSibling, type Record, siblingKind } from '../../model/causal/record.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
+import { visibleSibling } from '../../model/causal/visibility.ts';
+import type { Update, VisibleValue } from '../../model/strings/update.ts';
+import {
+  type Element,
+  type ElementKind,
+  elementKindOf,
+} from '../../storage/engine/element-keys.ts';
+import { chunkRecordKey, type RecordKey } from '../../storage/records/record-key.ts';
+import type { MutationResult } from '../../storage/replica/replica.ts';
+import type { OpenStagedRecord, StagedRecord } from '../../storage/replica/staged-record.ts';
+import type {
+  Coordinator,
+  DatabaseCounts,
+  KeyExplanation,
+  KeyScanPage,
+  KeysCoordinator,
+  PlainReadOptions,
+  PutRequest,
+  ReadOptions,
+  UpdateResult,
+  WriteOptions,
+} from '../coordinator/common/coordinator.ts';
+import { executePut, executeUpdate } from '../coordinator/common/update-core.ts';
+import { DatabaseView } from './database-view.ts';
+import type { KeyOwnersView } from './emptied-keys.ts';
+import { KeyElements, type PoppedElements, type TransactionChanges } from './key-elements.ts';
+import { PatchedValues, toStringPatch } from './patched-values.ts';
+import { planReconciliation, survivingCollection } from './reconcile.ts';
+import { databaseKeyId, notLoaded, type SnapshotChunks, type Transaction } from './transaction.ts';
+import type { TransactionBackend } from './transaction-backend.ts';
+import { WrittenBytes } from './written-bytes.ts';
+
+/** A speculative run may miss this many keys, or as many as it is known to need if that is more. */
+const minGuesses = 10_000;
+
+interface Change {
+  readonly draft: StagedRecord;
+  /** The record before this change; undefined for the stored one. */
+  readonly before: Record | undefined;
+  readonly record: Record;
+  /** Reverts the side effects of the change. */
+  readonly undo: (() => void) | undefined;
+  /** The pop to which this change belongs, if any. */
+  readonly popped: PoppedElements | undefined;
+}
+
+/** Returns the staged record if this is the last change to it. */
+function draftIfLast({ draft, before, record }: Change): StagedRecord | undefined {
+  return draft.record === record && before !== record ? draft : undefined;
+}
+
+/** Up to this many keys are searched linearly. More are indexed in a Map. */
+const fewKeys = 4;
+/** Copying a shorter value again is cheaper than remembering its copy. */
+const minSharedCopyBytes = 1024;
+const noFlushes: ReadonlyMap<number, Timestamp> = new Map();
+const noDrafts: readonly StagedRecord[] = [];
+const nothingPopped: readonly PoppedElements[] = [];
+
+export class TransactionView implements Coordinator, TransactionChanges {
+  /** Keys that must be loaded before the transaction can run. */
+  readonly missing: RecordKey[] = [];
+  /** The run was aborted because the summary of an evicted collection was not enough. */
+  needsFullCollections = false;
+  readonly written = new WrittenBytes();
+  readonly #backend: TransactionBackend;
+  readonly #openDraft: OpenStagedRecord;
+  readonly #txn: Pick<Transaction, 'once'>;
+  /** Every key that the transaction has opened. */
+  drafts: StagedRecord[];
+  /**
+   * An index of the opened keys, built only when there are many. Most transactions have one key.
+   */
+  #byText: Map<string, StagedRecord> | undefined;
+  /** The most recently opened key, cached because consecutive commands often use the same key. */
+  #last: StagedRecord | undefined;
+  /** The elements that the transaction has opened. */
+  #elements: StagedRecord[] = [];
+  /** An index of `#elements`, built only when there are many. */
+  #elementsById: Map<string, StagedRecord> | undefined;
+  /** The flush timestamp of each database that the transaction has flushed. */
+  flushes: ReadonlyMap<number, Timestamp> = noFlushes;
+  #maxMissing: number;
+  /** The changes in order, so that those of a failed command can be undone. */
+  #changes: Change[] = [];
+  #taking: PoppedElements | undefined;
+  #patched: PatchedValues | undefined;
+  /** The latest copy of each key's value, shared by repeated reads. */
+  #copies: Map<StagedRecord, Buffer> | undefined;
+
+  /** `drafts` are the keys that the transaction is already known to need. */
+  constructor(
+    backend: TransactionBackend,
+    open: OpenStagedRecord,
+    drafts: StagedRecord[],
+    txn: Pick<Transaction, 'once'>,
+  ) {
+    this.#backend = backend;
+    this.#openDraft = open;
+    this.drafts = drafts;
+    this.#maxMissing = Math.max(minGuesses, drafts.length);
+    this.#txn = txn;
+  }
+
+  /** All opened keys and elements, which form the read set of a read-only transaction. */
+  get allDrafts(): readonly StagedRecord[] {
+    return this.#elements.length === 0 ? this.drafts : [...this.drafts, ...this.#elements];
+  }
+
+  /** The written records, ordered by their last write, which is also timestamp order. */
+  get changed(): readonly StagedRecord[] {
+    return this.#changes.length === 0 ? noDrafts : mapDefined(this.#changes, draftIfLast);
+  }
+
+  /** The popped elements. Empty if the transaction changed anything else. */
+  get popped(): readonly PoppedElements[] {
+    const first = this.#changes[0]?.popped;
+    if (first === undefined) return nothingPopped;
+    const all = [first];
+    for (const { popped } of this.#changes) {
+      if (popped === undefined) return nothingPopped;
+      if (popped !== all.at(-1)) all.push(popped);
+    }
+    return all;
+  }
+
+  get mark(): number {
+    return this.#changes.length;
+  }
+
+  revert(mark: number): void {
+    for (const { draft, before, undo } of this.#changes.splice(mark).reverse()) {
+      draft.restore(before);
+      undo?.();
+    }
+  }
+
+  /** Opens a collection. Throws WRONGTYPE if the key holds another type. */
+  elements(db: number, key: Buffer, kind: ElementKind): KeyElements {
+    return new KeyElements({ db, key, draft: this.#open(db, key) }, kind, this);
+  }
+
+  store(db: number, key: Buffer, { snapshot, first, chunks }: SnapshotChunks): void {
+    const meta = this.#backend.locator.locate(db, key);
+    for (const [at, chunk] of chunks.entries()) {
+      const draft = this.openElement(chunkRecordKey(meta, snapshot, first + at));
+      this.change(draft, { vv: [snapshot], siblings: [plainSibling(snapshot, chunk)] });
+    }
+  }
+
+  need(db: number, keys: readonly Buffer[]): void {
+    this.#maxMissing += keys.length;
+    for (const key of keys) this.#open(db, key);
+    if (this.missing.length > 0) throw notLoaded;
+  }
+
+  anyElements(db: number, key: Buffer): KeyElements | undefined {
+    const shown = visibleSibling(this.#open(db, key).record, this.#backend.nowMs);
+    if (shown?.kind !== siblingKind.collection) return undefined;
+    const kind = elementKindOf(shown.bytes[0]);
+    return kind && this.elements(db, key, kind);
+  }
+
+  revive(db: number, key: Buffer): void {
+    const draft = this.#open(db, key);
+    const reconciliation = planReconciliation(draft);
+    if (reconciliation === 'delete') this.deleteKey(db, key);
+    else if (typeof reconciliation === 'string') this.elements(db, key, reconciliation).revive();
+    else if (reconciliation !== undefined) this.change(draft, reconciliation);
+  }
+
+  quorum(db: number): { readonly n: number; readonly r: number; readonly w: number } {
+    return this.#backend.outside.quorum(db);
+  }
+
+  read(db: number, key: Buffer, options?: PlainReadOptions): VisibleValue | undefined {
+    const draft = this.#open(db, key);
+    const shown = visibleSibling(draft.record, this.#backend.nowMs);
+    if (shown === undefined) return survivingCollection(draft);
+    const { bytes, expireAtMs, kind } = shown;
+    const isLasting = bytes.length > maxBorrowedBytes && this.#patched?.has(bytes) !== true;
+    const mayShare = options?.borrows === true || isLasting;
+    return { bytes: mayShare ? bytes : this.#copyOf(draft, bytes), expireAtMs, kind };
+  }
+
+  #copyOf(draft: StagedRecord, bytes: Buffer): Buffer {
+    if (bytes.length < minSharedCopyBytes) return pooledCopy(bytes);
+    this.#copies ??= new Map();
+    const known = this.#copies.get(draft);
+    if (known?.equals(bytes) === true) return known;
+    const copy = pooledCopy(bytes);
+    this.#copies.set(draft, copy);
+    return copy;
+  }
+
+  readRecord(db: number, key: Buffer, _options?: ReadOptions): Record {
+    const { vv, siblings } = this.#open(db, key).record;
+    return { vv, siblings: siblings.map((one) => ({ ...one, bytes: pooledCopy(one.bytes) })) };
+  }
+
+  update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult {
+    if (survivingCollection(this.#open(db, key)) !== undefined) this.revive(db, key);
+    const draft = this.#open(db, key);
+    const { limits } = this.#backend;
+    const patch = toStringPatch(update, draft, limits);
+    if (patch === undefined) {
+      const context = options?.context && this.#contextOf(draft, options.context);
+      const result = this.#follow(draft, executeUpdate(draft, update, limits, context));
+      const { before } = result;
+      if (before === undefined || this.#patched?.has(before.bytes) !== true) return result;
+      return { ...result, before: { ...before, bytes: pooledCopy(before.bytes) } };
+    }
+    this.#patched ??= new PatchedValues();
+    const { value, undo } = this.#patched.patch(patch);
+    const set = { kind: 'set', bytes: value, expireAtMs: 'keep' } as const;
+    return this.#follow(draft, executeUpdate(draft, set, limits, undefined), undo);
+  }
+
+  put(db: number, key: Buffer, request: PutRequest): VersionVector {
+    const draft = this.#open(db, key);
+    const context = this.#contextOf(draft, request.context);
+    const decision = executePut(draft, { ...request, context }, this.#backend.limits.siblingLimit);
+    // W nodes must hold what the client has seen, even if this changes nothing.
+    const isKept = decision.record === undefined && draft.vv.length > 0;
+    return this.#follow(draft, isKept ? { ...decision, record: draft.record } : decision).vv;
+  }
+
+  #contextOf({ recordKey }: StagedRecord, seen: VersionVector): VersionVector {
+    return this.#backend.withoutTrimmedActors?.(recordKey, seen) ?? seen;
+  }
+
+  exclusive<T>(
+    _db: number,
+    _keys: readonly Buffer[],
+    body: (inner: Coordinator) => MaybePromise<T>,
+  ): MaybePromise<T> {
+    return body(this);
+  }
+
+  scan(db: number, cursor: bigint, count: number): MaybePromise<KeyScanPage> {
+    return this.#database(db).scan(cursor, count);
+  }
+
+  randomKey(db: number): MaybePromise<Buffer | undefined> {
+    return this.#database(db).randomKey();
+  }
+
+  counts(db: number): MaybePromise<DatabaseCounts> {
+    return this.#database(db).counts();
+  }
+
+  #database(db: number): DatabaseView {
+    const { outside, nowMs } = this.#backend;
+    const changed = this.drafts.filter(
+      ({ recordKey, isChanged }) => recordKey.db === db && isChanged,
+    );
+    return new DatabaseView(outside, db, { changed, isFlushed: this.flushes.has(db), nowMs });
+  }
+
+  /** Also discards the transaction's earlier writes to these databases. */
+  flush(dbs: readonly number[]): void {
+    const stamp = this.#backend.issueFlushTimestamp(this.#txn, dbs, this.drafts);
+    this.flushes = new Map([...this.flushes, ...dbs.map((db) => [db, stamp] as const)]);
+    this.drafts = this.drafts.filter(({ recordKey }) => !dbs.includes(recordKey.db));
+    this.#byText = undefined;
+    this.#last = undefined;
+    this.#elements = this.#elements.filter(({ recordKey }) => !dbs.includes(recordKey.db));
+    this.#elementsById = undefined;
+    const isDropped = ({ draft }: Change): boolean => dbs.includes(draft.recordKey.db);
+    // Undo in-memory changes, because collections are shared and the transaction may be rerun.
+    for (const { undo } of this.#changes.filter(isDropped).reverse()) undo?.();
+    this.#changes = this.#changes.filter((change) => !isDropped(change));
+  }
+
+  coordinatorOf(): KeysCoordinator {
+    return 'here';
+  }
+
+  countReplicas(db: number, key: Buffer, w: number): MaybePromise<number> {
+    return this.#backend.outside.countReplicas(db, key, w);
+  }
+
+  countSlotReplicas(slots: readonly number[], w: number): MaybePromise<readonly number[]> {
+    return this.#backend.outside.countSlotReplicas(slots, w);
+  }
+
+  owners(db: number, key: Buffer): readonly string[] {
+    return this.#backend.outside.owners(db, key);
+  }
+
+  preferenceIndex(db: number, key: Buffer): number {
+    return this.#backend.outside.preferenceIndex(db, key);
+  }
+
+  explain(db: number, key: Buffer, element?: Element): MaybePromise<KeyExplanation> {
+    return this.#backend.outside.explain(db, key, element);
+  }
+
+  hasOpened(db: number, key: Buffer): boolean {
+    return this.#find(db, key) !== undefined;
+  }
+
+  #open(db: number, key: Buffer): StagedRecord {
+    if (this.#last?.recordKey.matches(db, key) !== true) {
+      this.#last = this.#find(db, key) ?? this.#take(db, key);
+    }
+    return this.#last;
+  }
+
+  #find(db: number, key: Buffer): StagedRecord | undefined {
+    const { drafts } = this;
+    if (drafts.length > fewKeys) {
+      this.#byText ??= new Map(
+        drafts.map((draft) => [databaseKeyId(draft.recordKey.db, draft.recordKey.key), draft]),
+      );
+      return this.#byText.get(databaseKeyId(db, key));
+    }
+    for (const draft of drafts) if (draft.recordKey.matches(db, key)) return draft;
+    return undefined;
+  }
+
+  #take(db: number, key: Buffer): StagedRecord {
+    const draft = this.#draftOf(this.#backend.locator.locate(db, key));
+    this.drafts.push(draft);
+    this.#byText?.set(databaseKeyId(db, key), draft);
+    return draft;
+  }
+
+  /** Returns the staged record of a key or element, if the transaction has opened it. */
+  opened(recordKey: RecordKey): StagedRecord | undefined {
+    if (recordKey.isElement) return this.#openedElement(recordKey);
+    return this.#find(recordKey.db, recordKey.key);
+  }
+
+  /** Opens an element's record. If it is not in memory, the run becomes speculative. */
+  openElement(recordKey: RecordKey): StagedRecord {
+    const known = this.#openedElement(recordKey);
+    if (known !== undefined) return known;
+    const draft = this.#draftOf(recordKey);
+    this.#elements.push(draft);
+    this.#elementsById?.set(recordKey.id, draft);
+    return draft;
+  }
+
+  needElement(recordKey: RecordKey): StagedRecord {
+    const draft = this.openElement(recordKey);
+    if (this.missing.length > 0) throw notLoaded;
+    return draft;
+  }
+
+  needFullCollection(meta: RecordKey): never {
+    this.needsFullCollections = true;
+    this.missing.push(meta);
+    throw notLoaded;
+  }
+
+  #openedElement(recordKey: RecordKey): StagedRecord | undefined {
+    const drafts = this.#elements;
+    if (drafts.length > fewKeys) {
+      this.#elementsById ??= new Map(drafts.map((draft) => [draft.recordKey.id, draft]));
+      return this.#elementsById.get(recordKey.id);
+    }
+    const { storageKey } = recordKey;
+    for (const draft of drafts) if (sameBytes(draft.recordKey.storageKey, storageKey)) return draft;
+    return undefined;
+  }
+
+  /** Deletes a key and all its known elements. */
+  deleteKey(db: number, key: Buffer): void {
+    this.update(db, key, { kind: 'delete' });
+  }
+
+  recordPop(popped: PoppedElements, remove: () => void): void {
+    this.#taking = popped;
+    try {
+      remove();
+    } finally {
+      this.#taking = undefined;
+    }
+  }
+
+  heartbeat(steps?: number): void {
+    this.#backend.heartbeat?.(steps);
+  }
+
+  ringOwners(): KeyOwnersView | undefined {
+    return this.#backend.owners;
+  }
+
+  #draftOf(recordKey: RecordKey): StagedRecord {
+    const draft = this.#openDraft(recordKey, this.flushes.get(recordKey.db));
+    if (draft === undefined) this.missing.push(recordKey);
+    if (this.missing.length > this.#maxMissing) throw notLoaded;
+    return draft ?? this.#backend.speculativeRecord(recordKey);
+  }
+
+  /** Stages a new record. `undo` reverts any side effects if the change is rolled back. */
+  change(draft: StagedRecord, record: Record, undo?: () => void): void {
+    this.heartbeat();
+    const collection = draft.accessedCollection;
+    const before = draft.isChanged ? draft.record : undefined;
+    const popped = this.#taking;
+    if (collection === undefined) this.#changes.push({ draft, before, record, undo, popped });
+    else {
+      const { state } = collection;
+      const restore = (): void => {
+        collection.restore(state);
+        undo?.();
+      };
+      this.#changes.push({ draft, before, record, undo: restore, popped });
+      if (!collection.applyVersionVector(record.vv)) collection.isStale = true;
+    }
+    draft.change(record);
+    this.written.add(record, before);
+  }
+
+  #follow<T>(draft: StagedRecord, { record, result }: MutationResult<T>, undo?: () => void): T {
+    if (record !== undefined) this.change(draft, record, undo);
+    return result;
+  }
+}

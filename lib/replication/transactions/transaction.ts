@@ -1,0 +1,188 @@
+/**
+ * A transaction runs several commands atomically (EXEC, a script, RENAME, ...). No reader sees a
+ * partial result, and a crash preserves all of it or none.
+ *
+ * A transaction executes in a single tick, so everything that it reads must be in memory. Otherwise
+ * the attempt aborts with `notLoaded`, its effects are discarded, the missing data is loaded and
+ * the body runs again. The body must therefore have no side effects except through the
+ * `Transaction` passed to it.
+ */
+
+import { mapKey } from '../../base/bytes.ts';
+import { toHashableString } from '../../base/hashable.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { Dot } from '../../model/causal/version-vector.ts';
+import type { ElementKind } from '../../storage/engine/element-keys.ts';
+import type { RecordKey } from '../../storage/records/record-key.ts';
+import type { PointLookupMode } from '../../storage/replica/point-lookup.ts';
+import type { Coordinator, KeysCoordinator } from '../coordinator/common/coordinator.ts';
+import type { KeyElements } from './key-elements.ts';
+
+/** Aborts a transaction body that needs data that has not been loaded. */
+export class NotLoadedError extends Error {}
+export const notLoaded: NotLoadedError = new NotLoadedError(
+  'the transaction needs data that is not loaded yet',
+);
+
+export interface Transaction {
+  /** A synchronous coordinator. Writes made through it are staged until the transaction commits. */
+  readonly coordinator: Coordinator;
+  /**
+   * Opens a collection for reading and staged writing. Throws WRONGTYPE if the key holds another
+   * type.
+   */
+  elements(db: number, key: Buffer, kind: ElementKind): KeyElements;
+  /** Opens a collection of any type. Returns undefined if the key is missing or holds a string. */
+  anyElements(db: number, key: Buffer): KeyElements | undefined;
+  /** True if the transaction has read or written the key. */
+  hasOpened(db: number, key: Buffer): boolean;
+  /**
+   * Stores snapshot chunks for a key (storage/records/base-snapshots.ts), numbered from `first`. They take
+   * effect when `KeyElements.installSnapshot` is called, in this transaction or a later one.
+   */
+  storeChunks(db: number, key: Buffer, chunks: SnapshotChunks): void;
+  /** Declares keys that the transaction will read, so that any missing ones are loaded together. */
+  preload(db: number, keys: readonly Buffer[]): void;
+  /** Reconciles a key with its elements after concurrent changes (reconcile.ts). */
+  reconcile(db: number, key: Buffer): void;
+  /** The wall-clock time, which is constant throughout the transaction. */
+  readonly nowMs: number;
+  /**
+   * Returns the result of an operation that may be asynchronous. Such an operation is started only
+   * once across all attempts, and its effects may be visible before the commit. Every attempt must
+   * make the same calls in the same order.
+   */
+  once<T>(start: () => MaybePromise<T>): T;
+  /**
+   * Caches a result that a rerun could not reproduce, such as a random number, a clock reading or
+   * external state that the transaction changes. The nth call of each `kind` returns the result of
+   * an earlier attempt as long as `isValid` accepts it.
+   */
+  memoize<T>(kind: string, start: () => MaybePromise<T>, isValid?: (cached: T) => boolean): T;
+  /**
+   * Marks the start of the next command. Each command numbers its steps separately, because earlier
+   * commands may take more steps than in the previous attempt.
+   */
+  nextCommand(): void;
+  /**
+   * Attributes subsequent steps to this script command, since the previous attempt may have taken
+   * another branch. The transaction retains the arguments.
+   */
+  setScriptCommand(request: readonly Buffer[]): void;
+  /**
+   * Must be called on each iteration of a long loop, so that peers do not consider this node dead.
+   * `steps` is the number of iterations that the call represents.
+   */
+  heartbeat(steps?: number): void;
+  /** True if this run will be discarded, and continues only to discover the keys that it needs. */
+  readonly isSpeculative: boolean;
+  /** True if an earlier attempt already ran and counted the current step. */
+  readonly isRepeating: boolean;
+  /** True if an attempt issued a different command than the previous attempt. */
+  readonly hasDiverged: boolean;
+  /**
+   * Defers `report` to the end of this run, even a failed one, unless the run is speculative. Used
+   * for MONITOR and logging.
+   */
+  unlessSpeculative(report: () => void): void;
+  /**
+   * Returns a savepoint. `revert` discards the writes made since, so that a failed command has no
+   * effect.
+   */
+  mark(): number;
+  revert(mark: number): void;
+  /**
+   * Calls `run`, and discards its writes and commit callbacks if it throws. If it had flushed a
+   * database, the whole transaction fails.
+   */
+  attempt<T>(run: () => T): T;
+  /**
+   * Declares that the writes are invalid if applied after later writes to their keys. The
+   * transaction then fails with `-UNCERTAIN` if this node stalls before replication completes,
+   * since another node may have coordinated in the meantime.
+   */
+  failOnStall(): void;
+  /** Registers a callback to run after the commit. */
+  onCommit(run: () => void): void;
+}
+
+/**
+ * Popped elements that have not reached the client yet (replication/transactions/unacked-pops.ts).
+ * Exactly one of the two methods must be called, once.
+ */
+export interface UnackedPop {
+  /** Identifies the pop to other nodes. */
+  readonly receipt: Buffer;
+  /** Acknowledges the pop, because the reply was written to the client or is not wanted. */
+  confirm(): void;
+  /** Puts the elements back, because the client has stopped waiting. */
+  requeue(): void;
+}
+
+/** The client that receives a transaction's popped elements. */
+export interface PopRecipient {
+  /**
+   * True if the request was forwarded. The forwarding node discards a pop whose reply arrives late.
+   */
+  readonly isRemote?: boolean;
+  addPop(pop: UnackedPop): void;
+}
+
+export interface SnapshotChunks {
+  readonly snapshot: Dot;
+  readonly first: number;
+  readonly chunks: readonly Buffer[];
+}
+
+export interface DatabaseKey {
+  readonly db: number;
+  readonly key: Buffer;
+}
+
+/** Returns a string that identifies a database and key in a Map. */
+export function databaseKeyId(db: number, key: Buffer): string {
+  return toHashableString(`${db}:${mapKey(key)}`);
+}
+
+/** Options declared before a transaction runs. */
+export interface TransactionOptions {
+  /** Keys to preload. The transaction may also use others. */
+  readonly keys: readonly DatabaseKey[];
+  /** The read and write quorums. They default to the node's R and W. */
+  readonly r?: number | undefined;
+  readonly w?: number | undefined;
+  /**
+   * Set if the transaction accesses elements only by name, so that whole collections need not be
+   * loaded.
+   */
+  readonly looksUp?: PointLookupMode | undefined;
+  /** Returns true if the transaction does not depend on the key's current value (sloppy-quorum.ts). */
+  readonly ignoresValue?: ((recordKey: RecordKey) => boolean) | undefined;
+  /**
+   * Receives the transaction's pop. Without it, popped elements are not requeued if the reply is
+   * lost.
+   */
+  readonly recipient?: PopRecipient | undefined;
+}
+
+export interface TransactionManager {
+  /**
+   * Returns the node that can update these keys atomically, or `several` if there is none. The
+   * coordinator of `target` is preferred, so that it need not fetch that key from peers afterwards.
+   */
+  nodeFor(db: number, keys: readonly Buffer[], target?: Buffer): KeysCoordinator;
+  /** True if some node, up or down, owns all the keys. */
+  haveCommonOwner(keys: readonly DatabaseKey[]): boolean;
+  /** True if this node can also run the transaction, at the cost of an extra message. */
+  mayRunHere(db: number, keys: readonly Buffer[]): boolean;
+  /**
+   * Runs `body` as a transaction on this node, and resolves with its result once all its writes are
+   * committed. If the keys move to other owners before it starts, calls `reroute` instead, or fails
+   * with `NotCoordinator` if that is omitted.
+   */
+  run<T>(
+    needs: TransactionOptions,
+    body: (txn: Transaction) => T,
+    reroute?: () => MaybePromise<T>,
+  ): MaybePromise<T>;
+}

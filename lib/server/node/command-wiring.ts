@@ -1,0 +1,212 @@
+/**
+ * Creates the command dispatcher and wires the node's components to the interfaces that commands
+ * use (commands/core/deps.ts).
+ */
+
+import type { System } from '../../base/runtime/interfaces.ts';
+import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
+import { WeightedSemaphore } from '../../base/runtime/weighted-semaphore.ts';
+import type { RingBootstrap } from '../../cluster/membership/ring-bootstrap.ts';
+import type { RingClock } from '../../cluster/membership/ring-clock.ts';
+import type { Topology } from '../../cluster/membership/topology.ts';
+import type { Command } from '../../commands/core/command.ts';
+import type {
+  RingChanges as Changes,
+  CommandDeps,
+  ConnectionsDeps,
+  ServerDeps,
+} from '../../commands/core/deps.ts';
+import { Dispatcher } from '../../commands/dispatch/dispatcher.ts';
+import { commandTable } from '../../commands/dispatch/table.ts';
+import type { AofSupport } from '../../commands/dump/aof-support.ts';
+import { withAofSupport } from '../../commands/dump/loading.ts';
+import type { SaveManager } from '../../commands/dump-files/saves.ts';
+import { keyEvents } from '../../commands/notifications/notifier.ts';
+import type { LibraryNameStore } from '../../commands/script-cache/function-cache.ts';
+import { createContextCodec } from '../../model/causal/context.ts';
+import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
+import type { Transaction } from '../../replication/transactions/transaction.ts';
+import { parseDataKey } from '../../storage/engine/keys.ts';
+import type { Storage } from '../../storage/engine/storage.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import { parseRecordKey } from '../../storage/records/record-key.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { Sweeper } from '../../storage/replica/sweeper.ts';
+import type { Config } from '../config/config.ts';
+import type { Coordination } from './coordination.ts';
+import type { DataLossTracker } from './data-loss-tracker.ts';
+import { dynamoInfoFields, persistenceInfoFields } from './dynamo-info.ts';
+import type { Readiness } from './readiness.ts';
+
+/**
+ * Maximum number of keys that are reconciled with their elements concurrently. A network partition
+ * can leave thousands inconsistent.
+ */
+const maxConcurrentReconciliations = 32;
+
+type InfoSources = Parameters<typeof dynamoInfoFields>[0] &
+  Parameters<typeof persistenceInfoFields>[0];
+
+/** The components of the node that commands use, in addition to those that INFO reports on. */
+type Components = InfoSources & {
+  readonly system: System;
+  readonly ringClock: RingClock;
+  readonly config: Config;
+  readonly store: Store;
+  readonly losses: DataLossTracker;
+  readonly libraryNames: LibraryNameStore;
+  readonly longWaits: WaitTracker;
+  readonly replica: Replica;
+  readonly sweeper: Sweeper;
+  readonly counts: OperationCounts;
+  readonly founding: RingBootstrap;
+  readonly topology: Topology;
+  readonly coordination: Coordination;
+  readonly readiness: Readiness;
+};
+
+/** Services that the hosting process provides to commands. */
+interface Host extends ConnectionsDeps, Omit<ServerDeps, 'runId' | 'timeUs'> {
+  readonly aof?: AofSupport;
+  readonly storage: Pick<Storage, 'files'>;
+  /** Replaces the standard command table. */
+  readonly commands?: readonly Command[];
+  restart(): Promise<void>;
+}
+
+/**
+ * Creates the dispatcher and connects it to the sweeper. Every owner detects that a key has
+ * expired, but only its coordinator publishes the keyspace event.
+ */
+export function createDispatcher(
+  components: Components,
+  hostDeps: Host,
+  saves: SaveManager,
+): Dispatcher {
+  const { coordination, replica, sweeper } = components;
+  const { coordinator } = coordination.operations;
+  const rows = withAofSupport(hostDeps.commands ?? commandTable, hostDeps.aof);
+  const dispatch = new Dispatcher(
+    coordinator,
+    createCommandDeps(components, hostDeps, saves),
+    rows,
+  );
+  sweeper.onExpired = ({ storageKey }) => {
+    if (!dispatch.notifier.isActive) return;
+    const { db, key } = parseDataKey(storageKey);
+    if (coordinator.coordinatorOf(db, [key]) === 'here') {
+      dispatch.notifier.changed(db, key, [keyEvents.expired], undefined);
+    } else dispatch.notifier.reportPossibleMiss('expiryLeftToOthers');
+  };
+  const reconciliations = new WeightedSemaphore(maxConcurrentReconciliations);
+  sweeper.onInconsistent = ({ storageKey }) => {
+    const { db, key } = parseDataKey(storageKey);
+    const body = (txn: Transaction): void => txn.reconcile(db, key);
+    const { transactions } = coordination.operations;
+    const metaKey = parseRecordKey(storageKey);
+    const retryLater = (): void => replica.staging.recheck(metaKey);
+    // Reconciliation may delete the key although no client asked for that, so it must read enough
+    // replicas to see every acknowledged element.
+    const { n, r, w } = coordinator.quorum(db);
+    const readQuorum = replica.elements.isCollection(metaKey) ? Math.max(r, n - w + 1) : r;
+    const reconcile = async (): Promise<void> =>
+      transactions.run({ keys: [{ db, key }], r: readQuorum }, body);
+    reconciliations.run(1, reconcile).catch(retryLater);
+  };
+  return dispatch;
+}
+
+function createCommandDeps(
+  components: Components,
+  hostDeps: Host,
+  saves: SaveManager,
+): CommandDeps {
+  const { system, config, longWaits, topology, coordination, readiness, sweeper } = components;
+  const { counts, losses, ringClock, founding } = components;
+  const { operations, forwarder, servingGuard } = coordination;
+  return {
+    system,
+    settings: config,
+    keyspace: {
+      storedBytes: (db, key) => coordination.storedBytes(db, key),
+      get transactions() {
+        return operations.transactions;
+      },
+      waits: operations.waits,
+      unackedPops: operations.unackedPops,
+      coordinator: operations.coordinator,
+      contexts: createContextCodec(topology.identity.ringKey, system.hashes),
+      keysInSlot: (slot) => coordination.keysInSlot(slot),
+      lastPurgedTimestamp: (db, key) => coordination.lastPurgedTimestamp(db, key),
+      prefetch: (keys) => coordination.prefetch(keys),
+    },
+    cluster: {
+      scriptExchange: coordination.scripts,
+      ring: () => coordination.ring(),
+      members: coordination.members,
+      slotMap: () => coordination.slotMaps.current(),
+      changes: createRingChanges(components, hostDeps),
+      get isMultiNode() {
+        return !operations.isSingleNode;
+      },
+      routingVersion: () => coordination.routingVersion,
+      rerouteQueue: coordination.rerouteQueue,
+      forward: (peer, body) => forwarder.send(peer, body),
+    },
+    health: {
+      heartbeat: () => coordination.heartbeat(),
+      refusal: () => founding.refusal ?? servingGuard.current,
+      diskFullError: coordination.fullDisks.refusal.bind(coordination.fullDisks),
+      outage: () => readiness.outage,
+      stalledSince: (sinceMs) => coordination.stalledSince(sinceMs),
+    },
+    connections: {
+      clients: hostDeps.clients,
+      traffic: hostDeps.traffic,
+      users: hostDeps.users,
+      pubsub: hostDeps.pubsub,
+    },
+    disk: {
+      files: hostDeps.storage.files,
+      saves,
+      libraryNames: components.libraryNames,
+    },
+    metrics: {
+      longWaits,
+      persistence: () => persistenceInfoFields(components, saves),
+      dynamo: () => dynamoInfoFields(components, hostDeps.process().eventLoopDelayP99Ms),
+      damagedRecords: () => components.store.corruptRecords + components.store.lostRecords,
+      expiredKeys: () => sweeper.expiredKeys,
+      resetStatistics: () => {
+        counts.reset();
+        losses.reset();
+        sweeper.expiredKeys = 0;
+      },
+    },
+    server: {
+      clientPort: hostDeps.clientPort,
+      version: hostDeps.version,
+      process: () => hostDeps.process(),
+      shutdown: () => hostDeps.shutdown(),
+      timeUs: () => ringClock.timeUs(),
+      runId: system.random.bytes(20).toString('hex'),
+    },
+  };
+}
+
+function createRingChanges(
+  { coordination, founding }: Pick<Components, 'coordination' | 'founding'>,
+  hostDeps: Pick<Host, 'restart'>,
+): Changes {
+  const { changes } = coordination.membership;
+  return {
+    join: async (host, port) => {
+      await founding.joinAnother({ host, port });
+      await hostDeps.restart();
+    },
+    leave: (node) => changes.leave(node),
+    weight: (node, weight) => changes.weight(node, weight),
+    remove: (node, force) => changes.remove(node, force),
+    plan: (change) => changes.plan(change),
+  };
+}

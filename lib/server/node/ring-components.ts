@@ -1,0 +1,302 @@
+/**
+ * Creates the components that replicated operations share. Membership, the ring view, pings and
+ * leadership depend on each other, so some references are bound late.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import type { AdmissionController } from '../../base/runtime/admission-controller.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import type { WaitTracker } from '../../base/runtime/wait-tracker.ts';
+import {
+  loadCommonCapabilities,
+  localCapabilities,
+  MemberCapabilities,
+  saveCommonCapabilities,
+} from '../../cluster/leadership/capabilities.ts';
+import { FullDisks } from '../../cluster/leadership/full-disks.ts';
+import { InFlight } from '../../cluster/leadership/in-flight.ts';
+import { Leadership, type LeadershipDeps } from '../../cluster/leadership/leadership.ts';
+import { FailedPeerDrain } from '../../cluster/leadership/peer-drain.ts';
+import { Pings } from '../../cluster/leadership/pings.ts';
+import { RemoteNodeDetector } from '../../cluster/leadership/remoteness.ts';
+import { RerouteQueue } from '../../cluster/leadership/reroute-queue.ts';
+import { LayoutRetirement } from '../../cluster/leadership/retirement.ts';
+import { RingView } from '../../cluster/leadership/ring-view.ts';
+import { MemberTerms } from '../../cluster/leadership/terms.ts';
+import { expectsCoordinator } from '../../cluster/leadership/vacancy.ts';
+import type { MemberAddresses } from '../../cluster/membership/addresses.ts';
+import type { MemberConnector } from '../../cluster/membership/member-connector.ts';
+import { Membership } from '../../cluster/membership/membership.ts';
+import type { RingClock } from '../../cluster/membership/ring-clock.ts';
+import type { LayoutProgress, Topology } from '../../cluster/membership/topology.ts';
+import type { Transport } from '../../cluster/transport/transport.ts';
+import type { MerkleTrees } from '../../replication/antientropy/merkle-trees.ts';
+import { DamageTracker } from '../../replication/coordinator/common/damage-tracker.ts';
+import { ExpiryBarrier } from '../../replication/coordinator/common/expiry-barrier.ts';
+import type { OperationCounts } from '../../replication/coordinator/common/operation-counts.ts';
+import { Throttle } from '../../replication/coordinator/common/throttle.ts';
+import { TimeoutQueue } from '../../replication/coordinator/common/timeout-queue.ts';
+import { UnreplicatedTransactions } from '../../replication/coordinator/common/unreplicated-transactions.ts';
+import type { RingCoordinatorDeps } from '../../replication/coordinator/ring-coordinator.ts';
+import { readStartupBatchNumber } from '../../replication/handoff/node-rebuild.ts';
+import type { Store } from '../../storage/engine/store.ts';
+import { deletedRecordsCounter } from '../../storage/records/counters.ts';
+import { KeyLocator } from '../../storage/records/record-key.ts';
+import type { HintStore } from '../../storage/replica/hint-store.ts';
+import type { Replica } from '../../storage/replica/replica.ts';
+import type { KeyScanner } from '../../storage/replica/scanner.ts';
+import type { Config } from '../config/config.ts';
+import type { ClientEndpoints } from './client-endpoints.ts';
+import type { DatabaseCount } from './database-count.ts';
+import { minWriteQuorum, watchOperationSettings } from './ring-settings.ts';
+
+export interface RingComponents extends RingCoordinatorDeps {
+  readonly membership: Membership;
+  readonly leadership: Leadership;
+  readonly terms: MemberTerms;
+  readonly lastMessages: FailedPeerDrain;
+  /** In-flight transactions that were forwarded to other members. See `LeadershipDeps`. */
+  readonly sentUnits: InFlight;
+  readonly retirement: LayoutRetirement;
+  readonly fullDisks: FullDisks;
+}
+
+interface RingComponentsDeps {
+  readonly system: System;
+  readonly ringClock: RingClock;
+  readonly config: Config;
+  readonly transport: Transport;
+  readonly store: Store;
+  readonly background: AdmissionController;
+  readonly longWaits: WaitTracker;
+  readonly trees: MerkleTrees;
+  readonly replica: Replica;
+  readonly hints: HintStore;
+  readonly scanner: KeyScanner;
+  readonly counts: OperationCounts;
+  readonly topology: Topology;
+  readonly addresses: MemberAddresses;
+  readonly connector: MemberConnector;
+}
+
+/** Late-bound references that break the dependency cycles between components. */
+interface LateBindings {
+  ring?: RingView;
+  components?: RingComponents;
+  pings?: Pings;
+  leadership?: Leadership;
+}
+
+/** Maximum number of client operations in flight on one node. */
+const maxInFlightOperations = 2048;
+/** Delay before a hedged request goes to another node. A healthy node replies within this time. */
+const hedgeMs = 80;
+
+export interface RingComponentsHooks {
+  readonly databases: DatabaseCount;
+  readonly endpoints: ClientEndpoints;
+  /**
+   * True once the node has loaded the data that it needs to coordinate efficiently after startup.
+   */
+  hasCaughtUp(): boolean;
+  /** Called when other members reveal that this node's disk has lost data that it used to hold. */
+  onDiskRollback(): void;
+  /** True if clock skew is so large that this node rejects writes. */
+  isClockSkewed(): boolean;
+}
+
+export async function createRingComponents(
+  deps: RingComponentsDeps,
+  hooks: RingComponentsHooks,
+): Promise<RingComponents> {
+  const { system, store, topology } = deps;
+  const late: LateBindings = {};
+  const opened = await readStartupBatchNumber(store);
+  const membership = await Membership.create(deps, deps, {
+    silenceMs: getPeerSilenceMs(deps),
+    ping: () => late.pings?.body() ?? emptyBytes,
+    onPing: (member, body, sentAfterMs) => late.pings?.receive(member, body, sentAfterMs),
+    beforePingReply: (id) => late.leadership?.yieldToLegacy(id),
+    numberOf: (id) => late.ring?.numberOf(id),
+    onDiskRollback: () => hooks.onDiskRollback(),
+    onStateChange: () => late.ring?.notifyChange(),
+    mayHoldCollections: () => deps.replica.rows.mayHoldAnyElements,
+  });
+  const capabilities = await loadCapabilities(deps, late);
+  const terms = new MemberTerms(system.clock);
+  const ring = new RingView(topology, {
+    health: membership.health,
+    acceptsWrites: () =>
+      store.state !== 'fenced' && late.components?.fullDisks.mayCoordinate !== false,
+    gossipStatus: (id) => membership.gossipStatus(id),
+    capabilities: (member) => capabilities.of(member),
+    isCoordinating: (member) =>
+      member === ring.self
+        ? late.leadership?.isCoordinating === true
+        : terms.isCoordinating(member),
+  });
+  late.ring = ring;
+  const remoteness = new RemoteNodeDetector();
+  const inFlight = new InFlight();
+  const forwardedTransactions = new InFlight();
+  const writes = new InFlight();
+  const retirement = new LayoutRetirement({
+    oldest: () => topology.oldest.version,
+    writes,
+    announce: () => membership.health.pingAll(),
+  });
+  ring.onChange(() => retirement.check());
+  const members = { ring, membership };
+  const leadership = createLeadership(deps, members, {
+    ...{ terms, inFlight, forwardedTransactions },
+    acceptsWrites: () => ring.acceptsWrites(ring.self) && !hooks.isClockSkewed(),
+    isBehind: () => !hooks.hasCaughtUp(),
+    // With W = 1, the coordinator's own acknowledgement suffices, so its distance from peers does
+    // not matter.
+    isRemote: () =>
+      remoteness.check(membership.health.nearestMs, ring.others) &&
+      minWriteQuorum(deps.config, deps.topology.identity.n) > 1,
+  });
+  late.leadership = leadership;
+  deps.replica.rows.heartbeat = () => leadership.heartbeat();
+  const lastMessages = new FailedPeerDrain({
+    ...{ system, transport: deps.transport },
+    others: () => ring.others.filter((peer) => !ring.isDown(peer)).map((peer) => ring.idOf(peer)),
+  });
+  const damage = new DamageTracker(store);
+  late.pings = new Pings(deps.replica, deps.ringClock, {
+    bootNonce: store.bootNonce,
+    databases: hooks.databases,
+    endpoint: () => hooks.endpoints.encoded,
+    trackers: () => withOldest(topology.progress, retirement.oldest),
+    disk: () => ({ opened, synced: store.syncedBatch, isWiped: topology.isWiped }),
+    onProgress: (member, ping) => membership.applyPing(ring.idOf(member), ping),
+    term: () => leadership.term,
+    nearestMs: () => membership.health.nearestMs,
+    common: () => capabilities.common,
+    isDamaged: () => damage.isPossible,
+    isDiskFull: () => store.space.isFull,
+    onAnnouncement: (member, ping) => {
+      late.components?.fullDisks.setPeer(member, ping.isDiskFull === true);
+      damage.updateMember(member, ping.isDamaged);
+      capabilities.update(member, ping.capabilities, ping.common);
+      terms.update(member, ping.nonce, ping.term);
+      remoteness.update(member, ping.nearestMs);
+      hooks.endpoints.set(ring.idOf(member), ping.endpoint);
+    },
+  });
+  late.components = assembleComponents(deps, {
+    ...{ ...members, terms, leadership, lastMessages, damage },
+    ...{ inFlight, sentUnits: forwardedTransactions, decisions: writes, retirement },
+  });
+  return late.components;
+}
+
+async function loadCapabilities(
+  { store, system, topology }: RingComponentsDeps,
+  late: LateBindings,
+): Promise<MemberCapabilities> {
+  const persisted = await loadCommonCapabilities(store);
+  return new MemberCapabilities({
+    // A member that joins a single node is assumed to have the same capabilities until it announces
+    // its own.
+    common: topology.isSingleNode ? localCapabilities : persisted,
+    persisted,
+    others: () => late.ring?.retained.filter((member) => member !== late.ring?.self) ?? [],
+    persist: (common) => saveCommonCapabilities(store, system, common),
+  });
+}
+
+function withOldest(
+  { adopted, complete, reading }: LayoutProgress,
+  oldest: number,
+): LayoutProgress {
+  return { adopted, complete, reading, oldest };
+}
+
+export function getPeerSilenceMs({ config }: Pick<RingComponentsDeps, 'config'>): number {
+  return config.number('peer-silence-ms');
+}
+
+function createLeadership(
+  deps: RingComponentsDeps,
+  { ring, membership }: Pick<RingComponents, 'ring' | 'membership'>,
+  overrides: Pick<
+    LeadershipDeps,
+    'terms' | 'inFlight' | 'forwardedTransactions' | 'acceptsWrites' | 'isRemote' | 'isBehind'
+  >,
+): Leadership {
+  const { system, transport } = deps;
+  const { peerTimestamps } = deps.replica;
+  return new Leadership({
+    system,
+    transport,
+    silenceMs: getPeerSilenceMs(deps),
+    ...overrides,
+    self: ring.idOf(ring.self),
+    others: () => ring.others.map((peer) => ring.idOf(peer)),
+    isUp: (id) => !ring.isDown(ring.numberOf(id) ?? -1),
+    isLegacy: (id) => !ring.supports(ring.numberOf(id) ?? ring.self, 'take-over'),
+    isSeenBy: (id) => membership.health.isMutual(ring.numberOf(id) ?? -1),
+    mayServe: () => membership.servingState.refusal === undefined,
+    nextChange: () => ring.nextChange(),
+    // Members running release 5394cea would keep forwarding writes to this node after it stepped
+    // down.
+    sharesKeys: () => ring.n > 1 && ring.allSupport('take-over'),
+    isSubstitute: (member, slot, forId = ring.idOf(ring.self)) => {
+      const owners = ring.coordinatorsOf(slot);
+      const rank = owners.indexOf(ring.numberOf(forId) ?? -1);
+      return rank >= 0 && !owners.slice(0, rank + 1).includes(member);
+    },
+    numberOf: (id) => ring.numberOf(id),
+    newest: () => peerTimestamps.newestPlausible,
+    observeTimestamp: (stamp) => peerTimestamps.advanceTo(stamp),
+  });
+}
+
+type CreatedComponents = Pick<
+  RingComponents,
+  | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'sentUnits')
+  | ('damage' | 'leadership' | 'terms' | 'inFlight')
+>;
+
+function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents): RingComponents {
+  const { system, ringClock, config, replica } = deps;
+  const { ringKey } = deps.topology.identity;
+  const { ring, membership, inFlight } = created;
+  const settings = watchOperationSettings(config, ring, deps.topology.identity.n);
+  const silenceMs = getPeerSilenceMs(deps);
+  return {
+    ...deps,
+    ...created,
+    settings,
+    fullDisks: new FullDisks({
+      space: deps.store.space,
+      ring,
+      w: (db) => settings().quorum(db).w,
+      tombstones: () => deps.store.counter(deletedRecordsCounter),
+    }),
+    locator: new KeyLocator(ringKey),
+    mac: (bytes) => system.hashes.hmacSha256(ringKey, bytes),
+    newestStamp: () => replica.peerTimestamps.newestPlausible,
+    catchUp: (member) => membership.exchange.catchUp(ring.idOf(member)),
+    throttle: new Throttle(system.clock, {
+      max: maxInFlightOperations,
+      deadlineMs: () => Math.min(settings().timeoutMs, silenceMs),
+      inFlight,
+      longWaits: deps.longWaits,
+    }),
+    rerouteQueue: new RerouteQueue({
+      system,
+      coordinatorOf: (slot) => ring.coordinatorOf(slot),
+      layout: () => ring.oldest,
+      expectsCoordinator: (slot) => expectsCoordinator(created, slot),
+      isChanging: () => created.leadership.isChanging,
+      isResuming: () => created.leadership.isResuming,
+      timeoutMs: () => settings().timeoutMs,
+    }),
+    unreplicated: new UnreplicatedTransactions(),
+    expiries: new ExpiryBarrier(system, () => ringClock.spreadMs),
+    hedge: new TimeoutQueue(system, () => hedgeMs),
+    deadline: new TimeoutQueue(system, () => settings().timeoutMs),
+  };
+}

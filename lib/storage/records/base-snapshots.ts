@@ -1,0 +1,59 @@
+/**
+ * A base snapshot stores a whole collection as a set of chunks (model/collections/chunks.ts). The
+ * chunks are written in advance, in any number of batches, and take effect once the collection's
+ * metadata record references them. One small write thus replaces a collection of any size.
+ *
+ * A snapshot is identified by the dot that all its chunks share. It uses a different actor from
+ * element writes, so a version vector of elements never covers chunks that are not referenced yet.
+ *
+ *   value of a metadata record = kind u8 | dot of each snapshot
+ */
+import { type Record, siblingKind } from '../../model/causal/record.ts';
+import { dotBytes, readDot, writeDots } from '../../model/causal/record-codec.ts';
+import {
+  type Actor,
+  compareDots,
+  coversDot,
+  type Dot,
+  emptyVersionVector,
+  makeVersionVector,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
+import { snapshotDotOf } from '../engine/element-keys.ts';
+
+export function encodeCollectionMeta(kind: number, snapshots: readonly Dot[]): Buffer {
+  const value = Buffer.allocUnsafeSlow(1 + snapshots.length * dotBytes);
+  value[0] = kind;
+  writeDots(value, snapshots, 1);
+  return value;
+}
+
+/**
+ * Returns the dots of a collection's active base snapshots. There can be several if both sides of a
+ * network partition wrote one.
+ */
+export function activeSnapshots({ vv, siblings }: Record): VersionVector {
+  const snapshots: Dot[] = [];
+  for (const { kind, bytes } of siblings) {
+    if (kind !== siblingKind.collection) continue;
+    for (let at = 1; at < bytes.length; at += dotBytes) snapshots.push(readDot(bytes, at));
+  }
+  if (snapshots.length === 0) return emptyVersionVector;
+  return makeVersionVector(snapshots.filter((snapshot) => !coversDot(vv, snapshot)));
+}
+
+/** True if the chunk with this storage key belongs to one of the snapshots. */
+export function isChunkReferenced(
+  snapshots: VersionVector,
+  chunkKey: Buffer,
+  metaKeyBytes?: number,
+): boolean {
+  if (snapshots.length === 0) return false;
+  const snapshot = snapshotDotOf(chunkKey, metaKeyBytes);
+  return snapshots.some((dot) => compareDots(dot, snapshot) === 0);
+}
+
+/** Derives a node's snapshot actor from its element actor. */
+export function snapshotActor(elementActor: Actor): Actor {
+  return elementActor % 2 === 0 ? elementActor + 1 : elementActor - 1;
+}

@@ -1,0 +1,77 @@
+/**
+ * Queues collections with so many dead elements that removing their rows takes seconds. They are
+ * processed one at a time as throttled background work. If the queue falls behind, throttling stops
+ * so that the disk does not fill up.
+ */
+import { StoreError } from '../../base/errors.ts';
+import type { BackgroundThrottle } from '../../base/runtime/admission-controller.ts';
+import { copyRecordKey, type RecordKey } from '../records/record-key.ts';
+
+/** Throttling stops when more keys than this are queued. */
+const maxThrottledBacklog = 2;
+
+/** Removes a key's dead rows in steps, for as long as `shouldContinue` returns true. */
+export type RemoveDeadRows = (
+  meta: RecordKey,
+  shouldContinue: () => Promise<boolean>,
+) => Promise<void>;
+
+export class BulkCleanupQueue {
+  readonly #background: BackgroundThrottle;
+  readonly #remove: RemoveDeadRows;
+  /** Queued keys, by ID. */
+  readonly #waiting = new Map<string, RecordKey>();
+  /** The id of the key whose rows are being removed. */
+  #current: string | undefined;
+  #running: Promise<void> | undefined;
+  #isStopped = false;
+
+  constructor(background: BackgroundThrottle, remove: RemoveDeadRows) {
+    this.#background = background;
+    this.#remove = remove;
+  }
+
+  has({ id }: RecordKey): boolean {
+    return id === this.#current || this.#waiting.has(id);
+  }
+
+  /**
+   * Queues a key. If it is already being processed, it gets another pass for the newly dead
+   * elements.
+   */
+  add(meta: RecordKey): void {
+    if (this.#isStopped) return;
+    this.#waiting.set(meta.id, copyRecordKey(meta));
+    this.#running ??= this.#removeAll();
+  }
+
+  /**
+   * Stops and waits for the current step. The scan after the next startup finds any remaining rows.
+   */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#waiting.clear();
+    await this.#running;
+  }
+
+  async #removeAll(): Promise<void> {
+    for (const [id, meta] of this.#waiting) {
+      this.#waiting.delete(id);
+      this.#current = id;
+      try {
+        await this.#remove(meta, () => this.#shouldContinue(id));
+      } catch (error) {
+        // The remaining rows will be removed when the key is purged.
+        if (!(error instanceof StoreError)) throw error;
+      }
+    }
+    this.#current = undefined;
+    this.#running = undefined;
+  }
+
+  async #shouldContinue(id: string): Promise<boolean> {
+    const isBehind = this.#waiting.size > maxThrottledBacklog || this.#waiting.has(id);
+    if (!isBehind) await this.#background.slice();
+    return !this.#isStopped;
+  }
+}

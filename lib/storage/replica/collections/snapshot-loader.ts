@@ -1,0 +1,91 @@
+/**
+ * Assembles a collection from its snapshot chunks during a load. There is normally one base
+ * snapshot (base-snapshots.ts), but several if both sides of a network partition replaced the collection.
+ * They are kept separate until all element rows are read, because each row's version vector says
+ * which snapshots it supersedes.
+ */
+import { mapKey } from '../../../base/bytes.ts';
+import type { Sibling } from '../../../model/causal/record.ts';
+import { coversDot, type Dot, type VersionVector } from '../../../model/causal/version-vector.ts';
+import { chunkKind, decodeChunk } from '../../../model/collections/chunks.ts';
+import type { Elements } from '../../../model/collections/elements.ts';
+
+interface LoadedSnapshot {
+  readonly dot: Dot;
+  readonly kind: number;
+  readonly elements: Elements;
+}
+
+/** Number of elements processed between yields. */
+const stepElements = 500;
+
+export class BaseSnapshotLoader {
+  readonly #newElements: () => Elements;
+  /** The snapshots being loaded, oldest first. */
+  readonly #snapshots: LoadedSnapshot[] = [];
+
+  constructor(newElements: () => Elements) {
+    this.#newElements = newElements;
+  }
+
+  get bytes(): number {
+    return this.#snapshots.reduce((sum, { elements }) => sum + elements.bytes, 0);
+  }
+
+  /** Decodes a chunk into its snapshot, yielding periodically. */
+  *loadChunk(dot: Dot, chunk: Buffer): Generator<void> {
+    const { elements } = this.#find(dot) ?? this.#addSnapshot(dot, chunkKind(chunk));
+    let count = 0;
+    for (const { name, value } of decodeChunk(chunk)) {
+      elements.add(name, value);
+      count += 1;
+      if (count % stepElements === 0) yield;
+    }
+    yield;
+  }
+
+  #find(dot: Dot): LoadedSnapshot | undefined {
+    return this.#snapshots.find((snapshot) => snapshot.dot === dot);
+  }
+
+  #addSnapshot(dot: Dot, kind: number): LoadedSnapshot {
+    const loaded = { dot, kind, elements: this.#newElements() };
+    this.#snapshots.push(loaded);
+    this.#snapshots.sort((a, b) => a.dot.stamp - b.dot.stamp || a.dot.actor - b.dot.actor);
+    return loaded;
+  }
+
+  /**
+   * Applies an element's own row. It supersedes the element in every snapshot that `seen` covers,
+   * and the latest remaining value wins. Returns false if no snapshot is of this kind.
+   */
+  applyRow(name: string, kind: number, seen: VersionVector, visible: Sibling | undefined): boolean {
+    const loaded = this.#snapshots.filter((snapshot) => snapshot.kind === kind);
+    const newest = loaded.at(-1);
+    if (newest === undefined) return false;
+    for (const { dot, elements } of loaded) if (coversDot(seen, dot)) elements.delete(name);
+    if (visible === undefined) return true;
+    const isNewer = ({ dot, elements }: LoadedSnapshot): boolean =>
+      dot.stamp > visible.order && elements.has(name);
+    if (loaded.some(isNewer)) return true;
+    for (const { elements } of loaded) elements.delete(name);
+    newest.elements.add(name, mapKey(visible.bytes));
+    return true;
+  }
+
+  /** Merges all snapshots into `kinds`, yielding periodically. */
+  *finish(kinds: Map<number, Elements>): Generator<void> {
+    for (const { kind, elements } of this.#snapshots) {
+      const earlier = kinds.get(kind);
+      if (earlier === undefined) kinds.set(kind, elements);
+      else {
+        let count = 0;
+        for (const { name, value } of elements) {
+          earlier.set(name, value);
+          count += 1;
+          if (count % stepElements === 0) yield;
+        }
+      }
+    }
+  }
+}

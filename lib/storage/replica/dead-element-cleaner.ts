@@ -1,0 +1,362 @@
+/**
+ * Removes the element rows of deleted collections in the background; the delete itself is a single
+ * write. An element covered by its key's version vector cannot be resurrected while the key's
+ * record exists. Each replica therefore removes such rows independently, and purges a dead key only
+ * after all its elements.
+ *
+ * Expiry alone does not cover any elements. They remain until all owners agree to cover them
+ * (replication/antientropy/reaper.ts). Otherwise a node that had removed them could recreate the
+ * key and resurrect the elements still held by another owner.
+ */
+import { StoreError } from '../../base/errors.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import { forEachConcurrently } from '../../base/runtime/for-each-concurrently.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { WeightedSemaphore } from '../../base/runtime/weighted-semaphore.ts';
+import { type Timestamp, timestampToMs } from '../../model/causal/hybrid-clock.ts';
+import {
+  emptyVersionVector,
+  joinVectors,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
+import { chunkRange, elementRange, isChunkKey, snapshotDotOf } from '../engine/element-keys.ts';
+import type { StorageEntry } from '../engine/storage.ts';
+import type { Store } from '../engine/store.ts';
+import { isChunkReferenced } from '../records/base-snapshots.ts';
+import {
+  activeSnapshotsInRow,
+  storedCollectionKind,
+  supersedesElement,
+} from '../records/meta-row.ts';
+import { parseRecordKey, type RecordKey } from '../records/record-key.ts';
+import { isDeadRow, versionVectorIn } from '../records/stored-record.ts';
+import { BulkCleanupQueue } from './bulk-cleanup-queue.ts';
+import { largeCollectionSize } from './collections/collection-discovery.ts';
+import type { Replica } from './replica.ts';
+import { type RowPage, readRowPages } from './rows/row-pages.ts';
+import { nonEmpty } from './rows/row-store.ts';
+
+/** Number of rows of one key examined per tick. */
+const pageRows = 250;
+/** Number of rows examined at once across several keys. */
+const groupRows = 750;
+/** Assumed row count, for concurrency limiting, of a key whose element names are not cached. */
+const unlistedRows = 50;
+
+/**
+ * Interval between sweeps for orphaned chunks, and their minimum age. Writing a snapshot takes only
+ * seconds.
+ */
+const orphanSweepMs = 3_600_000;
+
+/**
+ * Result of a cleanup: no rows remain (`empty`), some were kept (`others`), or not all were
+ * examined (`unfinished`).
+ */
+type Outcome = 'empty' | 'others' | 'unfinished';
+
+/** Called between pages. Returning false stops the cleanup. */
+type ShouldContinue = () => MaybePromise<boolean>;
+
+export class DeadElementCleaner {
+  readonly #replica: Replica;
+  readonly #store: Store;
+  readonly #system: System;
+  readonly #isSingleNode: () => boolean;
+  readonly #bulkCleanups: BulkCleanupQueue;
+  /** Limits concurrent work on keys being purged, which arrive by the thousand. */
+  readonly #gate = new WeightedSemaphore(groupRows);
+  /** Keys that still had elements after a bulk cleanup. */
+  readonly #withSurvivors: RecordKey[] = [];
+  /** Number of element rows removed since startup. */
+  removed = 0;
+  #lastOrphanSweepMs = 0;
+
+  constructor(replica: Replica, store: Store, system: System, isSingleNode: () => boolean) {
+    this.#isSingleNode = isSingleNode;
+    this.#replica = replica;
+    this.#store = store;
+    this.#system = system;
+    this.#bulkCleanups = new BulkCleanupQueue(replica.background, async (meta, shouldContinue) => {
+      if ((await this.#removeWhile(meta, shouldContinue)) === 'others')
+        this.#withSurvivors.push(meta);
+    });
+  }
+
+  /** Stops the bulk cleanups. */
+  stop(): Promise<void> {
+    return this.#bulkCleanups.stop();
+  }
+
+  /**
+   * Removes the element rows that have been superseded since the last call. Calls `onInconsistent`
+   * for each deleted or string key that still has live elements, and for each collection that has
+   * none.
+   */
+  async removeAll(
+    isStopped: () => boolean,
+    onInconsistent: (meta: RecordKey) => void,
+  ): Promise<void> {
+    const { elements } = this.#replica;
+    const report = async (meta: RecordKey): Promise<void> => {
+      if (elements.isCollection(meta)) return;
+      await this.#loadHidden(meta);
+      onInconsistent(meta);
+    };
+    await this.#inGroups(elements.takeCleared(), isStopped, async (meta) => {
+      if ((await this.#removeFirstPages(meta)) === 'others') await report(meta);
+    });
+    if (isStopped()) return;
+    for (const meta of this.#withSurvivors.splice(0)) await report(meta);
+    for (const meta of elements.takeEmpty()) onInconsistent(meta);
+    await this.#inGroups(elements.takeTrimmed(), isStopped, async (meta) => {
+      // A single node deletes element rows immediately, so it has nothing to clean up here.
+      if (!this.#isSingleNode()) await this.#removeFirstPages(meta);
+    });
+    if (!isStopped()) await this.#removeOrphanedChunks();
+  }
+
+  async #loadHidden(meta: RecordKey): Promise<void> {
+    const { rows, elements } = this.#replica;
+    const { done } = await rows.withKeys([meta], (find) => {
+      const row = find(meta);
+      return { done: elements.collections.loadHidden(meta, row && nonEmpty(row)) };
+    });
+    await done;
+  }
+
+  /**
+   * Groups small keys so that they share a commit. One commit per key could not keep up with client
+   * deletes.
+   */
+  async #inGroups(
+    metas: readonly RecordKey[],
+    isStopped: () => boolean,
+    remove: (meta: RecordKey) => Promise<void>,
+  ): Promise<void> {
+    const { elementNames } = this.#replica.rows;
+    const group: RecordKey[] = [];
+    let rows = 0;
+    for (const [at, meta] of metas.entries()) {
+      group.push(meta);
+      rows += 1 + (elementNames.countOf(meta) ?? pageRows);
+      if (rows < groupRows && at < metas.length - 1) continue;
+      if (isStopped()) return;
+      await forEachConcurrently(group.splice(0), groupRows, remove);
+      rows = 0;
+    }
+  }
+
+  /**
+   * Removes old snapshot chunks that were never referenced. All owners do this on the hour, because
+   * anti-entropy would otherwise copy the chunks back.
+   */
+  async #removeOrphanedChunks(): Promise<void> {
+    const nowMs = this.#system.clock.wallMs();
+    const hourAtMs = nowMs - (nowMs % orphanSweepMs);
+    if (hourAtMs === this.#lastOrphanSweepMs) return;
+    this.#lastOrphanSweepMs = hourAtMs;
+    for (const meta of this.#replica.elements.takeStagedChunks())
+      await this.#removeOrphanedChunksOf(meta);
+  }
+
+  async #removeOrphanedChunksOf(meta: RecordKey): Promise<void> {
+    const untilMs = this.#lastOrphanSweepMs - orphanSweepMs;
+    const range = { ...chunkRange(meta.storageKey), keysOnly: true };
+    for await (const { rows } of readRowPages(this.#store, range, pageRows)) {
+      const recordKeys = rows.map(({ key }) => parseRecordKey(key));
+      const { done } = await this.#replica.maintenance.removeRows([meta, ...recordKeys], (find) => {
+        const row = find(meta);
+        const snapshots = row === undefined ? emptyVersionVector : activeSnapshotsInRow(row);
+        const unreferenced = recordKeys.filter(
+          ({ storageKey }) => !isChunkReferenced(snapshots, storageKey),
+        );
+        const orphaned = unreferenced.filter(
+          ({ storageKey }) => timestampToMs(snapshotDotOf(storageKey).stamp) < untilMs,
+        );
+        if (orphaned.length < unreferenced.length) this.#replica.elements.markStagedChunks(meta);
+        return orphaned;
+      });
+      await done;
+    }
+  }
+
+  /**
+   * Removes a key's dead elements. Returns false if other elements remain or the work was deferred
+   * to a bulk cleanup.
+   */
+  async cleanKey(meta: RecordKey): Promise<boolean> {
+    const remove = async (): Promise<boolean> =>
+      !this.#bulkCleanups.has(meta) && (await this.#removeFirstPages(meta)) === 'empty';
+    return this.#withLimit(meta, remove);
+  }
+
+  #withLimit<T>(meta: RecordKey, work: () => Promise<T>): Promise<T> {
+    const { rows } = this.#replica;
+    const mayHoldAny = !meta.isElement && rows.mayHoldElements(meta);
+    const count = mayHoldAny ? (rows.elementNames.countOf(meta) ?? unlistedRows) : 0;
+    return count === 0 ? work() : this.#gate.run(Math.min(count, pageRows), work);
+  }
+
+  /** Processes the first few pages and queues any remainder for bulk cleanup. */
+  async #removeFirstPages(meta: RecordKey): Promise<Outcome> {
+    let pages = 0;
+    const outcome = await this.#removeWhile(meta, () => {
+      pages += 1;
+      return pages * pageRows < largeCollectionSize;
+    });
+    if (outcome === 'unfinished') this.#bulkCleanups.add(meta);
+    return outcome;
+  }
+
+  async #removeWhile(meta: RecordKey, shouldContinue: ShouldContinue): Promise<Outcome> {
+    if (meta.isElement || !this.#replica.rows.mayHoldElements(meta)) return 'empty';
+    const listed = this.#replica.rows.elementNames.pagesOf(meta, pageRows);
+    return listed === undefined
+      ? this.#removeStored(meta, shouldContinue)
+      : this.#removeListed(meta, listed, shouldContinue);
+  }
+
+  async #removeListed(
+    meta: RecordKey,
+    pages: Iterable<readonly RecordKey[]>,
+    shouldContinue: ShouldContinue,
+  ): Promise<Outcome> {
+    let outcome: Outcome = 'empty';
+    for (const recordKeys of pages) {
+      if ((await this.#remove(meta, recordKeys)) < recordKeys.length) outcome = 'others';
+      if (recordKeys.length === pageRows && !(await shouldContinue())) return 'unfinished';
+    }
+    return outcome;
+  }
+
+  async #removeStored(meta: RecordKey, shouldContinue: ShouldContinue): Promise<Outcome> {
+    let outcome: Outcome = 'empty';
+    for await (const { rows, isLast } of this.#pagesOf(meta)) {
+      const recordKeys = this.#possiblyDead(meta, rows).map(({ key }) => parseRecordKey(key));
+      const gone = recordKeys.length === 0 ? 0 : await this.#remove(meta, recordKeys);
+      if (gone < rows.length) outcome = 'others';
+      if (!isLast && !(await shouldContinue())) return 'unfinished';
+    }
+    return outcome;
+  }
+
+  /** Yields a key's element rows from storage, and caches their names if they fit. */
+  async *#pagesOf(meta: RecordKey): AsyncGenerator<RowPage, void, void> {
+    const cacheNames = this.#replica.rows.elementNames.startScan(meta);
+    await this.#store.readable();
+    for await (const page of readRowPages(this.#store, elementRange(meta.storageKey), pageRows)) {
+      cacheNames(page.rows, page.isLast);
+      yield page;
+    }
+  }
+
+  /** Filters out the rows that are evidently still live, so that they need not be read again. */
+  #possiblyDead(meta: RecordKey, page: readonly StorageEntry[]): readonly StorageEntry[] {
+    const row = this.#replica.rows.find(meta);
+    if (row === undefined || row.length === 0) return page;
+    if (isDeadRow(row, this.#system.clock.wallMs())) return page;
+    const flushTimestamp = this.#replica.flushed.of(meta.db);
+    return page.filter(
+      ({ key, value }) =>
+        !this.#store.verify(key, value) || supersedesElement(row, value, flushTimestamp),
+    );
+  }
+
+  /**
+   * Returns the joined version vector of a key's live and dead elements. Chunks are excluded
+   * because they may be staged for the key's next generation.
+   */
+  elementVersionVector(meta: RecordKey): Promise<VersionVector> {
+    return this.#withLimit(meta, () => this.#readSeen(meta));
+  }
+
+  async #readSeen(meta: RecordKey): Promise<VersionVector> {
+    let seen = emptyVersionVector;
+    const { rows } = this.#replica;
+    if (!rows.mayHoldElements(meta)) return seen;
+    const cached = rows.peekElements(meta);
+    if (cached !== undefined) return joinVersionVectors(cached);
+    for await (const page of this.#pagesOf(meta)) {
+      const intact = page.rows.filter(({ key, value }) => this.#store.verify(key, value));
+      seen = joinVectors(seen, joinVersionVectors(intact));
+      if (page.rows.some(({ key }) => isChunkKey(key))) break;
+    }
+    return seen;
+  }
+
+  /** Deletes the dead rows among the given elements and returns how many are gone. */
+  async #remove(meta: RecordKey, recordKeys: readonly RecordKey[]): Promise<number> {
+    const nowMs = this.#system.clock.wallMs();
+    try {
+      const { gone, done } = await this.#replica.maintenance.removeRows(
+        [meta, ...recordKeys],
+        (find) => {
+          for (const recordKey of recordKeys)
+            if (find(recordKey) === undefined) this.#unlist(recordKey);
+          const row = find(meta);
+          const endsAll = this.#isSingleNode() && row !== undefined && isDeadRow(row, nowMs);
+          const conditions = { endsAll, flushTimestamp: this.#replica.flushed.of(meta.db) };
+          return recordKeys.filter((recordKey) =>
+            isObsolete(row, recordKey, find(recordKey), conditions),
+          );
+        },
+      );
+      await done;
+      this.removed += gone;
+      return gone;
+    } catch (error) {
+      if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
+      return (await this.#dropCorrupt(meta, recordKeys)) ? this.#remove(meta, recordKeys) : 0;
+    }
+  }
+
+  /** Drops a stale cached name. A scan can add a name after its row has been deleted. */
+  #unlist(element: RecordKey): void {
+    const { rows } = this.#replica;
+    if (rows.pendingOf(element) === undefined) rows.elementNames.remove(element);
+  }
+
+  /**
+   * On a single node, where no replica can repair them, deletes the corrupt element rows of a dead
+   * key. Returns true if any were deleted.
+   */
+  async #dropCorrupt(meta: RecordKey, recordKeys: readonly RecordKey[]): Promise<boolean> {
+    if (!this.#isSingleNode()) return false;
+    const { rows, maintenance } = this.#replica;
+    const isObsolete = await rows.change(meta, 'overwrite', (row, _, corrupt) => {
+      const isGone = row === undefined || isDeadRow(row, this.#system.clock.wallMs());
+      return { pending: undefined, result: isGone && corrupt === undefined };
+    });
+    if (!isObsolete) return false;
+    const dropped = await Promise.all(
+      recordKeys.map((recordKey) => maintenance.dropCorrupt(recordKey)),
+    );
+    return dropped.includes(true);
+  }
+}
+
+function joinVersionVectors(rows: readonly StorageEntry[]): VersionVector {
+  const elements = rows.filter(({ key }) => !isChunkKey(key));
+  return elements.reduce(
+    (seen, { value }) => joinVectors(seen, versionVectorIn(value)),
+    emptyVersionVector,
+  );
+}
+
+/**
+ * True if the metadata row supersedes the element's row, so that it can be deleted. `endsAll` means
+ * that the key is dead and no other node holds its elements.
+ */
+function isObsolete(
+  meta: Buffer | undefined,
+  { storageKey }: RecordKey,
+  element: Buffer | undefined,
+  { endsAll, flushTimestamp }: { readonly endsAll: boolean; readonly flushTimestamp: Timestamp },
+): boolean {
+  if (element === undefined || meta === undefined) return element === undefined;
+  const isStagedChunk =
+    isChunkKey(storageKey) && !isChunkReferenced(activeSnapshotsInRow(meta), storageKey);
+  if (!isStagedChunk && endsAll && storedCollectionKind(meta) !== 0) return true;
+  return supersedesElement(meta, element, flushTimestamp);
+}

@@ -1,0 +1,209 @@
+/**
+ * Background changes to stored records: refreshing their state, purging dead records, and dropping
+ * copies that this node no longer owns. None of these operations allocates a dot.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import type { MaybePromise } from '../../base/maybe-promise.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import { peekSingleValueExpiry } from '../../model/causal/overwrite.ts';
+import { pruneDots, pruneRecord, removeSiblings } from '../../model/causal/record.ts';
+import type { VersionVector } from '../../model/causal/version-vector.ts';
+import { isExpired, isFullyFlushed } from '../../model/causal/visibility.ts';
+import type { FlushTimestamps } from '../records/flush-timestamps.ts';
+import type { RecordKey } from '../records/record-key.ts';
+import { computeRecordStatus, type RecordStatus } from '../records/record-state.ts';
+import {
+  decodeRecordRow,
+  encodedRecordInRow,
+  readRecordStatus,
+  rowFromEncodedRecord,
+  type StoredRecord,
+} from '../records/stored-record.ts';
+import type { PrunedActors } from './pruned-actors.ts';
+import type { RecordWriter } from './record-writer.ts';
+import type { PendingWrite } from './rows/overlay.ts';
+import { RowBatch } from './rows/row-batch.ts';
+import { nonEmpty, type RowStore } from './rows/row-store.ts';
+
+/**
+ * The action to take on a row. `restand` recomputes its state and cleanup time from the record and
+ * the clock.
+ */
+export type MaintenanceAction = 'keep' | 'restand' | 'delete';
+
+export interface RecordMaintenanceOptions {
+  readonly system: System;
+  readonly prunedActors: PrunedActors;
+  flushed(): FlushTimestamps;
+}
+
+export class RecordMaintenance {
+  readonly #rows: RowStore;
+  readonly #writer: RecordWriter;
+  readonly #options: RecordMaintenanceOptions;
+
+  constructor(rows: RowStore, writer: RecordWriter, options: RecordMaintenanceOptions) {
+    this.#rows = rows;
+    this.#writer = writer;
+    this.#options = options;
+  }
+
+  /**
+   * Refreshes the status of a key's latest row or deletes the row, as chosen by `decide`. The
+   * record itself is not modified. `decide` runs in the key's queue order, in the same tick as the
+   * change. `isFlushed` is true if a flush hides the record's entire history.
+   */
+  maintain(
+    recordKey: RecordKey,
+    decide: (stored: StoredRecord | undefined, isFlushed: boolean) => MaintenanceAction,
+  ): MaybePromise<void> {
+    return this.#rows.change(recordKey, 'change', (row) => {
+      const none = { pending: undefined, result: undefined };
+      const stored = row && decodeRecordRow(row);
+      const flushTimestamp = this.#options.flushed().of(recordKey.db);
+      const action = decide(
+        stored,
+        stored !== undefined && isFullyFlushed(stored.record, flushTimestamp),
+      );
+      if (row === undefined || stored === undefined || action === 'keep') return none;
+      const refreshed = {
+        ...stored,
+        ...computeRecordStatus(stored.record, this.#options.system.clock.wallMs()),
+      };
+      const next = action === 'delete' ? undefined : refreshed;
+      return { pending: this.#writer.write(this.#rows, recordKey, row, next), result: undefined };
+    });
+  }
+
+  /**
+   * Fast path of `maintain` for a cached record whose only value has expired. Marks it as expired,
+   * or deletes it if `purge` is set. Returns undefined in all other cases, including when leftover
+   * elements may have to be removed first.
+   */
+  expire(recordKey: RecordKey, indexedAtMs: number, purge: boolean): PendingWrite | undefined {
+    const row = nonEmpty(this.#rows.peekForUpdate(recordKey) ?? emptyBytes);
+    if (row === undefined) return undefined;
+    const { state, dueAtMs } = readRecordStatus(row);
+    if (state !== 'expiring' || dueAtMs !== indexedAtMs) return undefined;
+    const record = encodedRecordInRow(row);
+    const expiredAtMs = peekSingleValueExpiry(record);
+    if (expiredAtMs === 0 || !this.#hasExpired(expiredAtMs)) return undefined;
+    if (purge && !recordKey.isElement && this.#rows.mayHoldElements(recordKey)) return undefined;
+    if (purge) return this.#writer.store(this.#rows, recordKey, row, undefined, undefined);
+    const status: RecordStatus = { state: 'expired', dueAtMs: expiredAtMs };
+    const { crc32 } = this.#options.system.hashes;
+    const next = rowFromEncodedRecord(recordKey.storageKey, record, status, row, crc32);
+    return this.#writer.store(this.#rows, recordKey, row, next, status);
+  }
+
+  /**
+   * Deletes a record that this node no longer needs, provided that `precondition` holds for its
+   * row. Its local actors are deleted with it, so later writes use new ones (rule: actor lifetime).
+   */
+  drop(recordKey: RecordKey, precondition: (row: Buffer) => boolean): MaybePromise<boolean> {
+    return this.#changeIf(recordKey, precondition, () => undefined);
+  }
+
+  dropIfUnchanged(recordKey: RecordKey, row: Buffer): MaybePromise<boolean> {
+    return this.drop(recordKey, (current) => current.equals(row));
+  }
+
+  /**
+   * Prunes actors without a sibling from the version vector, provided that `precondition` holds.
+   */
+  prune(recordKey: RecordKey, precondition: (row: Buffer) => boolean): MaybePromise<boolean> {
+    return this.#changeIf(recordKey, precondition, (row) => {
+      const stored = decodeRecordRow(row);
+      return { ...stored, record: pruneRecord(stored.record) };
+    });
+  }
+
+  /**
+   * Extends the key's version vector to cover the dead element writes in `seen`, provided that
+   * `precondition` holds.
+   */
+  cover(
+    recordKey: RecordKey,
+    seen: VersionVector,
+    precondition: (row: Buffer) => boolean,
+  ): MaybePromise<boolean> {
+    return this.#changeIf(recordKey, precondition, (row) => {
+      const stored = decodeRecordRow(row);
+      return { ...stored, record: removeSiblings(stored.record, seen) };
+    });
+  }
+
+  /**
+   * If `precondition` holds, stores the result of `next`, or deletes the row if that is undefined.
+   */
+  #changeIf(
+    recordKey: RecordKey,
+    precondition: (row: Buffer) => boolean,
+    next: (row: Buffer) => StoredRecord | undefined,
+  ): MaybePromise<boolean> {
+    return this.#rows.change(recordKey, 'overwrite', (row) => {
+      if (row === undefined || !precondition(row)) return { pending: undefined, result: false };
+      return { pending: this.#writer.write(this.#rows, recordKey, row, next(row)), result: true };
+    });
+  }
+
+  /**
+   * Prunes the actors in `past` regardless of intervening writes, and strips them from incoming
+   * records for `forMs`.
+   */
+  pruneActors(recordKey: RecordKey, past: VersionVector, forMs: number): MaybePromise<void> {
+    this.#options.prunedActors.add(recordKey, past, forMs);
+    return this.#rows.change(recordKey, 'change', (row, pending) => {
+      const stored = row && decodeRecordRow(row);
+      const record = stored && pruneDots(stored.record, past);
+      if (stored === undefined || record === undefined || record === stored.record) {
+        return { pending, result: undefined };
+      }
+      const next = { ...stored, record };
+      return { pending: this.#writer.write(this.#rows, recordKey, row, next), result: undefined };
+    });
+  }
+
+  /** Deletes the row unconditionally, even if it is corrupt. */
+  remove(recordKey: RecordKey): MaybePromise<void> {
+    return this.#rows.change(recordKey, 'overwrite', (row) => {
+      return {
+        pending: this.#writer.write(this.#rows, recordKey, row, undefined),
+        result: undefined,
+      };
+    });
+  }
+
+  /** Deletes the row only if it is corrupt. Returns true if it was deleted. */
+  dropCorrupt(recordKey: RecordKey): MaybePromise<boolean> {
+    return this.#rows.change(recordKey, 'overwrite', (_, _pending, corrupt) => {
+      if (corrupt === undefined) return { pending: undefined, result: false };
+      return {
+        pending: this.#writer.write(this.#rows, recordKey, undefined, undefined),
+        result: true,
+      };
+    });
+  }
+
+  /** Atomically deletes the rows selected by `choose`, in the same tick as the selection. */
+  removeRows(
+    recordKeys: readonly RecordKey[],
+    choose: (find: (recordKey: RecordKey) => Buffer | undefined) => readonly RecordKey[],
+  ): MaybePromise<{ readonly gone: number; readonly done: MaybePromise<void> }> {
+    return this.#rows.withKeys(recordKeys, (find) => {
+      const rowOf = (recordKey: RecordKey): Buffer | undefined =>
+        nonEmpty(find(recordKey) ?? emptyBytes);
+      const chosen = choose(rowOf);
+      const batch = new RowBatch();
+      for (const recordKey of chosen) {
+        const row = rowOf(recordKey);
+        if (row !== undefined) this.#writer.write(batch, recordKey, row, undefined);
+      }
+      return { gone: chosen.length, done: this.#rows.writeAll(batch) };
+    });
+  }
+
+  #hasExpired(expireAtMs: number): boolean {
+    return isExpired(expireAtMs, this.#options.system.clock.wallMs());
+  }
+}

@@ -1,0 +1,146 @@
+/**
+ * Encodes a key's new record as a row and submits it together with the matching cleanup index,
+ * counter and Merkle tree updates. In-memory observers are notified in the same tick.
+ */
+import { emptyBytes } from '../../base/bytes.ts';
+import type { Hash64 } from '../../base/keyed-hash.ts';
+import type { System } from '../../base/runtime/interfaces.ts';
+import type { HybridClock } from '../../model/causal/hybrid-clock.ts';
+import type { Record } from '../../model/causal/record.ts';
+import { newWinnerView } from '../../model/causal/record-codec.ts';
+import { emptyVersionVector } from '../../model/causal/version-vector.ts';
+import type { StoreChange } from '../engine/batch-row.ts';
+import { type ActorAllocator, ElementActorAllocator } from '../records/actor-allocator.ts';
+import { addCleanupIndexChanges, statusAfterOverwrite } from '../records/cleanup-index.ts';
+import { countedElementState, countedRecordState, counterChanges } from '../records/counters.ts';
+import { CurrentRow, type DotSource } from '../records/current-record.ts';
+import type { FlushTimestamps } from '../records/flush-timestamps.ts';
+import { storedCollectionKind } from '../records/meta-row.ts';
+import type { RecordKey } from '../records/record-key.ts';
+import { computeRecordStatus, type RecordStatus } from '../records/record-state.ts';
+import {
+  encodeRecordRow,
+  maxTimestampInRow,
+  readRecordStatus,
+  type StoredRecord,
+} from '../records/stored-record.ts';
+import type { ElementTracker } from './collections/element-tracker.ts';
+import type { VectorPruneCandidates } from './prune-candidates.ts';
+import { PurgedKeyTimestamps } from './purged-key-timestamps.ts';
+import type { RecordObserver } from './rows/record-observer.ts';
+import type { RowSink } from './rows/row-batch.ts';
+import type { StoredKey } from './staged-record.ts';
+
+export interface RecordWriterOptions {
+  readonly system: System;
+  readonly clock: HybridClock;
+  readonly actors: ActorAllocator;
+  readonly pruneCandidates: VectorPruneCandidates;
+  readonly observer: RecordObserver | undefined;
+  flushed(): FlushTimestamps;
+}
+
+export class RecordWriter {
+  readonly purgedKeys = new PurgedKeyTimestamps();
+  readonly #options: RecordWriterOptions;
+  readonly #elements: ElementTracker;
+  readonly #dotSource: DotSource;
+  readonly #elementDotSource: DotSource;
+  readonly #winner = newWinnerView();
+  readonly #hashDelta: Hash64 = { low: 0, high: 0 };
+
+  constructor(options: RecordWriterOptions, elements: ElementTracker) {
+    const { actors, clock } = options;
+    this.#options = options;
+    this.#elements = elements;
+    this.#dotSource = { actors, clock };
+    this.#elementDotSource = { actors: new ElementActorAllocator(actors), clock };
+  }
+
+  /** Returns the dot source to use, which differs for top-level keys and elements. */
+  dotSourceFor({ isElement }: RecordKey): DotSource {
+    return isElement ? this.#elementDotSource : this.#dotSource;
+  }
+
+  /**
+   * Builds the state that a write executes against. It includes the elements' version vector if the
+   * collection is cached.
+   */
+  current(recordKey: RecordKey, row: Buffer | undefined): CurrentRow {
+    const nowMs = this.#options.system.clock.wallMs();
+    const current = new CurrentRow(
+      row,
+      this.#options.flushed().of(recordKey.db),
+      nowMs,
+      this.dotSourceFor(recordKey),
+    );
+    if (row !== undefined && storedCollectionKind(row) !== 0) {
+      const { collections } = this.#elements;
+      const collection = collections.find(recordKey, row) ?? collections.findSummarized(recordKey);
+      current.elements = collection?.seen ?? emptyVersionVector;
+    }
+    return current;
+  }
+
+  /** Replaces `row` with `record`, computing the new record state and cleanup time. */
+  replace<T>(
+    sink: RowSink<T>,
+    recordKey: RecordKey,
+    row: Buffer | undefined,
+    current: Pick<StoredKey, 'localActors' | 'nowMs'>,
+    record: Record,
+  ): T {
+    const { localActors, nowMs } = current;
+    const before = row && readRecordStatus(row);
+    const { state, dueAtMs } = statusAfterOverwrite(before, computeRecordStatus(record, nowMs));
+    return this.write(sink, recordKey, row, { state, dueAtMs, localActors, record });
+  }
+
+  /**
+   * Writes `next`, or deletes the row if it is undefined, and updates the cleanup index and
+   * counters.
+   */
+  write<T>(
+    sink: RowSink<T>,
+    recordKey: RecordKey,
+    previous: Buffer | undefined,
+    next: StoredRecord | undefined,
+  ): T {
+    const { storageKey } = recordKey;
+    if (next !== undefined) this.#options.pruneCandidates.consider(recordKey, next.record.vv);
+    const row = next && encodeRecordRow(storageKey, next, this.#options.system.hashes.crc32);
+    return this.store(sink, recordKey, previous, row, next);
+  }
+
+  /** Like `write`, for a row that is already encoded. */
+  store<T>(
+    sink: RowSink<T>,
+    recordKey: RecordKey,
+    previous: Buffer | undefined,
+    row: Buffer | undefined,
+    next: RecordStatus | undefined,
+  ): T {
+    const { storageKey } = recordKey;
+    const changes: StoreChange[] = [{ key: storageKey, row, previous }];
+    addCleanupIndexChanges(changes, storageKey, previous && readRecordStatus(previous), next);
+    const flushTimestamp = this.#options.flushed().of(recordKey.db);
+    const before = previous && countedRecordState(previous, flushTimestamp, this.#winner);
+    const after = row && countedRecordState(row, flushTimestamp, this.#winner);
+    const counters = recordKey.isElement
+      ? counterChanges(recordKey.db, countedElementState(before), countedElementState(after))
+      : counterChanges(recordKey.db, before, after);
+    if (row === undefined && previous !== undefined && !recordKey.isElement) {
+      this.purgedKeys.record(recordKey, maxTimestampInRow(previous));
+    }
+    this.#elements.observe(recordKey, previous, row);
+    const isNew = previous === undefined;
+    this.#options.observer?.computeDelta(
+      this.#hashDelta,
+      storageKey,
+      previous,
+      row,
+      flushTimestamp,
+    );
+    return sink.write(recordKey, row ?? emptyBytes, isNew, changes, counters, this.#hashDelta);
+  }
+}

@@ -1,0 +1,194 @@
+/**
+ * Caches the element names of small, recently created or scanned collections. Opening a cursor
+ * costs as much as twenty writes, and deleting a short-lived key such as a job or session would
+ * need several: to remove its rows and to verify that none remain. A key that has already needed a
+ * scan may get a long list, because each scan of a queue steps over all of LevelDB's uncompacted
+ * tombstones.
+ *
+ * A list contains every element row of its key, live or dead, committed or not. A name is added
+ * before its first row is submitted and removed once the row's deletion commits. Nothing is known
+ * about a key without a list.
+ */
+import { fromMapKey, mapKey, readLatin1 } from '../../../base/bytes.ts';
+import type { StorageEntry } from '../../engine/storage.ts';
+import { parentRecordKey, parseRecordKey, type RecordKey } from '../../records/record-key.ts';
+
+/** Maximum number of names cached for a collection that has not been scanned. */
+export const maxCachedElementNames = 128;
+/** A larger row makes a long list be dropped, because its rows are read hundreds at a time. */
+const maxRowBytes = 8192;
+/** A scan that finds more rows than this caches no names. Most such scans follow a DEL. */
+const maxScannedRows = 20_000;
+
+/** Approximate memory overhead per list and per name. */
+const listBytes = 200;
+const nameBytes = 48;
+
+interface List {
+  /** The element suffixes (kind byte and name) of the storage keys. */
+  readonly names: Set<string>;
+  bytes: number;
+  /** False while a scan is still populating the list. */
+  isComplete: boolean;
+  mayBeLong: boolean;
+}
+
+/** Receives each page of a scan over a collection's element rows. */
+export type ScannedPageHandler = (found: readonly StorageEntry[], isLast: boolean) => void;
+
+export class ElementNameCache {
+  readonly #maxBytes: number;
+  /**
+   * Two generations of lists, by key ID. When the young generation reaches half the budget, it
+   * replaces the old one.
+   */
+  #young = new Map<string, List>();
+  #old = new Map<string, List>();
+  #youngBytes = 0;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /**
+   * Returns an upper bound on the key's element row count, or undefined if its names are not
+   * cached.
+   */
+  countOf({ id }: RecordKey): number | undefined {
+    return this.#completeNames(id)?.size;
+  }
+
+  /**
+   * Returns the sorted keys of all possible element rows, or undefined if the list is missing or
+   * long.
+   */
+  recordKeysOf(meta: RecordKey): readonly RecordKey[] | undefined {
+    const names = this.#completeNames(meta.id);
+    return names && names.size <= maxCachedElementNames
+      ? toRecordKeys(meta, [...names].sort())
+      : undefined;
+  }
+
+  /** Like `recordKeysOf` for a list of any length, in insertion order and in pages of `count`. */
+  pagesOf(meta: RecordKey, count: number): Iterable<readonly RecordKey[]> | undefined {
+    const names = this.#completeNames(meta.id);
+    return names && toPages(meta, [...names], count);
+  }
+
+  /** Starts a complete, empty list for a key that is known to have no elements. */
+  startEmpty({ id }: RecordKey): void {
+    this.#create(id).isComplete = true;
+  }
+
+  /**
+   * Starts tracking the key's new elements and returns a callback for scanned pages. The last page
+   * completes the list.
+   */
+  startScan(meta: RecordKey): ScannedPageHandler {
+    const list = this.#touch(meta.id) ?? this.#create(meta.id);
+    list.mayBeLong = true;
+    let count = 0;
+    return (found, isLast) => {
+      count += found.length;
+      if (count > maxScannedRows) {
+        this.#drop(meta.id);
+        return;
+      }
+      for (const { key, value } of found) this.#add(meta, key, value.length);
+      list.isComplete ||= isLast;
+    };
+  }
+
+  /** Adds an element's name. Call before its first row is submitted to storage. */
+  add(element: RecordKey, rowBytes: number): void {
+    this.#add(parentRecordKey(element), element.storageKey, rowBytes);
+  }
+
+  /** Removes an element's name. Call once its row is deleted and no write to it is pending. */
+  remove(element: RecordKey): void {
+    const meta = parentRecordKey(element);
+    const list = this.#touch(meta.id);
+    if (list === undefined) return;
+    const name = nameIn(element.storageKey, meta);
+    if (list.names.delete(name)) this.#addBytes(list, -nameBytes - name.length);
+  }
+
+  clear(): void {
+    this.#young.clear();
+    this.#old.clear();
+    this.#youngBytes = 0;
+  }
+
+  #completeNames(id: string): ReadonlySet<string> | undefined {
+    const list = this.#young.get(id) ?? this.#old.get(id);
+    return list?.isComplete === true ? list.names : undefined;
+  }
+
+  #create(id: string): List {
+    this.#drop(id);
+    const list: List = { names: new Set(), bytes: 0, isComplete: false, mayBeLong: false };
+    this.#young.set(id, list);
+    this.#addBytes(list, listBytes + id.length);
+    return list;
+  }
+
+  #add(meta: RecordKey, storageKey: Buffer, rowBytes: number): void {
+    const { id } = meta;
+    const list = this.#touch(id);
+    if (list === undefined) return;
+    const name = nameIn(storageKey, meta);
+    if (list.names.has(name)) return;
+    const bytes = nameBytes + name.length;
+    const isFull =
+      list.names.size >= maxCachedElementNames && (!list.mayBeLong || rowBytes > maxRowBytes);
+    if (isFull || list.bytes + bytes > this.#maxBytes / 4) this.#drop(id);
+    else {
+      list.names.add(name);
+      this.#addBytes(list, bytes);
+    }
+  }
+
+  /** Returns the key's list and promotes it to the young generation. */
+  #touch(id: string): List | undefined {
+    const young = this.#young.get(id);
+    if (young !== undefined) return young;
+    const old = this.#old.get(id);
+    if (old === undefined) return undefined;
+    this.#old.delete(id);
+    this.#young.set(id, old);
+    this.#youngBytes += old.bytes;
+    return old;
+  }
+
+  #drop(id: string): void {
+    this.#youngBytes -= this.#touch(id)?.bytes ?? 0;
+    this.#young.delete(id);
+  }
+
+  #addBytes(young: List, bytes: number): void {
+    young.bytes += bytes;
+    this.#youngBytes += bytes;
+    if (this.#youngBytes <= this.#maxBytes / 2) return;
+    this.#old = this.#young;
+    this.#young = new Map();
+    this.#youngBytes = 0;
+  }
+}
+
+function nameIn(storageKey: Buffer, meta: RecordKey): string {
+  return readLatin1(storageKey, meta.storageKey.length, storageKey.length);
+}
+
+function toRecordKeys({ storageKey }: RecordKey, names: readonly string[]): readonly RecordKey[] {
+  const meta = mapKey(storageKey);
+  return names.map((name) => parseRecordKey(fromMapKey(meta + name)));
+}
+
+function* toPages(
+  meta: RecordKey,
+  names: readonly string[],
+  count: number,
+): Iterable<readonly RecordKey[]> {
+  for (let at = 0; at < names.length; at += count)
+    yield toRecordKeys(meta, names.slice(at, at + count));
+}

@@ -1,0 +1,215 @@
+/**
+ * A key within a transaction: its stored record plus the transaction's uncommitted changes. It is
+ * valid for a single tick, in which the transaction executes and passes its changes to
+ * `RecordStaging.commit`.
+ */
+import { assert } from '../../base/assert.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { emptyRecord, type Record, type Sibling, siblingKind } from '../../model/causal/record.ts';
+import {
+  type Dot,
+  emptyVersionVector,
+  type VersionVector,
+} from '../../model/causal/version-vector.ts';
+import { holdsCollection, visibleSibling } from '../../model/causal/visibility.ts';
+import { type LocalActors, noActors } from '../records/actor-allocator.ts';
+import type { CurrentRecord } from '../records/current-record.ts';
+import { storedCollectionKind } from '../records/meta-row.ts';
+import type { RecordKey } from '../records/record-key.ts';
+import { Collection } from './collections/collection.ts';
+
+/** A stored record that can allocate dots for its key. Implemented by `CurrentRow`. */
+export interface StoredKey extends CurrentRecord {
+  readonly localActors: LocalActors;
+  /** Optional shortcuts that avoid decoding the record. See `CurrentRow`. */
+  readonly visibleCollectionKind?: number;
+  readonly soleDot?: Dot | undefined;
+  issueFor(current: Pick<CurrentRecord, 'vv' | 'record'>, context: VersionVector): Dot;
+}
+
+/**
+ * Opens a key for a transaction, or returns undefined if its row must be loaded first. `flushedBy`
+ * is the timestamp of a flush made earlier in the same transaction.
+ */
+export type OpenStagedRecord = (
+  recordKey: RecordKey,
+  flushedBy?: Timestamp,
+) => StagedRecord | undefined;
+
+/** Looks up a key's cached collection (collection-manager.ts). */
+interface FindCollection {
+  find(recordKey: RecordKey, row: Buffer | undefined): Collection | undefined;
+}
+
+export class StagedRecord implements CurrentRecord {
+  readonly recordKey: RecordKey;
+  readonly stored: StoredKey;
+  /** A view of the stored row being replaced, or undefined if the key is absent. */
+  readonly row: Buffer | undefined;
+  /** The records of other replicas, merged with the one stored here. */
+  #merged: Record | undefined;
+  #isReplicated = true;
+  #written: Record | undefined;
+  #collection: Collection | undefined;
+  /** The record for which `#visibleSibling` was computed. */
+  #visibleFor: Record | undefined;
+  #visibleSibling: Sibling | undefined;
+  /** Cached `visibleCollectionKind` of the stored row. */
+  #storedKind: number | undefined;
+  /**
+   * True for an empty placeholder of a collection whose elements may be looked up speculatively.
+   */
+  mayLookUp = false;
+  readonly #collections: FindCollection | undefined;
+  readonly #initialCollection: Collection | undefined;
+
+  /**
+   * `initialCollection` is the currently cached collection, if any. It remains valid for this tick
+   * even if the transaction's other keys evict it.
+   */
+  constructor(
+    recordKey: RecordKey,
+    row: Buffer | undefined,
+    stored: StoredKey,
+    collections?: FindCollection,
+    initialCollection?: Collection,
+  ) {
+    this.recordKey = recordKey;
+    this.row = row;
+    this.stored = stored;
+    this.#collections = collections;
+    this.#initialCollection = initialCollection;
+  }
+
+  get nowMs(): number {
+    return this.stored.nowMs;
+  }
+
+  /** The key's collection. Asserts that it was loaded along with the row. */
+  get collection(): Collection {
+    const collection = this.cachedCollection;
+    assert(collection !== undefined, 'a collection must be loaded together with its metadata row');
+    return collection;
+  }
+
+  /**
+   * Like `collection`, but undefined if the transaction uses point lookups and the collection is
+   * not cached.
+   */
+  get cachedCollection(): Collection | undefined {
+    this.#collection ??=
+      this.#collections?.find(this.recordKey, this.row) ?? this.#initialCollection;
+    return this.#collection;
+  }
+
+  /** The collection, if the transaction has already accessed it. */
+  get accessedCollection(): Collection | undefined {
+    return this.#collection;
+  }
+
+  /** The last uncommitted element write. A reader of the collection must wait for it to commit. */
+  get latestElement(): RecordKey | undefined {
+    return this.#collection?.lastUncommitted;
+  }
+
+  get elements(): VersionVector {
+    const isPlain = this.#collection === undefined && !this.#holdsCollection();
+    return isPlain ? emptyVersionVector : this.collection.seen;
+  }
+
+  /** This runs for every plain write, so the common case avoids decoding the row. */
+  #holdsCollection(): boolean {
+    const { row } = this;
+    if (this.#matchesStored() && (row === undefined || storedCollectionKind(row) === 0))
+      return false;
+    return holdsCollection(this.record);
+  }
+
+  /** True if the record has neither staged changes nor data merged from other replicas. */
+  #matchesStored(): boolean {
+    return this.#written === undefined && this.#merged === undefined;
+  }
+
+  /** The kind code of the visible collection, or 0 if the key is absent or not a collection. */
+  get visibleCollectionKind(): number {
+    if (this.#matchesStored()) {
+      this.#storedKind ??= this.stored.visibleCollectionKind ?? 0;
+      if (this.#storedKind !== 0) return this.#storedKind;
+    }
+    const { visibleSibling } = this;
+    return visibleSibling?.kind === siblingKind.collection ? (visibleSibling.bytes[0] ?? 0) : 0;
+  }
+
+  /** The dots of the record's siblings. */
+  get dots(): readonly Dot[] {
+    const sole = this.#matchesStored() ? this.stored.soleDot : undefined;
+    return sole === undefined ? this.record.siblings.map(({ dot }) => dot) : [sole];
+  }
+
+  get vv(): VersionVector {
+    return (this.#written ?? this.#merged ?? this.stored).vv;
+  }
+
+  get record(): Record {
+    return this.#written ?? this.#merged ?? this.stored.record;
+  }
+
+  /** The sibling that a read would return now, if any. */
+  get visibleSibling(): Sibling | undefined {
+    const { record } = this;
+    if (record !== this.#visibleFor) {
+      this.#visibleFor = record;
+      this.#visibleSibling = visibleSibling(record, this.nowMs);
+    }
+    return this.#visibleSibling;
+  }
+
+  /** True if the transaction has written this key. */
+  get isChanged(): boolean {
+    return this.#written !== undefined;
+  }
+
+  issue(context: VersionVector): Dot {
+    return this.stored.issueFor(this, context);
+  }
+
+  /**
+   * Supplies the result of a quorum read. Call before the transaction accesses the key.
+   * `isReplicated` is true if any other quorum read would return the same value.
+   */
+  applyQuorumRead(merged: Record, isReplicated: boolean): void {
+    this.#merged = merged;
+    this.#isReplicated = isReplicated;
+  }
+
+  /** True if the transaction only read this key and saw a write that is still being replicated. */
+  get readUnreplicatedWrite(): boolean {
+    return !this.#isReplicated && !this.isChanged;
+  }
+
+  change(record: Record): void {
+    this.#written = record;
+  }
+
+  /** Rolls back to an earlier staged record, or to no changes if `written` is undefined. */
+  restore(written: Record | undefined): void {
+    this.#written = written;
+  }
+}
+
+const noElements: FindCollection = { find: () => new Collection(0) };
+
+/**
+ * Creates a placeholder for a key that is not in memory, for use in a speculative run that is never
+ * committed.
+ */
+export function createPlaceholderRecord(
+  recordKey: RecordKey,
+  nowMs: number,
+  record: Record = emptyRecord,
+): StagedRecord {
+  const issue = (): Dot => ({ actor: 1, stamp: 1 });
+  const current = { ...record, nowMs, record, elements: emptyVersionVector };
+  const stored = { ...current, localActors: noActors, issue };
+  return new StagedRecord(recordKey, undefined, { ...stored, issueFor: issue }, noElements);
+}

@@ -1,0 +1,92 @@
+/**
+ * Extracts the value that GET returns from a committed row: the winning sibling, if it is live.
+ * Other siblings are not decoded.
+ */
+import { maxBorrowedBytes, pooledCopy, view } from '../../base/bytes.ts';
+import type { Clock } from '../../base/runtime/interfaces.ts';
+import type { Timestamp } from '../../model/causal/hybrid-clock.ts';
+import { siblingKind } from '../../model/causal/record.ts';
+import { newWinnerView, peekWinner, type WinnerView } from '../../model/causal/record-codec.ts';
+import { isExpired } from '../../model/causal/visibility.ts';
+import type { VisibleValue } from '../../model/strings/update.ts';
+import { maxTimestampInRow, recordStart } from '../records/stored-record.ts';
+
+/**
+ * Orders the replicas' versions of a key during a scan. The highest-ranked version determines
+ * whether the key is returned.
+ */
+export interface ScanRank {
+  /**
+   * The winning sibling's order, or the highest timestamp in the version vector if there are no
+   * siblings.
+   */
+  readonly order: Timestamp;
+  /**
+   * The winning sibling's timestamp. A record without siblings uses the maximum value so that it
+   * outranks the writes it has seen.
+   */
+  readonly stamp: Timestamp;
+  readonly visible: boolean;
+}
+
+type WallClock = Pick<Clock, 'wallMs'>;
+
+export class VisibleValueReader {
+  readonly #clock: WallClock;
+  readonly #flushTimestampOf: (db: number) => Timestamp;
+  readonly #winner = newWinnerView();
+  /** The number of reads that found more than one sibling, since the start. */
+  readsWithSiblings = 0;
+
+  constructor(clock: WallClock, flushTimestampOf: (db: number) => Timestamp) {
+    this.#clock = clock;
+    this.#flushTimestampOf = flushTimestampOf;
+  }
+
+  /**
+   * Returns the row's visible value, if any. An empty row means that the key is absent. With
+   * `borrows`, the value may share memory with the row. `clock` determines expiry.
+   */
+  visibleIn(
+    db: number,
+    row: Buffer,
+    borrows = false,
+    clock = this.#clock,
+  ): VisibleValue | undefined {
+    const winner = row.length === 0 ? undefined : this.#peek(db, row, clock);
+    if (winner === undefined) return undefined;
+    if (winner.siblings > 1) this.readsWithSiblings += 1;
+    const { valueStart, valueEnd, expireAtMs } = winner;
+    const mayShare = borrows || valueEnd - valueStart > maxBorrowedBytes;
+    const bytes = (mayShare ? view : pooledCopy)(row, valueStart, valueEnd);
+    const { kind } = winner;
+    return kind === siblingKind.value ? { bytes, expireAtMs } : { bytes, expireAtMs, kind };
+  }
+
+  isVisible(db: number, row: Buffer): boolean {
+    return this.#peek(db, row) !== undefined;
+  }
+
+  /** Returns the row's scan rank, or undefined if a flush hides the whole row. */
+  rankOf(db: number, row: Buffer): ScanRank | undefined {
+    const { siblings, order, dotStamp } = peekWinner(row, recordStart(row), this.#winner);
+    const flushTimestamp = this.#flushTimestampOf(db);
+    if (siblings > 0 && order > flushTimestamp) {
+      return { order, stamp: dotStamp, visible: this.isVisible(db, row) };
+    }
+    const newest = maxTimestampInRow(row);
+    if (newest <= flushTimestamp) return undefined;
+    return { order: newest, stamp: Number.MAX_SAFE_INTEGER, visible: false };
+  }
+
+  #peek(db: number, row: Buffer, clock = this.#clock): WinnerView | undefined {
+    const winner = peekWinner(row, recordStart(row), this.#winner);
+    const isLive =
+      winner.siblings > 0 &&
+      winner.kind !== siblingKind.tombstone &&
+      winner.order > this.#flushTimestampOf(db) &&
+      // Most values never expire, so the clock is not read for them.
+      (winner.expireAtMs === 0 || !isExpired(winner.expireAtMs, clock.wallMs()));
+    return isLive ? winner : undefined;
+  }
+}

@@ -1,0 +1,120 @@
+/** Tests how a peer confirms that a shutdown marker belongs to a node's most recent process. */
+import { expect } from 'chai';
+import { Deferred } from '../../../lib/base/maybe-promise.ts';
+import { BootNonces } from '../../../lib/cluster/membership/boot-nonces.ts';
+import type {
+  PeerId,
+  PeerRequestHandler,
+  Transport,
+} from '../../../lib/cluster/transport/transport.ts';
+
+/** Two fake transports that answer each other synchronously once `join` is called. */
+class Pair {
+  readonly handlers = new Map<PeerId, Map<number, PeerRequestHandler>>();
+  readonly #listeners: [PeerId, (peer: PeerId) => void][] = [];
+  joined = false;
+
+  transport(self: PeerId, other: PeerId): Transport {
+    const own = new Map<number, PeerRequestHandler>();
+    this.handlers.set(self, own);
+    return {
+      port: 0,
+      start: async () => {},
+      stop: async () => {},
+      handle: (kind, handler) => own.set(kind, handler),
+      dial: () => {},
+      resolve: (host) => [host],
+      stopDialling: () => {},
+      call: (peer, kind, body) => {
+        const reply = new Deferred<Buffer>();
+        const handler = this.handlers.get(peer)?.get(kind);
+        if (!this.joined || handler === undefined) reply.reject(new Error('unreachable'));
+        else {
+          const result = handler({ from: self, fromHost: '', body, ageMs: 0 });
+          if (Buffer.isBuffer(result)) reply.resolve(result);
+        }
+        return reply;
+      },
+      beforeFlush: (run) => run(),
+      flush: () => {},
+      failPendingCalls: () => undefined,
+      isConnected: (peer) => this.joined && peer === other,
+      sendHeartbeat: () => undefined,
+      redial: () => undefined,
+      receiveCount: () => 0,
+      inboundClosed: () => new Deferred(),
+      onConnected: (listener) => this.#listeners.push([self, (peer) => listener(peer, nowhere)]),
+      onDisconnected: () => {},
+      onUnreachable: () => {},
+      onOwnAddress: () => {},
+    };
+  }
+
+  join(): void {
+    this.joined = true;
+    for (const [self, listener] of this.#listeners) listener(self === 'a' ? 'b' : 'a');
+  }
+}
+
+const nowhere = { host: '', port: 0 };
+const members = ['a', 'b'];
+const isMember = (peer: PeerId): boolean => members.includes(peer);
+
+describe('boot nonces', () => {
+  let pair: Pair;
+  let peer: BootNonces;
+
+  beforeEach(() => {
+    pair = new Pair();
+    peer = new BootNonces(pair.transport('b', 'a'), 900, isMember);
+    peer.start();
+  });
+
+  function processOfA(nonce: number): BootNonces {
+    return new BootNonces(pair.transport('a', 'b'), nonce, isMember);
+  }
+
+  it('confirms the nonce of the previous process if the peer saw it', () => {
+    peer.record('a', 1);
+    pair.join();
+    expect(processOfA(2).confirmPrevious(1, members).pending).to.equal(false);
+  });
+
+  it('confirms the previous nonce even after the peer has seen the new process', () => {
+    peer.record('a', 1);
+    peer.record('a', 2);
+    peer.record('a', 2);
+    pair.join();
+    expect(processOfA(2).confirmPrevious(1, members).pending).to.equal(false);
+  });
+
+  it('asks a peer for confirmation when it connects', () => {
+    peer.record('a', 1);
+    const confirmed = processOfA(2).confirmPrevious(1, members);
+    expect(confirmed.pending).to.equal(true);
+    pair.join();
+    expect(confirmed.pending).to.equal(false);
+  });
+
+  it('does not confirm the nonce of a process older than the previous one', () => {
+    peer.record('a', 1);
+    peer.record('a', 2);
+    pair.join();
+    expect(processOfA(3).confirmPrevious(1, members).pending).to.equal(true);
+  });
+
+  it('does not confirm a nonce if the peer has no history', () => {
+    pair.join();
+    expect(processOfA(2).confirmPrevious(1, members).pending).to.equal(true);
+    expect(processOfA(3).confirmPrevious(0, members).pending).to.equal(true);
+  });
+
+  it('rejects a recall request that is malformed or comes from a non-member', () => {
+    peer.record('x', 1);
+    const recall = pair.handlers.get('b')?.get(4);
+    const ask = (from: PeerId, body: Buffer) => () =>
+      recall?.({ from, fromHost: '', body, ageMs: 0 });
+    expect(ask('x', Buffer.alloc(6))).to.throw('no member');
+    expect(ask('a', Buffer.alloc(5))).to.throw('no member');
+  });
+});

@@ -1,0 +1,50 @@
+/** Tests when the expiry of a value becomes visible to clients. */
+import { expect } from 'chai';
+import { ExpiryBarrier } from '../../../lib/replication/coordinator/common/expiry-barrier.ts';
+import { ManualTime } from '../../support/manual-time.ts';
+
+const skewMs = 5;
+
+describe('ExpiryBarrier', () => {
+  let time: ManualTime;
+  let barrier: ExpiryBarrier;
+
+  beforeEach(() => {
+    time = new ManualTime();
+    barrier = new ExpiryBarrier(time.system(), () => skewMs);
+  });
+
+  const valueWithTtl = (ms: number) => ({
+    bytes: Buffer.from('x'),
+    expireAtMs: ms === 0 ? 0 : time.wallMs() + ms,
+  });
+
+  it('reports a value as expired only after it has expired on all members', async () => {
+    const value = valueWithTtl(-1);
+    const results: unknown[] = [];
+    expect(value.expireAtMs).to.be.above(barrier.slowestClock.wallMs());
+    void Promise.resolve(barrier.confirmValue(value)).then((result) => results.push(result));
+    await time.advance(skewMs - 2);
+    expect(results).to.deep.equal([]);
+    await time.advance(1);
+    expect(results).to.deep.equal([undefined]);
+    expect(value.expireAtMs).to.be.at.most(barrier.slowestClock.wallMs());
+  });
+
+  it('returns live and missing values without delay', () => {
+    for (const value of [valueWithTtl(0), valueWithTtl(1), undefined]) {
+      expect(barrier.confirmValue(value)).to.equal(value);
+    }
+  });
+
+  it('waits until none of several values has expired within the clock skew', async () => {
+    expect(
+      barrier.waitUntilUnambiguous([valueWithTtl(0), valueWithTtl(1), valueWithTtl(-skewMs)]),
+    ).to.equal(time.wallMs());
+    const values = [valueWithTtl(-3), valueWithTtl(3)];
+    const moment = Promise.resolve(barrier.waitUntilUnambiguous(values));
+    await time.advance(20);
+    // After 2 ms the first value has expired everywhere, and the second has 1 ms left.
+    expect(await moment).to.equal((values[1]?.expireAtMs ?? 0) - 1);
+  });
+});

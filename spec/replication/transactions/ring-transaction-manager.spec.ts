@@ -1,0 +1,444 @@
+import { expect } from 'chai';
+import { winningSibling } from '../../../lib/model/causal/visibility.ts';
+import type { Coordinator } from '../../../lib/replication/coordinator/common/coordinator.ts';
+import { coordinatorKinds } from '../../../lib/replication/coordinator/common/peer-kinds.ts';
+import { SlotLocks } from '../../../lib/replication/coordinator/common/slot-locks.ts';
+import { DigestReads } from '../../../lib/replication/coordinator/reads/digest-reads.ts';
+import { ElementReads } from '../../../lib/replication/coordinator/reads/element-reads.ts';
+import { transactionKinds } from '../../../lib/replication/transactions/peer-kinds.ts';
+import { decodeCommitWithPops } from '../../../lib/replication/transactions/pop-messages.ts';
+import { RingTransactionManager } from '../../../lib/replication/transactions/ring-transaction-manager.ts';
+import type { Transaction } from '../../../lib/replication/transactions/transaction.ts';
+import {
+  decodeCommit,
+  encodeLeaseRequest,
+} from '../../../lib/replication/transactions/transaction-messages.ts';
+import {
+  TransactionService,
+  type TransactionServiceResources,
+} from '../../../lib/replication/transactions/transaction-service.ts';
+import { UnackedPops } from '../../../lib/replication/transactions/unacked-pops.ts';
+import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
+import {
+  joinChange,
+  ReplicationHarness,
+  type ReplicationTestNode,
+} from '../coordinator/replication-harness.ts';
+
+const lateMs = 50;
+
+function createManager({ deps, operations }: ReplicationTestNode): RingTransactionManager {
+  const reads = { records: new DigestReads(deps), elements: new ElementReads(deps) };
+  const locks = {
+    txnLocks: new SlotLocks(),
+    legacyLocks: new SlotLocks(),
+    settled: operations.settled.bind(operations),
+  };
+  const unackedPops = new UnackedPops(deps, () => transactions);
+  const transactions = new RingTransactionManager(deps, reads, {} as Coordinator, {
+    ...locks,
+    unackedPops,
+  });
+  return transactions;
+}
+
+/** Delays the node's handling of requests of this kind. */
+function delayRequests(
+  harness: ReplicationHarness,
+  { handlers }: ReplicationTestNode,
+  kind: number,
+  byMs: number,
+): void {
+  const handler = handlers.get(kind);
+  handlers.set(kind, async (request) => {
+    const body = Buffer.from(request.body);
+    await new Promise<void>((settle) => harness.time.timers().after(byMs, settle));
+    return (await handler?.({ ...request, body })) ?? Buffer.alloc(0);
+  });
+}
+
+const key = Buffer.from('k');
+
+/** Returns the test key's record key, and a predicate that identifies its coordinator. */
+function locateKey(harness: ReplicationHarness): {
+  recordKey: RecordKey;
+  isCoordinator: (node: ReplicationTestNode) => boolean;
+} {
+  const recordKey = harness.node('a').deps.locator.locate(0, key);
+  const isCoordinator = ({ deps: { ring } }: ReplicationTestNode): boolean =>
+    ring.coordinatorOf(recordKey.slot) === ring.self;
+  return { recordKey, isCoordinator };
+}
+
+/** Starts the lease and commit service on every node. */
+function startServices(harness: ReplicationHarness): void {
+  for (const { deps, operations } of harness.nodes.values()) {
+    const locks = {
+      txnLocks: new SlotLocks(),
+      legacyLocks: new SlotLocks(),
+      settled: operations.settled.bind(operations),
+    };
+    new TransactionService(deps, {
+      checkAllowed: () => {},
+      ...locks,
+    } as unknown as TransactionServiceResources).start();
+  }
+}
+
+/** Creates a ring in which all owners have `old` and the coordinator is still writing `new`. */
+async function withSlowReplication(
+  seed = 1,
+): Promise<{ harness: ReplicationHarness; first: ReplicationTestNode; recordKey: RecordKey }> {
+  const harness = await ReplicationHarness.of(seed, 'abc');
+  const { recordKey, isCoordinator } = locateKey(harness);
+  const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
+  const set = (text: string): Promise<unknown> => {
+    const update = { kind: 'set', bytes: Buffer.from(text), expireAtMs: 0 } as const;
+    return Promise.resolve(first.operations.update(recordKey, update, { w: 3, r: 2 }, undefined));
+  };
+  await harness.time.run(set('old'));
+  for (const node of harness.nodes.values()) {
+    if (node !== first) delayRequests(harness, node, coordinatorKinds.replicateAll, lateMs);
+  }
+  first.replicaHarness.disk.slowness = 20;
+  void set('new');
+  return { harness, first, recordKey };
+}
+
+function readValue({ coordinator }: Transaction): string {
+  const shown = coordinator.read(0, key) as { readonly bytes: Buffer } | undefined;
+  return `it is ${shown?.bytes}`;
+}
+
+/** Delays requests of these kinds by most of the request timeout. */
+function slowDown(harness: ReplicationHarness, ...kinds: readonly number[]): void {
+  for (const node of harness.nodes.values()) {
+    const { timeoutMs } = node.deps.settings();
+    for (const kind of kinds) delayRequests(harness, node, kind, 0.7 * timeoutMs);
+  }
+}
+
+describe('a ring transaction', () => {
+  it('sees the latest write of the lease grantor even when other owners are nearer', async () => {
+    for (let seed = 1; seed <= 12; seed += 1) {
+      const { harness, first } = await withSlowReplication(seed);
+      const node = harness.node('abc'.charAt(seed % 3));
+      if (node !== first) {
+        const { deps, operations } = first;
+        const locks = {
+          txnLocks: new SlotLocks(),
+          legacyLocks: new SlotLocks(),
+          settled: operations.settled.bind(operations),
+        };
+        const none = { checkAllowed: () => {} } as unknown as TransactionServiceResources;
+        new TransactionService(deps, { ...none, ...locks }).start();
+        harness.slow.add(first.id);
+        const result = createManager(node).run({ keys: [{ db: 0, key }] }, readValue);
+        expect(await harness.time.run(Promise.resolve(result))).to.equal('it is new');
+      }
+      await harness.end();
+    }
+  });
+
+  it('keeps its lease during a slow quorum read', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { isCoordinator } = locateKey(harness);
+    startServices(harness);
+    slowDown(harness, coordinatorKinds.compare, coordinatorKinds.read);
+    const leaseHolder = [...harness.nodes.values()].find(
+      (node) => !isCoordinator(node),
+    ) as ReplicationTestNode;
+    const result = createManager(leaseHolder).run({ keys: [{ db: 0, key }] }, readValue);
+    expect(await harness.time.run(Promise.resolve(result))).to.equal('it is undefined');
+    await harness.end();
+  });
+
+  it('gets a fresh timeout for its commit after a slow read', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { isCoordinator } = locateKey(harness);
+    startServices(harness);
+    const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
+    slowDown(harness, coordinatorKinds.compare, coordinatorKinds.read, transactionKinds.commit);
+    const write = ({ coordinator }: Transaction): string => {
+      void coordinator.update(0, key, { kind: 'set', bytes: key, expireAtMs: 0 });
+      return 'written';
+    };
+    const result = createManager(first).run({ keys: [{ db: 0, key }] }, write);
+    expect(await harness.time.run(Promise.resolve(result))).to.equal('written');
+    await harness.end();
+  });
+
+  it('can stay queued for longer than one request timeout', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { isCoordinator } = locateKey(harness);
+    startServices(harness);
+    const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
+    slowDown(harness, coordinatorKinds.compare, coordinatorKinds.read);
+    const transactions = createManager(first);
+    const result = [1, 2].map(() => transactions.run({ keys: [{ db: 0, key }] }, readValue));
+    const both = ['it is undefined', 'it is undefined'];
+    expect(await harness.time.run(Promise.all(result))).to.deep.equal(both);
+    await harness.end();
+  });
+
+  it('is refused a lease by a member that regards the requester as the coordinator', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { recordKey, isCoordinator } = locateKey(harness);
+    startServices(harness);
+    const [first, other] = [...harness.nodes.values()].sort(
+      (a, b) => Number(isCoordinator(b)) - Number(isCoordinator(a)),
+    ) as [ReplicationTestNode, ReplicationTestNode];
+    const { ring, transport } = first.deps;
+    const grantor = ring.idOf(ring.numberOf(other.id) ?? -1);
+    const asked = transport.call(
+      grantor,
+      transactionKinds.acquireLease,
+      encodeLeaseRequest(1, [recordKey]),
+      lateMs,
+    );
+    const result = Promise.resolve(asked).catch(({ message }) => message);
+    expect(await harness.time.run(result)).to.match(/does not coordinate at the moment/);
+    await harness.end();
+  });
+
+  it('needs at most two runs to discover a dependent key, even with many competing workers', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { isCoordinator } = locateKey(harness);
+    startServices(harness);
+    const transactions = createManager(
+      [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode,
+    );
+    let runs = 0;
+    const takeNext = ({ coordinator }: Transaction): string => {
+      runs += 1;
+      const last = coordinator.read(0, key) as { readonly bytes: Buffer } | undefined;
+      const next = Buffer.from(`${last?.bytes ?? ''}n`);
+      const isTaken = coordinator.read(0, next) !== undefined;
+      for (const written of [key, next]) {
+        void coordinator.update(0, written, { kind: 'set', bytes: next, expireAtMs: 0 });
+      }
+      return isTaken ? 'taken' : next.toString();
+    };
+    const workers = Array.from({ length: 10 }, () =>
+      transactions.run({ keys: [{ db: 0, key }] }, takeNext),
+    );
+    const result = await harness.time.run(Promise.all(workers));
+    expect(new Set(result).size).to.equal(10);
+    expect(result).not.to.include('taken');
+    expect(runs).to.be.at.most(2 * 10);
+    await harness.end();
+  });
+
+  it('shares one commit message per owner with the rest of its batch, unless the writes are large', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { recordKey, isCoordinator } = locateKey(harness);
+    startServices(harness);
+    const nodes = [...harness.nodes.values()];
+    const transactions = createManager(nodes.find(isCoordinator) as ReplicationTestNode);
+    const { handlers, deps } = nodes.find((node) => !isCoordinator(node)) as ReplicationTestNode;
+    const store = handlers.get(transactionKinds.commit);
+    const recordCounts: number[] = [];
+    handlers.set(transactionKinds.commit, (request) => {
+      recordCounts.push(decodeCommit(request.body).records.length);
+      return store?.(request) ?? Buffer.alloc(0);
+    });
+    const appendAll = (texts: readonly string[]) => {
+      const result = texts.map((text) =>
+        transactions.run({ keys: [{ db: 0, key }], w: 3 }, ({ coordinator }) => {
+          void coordinator.update(0, key, { kind: 'append', bytes: Buffer.from(text) });
+        }),
+      );
+      return harness.time.run(Promise.all(result));
+    };
+    await appendAll([...'0123456789']);
+    expect(recordCounts.splice(0), 'the first transaction runs in its own batch').to.deep.equal([
+      1, 1,
+    ]);
+    const { siblings } = deps.replica.decodeRow(
+      recordKey,
+      deps.replica.peek(recordKey) as Buffer,
+    ).record;
+    expect(siblings.map(({ bytes }) => `${bytes}`)).to.deep.equal(['0123456789']);
+    await appendAll(['x'.repeat(40_000), 'y', 'z']);
+    expect(recordCounts).to.deep.equal([1, 1, 1]);
+    await harness.end();
+  });
+
+  it('shares a commit message with its batch even if it popped elements', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { isCoordinator } = locateKey(harness);
+    startServices(harness);
+    const nodes = [...harness.nodes.values()];
+    const transactions = createManager(nodes.find(isCoordinator) as ReplicationTestNode);
+    const { handlers } = nodes.find((node) => !isCoordinator(node)) as ReplicationTestNode;
+    const messages: string[] = [];
+    for (const kind of [transactionKinds.commitWithPop, transactionKinds.commitWithPops]) {
+      handlers.set(kind, ({ body }) => {
+        const taken = decodeCommitWithPops(kind, body).pops.flatMap((parcel) => parcel.popped);
+        messages.push(taken.flatMap(({ elements }) => elements.map(({ name }) => name)).join(''));
+        return Buffer.alloc(0);
+      });
+    }
+    const needs = { keys: [{ db: 0, key }], r: 1, recipient: { addPop: () => {} } };
+    const names = [...'abcdef'];
+    const filled = transactions.run(needs, (txn) => {
+      for (const name of names) txn.elements(0, key, 'set').set(name, '');
+    });
+    await harness.time.run(Promise.resolve(filled));
+    const pops = names.map((name) =>
+      transactions.run(needs, (txn) => {
+        const members = txn.elements(0, key, 'set');
+        members.pop([{ name, value: '', hash: 0 }], () => members.delete(name));
+      }),
+    );
+    await harness.time.run(Promise.all(pops));
+    expect(messages, 'the first transaction runs in its own batch').to.deep.equal(['a', 'bcdef']);
+    await harness.end();
+  });
+
+  it('does not reveal a value in a reply or an error until W nodes hold it', async () => {
+    const needs = { keys: [{ db: 0, key }], r: undefined, w: undefined };
+    for (const fails of [false, true]) {
+      const { harness, first, recordKey } = await withSlowReplication();
+      const result = createManager(first).run(needs, (txn) => {
+        if (fails) throw new Error(readValue(txn));
+        return readValue(txn);
+      });
+      const answer = await harness.time.run(
+        Promise.resolve(result).catch((error: Error) => error.message),
+      );
+      expect(answer).to.equal('it is new');
+      let holders = 0;
+      for (const node of harness.nodes.values()) {
+        if (winningSibling((await node.read(recordKey)).siblings)?.bytes.toString() === 'new')
+          holders += 1;
+      }
+      expect(holders).to.be.at.least(2);
+      await harness.end();
+    }
+  });
+
+  it('writes back an intact copy of a value that it read, even after writing many other keys', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { recordKey, isCoordinator } = locateKey(harness);
+    startServices(harness);
+    const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
+    const set = (text: string): Promise<unknown> => {
+      const update = { kind: 'set', bytes: Buffer.from(text), expireAtMs: 0 } as const;
+      return Promise.resolve(first.operations.update(recordKey, update, { w: 3, r: 2 }, undefined));
+    };
+    await harness.time.run(set('an older one'));
+    for (const node of harness.nodes.values()) {
+      for (const kind of [coordinatorKinds.compare, coordinatorKinds.read])
+        delayRequests(harness, node, kind, lateMs);
+      delayRequests(harness, node, coordinatorKinds.replicateAll, 4 * lateMs);
+    }
+    // This write arrives while the transaction is reading its keys.
+    harness.time.timers().after(lateMs / 2, () => void set('new'));
+    const others = Array.from({ length: 1500 }, (_, number) => Buffer.from(`k${number}`));
+    const keys = [key, ...others].map((name) => ({ db: 0, key: name }));
+    const result = createManager(first).run({ keys }, (txn) => {
+      const bytes = Buffer.alloc(1000, '~');
+      for (const other of others) {
+        void txn.coordinator.update(0, other, { kind: 'set', bytes, expireAtMs: 0 });
+      }
+      return readValue(txn);
+    });
+    expect(await harness.time.run(Promise.resolve(result))).to.equal('it is new');
+    const held = new Set<string | undefined>();
+    for (const node of harness.nodes.values()) {
+      held.add(winningSibling((await node.read(recordKey)).siblings)?.bytes.toString());
+    }
+    expect([...held]).to.deep.equal(['new']);
+    await harness.end();
+  });
+
+  it('does not return an element until W nodes hold it, even during a layout change', async () => {
+    for (const isChanging of [false, true]) {
+      const harness = await ReplicationHarness.of(1, 'abc');
+      const { isCoordinator } = locateKey(harness);
+      startServices(harness);
+      const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
+      const transactions = createManager(first);
+      const needs = { keys: [{ db: 0, key }] };
+      const set = (name: string) =>
+        Promise.resolve(
+          transactions.run(needs, (txn) => txn.elements(0, key, 'hash').set(name, 'v')),
+        );
+      await harness.time.run(set('there'));
+      if (isChanging) {
+        await harness.addNode('d');
+        await harness.adopt(harness.next(joinChange('d')));
+      }
+      for (const node of harness.nodes.values()) {
+        for (const kind of [coordinatorKinds.replicate, transactionKinds.commit]) {
+          delayRequests(harness, node, kind, 4 * lateMs);
+        }
+      }
+      const completed: string[] = [];
+      const recordCompletion = (name: string, answer: unknown) =>
+        Promise.resolve(answer).then(() => completed.push(name));
+      const result = [recordCompletion('written', set('f'))];
+      await harness.time.advance(lateMs);
+      const read = transactions.run(needs, (txn) => txn.elements(0, key, 'hash').get('f'));
+      result.push(recordCompletion('read', read));
+      await harness.time.run(Promise.all(result));
+      expect(await read).to.equal('v');
+      expect(completed, `the ring is changing: ${isChanging}`).to.deep.equal(['written', 'read']);
+      await harness.end();
+    }
+  });
+
+  it('is rerouted if the node does not own its keys, or fails if it cannot be rerouted', async () => {
+    const harness = await ReplicationHarness.of(1, 'abcd');
+    const recordKey = harness.node('a').deps.locator.locate(0, key);
+    const others = [...harness.nodes.values()].filter((node) => !node.owns(recordKey));
+    expect(others).to.have.length(1);
+    const transactions = createManager(others[0] as ReplicationTestNode);
+    const mustNotRun = (): never => {
+      throw new Error('it runs');
+    };
+    const needs = { keys: [{ db: 0, key }] };
+    const result = transactions.run<string>(needs, mustNotRun, () => 'it went on');
+    expect(await harness.time.run(Promise.resolve(result))).to.equal('it went on');
+    const refused = Promise.resolve(transactions.run(needs, mustNotRun)).catch(String);
+    expect(await harness.time.run(refused)).to.match(/does not coordinate/);
+    await harness.end();
+  });
+
+  it('reaches W in both layouts when the other owners learn of a layout change first', async () => {
+    const harness = await ReplicationHarness.of(1, 'abc');
+    const { recordKey, isCoordinator } = locateKey(harness);
+    await harness.addNode('d');
+    for (const { deps, operations } of harness.nodes.values()) {
+      const locks = {
+        txnLocks: new SlotLocks(),
+        legacyLocks: new SlotLocks(),
+        settled: operations.settled.bind(operations),
+      };
+      new TransactionService(deps, {
+        checkAllowed: () => {},
+        ...locks,
+      } as unknown as TransactionServiceResources).start();
+    }
+    const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
+    const names = 'abcd'.replace(first.name, '');
+    await harness.adopt(harness.next(joinChange('d')), names);
+    const update = { kind: 'set', bytes: Buffer.from('new'), expireAtMs: 0 } as const;
+    const result = createManager(first).run({ keys: [{ db: 0, key }] }, ({ coordinator }) => {
+      void coordinator.update(0, key, update);
+      return 'stored';
+    });
+    expect(await harness.time.run(Promise.resolve(result))).to.equal('stored');
+    for (const owners of first.deps.ring.ownerSets(recordKey.slot)) {
+      let holders = 0;
+      for (const owner of owners) {
+        const node = harness.nodes.get(first.deps.ring.idOf(owner)) as ReplicationTestNode;
+        if (winningSibling((await node.read(recordKey)).siblings)?.bytes.toString() === 'new')
+          holders += 1;
+      }
+      expect(holders).to.be.at.least(2);
+    }
+    await harness.end();
+  });
+});

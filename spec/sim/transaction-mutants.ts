@@ -1,0 +1,115 @@
+/** Mutants for transactions and scripts. */
+import type { Mutant } from './mutants.ts';
+
+export const transactionMutants: readonly Mutant[] = [
+  {
+    name: 'U1',
+    why: 'a transaction is stored in two batches, so a crash can leave half of it',
+    only: 'transfers',
+    edits: [
+      {
+        file: 'lib/storage/replica/rows/row-store.ts',
+        find: 'reject: failed }, changes, counters);',
+        replace: 'reject: failed }, changes, counters, true);',
+      },
+      {
+        file: 'lib/storage/engine/store.ts',
+        find: '    this.#commit.writeFor(waiter, this.#reads.corrupt.withPreviousRows(changes), counters);',
+        replace:
+          '    const all = this.#reads.corrupt.withPreviousRows(changes);\n    const half = arguments[3] === true ? all.length >> 1 : 0;\n    const nobody = { settle() {}, fail() {} };\n    this.#commit.writeFor(nobody, all.slice(0, half), [], half > 0);\n    this.#commit.writeFor(waiter, all.slice(half), counters);',
+      },
+      {
+        file: 'lib/storage/engine/group-commit.ts',
+        find: '    else waiter.reject(this.#rejection);',
+        replace:
+          '    else waiter.reject(this.#rejection);\n    if (arguments[3] === true) {\n      this.#queue.push(new WriteBatch(this.#system.clock.monotonicMs()));\n    }',
+      },
+    ],
+  },
+  {
+    name: 'U2',
+    why: 'a transaction never releases its leases',
+    only: 'linear-healthy',
+    edits: [
+      {
+        file: 'lib/replication/transactions/ring-transaction-manager.ts',
+        find: '    } finally {\n      release();\n    }',
+        replace: '    } finally {\n    }',
+      },
+    ],
+  },
+  {
+    name: 'U3',
+    why: 'a speculative run of a script is committed, so its effects are applied twice',
+    only: 'transfers',
+    edits: [
+      {
+        file: 'lib/replication/transactions/transaction-runner.ts',
+        find: ' this.#backend.keepSpeculative(view);\n',
+        replace:
+          ' {\n      const changed = view.changed.filter(({ recordKey }) => !view.missing.includes(recordKey));\n      this.#backend.commit({ ...readOnly, changed, drafts: changed });\n      }\n',
+      },
+    ],
+  },
+  {
+    name: 'U5',
+    why: 'a lease is granted while a write is still being stored, and the holder overwrites it',
+    only: 'transfers',
+    edits: [
+      {
+        file: 'lib/replication/transactions/transaction-service.ts',
+        find: '    await this.#deps.replica.staging.settled(recordKeys);\n',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'U4',
+    why: 'lease requests are throttled behind requests that wait for the same transaction',
+    only: 'transfers',
+    edits: [
+      {
+        file: 'lib/replication/transactions/leases.ts',
+        find: 'await transport.call(\n        peer,\n        transactionKinds.acquireLease,\n        body,\n        settings().timeoutMs,\n      );',
+        replace:
+          'await this.#deps.throttle.run(recordKeys[0].slot, () =>\n        transport.call(peer, transactionKinds.acquireLease, body, settings().timeoutMs),\n      );',
+      },
+    ],
+  },
+  {
+    name: 'U6',
+    why: 'a stopping node does not wait for its peers to receive its replies',
+    only: 'transfers',
+    edits: [
+      {
+        file: 'lib/cluster/leadership/leadership.ts',
+        find: 'await broadcastTerm(this.#deps, leadershipKinds.shutdown, this.#term, shutdownTimeoutMs, noop);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'U7',
+    why: 'an element popped for a client whose node crashed is not requeued',
+    only: 'queues',
+    edits: [
+      {
+        file: 'lib/replication/transactions/unacked-pops.ts',
+        find: 'system.timers.after((rank + 1) * staggerMs, () => this.#return(number));',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'U8',
+    why: "a key's watermark advances past live elements",
+    only: 'queues',
+    edits: [
+      {
+        file: 'lib/storage/replica/collections/watermark.ts',
+        find: 'deadUpTo: shouldPurge ? mark : deadUpTo,',
+        replace: 'deadUpTo: shouldPurge ? dot.stamp : deadUpTo,',
+      },
+    ],
+  },
+];
