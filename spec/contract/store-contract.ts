@@ -277,15 +277,15 @@ export function storeContract(name: string, make: () => Promise<StorageHarness>)
     });
 
     it('persists a clock ceiling above every issued timestamp', async () => {
-      let lastStamp = 0;
-      start({ lastTimestamp: () => lastStamp });
+      let lastTimestamp = 0;
+      start({ lastTimestamp: () => lastTimestamp });
       await harness.run(store.open());
-      for (const stamp of [1000 * 4096, 100_000 * 4096, 100_001 * 4096]) {
-        lastStamp = stamp;
+      for (const timestamp of [1000 * 4096, 100_000 * 4096, 100_001 * 4096]) {
+        lastTimestamp = timestamp;
         await harness.run(writer.write('k', 'v'));
       }
       const report = await restart();
-      expect(report.ceiling).to.be.within(lastStamp + 1, lastStamp + 10_000 * 4096);
+      expect(report.ceiling).to.be.within(lastTimestamp + 1, lastTimestamp + 10_000 * 4096);
     });
 
     it('commits pending writes on close and rejects later operations', async () => {

@@ -78,7 +78,7 @@ export const diskTargets: readonly FuzzTarget[] = [
   }),
   codecTarget('flush stamps', {
     values: [FlushTimestamps.none(16), new FlushTimestamps([1, 2 ** 52])],
-    write: (stamps) => stamps.encode(),
+    write: (timestamps) => timestamps.encode(),
     read: FlushTimestamps.decode,
     sized: (count) => new FlushTimestamps(generateArray(count, (index) => index)),
   }),

@@ -104,7 +104,7 @@ import { codecTarget, type DecodedStream, type FuzzTarget, streamTarget } from '
 const maxFrameBytes = 1024 * 1024;
 /** Errors allowed for messages that contain a storage key, which may also be corrupt. */
 const keyedMessageErrors = [CodecError, StoreError];
-const header = { recordKey: sampleRecordKey(7), layout: 3, flushStamp: 77 };
+const header = { recordKey: sampleRecordKey(7), layout: 3, flushTimestamp: 77 };
 const hash = { low: -5, high: 2 ** 30 };
 
 function readFrames(pieces: readonly Buffer[]): DecodedStream {
@@ -181,11 +181,11 @@ function pageOf(count: number) {
     recordKey: sampleRecordKey(index),
     record: sampleRecord(1),
   }));
-  return { flushStamps: [0, 5], next: sampleRecordKey(1).storageKey, records: rows };
+  return { flushTimestamps: [0, 5], next: sampleRecordKey(1).storageKey, records: rows };
 }
 
 function scannedOf(count: number) {
-  const fields = { position: 2 ** 40, order: 5, stamp: 6, visible: true };
+  const fields = { position: 2 ** 40, order: 5, timestamp: 6, visible: true };
   return {
     next: 7,
     entries: generateArray(count, (index) => ({ ...fields, key: Buffer.from(`${index}`) })),
@@ -347,10 +347,10 @@ export const peerTargets: readonly FuzzTarget[] = [
     sized: batchOf,
   }),
   codecTarget('flush', {
-    values: [{ stamp: 77, dbs: [0, 15] }],
+    values: [{ timestamp: 77, dbs: [0, 15] }],
     write: encodeFlush,
     read: decodeFlush,
-    sized: (count) => ({ stamp: 77, dbs: generateArray(count, () => 1) }),
+    sized: (count) => ({ timestamp: 77, dbs: generateArray(count, () => 1) }),
   }),
   codecTarget('scan', {
     values: [undefined, SlotSet.of([{ start: 5, end: 900 }])].map((slots) => ({
@@ -435,7 +435,7 @@ export const peerTargets: readonly FuzzTarget[] = [
       version: 3,
       entries: generateArray(index * 9, (at) => ({
         ...{ ...hash, action, recordKey: sampleRecordKey(at) },
-        seen: action === 'leave' ? [{ actor: at, stamp: 7 }] : undefined,
+        seen: action === 'leave' ? [{ actor: at, timestamp: 7 }] : undefined,
       })),
     })),
     write: ({ version, entries }) => encodePurgeEntries(version, entries),

@@ -30,14 +30,14 @@ export const records: readonly Record[] = fc.sample(anyRecord, { seed: 1, numRun
 export const vectors: readonly VersionVector[] = fc.sample(anyVector, { seed: 1, numRuns: 6 });
 
 export function sampleVersionVector(count: number): VersionVector {
-  return generateArray(count, (index) => ({ actor: index, stamp: index + 1 }));
+  return generateArray(count, (index) => ({ actor: index, timestamp: index + 1 }));
 }
 
 /** Creates a record with `count` siblings, each from a different actor. */
 export function sampleRecord(count: number): Record {
   const vv = sampleVersionVector(count);
   const value = { kind: siblingKind.value, expireAtMs: 0, bytes: Buffer.from('x') };
-  return { vv, siblings: vv.map((dot) => ({ dot, order: dot.stamp, ...value })) };
+  return { vv, siblings: vv.map((dot) => ({ dot, order: dot.timestamp, ...value })) };
 }
 
 export const updates: readonly Update[] = [

@@ -11,7 +11,7 @@ export const collectionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/replication/transactions/key-elements.ts',
-        find: '{ vv: withDot(draft.vv, dot), siblings: [] }',
+        find: '{ vv: withDot(staged.vv, dot), siblings: [] }',
         replace: '{ vv: [], siblings: [] }',
       },
     ],

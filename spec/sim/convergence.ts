@@ -141,7 +141,7 @@ function checkAcknowledged(
   record: Record,
 ): void {
   const history = ledger.historyOf(key);
-  const isLive = (dot: { actor: number; stamp: number }): boolean =>
+  const isLive = (dot: { actor: number; timestamp: number }): boolean =>
     record.siblings.some((sibling) => formatDot(sibling.dot) === formatDot(dot));
   for (const { id } of clients.writers(key, 'acknowledged')) {
     const writes = history.writesOf(id);

@@ -84,11 +84,11 @@ export class KeyHistory {
   }
 
   /** Returns the latest known dot of the same actor that precedes the given dot. */
-  previousDot({ actor, stamp }: Dot): Dot | undefined {
+  previousDot({ actor, timestamp }: Dot): Dot | undefined {
     let latest: Dot | undefined;
     for (const { dot } of this.writes) {
-      const earlier = dot.actor === actor && dot.stamp < stamp;
-      if (earlier && dot.stamp > (latest?.stamp ?? 0)) latest = dot;
+      const earlier = dot.actor === actor && dot.timestamp < timestamp;
+      if (earlier && dot.timestamp > (latest?.timestamp ?? 0)) latest = dot;
     }
     return latest;
   }
@@ -98,8 +98,8 @@ export function siblingContent({ order, kind, expireAtMs, bytes }: Sibling): str
   return `${order} ${kind} ${expireAtMs} ${bytes.toString('latin1')}`;
 }
 
-export function formatDot({ actor, stamp }: Dot): string {
-  return `${actor.toString(36)}.${stamp}`;
+export function formatDot({ actor, timestamp }: Dot): string {
+  return `${actor.toString(36)}.${timestamp}`;
 }
 
 /**

@@ -209,8 +209,8 @@ export class WriteLedger {
 
   #recordFlush(name: string, row: Buffer | undefined): void {
     if (name !== flushName || row === undefined) return;
-    const stamps = FlushTimestamps.decode(row.subarray(rowBodyStart, rowBodyEnd(row)));
-    this.flushedUpTo = Math.max(this.flushedUpTo, stamps.of(0));
+    const timestamps = FlushTimestamps.decode(row.subarray(rowBodyStart, rowBodyEnd(row)));
+    this.flushedUpTo = Math.max(this.flushedUpTo, timestamps.of(0));
   }
 
   #checkChange(
@@ -246,7 +246,7 @@ export class WriteLedger {
       // then already known from that peer's disk, and is not a new local write.
       const isMine =
         after?.localActors.actors.includes(sibling.dot.actor) === true &&
-        (known === undefined || sibling.dot.stamp > watched.floor);
+        (known === undefined || sibling.dot.timestamp > watched.floor);
       if (isMine && !coversDot(old.vv, sibling.dot)) {
         write.host ??= watched.node;
         if (known === undefined) {
@@ -292,7 +292,7 @@ export class WriteLedger {
       }
     }
     // A TTL change keeps the value's order, which may equal its own timestamp from another node.
-    const isNew = write.order === write.dot.stamp && write.expireAtMs === 0;
+    const isNew = write.order === write.dot.timestamp && write.expireAtMs === 0;
     const last = write.operations.at(-1);
     if (new Set(write.operations).size < write.operations.length) {
       this.#reportViolation('I3', `${where}: '${write.text}' contains the same operation twice`);
@@ -302,7 +302,7 @@ export class WriteLedger {
       const same = this.historyOf(key)
         .writesOf(last)
         .filter(({ order, dot, expireAtMs, operations }) => {
-          return order === dot.stamp && expireAtMs === 0 && operations.at(-1) === last;
+          return order === dot.timestamp && expireAtMs === 0 && operations.at(-1) === last;
         });
       if (same.length > 1 && this.#issued.writesOnce(last)) {
         this.#reportViolation('I3', `${where}: operation ${last} made ${same.length} writes`);
@@ -341,13 +341,13 @@ export class WriteLedger {
   }
 
   #checkTimestamp(watched: DiskState, where: string, { dot }: KnownWrite): void {
-    if (dot.stamp <= watched.timestampBeforeBatch && !this.restored.has(watched.node)) {
+    if (dot.timestamp <= watched.timestampBeforeBatch && !this.restored.has(watched.node)) {
       this.#reportViolation(
         'I25',
-        `${where}: timestamp ${dot.stamp} was issued after ${watched.timestampBeforeBatch}`,
+        `${where}: timestamp ${dot.timestamp} was issued after ${watched.timestampBeforeBatch}`,
       );
     }
-    watched.lastTimestamp = Math.max(watched.lastTimestamp, dot.stamp);
+    watched.lastTimestamp = Math.max(watched.lastTimestamp, dot.timestamp);
   }
 
   /**

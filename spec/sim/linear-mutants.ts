@@ -12,7 +12,7 @@ export const linearMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'lib/commands/transactions/atomic-handler.ts',
-        find: "if (node === 'several') return crossShard(call, copyArguments(args));",
+        find: "if (node === 'cross-shard') return crossShard(call, copyArguments(args));",
         replace: 'if (node !== undefined) return crossShard(call, copyArguments(args));',
       },
     ],

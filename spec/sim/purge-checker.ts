@@ -37,7 +37,7 @@ export class PurgeChecker {
    */
   reap(host: string, key: string, record: Record): boolean {
     const { flushedUpTo } = this.#deps.ledger;
-    if (record.vv.every(({ stamp }) => stamp <= flushedUpTo)) return false;
+    if (record.vv.every(({ timestamp }) => timestamp <= flushedUpTo)) return false;
     if (record.siblings.some((sibling) => this.#isLive(sibling))) return false;
     this.#recordPurge(host, key, record.vv);
     this.#deps.mark('tombstone reaped');

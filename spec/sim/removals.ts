@@ -193,10 +193,10 @@ export class NodeRemovals {
     if (ring.isPresent(node)) return;
     const name = [...disk.rows.keys()].find((row) => row.startsWith('d'));
     if (name === undefined) return;
-    const dot = { actor: 2 ** 47, stamp: 2 ** 40 };
+    const dot = { actor: 2 ** 47, timestamp: 2 ** 40 };
     const sibling = {
       dot,
-      order: dot.stamp,
+      order: dot.timestamp,
       kind: siblingKind.value,
       expireAtMs: 0,
       bytes: poisonValue,

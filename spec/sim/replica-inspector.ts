@@ -60,7 +60,7 @@ export class ReplicaInspector {
     const { flushedUpTo } = this.#ledger;
     const { purged } = this.#ledger.historyOf(key);
     // Nodes need not retain dots that were flushed or purged.
-    const needed = context.filter((dot) => dot.stamp > flushedUpTo && !coversDot(purged, dot));
+    const needed = context.filter((dot) => dot.timestamp > flushedUpTo && !coversDot(purged, dot));
     return nodesOf(this.#mergedRecords(key), (seen) => hasDeleted(seen, needed));
   }
 
@@ -123,7 +123,7 @@ export class ReplicaInspector {
     const name = this.#ledger.dataNameOf(key) ?? '';
     const { purged } = this.#ledger.historyOf(key);
     const needed = vv.filter((dot) => {
-      return dot.stamp > this.#ledger.flushedUpTo && !coversDot(purged, dot);
+      return dot.timestamp > this.#ledger.flushedUpTo && !coversDot(purged, dot);
     });
     return nodes.every((node) => {
       const stored = this.#ledger.decode(name, this.#ring.at(node).disk.syncedRow(name));

@@ -47,7 +47,7 @@ export const transactionMutants: readonly Mutant[] = [
         file: 'lib/replication/transactions/transaction-runner.ts',
         find: ' this.#backend.keepSpeculative(view);\n',
         replace:
-          ' {\n      const changed = view.changed.filter(({ recordKey }) => !view.missing.includes(recordKey));\n      this.#backend.commit({ ...readOnly, changed, drafts: changed });\n      }\n',
+          ' {\n      const changed = view.changed.filter(({ recordKey }) => !view.missing.includes(recordKey));\n      this.#backend.commit({ ...readOnly, changed, stagedRecords: changed });\n      }\n',
       },
     ],
   },
@@ -108,7 +108,7 @@ export const transactionMutants: readonly Mutant[] = [
       {
         file: 'lib/storage/replica/collections/watermark.ts',
         find: 'deadUpTo: shouldPurge ? mark : deadUpTo,',
-        replace: 'deadUpTo: shouldPurge ? dot.stamp : deadUpTo,',
+        replace: 'deadUpTo: shouldPurge ? dot.timestamp : deadUpTo,',
       },
     ],
   },

@@ -145,7 +145,7 @@ export class MemoryCoordinator implements Coordinator {
 
   coordinatorOf(_db: number, keys: readonly Buffer[]): KeysCoordinator {
     const [first, ...others] = new Set(keys.map((key) => this.coordinators.get(mapKey(key))));
-    if (others.length > 0) return 'several';
+    if (others.length > 0) return 'cross-shard';
     return first === undefined ? 'here' : { peer: first };
   }
 
@@ -211,7 +211,7 @@ export class MemoryCoordinator implements Coordinator {
     // Use a new actor for each write, so that a context covers exactly the writes its client saw.
     const issue = (): Dot => {
       this.#actor += 1;
-      return { actor: this.#actor, stamp: this.#clock.tick(nowMs) };
+      return { actor: this.#actor, timestamp: this.#clock.tick(nowMs) };
     };
     const held = { record, vv: record.vv, elements: [], nowMs };
     return { ...held, localActors: noActors, issue, issueFor: issue };

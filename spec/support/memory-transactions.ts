@@ -34,7 +34,7 @@ export class MemoryTransactions implements TransactionManager {
   }
 
   nodeFor(db: number, keys: readonly Buffer[]): KeysCoordinator {
-    return this.isCrossShard ? 'several' : this.#data.coordinatorOf(db, keys);
+    return this.isCrossShard ? 'cross-shard' : this.#data.coordinatorOf(db, keys);
   }
 
   haveCommonOwner(): boolean {

@@ -5,8 +5,8 @@
  * To add a feature that other members must understand (a message, storage format or protocol rule):
  *
  *   1. Append its name to `capabilityNames` in the commit that implements it.
- *   2. Check for it before affecting other nodes. `ring.allCan('units')` is true if all members
- *      support it. Otherwise `ring.requireAll('units', 'EVAL')` throws a client error that names a
+ *   2. Check for it before affecting other nodes. `ring.allCan('transactions')` is true if all members
+ *      support it. Otherwise `ring.requireAll('transactions', 'EVAL')` throws a client error that names a
  *      member that needs upgrading.
  *
  * `ring` is the `RingView`. Commands have the same two methods on `ClusterDeps.members`.
@@ -26,21 +26,21 @@ import { corruptRow, readMetadataRow } from '../membership/mirrored-rows.ts';
 
 /** Each name's index is its bit in a ping. Append only, up to 31 names. */
 const capabilityNames = [
-  'take-over',
-  'units',
+  'leadership',
+  'transactions',
   'trim',
   'collections',
   'forward-all',
-  'parcels',
+  'unacked-pops',
   'same-slot',
   'strays',
-  'crates',
+  'chunks',
   'fields',
-  'script-lines',
+  'script-batches',
   'users',
   'stretches',
   'cursors',
-  'shared-parcels',
+  'shared-unacked-pops',
   'keyless-batches',
   'more-databases',
   'database-acls',

@@ -12,7 +12,7 @@ import { nodeMetadataKey } from '../../storage/engine/keys.ts';
 import {
   encodeMetadataCopies,
   metadataCopyNames,
-  readFact,
+  readMetadataValue,
 } from '../../storage/engine/node-metadata.ts';
 import type { Store } from '../../storage/engine/store.ts';
 import { IdentityError } from './identity.ts';
@@ -71,7 +71,7 @@ export async function readMetadataRow<T>(
   decode: (bytes: Buffer) => T,
 ): Promise<T | typeof corruptRow | undefined> {
   try {
-    const bytes = await readFact(store, key);
+    const bytes = await readMetadataValue(store, key);
     return bytes && decode(bytes);
   } catch (error) {
     const isCorrupt = error instanceof StoreError && error.code === 'corrupt';

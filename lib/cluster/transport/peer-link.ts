@@ -56,7 +56,7 @@ export class PeerLink implements SocketEvents {
   readonly #handshake: Handshake;
   readonly #reader: FrameReader;
   readonly #writer = new FrameWriter();
-  #state: 'opening' | 'proving' | 'refused' | 'ready' | 'closed' = 'opening';
+  #state: 'opening' | 'authenticating' | 'refused' | 'ready' | 'closed' = 'opening';
   #socket: Socket | undefined;
   #deadline: Timer | undefined;
   #keepaliveAtMs = 0;
@@ -130,7 +130,7 @@ export class PeerLink implements SocketEvents {
 
   onOpen(): void {
     if (this.#state !== 'opening') return;
-    this.#state = 'proving';
+    this.#state = 'authenticating';
     this.#setDeadline(handshakeTimeoutMs);
     const { hasSecret } = this.#context;
     if (hasSecret || this.#socket?.isLoopback === true) this.#writeRaw(this.#handshake.opening());
@@ -139,7 +139,7 @@ export class PeerLink implements SocketEvents {
 
   onBytes(bytes: Buffer): void {
     if (this.#state === 'ready') this.#readFrames(bytes);
-    else if (this.#state === 'proving') this.#continueHandshake(bytes);
+    else if (this.#state === 'authenticating') this.#continueHandshake(bytes);
   }
 
   onClose(reason: string): void {

@@ -103,7 +103,7 @@ export async function awaitBeforeBlocking<T>(
   const end = (reply: Reply): void => {
     unblockReply ??= reply;
   };
-  session.wait = { on: 'look', end };
+  session.wait = { on: 'first-attempt', end };
   let value: T;
   try {
     value = await step;
@@ -260,7 +260,7 @@ function isRetryable(
   error: unknown,
 ): boolean {
   if (hasCode(error, 'uncertain'))
-    return requeuesIfUnacked === true && deps.cluster.members.allSupport('parcels');
+    return requeuesIfUnacked === true && deps.cluster.members.allSupport('unacked-pops');
   return isUnavailable(error);
 }
 

@@ -74,7 +74,8 @@ export function crossShardStoreHandler(
     const [target = emptyBytes, ...sources] = keysOf(args);
     const { session, deps } = call;
     const node = deps.keyspace.transactions.nodeFor(session.db, [target]);
-    if (node === 'several' || sources.some((key) => key.equals(target))) return reject(call, args);
+    if (node === 'cross-shard' || sources.some((key) => key.equals(target)))
+      return reject(call, args);
     const { kind, elements, event } = await gather(call, args);
     if (node !== 'here') return replaceOnPeer(call, node, target, { kind, elements, event });
     const needs = { keys: [{ db: session.db, key: target }], r: session.r, w: session.w };

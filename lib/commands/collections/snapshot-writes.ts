@@ -27,7 +27,7 @@ const maxUnchunkedElements = 1000;
  */
 export function shouldUseSnapshot({ cluster }: CommandDeps, count: number): boolean {
   return (
-    count > maxUnchunkedElements && (!cluster.isMultiNode || cluster.members.allSupport('crates'))
+    count > maxUnchunkedElements && (!cluster.isMultiNode || cluster.members.allSupport('chunks'))
   );
 }
 

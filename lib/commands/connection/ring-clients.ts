@@ -27,7 +27,7 @@ export function runOnAllMembers(
     const localReply = handler(call, args);
     if (batched || !deps.cluster.isMultiNode || isClusterEnabled(deps)) return localReply;
     const commands = [[Buffer.from('client'), ...args.slice(1)]];
-    const isCounted = deps.cluster.members.allSupport('script-lines');
+    const isCounted = deps.cluster.members.allSupport('script-batches');
     const body = encodeBatch({
       db: 0,
       r: undefined,

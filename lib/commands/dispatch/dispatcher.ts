@@ -138,12 +138,12 @@ export class Dispatcher implements Dispatch {
     // request must not join them.
     if (this.#pause.isActive) return false;
     if (session.contexts !== undefined || this.#mayOvertakeEdit(session, args, entry)) return false;
-    if (this.#joinsScriptQueue(session, args, entry)) return 'in line';
+    if (this.#joinsScriptQueue(session, args, entry)) return 'queued';
     // In a multi-node ring a transaction waits for other nodes before it executes, so later
     // commands could overtake it.
     const executesLocally =
-      entry.row.overlaps === 'when decided' && !this.#deps.cluster.isMultiNode;
-    return executesLocally ? 'when decided' : entry.overlaps(args);
+      entry.row.overlaps === 'after-execution' && !this.#deps.cluster.isMultiNode;
+    return executesLocally ? 'after-execution' : entry.overlaps(args);
   }
 
   /**

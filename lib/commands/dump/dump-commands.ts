@@ -209,7 +209,7 @@ const restoreDefaults = {
   summary: 'Create a key from a value serialized by DUMP',
   syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
   overlaps: true,
-  path: 'unit',
+  path: 'transaction',
   handler: withStringFallback(restore),
 } as const;
 
@@ -222,7 +222,7 @@ export const dumpCommands: readonly Command[] = [
     summary: 'Return the value of a key in the Redis serialization format',
     syntax: 'key',
     overlaps: true,
-    path: 'unit',
+    path: 'transaction',
     handler: withStringFallback(dump),
   },
   { ...restoreDefaults, name: 'restore', flags: ['write', 'denyoom'] },

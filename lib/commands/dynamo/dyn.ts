@@ -232,7 +232,7 @@ export const dynCommands: readonly Command[] = [
     flags: ['readonly', 'fast'],
     summary: 'Return a version token that changes whenever the key or one of its elements changes',
     syntax: 'key',
-    path: 'unit',
+    path: 'transaction',
     handler: version,
   },
   contextCommand,

@@ -88,7 +88,7 @@ export function forwardBatch(
   const rules = rulesForScripts(call, batch);
   // Older members do not understand this flag.
   const isCounted =
-    batch.isCounted === true && call.deps.cluster.members.allSupport('script-lines');
+    batch.isCounted === true && call.deps.cluster.members.allSupport('script-batches');
   const { watched, commands, mayStop } = batch;
   const reportsReads = prepareTracking(call, commands, isCounted);
   // Written out, because a spread here costs as much as the rest of this function.
@@ -213,7 +213,7 @@ function reroute(
       ...watched.map(({ key }) => key),
       ...used,
     ]);
-    const node = best === 'several' ? (crossShardPeer ?? fail()) : best;
+    const node = best === 'cross-shard' ? (crossShardPeer ?? fail()) : best;
     if (node !== 'here') return deps.cluster.forward(node.peer, body);
     return runForwardedBatch(
       { ...call, session: createPeerSession(deps), mustRunLocally: true },

@@ -96,7 +96,12 @@ const geodist: Handler = atomicOnFirstKey((call, args) => {
     : distanceReply(haversineDistance(from, to) / unit);
 });
 
-const onKey = { group: 'geo', keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;
+const onKey = {
+  group: 'geo',
+  keys: firstArgumentKey,
+  overlaps: true,
+  path: 'transaction',
+} as const;
 const read = { ...onKey, flags: ['readonly'] } as const;
 const storing = { ...onKey, flags: ['write', 'denyoom', 'movablekeys'], overlaps: false } as const;
 

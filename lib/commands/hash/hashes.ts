@@ -143,7 +143,12 @@ const hscan = collectionScanHandler(
   fieldReply,
 );
 
-const onHash = { group: 'hash', keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;
+const onHash = {
+  group: 'hash',
+  keys: firstArgumentKey,
+  overlaps: true,
+  path: 'transaction',
+} as const;
 const write = { ...onHash, flags: ['write', 'denyoom', 'fast'] } as const;
 const read = { ...onHash, flags: ['readonly', 'fast'] } as const;
 const readAll = { ...onHash, flags: ['readonly'] } as const;

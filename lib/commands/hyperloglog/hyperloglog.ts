@@ -94,7 +94,7 @@ export const hyperloglogCommands: readonly Command[] = [
     summary: 'Add elements to a HyperLogLog',
     syntax: 'key [element [element ...]]',
     overlaps: true,
-    path: 'unit',
+    path: 'transaction',
     handler: atomicOnlyHandler(pfadd, firstKey),
   },
   {

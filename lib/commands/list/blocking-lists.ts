@@ -61,7 +61,7 @@ function blockingMoveHandler(parseEnds: ListEndsParser): Handler {
   return withArgumentCheck((args) => void parseEnds(args), handler);
 }
 
-const row = { group: 'list', path: 'unit' } as const;
+const row = { group: 'list', path: 'transaction' } as const;
 const flags = ['write', 'noscript', 'blocking'] as const;
 
 export const blockingListCommands: readonly Command[] = [

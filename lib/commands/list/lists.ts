@@ -79,12 +79,12 @@ const lmpop = popFirstNonEmptyHandler(
 
 const validateRange = (args: readonly Buffer[]): unknown => parseListRange(args, 0);
 
-const multiKeyDefaults = { group: 'list', overlaps: 'when decided' } as const;
+const multiKeyDefaults = { group: 'list', overlaps: 'after-execution' } as const;
 const singleKeyDefaults = {
   ...multiKeyDefaults,
   keys: firstArgumentKey,
   overlaps: true,
-  path: 'unit',
+  path: 'transaction',
 } as const;
 const pushDefaults = {
   ...singleKeyDefaults,

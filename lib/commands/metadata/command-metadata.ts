@@ -65,22 +65,29 @@ export type CommandGroup =
  *   overwrite  a blind write, which the coordinator stores without reading first
  *   change     a read-modify-write, which the coordinator runs in arrival order
  *   unit       a transaction, queued behind earlier ones and batched with other waiters
- *   edit       a `change` or `unit`, queued behind other edits of the key (edit-queues.ts)
+ *   edit       a `change` or `transaction`, queued behind other edits of the key (edit-queues.ts)
  *   context    DYN.PUT, DYN.DEL
  *   local      served by this node only
  */
-export type AccessPath = 'read' | 'overwrite' | 'change' | 'unit' | 'edit' | 'context' | 'local';
+export type AccessPath =
+  | 'read'
+  | 'overwrite'
+  | 'change'
+  | 'transaction'
+  | 'edit'
+  | 'context'
+  | 'local';
 
 /**
  * Whether a pipelined request may start while earlier requests of its connection are in flight.
  *
  * - `true`: it may.
  * - `false`: it waits for all earlier replies, and later requests wait for its reply.
- * - `when decided`: it may start, but later requests wait until it has executed and only its commit
+ * - `after-execution`: it may start, but later requests wait until it has executed and only its commit
  *   is pending.
- * - `in line`: it may queue behind requests of the same kind. Requests of other kinds wait.
+ * - `queued`: it may queue behind requests of the same kind. Requests of other kinds wait.
  */
-export type PipelineOverlap = boolean | 'when decided' | 'in line';
+export type PipelineOverlap = boolean | 'after-execution' | 'queued';
 
 /**
  * A request with more arguments than this runs in slices of this many keys and yields to other
@@ -130,7 +137,7 @@ export interface CommandSpec {
   readonly syntax: string;
   /**
    * If true, the command may start while earlier commands of its connection are in flight, because
-   * the replica preserves per-key order (in a ring, as far as `path` allows). `when decided`
+   * the replica preserves per-key order (in a ring, as far as `path` allows). `after-execution`
    * permits this on a single-node ring, and lets later commands start once this one has executed.
    * By default a command runs exclusively on its connection.
    */

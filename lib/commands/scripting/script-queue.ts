@@ -150,10 +150,10 @@ function runBatch(
   const { db, r, w } = session;
   const alone = (): MaybePromise<readonly Reply[]> =>
     andThen(runOne(call, scripts[0], 'alone'), (reply) => [reply]);
-  if (scripts.length === 1 || !deps.cluster.members.allSupport('script-lines')) return alone();
+  if (scripts.length === 1 || !deps.cluster.members.allSupport('script-batches')) return alone();
   const keys = scripts.flatMap((script) => script.keys);
   const node = deps.keyspace.transactions.nodeFor(db, keys);
-  if (node === 'several') return alone();
+  if (node === 'cross-shard') return alone();
   if (node !== 'here') {
     for (const key of keys) recordWriteForWait(call, db, key);
     const commands = scripts.map(({ args }) => args);

@@ -103,7 +103,7 @@ function defineEvalCommand(
     arity: -3,
     flags: [...(isReadOnly ? readOnlyFlags : scriptFlags), 'stale', 'movablekeys'],
     keyCountAt: 2,
-    overlaps: 'when decided',
+    overlaps: 'after-execution',
     group: 'scripting',
     handler: createQueuedScriptHandler(handler, keysOf, rejectCrossShard),
   };

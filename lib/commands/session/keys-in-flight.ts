@@ -154,7 +154,7 @@ export class KeysInFlight {
 
   /** Charges a command's argument count against the in-flight limit until its reply is ready. */
   addWeight(path: AccessPath, argumentCount: number, reply: PromiseLike<unknown>): void {
-    const mayBeTransaction = path === 'unit' || path === 'edit';
+    const mayBeTransaction = path === 'transaction' || path === 'edit';
     const weight = mayBeTransaction ? Math.max(argumentCount, minTransactionWeight) : argumentCount;
     if (weight <= maxCheapArguments) return;
     this.#argumentCount += weight;

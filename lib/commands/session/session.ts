@@ -24,10 +24,10 @@ export interface WatchedKey {
 /** A command that is blocked or may be about to block. */
 export interface ClientWait {
   /**
-   * What the command is waiting for: a key, replicas (WAIT), or its first attempt (`look`), which
+   * What the command is waiting for: a key, replicas (WAIT), or its first attempt (`first-attempt`), which
    * determines whether it blocks.
    */
-  readonly on: 'key' | 'members' | 'look';
+  readonly on: 'key' | 'members' | 'first-attempt';
   /** Unblocks the command with the given reply. */
   end(reply: Reply): void;
 }
@@ -165,7 +165,7 @@ export class Session implements PopRecipient {
 
   /** True if CLIENT LIST should show the client as blocked. */
   get isBlocked(): boolean {
-    return this.wait !== undefined && this.wait.on !== 'look';
+    return this.wait !== undefined && this.wait.on !== 'first-attempt';
   }
 
   /**

@@ -124,7 +124,7 @@ const sintercard: Handler = atomicOnKeys(
 const onSets = {
   group: 'set',
   keys: allArgumentKeys,
-  overlaps: 'when decided',
+  overlaps: 'after-execution',
   since: '1.0.0',
 } as const;
 const read = { ...onSets, arity: -2, flags: ['readonly'], syntax: 'key [key ...]' } as const;
@@ -153,7 +153,7 @@ export const setOperationCommands: readonly Command[] = [
     arity: -3,
     flags: ['readonly', 'movablekeys'],
     keyCountAt: 1,
-    overlaps: 'when decided',
+    overlaps: 'after-execution',
     group: 'set',
     since: '7.0.0',
     summary: 'Intersect multiple sets and return the cardinality of the result',

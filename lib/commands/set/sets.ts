@@ -131,7 +131,12 @@ function checkRandom(args: readonly Buffer[]): void {
   checkSampleArgs(args);
 }
 
-const onSet = { group: 'set', keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;
+const onSet = {
+  group: 'set',
+  keys: firstArgumentKey,
+  overlaps: true,
+  path: 'transaction',
+} as const;
 const read = { ...onSet, flags: ['readonly', 'fast'] } as const;
 
 export const setCommands: readonly Command[] = [
@@ -217,7 +222,7 @@ export const setCommands: readonly Command[] = [
     arity: 4,
     flags: ['write', 'fast'],
     keys: firstTwoArgumentKeys,
-    overlaps: 'when decided',
+    overlaps: 'after-execution',
     group: 'set',
     since: '1.0.0',
     summary: 'Move a member from one set to another',

@@ -333,7 +333,7 @@ export const sortCommands: readonly Command[] = [
     since: '7.0.0',
     summary: 'Sort the elements in a list, set or sorted set, as SORT does without STORE',
     syntax,
-    path: 'unit',
+    path: 'transaction',
     handler: atomicOnlyHandler(sortHandler(false), firstKey),
   },
 ];

@@ -29,7 +29,7 @@ const bzmpop = withArgumentCheck(
   ),
 );
 
-const row = { group: 'sorted-set', path: 'unit' } as const;
+const row = { group: 'sorted-set', path: 'transaction' } as const;
 const flags = ['write', 'noscript', 'fast', 'blocking'] as const;
 
 export const blockingSortedSetCommands: readonly Command[] = [

@@ -25,8 +25,8 @@ import {
 import { zadd, zincrby } from './zadd.ts';
 
 const group = 'sorted-set';
-const onKey = { group, keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;
-const onKeys = { group, overlaps: 'when decided' } as const;
+const onKey = { group, keys: firstArgumentKey, overlaps: true, path: 'transaction' } as const;
+const onKeys = { group, overlaps: 'after-execution' } as const;
 const write = { ...onKey, flags: ['write', 'denyoom', 'fast'] } as const;
 const remove = { ...onKey, flags: ['write', 'fast'] } as const;
 const read = { ...onKey, flags: ['readonly', 'fast'] } as const;

@@ -197,7 +197,7 @@ const row = {
   flags: ['write', 'fast'],
   keys: firstArgumentKey,
   overlaps: true,
-  path: 'unit',
+  path: 'transaction',
 } as const;
 
 export const streamClaimCommands: readonly Command[] = [

@@ -186,7 +186,12 @@ const xsetid = streamWriteHandler(parseXsetid, (stream, request, { notify }) => 
   return ok;
 });
 
-const row = { group: 'stream', keys: firstArgumentKey, overlaps: true, path: 'unit' } as const;
+const row = {
+  group: 'stream',
+  keys: firstArgumentKey,
+  overlaps: true,
+  path: 'transaction',
+} as const;
 
 export const streamEntryCommands: readonly Command[] = [
   {

@@ -227,7 +227,7 @@ function pendingSummary(group: ConsumerGroup): Reply {
   ];
 }
 
-const row = { group: 'stream', since: '5.0.0', overlaps: true, path: 'unit' } as const;
+const row = { group: 'stream', since: '5.0.0', overlaps: true, path: 'transaction' } as const;
 const onGroup = { ...row, keys: secondArgumentKey } as const;
 
 const groupSubcommands: readonly Command[] = [

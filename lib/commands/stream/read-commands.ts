@@ -302,7 +302,7 @@ async function lastIdOf(call: CommandContext, key: Buffer): Promise<Buffer> {
   return Buffer.from(last === undefined ? '0-0' : last[0]);
 }
 
-const row = { group: 'stream', since: '5.0.0', path: 'unit' } as const;
+const row = { group: 'stream', since: '5.0.0', path: 'transaction' } as const;
 
 export const streamReadCommands: readonly Command[] = [
   {

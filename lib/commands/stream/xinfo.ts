@@ -172,7 +172,7 @@ const row = {
   flags: ['readonly'],
   keys: secondArgumentKey,
   overlaps: true,
-  path: 'unit',
+  path: 'transaction',
 } as const;
 
 export const xinfoCommands: readonly Command[] = [

@@ -152,7 +152,7 @@ function release({ call, bytes, answer, deadline }: QueuedEdit): Deferred<Reply>
 function batchSize({ call, args, queuedAtMs }: QueuedEdit, queue: readonly QueuedEdit[]): number {
   const { session, deps } = call;
   const cannotBatch =
-    deps.keyspace.transactions.nodeFor(session.db, [argument(args, 1)]) === 'several';
+    deps.keyspace.transactions.nodeFor(session.db, [argument(args, 1)]) === 'cross-shard';
   if (cannotBatch || deps.health.stalledSince(queuedAtMs)) return 1;
   let bytes = 0;
   const other = queue.findIndex((edit) => {
@@ -192,7 +192,7 @@ function executeBatch(
   const key = argument(args, 1);
   const attempt = (reroutesLeft: number): MaybePromise<readonly Reply[]> => {
     const node = deps.keyspace.transactions.nodeFor(db, [key]);
-    if (node === 'several') throw new NotCoordinator();
+    if (node === 'cross-shard') throw new NotCoordinator();
     if (node !== 'here') {
       for (const edit of queued) recordWriteForWait(edit.call, db, key);
       const batch = { watched: [], commands: queued.map((edit) => edit.args), isCounted: true };

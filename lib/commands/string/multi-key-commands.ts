@@ -73,7 +73,7 @@ const msetnxFallback: Handler = (call, args) => {
   const { db } = call.session;
   const target = call.mustRunLocally ? 'here' : call.coordinator.coordinatorOf(db, keys);
   if (target === 'here') return msetnxUnderLock(call, retainArguments(args));
-  if (target === 'several') {
+  if (target === 'cross-shard') {
     return throwCrossShardError(
       call,
       keys.map((key) => ({ db, key })),

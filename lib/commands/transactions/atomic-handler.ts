@@ -181,7 +181,7 @@ export function atomicHandler(
     const keys = keysOf(args);
     const node = deps.keyspace.transactions.nodeFor(db, keys, targetOf?.(args));
     // The fallback spans several ticks, so the borrowed arguments must be copied.
-    if (node === 'several') return crossShard(call, copyArguments(args));
+    if (node === 'cross-shard') return crossShard(call, copyArguments(args));
     if (node !== 'here' && !call.mustRunLocally) {
       if (contexts === undefined) return forwardCommand(call, node, args, keys);
       if (!deps.keyspace.transactions.mayRunHere(db, keys)) {

@@ -29,7 +29,8 @@ export function throwCrossShardError(
   const isRemote = typeof deps.keyspace.transactions.nodeFor(session.db, names) === 'object';
   if (session.contexts !== undefined && isRemote) throw new RedisError(contextTrackingError);
   const areDown =
-    deps.cluster.members.allSupport('units') && deps.keyspace.transactions.haveCommonOwner(keys);
+    deps.cluster.members.allSupport('transactions') &&
+    deps.keyspace.transactions.haveCommonOwner(keys);
   throw new RedisError(areDown ? ownersDownError : text);
 }
 
@@ -52,8 +53,10 @@ export function anyKeyLacksLiveOwner(
   { deps, session }: CommandContext,
   keys: readonly Buffer[],
 ): boolean {
-  if (!deps.cluster.members.allSupport('units')) return false;
-  return keys.some((key) => deps.keyspace.transactions.nodeFor(session.db, [key]) === 'several');
+  if (!deps.cluster.members.allSupport('transactions')) return false;
+  return keys.some(
+    (key) => deps.keyspace.transactions.nodeFor(session.db, [key]) === 'cross-shard',
+  );
 }
 
 /** Creates a cross-shard fallback that always fails, for commands that cannot run key by key. */
@@ -62,7 +65,10 @@ export function createCrossShardRejection(
   text: string,
 ): Handler {
   return (call, args) => {
-    call.deps.cluster.members.requireAll('units', argument(args, 0).toString().toUpperCase());
+    call.deps.cluster.members.requireAll(
+      'transactions',
+      argument(args, 0).toString().toUpperCase(),
+    );
     const { db } = call.session;
     const keys = keysOf(args).map((key) => ({ db, key }));
     return throwCrossShardError(call, keys, text);

@@ -36,7 +36,7 @@ export function routeExec(
   const keys = watched.length === 0 ? used : [...watched.map(({ key }) => key), ...used];
   const node = deps.keyspace.transactions.nodeFor(db, keys);
   const reroute = reroutesLeft > 0 ? () => routeExec(call, batch, reroutesLeft - 1) : undefined;
-  if (node === 'several') return execAcrossShards(call, watched, queue, keys);
+  if (node === 'cross-shard') return execAcrossShards(call, watched, queue, keys);
   if (call.mustRunLocally || node === 'here') return execAtomically(call, batch, reroute);
   // Commands that refer to this node or connection cannot be forwarded.
   if (session.contexts === undefined && queue.every(isForwardable)) {
@@ -179,7 +179,7 @@ function execAcrossShards(
     );
   }
   const travels = session.contexts === undefined && queue.every(isForwardable);
-  return target === 'several' || !travels
+  return target === 'cross-shard' || !travels
     ? collectExecReply(startSequentialExec(call, watched, queue))
     : forwardAll(call, target, watched, queue);
 }

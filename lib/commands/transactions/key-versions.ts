@@ -64,15 +64,15 @@ function versionsDiffer(before: string, now = ''): boolean {
  */
 function parseVersion(version: string): { readonly state: string; readonly writes: VersionVector } {
   const [state = '', dots = ''] = version.slice(version.indexOf(' ') + 1).split('|');
-  const writes = [...dots.matchAll(/(\d+):(\d+)/g)].map(([, actor, stamp]) => ({
+  const writes = [...dots.matchAll(/(\d+):(\d+)/g)].map(([, actor, timestamp]) => ({
     actor: Number(actor),
-    stamp: Number(stamp),
+    timestamp: Number(timestamp),
   }));
   return { state, writes };
 }
 
 function newestTimestamp(version: string): Timestamp {
-  return Math.max(0, ...[...version.matchAll(/:(\d+)/g)].map(([, stamp]) => Number(stamp)));
+  return Math.max(0, ...[...version.matchAll(/:(\d+)/g)].map(([, timestamp]) => Number(timestamp)));
 }
 
 /** DYN.VERSION. It runs as a transaction, on a node that has the key's elements. */
@@ -104,7 +104,7 @@ function encodeVersion(record: Record, nowMs: number): string {
 }
 
 function formatDots(dots: VersionVector): string {
-  return dots.map(({ actor, stamp }) => `${actor}:${stamp}`).join(',');
+  return dots.map(({ actor, timestamp }) => `${actor}:${timestamp}`).join(',');
 }
 
 /** True if any of the keys has changed since WATCH. */

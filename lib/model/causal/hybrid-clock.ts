@@ -39,8 +39,8 @@ export function timestampFromMs(wallMs: number): Timestamp {
 }
 
 /** Converts an HLC timestamp to Unix milliseconds, for display to operators. */
-export function timestampToMs(stamp: Timestamp): number {
-  return epochAtMs + Math.floor(stamp / ticksPerMs);
+export function timestampToMs(timestamp: Timestamp): number {
+  return epochAtMs + Math.floor(timestamp / ticksPerMs);
 }
 
 export class HybridClock {
@@ -70,10 +70,10 @@ export class HybridClock {
    * Advances the clock to a remote timestamp. Returns false, without advancing, if the timestamp is
    * more than a second ahead.
    */
-  observe(stamp: Timestamp, wallMs: number): boolean {
-    if (stamp <= this.#last) return true;
-    if (stamp > timestampFromMs(wallMs + maxSkewMs)) return false;
-    this.#last = stamp;
+  observe(timestamp: Timestamp, wallMs: number): boolean {
+    if (timestamp <= this.#last) return true;
+    if (timestamp > timestampFromMs(wallMs + maxSkewMs)) return false;
+    this.#last = timestamp;
     return true;
   }
 
@@ -81,8 +81,8 @@ export class HybridClock {
    * Advances the clock without the skew limit. Used for a flush, whose timestamp all later writes
    * must exceed.
    */
-  advanceTo(stamp: Timestamp): void {
-    assert(Number.isSafeInteger(stamp), 'timestamp must be a safe integer');
-    if (stamp > this.#last) this.#last = stamp;
+  advanceTo(timestamp: Timestamp): void {
+    assert(Number.isSafeInteger(timestamp), 'timestamp must be a safe integer');
+    if (timestamp > this.#last) this.#last = timestamp;
   }
 }

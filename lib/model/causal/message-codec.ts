@@ -11,7 +11,7 @@ import { type Dot, isDot, makeVersionVector, type VersionVector } from './versio
 
 export function addVersionVector(writer: ByteWriter, vv: VersionVector): ByteWriter {
   writer.varint(vv.length);
-  for (const { actor, stamp } of vv) writer.u48(actor).timestamp(stamp);
+  for (const { actor, timestamp } of vv) writer.u48(actor).timestamp(timestamp);
   return writer;
 }
 
@@ -26,7 +26,7 @@ export function readVersionVector(reader: ByteReader): VersionVector {
 }
 
 function readDot(reader: ByteReader): Dot {
-  const dot = { actor: reader.u48(), stamp: reader.timestamp() };
+  const dot = { actor: reader.u48(), timestamp: reader.timestamp() };
   if (!isDot(dot)) throw new CodecError('version vector has an invalid dot');
   return dot;
 }

@@ -47,25 +47,27 @@ export function overwriteTimestamp(
   // The vector starts at `vectorAt` only if the sibling count fits in one byte.
   if (storedActors > actors || (stored?.[start + 2] ?? 0) > 127) return 0;
   const actorIndex = incoming[siblingAt] ?? 0;
-  const stamp = readTimestamp(incoming, siblingAt + 1);
+  const timestamp = readTimestamp(incoming, siblingAt + 1);
   let storedAt = start + vectorAt;
   const storedEnd = storedAt + storedActors * dotBytes;
   let previous = -1;
   for (let index = 0; index < actors; index += 1) {
     const at = vectorAt + index * dotBytes;
     const actor = readU48(incoming, at);
-    const incomingStamp = readTimestamp(incoming, at + actorBytes);
-    if (actor <= previous || incomingStamp < 1 || incomingStamp > Number.MAX_SAFE_INTEGER) return 0;
+    const incomingTimestamp = readTimestamp(incoming, at + actorBytes);
+    if (actor <= previous || incomingTimestamp < 1 || incomingTimestamp > Number.MAX_SAFE_INTEGER)
+      return 0;
     previous = actor;
-    let storedStamp = 0;
+    let storedTimestamp = 0;
     if (stored !== undefined && storedAt < storedEnd && readU48(stored, storedAt) === actor) {
-      storedStamp = readTimestamp(stored, storedAt + actorBytes);
+      storedTimestamp = readTimestamp(stored, storedAt + actorBytes);
       storedAt += dotBytes;
     }
-    if (storedStamp > incomingStamp) return 0;
-    if (index === actorIndex && (stamp > incomingStamp || stamp <= storedStamp)) return 0;
+    if (storedTimestamp > incomingTimestamp) return 0;
+    if (index === actorIndex && (timestamp > incomingTimestamp || timestamp <= storedTimestamp))
+      return 0;
   }
-  return storedAt === storedEnd && actorIndex < actors ? stamp : 0;
+  return storedAt === storedEnd && actorIndex < actors ? timestamp : 0;
 }
 
 /**
@@ -129,7 +131,7 @@ export function peekMaxTimestamp(record: Buffer): Timestamp {
 export interface PlainWrite {
   /** Index of the writing actor in the version vector, from `findActorIndex`. */
   readonly actorIndex: number;
-  readonly stamp: Timestamp;
+  readonly timestamp: Timestamp;
   /** Expiry time in Unix milliseconds, or 0 for no expiry. */
   readonly expireAtMs: number;
   readonly bytes: Buffer;
@@ -172,14 +174,14 @@ export function writeOverwrite(
   offset: number,
   stored: Buffer,
   start: number,
-  { actorIndex, stamp, expireAtMs, bytes }: PlainWrite,
+  { actorIndex, timestamp, expireAtMs, bytes }: PlainWrite,
 ): void {
   const vectorEnd = vectorAt + (stored[start + 1] ?? 0) * dotBytes;
   for (let at = 0; at < vectorEnd; at += 1) target[offset + at] = stored[start + at] as number;
   target[offset + 2] = 1;
-  writeTimestamp(target, stamp, offset + vectorAt + actorIndex * dotBytes + actorBytes);
+  writeTimestamp(target, timestamp, offset + vectorAt + actorIndex * dotBytes + actorBytes);
   target[offset + vectorEnd] = actorIndex;
-  const kindAt = writeTimestamp(target, stamp, offset + vectorEnd + 1);
+  const kindAt = writeTimestamp(target, timestamp, offset + vectorEnd + 1);
   target[kindAt] = expireAtMs === 0 ? siblingKind.value : expiringValue;
   const lengthAt = expireAtMs === 0 ? kindAt + 1 : writeTimestamp(target, expireAtMs, kindAt + 1);
   copyInto(target, writeVarint(target, bytes.length, lengthAt), bytes);

@@ -65,7 +65,7 @@ export function recordBytes({ vv, siblings }: Record): number {
       1 +
       varintBytes(length) +
       length;
-    if (sibling.order !== sibling.dot.stamp) total += timestampBytes;
+    if (sibling.order !== sibling.dot.timestamp) total += timestampBytes;
     if (sibling.expireAtMs !== 0) total += timestampBytes;
   }
   return total;
@@ -89,8 +89,8 @@ export function writeRecord(target: Buffer, offset: number, { vv, siblings }: Re
 
 export function writeDots(target: Buffer, vv: VersionVector, offset: number): number {
   let at = offset;
-  for (const { actor, stamp } of vv) {
-    at = writeTimestamp(target, stamp, writeU48(target, actor, at));
+  for (const { actor, timestamp } of vv) {
+    at = writeTimestamp(target, timestamp, writeU48(target, actor, at));
   }
   return at;
 }
@@ -99,7 +99,7 @@ export function writeDots(target: Buffer, vv: VersionVector, offset: number): nu
 export function readDot(source: Buffer, offset: number): Dot {
   return {
     actor: readU48(source, offset),
-    stamp: readTimestamp(source, offset + actorBytes),
+    timestamp: readTimestamp(source, offset + actorBytes),
   };
 }
 
@@ -147,7 +147,7 @@ function readDots(reader: ByteReader, count: number): VersionVector {
 export interface WinnerView {
   siblings: number;
   dotActor: number;
-  dotStamp: number;
+  dotTimestamp: number;
   order: number;
   kind: number;
   expireAtMs: number;
@@ -160,7 +160,7 @@ export function newWinnerView(): WinnerView {
   return {
     siblings: 0,
     dotActor: 0,
-    dotStamp: 0,
+    dotTimestamp: 0,
     order: 0,
     kind: 0,
     expireAtMs: 0,
@@ -184,19 +184,19 @@ export function peekWinner(source: Buffer, start: number, into: WinnerView): Win
     const actorIndex = varintAt(source, at);
     at += varintBytes(actorIndex);
     const actor = readU48(source, vvAt + actorIndex * dotBytes);
-    const stamp = readTimestamp(source, at);
+    const timestamp = readTimestamp(source, at);
     const flags = byteAt(source, at + timestampBytes);
     at += timestampBytes + 1;
-    const order = (flags & hasOrder) === 0 ? stamp : readTimestamp(source, at);
+    const order = (flags & hasOrder) === 0 ? timestamp : readTimestamp(source, at);
     if ((flags & hasOrder) !== 0) at += timestampBytes;
     const expireAtMs = (flags & hasExpiry) === 0 ? 0 : readTimestamp(source, at);
     if ((flags & hasExpiry) !== 0) at += timestampBytes;
     const length = varintAt(source, at);
     at += varintBytes(length);
     const kind = flags & kindMask;
-    if (index === 0 || wins(kind, expireAtMs, order, stamp, actor, into)) {
+    if (index === 0 || wins(kind, expireAtMs, order, timestamp, actor, into)) {
       into.dotActor = actor;
-      into.dotStamp = stamp;
+      into.dotTimestamp = timestamp;
       into.order = order;
       into.kind = kind;
       into.expireAtMs = expireAtMs;
@@ -218,7 +218,7 @@ export function encodeCausalState({ vv, siblings }: Record): Buffer {
   const bytes = allocPooled(total);
   let at = writeDots(bytes, vv, writeVarint(bytes, vv.length, 0));
   for (const { dot } of siblings) {
-    at = writeTimestamp(bytes, dot.stamp, writeVarint(bytes, indexOfActor(vv, dot), at));
+    at = writeTimestamp(bytes, dot.timestamp, writeVarint(bytes, indexOfActor(vv, dot), at));
   }
   return bytes;
 }
@@ -240,7 +240,7 @@ export function maxCausalStateBytes(source: Buffer, start: number): number {
 export function peekCausalState(
   source: Buffer,
   start: number,
-  flushStamp: Timestamp,
+  flushTimestamp: Timestamp,
   target: Buffer,
   offset: number,
 ): number {
@@ -252,7 +252,7 @@ export function peekCausalState(
   const vvEnd = vvAt + actors * dotBytes;
   let survivesFlush = false;
   for (let at = vvAt; at < vvEnd && !survivesFlush; at += dotBytes) {
-    survivesFlush = !isFlushed(source, at + actorBytes, flushStamp);
+    survivesFlush = !isFlushed(source, at + actorBytes, flushTimestamp);
   }
   let to = copyBytes(source, vvAt, vvEnd, target, writeVarint(target, actors, offset));
   let at = vvEnd;
@@ -267,19 +267,19 @@ export function peekCausalState(
     if ((flags & hasExpiry) !== 0) at += timestampBytes;
     const length = varintAt(source, at);
     at += varintBytes(length) + length;
-    if (isFlushed(source, orderAt, flushStamp)) continue;
+    if (isFlushed(source, orderAt, flushTimestamp)) continue;
     survivesFlush = true;
     to = copyBytes(source, indexAt, dotEnd, target, to);
   }
-  return survivesFlush || flushStamp === 0 ? to : offset;
+  return survivesFlush || flushTimestamp === 0 ? to : offset;
 }
 
 /**
- * True if the timestamp at `stampAt` is at or before the last flush. Skips the read in the common
+ * True if the timestamp at `timestampAt` is at or before the last flush. Skips the read in the common
  * case that the database was never flushed.
  */
-function isFlushed(source: Buffer, stampAt: number, flushStamp: Timestamp): boolean {
-  return flushStamp !== 0 && readTimestamp(source, stampAt) <= flushStamp;
+function isFlushed(source: Buffer, timestampAt: number, flushTimestamp: Timestamp): boolean {
+  return flushTimestamp !== 0 && readTimestamp(source, timestampAt) <= flushTimestamp;
 }
 
 /** For short ranges, this loop is faster than the Buffer methods. */
@@ -292,7 +292,7 @@ function wins(
   kind: number,
   expireAtMs: number,
   order: number,
-  stamp: number,
+  timestamp: number,
   actor: number,
   best: WinnerView,
 ): boolean {
@@ -304,7 +304,7 @@ function wins(
     return expireAtMs === 0 || (best.expireAtMs !== 0 && expireAtMs > best.expireAtMs);
   }
   if (order !== best.order) return order > best.order;
-  if (stamp !== best.dotStamp) return stamp > best.dotStamp;
+  if (timestamp !== best.dotTimestamp) return timestamp > best.dotTimestamp;
   return actor > best.dotActor;
 }
 
@@ -319,9 +319,13 @@ function indexOfActor(vv: VersionVector, dot: Dot): number {
 
 function writeSibling(target: Buffer, offset: number, vv: VersionVector, sibling: Sibling): number {
   const { dot, order, kind, expireAtMs, bytes } = sibling;
-  const ordered = order === dot.stamp ? 0 : hasOrder;
+  const ordered = order === dot.timestamp ? 0 : hasOrder;
   const expiring = expireAtMs === 0 ? 0 : hasExpiry;
-  let at = writeTimestamp(target, dot.stamp, writeVarint(target, indexOfActor(vv, dot), offset));
+  let at = writeTimestamp(
+    target,
+    dot.timestamp,
+    writeVarint(target, indexOfActor(vv, dot), offset),
+  );
   target[at] = kind | ordered | expiring;
   at += 1;
   if (ordered !== 0) at = writeTimestamp(target, order, at);
@@ -332,23 +336,23 @@ function writeSibling(target: Buffer, offset: number, vv: VersionVector, sibling
 }
 
 function readNextDot(reader: ByteReader): Dot {
-  return { actor: reader.u48(), stamp: reader.timestamp() };
+  return { actor: reader.u48(), timestamp: reader.timestamp() };
 }
 
 function readSibling(reader: ByteReader, vv: VersionVector): Sibling {
   const entry = vv[reader.varint()];
   if (entry === undefined)
     throw new CodecError('sibling refers to an actor that is not in the version vector');
-  const stamp = reader.timestamp();
+  const timestamp = reader.timestamp();
   const flags = reader.byte();
   const kind = decodeKind(flags & kindMask);
-  const order = (flags & hasOrder) === 0 ? stamp : reader.timestamp();
-  if ((flags & hasOrder) !== 0 && order === stamp) throw reader.notCanonical();
+  const order = (flags & hasOrder) === 0 ? timestamp : reader.timestamp();
+  if ((flags & hasOrder) !== 0 && order === timestamp) throw reader.notCanonical();
   const expireAtMs = (flags & hasExpiry) === 0 ? 0 : reader.timestamp();
   if ((flags & hasExpiry) !== 0 && expireAtMs === 0) throw reader.notCanonical();
   const bytes = reader.bytes(reader.varint());
   // An actor's latest write reuses the vector's dot object, which saves an allocation.
-  const dot = stamp === entry.stamp ? entry : { actor: entry.actor, stamp };
+  const dot = timestamp === entry.timestamp ? entry : { actor: entry.actor, timestamp };
   return { dot, order, kind, expireAtMs, bytes };
 }
 

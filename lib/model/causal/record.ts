@@ -99,7 +99,7 @@ export function putSibling(record: Record, context: VersionVector, sibling: Sibl
 
 /** The sibling that a plain SET creates. */
 export function plainSibling(dot: Dot, bytes: Buffer, expireAtMs = 0): Sibling {
-  return { dot, order: dot.stamp, kind: siblingKind.value, expireAtMs, bytes };
+  return { dot, order: dot.timestamp, kind: siblingKind.value, expireAtMs, bytes };
 }
 
 /**
@@ -201,7 +201,7 @@ export function findRecordViolation({ vv, siblings }: Record): string | undefine
     previous = dot;
     while ((vv[at]?.actor ?? dot.actor) < dot.actor) at += 1;
     const entry = vv[at];
-    if (entry?.actor !== dot.actor || entry.stamp < dot.stamp) {
+    if (entry?.actor !== dot.actor || entry.timestamp < dot.timestamp) {
       return 'sibling is not covered by its version vector';
     }
   }

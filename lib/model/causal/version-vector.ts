@@ -20,7 +20,7 @@ export type Actor = number;
 /** Uniquely identifies a write. */
 export interface Dot {
   readonly actor: Actor;
-  readonly stamp: Timestamp;
+  readonly timestamp: Timestamp;
 }
 
 /**
@@ -35,12 +35,13 @@ export type CausalOrder = 'equal' | 'before' | 'after' | 'concurrent';
 
 /** Compares dots in canonical order: by actor, then by timestamp. */
 export function compareDots(a: Dot, b: Dot): number {
-  return a.actor - b.actor || a.stamp - b.stamp;
+  return a.actor - b.actor || a.timestamp - b.timestamp;
 }
 
 export function coversDot(vv: VersionVector, dot: Dot): boolean {
   for (const entry of vv) {
-    if (entry.actor >= dot.actor) return entry.actor === dot.actor && entry.stamp >= dot.stamp;
+    if (entry.actor >= dot.actor)
+      return entry.actor === dot.actor && entry.timestamp >= dot.timestamp;
   }
   return false;
 }
@@ -63,8 +64,8 @@ export function compareVersions(a: VersionVector, b: VersionVector): CausalOrder
       bHasMore = true;
       j += 1;
     } else {
-      if (x.stamp > y.stamp) aHasMore = true;
-      if (x.stamp < y.stamp) bHasMore = true;
+      if (x.timestamp > y.timestamp) aHasMore = true;
+      if (x.timestamp < y.timestamp) bHasMore = true;
       i += 1;
       j += 1;
     }
@@ -95,7 +96,7 @@ export function joinVectors(a: VersionVector, b: VersionVector): VersionVector {
       joined.push(y);
       j += 1;
     } else {
-      joined.push(x.stamp >= y.stamp ? x : y);
+      joined.push(x.timestamp >= y.timestamp ? x : y);
       i += 1;
       j += 1;
     }
@@ -113,7 +114,7 @@ export function withDot(vv: VersionVector, dot: Dot): VersionVector {
   const existing = vv[at];
   if (existing?.actor !== dot.actor) return vv.length === 0 ? [dot] : vv.toSpliced(at, 0, dot);
   assert(
-    dot.stamp > existing.stamp,
+    dot.timestamp > existing.timestamp,
     'a write must have a timestamp above all earlier writes of its actor to the key',
   );
   return vv.length === 1 ? [dot] : vv.with(at, dot);
@@ -121,8 +122,8 @@ export function withDot(vv: VersionVector, dot: Dot): VersionVector {
 
 /** Returns the entries that are identical in both vectors. */
 export function commonDots(a: VersionVector, b: VersionVector): VersionVector {
-  const stamps = new Map(b.map(({ actor, stamp }) => [actor, stamp]));
-  return a.filter(({ actor, stamp }) => stamps.get(actor) === stamp);
+  const timestamps = new Map(b.map(({ actor, timestamp }) => [actor, timestamp]));
+  return a.filter(({ actor, timestamp }) => timestamps.get(actor) === timestamp);
 }
 
 /**
@@ -139,12 +140,12 @@ export function makeVersionVector(dots: readonly Dot[]): VersionVector {
   return vv;
 }
 
-export function isDot({ actor, stamp }: Dot): boolean {
-  return Number.isInteger(actor) && actor >= 0 && actor <= maxU48 && isTimestamp(stamp);
+export function isDot({ actor, timestamp }: Dot): boolean {
+  return Number.isInteger(actor) && actor >= 0 && actor <= maxU48 && isTimestamp(timestamp);
 }
 
-export function isTimestamp(stamp: number): boolean {
-  return Number.isSafeInteger(stamp) && stamp > 0;
+export function isTimestamp(timestamp: number): boolean {
+  return Number.isSafeInteger(timestamp) && timestamp > 0;
 }
 
 /**
@@ -152,5 +153,8 @@ export function isTimestamp(stamp: number): boolean {
  * milliseconds.
  */
 export function describeVersions(vv: VersionVector): readonly (readonly [string, number])[] {
-  return vv.map(({ actor, stamp }) => [actor.toString(16).padStart(12, '0'), timestampToMs(stamp)]);
+  return vv.map(({ actor, timestamp }) => [
+    actor.toString(16).padStart(12, '0'),
+    timestampToMs(timestamp),
+  ]);
 }

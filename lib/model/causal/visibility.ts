@@ -17,7 +17,9 @@ function compareSiblings(a: Sibling, b: Sibling): number {
   const byKind = Number(a.kind === collection) - Number(b.kind === collection);
   if (byKind !== 0) return byKind;
   const byExpiry = a.kind === collection ? effectiveExpiry(a) - effectiveExpiry(b) : 0;
-  return byExpiry || a.order - b.order || a.dot.stamp - b.dot.stamp || a.dot.actor - b.dot.actor;
+  return (
+    byExpiry || a.order - b.order || a.dot.timestamp - b.dot.timestamp || a.dot.actor - b.dot.actor
+  );
 }
 
 /** Returns the expiry time for comparison, with "no expiry" sorting last. */
@@ -79,20 +81,20 @@ export function liveSiblings(record: Record, nowMs: number): readonly Sibling[] 
  * Applies a database flush to a record by dropping the siblings ordered at or before the flush
  * timestamp. The version vector is dropped too if the flush covers the whole record.
  */
-export function withoutFlushed(record: Record, flushStamp: Timestamp): Record {
-  if (isFullyFlushed(record, flushStamp)) return emptyRecord;
-  if (record.siblings.every(({ order }) => order > flushStamp)) return record;
-  return { vv: record.vv, siblings: record.siblings.filter(({ order }) => order > flushStamp) };
+export function withoutFlushed(record: Record, flushTimestamp: Timestamp): Record {
+  if (isFullyFlushed(record, flushTimestamp)) return emptyRecord;
+  if (record.siblings.every(({ order }) => order > flushTimestamp)) return record;
+  return { vv: record.vv, siblings: record.siblings.filter(({ order }) => order > flushTimestamp) };
 }
 
 /**
  * True if the flush timestamp covers every write that the record has seen. A replica can then drop
  * the record, because another replica's copy cannot resurrect anything.
  */
-export function isFullyFlushed({ vv, siblings }: Record, flushStamp: Timestamp): boolean {
+export function isFullyFlushed({ vv, siblings }: Record, flushTimestamp: Timestamp): boolean {
   return (
-    flushStamp !== 0 &&
-    vv.every(({ stamp }) => stamp <= flushStamp) &&
-    siblings.every(({ order }) => order <= flushStamp)
+    flushTimestamp !== 0 &&
+    vv.every(({ timestamp }) => timestamp <= flushTimestamp) &&
+    siblings.every(({ order }) => order <= flushTimestamp)
   );
 }

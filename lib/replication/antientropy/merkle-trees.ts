@@ -90,13 +90,13 @@ export class MerkleTrees implements RecordObserver {
     key: Buffer,
     before: Buffer | undefined,
     row: Buffer | undefined,
-    flushStamp: Timestamp,
+    flushTimestamp: Timestamp,
   ): void {
     change.low = 0;
     change.high = 0;
     if (!this.#isEnabled) return;
-    if (before !== undefined) this.#xorRowHash(change, key, before, flushStamp);
-    if (row !== undefined) this.#xorRowHash(change, key, row, flushStamp);
+    if (before !== undefined) this.#xorRowHash(change, key, before, flushTimestamp);
+    if (row !== undefined) this.#xorRowHash(change, key, row, flushTimestamp);
   }
 
   committed({ slot, hash32, db }: HashLocation, change: Hash64): void {
@@ -140,9 +140,14 @@ export class MerkleTrees implements RecordObserver {
     this.#isInvalidated = false;
   }
 
-  found({ slot, hash32, db }: HashLocation, key: Buffer, row: Buffer, flushStamp: Timestamp): void {
+  found(
+    { slot, hash32, db }: HashLocation,
+    key: Buffer,
+    row: Buffer,
+    flushTimestamp: Timestamp,
+  ): void {
     if (this.#recountLeaves === undefined || this.#flushed.has(db)) return;
-    this.computeDelta(this.#found, key, undefined, row, flushStamp);
+    this.computeDelta(this.#found, key, undefined, row, flushTimestamp);
     xorIntoLeaf(getOrCreateLeaves(this.#recountLeaves, db), leafIndexOf(slot, hash32), this.#found);
   }
 
@@ -163,9 +168,9 @@ export class MerkleTrees implements RecordObserver {
    * Returns the hash of a checksummed row, or 0 if a flush hides the whole record. Works even when
    * the trees are disabled.
    */
-  hashOf(key: Buffer, row: Buffer, flushStamp: Timestamp): Hash64 {
+  hashOf(key: Buffer, row: Buffer, flushTimestamp: Timestamp): Hash64 {
     const hash = { low: 0, high: 0 };
-    this.#xorRowHash(hash, key, row, flushStamp);
+    this.#xorRowHash(hash, key, row, flushTimestamp);
     return hash;
   }
 
@@ -209,9 +214,9 @@ export class MerkleTrees implements RecordObserver {
     return this.#hashOf(this.#slots.subarray(from * 2, to * 2));
   }
 
-  #xorRowHash(change: Hash64, key: Buffer, row: Buffer, flushStamp: Timestamp): void {
+  #xorRowHash(change: Hash64, key: Buffer, row: Buffer, flushTimestamp: Timestamp): void {
     assert(this.#hash !== undefined, 'the ring key must be set before records are hashed');
-    const { low, high } = this.#hash.compute(key, row, flushStamp);
+    const { low, high } = this.#hash.compute(key, row, flushTimestamp);
     change.low ^= low;
     change.high ^= high;
   }

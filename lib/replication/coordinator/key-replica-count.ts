@@ -59,9 +59,11 @@ export async function countKeyReplicas(
  * True if `record` is up to date with `merged`, the merge of all replicas. Flushed siblings are
  * ignored, because owners drop them at different times.
  */
-function isUpToDate(merged: Record, record: Record, flushStamp: Timestamp): boolean {
-  const hasSeenAll = merged.vv.every((dot) => dot.stamp <= flushStamp || coversDot(record.vv, dot));
-  const count = (one: Record): number => withoutFlushed(one, flushStamp).siblings.length;
+function isUpToDate(merged: Record, record: Record, flushTimestamp: Timestamp): boolean {
+  const hasSeenAll = merged.vv.every(
+    (dot) => dot.timestamp <= flushTimestamp || coversDot(record.vv, dot),
+  );
+  const count = (one: Record): number => withoutFlushed(one, flushTimestamp).siblings.length;
   return hasSeenAll && count(record) === count(merged);
 }
 

@@ -39,7 +39,7 @@ interface PeerServiceDeps
     ReplicaWriteServiceDeps,
     ReadServiceDeps,
     ElementServiceDeps {
-  readonly newestStamp: () => Timestamp;
+  readonly newestTimestamp: () => Timestamp;
 }
 
 /** The category of a peer request: read data, store a copy, or coordinate a write. */
@@ -98,12 +98,12 @@ export class PeerService {
     this.#handle(coordinatorKinds.elements, 'read', ({ from, body }) =>
       elements.handle(from, body),
     );
-    this.#handle(coordinatorKinds.newestStamp, 'read', () =>
-      encodeTimestamp(this.#deps.newestStamp()),
+    this.#handle(coordinatorKinds.newestTimestamp, 'read', () =>
+      encodeTimestamp(this.#deps.newestTimestamp()),
     );
     this.#handle(coordinatorKinds.flush, 'keep', ({ body }) => {
-      const { dbs, stamp } = decodeFlush(body);
-      return andThen(replica.flush(dbs, stamp), () => emptyBytes);
+      const { dbs, timestamp } = decodeFlush(body);
+      return andThen(replica.flush(dbs, timestamp), () => emptyBytes);
     });
     this.#handle(coordinatorKinds.slotHashes, 'read', ({ body }) =>
       encodeLocalSlotHashes(this.#deps, body),

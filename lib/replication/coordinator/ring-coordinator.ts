@@ -88,7 +88,7 @@ export interface RingCoordinatorDeps {
   /** A hash keyed with the ring key, so that clients cannot craft digest collisions. */
   readonly mac: (bytes: Buffer) => Buffer;
   /** Returns the highest timestamp that this node has seen. */
-  readonly newestStamp: () => Timestamp;
+  readonly newestTimestamp: () => Timestamp;
   /** Fetches and adopts the layouts of a member that has a newer one. */
   readonly catchUp: (member: number) => MaybePromise<void>;
   readonly settings: () => OperationSettings;
@@ -363,7 +363,7 @@ export class RingCoordinator implements Coordinator {
       keys.map((key) => ownerRoutes(this.#deps, locator.locate(db, key))[0] ?? ring.self),
     );
     const [first] = coordinators;
-    if (coordinators.size > 1) return 'several';
+    if (coordinators.size > 1) return 'cross-shard';
     return first === undefined || first === ring.self ? 'here' : { peer: ring.idOf(first) };
   }
 

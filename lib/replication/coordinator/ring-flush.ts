@@ -17,13 +17,13 @@ import { queryAllMembers } from './common/query-members.ts';
 import { tooFewReplicasError } from './common/quorum-errors.ts';
 
 export interface FlushRequest {
-  readonly stamp: Timestamp;
+  readonly timestamp: Timestamp;
   readonly dbs: readonly number[];
 }
 
 interface FlushDeps extends PeerCallDeps {
   readonly counts: OperationCounts;
-  readonly newestStamp: () => Timestamp;
+  readonly newestTimestamp: () => Timestamp;
   readonly replica: Replica;
   readonly store: Store;
 }
@@ -36,7 +36,7 @@ const propagationMs = 250;
 
 export async function flushRing(deps: FlushDeps, dbs: readonly number[]): Promise<void> {
   const newest = await chooseFlushTimestamp(deps, dbs);
-  await sendFlush(deps, { dbs, stamp: 1 + newest });
+  await sendFlush(deps, { dbs, timestamp: 1 + newest });
 }
 
 /**
@@ -58,8 +58,8 @@ export async function chooseFlushTimestamp(
     counts.writeFailures += 1;
     throw tooFewReplicasError(needed, reachable);
   }
-  const newest = await queryAllMembers(deps, coordinatorKinds.newestStamp, Buffer.alloc(0), {
-    runLocally: () => deps.newestStamp(),
+  const newest = await queryAllMembers(deps, coordinatorKinds.newestTimestamp, Buffer.alloc(0), {
+    runLocally: () => deps.newestTimestamp(),
     decode: decodeTimestamp,
     timeoutMs: settings().timeoutMs / 2,
   });
@@ -78,7 +78,7 @@ export async function sendFlush(deps: FlushDeps, request: FlushRequest): Promise
   const { replica, counts, settings } = deps;
   const reachable = countReachable(deps);
   const confirmed = await queryAllMembers(deps, coordinatorKinds.flush, encodeFlush(request), {
-    runLocally: () => replica.flush(request.dbs, request.stamp),
+    runLocally: () => replica.flush(request.dbs, request.timestamp),
     decode: () => undefined,
     timeoutMs: settings().timeoutMs / 2,
   });
@@ -91,20 +91,20 @@ function countReachable({ ring }: FlushDeps): number {
   return ring.active.filter((member) => !ring.isDown(member)).length;
 }
 
-export function encodeFlush({ stamp, dbs }: FlushRequest): Buffer {
-  const writer = new ByteWriter(16 + dbs.length).timestamp(stamp).varint(dbs.length);
+export function encodeFlush({ timestamp, dbs }: FlushRequest): Buffer {
+  const writer = new ByteWriter(16 + dbs.length).timestamp(timestamp).varint(dbs.length);
   for (const db of dbs) writer.byte(db);
   return writer.finish();
 }
 
 export function decodeFlush(body: Buffer): FlushRequest {
   const reader = new ByteReader('a flush request', body);
-  const stamp = reader.timestamp();
-  return { stamp, dbs: [...reader.bytes(reader.varint())] };
+  const timestamp = reader.timestamp();
+  return { timestamp, dbs: [...reader.bytes(reader.varint())] };
 }
 
-export function encodeTimestamp(stamp: Timestamp): Buffer {
-  return new ByteWriter(8).timestamp(stamp).finish();
+export function encodeTimestamp(timestamp: Timestamp): Buffer {
+  return new ByteWriter(8).timestamp(timestamp).finish();
 }
 
 function decodeTimestamp(body: Buffer): Timestamp {

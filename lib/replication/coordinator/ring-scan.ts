@@ -98,7 +98,7 @@ export function scanLocalPage(
 
 function isNewer(a: ReplicaScanEntry, b: ReplicaScanEntry): boolean {
   if (a.order !== b.order) return a.order > b.order;
-  return a.stamp !== b.stamp ? a.stamp > b.stamp : !a.visible;
+  return a.timestamp !== b.timestamp ? a.timestamp > b.timestamp : !a.visible;
 }
 
 /** Returns an error if too few owners of any partition in the range have responded. */
@@ -208,11 +208,11 @@ export function decodeScan(body: Buffer): ScanRequest {
 export function encodeScanPage({ next, entries }: ReplicaScanPage): Buffer {
   const writer = new ByteWriter(64 * (1 + entries.length));
   writer.timestamp(next ?? scanPositionEnd).varint(entries.length);
-  for (const { position, order, stamp, visible, key } of entries) {
+  for (const { position, order, timestamp, visible, key } of entries) {
     writer
       .timestamp(position)
       .timestamp(order)
-      .timestamp(stamp)
+      .timestamp(timestamp)
       .byte(visible ? 1 : 0)
       .lengthPrefixed(key);
   }
@@ -227,9 +227,9 @@ export function decodeScanPage(body: Buffer): ReplicaScanPage {
   for (let index = 0; index < count; index += 1) {
     const position = reader.timestamp();
     const order = reader.timestamp();
-    const stamp = reader.timestamp();
+    const timestamp = reader.timestamp();
     const visible = reader.byte() === 1;
-    entries.push({ position, order, stamp, visible, key: reader.bytes(reader.varint()) });
+    entries.push({ position, order, timestamp, visible, key: reader.bytes(reader.varint()) });
   }
   return { next: next >= scanPositionEnd ? undefined : next, entries };
 }

@@ -65,7 +65,8 @@ export async function pullSlots(
     await background.slice();
     if (options.isCancelled()) return false;
     const page = await fetchPage(resumeAfter, deps, source, options);
-    for (const [db, stamp] of page.flushStamps.entries()) replica.observeFlush(db, stamp);
+    for (const [db, timestamp] of page.flushTimestamps.entries())
+      replica.observeFlush(db, timestamp);
     for (let at = 0; at < page.records.length; at += recordsPerSlice) {
       const batch = page.records.slice(at, at + recordsPerSlice);
       if (at > 0) await background.slice();

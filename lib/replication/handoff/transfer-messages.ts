@@ -40,7 +40,7 @@ export interface TransferredRecord {
 
 export interface TransferPage {
   /** The sender's flush timestamp for each database. */
-  readonly flushStamps: readonly Timestamp[];
+  readonly flushTimestamps: readonly Timestamp[];
   readonly next: Buffer | undefined;
   readonly records: readonly TransferredRecord[];
 }
@@ -83,13 +83,13 @@ export function decodeTransferRequest(body: Buffer): TransferRequest {
   return { version, slots, resumeAfter, hashes };
 }
 
-export function encodeTransferPage({ flushStamps, next, records }: TransferPage): Buffer {
+export function encodeTransferPage({ flushTimestamps, next, records }: TransferPage): Buffer {
   const bytes = records.reduce(
     (sum, { recordKey, record }) => sum + recordKey.storageKey.length + recordBytes(record) + 8,
-    64 + flushStamps.length * 7,
+    64 + flushTimestamps.length * 7,
   );
-  const writer = new ByteWriter(bytes).varint(flushStamps.length);
-  for (const stamp of flushStamps) writer.timestamp(stamp);
+  const writer = new ByteWriter(bytes).varint(flushTimestamps.length);
+  for (const timestamp of flushTimestamps) writer.timestamp(timestamp);
   writer.lengthPrefixed(next ?? emptyBytes).varint(records.length);
   for (const { recordKey, record } of records) {
     const length = recordBytes(record);
@@ -102,8 +102,8 @@ export function encodeTransferPage({ flushStamps, next, records }: TransferPage)
 /** Values are views of `body`. */
 export function decodeTransferPage(body: Buffer): TransferPage {
   const reader = new ByteReader('a transfer page', body);
-  const flushStamps: Timestamp[] = [];
-  for (let left = reader.varint(); left > 0; left -= 1) flushStamps.push(reader.timestamp());
+  const flushTimestamps: Timestamp[] = [];
+  for (let left = reader.varint(); left > 0; left -= 1) flushTimestamps.push(reader.timestamp());
   const next = optionalKey(reader.bytes(reader.varint()));
   const records: TransferredRecord[] = [];
   for (let left = reader.varint(); left > 0; left -= 1) {
@@ -112,7 +112,7 @@ export function decodeTransferPage(body: Buffer): TransferPage {
     records.push({ recordKey, record: decodeRecord(bytes) });
   }
   reader.expectEnd();
-  return { flushStamps, next, records };
+  return { flushTimestamps, next, records };
 }
 
 function optionalKey(bytes: Buffer): Buffer | undefined {

@@ -78,9 +78,9 @@ export class TransferService {
     const { records, next } = await this.#page(request);
     // Check again: this node may have dropped slots that it no longer owns.
     this.#validate(from, request);
-    const flushStamps = replica.flushed.toArray();
+    const flushTimestamps = replica.flushed.toArray();
     const held = records.filter(({ record }) => record.vv.length > 0);
-    return encodeTransferPage({ flushStamps, next, records: held });
+    return encodeTransferPage({ flushTimestamps, next, records: held });
   }
 
   /** One page of records from the slots that differ. */

@@ -81,9 +81,9 @@ export class DatabaseView {
     const { changed, isFlushed, nowMs } = this.#changes;
     let keysMore = 0;
     let expiresMore = 0;
-    for (const draft of changed) {
-      const before = visibleSibling(draft.stored.record, nowMs);
-      const now = visibleSibling(draft.record, nowMs);
+    for (const staged of changed) {
+      const before = visibleSibling(staged.stored.record, nowMs);
+      const now = visibleSibling(staged.record, nowMs);
       keysMore += Number(now !== undefined) - Number(before !== undefined);
       expiresMore += Number((now?.expireAtMs ?? 0) !== 0) - Number((before?.expireAtMs ?? 0) !== 0);
     }

@@ -80,7 +80,7 @@ export interface TransactionChanges {
   needElement(recordKey: RecordKey): StagedRecord;
   /** Aborts the run, which is repeated with full collections in place of summaries. */
   needFullCollection(meta: RecordKey): never;
-  change(draft: StagedRecord, record: Record, undo?: () => void): void;
+  change(staged: StagedRecord, record: Record, undo?: () => void): void;
   deleteKey(db: number, key: Buffer): void;
   heartbeat(): void;
   /** Returns undefined on a single node. */
@@ -93,7 +93,7 @@ export interface TransactionChanges {
 export interface OpenKey {
   readonly db: number;
   readonly key: Buffer;
-  readonly draft: StagedRecord;
+  readonly staged: StagedRecord;
 }
 
 /** A copy of a collection's elements, and their version vector when copying started. */
@@ -103,7 +103,7 @@ export interface CollectionCopy {
 }
 
 const noElements = new Elements();
-const noSnapshot: Dot = { actor: 0, stamp: 1 };
+const noSnapshot: Dot = { actor: 0, timestamp: 1 };
 
 export class KeyElements {
   readonly #key: OpenKey;
@@ -120,7 +120,7 @@ export class KeyElements {
 
   /** Throws WRONGTYPE if the key holds another type. */
   constructor(key: OpenKey, kind: ElementKind, changes: TransactionChanges) {
-    const meta = key.draft;
+    const meta = key.staged;
     this.#key = key;
     this.#meta = meta;
     this.kind = kind;
@@ -192,7 +192,7 @@ export class KeyElements {
     const { snapshots, cleared } = this.#collection();
     // An element stored in a chunk has no row of its own.
     if (snapshots.length > 0) this.#changes.needFullCollection(this.#meta.recordKey);
-    return visibleElementValue(cleared, this.#changes.openElement(this.#placeOf(name)).record);
+    return visibleElementValue(cleared, this.#changes.openElement(this.#recordKeyOf(name)).record);
   }
 
   /**
@@ -207,7 +207,7 @@ export class KeyElements {
     if (this.#isExpired()) return undefined;
     return visibleElementValue(
       this.#meta.vv,
-      this.#changes.openElement(this.#placeOf(name)).record,
+      this.#changes.openElement(this.#recordKeyOf(name)).record,
     );
   }
 
@@ -215,7 +215,7 @@ export class KeyElements {
   siblings(name: string): readonly string[] {
     const shown = this.get(name);
     if (shown === undefined) return [];
-    const { record } = this.#changes.openElement(this.#placeOf(name));
+    const { record } = this.#changes.openElement(this.#recordKeyOf(name));
     const own = concurrentElementValues(this.#meta.vv, record);
     // If the visible value is not in the element's own record, it comes from a chunk.
     return own[0] === shown ? own : [shown, ...own];
@@ -228,10 +228,10 @@ export class KeyElements {
 
   #write(name: string, value: string): string | undefined {
     assert(this.#isLive(), 'an element can only be written by name if its key is live');
-    const draft = this.#changes.openElement(this.#placeOf(name));
-    const before = visibleElementValue(this.#meta.vv, draft.record);
-    const sibling = plainSibling(draft.issue(draft.vv), fromMapKeyPooled(value));
-    this.#changes.change(draft, putCoveringAll(draft, sibling));
+    const staged = this.#changes.openElement(this.#recordKeyOf(name));
+    const before = visibleElementValue(this.#meta.vv, staged.record);
+    const sibling = plainSibling(staged.issue(staged.vv), fromMapKeyPooled(value));
+    this.#changes.change(staged, putCoveringAll(staged, sibling));
     return before;
   }
 
@@ -244,17 +244,17 @@ export class KeyElements {
     if (!this.#isLive() || this.#isLiveButEmpty()) this.#startGeneration();
     const summary = this.#summary();
     const collection = summary === undefined ? this.#full() : this.#collection();
-    const draft = this.#changes.openElement(this.#placeOf(name, isNew));
+    const staged = this.#changes.openElement(this.#recordKeyOf(name, isNew));
     const bytes = fromMapKeyPooled(value);
-    const dot = collection.snapshots.length === 0 ? draft.issue(draft.vv) : undefined;
+    const dot = collection.snapshots.length === 0 ? staged.issue(staged.vv) : undefined;
     const record =
       dot === undefined
-        ? overrideSnapshotElement(draft, collection, !isNew && this.has(name), bytes)
-        : putCoveringAll(draft, plainSibling(dot, bytes));
+        ? overrideSnapshotElement(staged, collection, !isNew && this.has(name), bytes)
+        : putCoveringAll(staged, plainSibling(dot, bytes));
     if (summary !== undefined) {
       const old = isNew ? undefined : this.#getEvicted(summary, name);
       collection.summary = summaryWithElement(summary, name, value, old === undefined);
-      this.#change(draft, record, old === undefined ? undefined : dot, () => {
+      this.#change(staged, record, old === undefined ? undefined : dot, () => {
         collection.summary = summary;
       });
       return old;
@@ -263,7 +263,7 @@ export class KeyElements {
     const before = isNew ? undefined : elements.set(name, value);
     if (isNew) elements.add(name, value);
     collection.maintainIndex(elementKinds[this.kind]);
-    this.#change(draft, record, before === undefined ? undefined : dot, () => {
+    this.#change(staged, record, before === undefined ? undefined : dot, () => {
       if (before === undefined) elements.delete(name);
       else elements.set(name, before);
     });
@@ -274,16 +274,16 @@ export class KeyElements {
   delete(name: string): string | undefined {
     const elements = this.#elements();
     if (elements?.has(name) !== true) return undefined;
-    const draft = this.#changes.openElement(this.#placeOf(name));
+    const staged = this.#changes.openElement(this.#recordKeyOf(name));
     const collection = this.#collection();
-    const dot = collection.snapshots.length === 0 ? draft.issue(draft.vv) : undefined;
+    const dot = collection.snapshots.length === 0 ? staged.issue(staged.vv) : undefined;
     const record =
       dot === undefined
-        ? overrideSnapshotElement(draft, collection, true, undefined)
-        : { vv: withDot(draft.vv, dot), siblings: [] };
+        ? overrideSnapshotElement(staged, collection, true, undefined)
+        : { vv: withDot(staged.vv, dot), siblings: [] };
     const before = elements.take(name) as Element;
     const { deadUpTo } = collection.watermark;
-    this.#change(draft, record, dot, () => elements.putBack(before));
+    this.#change(staged, record, dot, () => elements.putBack(before));
     if (elements.size === 0) this.#endEmptied();
     else if (collection.watermark.deadUpTo > deadUpTo) this.#coverGone(collection.watermark);
     return before.value;
@@ -305,8 +305,8 @@ export class KeyElements {
   /** Returns a new dot to identify a snapshot whose chunks this node will write. */
   newSnapshotId(): Dot {
     const recordKey = chunkRecordKey(this.#meta.recordKey, noSnapshot, 0);
-    const { actor, stamp } = this.#changes.openElement(recordKey).issue(emptyVersionVector);
-    return { actor: snapshotActor(actor), stamp };
+    const { actor, timestamp } = this.#changes.openElement(recordKey).issue(emptyVersionVector);
+    return { actor: snapshotActor(actor), timestamp };
   }
 
   /**
@@ -315,7 +315,7 @@ export class KeyElements {
    */
   fill(snapshotId: Dot, elements: Elements): boolean {
     const collection = this.#full();
-    if (coversDot(this.#meta.vv, snapshotId) || collection.flushTimestamp >= snapshotId.stamp)
+    if (coversDot(this.#meta.vv, snapshotId) || collection.flushTimestamp >= snapshotId.timestamp)
       return false;
     if (this.#changes.ringOwners() === undefined && !this.#hasChunksOf(snapshotId)) return false;
     this.#startGeneration(0, [snapshotId]);
@@ -379,7 +379,7 @@ export class KeyElements {
    */
   #coverGone({ actor, deadUpTo }: PurgeWatermark): void {
     const { vv, siblings } = this.#meta.record;
-    const covering = joinVectors(vv, [{ actor, stamp: deadUpTo }]);
+    const covering = joinVectors(vv, [{ actor, timestamp: deadUpTo }]);
     this.#changes.change(this.#meta, { vv: covering, siblings });
   }
 
@@ -388,18 +388,18 @@ export class KeyElements {
    * `overwriteDot` is the write's dot if it replaced or removed an existing element.
    */
   #change(
-    draft: StagedRecord,
+    staged: StagedRecord,
     record: Record,
     overwriteDot: Dot | undefined,
     undo: () => void,
   ): void {
     const collection = this.#collection();
-    const { recordKey } = draft;
+    const { recordKey } = staged;
     const { seen, watermark } = collection;
     collection.seen = joinVectors(seen, record.vv);
     if (overwriteDot !== undefined) {
       const isRemoved = record.siblings.length === 0;
-      const { dots } = draft;
+      const { dots } = staged;
       collection.watermark = advanceWatermark(
         watermark,
         overwriteDot,
@@ -409,7 +409,7 @@ export class KeyElements {
       );
     }
     recordKey.appliedTo = collection;
-    this.#changes.change(draft, record, () => {
+    this.#changes.change(staged, record, () => {
       collection.rolledBack();
       collection.seen = seen;
       collection.watermark = watermark;
@@ -551,7 +551,7 @@ export class KeyElements {
     return !this.#isLive() && holdsCollection(this.#meta.record);
   }
 
-  #placeOf(name: string, isNew = false): RecordKey {
+  #recordKeyOf(name: string, isNew = false): RecordKey {
     return elementRecordKey(this.#meta.recordKey, this.kind, name, isNew);
   }
 

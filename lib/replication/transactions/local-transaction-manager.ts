@@ -117,10 +117,10 @@ class LocalBackend implements ExecutionBackend {
   }
 
   beforeRerun(answers: MaybePromise<void>): void {
-    const goOn = (): void => {
+    const resume = (): void => {
       this.nowMs = this.#options.clock.wallMs();
     };
-    runWithCallbacks(() => answers, goOn, goOn);
+    runWithCallbacks(() => answers, resume, resume);
   }
 
   issueFlushTimestamp(): Timestamp {
@@ -153,9 +153,9 @@ class LocalBackend implements ExecutionBackend {
     );
   }
 
-  commit({ changed, drafts, flushes, popped }: TransactionOutcome): MaybePromise<void> {
+  commit({ changed, stagedRecords, flushes, popped }: TransactionOutcome): MaybePromise<void> {
     const { replica } = this.#options;
-    if (changed.length + flushes.size === 0) return replica.staging.committed(drafts);
+    if (changed.length + flushes.size === 0) return replica.staging.committed(stagedRecords);
     if (!this.#options.isSingleNode())
       throw new RedisError(
         'CLUSTERDOWN a node joined the ring while the write was waiting; retry the command',
@@ -170,9 +170,9 @@ class LocalBackend implements ExecutionBackend {
       return stored;
     }
     const stored = replica.rows.atomically(() => {
-      const flushed = [...new Set(flushes.values())].map((stamp) => {
-        const dbs = [...flushes.keys()].filter((db) => flushes.get(db) === stamp);
-        return replica.flush(dbs, stamp);
+      const flushed = [...new Set(flushes.values())].map((timestamp) => {
+        const dbs = [...flushes.keys()].filter((db) => flushes.get(db) === timestamp);
+        return replica.flush(dbs, timestamp);
       });
       return [...flushed, replica.staging.commit(changed, this.#options.holdsOnlyCopy)];
     });

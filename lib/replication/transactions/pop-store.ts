@@ -23,7 +23,7 @@ import { decodePoppedElements, encodePoppedElements, type PopEntry } from './pop
 
 export interface StoredPop extends PopEntry {
   /** An upper bound on the timestamps of the popped elements. */
-  readonly stamp: Timestamp;
+  readonly timestamp: Timestamp;
 }
 
 const version = 1;
@@ -48,7 +48,7 @@ export class PopStore {
     const { store, system } = this.#deps;
     const pops: StoredPop[] = [];
     try {
-      for await (const { rows } of readRowPages(store, familyRange('parcel'), pageRows)) {
+      for await (const { rows } of readRowPages(store, familyRange('pop'), pageRows)) {
         for (const row of rows) pops.push(...this.#take(row));
       }
     } catch (error) {
@@ -58,12 +58,14 @@ export class PopStore {
     return pops;
   }
 
-  add({ number, stamp, popped }: StoredPop): void {
+  add({ number, timestamp, popped }: StoredPop): void {
     if (this.#keys.has(number)) return;
     const { store, system } = this.#deps;
-    const key =
-      this.#freeKeys.pop() ?? numberedKey(keyFamilies.parcel, this.#keyCount++, emptyBytes);
-    const header = new ByteWriter(initialBufferBytes).byte(version).u48(number).timestamp(stamp);
+    const key = this.#freeKeys.pop() ?? numberedKey(keyFamilies.pop, this.#keyCount++, emptyBytes);
+    const header = new ByteWriter(initialBufferBytes)
+      .byte(version)
+      .u48(number)
+      .timestamp(timestamp);
     const body = header.bytes(encodePoppedElements(popped)).finish();
     this.#keys.set(number, key);
     store.writeFor(ignoreOutcome, [encodeMetadataRow(key, body, system.hashes.crc32)], []);
@@ -105,7 +107,7 @@ function decodePop(body: Buffer): StoredPop {
   if (found !== version) throw new StoreError('format', `unacknowledged pop format ${found}`);
   return {
     number: reader.u48(),
-    stamp: reader.timestamp(),
+    timestamp: reader.timestamp(),
     popped: decodePoppedElements(reader.rest()),
   };
 }

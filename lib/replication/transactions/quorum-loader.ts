@@ -96,15 +96,15 @@ export class QuorumLoader {
       const openKnown: OpenStagedRecord = (recordKey, flushedBy = 0) => {
         const record = known.get(recordKey.id);
         const isKnown = recordKey.isElement || record !== undefined;
-        const draft = isKnown ? open(recordKey, flushedBy) : undefined;
-        if (draft !== undefined && record !== undefined) {
+        const staged = isKnown ? open(recordKey, flushedBy) : undefined;
+        if (staged !== undefined && record !== undefined) {
           // An earlier transaction in the same tick may have flushed the database.
-          const stamp = Math.max(flushedBy, replica.flushed.of(recordKey.db));
-          const left = withoutFlushed(replica.prunedActors.strip(recordKey, record), stamp);
-          const whole = mergeRecords(draft.record, left);
-          draft.applyQuorumRead(whole, haveSameWinner(whole, record));
+          const timestamp = Math.max(flushedBy, replica.flushed.of(recordKey.db));
+          const left = withoutFlushed(replica.prunedActors.strip(recordKey, record), timestamp);
+          const whole = mergeRecords(staged.record, left);
+          staged.applyQuorumRead(whole, haveSameWinner(whole, record));
         }
-        return draft;
+        return staged;
       };
       const answer = turn(nowMs, openKnown, open);
       return { answer };
@@ -119,7 +119,9 @@ export class QuorumLoader {
       // Corruption of an element's row may be detected only now, when it is looked up.
       if (!(error instanceof StoreError && error.code === 'corrupt')) throw error;
       const elements = recordKeys.filter(({ isElement }) => isElement);
-      const mended = await Promise.all(elements.map((recordKey) => this.#mendIfCorrupt(recordKey)));
+      const mended = await Promise.all(
+        elements.map((recordKey) => this.#repairIfCorrupt(recordKey)),
+      );
       if (!mended.includes(true)) throw error;
       return undefined;
     }
@@ -135,7 +137,7 @@ export class QuorumLoader {
   ): Promise<ReadonlyMap<string, Record>> {
     const known = new Map<string, Record>();
     const readOne = (recordKey: RecordKey): MaybePromise<unknown> => {
-      if (recordKey.isElement) return this.#mendIfCorrupt(recordKey);
+      if (recordKey.isElement) return this.#repairIfCorrupt(recordKey);
       const enough = rOf(recordKey);
       const read = (most: number): Promise<Record> =>
         this.#known(recordKey, { most, enough }, lease.grantorOf(recordKey));
@@ -176,7 +178,7 @@ export class QuorumLoader {
     return record;
   }
 
-  #mendIfCorrupt(element: RecordKey): MaybePromise<unknown> {
+  #repairIfCorrupt(element: RecordKey): MaybePromise<unknown> {
     const isCorrupt = this.#deps.store.corruptRow(element.storageKey).length > 0;
     return isCorrupt ? repairCorruptRecord(this.#deps, element) : undefined;
   }

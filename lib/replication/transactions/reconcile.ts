@@ -40,21 +40,21 @@ import type { StagedRecord } from '../../storage/replica/staged-record.ts';
  */
 export type Reconciliation = Record | 'delete' | ElementKind | undefined;
 
-export function planReconciliation(draft: StagedRecord): Reconciliation {
-  const { visibleSibling: shown, record, nowMs } = draft;
+export function planReconciliation(staged: StagedRecord): Reconciliation {
+  const { visibleSibling: shown, record, nowMs } = staged;
   if (holdsCollection(record)) {
-    if (draft.collection.size > 0) return dropEmptyWinningCollection(draft);
-    const others = { ...withoutCollections(record), vv: joinVectors(record.vv, draft.elements) };
+    if (staged.collection.size > 0) return dropEmptyWinningCollection(staged);
+    const others = { ...withoutCollections(record), vv: joinVectors(record.vv, staged.elements) };
     if (visibleSibling(others, nowMs) !== undefined) return others;
     // An empty stream is valid, unless it was deleted concurrently.
     const mayStay = shown?.bytes[0] === elementKinds.stream && others.siblings.length === 0;
     return shown === undefined || mayStay ? undefined : 'delete';
   }
-  const kind = draft.collection.anyKind;
+  const kind = staged.collection.anyKind;
   if (shown === undefined) return elementKindOf(kind);
   // Other owners may have a newer string that supersedes the elements.
-  if (kind === 0 || compareVersions(draft.stored.vv, record.vv) !== 'equal') return undefined;
-  const generation = plainSibling(draft.issue(record.vv), encodeCollectionMeta(kind, []));
+  if (kind === 0 || compareVersions(staged.stored.vv, record.vv) !== 'equal') return undefined;
+  const generation = plainSibling(staged.issue(record.vv), encodeCollectionMeta(kind, []));
   return putSibling(record, emptyVersionVector, { ...generation, kind: siblingKind.collection });
 }
 
@@ -79,9 +79,9 @@ export function dropEmptyWinningCollection({
  * delete did not supersede. Those elements are visible immediately, so the key must appear to exist
  * before it is recreated.
  */
-export function survivingCollection(draft: StagedRecord): VisibleValue | undefined {
-  const kind = draft.accessedCollection?.anyKind ?? 0;
-  if (kind === 0 || draft.visibleSibling !== undefined || holdsCollection(draft.record))
+export function survivingCollection(staged: StagedRecord): VisibleValue | undefined {
+  const kind = staged.accessedCollection?.anyKind ?? 0;
+  if (kind === 0 || staged.visibleSibling !== undefined || holdsCollection(staged.record))
     return undefined;
   return { bytes: Buffer.of(kind), expireAtMs: 0, kind: siblingKind.collection };
 }

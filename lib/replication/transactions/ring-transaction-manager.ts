@@ -98,7 +98,8 @@ export class RingTransactionManager implements TransactionManager {
   mayRunHere(db: number, keys: readonly Buffer[]): boolean {
     const { ring, locator } = this.#deps;
     return (
-      ring.allSupport('units') && keys.every((key) => ring.isOwner(locator.locate(db, key).slot))
+      ring.allSupport('transactions') &&
+      keys.every((key) => ring.isOwner(locator.locate(db, key).slot))
     );
   }
 

@@ -255,11 +255,11 @@ export class RingTransaction<T>
     dbs: readonly number[],
     read: readonly StagedRecord[],
   ): Timestamp {
-    const { replica, system, newestStamp } = this.#deps;
+    const { replica, system, newestTimestamp } = this.#deps;
     const newest = txn.once(() => chooseFlushTimestamp(this.#deps, dbs));
     const { clock } = replica.dotSource;
     for (const { vv } of read) replica.peerTimestamps.observe(vv);
-    clock.advanceTo(Math.max(newest, newestStamp()));
+    clock.advanceTo(Math.max(newest, newestTimestamp()));
     return clock.tick(system.clock.wallMs());
   }
 }

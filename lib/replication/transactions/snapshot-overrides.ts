@@ -33,20 +33,20 @@ export interface SnapshotVersions {
  * undefined `value` removes it.
  */
 export function overrideSnapshotElement(
-  draft: StagedRecord,
+  staged: StagedRecord,
   { snapshots, cleared }: SnapshotVersions,
   exists: boolean,
   value: Buffer | undefined,
 ): Record {
-  let record: Record = { vv: joinVectors(draft.vv, snapshots), siblings: [] };
+  let record: Record = { vv: joinVectors(staged.vv, snapshots), siblings: [] };
   const add = (kind: SiblingKind, bytes: Buffer): void => {
-    const sibling = { ...plainSibling(draft.issue(record.vv), bytes), kind };
+    const sibling = { ...plainSibling(staged.issue(record.vv), bytes), kind };
     record = putSibling(record, emptyVersionVector, sibling);
   };
-  const isChunked = isInChunk(draft.record, { snapshots, cleared }, exists);
+  const isChunked = isInChunk(staged.record, { snapshots, cleared }, exists);
   if (isChunked) add(siblingKind.uncrated, emptyBytes);
   if (value !== undefined) add(siblingKind.value, value);
-  else if (!isChunked) return { ...record, vv: withDot(record.vv, draft.issue(record.vv)) };
+  else if (!isChunked) return { ...record, vv: withDot(record.vv, staged.issue(record.vv)) };
   return record;
 }
 

@@ -34,8 +34,8 @@ export class SpeculativeRuns {
 
   #left(recordKey: RecordKey): StagedRecord | undefined {
     for (const view of this.#views.toReversed()) {
-      const draft = view.opened(recordKey);
-      if (draft !== undefined) return draft;
+      const staged = view.opened(recordKey);
+      if (staged !== undefined) return staged;
     }
     return undefined;
   }

@@ -36,13 +36,13 @@ export class TransactionAttempt implements Transaction {
   constructor(
     backend: TransactionBackend,
     open: OpenStagedRecord,
-    drafts: StagedRecord[],
+    stagedRecords: StagedRecord[],
     steps: StepCache,
   ) {
     this.nowMs = backend.nowMs;
     this.#steps = steps;
     this.#furthest = steps.furthest;
-    this.view = new TransactionView(backend, open, drafts, this);
+    this.view = new TransactionView(backend, open, stagedRecords, this);
   }
 
   get coordinator(): Coordinator {
@@ -61,8 +61,8 @@ export class TransactionAttempt implements Transaction {
     return this.view.hasOpened(db, key);
   }
 
-  storeChunks(db: number, key: Buffer, crates: SnapshotChunks): void {
-    this.view.store(db, key, crates);
+  storeChunks(db: number, key: Buffer, chunks: SnapshotChunks): void {
+    this.view.store(db, key, chunks);
   }
 
   preload(db: number, keys: readonly Buffer[]): void {

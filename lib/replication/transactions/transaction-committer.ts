@@ -46,7 +46,7 @@ export interface TransactionRequestState {
 }
 
 export interface TransactionCommitterDeps extends QuorumWriteDeps {
-  readonly newestStamp: () => Timestamp;
+  readonly newestTimestamp: () => Timestamp;
   readonly store: Store;
 }
 
@@ -58,7 +58,7 @@ interface CommitOptions {
 
 /** A record that the transaction read and that may not have reached W nodes yet. */
 interface UnreplicatedRead {
-  readonly draft: StagedRecord;
+  readonly staged: StagedRecord;
   /** The encoded record. */
   readonly bytes: Buffer;
 }
@@ -109,17 +109,18 @@ export class TransactionCommitter {
    * transaction saw.
    */
   commit(outcome: TransactionOutcome, terms: CommitOptions): MaybePromise<void> {
-    const { changed, drafts, flushes } = outcome;
+    const { changed, stagedRecords, flushes } = outcome;
     // Copy the records now, because the commit may reuse the memory of the rows that were read.
-    const unheld = drafts
+    const unheld = stagedRecords
       .filter(({ readUnreplicatedWrite }) => readUnreplicatedWrite)
-      .map((draft) => ({ draft, bytes: encodeRecord(draft.record) }));
+      .map((staged) => ({ staged, bytes: encodeRecord(staged.record) }));
     const [first] = changed;
     this.#refuseUnlessPossible(changed, terms.needs);
     this.#deps.replica.staging.requireSpaceFor(changed);
     const write = () => ({
       flushed: this.#flush(flushes, terms.request),
-      done: first === undefined ? this.#answerable(drafts) : this.#store(first, outcome, terms),
+      done:
+        first === undefined ? this.#answerable(stagedRecords) : this.#store(first, outcome, terms),
     });
     const { flushed, done } = flushes.size === 0 ? write() : this.#deps.store.atomically(write);
     const held = outcome.failsOnStall ? this.#unlessOvertaken(done, terms.request) : done;
@@ -148,9 +149,9 @@ export class TransactionCommitter {
     if (flushes.size === 0) return [];
     this.#send();
     request.delivery = { uncertainError: uncertainWriteError(0, this.#deps.ring.active.length) };
-    return [...new Set(flushes.values())].map((stamp) => {
-      const dbs = [...flushes.keys()].filter((db) => flushes.get(db) === stamp);
-      return sendFlush(this.#deps, { dbs, stamp });
+    return [...new Set(flushes.values())].map((timestamp) => {
+      const dbs = [...flushes.keys()].filter((db) => flushes.get(db) === timestamp);
+      return sendFlush(this.#deps, { dbs, timestamp });
     });
   }
 
@@ -190,8 +191,8 @@ export class TransactionCommitter {
    */
   #spread(read: UnreplicatedRead): MaybePromise<unknown> {
     const { ring, replica, settings, unreplicated } = this.#deps;
-    const { draft, bytes } = read;
-    const { recordKey } = draft;
+    const { staged, bytes } = read;
+    const { recordKey } = staged;
     this.#send();
     const replication = unreplicated.pendingFor(recordKey);
     if (replication !== undefined) {
@@ -204,7 +205,7 @@ export class TransactionCommitter {
       onBehalfOf: ring.self,
     };
     const delivery = Replication.start(this.#deps, recordKey, decodeRecord(bytes), needs);
-    listenTo(replica.staging.committed([draft]), delivery);
+    listenTo(replica.staging.committed([staged]), delivery);
     return delivery.outcome;
   }
 
@@ -226,7 +227,7 @@ export class TransactionCommitter {
       isSameSet(ring.ownersOf(slot), owners),
     );
     const isTaker = popped.length > 0 && flushes.size === 0;
-    const tracksPop = isTaker && request.recipient && ring.allSupport('parcels');
+    const tracksPop = isTaker && request.recipient && ring.allSupport('unacked-pops');
     if (tracksPop && this.#comesTooLate(request)) throw transactionTimeoutError();
     const pop = tracksPop ? this.#unackedPops.trackCoordinated(popped) : undefined;
     request.pop = pop?.sent;
@@ -275,10 +276,10 @@ export class TransactionCommitter {
     }
   }
 
-  #answerable(drafts: TransactionOutcome['drafts']): MaybePromise<void> {
-    const committed = this.#deps.replica.staging.committed(drafts);
+  #answerable(stagedRecords: TransactionOutcome['stagedRecords']): MaybePromise<void> {
+    const committed = this.#deps.replica.staging.committed(stagedRecords);
     if (this.#deliveries.size === 0) return committed;
-    const open = mapDefined(drafts, ({ recordKey }) => this.#deliveries.get(recordKey.id));
+    const open = mapDefined(stagedRecords, ({ recordKey }) => this.#deliveries.get(recordKey.id));
     if (open.length === 0) return committed;
     const held = open.map((outcome) => outcome.then(undefined, noop));
     return Promise.all([committed, ...held]).then(noop);

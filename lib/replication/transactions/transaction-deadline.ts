@@ -82,8 +82,8 @@ export class TransactionDeadline implements Timer, TimeoutListener {
    */
   suspendUntil(steps: MaybePromise<void>, keyCount: number): void {
     this.cancel();
-    const goOn = (): void => this.renew(keyCount);
-    runWithCallbacks(() => steps, goOn, goOn);
+    const resume = (): void => this.renew(keyCount);
+    runWithCallbacks(() => steps, resume, resume);
   }
 
   onTimeout(): void {

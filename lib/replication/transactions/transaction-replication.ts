@@ -94,7 +94,7 @@ export class TransactionReplication implements CommitWaiter {
     const own = this.#plan;
     const goesAlike = leaseId === own.leaseId && w === own.w && isSameSet(owners, own.owners);
     const isSecondPop = writes.pop !== undefined && this.#pops.length > 0;
-    if (isSecondPop && !this.#deps.ring.allSupport('shared-parcels')) return false;
+    if (isSecondPop && !this.#deps.ring.allSupport('shared-unacked-pops')) return false;
     return goesAlike && this.#bytes + bytesOf(writes) <= maxSharedBytes;
   }
 
@@ -182,8 +182,8 @@ export class TransactionReplication implements CommitWaiter {
    */
   #refused(owner: number, error: unknown): void {
     if (isStaleLayoutError(error) && this.outcome.pending) {
-      const goOn = (): void => this.#goApart();
-      runWithCallbacks(() => this.#deps.catchUp(owner), goOn, goOn);
+      const resume = (): void => this.#goApart();
+      runWithCallbacks(() => this.#deps.catchUp(owner), resume, resume);
     } else {
       this.#hint(owner);
       this.#missed();

@@ -24,12 +24,12 @@ export function routeTransaction(
   target: Buffer | undefined,
 ): KeysCoordinator {
   const { ring, locator } = deps;
-  if (!ring.allSupport('units')) return 'several';
+  if (!ring.allSupport('transactions')) return 'cross-shard';
   const recordKeys = keys.map((key) => locator.locate(db, key));
   const node =
     commonCoordinator(deps, recordKeys) ??
     commonOwner(deps, db, recordKeys, target ?? commonKeyPrefix(keys));
-  if (node === undefined) return 'several';
+  if (node === undefined) return 'cross-shard';
   return node === ring.self ? 'here' : { peer: ring.idOf(node) };
 }
 

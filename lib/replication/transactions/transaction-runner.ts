@@ -47,7 +47,7 @@ export interface ExecutionBackend extends TransactionBackend {
 /** The write set and read set of an executed transaction. */
 export interface TransactionOutcome {
   readonly changed: readonly StagedRecord[];
-  readonly drafts: readonly StagedRecord[];
+  readonly stagedRecords: readonly StagedRecord[];
   readonly flushes: ReadonlyMap<number, Timestamp>;
   /** The popped elements, if the transaction did nothing but pop. */
   readonly popped: readonly PoppedElements[];
@@ -91,9 +91,9 @@ export class TransactionRunner<T> {
 
   start(): MaybePromise<T> {
     const { openNow } = this.#backend;
-    const drafts = openNow && this.#openAll(openNow);
-    if (openNow !== undefined && drafts?.length === this.#recordKeys.length) {
-      return this.#outcomeOf(this.#run(openNow, drafts));
+    const stagedRecords = openNow && this.#openAll(openNow);
+    if (openNow !== undefined && stagedRecords?.length === this.#recordKeys.length) {
+      return this.#outcomeOf(this.#run(openNow, stagedRecords));
     }
     const turn = this.#backend.withRecords(this.#recordKeys, (open) => {
       return this.#run(open, this.#openAll(open));
@@ -107,13 +107,13 @@ export class TransactionRunner<T> {
 
   /** Opens those of the transaction's known keys that are in memory. */
   #openAll(open: OpenStagedRecord): StagedRecord[] {
-    const drafts = new Array<StagedRecord>(this.#recordKeys.length);
+    const stagedRecords = new Array<StagedRecord>(this.#recordKeys.length);
     let count = 0;
     for (const recordKey of this.#recordKeys) {
-      const draft = recordKey.isElement ? undefined : open(recordKey);
-      if (draft !== undefined) drafts[count++] = draft;
+      const staged = recordKey.isElement ? undefined : open(recordKey);
+      if (staged !== undefined) stagedRecords[count++] = staged;
     }
-    return count === drafts.length ? drafts : drafts.slice(0, count);
+    return count === stagedRecords.length ? stagedRecords : stagedRecords.slice(0, count);
   }
 
   #run(open: OpenStagedRecord, opened: StagedRecord[]): AttemptResult<T> {
@@ -127,11 +127,11 @@ export class TransactionRunner<T> {
       view.written.check();
       const { changed, flushes } = view;
       const isReader = changed.length + flushes.size === 0;
-      const drafts = isReader ? view.allDrafts : view.drafts;
+      const stagedRecords = isReader ? view.allStaged : view.stagedRecords;
       const { failsOnStall } = txn;
       const done = this.#backend.commit({
         changed,
-        drafts,
+        stagedRecords,
         flushes,
         popped: view.popped,
         failsOnStall,
@@ -150,15 +150,15 @@ export class TransactionRunner<T> {
       else view.revert(0);
       if (isSpeculative) return { lacks: this.#load(txn) };
       txn.emitReports();
-      return { value: this.#refused(view.allDrafts, error) };
+      return { value: this.#refused(view.allStaged, error) };
     }
   }
 
   /**
    * An error reveals the data that was read, so it waits for the same commits as a normal reply.
    */
-  #refused(drafts: TransactionOutcome['drafts'], error: unknown): MaybePromise<T> {
-    const done = this.#backend.commit({ ...readOnly, drafts });
+  #refused(stagedRecords: TransactionOutcome['stagedRecords'], error: unknown): MaybePromise<T> {
+    const done = this.#backend.commit({ ...readOnly, stagedRecords });
     const refuse = (): T => {
       throw error;
     };
@@ -180,12 +180,12 @@ export class TransactionRunner<T> {
   }
 
   #load({ view, lastValidStep, lastValidCommand }: TransactionAttempt): MaybePromise<void> {
-    const { missing, drafts, needsFullCollections } = view;
+    const { missing, stagedRecords, needsFullCollections } = view;
     if (missing.length > 0) this.#steps.recordMiss(lastValidStep, lastValidCommand);
     const recordKeys = new Map(this.#recordKeys.map((recordKey) => [recordKey.id, recordKey]));
     // Loading may evict keys that were cached, so from the second rerun on, load those as well.
     const wanted =
-      this.#reruns > 0 ? [...missing, ...drafts.map(({ recordKey }) => recordKey)] : missing;
+      this.#reruns > 0 ? [...missing, ...stagedRecords.map(({ recordKey }) => recordKey)] : missing;
     this.#reruns += 1;
     if (needsFullCollections || this.#reruns > maxSummaryReruns)
       this.#backend.usesSummaries = false;

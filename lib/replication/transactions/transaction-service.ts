@@ -92,7 +92,7 @@ export class TransactionService {
 
   #requireGranting(): void {
     const { ring, leadership } = this.#deps;
-    if (!leadership.grantsLeases || !ring.allSupport('units')) throw new NotCoordinator();
+    if (!leadership.grantsLeases || !ring.allSupport('transactions')) throw new NotCoordinator();
   }
 
   /**
@@ -185,7 +185,8 @@ export class TransactionService {
         throw new RedisError('ERR this node does not own the key');
       }
     }
-    for (const { recordKey, flushStamp } of records) replica.observeFlush(recordKey.db, flushStamp);
+    for (const { recordKey, flushTimestamp } of records)
+      replica.observeFlush(recordKey.db, flushTimestamp);
     const written = this.#succeed(from, records);
     if (written !== undefined) return written.afterCommit(emptyBytes);
     const incoming = records.map(({ recordKey, bytes }) => {

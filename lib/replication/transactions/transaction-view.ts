@@ -49,7 +49,7 @@ import { WrittenBytes } from './written-bytes.ts';
 const minGuesses = 10_000;
 
 interface Change {
-  readonly draft: StagedRecord;
+  readonly staged: StagedRecord;
   /** The record before this change; undefined for the stored one. */
   readonly before: Record | undefined;
   readonly record: Record;
@@ -60,8 +60,8 @@ interface Change {
 }
 
 /** Returns the staged record if this is the last change to it. */
-function draftIfLast({ draft, before, record }: Change): StagedRecord | undefined {
-  return draft.record === record && before !== record ? draft : undefined;
+function stageIfLast({ staged, before, record }: Change): StagedRecord | undefined {
+  return staged.record === record && before !== record ? staged : undefined;
 }
 
 /** Up to this many keys are searched linearly. More are indexed in a Map. */
@@ -69,7 +69,7 @@ const fewKeys = 4;
 /** Copying a shorter value again is cheaper than remembering its copy. */
 const minSharedCopyBytes = 1024;
 const noFlushes: ReadonlyMap<number, Timestamp> = new Map();
-const noDrafts: readonly StagedRecord[] = [];
+const noStagedRecords: readonly StagedRecord[] = [];
 const nothingPopped: readonly PoppedElements[] = [];
 
 export class TransactionView implements Coordinator, TransactionChanges {
@@ -79,10 +79,10 @@ export class TransactionView implements Coordinator, TransactionChanges {
   needsFullCollections = false;
   readonly written = new WrittenBytes();
   readonly #backend: TransactionBackend;
-  readonly #openDraft: OpenStagedRecord;
+  readonly #openStaged: OpenStagedRecord;
   readonly #txn: Pick<Transaction, 'once'>;
   /** Every key that the transaction has opened. */
-  drafts: StagedRecord[];
+  stagedRecords: StagedRecord[];
   /**
    * An index of the opened keys, built only when there are many. Most transactions have one key.
    */
@@ -103,28 +103,30 @@ export class TransactionView implements Coordinator, TransactionChanges {
   /** The latest copy of each key's value, shared by repeated reads. */
   #copies: Map<StagedRecord, Buffer> | undefined;
 
-  /** `drafts` are the keys that the transaction is already known to need. */
+  /** `stagedRecords` are the keys that the transaction is already known to need. */
   constructor(
     backend: TransactionBackend,
     open: OpenStagedRecord,
-    drafts: StagedRecord[],
+    stagedRecords: StagedRecord[],
     txn: Pick<Transaction, 'once'>,
   ) {
     this.#backend = backend;
-    this.#openDraft = open;
-    this.drafts = drafts;
-    this.#maxMissing = Math.max(minGuesses, drafts.length);
+    this.#openStaged = open;
+    this.stagedRecords = stagedRecords;
+    this.#maxMissing = Math.max(minGuesses, stagedRecords.length);
     this.#txn = txn;
   }
 
   /** All opened keys and elements, which form the read set of a read-only transaction. */
-  get allDrafts(): readonly StagedRecord[] {
-    return this.#elements.length === 0 ? this.drafts : [...this.drafts, ...this.#elements];
+  get allStaged(): readonly StagedRecord[] {
+    return this.#elements.length === 0
+      ? this.stagedRecords
+      : [...this.stagedRecords, ...this.#elements];
   }
 
   /** The written records, ordered by their last write, which is also timestamp order. */
   get changed(): readonly StagedRecord[] {
-    return this.#changes.length === 0 ? noDrafts : mapDefined(this.#changes, draftIfLast);
+    return this.#changes.length === 0 ? noStagedRecords : mapDefined(this.#changes, stageIfLast);
   }
 
   /** The popped elements. Empty if the transaction changed anything else. */
@@ -144,22 +146,22 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   revert(mark: number): void {
-    for (const { draft, before, undo } of this.#changes.splice(mark).reverse()) {
-      draft.restore(before);
+    for (const { staged, before, undo } of this.#changes.splice(mark).reverse()) {
+      staged.restore(before);
       undo?.();
     }
   }
 
   /** Opens a collection. Throws WRONGTYPE if the key holds another type. */
   elements(db: number, key: Buffer, kind: ElementKind): KeyElements {
-    return new KeyElements({ db, key, draft: this.#open(db, key) }, kind, this);
+    return new KeyElements({ db, key, staged: this.#open(db, key) }, kind, this);
   }
 
   store(db: number, key: Buffer, { snapshot, first, chunks }: SnapshotChunks): void {
     const meta = this.#backend.locator.locate(db, key);
     for (const [at, chunk] of chunks.entries()) {
-      const draft = this.openElement(chunkRecordKey(meta, snapshot, first + at));
-      this.change(draft, { vv: [snapshot], siblings: [plainSibling(snapshot, chunk)] });
+      const staged = this.openElement(chunkRecordKey(meta, snapshot, first + at));
+      this.change(staged, { vv: [snapshot], siblings: [plainSibling(snapshot, chunk)] });
     }
   }
 
@@ -177,11 +179,11 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   revive(db: number, key: Buffer): void {
-    const draft = this.#open(db, key);
-    const reconciliation = planReconciliation(draft);
+    const staged = this.#open(db, key);
+    const reconciliation = planReconciliation(staged);
     if (reconciliation === 'delete') this.deleteKey(db, key);
     else if (typeof reconciliation === 'string') this.elements(db, key, reconciliation).revive();
-    else if (reconciliation !== undefined) this.change(draft, reconciliation);
+    else if (reconciliation !== undefined) this.change(staged, reconciliation);
   }
 
   quorum(db: number): { readonly n: number; readonly r: number; readonly w: number } {
@@ -189,22 +191,22 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   read(db: number, key: Buffer, options?: PlainReadOptions): VisibleValue | undefined {
-    const draft = this.#open(db, key);
-    const shown = visibleSibling(draft.record, this.#backend.nowMs);
-    if (shown === undefined) return survivingCollection(draft);
+    const staged = this.#open(db, key);
+    const shown = visibleSibling(staged.record, this.#backend.nowMs);
+    if (shown === undefined) return survivingCollection(staged);
     const { bytes, expireAtMs, kind } = shown;
     const isLasting = bytes.length > maxBorrowedBytes && this.#patched?.has(bytes) !== true;
     const mayShare = options?.borrows === true || isLasting;
-    return { bytes: mayShare ? bytes : this.#copyOf(draft, bytes), expireAtMs, kind };
+    return { bytes: mayShare ? bytes : this.#copyOf(staged, bytes), expireAtMs, kind };
   }
 
-  #copyOf(draft: StagedRecord, bytes: Buffer): Buffer {
+  #copyOf(staged: StagedRecord, bytes: Buffer): Buffer {
     if (bytes.length < minSharedCopyBytes) return pooledCopy(bytes);
     this.#copies ??= new Map();
-    const known = this.#copies.get(draft);
+    const known = this.#copies.get(staged);
     if (known?.equals(bytes) === true) return known;
     const copy = pooledCopy(bytes);
-    this.#copies.set(draft, copy);
+    this.#copies.set(staged, copy);
     return copy;
   }
 
@@ -215,12 +217,12 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   update(db: number, key: Buffer, update: Update, options?: WriteOptions): UpdateResult {
     if (survivingCollection(this.#open(db, key)) !== undefined) this.revive(db, key);
-    const draft = this.#open(db, key);
+    const staged = this.#open(db, key);
     const { limits } = this.#backend;
-    const patch = toStringPatch(update, draft, limits);
+    const patch = toStringPatch(update, staged, limits);
     if (patch === undefined) {
-      const context = options?.context && this.#contextOf(draft, options.context);
-      const result = this.#follow(draft, executeUpdate(draft, update, limits, context));
+      const context = options?.context && this.#contextOf(staged, options.context);
+      const result = this.#follow(staged, executeUpdate(staged, update, limits, context));
       const { before } = result;
       if (before === undefined || this.#patched?.has(before.bytes) !== true) return result;
       return { ...result, before: { ...before, bytes: pooledCopy(before.bytes) } };
@@ -228,16 +230,16 @@ export class TransactionView implements Coordinator, TransactionChanges {
     this.#patched ??= new PatchedValues();
     const { value, undo } = this.#patched.patch(patch);
     const set = { kind: 'set', bytes: value, expireAtMs: 'keep' } as const;
-    return this.#follow(draft, executeUpdate(draft, set, limits, undefined), undo);
+    return this.#follow(staged, executeUpdate(staged, set, limits, undefined), undo);
   }
 
   put(db: number, key: Buffer, request: PutRequest): VersionVector {
-    const draft = this.#open(db, key);
-    const context = this.#contextOf(draft, request.context);
-    const decision = executePut(draft, { ...request, context }, this.#backend.limits.siblingLimit);
+    const staged = this.#open(db, key);
+    const context = this.#contextOf(staged, request.context);
+    const decision = executePut(staged, { ...request, context }, this.#backend.limits.siblingLimit);
     // W nodes must hold what the client has seen, even if this changes nothing.
-    const isKept = decision.record === undefined && draft.vv.length > 0;
-    return this.#follow(draft, isKept ? { ...decision, record: draft.record } : decision).vv;
+    const isKept = decision.record === undefined && staged.vv.length > 0;
+    return this.#follow(staged, isKept ? { ...decision, record: staged.record } : decision).vv;
   }
 
   #contextOf({ recordKey }: StagedRecord, seen: VersionVector): VersionVector {
@@ -266,7 +268,7 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   #database(db: number): DatabaseView {
     const { outside, nowMs } = this.#backend;
-    const changed = this.drafts.filter(
+    const changed = this.stagedRecords.filter(
       ({ recordKey, isChanged }) => recordKey.db === db && isChanged,
     );
     return new DatabaseView(outside, db, { changed, isFlushed: this.flushes.has(db), nowMs });
@@ -274,14 +276,14 @@ export class TransactionView implements Coordinator, TransactionChanges {
 
   /** Also discards the transaction's earlier writes to these databases. */
   flush(dbs: readonly number[]): void {
-    const stamp = this.#backend.issueFlushTimestamp(this.#txn, dbs, this.drafts);
-    this.flushes = new Map([...this.flushes, ...dbs.map((db) => [db, stamp] as const)]);
-    this.drafts = this.drafts.filter(({ recordKey }) => !dbs.includes(recordKey.db));
+    const timestamp = this.#backend.issueFlushTimestamp(this.#txn, dbs, this.stagedRecords);
+    this.flushes = new Map([...this.flushes, ...dbs.map((db) => [db, timestamp] as const)]);
+    this.stagedRecords = this.stagedRecords.filter(({ recordKey }) => !dbs.includes(recordKey.db));
     this.#byText = undefined;
     this.#last = undefined;
     this.#elements = this.#elements.filter(({ recordKey }) => !dbs.includes(recordKey.db));
     this.#elementsById = undefined;
-    const isDropped = ({ draft }: Change): boolean => dbs.includes(draft.recordKey.db);
+    const isDropped = ({ staged }: Change): boolean => dbs.includes(staged.recordKey.db);
     // Undo in-memory changes, because collections are shared and the transaction may be rerun.
     for (const { undo } of this.#changes.filter(isDropped).reverse()) undo?.();
     this.#changes = this.#changes.filter((change) => !isDropped(change));
@@ -323,22 +325,25 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   #find(db: number, key: Buffer): StagedRecord | undefined {
-    const { drafts } = this;
-    if (drafts.length > fewKeys) {
+    const { stagedRecords } = this;
+    if (stagedRecords.length > fewKeys) {
       this.#byText ??= new Map(
-        drafts.map((draft) => [databaseKeyId(draft.recordKey.db, draft.recordKey.key), draft]),
+        stagedRecords.map((staged) => [
+          databaseKeyId(staged.recordKey.db, staged.recordKey.key),
+          staged,
+        ]),
       );
       return this.#byText.get(databaseKeyId(db, key));
     }
-    for (const draft of drafts) if (draft.recordKey.matches(db, key)) return draft;
+    for (const staged of stagedRecords) if (staged.recordKey.matches(db, key)) return staged;
     return undefined;
   }
 
   #take(db: number, key: Buffer): StagedRecord {
-    const draft = this.#draftOf(this.#backend.locator.locate(db, key));
-    this.drafts.push(draft);
-    this.#byText?.set(databaseKeyId(db, key), draft);
-    return draft;
+    const staged = this.#stagedOf(this.#backend.locator.locate(db, key));
+    this.stagedRecords.push(staged);
+    this.#byText?.set(databaseKeyId(db, key), staged);
+    return staged;
   }
 
   /** Returns the staged record of a key or element, if the transaction has opened it. */
@@ -351,16 +356,16 @@ export class TransactionView implements Coordinator, TransactionChanges {
   openElement(recordKey: RecordKey): StagedRecord {
     const known = this.#openedElement(recordKey);
     if (known !== undefined) return known;
-    const draft = this.#draftOf(recordKey);
-    this.#elements.push(draft);
-    this.#elementsById?.set(recordKey.id, draft);
-    return draft;
+    const staged = this.#stagedOf(recordKey);
+    this.#elements.push(staged);
+    this.#elementsById?.set(recordKey.id, staged);
+    return staged;
   }
 
   needElement(recordKey: RecordKey): StagedRecord {
-    const draft = this.openElement(recordKey);
+    const staged = this.openElement(recordKey);
     if (this.missing.length > 0) throw notLoaded;
-    return draft;
+    return staged;
   }
 
   needFullCollection(meta: RecordKey): never {
@@ -370,13 +375,14 @@ export class TransactionView implements Coordinator, TransactionChanges {
   }
 
   #openedElement(recordKey: RecordKey): StagedRecord | undefined {
-    const drafts = this.#elements;
-    if (drafts.length > fewKeys) {
-      this.#elementsById ??= new Map(drafts.map((draft) => [draft.recordKey.id, draft]));
+    const stagedRecords = this.#elements;
+    if (stagedRecords.length > fewKeys) {
+      this.#elementsById ??= new Map(stagedRecords.map((staged) => [staged.recordKey.id, staged]));
       return this.#elementsById.get(recordKey.id);
     }
     const { storageKey } = recordKey;
-    for (const draft of drafts) if (sameBytes(draft.recordKey.storageKey, storageKey)) return draft;
+    for (const staged of stagedRecords)
+      if (sameBytes(staged.recordKey.storageKey, storageKey)) return staged;
     return undefined;
   }
 
@@ -402,35 +408,35 @@ export class TransactionView implements Coordinator, TransactionChanges {
     return this.#backend.owners;
   }
 
-  #draftOf(recordKey: RecordKey): StagedRecord {
-    const draft = this.#openDraft(recordKey, this.flushes.get(recordKey.db));
-    if (draft === undefined) this.missing.push(recordKey);
+  #stagedOf(recordKey: RecordKey): StagedRecord {
+    const staged = this.#openStaged(recordKey, this.flushes.get(recordKey.db));
+    if (staged === undefined) this.missing.push(recordKey);
     if (this.missing.length > this.#maxMissing) throw notLoaded;
-    return draft ?? this.#backend.speculativeRecord(recordKey);
+    return staged ?? this.#backend.speculativeRecord(recordKey);
   }
 
   /** Stages a new record. `undo` reverts any side effects if the change is rolled back. */
-  change(draft: StagedRecord, record: Record, undo?: () => void): void {
+  change(staged: StagedRecord, record: Record, undo?: () => void): void {
     this.heartbeat();
-    const collection = draft.accessedCollection;
-    const before = draft.isChanged ? draft.record : undefined;
+    const collection = staged.accessedCollection;
+    const before = staged.isChanged ? staged.record : undefined;
     const popped = this.#taking;
-    if (collection === undefined) this.#changes.push({ draft, before, record, undo, popped });
+    if (collection === undefined) this.#changes.push({ staged, before, record, undo, popped });
     else {
       const { state } = collection;
       const restore = (): void => {
         collection.restore(state);
         undo?.();
       };
-      this.#changes.push({ draft, before, record, undo: restore, popped });
+      this.#changes.push({ staged, before, record, undo: restore, popped });
       if (!collection.applyVersionVector(record.vv)) collection.isStale = true;
     }
-    draft.change(record);
+    staged.change(record);
     this.written.add(record, before);
   }
 
-  #follow<T>(draft: StagedRecord, { record, result }: MutationResult<T>, undo?: () => void): T {
-    if (record !== undefined) this.change(draft, record, undo);
+  #follow<T>(staged: StagedRecord, { record, result }: MutationResult<T>, undo?: () => void): T {
+    if (record !== undefined) this.change(staged, record, undo);
     return result;
   }
 }

@@ -167,7 +167,7 @@ export interface TransactionOptions {
 
 export interface TransactionManager {
   /**
-   * Returns the node that can update these keys atomically, or `several` if there is none. The
+   * Returns the node that can update these keys atomically, or `cross-shard` if there is none. The
    * coordinator of `target` is preferred, so that it need not fetch that key from peers afterwards.
    */
   nodeFor(db: number, keys: readonly Buffer[], target?: Buffer): KeysCoordinator;

@@ -51,7 +51,7 @@ const overdueMs = 200;
 
 interface UnackedPopDeps extends PeerCallDeps {
   readonly counts: OperationCounts;
-  readonly newestStamp: () => Timestamp;
+  readonly newestTimestamp: () => Timestamp;
   readonly replica: Replica;
   readonly store: Store;
   readonly leadership: LeadershipView;
@@ -60,7 +60,7 @@ interface UnackedPopDeps extends PeerCallDeps {
 interface Contents {
   readonly popped: readonly PoppedElements[];
   /** An upper bound on the elements' timestamps. A later flush would have deleted them. */
-  readonly stamp: Timestamp;
+  readonly timestamp: Timestamp;
 }
 
 interface TrackedPop extends Contents {
@@ -173,7 +173,7 @@ export class UnackedPops {
     popped: readonly PoppedElements[],
   ): PopEntry & { readonly sent: UnackedPop | undefined } {
     const number = this.#deps.system.random.u48();
-    const pop = { number, popped, stamp: this.#stampOf(popped) };
+    const pop = { number, popped, timestamp: this.#timestampOf(popped) };
     if (this.#track(number, pop)) this.#stored.add(pop);
     const [first] = popped;
     return {
@@ -185,7 +185,7 @@ export class UnackedPops {
 
   /** Holds a pop replicated by another node until it is acknowledged. */
   trackReplicated(number: number, popped: readonly PoppedElements[]): void {
-    if (!this.#track(number, { popped, stamp: this.#stampOf(popped) })) return;
+    if (!this.#track(number, { popped, timestamp: this.#timestampOf(popped) })) return;
     if (this.#unstored.length === 0) this.#deps.system.timers.after(overdueMs, this.#storeOverdue);
     this.#unstored.push(number);
   }
@@ -201,18 +201,18 @@ export class UnackedPops {
       for (const number of numbers) {
         const kept = this.#kept.get(number);
         if (kept !== undefined)
-          this.#stored.add({ number, popped: kept.popped, stamp: kept.stamp });
+          this.#stored.add({ number, popped: kept.popped, timestamp: kept.timestamp });
       }
     });
   };
 
   /** Returns false if the pop is already known or the limit is reached. */
-  #track(number: number, { popped, stamp }: Contents, isLeftOver = false): boolean {
+  #track(number: number, { popped, timestamp }: Contents, isLeftOver = false): boolean {
     const isKnown = this.#isDelivered(number) || this.#kept.has(number);
     if (isKnown || this.#kept.size >= maxTrackedPops) return false;
     this.#kept.set(number, {
       popped,
-      stamp,
+      timestamp,
       isLeftOver,
       sinceMs: this.#deps.system.clock.monotonicMs(),
       wait: this.#due.add({ onTimeout: () => this.#putBackLate(number) }),
@@ -220,9 +220,9 @@ export class UnackedPops {
     return true;
   }
 
-  #stampOf([first]: readonly PoppedElements[]): Timestamp {
-    const { newestStamp, replica } = this.#deps;
-    return Math.max(newestStamp(), replica.flushed.of(first?.recordKey.db ?? 0));
+  #timestampOf([first]: readonly PoppedElements[]): Timestamp {
+    const { newestTimestamp, replica } = this.#deps;
+    return Math.max(newestTimestamp(), replica.flushed.of(first?.recordKey.db ?? 0));
   }
 
   /**
@@ -340,7 +340,8 @@ export class UnackedPops {
     const kept = this.#forget(number);
     const [first] = kept?.popped ?? [];
     if (kept === undefined || first === undefined) return;
-    const isFlushed = (): boolean => this.#deps.replica.flushed.of(first.recordKey.db) > kept.stamp;
+    const isFlushed = (): boolean =>
+      this.#deps.replica.flushed.of(first.recordKey.db) > kept.timestamp;
     this.#requeueElements(kept.popped, {
       isCancelled: () => this.#isDelivered(number) || isFlushed(),
       done: () => this.#end(number, first.recordKey, kept.sinceMs),

@@ -372,7 +372,7 @@ export class Connection implements Client, SchedulableConnection, ReplyReceiver,
 
   #mayOverlap(request: Request, command: CommandEntry | undefined): boolean {
     const overlap = this.#deps.dispatch.overlaps(this.session, request, command);
-    return overlap === 'in line' || (!this.#isExclusive && overlap !== false);
+    return overlap === 'queued' || (!this.#isExclusive && overlap !== false);
   }
 
   #readRequest(): Request | undefined {

@@ -20,7 +20,7 @@ import { NoResponseError } from '../../replication/coordinator/common/quorum-err
 import { rejectUnlessCoordinator } from '../../replication/coordinator/common/routes.ts';
 import type { RingComponents } from './ring-components.ts';
 
-interface BatchForwarderDeps extends Pick<RingComponents, 'sentUnits'> {
+interface BatchForwarderDeps extends Pick<RingComponents, 'forwardedTransactions'> {
   readonly catchUp: (member: number) => MaybePromise<void>;
   readonly counts: OperationCounts;
   readonly ring: RingView;
@@ -98,7 +98,7 @@ export class BatchForwarder {
    * depends on its sender's routing and is tracked as an ordinary write.
    */
   #inFlightTracker(): InFlight {
-    const { ring, sentUnits, inFlight } = this.#deps;
-    return ring.allSupport('units') ? sentUnits : inFlight;
+    const { ring, forwardedTransactions, inFlight } = this.#deps;
+    return ring.allSupport('transactions') ? forwardedTransactions : inFlight;
   }
 }

@@ -169,7 +169,7 @@ export async function createNode(config: Config, hostDeps: NodeDeps): Promise<No
     treeFiles,
     trees,
     store.sums,
-    hasCapability(await loadCommonCapabilities(store), 'crates'),
+    hasCapability(await loadCommonCapabilities(store), 'chunks'),
   );
 
   const replica = new Replica(store, system, clock, {

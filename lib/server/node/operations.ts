@@ -199,7 +199,7 @@ function createReplicatedPath(
       const recordKeys = keys.map((key) => deps.locator.locate(db, key));
       // If a member was downgraded to release 5394cea, wait for transactions that started before
       // the downgrade.
-      const mustAwaitLeases = !leaseLocks.noneLocked && !deps.ring.allSupport('units');
+      const mustAwaitLeases = !leaseLocks.noneLocked && !deps.ring.allSupport('transactions');
       if (mustAwaitLeases)
         for (const { slot } of recordKeys) await leaseLocks.whenUnlocked(slot, noop);
       await writes.settled(recordKeys);

@@ -55,7 +55,7 @@ export interface RingComponents extends RingCoordinatorDeps {
   readonly terms: MemberTerms;
   readonly lastMessages: FailedPeerDrain;
   /** In-flight transactions that were forwarded to other members. See `LeadershipDeps`. */
-  readonly sentUnits: InFlight;
+  readonly forwardedTransactions: InFlight;
   readonly retirement: LayoutRetirement;
   readonly fullDisks: FullDisks;
 }
@@ -186,7 +186,7 @@ export async function createRingComponents(
   });
   late.components = assembleComponents(deps, {
     ...{ ...members, terms, leadership, lastMessages, damage },
-    ...{ inFlight, sentUnits: forwardedTransactions, decisions: writes, retirement },
+    ...{ inFlight, forwardedTransactions, decisions: writes, retirement },
   });
   return late.components;
 }
@@ -235,13 +235,13 @@ function createLeadership(
     self: ring.idOf(ring.self),
     others: () => ring.others.map((peer) => ring.idOf(peer)),
     isUp: (id) => !ring.isDown(ring.numberOf(id) ?? -1),
-    isLegacy: (id) => !ring.supports(ring.numberOf(id) ?? ring.self, 'take-over'),
+    isLegacy: (id) => !ring.supports(ring.numberOf(id) ?? ring.self, 'leadership'),
     isSeenBy: (id) => membership.health.isMutual(ring.numberOf(id) ?? -1),
     mayServe: () => membership.servingState.refusal === undefined,
     nextChange: () => ring.nextChange(),
     // Members running release 5394cea would keep forwarding writes to this node after it stepped
     // down.
-    sharesKeys: () => ring.n > 1 && ring.allSupport('take-over'),
+    sharesKeys: () => ring.n > 1 && ring.allSupport('leadership'),
     isSubstitute: (member, slot, forId = ring.idOf(ring.self)) => {
       const owners = ring.coordinatorsOf(slot);
       const rank = owners.indexOf(ring.numberOf(forId) ?? -1);
@@ -249,13 +249,13 @@ function createLeadership(
     },
     numberOf: (id) => ring.numberOf(id),
     newest: () => peerTimestamps.newestPlausible,
-    observeTimestamp: (stamp) => peerTimestamps.advanceTo(stamp),
+    observeTimestamp: (timestamp) => peerTimestamps.advanceTo(timestamp),
   });
 }
 
 type CreatedComponents = Pick<
   RingComponents,
-  | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'sentUnits')
+  | ('decisions' | 'lastMessages' | 'membership' | 'retirement' | 'ring' | 'forwardedTransactions')
   | ('damage' | 'leadership' | 'terms' | 'inFlight')
 >;
 
@@ -277,7 +277,7 @@ function assembleComponents(deps: RingComponentsDeps, created: CreatedComponents
     }),
     locator: new KeyLocator(ringKey),
     mac: (bytes) => system.hashes.hmacSha256(ringKey, bytes),
-    newestStamp: () => replica.peerTimestamps.newestPlausible,
+    newestTimestamp: () => replica.peerTimestamps.newestPlausible,
     catchUp: (member) => membership.exchange.catchUp(ring.idOf(member)),
     throttle: new Throttle(system.clock, {
       max: maxInFlightOperations,

@@ -45,7 +45,7 @@ export const keyFamilies = {
   deleted: 0x67,
   hint: 0x68,
   meta: 0x6d,
-  parcel: 0x70,
+  pop: 0x70,
 } as const;
 
 export type CleanupIndexKind = 'expires' | 'expired' | 'deleted';

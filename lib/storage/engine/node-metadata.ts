@@ -38,11 +38,11 @@ export function encodeMetadataRow(key: Buffer, bytes: Buffer, crc32: Crc32): Sto
 
 /** Reads the node metadata stored under `name`. Throws `corrupt` if the row fails its checksum. */
 export function readNodeMetadata(store: Store, name: string): Promise<Buffer | undefined> {
-  return readFact(store, nodeMetadataKey(name));
+  return readMetadataValue(store, nodeMetadataKey(name));
 }
 
 /** Like `readNodeMetadata`, but takes a full storage key. */
-export async function readFact(store: Store, key: Buffer): Promise<Buffer | undefined> {
+export async function readMetadataValue(store: Store, key: Buffer): Promise<Buffer | undefined> {
   const row = await store.get(key);
   return row?.subarray(rowBodyStart, rowBodyEnd(row));
 }

@@ -68,7 +68,7 @@ export class ActorAllocator {
     const known =
       localActors.epoch === this.#current ? localActors : { epoch: this.#current, actors };
     for (const actor of known.actors) {
-      const dot = { actor, stamp: timestamp };
+      const dot = { actor, timestamp };
       const used = coversDot(stored.vv, dot) || coversDot(context, dot);
       const seen = context === stored.vv || !hasUnseenSibling(stored.record, actor, context);
       if (!used && seen) return { actor, localActors: known };
@@ -123,7 +123,7 @@ export class ElementActorAllocator implements Pick<ActorAllocator, 'choose'> {
     context: VersionVector,
     timestamp: number,
   ): { readonly actor: Actor; readonly localActors: LocalActors } {
-    const dot = { actor: this.#actors.epoch, stamp: timestamp };
+    const dot = { actor: this.#actors.epoch, timestamp };
     // Another node with a faster clock has written under the same actor ID.
     if (coversDot(stored.vv, dot) || coversDot(context, dot)) this.#actors.renew();
     return { actor: this.#actors.epoch, localActors: noActors };

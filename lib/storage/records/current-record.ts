@@ -77,9 +77,13 @@ export class LazyRecord {
   get soleDot(): Dot | undefined {
     const { row } = this;
     if (row === undefined) return undefined;
-    const { siblings, order, dotActor, dotStamp } = peekWinner(row, recordStart(row), winnerView);
+    const { siblings, order, dotActor, dotTimestamp } = peekWinner(
+      row,
+      recordStart(row),
+      winnerView,
+    );
     if (siblings !== 1 || order <= this.flushTimestamp) return undefined;
-    return { actor: dotActor, stamp: dotStamp };
+    return { actor: dotActor, timestamp: dotTimestamp };
   }
 
   /** Returns the record in memory that remains valid after the current tick. */
@@ -164,9 +168,9 @@ export class CurrentRow extends LazyRecord implements CurrentRecord {
   /** Like `issue`, for a record that has been modified since it was read from this row. */
   issueFor(modified: Pick<CurrentRecord, 'vv' | 'record'>, context: VersionVector): Dot {
     const { actors, clock } = this.#dotSource;
-    const stamp = clock.tick(this.nowMs);
-    const choice = actors.choose(this.localActors, modified, context, stamp);
+    const timestamp = clock.tick(this.nowMs);
+    const choice = actors.choose(this.localActors, modified, context, timestamp);
     this.#localActors = choice.localActors;
-    return { actor: choice.actor, stamp };
+    return { actor: choice.actor, timestamp };
   }
 }

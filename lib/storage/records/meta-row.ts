@@ -79,7 +79,9 @@ export function supersedesElement(
   flushTimestamp: Timestamp = 0,
 ): boolean {
   const vv = versionVectorIn(meta);
-  return versionVectorIn(element).every((dot) => dot.stamp <= flushTimestamp || coversDot(vv, dot));
+  return versionVectorIn(element).every(
+    (dot) => dot.timestamp <= flushTimestamp || coversDot(vv, dot),
+  );
 }
 
 /**

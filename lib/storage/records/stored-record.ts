@@ -161,7 +161,7 @@ export function versionVectorIn(row: Buffer): VersionVector {
 /** Returns the highest timestamp in the row's version vector. */
 export function maxTimestampInRow(row: Buffer): Timestamp {
   let newest = 0;
-  for (const { stamp } of versionVectorIn(row)) newest = Math.max(newest, stamp);
+  for (const { timestamp } of versionVectorIn(row)) newest = Math.max(newest, timestamp);
   return newest;
 }
 
@@ -200,7 +200,7 @@ export function recordStart(row: Buffer): number {
  */
 export function isSoleExpiringWrite(row: Buffer): boolean {
   const dot = peekSingleExpiringDot(encodedRecordInRow(row));
-  return dot !== undefined && dot.actor === deriveActorId(dot.stamp, epochOf(row));
+  return dot !== undefined && dot.actor === deriveActorId(dot.timestamp, epochOf(row));
 }
 
 /** True if the element's row exists and is not marked as deleted or expired. */

@@ -172,7 +172,7 @@ export class DeadElementCleaner {
           ({ storageKey }) => !isChunkReferenced(snapshots, storageKey),
         );
         const orphaned = unreferenced.filter(
-          ({ storageKey }) => timestampToMs(snapshotDotOf(storageKey).stamp) < untilMs,
+          ({ storageKey }) => timestampToMs(snapshotDotOf(storageKey).timestamp) < untilMs,
         );
         if (orphaned.length < unreferenced.length) this.#replica.elements.markStagedChunks(meta);
         return orphaned;

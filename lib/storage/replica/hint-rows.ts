@@ -108,7 +108,7 @@ export class HintRows {
 
   /** Like `RowStore.read`, but treats a corrupt hint as absent. */
   read<T>(hint: RecordKey, inspect: (row: Buffer | undefined) => T): MaybePromise<T> {
-    return this.#rows.read(hint, inspect, 'read-past');
+    return this.#rows.read(hint, inspect, 'read-ignoring-corrupt');
   }
 
   /** Like `RowStore.change`, and also updates the hint counters. */

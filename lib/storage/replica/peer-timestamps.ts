@@ -52,39 +52,39 @@ export class PeerTimestamps {
    * Observes only the highest timestamp of a version vector. Returns false if it is skewed; the
    * caller must then use `observe`.
    */
-  observeNewest(stamp: Timestamp): boolean {
-    return this.#clock.observe(stamp, this.#system.clock.wallMs());
+  observeNewest(timestamp: Timestamp): boolean {
+    return this.#clock.observe(timestamp, this.#system.clock.wallMs());
   }
 
   /**
    * Advances the local clock to that of a coordinator this node is replacing, so that new writes
    * sort after the old coordinator's. The jump is capped at the skew that a restart can explain.
    */
-  advanceTo(stamp: Timestamp): void {
+  advanceTo(timestamp: Timestamp): void {
     this.#clock.advanceTo(
-      Math.min(stamp, timestampFromMs(this.#system.clock.wallMs() + restartAheadMs)),
+      Math.min(timestamp, timestampFromMs(this.#system.clock.wallMs() + restartAheadMs)),
     );
   }
 
   observe(vv: VersionVector): void {
     const nowMs = this.#system.clock.wallMs();
     let maxSkewed = 0;
-    for (const { stamp } of vv) {
-      if (!this.#clock.observe(stamp, nowMs)) maxSkewed = Math.max(maxSkewed, stamp);
+    for (const { timestamp } of vv) {
+      if (!this.#clock.observe(timestamp, nowMs)) maxSkewed = Math.max(maxSkewed, timestamp);
     }
     if (maxSkewed > 0) this.#recordSkew(maxSkewed, nowMs);
   }
 
-  #recordSkew(stamp: Timestamp, nowMs: number): void {
+  #recordSkew(timestamp: Timestamp, nowMs: number): void {
     this.skewedRecords += 1;
-    const isNewHigh = stamp > this.#highestSkewed;
-    this.#highestSkewed = Math.max(this.#highestSkewed, stamp);
-    if (!isNewHigh || stamp <= timestampFromMs(nowMs + restartAheadMs)) return;
+    const isNewHigh = timestamp > this.#highestSkewed;
+    this.#highestSkewed = Math.max(this.#highestSkewed, timestamp);
+    if (!isNewHigh || timestamp <= timestampFromMs(nowMs + restartAheadMs)) return;
     const { clock, log } = this.#system;
     if (clock.monotonicMs() - this.#loggedAtMs < logPeriodMs) return;
     this.#loggedAtMs = clock.monotonicMs();
     log.warning('received a record with a timestamp far ahead of the local clock', {
-      aheadMs: timestampToMs(stamp) - nowMs,
+      aheadMs: timestampToMs(timestamp) - nowMs,
       records: this.skewedRecords,
     });
   }

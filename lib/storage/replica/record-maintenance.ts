@@ -26,10 +26,10 @@ import { RowBatch } from './rows/row-batch.ts';
 import { nonEmpty, type RowStore } from './rows/row-store.ts';
 
 /**
- * The action to take on a row. `restand` recomputes its state and cleanup time from the record and
+ * The action to take on a row. `refresh` recomputes its state and cleanup time from the record and
  * the clock.
  */
-export type MaintenanceAction = 'keep' | 'restand' | 'delete';
+export type MaintenanceAction = 'keep' | 'refresh' | 'delete';
 
 export interface RecordMaintenanceOptions {
   readonly system: System;

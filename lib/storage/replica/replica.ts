@@ -356,8 +356,8 @@ export class Replica {
     const writer = existing === undefined ? -1 : localActorIndex(existing, clock.last);
     if (existing === undefined || writer < 0 || epochOf(existing) !== actors.epoch)
       return undefined;
-    const stamp = clock.tick(this.#system.clock.wallMs());
-    const write = { actorIndex: writer, stamp, expireAtMs, bytes };
+    const timestamp = clock.tick(this.#system.clock.wallMs());
+    const write = { actorIndex: writer, timestamp, expireAtMs, bytes };
     return encodeOverwriteRow(
       recordKey.storageKey,
       existing,
@@ -439,12 +439,12 @@ export class Replica {
     const found = this.prunedActors.has(recordKey) ? undefined : this.rows.peekForUpdate(recordKey);
     if (found === undefined) return undefined;
     const existing = nonEmpty(found);
-    const stamp = overwriteTimestamp(
+    const timestamp = overwriteTimestamp(
       record,
       existing,
       existing === undefined ? 0 : recordStart(existing),
     );
-    if (stamp <= this.flushed.of(recordKey.db)) return undefined;
+    if (timestamp <= this.flushed.of(recordKey.db)) return undefined;
     const expireAtMs = peekExpiry(record);
     if (this.#hasExpired(expireAtMs)) return undefined;
     if (!this.peerTimestamps.observeNewest(peekMaxTimestamp(record))) return undefined;
@@ -487,27 +487,27 @@ export class Replica {
   }
 
   /** Hides everything written to these databases so far, and resolves on commit. */
-  flush(dbs: readonly number[], stamp?: Timestamp): MaybePromise<void> {
-    return this.#flushes.flush(dbs, stamp);
+  flush(dbs: readonly number[], timestamp?: Timestamp): MaybePromise<void> {
+    return this.#flushes.flush(dbs, timestamp);
   }
 
   /**
    * Applies a flush reported by a peer. It takes effect immediately, and the result resolves on
    * commit.
    */
-  raiseFlush(db: number, stamp: Timestamp): MaybePromise<void> {
-    return this.#flushes.applyRemote(db, stamp);
+  raiseFlush(db: number, timestamp: Timestamp): MaybePromise<void> {
+    return this.#flushes.applyRemote(db, timestamp);
   }
 
   /** Like `raiseFlush`, but does not wait. Later writes commit with the flush or after it. */
-  observeFlush(db: number, stamp: Timestamp): void {
-    if (stamp <= this.flushed.of(db)) return;
-    runWithCallbacks(() => this.raiseFlush(db, stamp), noop, noop);
+  observeFlush(db: number, timestamp: Timestamp): void {
+    if (timestamp <= this.flushed.of(db)) return;
+    runWithCallbacks(() => this.raiseFlush(db, timestamp), noop, noop);
   }
 
   /** Installs the flush timestamps read from storage at startup. */
-  restoreFlushed(stamps: FlushTimestamps): void {
-    this.#flushes.restore(stamps);
+  restoreFlushed(timestamps: FlushTimestamps): void {
+    this.#flushes.restore(timestamps);
   }
 
   /**

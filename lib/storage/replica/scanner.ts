@@ -114,14 +114,14 @@ export class KeyScanner {
   /** Counts the keys of `db` in these slots, and those with an expiry, by reading all of them. */
   async count(db: number, slots: SlotSet): Promise<SlotCount> {
     const view = newWinnerView();
-    const stamp = this.#replica.flushed.of(db);
+    const timestamp = this.#replica.flushed.of(db);
     let keys = 0;
     let expires = 0;
     let from: number | undefined = 0;
     while (from !== undefined) {
       from = await this.#walk({ from, to: scanPositionEnd, slots }, fetchRows, (key, row) => {
         if (unlessCorrupt(() => this.#parseKey(db, key, row)) === undefined) return false;
-        const state = countedRecordState(row, stamp, view);
+        const state = countedRecordState(row, timestamp, view);
         if (state === 'live' || state === 'expiring') keys += 1;
         if (state === 'expiring') expires += 1;
         return true;

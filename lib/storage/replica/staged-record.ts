@@ -208,7 +208,7 @@ export function createPlaceholderRecord(
   nowMs: number,
   record: Record = emptyRecord,
 ): StagedRecord {
-  const issue = (): Dot => ({ actor: 1, stamp: 1 });
+  const issue = (): Dot => ({ actor: 1, timestamp: 1 });
   const current = { ...record, nowMs, record, elements: emptyVersionVector };
   const stored = { ...current, localActors: noActors, issue };
   return new StagedRecord(recordKey, undefined, { ...stored, issueFor: issue }, noElements);

@@ -271,6 +271,6 @@ export class Sweeper {
     // The key is live again, but its elements may already have been removed.
     if (isDeadState(stored.state) && !isDeadState(state) && !recordKey.isElement)
       this.onInconsistent(recordKey);
-    return isSame ? 'keep' : 'restand';
+    return isSame ? 'keep' : 'refresh';
   }
 }

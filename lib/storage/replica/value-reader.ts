@@ -25,7 +25,7 @@ export interface ScanRank {
    * The winning sibling's timestamp. A record without siblings uses the maximum value so that it
    * outranks the writes it has seen.
    */
-  readonly stamp: Timestamp;
+  readonly timestamp: Timestamp;
   readonly visible: boolean;
 }
 
@@ -69,14 +69,14 @@ export class VisibleValueReader {
 
   /** Returns the row's scan rank, or undefined if a flush hides the whole row. */
   rankOf(db: number, row: Buffer): ScanRank | undefined {
-    const { siblings, order, dotStamp } = peekWinner(row, recordStart(row), this.#winner);
+    const { siblings, order, dotTimestamp } = peekWinner(row, recordStart(row), this.#winner);
     const flushTimestamp = this.#flushTimestampOf(db);
     if (siblings > 0 && order > flushTimestamp) {
-      return { order, stamp: dotStamp, visible: this.isVisible(db, row) };
+      return { order, timestamp: dotTimestamp, visible: this.isVisible(db, row) };
     }
     const newest = maxTimestampInRow(row);
     if (newest <= flushTimestamp) return undefined;
-    return { order: newest, stamp: Number.MAX_SAFE_INTEGER, visible: false };
+    return { order: newest, timestamp: Number.MAX_SAFE_INTEGER, visible: false };
   }
 
   #peek(db: number, row: Buffer, clock = this.#clock): WinnerView | undefined {

@@ -49,7 +49,7 @@ describe('CloneDetector', () => {
     const ping = fc.record({
       sentAtMs: fc.nat(1000),
       reachesAfterMs: fc.nat(300),
-      heardAfterMs: fc.nat(300),
+      receivedAfterMs: fc.nat(300),
     });
     const lifetimes = fc.array(fc.integer({ min: 1, max: 100 }), { minLength: 1, maxLength: 30 });
     fc.assert(
@@ -63,9 +63,9 @@ describe('CloneDetector', () => {
           });
         };
         const replies = pings
-          .map(({ sentAtMs, reachesAfterMs, heardAfterMs }) => {
+          .map(({ sentAtMs, reachesAfterMs, receivedAfterMs }) => {
             const atMs = sentAtMs + reachesAfterMs;
-            return { sentAtMs, nonce: nonceAt(atMs), nowMs: atMs + heardAfterMs };
+            return { sentAtMs, nonce: nonceAt(atMs), nowMs: atMs + receivedAfterMs };
           })
           .sort((a, b) => a.nowMs - b.nowMs);
         for (const { sentAtMs, nonce, nowMs } of replies) {

@@ -185,7 +185,7 @@ describe('dispatcher', () => {
       );
     expect(overlaps('GET k')).to.equal(true);
     expect(overlaps('SET k v')).to.equal(true);
-    expect(overlaps('EXEC')).to.equal('when decided');
+    expect(overlaps('EXEC')).to.equal('after-execution');
     for (const line of ['SELECT 1', 'CLIENT ID', 'CLIENT', 'NO SUCH']) {
       expect(overlaps(line), line).to.equal(false);
     }

@@ -148,7 +148,7 @@ describe('pipelined commands in a ring', () => {
       const gate = new Deferred<void>();
       frame.coordinator.lag = () => gate;
       const context = frame.deps.keyspace.contexts.seal(0, Buffer.from('k'), [
-        { actor: 1, stamp: 1 },
+        { actor: 1, timestamp: 1 },
       ]);
       const reply = frame.start(session, first.replace('ctx', context));
       expect(isPromise(reply)).to.equal(true);
@@ -261,7 +261,7 @@ describe('KeysInFlight', () => {
     const keys = words('key');
     const earlier = new Deferred<void>();
     inFlight.add({ path: 'read', routingVersion: 0 }, keys, earlier, undefined);
-    const route = { path: 'unit', routingVersion: 0 } as const;
+    const route = { path: 'transaction', routingVersion: 0 } as const;
     const events: unknown[] = [];
     for (const number of [1, 2, 3]) {
       const turn = inFlight.barrierFor(route, keys);

@@ -302,7 +302,7 @@ describe('WATCH', () => {
     await frame.run(session, 'watch k gone');
     for (const key of [Buffer.from('k'), Buffer.from('gone')]) {
       const { record } = frame.coordinator.open(0, key);
-      const vv = [{ actor: 0, stamp: 1 }, ...record.vv];
+      const vv = [{ actor: 0, timestamp: 1 }, ...record.vv];
       frame.coordinator.storeAll([{ db: 0, key, record: { ...record, vv } }]);
     }
     frame.runSync(session, 'multi');

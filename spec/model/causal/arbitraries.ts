@@ -13,32 +13,35 @@ export const u48 = fc.oneof(
   fc.maxSafeNat().map((n) => n % 2 ** 48),
   fc.constant(2 ** 48 - 1),
 );
-export const anyStamp = fc.oneof(
+export const anyTimestamp = fc.oneof(
   fc.integer({ min: 1, max: 9 }),
   fc.maxSafeNat().map((n) => Math.max(1, n)),
   fc.constant(Number.MAX_SAFE_INTEGER),
 );
-export const anyDot = fc.record({ actor: u48, stamp: anyStamp });
+export const anyDot = fc.record({ actor: u48, timestamp: anyTimestamp });
 export const anyVector = fc.array(anyDot, { maxLength: 8 }).map(makeVersionVector);
 
 /** Draws from a small range of actors and timestamps, so that generated records often overlap. */
-const smallDot = fc.record({ actor: fc.nat({ max: 3 }), stamp: fc.integer({ min: 1, max: 5 }) });
+const smallDot = fc.record({
+  actor: fc.nat({ max: 3 }),
+  timestamp: fc.integer({ min: 1, max: 5 }),
+});
 export const smallVector = fc.array(smallDot, { maxLength: 6 }).map(makeVersionVector);
 
 /** Derives a sibling deterministically from its dot. */
 export function siblingForDot(dot: Dot, variant = 0): Sibling {
-  const { actor, stamp } = dot;
+  const { actor, timestamp } = dot;
   return {
     dot,
-    order: ((stamp * 7 + actor) % 5) + 1,
-    kind: stamp % 4 === 0 ? siblingKind.tombstone : siblingKind.value,
-    expireAtMs: stamp % 3 === 0 ? 1000 * stamp : 0,
-    bytes: Buffer.from(stamp % 4 === 0 ? '' : `${actor}/${stamp}/${variant}`),
+    order: ((timestamp * 7 + actor) % 5) + 1,
+    kind: timestamp % 4 === 0 ? siblingKind.tombstone : siblingKind.value,
+    expireAtMs: timestamp % 3 === 0 ? 1000 * timestamp : 0,
+    bytes: Buffer.from(timestamp % 4 === 0 ? '' : `${actor}/${timestamp}/${variant}`),
   };
 }
 
 function buildRecord(vv: VersionVector, siblings: readonly Sibling[]): Record {
-  const byDot = new Map(siblings.map((s) => [`${s.dot.actor}/${s.dot.stamp}`, s]));
+  const byDot = new Map(siblings.map((s) => [`${s.dot.actor}/${s.dot.timestamp}`, s]));
   return { vv, siblings: [...byDot.values()].sort((a, b) => compareDots(a.dot, b.dot)) };
 }
 
@@ -63,7 +66,7 @@ export const anyRecord: fc.Arbitrary<Record> = fc
     fc.array(
       fc.record({
         dot: anyDot,
-        order: anyStamp,
+        order: anyTimestamp,
         kind: fc.constantFrom(siblingKind.value, siblingKind.tombstone),
         expireAtMs: u48,
         bytes: fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes)),

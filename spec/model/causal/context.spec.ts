@@ -18,8 +18,8 @@ const codec = createContextCodec(Buffer.from('the key of this ring'), hashes);
 const otherRingCodec = createContextCodec(Buffer.from('the key of another ring'), hashes);
 const key = Buffer.from('cart:7');
 const vv = makeVersionVector([
-  { actor: 1, stamp: 77 },
-  { actor: 2 ** 48 - 1, stamp: Number.MAX_SAFE_INTEGER },
+  { actor: 1, timestamp: 77 },
+  { actor: 2 ** 48 - 1, timestamp: Number.MAX_SAFE_INTEGER },
 ]);
 
 describe('causal context codec', () => {
@@ -41,7 +41,7 @@ describe('causal context codec', () => {
 
   it('gives all contexts of a key the same key hash, which can seal new contexts', () => {
     const opened = codec.open(Buffer.from(codec.seal(0, key, vv)));
-    const other = codec.open(Buffer.from(codec.seal(0, key, [{ actor: 5, stamp: 5 }])));
+    const other = codec.open(Buffer.from(codec.seal(0, key, [{ actor: 5, timestamp: 5 }])));
     expect(opened?.keyHash).to.deep.equal(other?.keyHash);
     expect(codec.sealWithKeyHash(opened?.keyHash ?? Buffer.alloc(8), vv)).to.equal(
       codec.seal(0, key, vv),
@@ -64,7 +64,7 @@ describe('causal context codec', () => {
 
   it('rejects a context with any single character changed, inserted or removed', () => {
     for (const entries of [1, 2, 3]) {
-      const seen = Array.from({ length: entries }, (_, actor) => ({ actor, stamp: 9 }));
+      const seen = Array.from({ length: entries }, (_, actor) => ({ actor, timestamp: 9 }));
       const text = codec.seal(0, key, seen);
       const open = (changed: string) => () => codec.open(Buffer.from(changed, 'latin1'));
       for (let at = 0; at < text.length; at += 1) {
@@ -94,7 +94,7 @@ describe('causal context codec', () => {
 
   it('rejects contexts over 64 KB when encoding and decoding', () => {
     const vectorOfSize = (count: number) =>
-      Array.from({ length: count }, (_, actor) => ({ actor, stamp: 1 }));
+      Array.from({ length: count }, (_, actor) => ({ actor, timestamp: 1 }));
     const longest = codec.seal(0, key, vectorOfSize(3778));
     expect(longest.length).to.be.at.most(65_536);
     expect(codec.openFor(0, key, Buffer.from(longest))).to.have.length(3778);

@@ -149,7 +149,7 @@ class Harness {
     const local = replica.state;
     const bytes = encoded(sent.record);
     const record = decodeRecord(bytes);
-    for (const { stamp } of record.vv) replica.clock.observe(stamp, wallMs);
+    for (const { timestamp } of record.vv) replica.clock.observe(timestamp, wallMs);
     replica.state = {
       record: mergeRecords(local.record, record),
       seen: union(local.seen, sent.seen),
@@ -158,10 +158,10 @@ class Harness {
   }
 
   #write(replica: Replica, supersedes: Seen, wallMs: number): Sibling {
-    const dot = { actor: replica.actor, stamp: replica.clock.tick(wallMs) };
+    const dot = { actor: replica.actor, timestamp: replica.clock.tick(wallMs) };
     const bytes = Buffer.from(`${this.#writes.length}`);
     const kind = wallMs % 5 === 0 ? siblingKind.tombstone : siblingKind.value;
-    const sibling = { dot, order: dot.stamp, kind, expireAtMs: 0, bytes };
+    const sibling = { dot, order: dot.timestamp, kind, expireAtMs: 0, bytes };
     this.#writes.push({ sibling, supersedes });
     return sibling;
   }
@@ -227,10 +227,10 @@ describe('record operations over random histories', () => {
   });
 
   it('converges for 500 actors on one key in any merge order', () => {
-    const dotOf = (index: number) => ({ actor: (index * 7919) % 500, stamp: index + 1 });
+    const dotOf = (index: number) => ({ actor: (index * 7919) % 500, timestamp: index + 1 });
     const records = Array.from({ length: 500 }, (_, index) => {
       const dot = dotOf(index);
-      const sibling = { dot, order: dot.stamp, kind: siblingKind.value, expireAtMs: 0 };
+      const sibling = { dot, order: dot.timestamp, kind: siblingKind.value, expireAtMs: 0 };
       const written = putCoveringAll(emptyRecord, { ...sibling, bytes: Buffer.from(`${index}`) });
       // A third of the actors have seen a neighbour's write and superseded it.
       return index % 3 === 0 ? removeSiblings(written, [dotOf((index * 31 + 1) % 500)]) : written;
@@ -254,8 +254,8 @@ describe('record operations over random histories', () => {
     const clock = new HybridClock(0);
     let record = emptyRecord;
     const write = (context: VersionVector) => {
-      const dot = { actor: 7, stamp: clock.tick(1_800_000_000_000) };
-      const sibling = { dot, order: dot.stamp, kind: siblingKind.value, expireAtMs: 0 };
+      const dot = { actor: 7, timestamp: clock.tick(1_800_000_000_000) };
+      const sibling = { dot, order: dot.timestamp, kind: siblingKind.value, expireAtMs: 0 };
       record = putSibling(record, context, { ...sibling, bytes: Buffer.from('x') });
     };
     for (let count = 0; count < 100; count += 1) write(emptyVersionVector);

@@ -24,9 +24,9 @@ function encode(record: Record, offset = 0): Buffer {
 
 /** Returns the record produced by a plain write that supersedes `seen`. */
 function overwrite(seen: Record, actor: number, expireAtMs = 0): Record {
-  const stamp = Math.max(0, ...seen.vv.map((dot) => dot.stamp)) + 1;
+  const timestamp = Math.max(0, ...seen.vv.map((dot) => dot.timestamp)) + 1;
   const bytes = Buffer.from('value');
-  return putSibling(seen, seen.vv, plainSibling({ actor, stamp }, bytes, expireAtMs));
+  return putSibling(seen, seen.vv, plainSibling({ actor, timestamp }, bytes, expireAtMs));
 }
 
 describe('overwrite fast path', () => {
@@ -39,12 +39,12 @@ describe('overwrite fast path', () => {
         fc.nat(1),
         (stored, actor, offset, expiry) => {
           const next = overwrite(stored, actor, expiry * maxU48);
-          const stamp = overwriteTimestamp(encode(next), encode(stored, offset), offset);
-          expect(stamp).to.equal(next.siblings[0]?.order);
-          expect(overwriteTimestamp(encode(next), undefined, 0)).to.equal(stamp);
+          const timestamp = overwriteTimestamp(encode(next), encode(stored, offset), offset);
+          expect(timestamp).to.equal(next.siblings[0]?.order);
+          expect(overwriteTimestamp(encode(next), undefined, 0)).to.equal(timestamp);
           expect(peekExpiry(encode(next))).to.equal(expiry * maxU48);
           expect(peekMaxTimestamp(encode(next))).to.equal(
-            Math.max(...next.vv.map((dot) => dot.stamp)),
+            Math.max(...next.vv.map((dot) => dot.timestamp)),
           );
         },
       ),
@@ -52,9 +52,9 @@ describe('overwrite fast path', () => {
   });
 
   it('falls back to decoding when the stored sibling count needs more than one byte', () => {
-    const dots = Array.from({ length: 200 }, (_, at) => ({ actor: 1, stamp: at + 1 }));
+    const dots = Array.from({ length: 200 }, (_, at) => ({ actor: 1, timestamp: at + 1 }));
     const siblings = dots.map((dot) => siblingForDot(dot));
-    const stored: Record = { vv: [{ actor: 1, stamp: 200 }], siblings };
+    const stored: Record = { vv: [{ actor: 1, timestamp: 200 }], siblings };
     expect(overwriteTimestamp(encode(overwrite(stored, 1)), encode(stored), 0)).to.equal(0);
   });
 
@@ -72,14 +72,14 @@ describe('overwrite fast path', () => {
           const written = overwrite(mergeRecords(stored, seen), actor, (actor % 2) * maxU48);
           const bytes = encode(actor > 4 ? seen : written);
           for (const [at, value] of edits) bytes[at % bytes.length] = value;
-          const stamp = overwriteTimestamp(bytes, encode(stored), 0);
-          if (stamp === 0) return;
+          const timestamp = overwriteTimestamp(bytes, encode(stored), 0);
+          if (timestamp === 0) return;
           found += 1;
           const incoming = decodeRecord(bytes);
           expect(supersedes(incoming, stored.vv)).to.equal(true);
           expect(incoming.siblings).to.have.length(1);
           const expireAtMs = peekExpiry(bytes);
-          expect(incoming.siblings[0]).to.include({ order: stamp, kind: 1, expireAtMs });
+          expect(incoming.siblings[0]).to.include({ order: timestamp, kind: 1, expireAtMs });
         },
       ),
       { numRuns: 5000 },

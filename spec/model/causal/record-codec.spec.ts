@@ -33,10 +33,10 @@ function decode(bytes: Buffer): Record {
  * length bytes`.
  */
 const plain: Record = {
-  vv: [{ actor: 0x0a0b0c0d0e0f, stamp: 0x01020304050607 }],
+  vv: [{ actor: 0x0a0b0c0d0e0f, timestamp: 0x01020304050607 }],
   siblings: [
     {
-      dot: { actor: 0x0a0b0c0d0e0f, stamp: 0x01020304050607 },
+      dot: { actor: 0x0a0b0c0d0e0f, timestamp: 0x01020304050607 },
       order: 0x01020304050607,
       kind: siblingKind.value,
       expireAtMs: 0,
@@ -98,7 +98,7 @@ describe('record codec', () => {
         const best = winningSibling(record.siblings);
         expect(view.siblings).to.equal(record.siblings.length);
         if (best === undefined) return;
-        expect({ actor: view.dotActor, stamp: view.dotStamp }).to.deep.equal(best.dot);
+        expect({ actor: view.dotActor, timestamp: view.dotTimestamp }).to.deep.equal(best.dot);
         expect(view).to.include({
           order: best.order,
           kind: best.kind,
@@ -120,7 +120,7 @@ describe('record codec', () => {
   it('rejects parseable but non-canonical encodings', () => {
     const vvOf = (...actors: string[]) =>
       actors.map((a) => `00000000000${a}00000000000005`).join('');
-    const sibling = (index: string, stamp: string) => `${index}0000000000000${stamp}0100`;
+    const sibling = (index: string, timestamp: string) => `${index}0000000000000${timestamp}0100`;
     const invalid: [string, string][] = [
       [`010200${vvOf('2', '1')}`, 'out of order'],
       [`010200${vvOf('1', '1')}`, 'out of order'],

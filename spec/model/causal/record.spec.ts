@@ -18,18 +18,18 @@ import { siblingForDot, smallRecord, smallVector } from './arbitraries.ts';
 
 const record = smallRecord();
 /** Generates a write that is newer than any generated record. */
-const fresh = fc.nat({ max: 4 }).map((actor) => siblingForDot({ actor, stamp: 9 }));
+const fresh = fc.nat({ max: 4 }).map((actor) => siblingForDot({ actor, timestamp: 9 }));
 
 const dotsOf = (siblings: readonly Sibling[]) =>
-  siblings.map(({ dot }) => `${dot.actor}/${dot.stamp}`);
+  siblings.map(({ dot }) => `${dot.actor}/${dot.timestamp}`);
 
 /**
  * Returns 0 if the dot is unseen, 1 if live and 2 if superseded. A merge takes the maximum for each
  * dot.
  */
-function dotState({ vv, siblings }: Record, dot: { actor: number; stamp: number }): number {
+function dotState({ vv, siblings }: Record, dot: { actor: number; timestamp: number }): number {
   if (!coversDot(vv, dot)) return 0;
-  return dotsOf(siblings).includes(`${dot.actor}/${dot.stamp}`) ? 1 : 2;
+  return dotsOf(siblings).includes(`${dot.actor}/${dot.timestamp}`) ? 1 : 2;
 }
 
 describe('record', () => {
@@ -55,8 +55,8 @@ describe('record', () => {
       fc.property(record, record, (a, b) => {
         const merged = mergeRecords(a, b);
         for (let actor = 0; actor < 4; actor += 1) {
-          for (let stamp = 1; stamp < 6; stamp += 1) {
-            const dot = { actor, stamp };
+          for (let timestamp = 1; timestamp < 6; timestamp += 1) {
+            const dot = { actor, timestamp };
             expect(dotState(merged, dot)).to.equal(Math.max(dotState(a, dot), dotState(b, dot)));
           }
         }
@@ -122,53 +122,53 @@ describe('record', () => {
 
   it('replaces one sibling without superseding other writes by the same actor', () => {
     const [old, earlier, other] = [
-      siblingForDot({ actor: 1, stamp: 5 }),
-      siblingForDot({ actor: 1, stamp: 3 }),
-      siblingForDot({ actor: 2, stamp: 4 }),
+      siblingForDot({ actor: 1, timestamp: 5 }),
+      siblingForDot({ actor: 1, timestamp: 3 }),
+      siblingForDot({ actor: 2, timestamp: 4 }),
     ];
     const start = putSibling(putSibling(putSibling(emptyRecord, [], earlier), [], old), [], other);
-    const renewed = siblingForDot({ actor: 3, stamp: 9 });
+    const renewed = siblingForDot({ actor: 3, timestamp: 9 });
     const after = replaceSibling(start, old.dot, renewed);
     expect(dotsOf(after.siblings)).to.deep.equal(['1/3', '2/4', '3/9']);
     expect(mergeRecords(start, after)).to.deep.equal(after);
-    const ahead = putSibling(start, [], siblingForDot({ actor: 1, stamp: 7 }));
+    const ahead = putSibling(start, [], siblingForDot({ actor: 1, timestamp: 7 }));
     expect(dotsOf(mergeRecords(ahead, after).siblings)).to.deep.equal(['1/3', '1/7', '2/4', '3/9']);
   });
 
   it('throws when replacing a sibling that is not in the record', () => {
-    const start = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
-    const renewed = siblingForDot({ actor: 3, stamp: 9 });
-    expect(() => replaceSibling(start, { actor: 1, stamp: 4 }, renewed)).to.throw(
+    const start = putSibling(emptyRecord, [], siblingForDot({ actor: 1, timestamp: 5 }));
+    const renewed = siblingForDot({ actor: 3, timestamp: 9 });
+    expect(() => replaceSibling(start, { actor: 1, timestamp: 4 }, renewed)).to.throw(
       'must be in the record',
     );
   });
 
   it('rejects a write whose dot is already covered by the record or the context', () => {
-    const start = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
-    const context = [{ actor: 1, stamp: 8 }];
-    for (const stamp of [4, 5]) {
-      const stale = siblingForDot({ actor: 1, stamp });
+    const start = putSibling(emptyRecord, [], siblingForDot({ actor: 1, timestamp: 5 }));
+    const context = [{ actor: 1, timestamp: 8 }];
+    for (const timestamp of [4, 5]) {
+      const stale = siblingForDot({ actor: 1, timestamp });
       expect(() => putSibling(start, [], stale)).to.throw('above all');
       expect(() => putCoveringAll(start, stale)).to.throw('above all');
-      expect(() => replaceSibling(start, { actor: 1, stamp: 5 }, stale)).to.throw('above all');
+      expect(() => replaceSibling(start, { actor: 1, timestamp: 5 }, stale)).to.throw('above all');
     }
-    expect(() => putSibling(start, context, siblingForDot({ actor: 1, stamp: 8 }))).to.throw(
+    expect(() => putSibling(start, context, siblingForDot({ actor: 1, timestamp: 8 }))).to.throw(
       'above all',
     );
   });
 
   it('describes the violation when a record breaks the invariant', () => {
     const [one, two] = [
-      { actor: 1, stamp: 5 },
-      { actor: 2, stamp: 5 },
+      { actor: 1, timestamp: 5 },
+      { actor: 2, timestamp: 5 },
     ];
     const violations: [Record, string][] = [
       [{ vv: [two, one], siblings: [] }, 'out of order'],
       [{ vv: [one, one], siblings: [] }, 'out of order'],
-      [{ vv: [{ actor: 1, stamp: 0 }], siblings: [] }, 'invalid dot'],
+      [{ vv: [{ actor: 1, timestamp: 0 }], siblings: [] }, 'invalid dot'],
       [{ vv: [one], siblings: [siblingForDot(two)] }, 'not covered'],
       [{ vv: [two], siblings: [siblingForDot(one)] }, 'not covered'],
-      [{ vv: [one], siblings: [siblingForDot({ actor: 1, stamp: 6 })] }, 'not covered'],
+      [{ vv: [one], siblings: [siblingForDot({ actor: 1, timestamp: 6 })] }, 'not covered'],
       [{ vv: [one, two], siblings: [siblingForDot(two), siblingForDot(one)] }, 'out of order'],
       [{ vv: [one], siblings: [siblingForDot(one), siblingForDot(one)] }, 'out of order'],
       [{ vv: [one], siblings: [{ ...siblingForDot(one), order: 0 }] }, 'invalid order'],

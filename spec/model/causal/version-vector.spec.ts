@@ -16,8 +16,8 @@ import { anyDot, anyVector, smallVector } from './arbitraries.ts';
 /** Expands a small version vector into the set of all dots that it covers. */
 function history(vv: VersionVector): Set<string> {
   const dots = new Set<string>();
-  for (const { actor, stamp } of vv) {
-    for (let s = 1; s <= stamp; s += 1) dots.add(`${actor}/${s}`);
+  for (const { actor, timestamp } of vv) {
+    for (let s = 1; s <= timestamp; s += 1) dots.add(`${actor}/${s}`);
   }
   return dots;
 }
@@ -65,10 +65,12 @@ describe('version vector', () => {
   });
 
   it('covers exactly the dots of its history', () => {
-    const dot = fc.record({ actor: fc.nat({ max: 4 }), stamp: fc.integer({ min: 1, max: 6 }) });
+    const dot = fc.record({ actor: fc.nat({ max: 4 }), timestamp: fc.integer({ min: 1, max: 6 }) });
     fc.assert(
-      fc.property(smallVector, dot, (vv, { actor, stamp }) => {
-        expect(coversDot(vv, { actor, stamp })).to.equal(history(vv).has(`${actor}/${stamp}`));
+      fc.property(smallVector, dot, (vv, { actor, timestamp }) => {
+        expect(coversDot(vv, { actor, timestamp })).to.equal(
+          history(vv).has(`${actor}/${timestamp}`),
+        );
       }),
     );
   });
@@ -90,29 +92,31 @@ describe('version vector', () => {
 
   it('rejects dots with an invalid actor or timestamp', () => {
     const bad: Dot[] = [
-      { actor: -1, stamp: 1 },
-      { actor: 2 ** 48, stamp: 1 },
-      { actor: 1.5, stamp: 1 },
-      { actor: 1, stamp: 0 },
-      { actor: 1, stamp: 2 ** 53 },
-      { actor: 1, stamp: Number.NaN },
+      { actor: -1, timestamp: 1 },
+      { actor: 2 ** 48, timestamp: 1 },
+      { actor: 1.5, timestamp: 1 },
+      { actor: 1, timestamp: 0 },
+      { actor: 1, timestamp: 2 ** 53 },
+      { actor: 1, timestamp: Number.NaN },
     ];
     for (const dot of bad) expect(() => makeVersionVector([dot])).to.throw('48-bit actor');
   });
 
   it('adds a dot only if it is newer than the entry for its actor', () => {
     const vv = makeVersionVector([
-      { actor: 1, stamp: 5 },
-      { actor: 3, stamp: 5 },
+      { actor: 1, timestamp: 5 },
+      { actor: 3, timestamp: 5 },
     ]);
-    expect(withDot(vv, { actor: 2, stamp: 1 }).map(({ actor }) => actor)).to.deep.equal([1, 2, 3]);
-    expect(withDot(vv, { actor: 3, stamp: 6 })[1]).to.deep.equal({ actor: 3, stamp: 6 });
-    expect(() => withDot(vv, { actor: 3, stamp: 5 })).to.throw('above all');
+    expect(withDot(vv, { actor: 2, timestamp: 1 }).map(({ actor }) => actor)).to.deep.equal([
+      1, 2, 3,
+    ]);
+    expect(withDot(vv, { actor: 3, timestamp: 6 })[1]).to.deep.equal({ actor: 3, timestamp: 6 });
+    expect(() => withDot(vv, { actor: 3, timestamp: 5 })).to.throw('above all');
   });
 
   it('formats each entry as an actor ID and a wall clock time', () => {
     const wallMs = Date.UTC(2026, 0, 1);
-    const vv = [{ actor: 0xbeef, stamp: timestampFromMs(wallMs) + 4095 }];
+    const vv = [{ actor: 0xbeef, timestamp: timestampFromMs(wallMs) + 4095 }];
     expect(describeVersions(vv)).to.deep.equal([['00000000beef', wallMs]]);
   });
 });

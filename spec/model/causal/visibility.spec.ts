@@ -20,7 +20,7 @@ const nowMs = 1_800_000_000_000;
 /** Builds a record with one sibling per actor, applying the given overrides. */
 function recordOf(...siblings: readonly Partial<Sibling>[]): Record {
   const whole = siblings.map((given, actor) => ({
-    dot: { actor, stamp: 10 },
+    dot: { actor, timestamp: 10 },
     order: 10,
     kind: siblingKind.value,
     expireAtMs: 0,
@@ -34,7 +34,7 @@ const text = (sibling: Sibling | undefined) => sibling?.bytes.toString();
 
 describe('sibling visibility', () => {
   it('picks the winning sibling by order, then timestamp, then actor', () => {
-    const late = { dot: { actor: 1, stamp: 99 } };
+    const late = { dot: { actor: 1, timestamp: 99 } };
     expect(text(visibleSibling(recordOf({ order: 11 }, late), nowMs))).to.equal('0');
     expect(text(visibleSibling(recordOf({}, late, {}), nowMs))).to.equal('1');
     expect(text(visibleSibling(recordOf({}, {}, {}), nowMs))).to.equal('2');

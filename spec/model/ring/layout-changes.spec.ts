@@ -374,7 +374,7 @@ describe('layout changes', () => {
       [two, [{ kind: 'replace', id: b, candidate: { ...fresh, id: b } }], `${b} was removed`],
       [without, [{ kind: 'leave', id: a }], 'the last member cannot leave or be removed'],
       [without, [{ kind: 'remove', id: a }], 'the last member cannot leave or be removed'],
-      [two, [{ kind: 'weight', id: a, weight: 0 }], 'a member of weight 0'],
+      [two, [{ kind: 'weight', id: a, weight: 0 }], 'a member has invalid weight 0'],
       [
         two,
         [{ kind: 'join', candidate: { ...fresh, id: 'x' } }],

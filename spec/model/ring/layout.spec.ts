@@ -90,7 +90,7 @@ describe('ring layout', () => {
       [{ removed: [one] }, /a removed member is still listed as a member/],
       [{ n: 0 }, /0 replicas/],
       [{ n: 5 }, /5 replicas with 4 members/],
-      [{ owners: valid.owners.slice(1) }, /23 owners of 8 x 3/],
+      [{ owners: valid.owners.slice(1) }, /23 owners, expected 8 x 3/],
       [{ owners: unknownOwner }, /partition 1 is owned by a non-member/],
       [{ owners: duplicateOwner }, /partition 0 has a duplicate owner/],
     ];

@@ -25,7 +25,7 @@ interface StoredElement {
 
 function createElements(meta: RecordKey, count: number, writes = 1): StoredElement[] {
   return Array.from({ length: count }, (_, n) => {
-    const dot = { actor: 1, stamp: writes * count + n };
+    const dot = { actor: 1, timestamp: writes * count + n };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('x'))] };
     const name = Buffer.from(String(n).padStart(5, '0'));
     return { recordKey: elementRecordKey(meta, 'set', name), record };

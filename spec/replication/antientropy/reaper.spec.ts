@@ -127,7 +127,7 @@ describe('tombstone reaper', () => {
     const { harness, service } = await startWithTombstones(3);
     await harness.time.advance(graceMs - 5000);
     const late = elementRecordKey(recordKeyOf('gone:1'), 'hash', Buffer.from('late'));
-    const dot = { actor: 8, stamp: 5 };
+    const dot = { actor: 8, timestamp: 5 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('any'))] };
     await harness.run(harness.replica.merge(late, record));
     await harness.time.advance(25_000);

@@ -26,12 +26,12 @@ function setAll(
 }
 
 /** Returns a record written by another node whose clock is ahead. */
-function writtenAt(stamp: Timestamp): Record {
-  const dot = { actor: 7, stamp };
+function writtenAt(timestamp: Timestamp): Record {
+  const dot = { actor: 7, timestamp };
   const bytes = Buffer.from('ahead');
   return {
     vv: [dot],
-    siblings: [{ dot, order: stamp, kind: siblingKind.value, expireAtMs: 0, bytes }],
+    siblings: [{ dot, order: timestamp, kind: siblingKind.value, expireAtMs: 0, bytes }],
   };
 }
 
@@ -66,8 +66,9 @@ describe('batched replication', () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const [recordKey] = recordKeys as [RecordKey];
     harness.skewMs = 600;
-    const stamp = timestampFromMs(harness.time.wallMs + 500);
-    for (const name of ['b', 'c']) await harness.node(name).absorb(recordKey, writtenAt(stamp));
+    const timestamp = timestampFromMs(harness.time.wallMs + 500);
+    for (const name of ['b', 'c'])
+      await harness.node(name).mergeRecord(recordKey, writtenAt(timestamp));
     await setAll(harness, recordKeys);
     await harness.time.advance(100);
     expect(harness.node('a').deps.counts.secondRounds).to.equal(1);
@@ -79,8 +80,9 @@ describe('batched replication', () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const recordKey = recordKeyOf('fast', 0);
     harness.skewMs = 600;
-    const stamp = timestampFromMs(harness.time.wallMs + 500);
-    for (const name of ['b', 'c']) await harness.node(name).absorb(recordKey, writtenAt(stamp));
+    const timestamp = timestampFromMs(harness.time.wallMs + 500);
+    for (const name of ['b', 'c'])
+      await harness.node(name).mergeRecord(recordKey, writtenAt(timestamp));
     const { operations, deps } = harness.node('a');
     const set = { kind: 'set', bytes: Buffer.from('new'), expireAtMs: 0 } as const;
     const order: string[] = [];

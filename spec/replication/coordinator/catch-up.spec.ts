@@ -13,7 +13,7 @@ function createElements(
   count: number,
 ): { recordKey: RecordKey; record: Record }[] {
   return Array.from({ length: count }, (_, n) => {
-    const dot = { actor: 1, stamp: n + 1 };
+    const dot = { actor: 1, timestamp: n + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('x'))] };
     return { recordKey: elementRecordKey(meta, 'set', Buffer.from(`${n}`)), record };
   });

@@ -35,9 +35,9 @@ function visibleValue(record: Record, nowMs: number): VisibleValue | undefined {
 }
 
 /** Returns a single-writer record whose value is its timestamp. */
-function written(stamp: number): Record {
-  const dot = { actor: 1, stamp };
-  return { vv: [dot], siblings: [plainSibling(dot, Buffer.from(`${stamp}`))] };
+function written(timestamp: number): Record {
+  const dot = { actor: 1, timestamp };
+  return { vv: [dot], siblings: [plainSibling(dot, Buffer.from(`${timestamp}`))] };
 }
 
 function bare(seen: VisibleValue | undefined): VisibleValue | undefined {
@@ -54,7 +54,7 @@ describe('digest reads', () => {
           const owners = [...harness.nodes.values()].filter((node) => node.owns(recordKey));
           for (const [at, owner] of owners.entries()) {
             if (index % 4 !== 0 || at !== missing)
-              await owner.absorb(recordKey, written[index] as Record);
+              await owner.mergeRecord(recordKey, written[index] as Record);
           }
         }
         const nowMs = harness.time.system().clock.wallMs();
@@ -78,7 +78,7 @@ describe('digest reads', () => {
     const recordKeys = Array.from({ length: 50 }, (_, index) => recordKeyOf(`k${index}`, 0));
     for (const node of harness.nodes.values()) {
       for (const recordKey of recordKeys) {
-        await node.absorb(recordKey, { vv: [{ actor: 1, stamp: 1 }], siblings: [] });
+        await node.mergeRecord(recordKey, { vv: [{ actor: 1, timestamp: 1 }], siblings: [] });
       }
     }
     for (const [r, expectedRequests] of [
@@ -105,11 +105,11 @@ describe('digest reads', () => {
         (node) => !node.owns(recordKey),
       ) as ReplicationTestNode;
       const [lagging, ...others] = owners as [ReplicationTestNode, ...ReplicationTestNode[]];
-      for (const [stamp, nodes] of [
+      for (const [timestamp, nodes] of [
         [1, owners],
         [2, others],
       ] as const) {
-        for (const node of nodes) await node.absorb(recordKey, written(stamp));
+        for (const node of nodes) await node.mergeRecord(recordKey, written(timestamp));
       }
       const [seen] = await readAll(harness, isOwner ? lagging : nonOwner, [recordKey], 3);
       expect(seen?.bytes.toString()).to.equal('2');
@@ -126,8 +126,8 @@ describe('digest reads', () => {
       ReplicationTestNode,
       ReplicationTestNode,
     ];
-    for (const node of [a, b, c]) await node.absorb(recordKey, written(1));
-    await a.absorb(recordKey, written(2));
+    for (const node of [a, b, c]) await node.mergeRecord(recordKey, written(1));
+    await a.mergeRecord(recordKey, written(2));
     const delivery = new Deferred<void>();
     a.deps.unreplicated.track([recordKey.id, recordKeyOf('l', 0).id], delivery);
     const readers = [a, b].map((node) => readAll(harness, node, [recordKey], 2));
@@ -147,7 +147,7 @@ describe('digest reads', () => {
     ];
     const recordKeys = [recordKeyOf('k', 0), recordKeyOf('l', 0)];
     for (const recordKey of recordKeys)
-      for (const node of others) await node.absorb(recordKey, written(1));
+      for (const node of others) await node.mergeRecord(recordKey, written(1));
     for (const { handlers } of others) {
       handlers.set(coordinatorKinds.compare, () =>
         Buffer.of(compareStatus.different, compareStatus.different, 200),

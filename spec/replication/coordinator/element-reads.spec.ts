@@ -13,7 +13,7 @@ function createElements(
   count: number,
 ): { recordKey: RecordKey; record: Record }[] {
   return Array.from({ length: count }, (_, n) => {
-    const dot = { actor: 1, stamp: n + 1 };
+    const dot = { actor: 1, timestamp: n + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(400))] };
     return { recordKey: elementRecordKey(meta, 'set', Buffer.from(`${n}`)), record };
   });
@@ -59,8 +59,8 @@ describe('synchronizing a collection from another owner', () => {
     const meta = recordKeyOf('large');
     const elements = createElements(meta, 3000);
     const { staging } = harness.node('b').deps.replica;
-    const absorb = (of: typeof elements) => staging.merge(of, noop, nodeIdOf('c'));
-    await harness.time.run(Promise.resolve(absorb(elements)));
+    const mergeRecord = (of: typeof elements) => staging.merge(of, noop, nodeIdOf('c'));
+    await harness.time.run(Promise.resolve(mergeRecord(elements)));
     const { deps } = harness.node('a');
     const reads = new ElementReads(deps);
 
@@ -69,15 +69,15 @@ describe('synchronizing a collection from another owner', () => {
       isRead = true;
     }, noop);
     let changed = elements.slice(0, 0);
-    for (let stamp = 10_000; !isRead && stamp < 10_200; stamp += 1) {
+    for (let timestamp = 10_000; !isRead && timestamp < 10_200; timestamp += 1) {
       changed = elements.slice(0, 1).map(({ recordKey, record }) => {
-        const dot = { actor: 1, stamp };
+        const dot = { actor: 1, timestamp };
         return {
           recordKey,
           record: { ...record, vv: [dot], siblings: [plainSibling(dot, Buffer.from('new'))] },
         };
       });
-      await harness.time.run(Promise.resolve(absorb(changed)));
+      await harness.time.run(Promise.resolve(mergeRecord(changed)));
       await harness.time.advance(1);
     }
     expect(isRead).to.equal(true);

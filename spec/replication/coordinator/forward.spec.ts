@@ -137,8 +137,11 @@ describe('a forwarded write', () => {
   });
 
   for (const [event, stateOf] of [
-    ['steps down', (hasSteppedDown: boolean) => ({ isServing: !hasSteppedDown, hasCeased: false })],
-    ['stalls', (hasCeased: boolean) => ({ isServing: true, hasCeased })],
+    [
+      'steps down',
+      (hasSteppedDown: boolean) => ({ isServing: !hasSteppedDown, hasSteppedDown: false }),
+    ],
+    ['stalls', (hasSteppedDown: boolean) => ({ isServing: true, hasSteppedDown: hasSteppedDown })],
   ] as const) {
     it(`is rejected if its coordinator ${event} while a transaction has the key locked`, async () => {
       const harness = await ReplicationHarness.of(1, 'abc');
@@ -150,7 +153,7 @@ describe('a forwarded write', () => {
         get isServing() {
           return stateOf(isAfterEvent).isServing;
         },
-        lostLeadershipSince: () => stateOf(isAfterEvent).hasCeased,
+        lostLeadershipSince: () => stateOf(isAfterEvent).hasSteppedDown,
         run: (operation) => {
           if (!stateOf(isAfterEvent).isServing) throw new NotCoordinator();
           return operation();
@@ -161,7 +164,7 @@ describe('a forwarded write', () => {
       const transaction = new Deferred<void>();
       const held = locks.withLocks([recordKey.slot], () => transaction);
       const update = { kind: 'set', bytes: Buffer.from('old'), expireAtMs: 0 } as const;
-      const header = { recordKey, layout: deps.ring.oldest, flushStamp: 0 };
+      const header = { recordKey, layout: deps.ring.oldest, flushTimestamp: 0 };
       const options = { timeoutMs: 400, w: 2, r: 2 };
       const body = encodeForward(header, options, { op: 'update', update, context: undefined });
       const request = { from: nodeIdOf('b'), fromHost: 'b', ageMs: 0, body };

@@ -19,24 +19,24 @@ import {
   type ReplicationTestNode,
 } from './replication-harness.ts';
 
-const dot = { actor: 1, stamp: 1 };
+const dot = { actor: 1, timestamp: 1 };
 const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('value'))] };
 const recordKeys = Array.from({ length: 30 }, (_, at) => recordKeyOf(`key${at}`));
 
 describe('during a layout change', () => {
-  let world: ReplicationHarness;
+  let harness: ReplicationHarness;
 
   beforeEach(async () => {
-    world = await ReplicationHarness.of(1, 'abc');
-    await world.addNode('d');
+    harness = await ReplicationHarness.of(1, 'abc');
+    await harness.addNode('d');
   });
-  afterEach(() => world.end());
+  afterEach(() => harness.end());
 
   async function corruptForeignRecords(node: ReplicationTestNode): Promise<readonly RecordKey[]> {
-    await world.until(() => world.isStable());
+    await harness.until(() => harness.isStable());
     const foreign = recordKeys.filter((recordKey) => !node.owns(recordKey));
     for (const recordKey of foreign) {
-      await node.absorb(recordKey, record);
+      await node.mergeRecord(recordKey, record);
       expect(
         node.replicaHarness.disk.flipBit((key) => key.equals(recordKey.storageKey)),
       ).to.not.equal(undefined);
@@ -46,7 +46,7 @@ describe('during a layout change', () => {
   }
 
   it('a transaction waits for an earlier write that the change has delayed', async () => {
-    const { deps, operations } = world.node('a');
+    const { deps, operations } = harness.node('a');
     const recordKey = recordKeyOf('counter');
     let isDisputed = true;
     Object.defineProperty(deps.ring, 'isDisputed', { get: () => isDisputed });
@@ -61,33 +61,33 @@ describe('during a layout change', () => {
     );
     const mayStart = new Deferred<void>();
     mayStart.resolveWith(() => operations.settled([recordKey]));
-    await world.time.advance(50);
+    await harness.time.advance(50);
     expect(mayStart.pending).to.equal(true);
     isDisputed = false;
     changed.resolve();
-    await world.time.run(write);
+    await harness.time.run(write);
     expect(mayStart.pending).to.equal(false);
   });
 
   it('a fallback that becomes an owner stores its write instead of sending it to itself', async () => {
-    const { deps } = world.node('d');
+    const { deps } = harness.node('d');
     const needs = { w: 2, reportUnseen: false, onBehalfOf: deps.ring.numberOf(nodeIdOf('a')) ?? 0 };
     // With one owner down, the writes wait for the fallback's own commit.
-    world.down.add(nodeIdOf('b'));
+    harness.down.add(nodeIdOf('b'));
     const writes = recordKeys.map((recordKey) => Replication.start(deps, recordKey, record, needs));
-    await world.adopt(world.next(joinChange('d')));
-    world.down.clear();
+    await harness.adopt(harness.next(joinChange('d')));
+    harness.down.clear();
     for (const write of writes) write.resolve();
-    await world.time.run(Promise.allSettled(writes.map(({ outcome }) => outcome)));
-    await world.time.advance(10);
-    expect(world.handled.filter(([from, to]) => from === to)).to.deep.equal([]);
+    await harness.time.run(Promise.allSettled(writes.map(({ outcome }) => outcome)));
+    await harness.time.advance(10);
+    expect(harness.handled.filter(([from, to]) => from === to)).to.deep.equal([]);
   });
 
   it('a former owner drops corrupt records, which would fail its scans', async () => {
-    const node = world.node('a');
-    await world.adopt(world.next(joinChange('d')));
+    const node = harness.node('a');
+    await harness.adopt(harness.next(joinChange('d')));
     const moved = await corruptForeignRecords(node);
-    await world.time.advance(70_000);
+    await harness.time.advance(70_000);
     expect(moved).to.have.length.above(0);
     const left = moved.filter(({ storageKey }) =>
       node.replicaHarness.disk.rows.has(storageKey.toString('latin1')),
@@ -96,19 +96,19 @@ describe('during a layout change', () => {
   });
 
   it('a forwarded write is refused if its layout cannot be fetched', async () => {
-    const { deps, operations } = world.node('a');
+    const { deps, operations } = harness.node('a');
     const catchUp = (): never => {
       throw new Error('the link is down');
     };
     const service = new ForwardService({ ...deps, catchUp }, operations, new SlotLocks());
     const body = encodeForward(
-      { recordKey: recordKeyOf('key'), layout: deps.ring.version + 1, flushStamp: 0 },
+      { recordKey: recordKeyOf('key'), layout: deps.ring.version + 1, flushTimestamp: 0 },
       { timeoutMs: 1000, w: 2, r: 2 },
       { op: 'update', update: { kind: 'delete' }, context: undefined },
     );
     const execute = async () =>
       service.execute({ from: nodeIdOf('b'), ageMs: 0, body } as PeerRequest);
-    const error = await world.time.run(captureError(execute()));
+    const error = await harness.time.run(captureError(execute()));
     expect(error)
       .to.be.instanceOf(RedisError)
       .with.property('message')
@@ -116,7 +116,7 @@ describe('during a layout change', () => {
   });
 
   it('a restarted scan keeps its original deadline', async () => {
-    const { deps } = world.node('a');
+    const { deps } = harness.node('a');
     const answer = new Deferred<Buffer>();
     const timeoutsMs: number[] = [];
     const call: typeof deps.transport.call = (_peer, _kind, _body, timeoutMs) => {
@@ -125,10 +125,10 @@ describe('during a layout change', () => {
     };
     const transport = { ...deps.transport, call };
     const scan = captureError(scanRing({ ...deps, transport }, { db: 0, from: 0, count: 10 }));
-    await world.adopt(world.next(joinChange('d')));
-    await world.until(() => world.isStable());
+    await harness.adopt(harness.next(joinChange('d')));
+    await harness.until(() => harness.isStable());
     answer.reject(new Error('no answer'));
-    await world.time.run(scan);
+    await harness.time.run(scan);
     expect(timeoutsMs.at(-1)).to.be.below(timeoutsMs[0] ?? 0);
   });
 });

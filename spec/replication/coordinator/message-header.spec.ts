@@ -12,7 +12,7 @@ const recordKey = new KeyLocator(Buffer.alloc(32, 7)).locate(0, Buffer.from('k')
 
 describe('layout version in a message header', () => {
   it('rejects an older layout and accepts the same or a newer one', () => {
-    const header = (layout: number) => ({ recordKey, layout, flushStamp: 0 });
+    const header = (layout: number) => ({ recordKey, layout, flushTimestamp: 0 });
     expect(() => rejectStaleLayout(header(2), 3)).to.throw(
       RedisError,
       'STALE this node uses layout 3, but the request uses layout 2',

@@ -34,7 +34,7 @@ import {
 } from '../../../lib/replication/coordinator/writes/forward-messages.ts';
 import { dataKey } from '../../../lib/storage/engine/keys.ts';
 import { KeyLocator, parseRecordKey } from '../../../lib/storage/records/record-key.ts';
-import { anyRecord, anyStamp, anyVector } from '../../model/causal/arbitraries.ts';
+import { anyRecord, anyTimestamp, anyVector } from '../../model/causal/arbitraries.ts';
 
 const locator = new KeyLocator(Buffer.alloc(32, 7));
 const anyBytes = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
@@ -43,12 +43,12 @@ const anyLayout = fc.integer({ min: 1, max: 2 ** 31 });
 const anyHeader = fc.record({
   recordKey: anyRecordKey,
   layout: anyLayout,
-  flushStamp: anyStamp,
+  flushTimestamp: anyTimestamp,
 });
 const anyExpiry = fc.integer({ min: 0, max: 2 ** 45 });
 
-function headerFields({ recordKey, layout, flushStamp }: KeyMessageHeader) {
-  return [recordKey.storageKey.toString('hex'), layout, flushStamp];
+function headerFields({ recordKey, layout, flushTimestamp }: KeyMessageHeader) {
+  return [recordKey.storageKey.toString('hex'), layout, flushTimestamp];
 }
 
 describe('peer messages', () => {
@@ -175,7 +175,7 @@ describe('peer messages', () => {
 
   it('are rejected if the slot of their key is out of range', () => {
     const storageKey = dataKey({ slot: slotCount, hash32: 1, db: 0 }, Buffer.from('key'));
-    const header = { recordKey: parseRecordKey(storageKey), layout: 1, flushStamp: 0 };
+    const header = { recordKey: parseRecordKey(storageKey), layout: 1, flushTimestamp: 0 };
     const body = encodeReadRequest(header, 'record', Buffer.alloc(0));
     expect(() => decodeReadRequest(body)).to.throw(CodecError, 'invalid slot');
   });

@@ -28,9 +28,9 @@ describe('PeerService', () => {
     const harness = await ReplicationHarness.of(2, 'abc');
     const { deps, handlers } = harness.node('a');
     const recordKey = recordKeyOf('k');
-    const held = plainSibling({ actor: 5, stamp: 50 }, Buffer.from('value'));
+    const held = plainSibling({ actor: 5, timestamp: 50 }, Buffer.from('value'));
     const concurrentRecord = (actor: number): Record => ({
-      vv: makeVersionVector([held.dot, { actor, stamp: 9 }]),
+      vv: makeVersionVector([held.dot, { actor, timestamp: 9 }]),
       siblings: [held],
     });
     await harness.time.run(deps.replica.merge(recordKey, concurrentRecord(1)));

@@ -6,7 +6,7 @@ import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import { ReplicationHarness } from './replication-harness.ts';
 
 function written(text: string): Record {
-  const dot = { actor: 1, stamp: 1 };
+  const dot = { actor: 1, timestamp: 1 };
   return { vv: [dot], siblings: [plainSibling(dot, Buffer.from(text))] };
 }
 
@@ -20,7 +20,7 @@ describe('a read-modify-write', () => {
     ] as const) {
       const harness = await ReplicationHarness.of(1, 'abc');
       const { operations } = harness.node('a');
-      await harness.node('a').absorb(recordKey, written(text));
+      await harness.node('a').mergeRecord(recordKey, written(text));
       const refusal = await harness.time.run(
         Promise.resolve(operations.update(recordKey, update, { w: 2, r: 2 }, undefined)).then(
           () => undefined,
@@ -40,13 +40,13 @@ describe('a read-modify-write', () => {
 
 describe('actors trimmed from a version vector', () => {
   const recordKey = recordKeyOf('k', 0);
-  const trimmed = [1, 2, 3].map((actor) => ({ actor, stamp: 1 }));
-  const dot = { actor: 4, stamp: 1 };
+  const trimmed = [1, 2, 3].map((actor) => ({ actor, timestamp: 1 }));
+  const dot = { actor: 4, timestamp: 1 };
   const record = { vv: [...trimmed, dot], siblings: [plainSibling(dot, Buffer.from('1'))] };
 
   it('are not reintroduced by a write that reads them from another owner', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
-    for (const node of harness.nodes.values()) await node.absorb(recordKey, record);
+    for (const node of harness.nodes.values()) await node.mergeRecord(recordKey, record);
     const { operations, replicaHarness } = harness.node('a');
     await replicaHarness.run(
       replicaHarness.replica.maintenance.pruneActors(recordKey, trimmed, 1000),
@@ -70,9 +70,9 @@ describe('a plain SET', () => {
       [50, 'theirs'],
     ] as const) {
       const harness = await ReplicationHarness.of(1, 'abc');
-      const dot = { actor: 1, stamp: timestampFromMs(harness.time.wallMs + laterMs) + 1 };
+      const dot = { actor: 1, timestamp: timestampFromMs(harness.time.wallMs + laterMs) + 1 };
       const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('theirs'))] };
-      for (const name of ['b', 'c']) await harness.node(name).absorb(recordKey, record);
+      for (const name of ['b', 'c']) await harness.node(name).mergeRecord(recordKey, record);
       const { operations } = harness.node('a');
       await harness.time.run(
         Promise.resolve(operations.update(recordKey, update, { w: 3, r: 1 }, undefined)),
@@ -86,9 +86,9 @@ describe('a plain SET', () => {
   it('skips the second round and returns UNCERTAIN if the coordinator has stalled', async () => {
     const recordKey = recordKeyOf('k', 0);
     const harness = await ReplicationHarness.of(1, 'abc');
-    const dot = { actor: 1, stamp: timestampFromMs(harness.time.wallMs + 5) + 1 };
+    const dot = { actor: 1, timestamp: timestampFromMs(harness.time.wallMs + 5) + 1 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('theirs'))] };
-    for (const name of ['b', 'c']) await harness.node(name).absorb(recordKey, record);
+    for (const name of ['b', 'c']) await harness.node(name).mergeRecord(recordKey, record);
     const { operations, deps } = harness.node('a');
     let hasStalled = false;
     const stalledSince = (): boolean => hasStalled;

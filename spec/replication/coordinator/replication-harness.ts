@@ -250,7 +250,7 @@ export class ReplicationTestNode {
       locator: new KeyLocator(ringKey),
       counts: new OperationCounts(),
       mac: (bytes) => system.hashes.hmacSha256(ringKey, bytes),
-      newestStamp: () => replicaHarness.clock.last,
+      newestTimestamp: () => replicaHarness.clock.last,
       catchUp: (member) => {
         const newest = harness.nodes.get(view.idOf(member))?.topology.newest ?? layout;
         return topology.adopt(newest, newest.members.map(memberOf));
@@ -336,7 +336,7 @@ export class ReplicationTestNode {
     return this.replicaHarness.run(this.replicaHarness.replica.readRecord(recordKey));
   }
 
-  absorb(recordKey: RecordKey, record: Record): Promise<Record> {
+  mergeRecord(recordKey: RecordKey, record: Record): Promise<Record> {
     return this.replicaHarness.run(this.replicaHarness.replica.merge(recordKey, record));
   }
 

@@ -14,7 +14,7 @@ import { joinChange, ReplicationHarness } from './replication-harness.ts';
 
 const recordKeys = Array.from({ length: 30 }, (_, index) => recordKeyOf(`k${index}`));
 const nameOf = ({ storageKey }: RecordKey): string => String(parseDataKey(storageKey).key);
-const value: Record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
+const value: Record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, timestamp: 5 }));
 
 async function scanKeys(harness: ReplicationHarness, name: string): Promise<readonly string[]> {
   const { deps } = harness.node(name);
@@ -33,7 +33,7 @@ describe('ring-wide SCAN', () => {
     const harness = await ReplicationHarness.of(1, 'abc', { n: 2, w: 2 });
     for (const recordKey of recordKeys) {
       for (const node of harness.nodes.values()) {
-        if (node.owns(recordKey)) await node.absorb(recordKey, value);
+        if (node.owns(recordKey)) await node.mergeRecord(recordKey, value);
       }
     }
     const expected = recordKeys.map(nameOf).sort();
@@ -67,13 +67,17 @@ describe('ring-wide SCAN', () => {
     for (const recordKey of held) {
       const deleted = removeSiblings(value, value.vv);
       for (const node of harness.nodes.values()) {
-        if (node.owns(recordKey)) await node.absorb(recordKey, deleted);
+        if (node.owns(recordKey)) await node.mergeRecord(recordKey, deleted);
       }
       // A leftover record that the non-owner has not dropped, newer than anything on the owners.
-      const stray = { ...siblingForDot({ actor: 2, stamp: 9 }), kind: 1 as const, expireAtMs: 0 };
+      const stray = {
+        ...siblingForDot({ actor: 2, timestamp: 9 }),
+        kind: 1 as const,
+        expireAtMs: 0,
+      };
       await harness
         .node('a')
-        .absorb(recordKey, putSibling(emptyRecord, [], { ...stray, order: 9 }));
+        .mergeRecord(recordKey, putSibling(emptyRecord, [], { ...stray, order: 9 }));
     }
     expect(await harness.node('a').stored()).to.have.length(held.length);
     expect(await scanKeys(harness, 'a')).to.deep.equal([]);

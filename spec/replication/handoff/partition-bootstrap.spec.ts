@@ -24,7 +24,7 @@ async function writeToQuorum(
     const owners = [...harness.nodes.values()].filter((node) => node.owns(recordKey));
     const skipped = owners.length > harness.w ? index % owners.length : -1;
     for (const [at, owner] of owners.entries()) {
-      if (at !== skipped) await owner.absorb(recordKey, records[index] ?? record);
+      if (at !== skipped) await owner.mergeRecord(recordKey, records[index] ?? record);
     }
   }
   return recordKeys;
@@ -93,7 +93,7 @@ describe('partition bootstrap', () => {
     const harness = await ReplicationHarness.of(2, 'abc');
     // The write reached W through a hint, so only this owner has it.
     const recordKey = recordKeyOf('sloppy');
-    await harness.node('c').absorb(recordKey, record);
+    await harness.node('c').mergeRecord(recordKey, record);
     await harness.addNode('d');
     const layout = harness.next(joinChange('d'));
     await harness.adopt(layout, 'abd');
@@ -110,7 +110,7 @@ describe('partition bootstrap', () => {
     const harness = await ReplicationHarness.of(4, 'a', { n: 3, w: 1 });
     const old = harness.node('a');
     const recordKeys = Array.from({ length: 1500 }, (_, index) => recordKeyOf(`{one}${index}`));
-    for (const recordKey of recordKeys) await old.absorb(recordKey, record);
+    for (const recordKey of recordKeys) await old.mergeRecord(recordKey, record);
     await harness.addNode('d');
     await harness.adopt(harness.next(joinChange('d')));
     const pages = (): number =>
@@ -133,7 +133,7 @@ describe('partition bootstrap', () => {
       const harness = await ReplicationHarness.of(5, 'abc');
       for (let index = 0; index < count; index += 1) {
         const recordKey = recordKeyOf(`{one}${index}`);
-        for (const node of harness.nodes.values()) await node.absorb(recordKey, record);
+        for (const node of harness.nodes.values()) await node.mergeRecord(recordKey, record);
       }
       await harness.addNode('d');
       await harness.adopt(harness.next(joinChange('d')));

@@ -25,7 +25,7 @@ async function populate(
     .entries()) {
     const recordKey = recordKeys[index] as RecordKey;
     written.set(recordKey.id, record);
-    for (const node of nodes) if (node.owns(recordKey)) await node.absorb(recordKey, record);
+    for (const node of nodes) if (node.owns(recordKey)) await node.mergeRecord(recordKey, record);
   }
   return written;
 }
@@ -67,7 +67,7 @@ describe('partition cleanup on a former owner', () => {
     );
     harness.down.add(nodeIdOf(owner));
     // A delayed write that no other node has.
-    await a.absorb(stray, record as Record);
+    await a.mergeRecord(stray, record as Record);
     await harness.time.advance(70_000);
     expect((await a.read(stray)).vv).to.deep.equal(record?.vv);
     expect(a.offload.pending).to.equal(true);
@@ -76,9 +76,9 @@ describe('partition cleanup on a former owner', () => {
     expect((await a.read(stray)).vv).to.deep.equal([]);
     for (const name of [owner, ...others]) {
       const held = await harness.node(name).read(stray);
-      for (const { actor, stamp } of record?.vv ?? []) {
-        const seen = held.vv.find((dot) => dot.actor === actor)?.stamp ?? 0;
-        expect(seen).to.be.at.least(stamp);
+      for (const { actor, timestamp } of record?.vv ?? []) {
+        const seen = held.vv.find((dot) => dot.actor === actor)?.timestamp ?? 0;
+        expect(seen).to.be.at.least(timestamp);
       }
     }
     await harness.end();
@@ -95,7 +95,7 @@ describe('partition cleanup on a former owner', () => {
     const a = harness.node('a');
     const stray = recordKeys.find((recordKey) => !a.owns(recordKey)) as RecordKey;
     const [record] = fc.sample(nonEmptyRecord, { numRuns: 1, seed: 6 });
-    await a.absorb(stray, record as Record);
+    await a.mergeRecord(stray, record as Record);
     await harness.time.advance(70_000);
     expect(await a.stored()).to.deep.include(stray.storageKey);
     for (const [index, node] of nodes.entries()) {

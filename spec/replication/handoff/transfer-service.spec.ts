@@ -12,14 +12,14 @@ import {
   type TransferPage,
   transferStartSlot,
 } from '../../../lib/replication/handoff/transfer-messages.ts';
-import { anyRecord, anyStamp, smallRecord } from '../../model/causal/arbitraries.ts';
+import { anyRecord, anyTimestamp, smallRecord } from '../../model/causal/arbitraries.ts';
 import { recordKeyOf } from '../../storage/replica/replica-harness.ts';
 import { joinChange, nodeIdOf, ReplicationHarness } from '../coordinator/replication-harness.ts';
 
 const anyRecordKey = fc.tuple(fc.string(), fc.nat(2)).map(([name, db]) => recordKeyOf(name, db));
 
 const anyPage: fc.Arbitrary<TransferPage> = fc.record({
-  flushStamps: fc.array(fc.oneof(fc.constant(0), anyStamp), { maxLength: 16 }),
+  flushTimestamps: fc.array(fc.oneof(fc.constant(0), anyTimestamp), { maxLength: 16 }),
   next: fc.option(
     anyRecordKey.map(({ storageKey }) => storageKey),
     { nil: undefined },
@@ -27,9 +27,9 @@ const anyPage: fc.Arbitrary<TransferPage> = fc.record({
   records: fc.array(fc.record({ recordKey: anyRecordKey, record: anyRecord }), { maxLength: 5 }),
 });
 
-function plain({ flushStamps, next, records }: TransferPage) {
+function plain({ flushTimestamps, next, records }: TransferPage) {
   return {
-    flushStamps,
+    flushTimestamps: flushTimestamps,
     next: next?.toString('hex'),
     records: records.map(({ recordKey, record }) => ({
       key: recordKey.storageKey.toString('hex'),
@@ -120,7 +120,7 @@ describe('TransferService', () => {
   it('serves records and flush timestamps only after adopting the requested layout', async () => {
     const harness = await ReplicationHarness.of(1, 'abc');
     const a = harness.node('a');
-    await a.absorb(recordKeyOf('k', 1), record ?? { vv: [], siblings: [] });
+    await a.mergeRecord(recordKeyOf('k', 1), record ?? { vv: [], siblings: [] });
     await a.replicaHarness.run(a.replicaHarness.replica.flush([2], 77));
     await harness.addNode('d');
     expect(await failure(requestPage(harness, 'a', 2))).to.equal(
@@ -128,7 +128,7 @@ describe('TransferService', () => {
     );
     await harness.adopt(harness.next(joinChange('d')), 'a');
     const page = await requestPage(harness, 'a', 2);
-    expect(page.flushStamps).to.deep.equal([0, 0, 77]);
+    expect(page.flushTimestamps).to.deep.equal([0, 0, 77]);
     expect(page.records.map(({ recordKey }) => recordKey.id)).to.deep.equal([
       recordKeyOf('k', 1).id,
     ]);

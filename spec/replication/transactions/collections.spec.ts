@@ -11,7 +11,7 @@ const key = Buffer.from('cart');
 
 class CartHarness extends LocalTransactionHarness {
   put(fields: Readonly<Record<string, string>>): Promise<number> {
-    return this.rig.run(
+    return this.harness.run(
       this.transaction(['cart'], (txn) => {
         const cart = txn.elements(0, key, 'hash');
         for (const [name, value] of Object.entries(fields)) cart.set(name, value);
@@ -21,7 +21,7 @@ class CartHarness extends LocalTransactionHarness {
   }
 
   readAll(): Promise<Readonly<Record<string, string>>> {
-    return this.rig.run(
+    return this.harness.run(
       this.transaction(['cart'], (txn) => {
         const cart = txn.elements(0, key, 'hash');
         return Object.fromEntries([...cart].map(({ name, value }) => [name, value]));
@@ -30,27 +30,27 @@ class CartHarness extends LocalTransactionHarness {
   }
 
   async delete(): Promise<void> {
-    await this.rig.run(this.coordinator.update(0, key, { kind: 'delete' }));
+    await this.harness.run(this.coordinator.update(0, key, { kind: 'delete' }));
   }
 
   async flush(): Promise<void> {
-    await this.rig.run(this.rig.replica.flush([0]));
+    await this.harness.run(this.harness.replica.flush([0]));
   }
 
   /** This method and the next do the sweeper's background work. */
   async removeFlushed(): Promise<void> {
-    const { replica, store } = this.rig;
-    await this.rig.run(removeFlushedRecords(replica, store, true, () => false));
+    const { replica, store } = this.harness;
+    await this.harness.run(removeFlushedRecords(replica, store, true, () => false));
   }
 
   async removeDead(): Promise<void> {
     const dead = new DeadElementCleaner(
-      this.rig.replica,
-      this.rig.store,
-      this.rig.time.system(),
+      this.harness.replica,
+      this.harness.store,
+      this.harness.time.system(),
       () => true,
     );
-    await this.rig.run(
+    await this.harness.run(
       dead.removeAll(
         () => false,
         () => undefined,
@@ -68,34 +68,34 @@ describe('collection elements', () => {
   beforeEach(async () => {
     carts = new CartHarness(await ReplicaHarness.started(1));
   });
-  afterEach(() => carts.rig.end());
+  afterEach(() => carts.harness.end());
 
   it('keep their acknowledged values after a power failure', async () => {
     expect(await carts.put(createFields(300))).to.equal(300);
     expect(await carts.put({ f7: 'new', more: 'x' })).to.equal(301);
-    await carts.rig.crash('power');
+    await carts.harness.crash('power');
     expect(await carts.readAll()).to.deep.equal({ ...createFields(300), f7: 'new', more: 'x' });
   });
 
   it('are deleted with a single write, and their rows are reclaimed later', async () => {
     await carts.put(createFields(600));
-    const { batches } = carts.rig.store;
+    const { batches } = carts.harness.store;
     await carts.delete();
-    expect(carts.rig.store.batches).to.equal(batches + 1);
+    expect(carts.harness.store.batches).to.equal(batches + 1);
     expect(await carts.readAll()).to.deep.equal({});
-    expect(carts.rig.store.records).to.equal(601);
+    expect(carts.harness.store.records).to.equal(601);
     await carts.removeDead();
-    expect(carts.rig.store.records).to.equal(1);
+    expect(carts.harness.store.records).to.equal(1);
   });
 
   it('do not reappear when their key is recreated, before or after their rows are reclaimed', async () => {
     await carts.put(createFields(600, 'old'));
     await carts.delete();
     await carts.put({ f3: 'new' });
-    await carts.rig.crash('process');
+    await carts.harness.crash('process');
     expect(await carts.readAll()).to.deep.equal({ f3: 'new' });
     await carts.removeDead();
-    await carts.rig.crash('process');
+    await carts.harness.crash('process');
     expect(await carts.readAll()).to.deep.equal({ f3: 'new' });
   });
 
@@ -104,7 +104,7 @@ describe('collection elements', () => {
       await carts.put(createFields(5, 'old'));
       await carts.flush();
       if (isRemoved) await carts.removeFlushed();
-      const { store } = carts.rig;
+      const { store } = carts.harness;
       let searches = 0;
       const { cursor } = store;
       store.cursor = (range) => {
@@ -132,12 +132,12 @@ describe('collection elements', () => {
           if (typeof one === 'object') {
             model = { ...model, [one.name]: `${at}` };
             await fresh.put({ [one.name]: `${at}` });
-          } else if (one === 'crash') await fresh.rig.crash('power');
+          } else if (one === 'crash') await fresh.harness.crash('power');
           else await fresh[one as 'delete' | 'flush' | 'removeFlushed' | 'removeDead']();
           if (one === 'delete' || one === 'flush') model = {};
           expect(await fresh.readAll()).to.deep.equal(model);
         }
-        await fresh.rig.end();
+        await fresh.harness.end();
       }),
       { numRuns: 150, seed: 5 },
     );
@@ -145,7 +145,7 @@ describe('collection elements', () => {
 
   it('remain usable by a transaction that evicts them by opening other collections', async () => {
     await carts.put({ a: '1' });
-    const { collections } = carts.rig.replica.elements;
+    const { collections } = carts.harness.replica.elements;
     const others = Object.keys(createFields(1000));
     const work = carts.transaction(['cart', ...others], (txn) => {
       for (const name of others) txn.elements(0, Buffer.from(name), 'hash');
@@ -154,7 +154,7 @@ describe('collection elements', () => {
       cart.set('b', '2');
       return { isEvicted, size: cart.size };
     });
-    expect(await carts.rig.run(work)).to.deep.equal({ isEvicted: true, size: 2 });
+    expect(await carts.harness.run(work)).to.deep.equal({ isEvicted: true, size: 2 });
     expect(await carts.readAll()).to.deep.equal({ a: '1', b: '2' });
   });
 
@@ -162,7 +162,7 @@ describe('collection elements', () => {
     const names = Array.from({ length: 9 }, (_, at) => `large ${at}`);
     const large = 'v'.repeat(200_000);
     const sizes = (shouldWrite: boolean): Promise<readonly number[]> =>
-      carts.rig.run(
+      carts.harness.run(
         carts.transaction(names, (txn) =>
           names.map((name) => {
             const elements = txn.elements(0, Buffer.from(name), 'hash');
@@ -172,7 +172,7 @@ describe('collection elements', () => {
         ),
       );
     await sizes(true);
-    await carts.rig.crash('process');
+    await carts.harness.crash('process');
     expect(await sizes(false)).to.deep.equal(names.map(() => 1));
   });
 
@@ -184,7 +184,7 @@ describe('collection elements', () => {
       return buildIndex.call(this, order);
     };
     try {
-      await carts.rig.run(
+      await carts.harness.run(
         carts.transaction(['scores'], (txn) => {
           const scores = txn.elements(0, Buffer.from('scores'), 'sortedSet');
           for (let at = 0; at < 30_000; at += 1) scores.set(`${at}`, `${at % 7}`);
@@ -210,16 +210,19 @@ describe('collection elements', () => {
         expect(cart.size).to.equal(0);
         throw new Error('on purpose');
       });
-    const outcome = await carts.rig.run(failing().then(() => 'stored', String));
+    const outcome = await carts.harness.run(failing().then(() => 'stored', String));
     expect(outcome).to.equal('Error: on purpose');
     expect(await carts.readAll()).to.deep.equal({ a: '1', b: '2' });
   });
 
   it('do not appear as keys in counts and scans', async () => {
     await carts.put(createFields(50));
-    expect(await carts.rig.run(carts.coordinator.counts(0))).to.deep.equal({ keys: 1, expires: 0 });
-    const page = await carts.rig.run(carts.coordinator.scan(0, 0n, 1000));
+    expect(await carts.harness.run(carts.coordinator.counts(0))).to.deep.equal({
+      keys: 1,
+      expires: 0,
+    });
+    const page = await carts.harness.run(carts.coordinator.scan(0, 0n, 1000));
     expect(page.keys.map(String)).to.deep.equal(['cart']);
-    expect(carts.rig.replica.elements.isCollection(recordKeyOf('cart'))).to.equal(true);
+    expect(carts.harness.replica.elements.isCollection(recordKeyOf('cart'))).to.equal(true);
   });
 });

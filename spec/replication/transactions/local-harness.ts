@@ -14,17 +14,17 @@ export const locator = new KeyLocator(Buffer.alloc(32, 7));
 const limits = { maxStringBytes: 2 ** 29, siblingLimit: 100 };
 
 export class LocalTransactionHarness {
-  readonly rig: ReplicaHarness;
+  readonly harness: ReplicaHarness;
   readonly locks = new SlotLocks();
   isSingleNode = true;
   protected readonly holdsOnlyCopy: boolean = true;
 
-  constructor(rig: ReplicaHarness) {
-    this.rig = rig;
+  constructor(harness: ReplicaHarness) {
+    this.harness = harness;
   }
 
   get coordinator(): Coordinator {
-    const { replica, scanner, store } = this.rig;
+    const { replica, scanner, store } = this.harness;
     return new LocalCoordinator(replica, scanner, new OperationCounts(), {
       nodeName: () => 'n1',
       layout: () => 1,
@@ -40,9 +40,9 @@ export class LocalTransactionHarness {
 
   transaction<T>(keys: readonly string[], body: (transaction: Transaction) => T): MaybePromise<T> {
     const transactions = new LocalTransactionManager({
-      replica: this.rig.replica,
+      replica: this.harness.replica,
       locator,
-      clock: this.rig.time.system().clock,
+      clock: this.harness.time.system().clock,
       outside: this.coordinator,
       locks: this.locks,
       limits: () => limits,

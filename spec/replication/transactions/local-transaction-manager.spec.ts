@@ -28,7 +28,7 @@ class BankHarness extends LocalTransactionHarness {
   async total(): Promise<number> {
     const read = (txn: Transaction): number =>
       accounts.reduce((sum, name) => sum + balance(txn, name), 0);
-    return await this.rig.run(this.transaction([], read));
+    return await this.harness.run(this.transaction([], read));
   }
 }
 
@@ -71,11 +71,11 @@ describe('single-node transactions', () => {
             const { from, to, amount, known } = one;
             const done = harness.transfer(from, to, amount, known);
             open.push(Promise.resolve(done).catch(() => undefined));
-          } else if (one.kind === 'wait') await harness.rig.time.advance(5);
-          else await harness.rig.crash();
+          } else if (one.kind === 'wait') await harness.harness.time.advance(5);
+          else await harness.harness.crash();
         }
         expect(await harness.total()).to.equal(accounts.length * 100);
-        await harness.rig.end();
+        await harness.harness.end();
       }),
       { seed: 30, numRuns: 60 },
     );
@@ -83,7 +83,7 @@ describe('single-node transactions', () => {
 
   it('commit a flush and thousands of later writes in one batch', async () => {
     const harness = new BankHarness(await ReplicaHarness.started(1));
-    const { rig } = harness;
+    const { harness: rig } = harness;
     await rig.time.advance(1000);
     const before = rig.store.batches;
     const renewed = harness.transaction([], ({ coordinator }) => {
@@ -103,7 +103,7 @@ describe('single-node transactions', () => {
     const names = ['a', 'b'.repeat(127), 'c'.repeat(128), 'd'.repeat(400)];
     for (const count of [1, names.length]) {
       const written = names.slice(0, count).flatMap((key) => [0, 1].map((db) => ({ db, key })));
-      const seen = await harness.rig.run(
+      const seen = await harness.harness.run(
         harness.transaction(names.slice(0, count), ({ coordinator }) => {
           for (const { db, key } of written) {
             const bytes = Buffer.from(`${db}${key}`);
@@ -115,7 +115,7 @@ describe('single-node transactions', () => {
       const texts = await Promise.all(seen.map(async (result) => `${(await result)?.bytes}`));
       expect(texts).to.deep.equal(written.map(({ db, key }) => `${db}${key}`));
     }
-    await harness.rig.end();
+    await harness.harness.end();
   });
 
   it('write nothing when the body throws', async () => {
@@ -127,13 +127,13 @@ describe('single-node transactions', () => {
       });
     let failure: unknown;
     try {
-      await harness.rig.run(failing());
+      await harness.harness.run(failing());
     } catch (error) {
       failure = error;
     }
     expect(failure).to.be.instanceOf(RedisError);
     expect(await harness.total()).to.equal(400);
-    await harness.rig.end();
+    await harness.harness.end();
   });
 
   it('reject writes once another node has joined the ring', async () => {
@@ -141,12 +141,12 @@ describe('single-node transactions', () => {
     harness.isSingleNode = false;
     let text = '';
     try {
-      await harness.rig.run(harness.transfer('a', 'b', 1));
+      await harness.harness.run(harness.transfer('a', 'b', 1));
     } catch (error) {
       text = String(error);
     }
     expect(text).to.match(/a node joined the ring/);
-    await harness.rig.end();
+    await harness.harness.end();
   });
 
   it('wait for a lock on one of their slots', async () => {
@@ -154,13 +154,13 @@ describe('single-node transactions', () => {
     const order: string[] = [];
     const { slot } = locator.locate(0, Buffer.from('a'));
     const held = harness.locks.withLocks([slot], async () => {
-      await harness.rig.time.timers().after(1, () => undefined);
+      await harness.harness.time.timers().after(1, () => undefined);
       order.push('holder');
     });
     const moved = Promise.resolve(harness.transfer('b', 'a', 1)).then(() => order.push('unit'));
-    await harness.rig.run(Promise.all([held, moved]));
+    await harness.harness.run(Promise.all([held, moved]));
     expect(order).to.deep.equal(['holder', 'unit']);
-    await harness.rig.end();
+    await harness.harness.end();
   });
 
   it('can read thousands of keys when only some are cached', async () => {
@@ -171,11 +171,11 @@ describe('single-node transactions', () => {
     const writeAll = (txn: Transaction): void => {
       for (const one of names) write(txn, one, 1);
     };
-    await harness.rig.run(harness.transaction([], writeAll));
-    await harness.rig.crash();
-    await harness.rig.run(harness.transaction(names.slice(1), () => undefined));
-    expect(await harness.rig.run(harness.transaction(names, sum))).to.equal(names.length);
-    await harness.rig.end();
+    await harness.harness.run(harness.transaction([], writeAll));
+    await harness.harness.crash();
+    await harness.harness.run(harness.transaction(names.slice(1), () => undefined));
+    expect(await harness.harness.run(harness.transaction(names, sum))).to.equal(names.length);
+    await harness.harness.end();
   });
 
   it('are not overtaken by a later read while their collection is loading', async () => {
@@ -183,15 +183,15 @@ describe('single-node transactions', () => {
     const key = Buffer.from('a');
     const push = (position: string): MaybePromise<void> =>
       harness.transaction(['a'], (txn) => txn.elements(0, key, 'list').add(position, 'item'));
-    await harness.rig.run(push('one'));
-    await harness.rig.run(harness.coordinator.update(0, key, { kind: 'delete' }));
-    await harness.rig.crash();
-    await harness.rig.run(harness.coordinator.read(0, key));
+    await harness.harness.run(push('one'));
+    await harness.harness.run(harness.coordinator.update(0, key, { kind: 'delete' }));
+    await harness.harness.crash();
+    await harness.harness.run(harness.coordinator.read(0, key));
     const pushed = push('other');
     const result = harness.coordinator.read(0, key);
-    await harness.rig.run(pushed);
-    expect((await harness.rig.run(result))?.kind).to.equal(siblingKind.collection);
-    await harness.rig.end();
+    await harness.harness.run(pushed);
+    expect((await harness.harness.run(result))?.kind).to.equal(siblingKind.collection);
+    await harness.harness.end();
   });
 
   it('run in arrival order even when each has to load an element row', async () => {
@@ -207,10 +207,10 @@ describe('single-node transactions', () => {
       if (first !== undefined) items.delete(first);
       return first;
     };
-    await harness.rig.run(harness.transaction(['queue'], pushAll));
-    await harness.rig.crash();
+    await harness.harness.run(harness.transaction(['queue'], pushAll));
+    await harness.harness.crash();
     const popped = names.map(() => harness.transaction(['queue'], pop));
-    expect(await harness.rig.run(Promise.all(popped))).to.deep.equal(names);
-    await harness.rig.end();
+    expect(await harness.harness.run(Promise.all(popped))).to.deep.equal(names);
+    await harness.harness.end();
   });
 });

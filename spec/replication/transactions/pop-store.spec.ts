@@ -8,11 +8,11 @@ import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
 import { StoreHarness } from '../../storage/engine/store-harness.ts';
 
 const recordKey = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('queue'));
-const firstKey = numberedKey(keyFamilies.parcel, 0, emptyBytes);
+const firstKey = numberedKey(keyFamilies.pop, 0, emptyBytes);
 
 const createPop = (number: number): StoredPop => ({
   number,
-  stamp: 7,
+  timestamp: 7,
   popped: [{ recordKey, kind: 'list', elements: [{ name: 'a', value: `job\xff${number}` }] }],
 });
 
@@ -53,7 +53,7 @@ describe('PopStore', () => {
     const body = '01000000000009000000000000070e6432d3a499ad4f0005717565756504010161056a6f62ff39';
     await harness.run(harness.store.write([sealed(Buffer.from(body, 'hex'))]));
     const [found] = await restart();
-    expect(found).to.include({ number: 9, stamp: 7 });
+    expect(found).to.include({ number: 9, timestamp: 7 });
     expect(found?.popped.map((one) => [one.recordKey.id, one.kind, one.elements])).to.deep.equal([
       [recordKey.id, 'list', [{ name: 'a', value: 'job\xff9' }]],
     ]);

@@ -274,7 +274,7 @@ describe('a ring transaction', () => {
     const messages: string[] = [];
     for (const kind of [transactionKinds.commitWithPop, transactionKinds.commitWithPops]) {
       handlers.set(kind, ({ body }) => {
-        const taken = decodeCommitWithPops(kind, body).pops.flatMap((parcel) => parcel.popped);
+        const taken = decodeCommitWithPops(kind, body).pops.flatMap((pop) => pop.popped);
         messages.push(taken.flatMap(({ elements }) => elements.map(({ name }) => name)).join(''));
         return Buffer.alloc(0);
       });

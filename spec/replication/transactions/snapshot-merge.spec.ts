@@ -29,7 +29,7 @@ class Owner extends LocalTransactionHarness {
   protected override readonly holdsOnlyCopy = false;
 
   cart<T>(body: (txn: Transaction) => T): Promise<T> {
-    return this.rig.run(this.transaction(['cart'], body));
+    return this.harness.run(this.transaction(['cart'], body));
   }
 
   set(name: string, value: string): Promise<unknown> {
@@ -62,12 +62,14 @@ class Owner extends LocalTransactionHarness {
   }
 
   async delete(): Promise<void> {
-    await this.rig.run(this.coordinator.update(0, key, { kind: 'delete' }));
+    await this.harness.run(this.coordinator.update(0, key, { kind: 'delete' }));
   }
 
   async expire(expireAtMs: number): Promise<void> {
     const condition = { nx: false, xx: false, gt: false, lt: false };
-    await this.rig.run(this.coordinator.update(0, key, { kind: 'expire', expireAtMs, condition }));
+    await this.harness.run(
+      this.coordinator.update(0, key, { kind: 'expire', expireAtMs, condition }),
+    );
   }
 
   async syncFrom(other: Owner): Promise<void> {
@@ -76,15 +78,15 @@ class Owner extends LocalTransactionHarness {
   }
 
   /** Like `syncFrom`, but does not recreate a deleted key for elements that survived the delete. */
-  async mergeFrom({ rig }: Owner): Promise<void> {
-    const cursor = rig.store.cursor(dataRange());
-    const rows = await this.rig.run(cursor.next(1000));
-    await this.rig.run(cursor.close());
+  async mergeFrom({ harness }: Owner): Promise<void> {
+    const cursor = harness.store.cursor(dataRange());
+    const rows = await this.harness.run(cursor.next(1000));
+    await this.harness.run(cursor.close());
     const incoming = rows.map(({ key, value }) => ({
       recordKey: parseRecordKey(Buffer.from(key)),
       record: readRecord(Buffer.from(value)),
     }));
-    await this.rig.run(this.rig.replica.staging.merge(incoming, noop, 'other'));
+    await this.harness.run(this.harness.replica.staging.merge(incoming, noop, 'other'));
   }
 
   contents(): Promise<Fields> {
@@ -141,7 +143,7 @@ async function runSteps(steps: readonly Step[], asSnapshot: boolean): Promise<re
     else await owner.delete();
   }
   await heal();
-  for (const owner of owners) await owner.rig.end();
+  for (const owner of owners) await owner.harness.end();
   return contents;
 }
 
@@ -172,7 +174,7 @@ describe('elements added concurrently with a delete on another owner', () => {
     await local.mergeFrom(remote);
   });
   afterEach(async () => {
-    for (const owner of owners) await owner.rig.end();
+    for (const owner of owners) await owner.harness.end();
   });
 
   it('are removed by a delete in a transaction that has read them', async () => {

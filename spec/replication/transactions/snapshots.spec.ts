@@ -21,7 +21,7 @@ const hourMs = 3_600_000;
 
 class CartHarness extends LocalTransactionHarness {
   cart<T>(body: (txn: Transaction) => T): Promise<T> {
-    return this.rig.run(this.transaction(['cart'], body));
+    return this.harness.run(this.transaction(['cart'], body));
   }
 
   set(name: string, value: string): Promise<unknown> {
@@ -33,7 +33,7 @@ class CartHarness extends LocalTransactionHarness {
   }
 
   async delete(): Promise<void> {
-    await this.rig.run(this.coordinator.update(0, key, { kind: 'delete' }));
+    await this.harness.run(this.coordinator.update(0, key, { kind: 'delete' }));
   }
 
   /**
@@ -46,7 +46,7 @@ class CartHarness extends LocalTransactionHarness {
     for (const [name, value] of Object.entries(fields)) writer.add(name, value);
     writer.end();
     const chunks = writer.take();
-    await this.rig.run(
+    await this.harness.run(
       this.transaction([], (txn) => txn.storeChunks(0, key, { snapshot, first: 0, chunks })),
     );
     return () =>
@@ -72,13 +72,13 @@ class CartHarness extends LocalTransactionHarness {
   /** Does the sweeper's background work. */
   async removeDead(): Promise<void> {
     const dead = new DeadElementCleaner(
-      this.rig.replica,
-      this.rig.store,
-      this.rig.time.system(),
+      this.harness.replica,
+      this.harness.store,
+      this.harness.time.system(),
       () => true,
     );
     const isStopped = (): boolean => false;
-    await this.rig.run(dead.removeAll(isStopped, () => undefined));
+    await this.harness.run(dead.removeAll(isStopped, () => undefined));
   }
 }
 
@@ -91,18 +91,18 @@ describe('a collection snapshot', () => {
   beforeEach(async () => {
     carts = new CartHarness(await ReplicaHarness.started(1));
   });
-  afterEach(() => carts.rig.end());
+  afterEach(() => carts.harness.end());
 
   it('survives a crash together with later changes', async () => {
     await carts.fill(createFields(9000));
-    expect(carts.rig.store.records).to.be.below(10);
+    expect(carts.harness.store.records).to.be.below(10);
     await carts.set('f7', 'new');
     await carts.set('more', 'x');
     await carts.remove('f8');
     const { f8: _, ...others } = createFields(9000);
     const changed = { ...others, f7: 'new', more: 'x' };
     expect(await carts.readAll()).to.deep.equal(changed);
-    await carts.rig.crash('power');
+    await carts.harness.crash('power');
     expect(await carts.readAll()).to.deep.equal(changed);
   });
 
@@ -110,25 +110,25 @@ describe('a collection snapshot', () => {
     await carts.set('old', '1');
     const install = await carts.prepare(createFields(3000));
     expect(await carts.readAll()).to.deep.equal({ old: '1' });
-    await carts.rig.crash('power');
+    await carts.harness.crash('power');
     expect(await carts.readAll()).to.deep.equal({ old: '1' });
     await carts.delete();
     await carts.removeDead();
     expect(await carts.readAll()).to.deep.equal({});
     expect(await install()).to.equal(true);
-    await carts.rig.crash('power');
+    await carts.harness.crash('power');
     expect(await carts.readAll()).to.deep.equal(createFields(3000));
   });
 
   it('loads completely while a row of the previous generation is being deleted', async () => {
     await carts.set('f1', 'old');
     await carts.fill(createFields(3));
-    const { elements, maintenance } = carts.rig.replica;
+    const { elements, maintenance } = carts.harness.replica;
     elements.collections.invalidateAll();
     const row = elementRecordKey(locator.locate(0, key), 'hash', Buffer.from('f1'));
     const deleted = maintenance.remove(row);
     expect(await carts.readAll()).to.deep.equal(createFields(3));
-    await carts.rig.run(deleted);
+    await carts.harness.run(deleted);
   });
 
   it('loads completely while its commit is in flight', async () => {
@@ -142,9 +142,9 @@ describe('a collection snapshot', () => {
         Object.entries(createFields(3)),
       ),
     );
-    carts.rig.replica.elements.collections.invalidateAll();
+    carts.harness.replica.elements.collections.invalidateAll();
     expect(await carts.readAll()).to.deep.equal(createFields(3));
-    await carts.rig.run(stored);
+    await carts.harness.run(stored);
   });
 
   it('cannot be installed after a newer snapshot or a flush', async () => {
@@ -153,7 +153,7 @@ describe('a collection snapshot', () => {
     await carts.delete();
     expect(await install()).to.equal(false);
     const installAgain = await carts.prepare(createFields(10));
-    await carts.rig.run(carts.rig.replica.flush([0]));
+    await carts.harness.run(carts.harness.replica.flush([0]));
     expect(await installAgain()).to.equal(false);
   });
 
@@ -162,7 +162,7 @@ describe('a collection snapshot', () => {
     await carts.fill(createFields(20));
     await carts.delete();
     await carts.removeDead();
-    await carts.rig.run(carts.rig.replica.maintenance.remove(locator.locate(0, key)));
+    await carts.harness.run(carts.harness.replica.maintenance.remove(locator.locate(0, key)));
     expect(await install()).to.equal(false);
   });
 
@@ -170,24 +170,24 @@ describe('a collection snapshot', () => {
     await carts.fill(createFields(9000));
     await carts.delete();
     await carts.removeDead();
-    expect(carts.rig.store.records).to.equal(1);
+    expect(carts.harness.store.records).to.equal(1);
     await carts.prepare(createFields(9000));
-    await carts.rig.crash('process');
-    await carts.rig.time.advance(hourMs / 2);
+    await carts.harness.crash('process');
+    await carts.harness.time.advance(hourMs / 2);
     await carts.removeDead();
-    expect(carts.rig.store.records).to.be.above(1);
-    await carts.rig.time.advance(2 * hourMs);
+    expect(carts.harness.store.records).to.be.above(1);
+    await carts.harness.time.advance(2 * hourMs);
     await carts.removeDead();
-    expect(carts.rig.store.records).to.equal(1);
+    expect(carts.harness.store.records).to.equal(1);
   });
 
   it('is reclaimed after a crash if it was never installed, even if its key is live', async () => {
     await carts.set('own', '1');
     await carts.prepare(createFields(9000));
-    await carts.rig.crash('process');
-    await carts.rig.time.advance(2.5 * hourMs);
+    await carts.harness.crash('process');
+    await carts.harness.time.advance(2.5 * hourMs);
     await carts.removeDead();
-    expect(carts.rig.store.records).to.equal(2);
+    expect(carts.harness.store.records).to.equal(2);
   });
 
   it('matches a model after any sequence of writes, deletes, sweeps and crashes', async () => {
@@ -218,9 +218,9 @@ describe('a collection snapshot', () => {
           } else if (one.kind === 'delete') {
             await carts.delete();
             expected = {};
-          } else if (one.kind === 'crash') await carts.rig.crash('power');
+          } else if (one.kind === 'crash') await carts.harness.crash('power');
           else if (one.kind === 'removeDead') await carts.removeDead();
-          else await carts.rig.time.advance(1000);
+          else await carts.harness.time.advance(1000);
           expect(await carts.readAll()).to.deep.equal(expected);
         }
       }),

@@ -30,7 +30,7 @@ function createOwner({ resumedAtMs = 0 } = {}) {
         stored.push(row !== undefined),
       readable: () => undefined,
     },
-    newestStamp: () => 1,
+    newestTimestamp: () => 1,
     counts: { elementsReturned: 0 },
     transport: { call: () => new Deferred<Buffer>() },
   };

@@ -84,7 +84,7 @@ class FakeDispatch implements Dispatch {
   find(): undefined {}
 
   overlaps(_session: Session, args: readonly Buffer[]): PipelineOverlap {
-    if (`${args[0]}`.endsWith('DECIDED')) return 'when decided';
+    if (`${args[0]}`.endsWith('DECIDED')) return 'after-execution';
     return !['ALONE', 'SLOWLY', 'QUITLATER'].includes(`${args[0]}`);
   }
 

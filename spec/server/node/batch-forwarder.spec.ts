@@ -21,7 +21,11 @@ describe('forwarding a command batch', () => {
       return reply;
     };
     const transport = { ...deps.transport, call };
-    const forwarder = new BatchForwarder({ ...deps, transport, sentUnits: new InFlight() });
+    const forwarder = new BatchForwarder({
+      ...deps,
+      transport,
+      forwardedTransactions: new InFlight(),
+    });
     try {
       return `answered ${await forwarder.send(nodeIdOf('b'), Buffer.alloc(0))}`;
     } catch (error) {

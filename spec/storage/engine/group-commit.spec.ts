@@ -122,13 +122,13 @@ describe('group commit', () => {
   it('keeps the timestamp ceiling close to wall time across rapid restarts', async () => {
     let last = 0;
     const { time, commit } = await createHarness('no', () => last);
-    const nowStamp = timestampFromMs(time.system().clock.wallMs());
+    const nowTimestamp = timestampFromMs(time.system().clock.wallMs());
     for (let restarts = 0; restarts < 20; restarts += 1) {
-      last = Math.max(nowStamp, commit.committed.ceiling) + 1;
+      last = Math.max(nowTimestamp, commit.committed.ceiling) + 1;
       await time.run(commit.write([change('a')], []));
       expect(commit.committed.ceiling).to.be.above(last);
     }
-    expect(commit.committed.ceiling).to.be.below(nowStamp + 15_000 * 4096);
+    expect(commit.committed.ceiling).to.be.below(nowTimestamp + 15_000 * 4096);
   });
 
   it('starts a batch at the end of the tick and groups later writes into the next batch', async () => {

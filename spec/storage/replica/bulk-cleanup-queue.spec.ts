@@ -17,10 +17,10 @@ import { ReplicaHarness, recordKeyOf } from './replica-harness.ts';
 const many = 6000;
 const actor = 8;
 /** A delete that supersedes all elements with timestamps up to `many`. */
-const deleted: Record = { vv: [{ actor, stamp: many }], siblings: [] };
+const deleted: Record = { vv: [{ actor, timestamp: many }], siblings: [] };
 
-function member(stamp: number): Record {
-  const dot = { actor, stamp };
+function member(timestamp: number): Record {
+  const dot = { actor, timestamp };
   return { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(0))] };
 }
 
@@ -30,10 +30,10 @@ describe('bulk cleanup of dead element rows', () => {
   /** Ends the simulated client load that blocks background work. */
   let resumeBackground: () => void;
 
-  const mergeElement = (key: string, stamp: number) =>
+  const mergeElement = (key: string, timestamp: number) =>
     harness.replica.merge(
-      elementRecordKey(recordKeyOf(key), 'set', Buffer.from(`${stamp}`)),
-      member(stamp),
+      elementRecordKey(recordKeyOf(key), 'set', Buffer.from(`${timestamp}`)),
+      member(timestamp),
     );
   const fill = (key: string, count = many) =>
     harness.run(Promise.all(Array.from({ length: count }, (_, at) => mergeElement(key, at + 1))));

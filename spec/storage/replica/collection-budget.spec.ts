@@ -36,7 +36,7 @@ describe('collection memory budget', () => {
   /** Stores fields of 1 KB as if a coordinator had sent them. */
   async function replicate(meta: RecordKey, length: number): Promise<void> {
     const fields = Array.from({ length }, (_, n) => {
-      const dot = { actor: 1, stamp: n + 1 };
+      const dot = { actor: 1, timestamp: n + 1 };
       const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(1024))] };
       return { recordKey: elementRecordKey(meta, 'hash', Buffer.from(`${n}`)), record };
     });

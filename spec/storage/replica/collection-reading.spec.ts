@@ -16,11 +16,11 @@ describe('CollectionLoader', () => {
     const meta = recordKeyOf('hash');
     const collection = new Collection(0);
     const fields = collection.of(elementKinds.hash);
-    let stamp = 0;
+    let timestamp = 0;
     const write = (name: string, value: string): void => {
-      stamp += 1;
+      timestamp += 1;
       const recordKey = elementRecordKey(meta, 'hash', name);
-      const dot = { actor: 8, stamp };
+      const dot = { actor: 8, timestamp };
       const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from(value))] };
       const stored = { ...computeRecordStatus(record, 0), localActors: noActors, record };
       const row = encodeRecordRow(recordKey.storageKey, stored, harness.time.system().hashes.crc32);

@@ -68,7 +68,7 @@ describe('collection cache', () => {
     const meta = recordKeyOf('session');
     await harness.run(elements.collections.load(meta, undefined));
     const recordKey = elementRecordKey(meta, 'hash', Buffer.from('seen'));
-    const dot = { actor: 8, stamp: 5 };
+    const dot = { actor: 8, timestamp: 5 };
     const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('now'))] };
     const latest = () => elements.collections.peek(meta)?.lastUncommitted;
     const onApplied = () => expect(latest()).to.equal(recordKey);

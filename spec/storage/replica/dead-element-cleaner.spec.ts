@@ -10,8 +10,8 @@ describe('DeadElementCleaner', () => {
     const harness = await ReplicaHarness.started(1);
     const { replica, store, time } = harness;
     const meta = recordKeyOf('scores');
-    const dot = { actor: 8, stamp: 5 };
-    const snapshot = { actor: snapshotActor(dot.actor), stamp: 6 };
+    const dot = { actor: 8, timestamp: 5 };
+    const snapshot = { actor: snapshotActor(dot.actor), timestamp: 6 };
     const element = elementRecordKey(meta, 'set', Buffer.from('ann'));
     const chunk = chunkRecordKey(meta, snapshot, 0);
     for (const [recordKey, by] of [[element, dot] as const, [chunk, snapshot] as const]) {

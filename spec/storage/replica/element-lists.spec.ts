@@ -17,14 +17,14 @@ const actor = 8;
 const elementOf = (key: string, name: unknown): RecordKey =>
   elementRecordKey(recordKeyOf(key), 'set', Buffer.from(`${name}`));
 
-function write({ replica }: ReplicaHarness, key: string, name: unknown, stamp: number) {
-  const dot = { actor, stamp };
+function write({ replica }: ReplicaHarness, key: string, name: unknown, timestamp: number) {
+  const dot = { actor, timestamp };
   const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.alloc(0))] };
   return replica.merge(elementOf(key, name), record);
 }
 
-const deleteUpTo = ({ replica }: ReplicaHarness, key: string, stamp: number) =>
-  replica.merge(recordKeyOf(key), { vv: [{ actor, stamp }], siblings: [] });
+const deleteUpTo = ({ replica }: ReplicaHarness, key: string, timestamp: number) =>
+  replica.merge(recordKeyOf(key), { vv: [{ actor, timestamp }], siblings: [] });
 
 const createCleaner = ({ replica, store, time }: ReplicaHarness): DeadElementCleaner =>
   new DeadElementCleaner(replica, store, time.system(), () => false);
@@ -115,8 +115,10 @@ describe('cleanup of a long-lived queue', () => {
     const cursors: number[] = [];
     const cursor = store.cursor.bind(store);
     const push = (round: number) => {
-      const stamps = Array.from({ length: each }, (_, at) => round * each + at + 1);
-      return harness.run(Promise.all(stamps.map((stamp) => write(harness, 'queue', stamp, stamp))));
+      const timestamps = Array.from({ length: each }, (_, at) => round * each + at + 1);
+      return harness.run(
+        Promise.all(timestamps.map((timestamp) => write(harness, 'queue', timestamp, timestamp))),
+      );
     };
     await push(0);
     for (const round of [1, 2, 3, 4]) {
@@ -168,7 +170,7 @@ describe('cleanup of small deleted collections', () => {
     const seen = await harness.run(
       Promise.all(metas.map((meta) => cleaner.elementVersionVector(meta))),
     );
-    expect(seen).to.deep.equal(metas.map(() => [{ actor, stamp: 3 }]));
+    expect(seen).to.deep.equal(metas.map(() => [{ actor, timestamp: 3 }]));
     for (const meta of metas) replica.elements.markCleared(meta);
     await harness.run(cleaner.removeAll(() => false, noop));
     expect(store.records).to.equal(keys.length);

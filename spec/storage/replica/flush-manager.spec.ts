@@ -16,8 +16,13 @@ async function keysOf(harness: ReplicaHarness, db = 0): Promise<string[]> {
   return page.keys.map(String).sort();
 }
 
-function valueAt(actor: number, stamp: Timestamp) {
-  return { ...siblingForDot({ actor, stamp }), order: stamp, kind: 1 as const, expireAtMs: 0 };
+function valueAt(actor: number, timestamp: Timestamp) {
+  return {
+    ...siblingForDot({ actor, timestamp }),
+    order: timestamp,
+    kind: 1 as const,
+    expireAtMs: 0,
+  };
 }
 
 describe('FLUSHDB on a replica', () => {
@@ -25,19 +30,19 @@ describe('FLUSHDB on a replica', () => {
     it(`persists a flush before acknowledging a write from ${sender} that the flush hides`, async () => {
       const harness = await ReplicaHarness.started(1);
       const { replica } = harness;
-      const stamp = timestampFromMs(harness.time.wallMs);
+      const timestamp = timestampFromMs(harness.time.wallMs);
       const [recordKey, record] = [
         recordKeyOf('k'),
-        putSibling(emptyRecord, [], valueAt(1, stamp - 1)),
+        putSibling(emptyRecord, [], valueAt(1, timestamp - 1)),
       ];
       await harness.run(harness.store.sync());
       harness.disk.slowness = 1000;
-      replica.observeFlush(0, stamp);
+      replica.observeFlush(0, timestamp);
       if (sender === 'a coordinator') await harness.run(replica.merge(recordKey, record));
       else await harness.run(replica.staging.merge([{ recordKey, record }], () => undefined, 'n2'));
       harness.disk.slowness = 1;
       await harness.crash('process');
-      expect(harness.replica.flushed.of(0)).to.equal(stamp);
+      expect(harness.replica.flushed.of(0)).to.equal(timestamp);
       await harness.end();
     });
   }
@@ -67,7 +72,7 @@ describe('FLUSHDB on a replica', () => {
         const written = await harness.run(
           harness.replica.mutate(recordKeyOf('k'), setMutation('1')),
         );
-        expect(written.siblings[0]?.dot.stamp).to.be.above(Math.max(...highest));
+        expect(written.siblings[0]?.dot.timestamp).to.be.above(Math.max(...highest));
         await harness.end();
       }),
       { numRuns: 40 },
@@ -77,13 +82,13 @@ describe('FLUSHDB on a replica', () => {
   it('applies a flush immediately and acknowledges it only once it is durable', async () => {
     const harness = await ReplicaHarness.started(1);
     await harness.run(harness.replica.mutate(recordKeyOf('k'), setMutation('1')));
-    const stamp = harness.clock.last + 5;
-    const first = harness.replica.raiseFlush(0, stamp);
+    const timestamp = harness.clock.last + 5;
+    const first = harness.replica.raiseFlush(0, timestamp);
     expect(await keysOf(harness)).to.deep.equal([]);
-    const again = harness.replica.raiseFlush(0, stamp);
+    const again = harness.replica.raiseFlush(0, timestamp);
     await harness.run(Promise.all([first, again]));
     await harness.crash('power');
-    expect(harness.replica.flushed.of(0)).to.equal(stamp);
+    expect(harness.replica.flushed.of(0)).to.equal(timestamp);
     await harness.end();
   });
 
@@ -112,13 +117,13 @@ describe('FLUSHDB on a replica', () => {
         for (let key = 0; key < 10; key += 1) {
           await harness.run(harness.replica.mutate(recordKeyOf(`old${key}`), setMutation('1')));
         }
-        const stamp = harness.clock.last + 1;
+        const timestamp = harness.clock.last + 1;
         await harness.time.advance(5);
         for (let key = 0; key < 5; key += 1) {
           await harness.run(harness.replica.mutate(recordKeyOf(`new${key}`), setMutation('1')));
         }
         if (random.below(2) === 0) await harness.run(harness.store.verified);
-        const remoteFlush = harness.replica.raiseFlush(0, stamp);
+        const remoteFlush = harness.replica.raiseFlush(0, timestamp);
         await harness.run(harness.replica.mutate(recordKeyOf('new0'), setMutation('2')));
         await harness.run(harness.replica.mutate(recordKeyOf('old0'), setMutation('2')));
         await harness.run(remoteFlush);
@@ -140,7 +145,7 @@ describe('FLUSHDB on a replica', () => {
     const old = putSibling(emptyRecord, [], valueAt(1, 40));
     const newer = putSibling(old, [], valueAt(2, 60));
     // A post-flush write that was deleted by context, so only the version vector records it.
-    const deleted = removeSiblings(newer, [{ actor: 2, stamp: 60 }]);
+    const deleted = removeSiblings(newer, [{ actor: 2, timestamp: 60 }]);
     const tombstone = putSibling(old, old.vv, { ...valueAt(3, 45), kind: 2 });
     const records = { old, newer, deleted, tombstone };
     for (const [name, record] of Object.entries(records)) {
@@ -195,7 +200,7 @@ describe('Sweeper in a multi-node ring', () => {
       await harness.run(
         harness.replica.merge(recordKeyOf(`k${key}`), putSibling(emptyRecord, [], value)),
       );
-      const gone = { vv: [{ actor: 1, stamp: 5 }], siblings: [] };
+      const gone = { vv: [{ actor: 1, timestamp: 5 }], siblings: [] };
       await harness.run(harness.replica.merge(recordKeyOf(`d${key}`), gone));
     }
     await harness.time.advance(2000);

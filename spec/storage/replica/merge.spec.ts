@@ -48,10 +48,10 @@ describe('merging a record from a peer', () => {
   });
 
   it('does not resurrect a value that was deleted without a tombstone', () => {
-    const dot = { actor: 1, stamp: 5 };
+    const dot = { actor: 1, timestamp: 5 };
     const written = putSibling(emptyRecord, [], siblingForDot(dot));
     const deleted = removeSiblings(written, written.vv);
-    const other = { actor: 2, stamp: 9 };
+    const other = { actor: 2, timestamp: 9 };
     const stale = putSibling(written, [], siblingForDot(other));
     const merged = mergeIncoming({ vv: deleted.vv, record: deleted }, stale);
     expect(merged?.siblings.map((sibling) => sibling.dot)).to.deep.equal([other]);
@@ -136,8 +136,8 @@ describe('merging a record from a peer', () => {
 
   it('returns copied values when the local record has siblings that the peer did not send', async () => {
     const harness = await ReplicaHarness.started(3);
-    const first = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
-    const second = putSibling(emptyRecord, [], siblingForDot({ actor: 2, stamp: 5 }));
+    const first = putSibling(emptyRecord, [], siblingForDot({ actor: 1, timestamp: 5 }));
+    const second = putSibling(emptyRecord, [], siblingForDot({ actor: 2, timestamp: 5 }));
     // Incoming buffers are reused only if the local row needs no asynchronous disk read.
     harness.disk.get = () => undefined;
     const one = await harness.run(harness.replica.merge(recordKey, first));
@@ -149,7 +149,7 @@ describe('merging a record from a peer', () => {
   });
 
   it('copies a borrowed record only when it is used asynchronously', () => {
-    const record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
+    const record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, timestamp: 5 }));
     let take = (): Record => emptyRecord;
     const result = withBorrowedRecord(record, (later) => {
       take = later;
@@ -164,7 +164,7 @@ describe('merging a record from a peer', () => {
 
   it('waits for the pending commit of a duplicate record instead of writing it again', async () => {
     const harness = await ReplicaHarness.started(4);
-    const record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
+    const record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, timestamp: 5 }));
     let first = false;
     const writing = harness.run(harness.replica.merge(recordKey, record)).then(() => {
       first = true;
@@ -182,7 +182,7 @@ describe('merging a record from a peer', () => {
     const foreign = putSibling(
       own,
       own.vv,
-      siblingForDot({ actor: 1, stamp: timestampFromMs(harness.time.wallMs) }),
+      siblingForDot({ actor: 1, timestamp: timestampFromMs(harness.time.wallMs) }),
     );
     await harness.run(harness.replica.merge(recordKey, foreign));
     const next = await harness.run(harness.replica.mutate(recordKey, setMutation('2')));
@@ -265,7 +265,7 @@ describe('merging a record from a peer', () => {
     await harness.run(harness.store.verified);
     harness.disk.failBatches = 1;
     harness.disk.failedBatches = 'lose';
-    const record = putSibling(local, local.vv, siblingForDot({ actor: 1, stamp: 5 }));
+    const record = putSibling(local, local.vv, siblingForDot({ actor: 1, timestamp: 5 }));
     expect(
       await captureError(harness.run(harness.replica.merge(recordKey, record))),
     ).to.be.instanceOf(StoreError);
@@ -287,8 +287,8 @@ describe('merging a record from a peer', () => {
     const near = timestampFromMs(harness.time.wallMs + 900);
     const skewed = timestampFromMs(harness.time.wallMs + 60_000);
     const record = [
-      { actor: 1, stamp: near },
-      { actor: 2, stamp: skewed },
+      { actor: 1, timestamp: near },
+      { actor: 2, timestamp: skewed },
     ].reduce((all, dot) => putSibling(all, [], siblingForDot(dot)), emptyRecord);
     await harness.run(harness.replica.merge(recordKey, record));
     expect([harness.clock.last, harness.replica.peerTimestamps.skewedRecords]).to.deep.equal([
@@ -297,7 +297,7 @@ describe('merging a record from a peer', () => {
     ]);
     expect(await harness.run(harness.replica.readRecord(recordKey))).to.deep.equal(record);
     const own = await harness.run(harness.replica.mutate(recordKeyOf('l'), setMutation('1')));
-    expect(own.siblings[0]?.dot.stamp).to.equal(near + 1);
+    expect(own.siblings[0]?.dot.timestamp).to.equal(near + 1);
     await harness.end();
   });
 
@@ -306,7 +306,8 @@ describe('merging a record from a peer', () => {
     const { peerTimestamps } = harness.replica;
     const restarted = timestampFromMs(harness.time.wallMs + 9_000);
     const skewed = timestampFromMs(harness.time.wallMs + 3_600_000);
-    const from = (stamp: number) => putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp }));
+    const from = (timestamp: number) =>
+      putSibling(emptyRecord, [], siblingForDot({ actor: 1, timestamp }));
     await harness.run(harness.replica.merge(recordKey, from(restarted)));
     expect(harness.clock.last).to.be.below(restarted);
     expect(peerTimestamps.newestPlausible).to.equal(restarted);
@@ -320,7 +321,7 @@ describe('merging a record from a peer', () => {
 
   it('stores a replicated record in the normal row format with no local actors', async () => {
     const harness = await ReplicaHarness.started(9);
-    const record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
+    const record = putSibling(emptyRecord, [], siblingForDot({ actor: 1, timestamp: 5 }));
     await harness.run(harness.replica.merge(recordKey, record));
     const row = await harness.run(harness.store.get(recordKey.storageKey));
     // An all-zero header: live, with no cleanup time, epoch or actors.

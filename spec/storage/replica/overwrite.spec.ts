@@ -45,7 +45,10 @@ async function applyStep(
   else if (next.kind === 'flush') await harness.run(replica.flush([recordKey.db]));
   else if (next.kind === 'crash') await harness.crash();
   else {
-    const later = vv.map(({ actor, stamp }) => ({ actor, stamp: stamp + 4096 * 3_600_000 }));
+    const later = vv.map(({ actor, timestamp }) => ({
+      actor,
+      timestamp: timestamp + 4096 * 3_600_000,
+    }));
     await harness.run(replica.merge(recordKey, { vv: later, siblings: [] }));
   }
 }

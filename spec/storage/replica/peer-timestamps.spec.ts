@@ -11,7 +11,7 @@ describe('PeerTimestamps', () => {
     const timestamps = new PeerTimestamps({ ...system, log }, new HybridClock(0));
     const nowMs = system.clock.wallMs();
     const observe = (aheadMs: number) => {
-      timestamps.observe([{ actor: 1, stamp: timestampFromMs(nowMs + aheadMs) }]);
+      timestamps.observe([{ actor: 1, timestamp: timestampFromMs(nowMs + aheadMs) }]);
       return [timestamps.skewedRecords, log.warnings.length];
     };
     expect(observe(900)).to.deep.equal([0, 0]);
@@ -24,13 +24,13 @@ describe('PeerTimestamps', () => {
     const system = time.system();
     const log = new RecordingLog();
     const timestamps = new PeerTimestamps({ ...system, log }, new HybridClock(0));
-    const stamp = timestampFromMs(system.clock.wallMs() + 30 * 86_400_000);
+    const timestamp = timestampFromMs(system.clock.wallMs() + 30 * 86_400_000);
     for (let minute = 0; minute < 5; minute += 1) {
-      timestamps.observe([{ actor: 1, stamp }]);
+      timestamps.observe([{ actor: 1, timestamp }]);
       await time.advance(61_000);
     }
     expect(log.warnings).to.have.length(1);
-    timestamps.observe([{ actor: 1, stamp: stamp + 1 }]);
+    timestamps.observe([{ actor: 1, timestamp: timestamp + 1 }]);
     expect(log.warnings).to.have.length(2);
   });
 

@@ -4,7 +4,7 @@ import { VectorPruneCandidates } from '../../../lib/storage/replica/prune-candid
 import { ManualTime } from '../../support/manual-time.ts';
 
 const recordKey = new KeyLocator(Buffer.alloc(16)).locate(0, Buffer.from('busy'));
-const long = Array.from({ length: 11 }, (_, at) => ({ actor: at + 1, stamp: 1 }));
+const long = Array.from({ length: 11 }, (_, at) => ({ actor: at + 1, timestamp: 1 }));
 const ageMs = 100;
 const cooldownMs = 1000;
 

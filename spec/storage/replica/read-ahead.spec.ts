@@ -14,7 +14,7 @@ describe('CollectionPreloader', () => {
       const harness = await ReplicaHarness.started(1);
       const meta = recordKeyOf('board');
       const elements = Array.from({ length: count }, (_, n) => {
-        const dot = { actor: 1, stamp: n + 1 };
+        const dot = { actor: 1, timestamp: n + 1 };
         const record = { vv: [dot], siblings: [plainSibling(dot, Buffer.from('12345678'))] };
         return { recordKey: elementRecordKey(meta, 'sortedSet', Buffer.from(`${n}`)), record };
       });

@@ -132,11 +132,11 @@ describe('dropIfUnchanged', () => {
     await harness.run(harness.replica.mutate(recordKey, setMutation('v')));
     const expiring = recordKeyOf('e');
     const { clock } = harness;
-    const dot = { actor: 5, stamp: clock.tick(harness.time.wallMs) };
+    const dot = { actor: 5, timestamp: clock.tick(harness.time.wallMs) };
     const expireAtMs = harness.time.wallMs + 1e6;
     const sibling = {
       dot,
-      order: dot.stamp,
+      order: dot.timestamp,
       kind: 1,
       expireAtMs,
       bytes: Buffer.from('x'),

@@ -134,14 +134,14 @@ describe('replica pages for a ring-wide SCAN', () => {
 
   it('ranks deletes and TTL changes above the write that they replace', async () => {
     const harness = await ReplicaHarness.started(2);
-    const value = { ...siblingForDot({ actor: 1, stamp: 5 }), order: 5 };
+    const value = { ...siblingForDot({ actor: 1, timestamp: 5 }), order: 5 };
     const written = putSibling(emptyRecord, [], value);
-    const rewritten = { ...value, dot: { actor: 2, stamp: 8 }, order: 5 };
+    const rewritten = { ...value, dot: { actor: 2, timestamp: 8 }, order: 5 };
     const cases = {
       written,
       deleted: removeSiblings(written, written.vv),
       tombstone: putSibling(written, written.vv, {
-        ...siblingForDot({ actor: 1, stamp: 8 }),
+        ...siblingForDot({ actor: 1, timestamp: 8 }),
         order: 8,
       }),
       persisted: putSibling(written, written.vv, rewritten),
@@ -150,9 +150,9 @@ describe('replica pages for a ring-wide SCAN', () => {
       await harness.run(harness.replica.merge(recordKeyOf(name), record));
     }
     const ranks = new Map(
-      (await entriesOf(harness, end, 10)).map(({ key, order, stamp, visible: isVisible }) => [
+      (await entriesOf(harness, end, 10)).map(({ key, order, timestamp, visible: isVisible }) => [
         String(key),
-        [order, stamp, isVisible],
+        [order, timestamp, isVisible],
       ]),
     );
     expect(Object.fromEntries(ranks)).to.deep.equal({
@@ -168,7 +168,7 @@ describe('replica pages for a ring-wide SCAN', () => {
 describe('scanning a small database next to a large one', () => {
   it('finds the only key of a small database in one SCAN page and with RANDOMKEY', async () => {
     const harness = await ReplicaHarness.started(3);
-    const written = putSibling(emptyRecord, [], siblingForDot({ actor: 1, stamp: 5 }));
+    const written = putSibling(emptyRecord, [], siblingForDot({ actor: 1, timestamp: 5 }));
     for (let n = 0; n < 1000; n += 1)
       await harness.run(harness.replica.merge(recordKeyOf(`k${n}`), written));
     await harness.run(harness.replica.merge(recordKeyOf('only', 1), written));

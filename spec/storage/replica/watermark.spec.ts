@@ -18,7 +18,7 @@ class Elements {
   watermark: PurgeWatermark = noWatermark;
   /** Timestamps of the removals whose rows have not been purged yet. */
   removed: number[] = [];
-  #stamp = 0;
+  #timestamp = 0;
 
   write(name: number): void {
     const before = this.live.get(name);
@@ -32,27 +32,27 @@ class Elements {
     if (before === undefined) return;
     const dot = this.#nextDot();
     this.live.delete(name);
-    this.removed.push(dot.stamp);
+    this.removed.push(dot.timestamp);
     this.#changed(dot, before, true);
   }
 
   /** Adds a concurrent sibling written by another node. */
   receive(name: number): void {
-    this.#stamp += 1;
-    const other = plainSibling({ actor: 3, stamp: this.#stamp }, bytes);
+    this.#timestamp += 1;
+    const other = plainSibling({ actor: 3, timestamp: this.#timestamp }, bytes);
     this.live.set(name, [other, ...(this.live.get(name) ?? [])]);
     this.watermark = noWatermark;
   }
 
   #nextDot(): Dot {
-    this.#stamp += 1;
-    return { actor: self, stamp: this.#stamp };
+    this.#timestamp += 1;
+    return { actor: self, timestamp: this.#timestamp };
   }
 
   #changed(dot: Dot, before: readonly Sibling[], isRemoved: boolean): void {
     const replaced = before.map((sibling) => sibling.dot);
     this.watermark = advanceWatermark(this.watermark, dot, replaced, isRemoved, this.live.size);
-    this.removed = this.removed.filter((stamp) => stamp > this.watermark.deadUpTo);
+    this.removed = this.removed.filter((timestamp) => timestamp > this.watermark.deadUpTo);
   }
 }
 
@@ -83,7 +83,8 @@ describe('PurgeWatermark', () => {
           }
           for (const siblings of elements.live.values()) {
             for (const { dot } of siblings) {
-              if (dot.actor === self) expect(dot.stamp).to.be.above(elements.watermark.deadUpTo);
+              if (dot.actor === self)
+                expect(dot.timestamp).to.be.above(elements.watermark.deadUpTo);
             }
           }
         }
@@ -108,7 +109,7 @@ describe('PurgeWatermark', () => {
     const elements = new Elements();
     for (let name = 0; name < 10; name += 1) elements.write(name);
     elements.remove(0);
-    const renewed = advanceWatermark(elements.watermark, { actor: 8, stamp: 99 }, [], true, 9);
+    const renewed = advanceWatermark(elements.watermark, { actor: 8, timestamp: 99 }, [], true, 9);
     expect(renewed).to.include({ actor: 8, deadUpTo: 0, mark: 99, remaining: 9 });
   });
 });

@@ -150,8 +150,8 @@ export function format(form: LuaValue, ...values: LuaValue[]): string {
   return text + pattern.slice(copied);
 }
 
-function parseDirective(parts: { readonly [name: string]: string | undefined }): Directive {
-  const { flags = '', width = '', precision } = parts;
+function parseDirective(deps: { readonly [name: string]: string | undefined }): Directive {
+  const { flags = '', width = '', precision } = deps;
   if (flags.length > 5) raiseLuaError('invalid format (repeated flags)');
   if (width.length > 2 || (precision ?? '').length > 2) {
     raiseLuaError('invalid format (width or precision too long)');

@@ -112,8 +112,8 @@ export interface PeerRef {
   readonly peer: string;
 }
 
-/** The coordinator of a set of keys: this node, a peer, or 'several' if they do not share one. */
-export type KeysCoordinator = 'here' | 'several' | PeerRef;
+/** The coordinator of a set of keys: this node, a peer, or 'cross-shard' if they do not share one. */
+export type KeysCoordinator = 'here' | 'cross-shard' | PeerRef;
 
 export interface Coordinator {
   /** Returns N, capped at the number of members, and this node's default R and W for `db`. */

@@ -28,7 +28,7 @@ export interface KeyMessageHeader {
    * from.
    */
   readonly layout: number;
-  readonly flushStamp: Timestamp;
+  readonly flushTimestamp: Timestamp;
 }
 
 /** Returns a writer that contains the header and has capacity for `restBytes` more. */
@@ -41,16 +41,16 @@ export function startKeyMessage(header: KeyMessageHeader, restBytes: number): By
 
 export function writeKeyHeader(
   writer: ByteWriter,
-  { recordKey, layout, flushStamp }: KeyMessageHeader,
+  { recordKey, layout, flushTimestamp }: KeyMessageHeader,
 ): ByteWriter {
-  return writer.varint(layout).timestamp(flushStamp).lengthPrefixed(recordKey.storageKey);
+  return writer.varint(layout).timestamp(flushTimestamp).lengthPrefixed(recordKey.storageKey);
 }
 
 /** The returned record key is copied out of the message. */
 export function decodeKeyHeader(reader: ByteReader): KeyMessageHeader {
   const layout = reader.varint();
-  const flushStamp = reader.timestamp();
-  return { layout, flushStamp, recordKey: readRecordKey(reader) };
+  const flushTimestamp = reader.timestamp();
+  return { layout, flushTimestamp, recordKey: readRecordKey(reader) };
 }
 
 /** Replication uses the newest layout, so that no owner is left out. */
@@ -82,7 +82,7 @@ function createHeader(
   recordKey: RecordKey,
   layout: number,
 ): KeyMessageHeader {
-  return { recordKey, layout, flushStamp: replica.flushed.of(recordKey.db) };
+  return { recordKey, layout, flushTimestamp: replica.flushed.of(recordKey.db) };
 }
 
 /** Throws STALE if the message's layout is older than `version`. */

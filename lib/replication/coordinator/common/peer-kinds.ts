@@ -17,7 +17,7 @@ export const coordinatorKinds = {
   count: 15,
   randomKey: 16,
   /** Requests the highest timestamp that the receiver has seen. */
-  newestStamp: 17,
+  newestTimestamp: 17,
   flush: 18,
   /** Asks for the receiver's version of a key, and its hints for the key. */
   explain: 19,

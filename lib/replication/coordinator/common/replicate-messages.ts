@@ -67,8 +67,8 @@ export function decodeReplicate(body: Buffer): ReplicateRequest {
 
 function readReplicate(reader: ByteReader, end: number): ReplicateRequest {
   // Object spread is avoided here and in reads, because it would double the cost of decoding.
-  const { layout, flushStamp, recordKey } = decodeKeyHeader(reader);
-  return { layout, flushStamp, recordKey, flags: reader.byte(), bytes: reader.upTo(end) };
+  const { layout, flushTimestamp, recordKey } = decodeKeyHeader(reader);
+  return { layout, flushTimestamp, recordKey, flags: reader.byte(), bytes: reader.upTo(end) };
 }
 
 /**

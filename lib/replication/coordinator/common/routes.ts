@@ -66,6 +66,6 @@ export function rejectUnlessCoordinator(
   { from, delayedMs }: Pick<PeerRequest, 'from' | 'delayedMs'>,
 ): void {
   const senderWaits =
-    leadership.isServingSoon || ring.supports(ring.numberOf(from) ?? ring.self, 'take-over');
+    leadership.isServingSoon || ring.supports(ring.numberOf(from) ?? ring.self, 'leadership');
   if (leadership.mayHaveBeenRetried(delayedMs) || !senderWaits) throw new NotCoordinator();
 }

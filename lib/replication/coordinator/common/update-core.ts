@@ -148,7 +148,7 @@ export function executeSecondRound(
   if (hasLaterWinner || isSuperseded(record, first.dot)) return { record, result };
   const dot = current.issue(record.vv);
   const held = { vv: fullVersionVector({ vv: record.vv, elements: current.elements }) };
-  const rewritten = putCoveringAll(held, { ...first, dot, order: dot.stamp });
+  const rewritten = putCoveringAll(held, { ...first, dot, order: dot.timestamp });
   return { record: rewritten, result: { ...result, vv: rewritten.vv } };
 }
 

@@ -235,9 +235,9 @@ class DigestRead<T> implements BatchedRequest {
       this.#fallBack(target);
       return;
     }
-    const flushStamp = replica.flushed.of(recordKey.db);
+    const flushTimestamp = replica.flushed.of(recordKey.db);
     const own = row.length === 0 ? emptyRecord : replica.decodeRow(recordKey, row).copy();
-    const records = others.map(({ bytes }) => withoutFlushed(decodeRecord(bytes), flushStamp));
+    const records = others.map(({ bytes }) => withoutFlushed(decodeRecord(bytes), flushTimestamp));
     const merged = records.reduce(mergeRecords, own);
     const lagging = others
       .filter((_, at) => !haveSameWinner(records[at] ?? emptyRecord, merged))

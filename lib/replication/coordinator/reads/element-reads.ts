@@ -312,14 +312,14 @@ export class ElementReads {
    */
   async #merge(from: string, meta: RecordKey, elements: Elements): Promise<void> {
     const { replica } = this.#deps;
-    const flushStamp = replica.flushed.of(meta.db);
+    const flushTimestamp = replica.flushed.of(meta.db);
     const incoming: { readonly recordKey: RecordKey; readonly record: Record }[] = [];
     for (const { element, record } of elements) {
       const recordKey = toElementRecordKey(meta, element);
       // Usually both hold the same, and there is nothing to merge.
       if (this.#holds(recordKey, record)) continue;
       const sent = decodeRecord(record);
-      incoming.push({ recordKey, record: withoutFlushed(sent, flushStamp) });
+      incoming.push({ recordKey, record: withoutFlushed(sent, flushTimestamp) });
     }
     if (incoming.length === 0) return;
     try {

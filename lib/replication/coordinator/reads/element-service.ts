@@ -160,7 +160,7 @@ function rowSize({ key, value }: StorageEntry): number {
 }
 
 /** Returns the encoded record of a row, without flushed siblings. */
-function encodeUnflushed(flushStamp: Timestamp, row: Buffer): Buffer {
-  if (flushStamp === 0) return encodedRecordInRow(row);
-  return encodeRecord(withoutFlushed(readRecord(row), flushStamp));
+function encodeUnflushed(flushTimestamp: Timestamp, row: Buffer): Buffer {
+  if (flushTimestamp === 0) return encodedRecordInRow(row);
+  return encodeRecord(withoutFlushed(readRecord(row), flushTimestamp));
 }

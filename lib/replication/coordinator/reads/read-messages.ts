@@ -55,11 +55,11 @@ export function encodeReadRequest(
 
 export function decodeReadRequest(body: Buffer): ReadRequest {
   const reader = new ByteReader('a read request', body);
-  const { layout, flushStamp, recordKey } = decodeKeyHeader(reader);
+  const { layout, flushTimestamp, recordKey } = decodeKeyHeader(reader);
   const code = reader.byte();
   const mode = modes[code];
   if (mode === undefined) throw reader.error(`has the unknown mode ${code}`);
-  return { layout, flushStamp, recordKey, mode, version: pooledCopy(reader.rest()) };
+  return { layout, flushTimestamp, recordKey, mode, version: pooledCopy(reader.rest()) };
 }
 
 /**

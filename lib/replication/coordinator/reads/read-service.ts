@@ -56,7 +56,7 @@ export class ReadService {
     }
     const { replica, hints, ring, mac } = this.#deps;
     const { recordKey, layout } = request;
-    replica.observeFlush(recordKey.db, request.flushStamp);
+    replica.observeFlush(recordKey.db, request.flushTimestamp);
     rejectStaleLayout(request, ring.oldest);
     const respond = (held: Copy): Buffer => encodeReadResponse(buildResponse(request, held, mac));
     if (ring.owns(layout, recordKey.slot)) return replica.inspect(recordKey, respond);

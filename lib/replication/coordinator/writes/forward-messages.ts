@@ -72,10 +72,16 @@ export function decodeForward(
   body: Buffer,
 ): KeyMessageHeader & { readonly options: ForwardOptions; readonly write: ForwardedWrite } {
   const reader = new ByteReader('a forwarded write', body);
-  const { layout, flushStamp, recordKey } = decodeKeyHeader(reader);
+  const { layout, flushTimestamp, recordKey } = decodeKeyHeader(reader);
   const op = reader.byte();
   const options = { timeoutMs: reader.varint(), w: reader.varint(), r: reader.varint() };
-  return { layout, flushStamp, recordKey, options, write: readForwarded(reader, op, options.w) };
+  return {
+    layout,
+    flushTimestamp,
+    recordKey,
+    options,
+    write: readForwarded(reader, op, options.w),
+  };
 }
 
 function readForwarded(reader: ByteReader, op: number, w: number): ForwardedWrite {

@@ -62,7 +62,7 @@ export class ForwardService {
     const { ring, catchUp, replica, leadership } = this.#deps;
     rejectUnlessCoordinator(this.#deps, message);
     rejectStaleLayout(request, ring.oldest);
-    replica.observeFlush(request.recordKey.db, request.flushStamp);
+    replica.observeFlush(request.recordKey.db, request.flushTimestamp);
     const isAhead = request.layout > ring.oldest;
     if (this.#locks.noneLocked && leadership.isServing && !isAhead)
       return this.#coordinate(request);

@@ -77,7 +77,7 @@ class Forwarding<T> {
   readonly #plan: ForwardPlan<T>;
   readonly #slot: number;
   #body: Buffer;
-  readonly #begunAtMs: number;
+  readonly #startedAtMs: number;
   readonly #endAtMs: number;
   #tried: number[] = [];
   #open = 0;
@@ -98,9 +98,9 @@ class Forwarding<T> {
     this.#slot = recordKey.slot;
     this.#version = deps.ring.oldest;
     const timeoutMs = timeoutForSize(deps, valueBytesOf(plan.write));
-    this.#begunAtMs = deps.system.clock.monotonicMs();
+    this.#startedAtMs = deps.system.clock.monotonicMs();
     this.#endAtMs = plan.sinceMs + timeoutMs;
-    const leftMs = Math.max(0, this.#endAtMs - this.#begunAtMs);
+    const leftMs = Math.max(0, this.#endAtMs - this.#startedAtMs);
     const options = { r: plan.needs.r, w: plan.needs.w, timeoutMs: leftMs * shareOfTime };
     this.#body = encodeForward(headerForForward(deps, recordKey), options, plan.write);
   }
@@ -141,7 +141,7 @@ class Forwarding<T> {
    */
   #isAwaitedBy(member: number): boolean {
     if (!this.#plan.mayReroute || this.#open > 0) return false;
-    return this.#deps.terms.hasChangedSince(member, this.#begunAtMs);
+    return this.#deps.terms.hasChangedSince(member, this.#startedAtMs);
   }
 
   /**
@@ -188,8 +188,8 @@ class Forwarding<T> {
     this.waitsFor(undefined);
     if (!this.answer.pending) return;
     if (isStaleLayoutError(error)) {
-      const goOn = (): void => this.#startAgain();
-      runWithCallbacks(() => this.#deps.catchUp(member), goOn, goOn);
+      const resume = (): void => this.#startAgain();
+      runWithCallbacks(() => this.#deps.catchUp(member), resume, resume);
       return;
     }
     if (this.#plan.isRetryable && this.#isBrokenLink(member, error)) {

@@ -55,7 +55,7 @@ export class QuorumWrite implements WaitDeadline {
   /** The time from which the request timeout counts. */
   readonly #startedAtMs: number;
   /** When this node started the write, possibly after waiting to become the coordinator. */
-  readonly #begunHereAtMs: number;
+  readonly #startedLocallyAtMs: number;
   /** The most recent replication of this write. */
   #delivery: ReplicationHandle | undefined;
   /** The siblings on which the reply is based, if the write changed nothing. */
@@ -79,8 +79,8 @@ export class QuorumWrite implements WaitDeadline {
     this.#recordKey = recordKey;
     this.#plan = plan;
     this.#isFirstRound = first === undefined;
-    this.#begunHereAtMs = tools.deps.system.clock.monotonicMs();
-    this.#startedAtMs = first?.startedAtMs ?? plan.sinceMs ?? this.#begunHereAtMs;
+    this.#startedLocallyAtMs = tools.deps.system.clock.monotonicMs();
+    this.#startedAtMs = first?.startedAtMs ?? plan.sinceMs ?? this.#startedLocallyAtMs;
     this.#delivery = first?.delivery;
     this.#decision = tools.deps.decisions.begin();
     this.#layout = tools.deps.ring.oldest;
@@ -211,8 +211,8 @@ export class QuorumWrite implements WaitDeadline {
    */
   #isVoid(): boolean {
     const { leadership } = this.#tools.deps;
-    const hasCeased = leadership.lostLeadershipSince(this.#begunHereAtMs);
-    return hasCeased || leadership.stalledSince(this.#startedAtMs);
+    const hasSteppedDown = leadership.lostLeadershipSince(this.#startedLocallyAtMs);
+    return hasSteppedDown || leadership.stalledSince(this.#startedAtMs);
   }
 
   /**

@@ -73,7 +73,7 @@ export class ReplicaWriteService {
   #replicate(request: ReplicateRequest): MaybePromise<Buffer> {
     const written = this.#succeed(request);
     return written === undefined
-      ? this.#absorb(request)
+      ? this.#mergeRecord(request)
       : written.afterCommit(encodeReplicateResponse(undefined));
   }
 
@@ -86,16 +86,16 @@ export class ReplicaWriteService {
     const { recordKey, flags, layout } = request;
     const isUsual = layout >= ring.version && (flags & ~replicateFlags.returnUnseen) === 0;
     if (!isUsual || !ring.isOwner(recordKey.slot)) return undefined;
-    replica.observeFlush(recordKey.db, request.flushStamp);
+    replica.observeFlush(recordKey.db, request.flushTimestamp);
     return replica.applySuccessor(recordKey, request.bytes);
   }
 
-  #absorb(request: ReplicateRequest): MaybePromise<Buffer> {
+  #mergeRecord(request: ReplicateRequest): MaybePromise<Buffer> {
     const { replica, store, ring } = this.#deps;
     const { recordKey, flags, bytes } = request;
     rejectStaleLayout(request, ring.version);
     if (!ring.isOwner(recordKey.slot)) throw new RedisError('ERR this node does not own the key');
-    replica.observeFlush(recordKey.db, request.flushStamp);
+    replica.observeFlush(recordKey.db, request.flushTimestamp);
     // Copy the bytes if the merged record will be returned after the commit, since it may reference
     // them.
     const kept = (flags & replicateFlags.returnMerged) === 0 ? bytes : ownedCopy(bytes);
@@ -137,7 +137,7 @@ export class ReplicaWriteService {
       }
       open += 1;
       runWithCallbacks(
-        () => this.#absorb(request),
+        () => this.#mergeRecord(request),
         (held) => {
           codes[at] = held[0] ?? replicateStatus.refused;
           end();
@@ -168,7 +168,7 @@ export class ReplicaWriteService {
     const request = decodeHint(body);
     const { target, recordKey, record } = request;
     rejectStaleLayout(request, ring.version);
-    replica.observeFlush(recordKey.db, request.flushStamp);
+    replica.observeFlush(recordKey.db, request.flushTimestamp);
     const kept = hints.put(target, recordKey, record, 'load-bearing');
     return andThen(kept, () => emptyBytes);
   }

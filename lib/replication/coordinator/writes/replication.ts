@@ -265,11 +265,11 @@ export class Replication implements ReplicationHandle, TimeoutListener {
       this.#held(fallback, owner);
     };
     if (fallback === ring.self) {
-      const goOn = (): void => {
+      const resume = (): void => {
         this.#hint(owner);
         this.#missed();
       };
-      runWithCallbacks(() => keep('load-bearing'), kept, goOn);
+      runWithCallbacks(() => keep('load-bearing'), kept, resume);
       return;
     }
     const body = encodeHint(headerForWrite(this.#deps, this.#recordKey), target, this.record);
@@ -287,14 +287,15 @@ export class Replication implements ReplicationHandle, TimeoutListener {
    */
   #again(refusal: Refusal, again: () => void, giveUp: () => void): void {
     const { error, member, version } = refusal;
-    const goOn = (): void => {
+    const resume = (): void => {
       const { ring } = this.#deps;
       if (ring.version > this.#version) this.#extend();
       if (ring.version > version) again();
       else giveUp();
       this.#missed();
     };
-    if (isStaleLayoutError(error)) runWithCallbacks(() => this.#deps.catchUp(member), goOn, goOn);
+    if (isStaleLayoutError(error))
+      runWithCallbacks(() => this.#deps.catchUp(member), resume, resume);
     else {
       giveUp();
       this.#missed();

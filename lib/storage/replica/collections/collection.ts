@@ -242,7 +242,7 @@ export class Collection {
   /** Returns the element's visible value, or undefined if it has none. */
   #valueIn(row: Buffer): string | undefined {
     const start = recordStart(row);
-    const { siblings, kind, dotActor, dotStamp, valueStart, valueEnd } = peekWinner(
+    const { siblings, kind, dotActor, dotTimestamp, valueStart, valueEnd } = peekWinner(
       row,
       start,
       winnerView,
@@ -251,7 +251,7 @@ export class Collection {
     if (siblings > 1 || this.flushTimestamp !== 0) return this.#decodedValueIn(row);
     this.seen = joinVectors(this.seen, decodeVersionVector(row, start));
     if (siblings === 0 || kind !== siblingKind.value) return undefined;
-    if (coversDot(this.#cleared, { actor: dotActor, stamp: dotStamp })) return undefined;
+    if (coversDot(this.#cleared, { actor: dotActor, timestamp: dotTimestamp })) return undefined;
     return readLatin1(row, valueStart, valueEnd);
   }
 
@@ -289,10 +289,10 @@ export class Collection {
     let clears = false;
     let misses = false;
     for (const dot of this.seen) {
-      const stamp = timestampFor(vv, dot.actor);
-      if (stamp < dot.stamp) misses = true;
+      const timestamp = timestampFor(vv, dot.actor);
+      if (timestamp < dot.timestamp) misses = true;
       const none = dot.actor === actor ? deadUpTo : 0;
-      if (stamp > Math.max(timestampFor(this.#cleared, dot.actor), none)) clears = true;
+      if (timestamp > Math.max(timestampFor(this.#cleared, dot.actor), none)) clears = true;
     }
     if (clears && misses && this.size > 0) return false;
     if (clears) {
@@ -309,12 +309,13 @@ export class Collection {
    * Returns the empty collection that remains after a flush, or undefined if some elements may be
    * newer than the flush. `isGone` means that the metadata row has been removed too.
    */
-  afterFlush(stamp: Timestamp, isGone = false): Collection | undefined {
-    const isOlder = stamp < this.flushTimestamp;
-    if (isOlder || this.isStale || this.seen.some((dot) => dot.stamp > stamp)) return undefined;
+  afterFlush(timestamp: Timestamp, isGone = false): Collection | undefined {
+    const isOlder = timestamp < this.flushTimestamp;
+    if (isOlder || this.isStale || this.seen.some((dot) => dot.timestamp > timestamp))
+      return undefined;
     const emptied = isGone
-      ? new Collection(stamp, this.#seed)
-      : new Collection(stamp, this.#seed, this.#cleared, this.#snapshots);
+      ? new Collection(timestamp, this.#seed)
+      : new Collection(timestamp, this.#seed, this.#cleared, this.#snapshots);
     emptied.lastUncommitted = this.lastUncommitted;
     return emptied;
   }
@@ -345,7 +346,7 @@ function nameIn(storageKey: Buffer, metaKeyBytes: number): string {
 }
 
 function timestampFor(vv: VersionVector, actor: number): Timestamp {
-  return vv.find((entry) => entry.actor === actor)?.stamp ?? 0;
+  return vv.find((entry) => entry.actor === actor)?.timestamp ?? 0;
 }
 
 /** Collections smaller than this are sorted lazily, on first use. */

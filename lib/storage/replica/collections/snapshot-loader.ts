@@ -51,7 +51,7 @@ export class BaseSnapshotLoader {
   #addSnapshot(dot: Dot, kind: number): LoadedSnapshot {
     const loaded = { dot, kind, elements: this.#newElements() };
     this.#snapshots.push(loaded);
-    this.#snapshots.sort((a, b) => a.dot.stamp - b.dot.stamp || a.dot.actor - b.dot.actor);
+    this.#snapshots.sort((a, b) => a.dot.timestamp - b.dot.timestamp || a.dot.actor - b.dot.actor);
     return loaded;
   }
 
@@ -66,7 +66,7 @@ export class BaseSnapshotLoader {
     for (const { dot, elements } of loaded) if (coversDot(seen, dot)) elements.delete(name);
     if (visible === undefined) return true;
     const isNewer = ({ dot, elements }: LoadedSnapshot): boolean =>
-      dot.stamp > visible.order && elements.has(name);
+      dot.timestamp > visible.order && elements.has(name);
     if (loaded.some(isNewer)) return true;
     for (const { elements } of loaded) elements.delete(name);
     newest.elements.add(name, mapKey(visible.bytes));

@@ -56,8 +56,8 @@ export function advanceWatermark(
 ): PurgeWatermark {
   const { actor, deadUpTo, mark, removedBefore } = before;
   if (dot.actor !== actor)
-    return { ...noWatermark, actor: dot.actor, mark: dot.stamp, remaining: size };
-  const wasLiveAtMark = replaced.some((old) => old.actor !== actor || old.stamp <= mark);
+    return { ...noWatermark, actor: dot.actor, mark: dot.timestamp, remaining: size };
+  const wasLiveAtMark = replaced.some((old) => old.actor !== actor || old.timestamp <= mark);
   const remaining = before.remaining - (wasLiveAtMark ? 1 : 0);
   const removedSince = before.removedSince + (isRemoved ? 1 : 0);
   if (remaining > 0) return { actor, deadUpTo, mark, remaining, removedBefore, removedSince };
@@ -65,7 +65,7 @@ export function advanceWatermark(
   return {
     actor,
     deadUpTo: shouldPurge ? mark : deadUpTo,
-    mark: dot.stamp,
+    mark: dot.timestamp,
     remaining: size,
     removedBefore: removedSince + (shouldPurge ? 0 : removedBefore),
     removedSince: 0,

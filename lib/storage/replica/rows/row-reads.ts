@@ -6,10 +6,10 @@ import type { Store } from '../../engine/store.ts';
 import type { RecordKey } from '../../records/record-key.ts';
 
 /**
- * How a row is accessed. `read` and `read-past` cache the absence of a key. `read-past` and
+ * How a row is accessed. `read` and `read-ignoring-corrupt` cache the absence of a key. `read-ignoring-corrupt` and
  * `overwrite` treat a corrupt row as absent instead of failing.
  */
-export type RowAccess = 'read' | 'read-past' | 'change' | 'overwrite';
+export type RowAccess = 'read' | 'read-ignoring-corrupt' | 'change' | 'overwrite';
 
 export function loadRow(
   store: Store,

@@ -278,7 +278,7 @@ export class RowStore implements RowSink<PendingWrite> {
   read<T>(
     recordKey: RecordKey,
     inspect: (row: Buffer | undefined) => T,
-    access: 'read' | 'read-past' = 'read',
+    access: 'read' | 'read-ignoring-corrupt' = 'read',
   ): MaybePromise<T> {
     let waitFor: PendingWrite | undefined;
     const seen = this.#use(recordKey, access, (row, pending) => {
@@ -471,7 +471,7 @@ export class RowStore implements RowSink<PendingWrite> {
       if (row === 'corrupt') {
         return use(undefined, undefined, this.#store.corruptRow(recordKey.storageKey));
       }
-      if (row !== undefined || access === 'read' || access === 'read-past') {
+      if (row !== undefined || access === 'read' || access === 'read-ignoring-corrupt') {
         this.#cache.put(recordKey.memoryHash, recordKey.storageKey, row ?? emptyBytes);
       }
       return use(row, undefined, undefined);
