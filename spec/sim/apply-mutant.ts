@@ -6,7 +6,8 @@ import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { root } from '../support/root.ts';
-import { type Mutant, mutants } from './mutants.ts';
+import type { Mutant } from './mutant-types.ts';
+import { mutants } from './mutants.ts';
 
 export interface MutatedSourceTree {
   readonly directory: string;

@@ -6,10 +6,11 @@
 
 import type { Timer } from '../../lib/base/runtime/interfaces.ts';
 import type { VersionVector } from '../../lib/model/causal/version-vector.ts';
-import type { CheckerContext, OperationHistory, TrackedOperation } from './checker-context.ts';
+import type { CheckerContext, OperationHistory } from './checker-context.ts';
+import type { TrackedOperation } from './checker-deps.ts';
 import { decodeContextVector } from './context-text.ts';
 import type { IssuedOperations } from './ledger.ts';
-import type { SimPlan } from './plan.ts';
+import type { SimPlan } from './plan-types.ts';
 import { ReplyChecker } from './reply-checker.ts';
 import {
   classifyReply,

@@ -14,7 +14,7 @@ import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
 import { formatDot, siblingContent } from './key-history.ts';
 import { isOverwrittenInBatch } from './overlaid.ts';
-import type { SimPlan } from './plan.ts';
+import type { SimPlan } from './plan-types.ts';
 import { isError } from './requests.ts';
 import type { CommandArg } from './sim-connection.ts';
 import type { SimRing } from './sim-ring.ts';

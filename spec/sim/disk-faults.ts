@@ -8,17 +8,9 @@ import { emptyRecord } from '../../lib/model/causal/record.ts';
 import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
 import { clientKeyOfRow } from './ledger.ts';
+import type { DiskDamageKind } from './plan-types.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import { SimStorage } from './sim-storage.ts';
-
-export const diskDamageKinds = [
-  'wipe',
-  'lost-record',
-  'bit-flip',
-  'lost-batch',
-  'torn-tail',
-] as const;
-export type DiskDamageKind = (typeof diskDamageKinds)[number];
 
 export class DiskFaults {
   readonly #checks: CheckerContext;

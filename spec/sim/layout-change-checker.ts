@@ -10,10 +10,10 @@
  * reads. Writes that a fault may have destroyed are exempt.
  */
 import type { Layout } from '../../lib/model/ring/layout.ts';
-import type { CheckerContext, TrackedOperation } from './checker-context.ts';
+import type { CheckerDeps, TrackedOperation } from './checker-deps.ts';
 import type { KnownWrite } from './key-history.ts';
 import { hintTargetOf } from './ledger.ts';
-import type { SimPlan } from './plan.ts';
+import type { SimPlan } from './plan-types.ts';
 import { changesRing } from './ring-changes.ts';
 
 interface QuorumWrite {
@@ -30,7 +30,7 @@ export function layoutsMatchDisk({ actions }: SimPlan): boolean {
 }
 
 export class LayoutChangeChecker {
-  readonly #checks: Omit<CheckerContext, 'transitions'>;
+  readonly #checks: CheckerDeps;
   /** False if the plan has no ring changes, so there is nothing to check. */
   readonly #isActive: boolean;
   readonly #layoutsMatchDisk: boolean;
@@ -38,7 +38,7 @@ export class LayoutChangeChecker {
   #quorumWrites: QuorumWrite[] = [];
   #reading: Layout | undefined;
 
-  constructor(checks: Omit<CheckerContext, 'transitions'>, plan: SimPlan) {
+  constructor(checks: CheckerDeps, plan: SimPlan) {
     this.#checks = checks;
     this.#isActive = changesRing(plan);
     this.#layoutsMatchDisk = layoutsMatchDisk(plan);

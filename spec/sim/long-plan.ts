@@ -12,7 +12,7 @@
  *   calm      no faults
  */
 import { noChaos } from './chaos-transport.ts';
-import type { ScheduledFault, SimPlan } from './plan.ts';
+import type { ScheduledFault, SimPlan } from './plan-types.ts';
 import { randomStream, type SeededRandom } from './seeded-random.ts';
 import type { Operation, OperationKind } from './workload.ts';
 

@@ -10,7 +10,7 @@ import type { CheckerContext } from './checker-context.ts';
 import { runWithRetries } from './convergence.ts';
 import type { Nemesis } from './nemesis.ts';
 import type { RingStatusReply } from './operator-commands.ts';
-import type { SimPlan } from './plan.ts';
+import type { SimPlan } from './plan-types.ts';
 import { isError } from './requests.ts';
 
 const agreementTimeoutMs = 30_000;

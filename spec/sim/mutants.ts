@@ -4,26 +4,9 @@
  * line.
  */
 import { collectionMutants } from './collection-mutants.ts';
-import type { PlanKind } from './kinds.ts';
 import { linearMutants } from './linear-mutants.ts';
+import type { Mutant } from './mutant-types.ts';
 import { transactionMutants } from './transaction-mutants.ts';
-
-export interface MutantEdit {
-  readonly file: string;
-  /** The source text to replace, which must occur exactly once in the file. */
-  readonly find: string;
-  readonly replace: string;
-}
-
-export interface Mutant {
-  readonly name: string;
-  readonly why: string;
-  /** The kind of plan that best exposes the bug. Defaults to the standard plans. */
-  readonly only?: PlanKind;
-  /** Number of runs within which the bug must be detected. Defaults to `mutantRuns`. */
-  readonly runs?: number;
-  readonly edits: readonly MutantEdit[];
-}
 
 export const mutantRuns = 1000;
 

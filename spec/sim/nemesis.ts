@@ -4,7 +4,7 @@ import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
 import { DiskFaults } from './disk-faults.ts';
 import { SimOperators } from './operators.ts';
-import type { Fault, InfrastructureFault, ScheduledFault } from './plan.ts';
+import type { Fault, InfrastructureFault, ScheduledFault } from './plan-types.ts';
 import { isHarmless, isRingChange } from './ring-changes.ts';
 
 const restartRetryMs = 500;

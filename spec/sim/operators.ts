@@ -11,9 +11,9 @@ import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
 import { type ProcessControl, sendAdminCommand, sendRingCommand } from './operator-commands.ts';
 import { ForeignNodes } from './outsiders.ts';
+import type { RingChange } from './plan-types.ts';
 import { NodeRemovals } from './removals.ts';
 import { isError } from './requests.ts';
-import type { RingChange } from './ring-changes.ts';
 
 const pollMs = 200;
 

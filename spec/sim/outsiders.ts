@@ -9,8 +9,8 @@ import { toPlainReply } from '../support/fake-node.ts';
 import type { CheckerContext } from './checker-context.ts';
 import type { SimClients } from './clients.ts';
 import { type ProcessControl, poisonValue } from './operator-commands.ts';
+import type { RingChange } from './plan-types.ts';
 import { isError } from './requests.ts';
-import type { RingChange } from './ring-changes.ts';
 import type { SimMachine } from './sim-machine.ts';
 
 /** Time within which a clone and its original detect each other if there are no faults. */

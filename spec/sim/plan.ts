@@ -6,91 +6,12 @@
  */
 import type { MessageFaultRates } from './chaos-transport.ts';
 import { noChaos } from './chaos-transport.ts';
-import type { DiskDamageKind } from './disk-faults.ts';
 import { createLongPlan } from './long-plan.ts';
-import { type RingChange, type RunShape, randomRingChanges } from './ring-changes.ts';
+import type { Fault, InfrastructureFaultKind, ScheduledFault, SimPlan } from './plan-types.ts';
+import { type RunShape, randomRingChanges } from './ring-changes.ts';
 import { randomStream, type SeededRandom } from './seeded-random.ts';
 import { type PlanSize, planSizeOf, planSizes } from './sizes.ts';
-import {
-  type ClientSettings,
-  generateOperations,
-  type Operation,
-  pickWeighted,
-  swarmRates,
-} from './workload.ts';
-
-/** A machine, disk or network fault. */
-export type InfrastructureFault =
-  | { readonly kind: 'crash' | 'stop' | 'pause'; readonly nodes: readonly number[] }
-  /** A clean restart, followed shortly by a crash. */
-  | { readonly kind: 'relapse'; readonly nodes: readonly number[]; readonly afterMs: number }
-  | { readonly kind: 'power'; readonly nodes: readonly number[] }
-  /** Cuts the links from `nodes` to `others`, and the reverse links unless `oneWay` is set. */
-  | {
-      readonly kind: 'cut';
-      readonly nodes: readonly number[];
-      readonly others: readonly number[];
-      readonly oneWay: boolean;
-    }
-  | {
-      readonly kind: 'reset';
-      readonly nodes: readonly number[];
-      readonly others: readonly number[];
-    }
-  | { readonly kind: 'clock'; readonly nodes: readonly number[]; readonly byMs: number }
-  | { readonly kind: 'slow-disk'; readonly nodes: readonly number[]; readonly factor: number }
-  | {
-      readonly kind: 'failing-disk';
-      readonly nodes: readonly number[];
-      readonly outcome: 'keep' | 'lose';
-    }
-  /**
-   * Takes a backup, either live or after a clean stop. When the fault ends, the process is killed
-   * and its disk is replaced with the backup.
-   */
-  | { readonly kind: 'restore'; readonly nodes: readonly number[]; readonly stopped: boolean }
-  /** The next `count` disk reads fail. */
-  | { readonly kind: 'failing-reads'; readonly nodes: readonly number[]; readonly count: number }
-  | { readonly kind: 'full-disk'; readonly nodes: readonly number[]; readonly roomBytes: number }
-  /**
-   * Kills the process and damages its disk (disk-faults.ts). The node loses all records, one
-   * record, one recent batch or the tail of its log, or has one bit flipped.
-   */
-  | { readonly kind: DiskDamageKind; readonly nodes: readonly number[] };
-
-export type Fault = InfrastructureFault | RingChange;
-export type InfrastructureFaultKind = InfrastructureFault['kind'];
-
-export interface ScheduledFault {
-  readonly atMs: number;
-  /** Time until the fault is reverted. */
-  readonly forMs: number;
-  readonly fault: Fault;
-}
-
-export interface SimPlan {
-  readonly seed: number;
-  /** Number of initial members. `join` actions add more. */
-  readonly nodes: number;
-  readonly partitions: number;
-  readonly quorum: readonly [n: number, r: number, w: number];
-  /** If true, R and W are configured through `quorum-db`. */
-  readonly quorumByDb: boolean;
-  readonly strict: boolean;
-  readonly siblingLimit: number;
-  readonly appendfsync: 'always' | 'everysec';
-  readonly timeoutMs: number;
-  readonly offsetsMs: readonly number[];
-  readonly drifts: readonly number[];
-  readonly chaos: MessageFaultRates;
-  readonly durationMs: number;
-  /** Number of keys that are written to all owners before the run and never modified. */
-  readonly coldKeys: number;
-  /** Settings by client index. Clients without an entry use the defaults. */
-  readonly clients: readonly ClientSettings[];
-  readonly operations: readonly Operation[];
-  readonly actions: readonly ScheduledFault[];
-}
+import { type ClientSettings, generateOperations, pickWeighted, swarmRates } from './workload.ts';
 
 const quorums = [
   [3, 2, 2],

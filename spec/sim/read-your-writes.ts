@@ -4,7 +4,8 @@
  * > N and 2W > N, the key has no hints, and no earlier write to it ended as uncertain.
  */
 
-import type { CheckerContext, OperationHistory, TrackedOperation } from './checker-context.ts';
+import type { CheckerContext, OperationHistory } from './checker-context.ts';
+import type { TrackedOperation } from './checker-deps.ts';
 import { operationIdsIn } from './key-history.ts';
 import { formatReply, keysChangedBy } from './requests.ts';
 import { roleOf } from './workload.ts';

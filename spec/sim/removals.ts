@@ -17,8 +17,8 @@ import {
   type RingStatusReply,
   sendRingCommand,
 } from './operator-commands.ts';
+import type { RingChange } from './plan-types.ts';
 import { isError } from './requests.ts';
-import type { RingChange } from './ring-changes.ts';
 
 const { hashes } = createRealSystem(silentLog);
 

@@ -12,10 +12,11 @@
  *   scan   a complete scan returns every key that existed throughout, and no key twice
  */
 import { coversDot } from '../../lib/model/causal/version-vector.ts';
-import type { CheckerContext, OperationHistory, TrackedOperation } from './checker-context.ts';
+import type { CheckerContext, OperationHistory } from './checker-context.ts';
+import type { TrackedOperation } from './checker-deps.ts';
 import { operationIdsIn } from './key-history.ts';
 import { isOverwrittenInBatch } from './overlaid.ts';
-import type { SimPlan } from './plan.ts';
+import type { SimPlan } from './plan-types.ts';
 import { ReadYourWritesChecker } from './read-your-writes.ts';
 import { formatReply, isError, keysWrittenBy } from './requests.ts';
 import { isHarmless } from './ring-changes.ts';

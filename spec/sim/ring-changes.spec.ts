@@ -1,6 +1,7 @@
 /** Scenario tests for membership and layout changes in a running ring. */
 import { expect } from 'chai';
-import { createPlan, type SimPlan } from './plan.ts';
+import { createPlan } from './plan.ts';
+import type { SimPlan } from './plan-types.ts';
 import { changesRing } from './ring-changes.ts';
 import { SimRing } from './sim-ring.ts';
 import { SimStorage } from './sim-storage.ts';

@@ -3,44 +3,8 @@
  * directories and foreign nodes. Only some seeds include them, and those rings may start with a
  * single member. A few seeds get one long network partition or process pause instead.
  */
-import type { Fault, ScheduledFault } from './plan.ts';
+import type { Fault, RingChange, ScheduledFault } from './plan-types.ts';
 import type { SeededRandom } from './seeded-random.ts';
-
-export type RingChange =
-  /** A new machine starts with an empty disk and joins through the nodes in `seeds`. */
-  | { readonly kind: 'join'; readonly nodes: readonly number[]; readonly seeds: readonly number[] }
-  /** Each node in `nodes` is simultaneously asked to set a different weight for `target`. */
-  | {
-      readonly kind: 'weigh';
-      readonly nodes: readonly number[];
-      readonly target: number;
-      readonly weights: readonly number[];
-    }
-  | { readonly kind: 'leave'; readonly nodes: readonly number[]; readonly at: number }
-  /**
-   * The machine dies, is removed through node `at` once it is marked down, and restarts at the end.
-   * With `amid`, it dies during the next layout change, which then waits for it. With `heir`, that
-   * empty machine is started as its replacement.
-   */
-  | {
-      readonly kind: 'remove';
-      readonly nodes: readonly number[];
-      readonly at: number;
-      readonly amid: boolean;
-      readonly heir?: number;
-    }
-  /**
-   * A copy of the node's disk, taken live or after a clean stop, is started on another machine
-   * while the original runs. At the end the clone is removed and the original is restarted.
-   */
-  | { readonly kind: 'clone'; readonly nodes: readonly number[]; readonly stopped: boolean }
-  /** A foreign node that is configured with this ring's seeds. */
-  | {
-      readonly kind: 'stranger';
-      readonly nodes: readonly number[];
-      /** Whether the node already belongs to another ring or has a different `cluster-name`. */
-      readonly of: 'ring' | 'name';
-    };
 
 const kinds: readonly string[] = ['join', 'weigh', 'leave', 'remove', 'clone', 'stranger'];
 

@@ -9,7 +9,8 @@ import { brokenBuilds } from '../trials/faults/broken-builds.ts';
 import { Campaign } from './campaign.ts';
 import { simulateSeed } from './kinds.ts';
 import { mutants } from './mutants.ts';
-import { createPlan, type SimPlan } from './plan.ts';
+import { createPlan } from './plan.ts';
+import type { SimPlan } from './plan-types.ts';
 import { type SimOutcome, simulate } from './simulate.ts';
 
 const smokeRuns = 24;

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { noChaos } from './chaos-transport.ts';
-import { createPlan, type SimPlan } from './plan.ts';
+import { createPlan } from './plan.ts';
+import type { SimPlan } from './plan-types.ts';
 import { formatPlanTable, shrink } from './shrink.ts';
 
 /**

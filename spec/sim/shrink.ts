@@ -4,7 +4,8 @@
  * input", 2002). The result is printed with one column per node.
  */
 import { noChaos } from './chaos-transport.ts';
-import { machineCount, type SimPlan } from './plan.ts';
+import { machineCount } from './plan.ts';
+import type { SimPlan } from './plan-types.ts';
 import { type SimOutcome, simulate } from './simulate.ts';
 import type { Operation } from './workload.ts';
 

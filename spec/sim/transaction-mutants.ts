@@ -1,5 +1,5 @@
 /** Mutants for transactions and scripts. */
-import type { Mutant } from './mutants.ts';
+import type { Mutant } from './mutant-types.ts';
 
 export const transactionMutants: readonly Mutant[] = [
   {

@@ -10,7 +10,8 @@ import { type RingNode, type RingProcess, until } from '../support/ring-process.
 import { Child, isInstalled } from '../support/server-process.ts';
 import { maxLatencyMs, SteadyLoad, summarizeErrors } from '../support/steady-load.ts';
 import { findLostWrites } from './data-checks.ts';
-import { pickRandom, sleep, type Trial, type TrialReport } from './trial.ts';
+import { sleep } from './sleep.ts';
+import { pickRandom, type Trial, type TrialReport } from './trial.ts';
 import type { TrialHarness } from './trial-harness.ts';
 
 const nodesCount = 5;

@@ -6,8 +6,9 @@
 import { type RingProcess, readInfoField, until } from '../support/ring-process.ts';
 import { SteadyLoad, summarizeErrors, valueForKey } from '../support/steady-load.ts';
 import { checkCounters, findLostWrites } from './data-checks.ts';
+import { sleep } from './sleep.ts';
 import { timeRingChange } from './time-ring-change.ts';
-import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
+import { runConcurrently, type Trial, type TrialReport } from './trial.ts';
 import type { TrialHarness } from './trial-harness.ts';
 
 const keysCount = 20_000;

@@ -7,7 +7,8 @@
 import { type RingNode, type RingProcess, readInfoField, until } from '../support/ring-process.ts';
 import { SteadyLoad } from '../support/steady-load.ts';
 import { waitForConvergence } from './data-checks.ts';
-import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
+import { sleep } from './sleep.ts';
+import { runConcurrently, type Trial, type TrialReport } from './trial.ts';
 import type { TrialHarness } from './trial-harness.ts';
 
 const nodesCount = 4;

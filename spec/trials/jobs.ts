@@ -5,7 +5,8 @@
  */
 import { type RingProcess, until } from '../support/ring-process.ts';
 import { type Closable, type Job, type JobLibrary, jobLibraries } from './job-libraries.ts';
-import { pickRandom, runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
+import { sleep } from './sleep.ts';
+import { pickRandom, runConcurrently, type Trial, type TrialReport } from './trial.ts';
 import type { TrialHarness } from './trial-harness.ts';
 
 const jobs: readonly Job[] = Array.from({ length: 10_000 }, (_, index) => ({

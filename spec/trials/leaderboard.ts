@@ -4,7 +4,8 @@
  */
 import { type RingNode, type RingProcess, until } from '../support/ring-process.ts';
 import { compareCosts, type MeasuredCommands, measureMs, randomBelow } from './costs.ts';
-import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
+import { sleep } from './sleep.ts';
+import { runConcurrently, type Trial, type TrialReport } from './trial.ts';
 import type { TrialHarness } from './trial-harness.ts';
 
 /** The shared hash tag gives both keys the same coordinator, so their latencies are comparable. */

@@ -7,7 +7,8 @@ import { checkLinearizability, formatFinding } from '../linearizability/checker.
 import { recordHistory } from '../linearizability/socket-clients.ts';
 import { SeededRandom } from '../sim/seeded-random.ts';
 import { type RingProcess, readInfoField } from '../support/ring-process.ts';
-import { sleep, type Trial, type TrialReport } from './trial.ts';
+import { sleep } from './sleep.ts';
+import type { Trial, TrialReport } from './trial.ts';
 
 const nodes = 3;
 const maxShown = 5;

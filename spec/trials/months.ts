@@ -20,13 +20,8 @@ import {
   sampleResourceUsage,
   usageTableHeader,
 } from './resource-usage.ts';
-import {
-  runConcurrently,
-  sleep,
-  type Trial,
-  type TrialOptions,
-  type TrialReport,
-} from './trial.ts';
+import { sleep } from './sleep.ts';
+import { runConcurrently, type Trial, type TrialOptions, type TrialReport } from './trial.ts';
 import type { TrialHarness } from './trial-harness.ts';
 
 const defaultMinutes = 10;

@@ -6,7 +6,8 @@
  */
 import type { RingNode, RingProcess } from '../support/ring-process.ts';
 import { errorPrefix, valueForKey } from '../support/steady-load.ts';
-import { pickRandom, runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
+import { sleep } from './sleep.ts';
+import { pickRandom, runConcurrently, type Trial, type TrialReport } from './trial.ts';
 import type { TrialHarness } from './trial-harness.ts';
 
 const nodesCount = 5;

@@ -11,7 +11,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { nonceBytes } from '../../lib/cluster/transport/handshake.ts';
 import type { RingNode } from '../support/ring-process.ts';
-import { sleep } from './trial.ts';
+import { sleep } from './sleep.ts';
 
 /** Impairments applied to one direction of a link. */
 export interface LinkCondition {

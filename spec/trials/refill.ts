@@ -6,7 +6,8 @@ import { rmSync } from 'node:fs';
 import { OpenLoopLoad } from '../support/open-loop-load.ts';
 import { until } from '../support/ring-process.ts';
 import { percentile, summarizeErrors, valueForKey } from '../support/steady-load.ts';
-import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
+import { sleep } from './sleep.ts';
+import { runConcurrently, type Trial, type TrialReport } from './trial.ts';
 import type { TrialHarness } from './trial-harness.ts';
 
 const keysCount = 1_000_000;

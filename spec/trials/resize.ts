@@ -8,7 +8,8 @@ import { OpenLoopLoad } from '../support/open-loop-load.ts';
 import { type RingNode, type RingProcess, readInfoField, until } from '../support/ring-process.ts';
 import { percentile, SteadyLoad, summarizeErrors, valueForKey } from '../support/steady-load.ts';
 import { findLostWrites } from './data-checks.ts';
-import { runConcurrently, sleep, type Trial, type TrialReport } from './trial.ts';
+import { sleep } from './sleep.ts';
+import { runConcurrently, type Trial, type TrialReport } from './trial.ts';
 import type { TrialHarness } from './trial-harness.ts';
 
 const keysCount = 100_000;

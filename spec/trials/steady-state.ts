@@ -13,7 +13,8 @@ import {
   sampleResourceUsage,
   usageTableHeader,
 } from './resource-usage.ts';
-import { sleep, type Trial, type TrialOptions, type TrialReport } from './trial.ts';
+import { sleep } from './sleep.ts';
+import type { Trial, TrialOptions, TrialReport } from './trial.ts';
 import type { TrialHarness } from './trial-harness.ts';
 
 const defaultRate = 5000;

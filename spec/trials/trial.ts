@@ -51,10 +51,6 @@ function summaryOf(found: readonly string[]): string {
   return `${found.slice(0, maxShown).join('; ')}${more}`;
 }
 
-export function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
-}
-
 export function pickRandom<T>(items: readonly T[]): T {
   const item = items[Math.floor(Math.random() * items.length)];
   if (item === undefined) throw new Error('cannot pick from an empty list');

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { applyMutant } from '../../sim/apply-mutant.ts';
-import type { Mutant } from '../../sim/mutants.ts';
+import type { Mutant } from '../../sim/mutant-types.ts';
 
 export const brokenBuilds: readonly Mutant[] = [
   {

@@ -5,7 +5,8 @@
  */
 import { RequestStream } from '../../support/open-loop-load.ts';
 import type { WorkloadClient } from '../../support/steady-load.ts';
-import { pickRandom, sleep } from '../trial.ts';
+import { sleep } from '../sleep.ts';
+import { pickRandom } from '../trial.ts';
 import type { Operation } from './history.ts';
 import { OperationJournal } from './journal.ts';
 import { del, get, set, type WorkloadStep, workloads } from './workloads.ts';

@@ -10,7 +10,8 @@ import {
   until,
 } from '../../support/ring-process.ts';
 import { waitForConvergence } from '../data-checks.ts';
-import { runConcurrently, sleep } from '../trial.ts';
+import { sleep } from '../sleep.ts';
+import { runConcurrently } from '../trial.ts';
 import { TrialHarness } from '../trial-harness.ts';
 import { checkHistory, type Findings } from './check-history.ts';
 import { WorkloadClients, writeOnceWorkload } from './clients.ts';

@@ -1,6 +1,6 @@
 /** The definition of an injectable fault, and helpers shared by the fault tables. */
 
-import { sleep } from '../trial.ts';
+import { sleep } from '../sleep.ts';
 import type { FaultFixture, TrialHarness } from '../trial-harness.ts';
 
 /** Number of nodes in the ring under test. */

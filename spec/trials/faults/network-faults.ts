@@ -1,7 +1,8 @@
 /** Network faults: partitions, latency, low bandwidth, connection resets and packet loss. */
 import { partitionNodes, reconnectNodes } from '../namespaces.ts';
 import type { LinkCondition } from '../peer-links.ts';
-import { pickRandom, sleep } from '../trial.ts';
+import { sleep } from '../sleep.ts';
+import { pickRandom } from '../trial.ts';
 import { type Fault, nodesCount, repeatUntilEnded, singleVictim } from './fault.ts';
 
 const all = Array.from({ length: nodesCount }, (_, index) => index);

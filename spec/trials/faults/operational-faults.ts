@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import type { RingNode } from '../../support/ring-process.ts';
-import { sleep } from '../trial.ts';
+import { sleep } from '../sleep.ts';
 import { type EndFault, type Fault, repeatUntilEnded, singleVictim } from './fault.ts';
 
 const hourMs = 3_600_000;

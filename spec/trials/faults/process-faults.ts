@@ -1,5 +1,5 @@
 /** Process faults: kills, pauses, CPU starvation and restarts. */
-import { sleep } from '../trial.ts';
+import { sleep } from '../sleep.ts';
 import { type Fault, nodesCount, repeatUntilEnded, singleVictim } from './fault.ts';
 
 const downMs = 1000;

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { reservePorts } from '../../support/ports.ts';
 import { RingNode, type RingProcess } from '../../support/ring-process.ts';
 import { DiskImages } from '../disk-images.ts';
-import { sleep } from '../trial.ts';
+import { sleep } from '../sleep.ts';
 import type { TrialHarness } from '../trial-harness.ts';
 import { type EndFault, type Fault, nodesCount, repeatUntilEnded, singleVictim } from './fault.ts';
 
