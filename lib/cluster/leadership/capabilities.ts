@@ -5,7 +5,7 @@
  * To add a feature that other members must understand (a message, storage format or protocol rule):
  *
  *   1. Append its name to `capabilityNames` in the commit that implements it.
- *   2. Check for it before affecting other nodes. `ring.allCan('transactions')` is true if all members
+ *   2. Check for it before affecting other nodes. `ring.allSupport('transactions')` is true if all members
  *      support it. Otherwise `ring.requireAll('transactions', 'EVAL')` throws a client error that names a
  *      member that needs upgrading.
  *

@@ -90,7 +90,7 @@ export function stableAcrossRetries<T>(
 
 /**
  * `args[0]` is the command name as the client spelled it. The arguments are borrowed: copy them
- * with `own()` to keep them beyond the current tick.
+ * with `ownedCopy()` to keep them beyond the current tick.
  */
 export type Handler = (call: CommandContext, args: readonly Buffer[]) => MaybePromise<Reply>;
 

@@ -119,7 +119,7 @@ export interface CommandSpec {
   /** The command has no keys, and inside a transaction its effect is deferred until the commit. */
   readonly takesEffectOnCommit?: true;
   /**
-   * The command accesses only the elements named in its arguments. `byName` sets this together with
+   * The command accesses only the elements named in its arguments. `pointAccess` sets this together with
    * the handler.
    */
   readonly looksUp?: PointLookupMode;

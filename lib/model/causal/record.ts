@@ -39,7 +39,7 @@ import {
  * of the value. It means that a chunk also contains the element and that the chunk's copy is
  * obsolete.
  */
-export const siblingKind = { value: 1, tombstone: 2, collection: 3, uncrated: 4 } as const;
+export const siblingKind = { value: 1, tombstone: 2, collection: 3, chunkOverride: 4 } as const;
 export type SiblingKind = (typeof siblingKind)[keyof typeof siblingKind];
 
 export interface Sibling {
@@ -177,7 +177,7 @@ export function pruneDots(record: Record, prunable: VersionVector): Record {
  * vector identifies the superseded chunks, whose copy of the element would otherwise reappear.
  */
 function overridesChunk({ siblings }: Record): boolean {
-  return siblings.some(({ kind }) => kind === siblingKind.uncrated);
+  return siblings.some(({ kind }) => kind === siblingKind.chunkOverride);
 }
 
 /** Describes how the record violates the invariant, or returns undefined if it is valid. */

@@ -17,7 +17,7 @@ export const antiEntropyKinds = {
   stillness: 35,
   /** Asks whether the owner has the same leaf hashes. */
   confirmLeaves: 36,
-  /** Like `recentStrays`, but covers only hints and records that the member holds now. */
+  /** Like `stillness`, but covers only hints and records that the member holds now. */
   strays: 37,
   /**
    * Requests the keys and hashes of the records in a segment of a leaf, unless the segment matches.

@@ -6,7 +6,7 @@
  *   confirm        entries -> n times u8: 1 = this state (for `leave`, or a newer one) is on
  *                  disk and the action may proceed
  *   purge          entries -> empty
- *   recentStrays   varint version -> bitmap of the slots for which data may still be in flight
+ *   stillness      varint version -> bitmap of the slots for which data may still be in flight
  *   confirmLeaves  varint version | varint n | n times (varint leaf | hash)
  *                  -> n times u8: 1 = the leaf hash matches and its records are on disk
  */

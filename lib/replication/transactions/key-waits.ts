@@ -62,7 +62,7 @@ interface Registration {
 interface Waiter {
   readonly number: number;
   readonly keys: readonly Registration[];
-  /** Identifies the wait queue within each key; see `Ticket`. */
+  /** Identifies the wait queue within each key; see `WaitTicket`. */
   readonly queue: string | undefined;
   readonly sinceMs: number;
   joinedAtMs: number;
@@ -101,7 +101,7 @@ export class KeyWaits {
 
   /**
    * Registers a blocked client. The caller must try its command once more afterwards, because an
-   * element may have arrived before the registration. For `queue`, see `Ticket`.
+   * element may have arrived before the registration. For `queue`, see `WaitTicket`.
    */
   begin(
     db: number,

@@ -2,7 +2,7 @@
  * Updates elements of a collection that is based on a snapshot (storage/records/base-snapshots.ts). An
  * updated element gets its own record, which overrides the snapshot. If the element is in a chunk,
  * that record must live as long as the chunk, or the old value would reappear. It therefore gets an
- * `uncrated` marker sibling, next to the new value or in place of the removed one. Other element
+ * `chunkOverride` marker sibling, next to the new value or in place of the removed one. Other element
  * records are purged as usual.
  */
 import { emptyBytes } from '../../base/bytes.ts';
@@ -44,7 +44,7 @@ export function overrideSnapshotElement(
     record = putSibling(record, emptyVersionVector, sibling);
   };
   const isChunked = isInChunk(staged.record, { snapshots, cleared }, exists);
-  if (isChunked) add(siblingKind.uncrated, emptyBytes);
+  if (isChunked) add(siblingKind.chunkOverride, emptyBytes);
   if (value !== undefined) add(siblingKind.value, value);
   else if (!isChunked) return { ...record, vv: withDot(record.vv, staged.issue(record.vv)) };
   return record;
@@ -59,5 +59,5 @@ function isInChunk(
   // Without a sibling of its own, a visible element must come from a chunk.
   if (own.length === 0) return exists;
   const hasSeenAll = snapshots.every((dot) => coversDot(record.vv, dot));
-  return !hasSeenAll || own.some(({ kind }) => kind === siblingKind.uncrated);
+  return !hasSeenAll || own.some(({ kind }) => kind === siblingKind.chunkOverride);
 }

@@ -92,7 +92,7 @@ export class LazyRecord {
     return row === undefined ? emptyRecord : recordOf(copyIfBorrowed(row), this.flushTimestamp);
   }
 
-  /** A copy of the record's encoded causal state, as `stateOf` would return it. */
+  /** A copy of the record's encoded causal state, as `encodeCausalState` would return it. */
   get state(): Buffer {
     const row = this.row;
     if (row === undefined) return emptyState;

@@ -1,7 +1,7 @@
 /**
  * Lua operators for the cases that JavaScript's operators do not cover: non-numeric operands,
  * metamethods and errors. Generated code calls these functions by name. Operands are numbered from
- * 0, as in `Site.names`.
+ * 0, as in `SourceSite.names`.
  */
 import { getMetamethod, invokeMetamethod, stringMetatable } from './call.ts';
 import { failOperand } from './errors.ts';
