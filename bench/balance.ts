@@ -93,7 +93,7 @@ const strategies: readonly Strategy[] = [
 
 /** Key popularity distributions. A key's request rate is proportional to rank ** -skew. */
 const popularities = [
-  { name: 'keys equally popular', skew: 0 },
+  { name: 'uniform popularity', skew: 0 },
   { name: 'zipfian popularity', skew: 0.99 },
 ];
 
@@ -140,10 +140,10 @@ function chartOf(balances: readonly (readonly Balance[])[]): string {
       }),
     })),
   }));
-  const title = `Load of the average node / of the busiest one (${nodesCount} nodes, N=${n})`;
+  const title = `Mean node load / maximum node load (${nodesCount} nodes, N=${n})`;
   return renderChartSvg({
     title,
-    x: { label: 'bytes that say who owns what', isLog: true },
+    x: { label: 'ownership metadata (bytes)', isLog: true },
     panels,
   });
 }
@@ -162,7 +162,7 @@ function balanceRows(balances: readonly (readonly Balance[])[]): readonly (reado
 }
 
 const growthScenarios = [
-  { name: 'all alike', attributesOf: () => ({ weight: 1, zone: '' }) },
+  { name: 'equal weights', attributesOf: () => ({ weight: 1, zone: '' }) },
   {
     name: 'weights 1 and 2, three zones',
     attributesOf: (at: number) => ({ weight: 1 + (at % 2), zone: `zone ${at % 3}` }),
@@ -232,22 +232,22 @@ function markdownTable(head: readonly string[], rows: readonly (readonly string[
 }
 
 const balances = measureBalances();
-const report = `# Balance, movement and time of layouts
+const report = `# Layout balance, data movement and computation time
 
-Written by \`npm run bench:balance\`; bench/README.md says how to read it.
+Written by \`npm run bench:balance\`; bench/README.md describes the method.
 
 ![balance](balance.svg)
 
-Load of the average node / of the busiest one, with T tokens a node (1 and 2) or Q partitions (3);
-${popularities.map(({ name }) => name).join(' / ')}:
+Mean node load / maximum node load, with T tokens per node (strategies 1 and 2) or Q partitions (strategy 3).
+Each cell shows ${popularities.map(({ name }) => name).join(' / ')}:
 
 ${markdownTable(['T', 'Q', ...strategies.map(({ name }) => name)], balanceRows(balances))}
 
 Partitions moved while a ring of Q=${growthPartitions} grows from 1 to ${maxNodes} nodes and shrinks to 1:
 
-${markdownTable(['nodes', 'steps', 'moved', 'fewest possible', 'most above, in a step'], growthScenarios.map(movementRow))}
+${markdownTable(['nodes', 'steps', 'moved', 'fewest possible', 'worst excess per step'], growthScenarios.map(movementRow))}
 
-CPU time to compute a layout, in ms: the first one, and the next when a node joins:
+CPU time to compute the first layout and the layout after a node joins, in ms:
 
 ${markdownTable(['Q', 'nodes', 'first', 'join'], timedSizes.map(timeRow))}
 `;

@@ -35,7 +35,7 @@ const pollIntervalMs = 250;
 
 const server = await ServerProcess.start();
 const generator = new LoadGenerator();
-printRow(['what', 'took s', 'per second', 'p99 ms', 'RSS MB', 'disk MB']);
+printRow(['phase', 'seconds', 'per second', 'p99 ms', 'RSS MB', 'disk MB']);
 
 await fill();
 await measureOpenLoop('GET', 1);
@@ -43,10 +43,10 @@ await measureOpenLoop('SET', 0);
 await timed(`SCAN, ${keysCount} keys`, scanAll);
 await timed('SIGTERM', () => server.stop());
 await timed('start', () => server.restart());
-await timed('  all read', waitForStorageCheck);
+await timed('  storage check', waitForStorageCheck);
 await server.kill('SIGKILL');
 await timed('start after kill -9', () => server.restart());
-await timed('  all read', waitForStorageCheck);
+await timed('  storage check', waitForStorageCheck);
 await measureOpenLoop('GET', 1);
 generator.stop();
 await server.remove();
@@ -54,7 +54,7 @@ await server.remove();
 async function fill(): Promise<void> {
   const pace: LoadPacing = { kind: 'closed', pipeline: 16 };
   await load('fill', { reads: 0, keys: 'latest', pace, seconds: hourSeconds });
-  await timed('  its compaction', () => waitUntilIdle([server.pid]));
+  await timed('  compaction', () => waitUntilIdle([server.pid]));
 }
 
 function measureOpenLoop(name: string, reads: number): Promise<void> {

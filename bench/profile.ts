@@ -84,10 +84,11 @@ const cases: readonly BenchmarkCase[] = [
 
 const heading = `# Bench: profile
 
-Where the main thread of a node spends its time, microseconds per command that the ring serves, on
-average: in a ring each node coordinates a third of them, keeps all writes and answers for others.
-Waiting for a processor counts too, and three nodes and the load share two; the profiler itself takes
-some. \`npm run bench:profile -- --report\` writes this anew.
+Mean time on one node's main thread, in microseconds per command served by the whole ring. In a
+three-node ring, each node coordinates a third of the commands, stores every write and serves peer
+requests. The figures include profiler overhead and time spent waiting for a CPU, because the three
+nodes and the load generator share two cores.
+\`npm run bench:profile -- --report\` regenerates this report.
 
 `;
 

@@ -136,7 +136,7 @@ function write(name: string, method: string, rows: readonly Row[], charts: reado
   const text = `# Bench: ${name}
 
 ${when}, Node.js ${process.version}, ${machine}, load generator included. ${method}
-[How to read it](../README.md).
+[Method and column definitions](../README.md).
 
 ${formatMarkdownTable(rows)}${pictures.join('')}`;
   writeFileSync(join(directory, `${name}.md`), text);

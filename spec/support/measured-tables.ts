@@ -31,7 +31,7 @@ function formatTable(titles: readonly string[], rows: readonly (readonly string[
     .join('\n');
 }
 
-const faultColumns = ['fault', 'what happens', 'outage ms', 'healed s'];
+const faultColumns = ['fault', 'description', 'outage ms', 'healed s'];
 
 /** Selects the main columns and the summary line from the `npm run faults -- --report` output. */
 export function faultSection(): string {

@@ -1,4 +1,4 @@
-/** Loaded into a node before its program: its wall clock is off by the milliseconds in a file. */
+/** Preloaded into a server to shift its wall clock by an offset in ms, read from a file. */
 import { readFileSync } from 'node:fs';
 
 const trueMs = Date.now;

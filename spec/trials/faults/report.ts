@@ -82,7 +82,7 @@ export function writeReport(results: readonly FaultResult[]): void {
   const directory = join(root, 'bench', 'results');
   mkdirSync(join(directory, 'faults'), { recursive: true });
   const cells = (texts: readonly (string | number)[]): string => `| ${texts.join(' | ')} |`;
-  const titles = ['fault', 'what happens', ...columns.map(({ title }) => title)];
+  const titles = ['fault', 'description', ...columns.map(({ title }) => title)];
   const rows = results.flatMap(({ name, summary, run }) => {
     if (run === undefined) return [];
     const link = `[${name}](faults/${name}.svg)`;
