@@ -39,7 +39,7 @@ describe('ConfReader', () => {
     expect(() => loadConfigText(text))
       .to.throw(ConfigError)
       .with.property('message')
-      .that.matches(/^the configuration has 5 faults\n/)
+      .that.matches(/^the configuration has 5 errors\n/)
       .and.matches(/x\.conf:1: 'maxmemory 2gb' is not supported: .*cache-bytes/)
       .and.matches(/x\.conf:2: bad value for 'port'/)
       .and.matches(/x\.conf:4: 'loadmodule a\.so'/)
@@ -70,7 +70,7 @@ describe('ConfReader', () => {
     expect(app).to.match(/^app on #[0-9a-f]{64} ~\* \(\+get ~b\) \+@all$/);
     expect(other).to.equal('default on nopass ~* &* +@all');
     const wrong: readonly (readonly [string, RegExp])[] = [
-      ['user app >secret +nothing', /'\+nothing' of user app is wrong: Unknown command/],
+      ['user app >secret +nothing', /'\+nothing' for user app: Unknown command/],
       ['user app >secret secret', /invalid rule for user app: Syntax error/],
       ['user app >secret (+get', /unmatched parenthesis in the rules of user app/],
       ['user "a b" >secret', /a name without spaces/],

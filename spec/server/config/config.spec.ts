@@ -147,7 +147,7 @@ describe('Config', () => {
       ['save', ['60', '1']],
     ]);
     expect(given('--requirepass', '-v')).to.deep.equal([['requirepass', ['-v']]]);
-    expect(() => given('--requirepass "a')).to.throw(ConfigError, 'behind --requirepass');
+    expect(() => given('--requirepass "a')).to.throw(ConfigError, 'after --requirepass');
   });
 
   it('rejects more than one configuration file on the command line', () => {
