@@ -86,7 +86,8 @@ const ambientAllowed = [
 const ambient =
   /\b(Date\.now|new Date|Math\.random|setTimeout|setInterval|setImmediate|performance\.|process\.|queueMicrotask|console\.)/;
 
-const pure = /^(base(?!\/runtime)|redis|model\/(causal|ring|strings))\/|peer-frames|-core\.ts$/;
+const pure =
+  /^(base(?!\/runtime)|redis|model\/(causal|ring|strings))\/|(peer-frames|local-health|rumour-queue|suspicion-timeout|paxos|-quorum-tracker|-core)\.ts$/;
 /** Exempt from the purity check, because base/maybe-promise.ts bridges promises and synchronous values. */
 const promiseAllowed = new Set(['base/maybe-promise.ts']);
 

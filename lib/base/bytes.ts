@@ -84,7 +84,7 @@ export function pooledCopy(bytes: Buffer, start = 0, end: number = bytes.length)
  * Returns a buffer that stays valid for the whole operation. Copies the input unless it is too
  * large to be borrowed.
  */
-export function copyIfBorrowed(bytes: Buffer): Buffer {
+export function copyUnlessLarge(bytes: Buffer): Buffer {
   return bytes.length > maxBorrowedBytes ? bytes : pooledCopy(bytes);
 }
 

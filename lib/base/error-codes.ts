@@ -34,7 +34,7 @@ export type ErrorCode =
   | 'other';
 
 /** Peers recognize these errors by their wording, which therefore must not change. */
-export const wireText = {
+export const peerErrorTexts = {
   notCoordinator: 'CLUSTERDOWN this node does not coordinate at the moment',
   notMember: 'ERR you are no member of this ring',
   duplicateNode: 'TWIN another process runs under your id',
@@ -77,11 +77,11 @@ export function defaultErrorCode(text: string): ErrorCode {
 
 /** Recovers the code of an error that a peer sent. */
 export function decodeErrorCode(text: string): ErrorCode {
-  if (text === wireText.notCoordinator) return 'not-coordinator';
-  if (text === wireText.notMember) return 'not-member';
+  if (text === peerErrorTexts.notCoordinator) return 'not-coordinator';
+  if (text === peerErrorTexts.notMember) return 'not-member';
   const code = defaultErrorCode(text);
   if (code !== 'generic') return code;
   if (/^ERR Library \S+ already exists$/.test(text)) return 'already-exists';
   const hitLuaLimit = /stack overflow|not enough memory/.test(text);
-  return hitLuaLimit || text.endsWith(wireText.rolledBack) ? 'aborted' : code;
+  return hitLuaLimit || text.endsWith(peerErrorTexts.rolledBack) ? 'aborted' : code;
 }

@@ -1,5 +1,5 @@
 /** Expected failures. A bug in this program is reported with `assert` instead. */
-import { defaultErrorCode, type ErrorCode, wireText } from './error-codes.ts';
+import { defaultErrorCode, type ErrorCode, peerErrorTexts } from './error-codes.ts';
 
 /** An error for a client or a peer. The message is the complete RESP error, prefix included. */
 export class RedisError extends Error {
@@ -18,7 +18,7 @@ export class RedisError extends Error {
  */
 export class NotCoordinator extends RedisError {
   constructor() {
-    super(wireText.notCoordinator, 'not-coordinator');
+    super(peerErrorTexts.notCoordinator, 'not-coordinator');
   }
 }
 

@@ -199,10 +199,10 @@ export class SimMachine {
     const result = new Deferred<Reply>();
     const reply = this.running.dispatch.execute(session, args);
     // Copy the reply, which may be borrowed because the real server writes it in the same tick.
-    if (!isPromise(reply)) result.resolve(copyIfBorrowed(reply));
+    if (!isPromise(reply)) result.resolve(copyUnlessLarge(reply));
     else {
       reply.then(
-        (value) => result.resolve(copyIfBorrowed(value)),
+        (value) => result.resolve(copyUnlessLarge(value)),
         (error: unknown) => result.reject(error),
       );
     }
@@ -259,6 +259,6 @@ export class SimMachine {
   }
 }
 
-function copyIfBorrowed(reply: Reply): Reply {
+function copyUnlessLarge(reply: Reply): Reply {
   return reply instanceof Uint8Array ? ownedCopy(reply) : reply;
 }

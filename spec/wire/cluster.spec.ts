@@ -83,7 +83,7 @@ describe('npm run cluster', () => {
     await cluster.waitForOutput(/^ready: .*\n(?: {2}.*\n){5}/m);
     const pids = pidsIn(cluster.stdout);
     process.kill(pids[1] ?? 0, 'SIGKILL');
-    await cluster.waitForOutput(new RegExp(`^n2 ended \\(SIGKILL\\), pid ${pids[1]}$`, 'm'));
+    await cluster.waitForOutput(new RegExp(`^n2 exited \\(SIGKILL\\), pid ${pids[1]}$`, 'm'));
     const client = connect(2);
     const values = await retryUntilSuccess(() => client.mget('key0', 'key1', 'key2'));
     expect(values).to.deep.equal(['0', '1', '2']);
@@ -106,7 +106,7 @@ describe('npm run cluster', () => {
   it('exits with a one-line error when it cannot start', async () => {
     const busy = await occupyPort(port + 1);
     const lines: readonly (readonly [readonly string[], RegExp])[] = [
-      [[], /^cluster: how many nodes\? .*\n$/],
+      [[], /^cluster: missing number of nodes; .*\n$/],
       [['3', '--quorum', '2 9 1'], /^cluster: bad value for 'quorum': .*\n$/],
       [
         ['2', '--dir', dir],

@@ -16,7 +16,7 @@
  * down includes that claim, so that the reply can refute it.
  */
 import { CodecError } from '../../base/byte-reader.ts';
-import { wireText } from '../../base/error-codes.ts';
+import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { Deferred, noop } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
@@ -216,7 +216,7 @@ export class Gossip {
 
   #handleRequest({ from, body }: PeerRequest): Buffer {
     if (!this.#isRunning) throw new RedisError('ERR this node is stopping');
-    if (!this.#options.isMember(from)) throw new RedisError(wireText.notMember);
+    if (!this.#options.isMember(from)) throw new RedisError(peerErrorTexts.notMember);
     const message = decodeGossipMessage(body);
     if (message.kind === 'buckets') return this.#tableSync.reply(message.digests);
     this.#applyMessage(from, message);

@@ -12,7 +12,7 @@
  *   relay request: target id (20) -> u8 1 if the target replied, otherwise 0
  */
 
-import { wireText } from '../../base/error-codes.ts';
+import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
@@ -193,7 +193,7 @@ export class Probes {
 
   #handleRelay(from: PeerId, body: Buffer): Deferred<Buffer> {
     if (!this.#options.isMember(from) || body.length !== memberIdBytes) {
-      throw new RedisError(wireText.notMember);
+      throw new RedisError(peerErrorTexts.notMember);
     }
     return this.#probeDirectly(body.toString('hex'), probeTimeoutMs).then(
       () => Buffer.of(1),

@@ -7,7 +7,7 @@
  *   recall  u48 sender's nonce -> u48 its previous nonce, or 0
  */
 import { allocPooled, readU48, writeU48 } from '../../base/bytes.ts';
-import { wireText } from '../../base/error-codes.ts';
+import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { Deferred } from '../../base/maybe-promise.ts';
 import type { PeerId, Transport } from '../transport/transport.ts';
@@ -38,7 +38,7 @@ export class BootNonces {
   start(): void {
     this.#transport.handle(membershipKinds.recall, ({ from, body }) => {
       if (!this.#isMember(from) || body.length !== nonceBytes) {
-        throw new RedisError(wireText.notMember);
+        throw new RedisError(peerErrorTexts.notMember);
       }
       this.record(from, readU48(body, 0));
       return nonceBody(this.#historyOf(from).previous);

@@ -8,7 +8,7 @@
  * decision completes the ballot itself, so a crashed proposer leaves nothing undecided.
  */
 import { assert } from '../../base/assert.ts';
-import { wireText } from '../../base/error-codes.ts';
+import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, Deferred, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
@@ -150,7 +150,7 @@ export class LayoutConsensus {
 
   #handleRequest(from: PeerId, body: Buffer): MaybePromise<Buffer> {
     const { layout } = this.#options.current();
-    if (!layout.members.includes(from)) throw new RedisError(wireText.notMember);
+    if (!layout.members.includes(from)) throw new RedisError(peerErrorTexts.notMember);
     if (!this.#isRunning) throw new RedisError('ERR this node is not voting on layout changes');
     const request = decodeBallotRequest(body);
     if (request.kind !== 'decided') return andThen(this.#vote(from, request), encodeBallotReply);

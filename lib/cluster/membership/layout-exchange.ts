@@ -7,7 +7,7 @@
  * because only the operator can decide which side to discard.
  */
 import { emptyBytes } from '../../base/bytes.ts';
-import { wireText } from '../../base/error-codes.ts';
+import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Deferred } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
@@ -36,7 +36,7 @@ export class LayoutExchange {
 
   start(): void {
     this.#transport.handle(membershipKinds.layouts, ({ from }) => {
-      if (!this.#topology.isKnown(from)) throw new RedisError(wireText.notMember);
+      if (!this.#topology.isKnown(from)) throw new RedisError(peerErrorTexts.notMember);
       return encodeRingTable(this.#topology.table);
     });
   }

@@ -5,7 +5,7 @@
  * that stop this node from serving (`serving-state.ts`).
  */
 
-import { decodeErrorCode, type ErrorCode, wireText } from '../../base/error-codes.ts';
+import { decodeErrorCode, type ErrorCode, peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
@@ -231,10 +231,10 @@ export class Membership {
     }
     if (this.#cloneNonces.has(nonce)) {
       addresses.distrust(peer);
-      throw new RedisError(wireText.duplicateNode);
+      throw new RedisError(peerErrorTexts.duplicateNode);
     }
     if (!this.#disks.accepts(peer, disk, isWiped, nowMs, sentAfterMs)) {
-      throw new RedisError(wireText.staleDisk);
+      throw new RedisError(peerErrorTexts.staleDisk);
     }
     if (addresses.trustAgain(peer)) this.#reapplyGossip(peer);
     this.nonces.record(peer, nonce);

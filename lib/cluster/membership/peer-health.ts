@@ -5,7 +5,7 @@
  * (rule: ownership ignores liveness).
  */
 
-import { wireText } from '../../base/error-codes.ts';
+import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { andThen, isPromise, type MaybePromise } from '../../base/maybe-promise.ts';
 import type { System, Timer } from '../../base/runtime/interfaces.ts';
@@ -115,7 +115,7 @@ export class PeerHealth {
     if (this.#timer !== undefined) return;
     this.#transport.handle(membershipKinds.ping, ({ from, body, ageMs }) => {
       const peer = this.#byId.get(from);
-      if (peer === undefined) throw new RedisError(wireText.notMember);
+      if (peer === undefined) throw new RedisError(peerErrorTexts.notMember);
       peer.hasPinged = true;
       this.#options.onPing(peer.member, body, this.#system.clock.monotonicMs() - ageMs);
       const ready = this.#options.beforePingReply(from);

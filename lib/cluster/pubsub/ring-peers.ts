@@ -8,7 +8,7 @@
  * failed.
  */
 import type { ByteWriter } from '../../base/byte-writer.ts';
-import { wireText } from '../../base/error-codes.ts';
+import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import { type Deferred, isPromise, type MaybePromise, noop } from '../../base/maybe-promise.ts';
 import type { System } from '../../base/runtime/interfaces.ts';
@@ -236,7 +236,7 @@ export class RingPubSubPeers implements PubSubPeers {
   }
 
   #checkMember(from: PeerId): void {
-    if (!this.#members.isMember(from)) throw new RedisError(wireText.notMember);
+    if (!this.#members.isMember(from)) throw new RedisError(peerErrorTexts.notMember);
   }
 
   /** True if the same or a later message from that process has already been received. */

@@ -5,7 +5,7 @@
  * time, memory or stack limit is rolled back.
  */
 import { isBytes, mapKey } from '../../base/bytes.ts';
-import { wireText } from '../../base/error-codes.ts';
+import { peerErrorTexts } from '../../base/error-codes.ts';
 import { notAnInteger, RedisError } from '../../base/errors.ts';
 import { toHashableString } from '../../base/hashable.ts';
 import type { CommandReply, ScriptFlag, ScriptReply, ScriptRun } from '../../redis/lua/host.ts';
@@ -252,7 +252,7 @@ class ScriptExecution implements ScriptRun {
   #enforceTimeLimit(limitMs: number, sinceMs: number = this.#startedAtMs): void {
     if (this.#call.deps.system.clock.monotonicMs() < sinceMs + limitMs) return;
     throw new RedisError(
-      `ERR the script ran for more than ${limitMs} ms; it was aborted and ${wireText.rolledBack}`,
+      `ERR the script ran for more than ${limitMs} ms; it was aborted and ${peerErrorTexts.rolledBack}`,
       'aborted',
     );
   }
@@ -273,7 +273,7 @@ class ScriptExecution implements ScriptRun {
 
 const maxSeeds = 2 ** 31;
 
-const memoryLimitError = `ERR the script used more than 1 GB of memory; it was aborted and ${wireText.rolledBack}`;
+const memoryLimitError = `ERR the script used more than 1 GB of memory; it was aborted and ${peerErrorTexts.rolledBack}`;
 
 /**
  * Maximum log output of one run. The lines are buffered until it ends, and writing them blocks the

@@ -19,7 +19,7 @@ import { LuaSyntaxError } from './syntax/lexer.ts';
 import { failCall, toLuaError } from './values/errors.ts';
 import { machine } from './values/machine.ts';
 import { isStringLike, toLuaString } from './values/numbers.ts';
-import { pairsOf } from './values/traversal.ts';
+import { iteratePairs } from './values/traversal.ts';
 import {
   LuaError,
   type LuaFunction,
@@ -81,7 +81,7 @@ function parseNamedArgs(given: LuaValue): Registered {
     );
   }
   let found: Partial<Registered> = {};
-  for (const steps = pairsOf(given); steps.next(); ) {
+  for (const steps = iteratePairs(given); steps.next(); ) {
     const { key, value } = steps;
     if (!isStringLike(key)) {
       return raiseRedisError('named argument key given to redis.register_function is not a string');

@@ -7,7 +7,7 @@ import { replaceInSlices } from './library/replace-in-slices.ts';
 import { releaseStack, reserveStack } from './values/call.ts';
 import { bytesToLuaString, luaStringToBytes } from './values/latin1.ts';
 import { maxLuaStringBytes, spendFuel, spendFuelForBytes, spendOneFuel } from './values/machine.ts';
-import { pairsOf } from './values/traversal.ts';
+import { iteratePairs } from './values/traversal.ts';
 import type { LuaValue } from './values/value.ts';
 import { LuaError, Table } from './values/value.ts';
 
@@ -205,7 +205,7 @@ export class ScriptReplyBuilder {
 
   #entries(table: Table): [ScriptReply, ScriptReply][] {
     const entries: [ScriptReply, ScriptReply][] = [];
-    for (const steps = pairsOf(table); steps.next(); spendOneFuel()) {
+    for (const steps = iteratePairs(table); steps.next(); spendOneFuel()) {
       entries.push([this.build(steps.key), this.build(steps.value)]);
     }
     return entries;

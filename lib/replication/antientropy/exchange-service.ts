@@ -97,7 +97,7 @@ export class ExchangeService {
       this.#checkReady(version);
       return this.#summarizeLeaves(leaves, ring.supportsSegments(from));
     });
-    this.#handle(antiEntropyKinds.stretch, (body) => {
+    this.#handle(antiEntropyKinds.leafSegment, (body) => {
       const request = decodeLeafSegmentRequest(body);
       this.#checkReady(request.version);
       return this.#summarizeSegment(request);

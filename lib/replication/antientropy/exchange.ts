@@ -199,7 +199,7 @@ export class AntiEntropyExchange {
     for (let { from } = leafKeyRange(leaf); from.compare(to) < 0; ) {
       const { end, hash } = await reader.sum({ from, to });
       const request = encodeLeafSegmentRequest({ version, from, to: end, hash });
-      const theirs = decodeLeafSegment(await this.#request(antiEntropyKinds.stretch, request));
+      const theirs = decodeLeafSegment(await this.#request(antiEntropyKinds.leafSegment, request));
       if (theirs === undefined) {
         xorHashInto(sum, hash);
         from = end;

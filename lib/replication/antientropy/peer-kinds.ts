@@ -12,15 +12,15 @@ export const antiEntropyKinds = {
   /** Asks whether the owner holds these dead records in exactly this state. */
   confirm: 33,
   /** Tells the owner to purge the confirmed records, unless they have changed. */
-  forget: 34,
+  purge: 34,
   /** Asks in which slots the member has recently held hints or records that it does not own. */
-  stillness: 35,
+  recentStrays: 35,
   /** Asks whether the owner has the same leaf hashes. */
   confirmLeaves: 36,
-  /** Like `stillness`, but covers only hints and records that the member holds now. */
+  /** Like `recentStrays`, but covers only hints and records that the member holds now. */
   strays: 37,
   /**
    * Requests the keys and hashes of the records in a segment of a leaf, unless the segment matches.
    */
-  stretch: 38,
+  leafSegment: 38,
 } as const;

@@ -66,8 +66,8 @@ export class ReaperService {
 
   start(): void {
     this.#handle(antiEntropyKinds.confirm, decodePurgeEntries, (entries) => this.confirm(entries));
-    this.#handle(antiEntropyKinds.forget, decodePurgeEntries, (entries) => this.purge(entries));
-    this.#handle(antiEntropyKinds.stillness, decodePurgeEntries, () => this.recentStraySlots());
+    this.#handle(antiEntropyKinds.purge, decodePurgeEntries, (entries) => this.purge(entries));
+    this.#handle(antiEntropyKinds.recentStrays, decodePurgeEntries, () => this.recentStraySlots());
     this.#handle(antiEntropyKinds.strays, decodePurgeEntries, () => this.straySlots());
     this.#handle(antiEntropyKinds.confirmLeaves, decodeLeafHashes, (leaves) =>
       this.confirmLeaves(leaves),

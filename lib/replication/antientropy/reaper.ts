@@ -315,7 +315,7 @@ export class Reaper {
     const cutoffMs = system.clock.monotonicMs() - this.#deps.graceMs;
     const eligible = [...this.#waiting].filter(({ confirmedAtMs }) => confirmedAtMs <= cutoffMs);
     if (eligible.length === 0) return;
-    const blockedSlots = await this.#collectStraySlots(antiEntropyKinds.stillness, () =>
+    const blockedSlots = await this.#collectStraySlots(antiEntropyKinds.recentStrays, () =>
       this.#service.recentStraySlots(),
     );
     for (const batch of this.#sorted(eligible)) {
@@ -340,7 +340,7 @@ export class Reaper {
     if (blocked.length > 0) this.#enqueue(batch, blocked);
     const runLocally = (): Promise<Buffer> => this.#service.purge(purgeable);
     if (purgeable.length > 0)
-      await this.#owners.broadcast(batch.owners, antiEntropyKinds.forget, purgeable, runLocally);
+      await this.#owners.broadcast(batch.owners, antiEntropyKinds.purge, purgeable, runLocally);
     // The elements are now covered, so their keys can be purged next.
     for (const { action, recordKey } of purgeable)
       if (action === 'end') this.#toRead.push({ recordKey });

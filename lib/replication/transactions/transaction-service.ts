@@ -37,7 +37,7 @@ interface TransactionServiceDeps extends PeerCallDeps {
 const wakeRetries = 3;
 const wakeRetryMs = 100;
 
-export interface TransactionServiceResources extends LeaseLocks {
+export interface SharedTransactionState extends LeaseLocks {
   /**
    * This node's blocked clients, and the clients of any node that are blocked on this node's keys.
    */
@@ -50,10 +50,10 @@ export interface TransactionServiceResources extends LeaseLocks {
 
 export class TransactionService {
   readonly #deps: TransactionServiceDeps;
-  readonly #resources: TransactionServiceResources;
+  readonly #resources: SharedTransactionState;
   readonly #grantor: LeaseGrantor;
 
-  constructor(deps: TransactionServiceDeps, resources: TransactionServiceResources) {
+  constructor(deps: TransactionServiceDeps, resources: SharedTransactionState) {
     this.#deps = deps;
     this.#resources = resources;
     this.#grantor = new LeaseGrantor(deps, resources);

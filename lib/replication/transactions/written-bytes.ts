@@ -3,12 +3,12 @@
  * for rollback, so a few short commands could otherwise allocate gigabytes.
  */
 
-import { wireText } from '../../base/error-codes.ts';
+import { peerErrorTexts } from '../../base/error-codes.ts';
 import { RedisError } from '../../base/errors.ts';
 import type { Record } from '../../model/causal/record.ts';
 
 const maxBytes = 1024 ** 3;
-const tooLarge = `ERR the transaction or script would write more than 1 GB, and ${wireText.rolledBack}`;
+const tooLarge = `ERR the transaction or script would write more than 1 GB, and ${peerErrorTexts.rolledBack}`;
 
 /** Shorter values are not worth checking for shared memory. */
 const minSharedBytes = 256;

@@ -2,7 +2,7 @@
  * Lazily decoded views of a stored record. A plain SET needs only the version vector, and comparing
  * replicas needs only the causal state, so neither decodes the values.
  */
-import { allocPooled, copyIfBorrowed, view } from '../../base/bytes.ts';
+import { allocPooled, copyUnlessLarge, view } from '../../base/bytes.ts';
 import type { HybridClock, Timestamp } from '../../model/causal/hybrid-clock.ts';
 import { emptyRecord, type Record } from '../../model/causal/record.ts';
 import {
@@ -89,7 +89,7 @@ export class LazyRecord {
   /** Returns the record in memory that remains valid after the current tick. */
   copy(): Record {
     const row = this.row;
-    return row === undefined ? emptyRecord : recordOf(copyIfBorrowed(row), this.flushTimestamp);
+    return row === undefined ? emptyRecord : recordOf(copyUnlessLarge(row), this.flushTimestamp);
   }
 
   /** A copy of the record's encoded causal state, as `encodeCausalState` would return it. */

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { emptyBytes } from '../../../lib/base/bytes.ts';
-import { wireText } from '../../../lib/base/error-codes.ts';
+import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { Deferred, runWithCallbacks } from '../../../lib/base/maybe-promise.ts';
 import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
 import { Leadership } from '../../../lib/cluster/leadership/leadership.ts';
@@ -162,7 +162,7 @@ describe('leadership after a process pause', () => {
     operation.end();
     expect(await time.run(Promise.allSettled([queued]))).to.have.nested.property(
       '[0].reason.message',
-      wireText.notCoordinator,
+      peerErrorTexts.notCoordinator,
     );
     await time.advance(1000);
     expect(a.leadership.isCoordinating).to.equal(false);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { wireText } from '../../../lib/base/error-codes.ts';
+import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import { RerouteQueue, type RerouteTicket } from '../../../lib/cluster/leadership/reroute-queue.ts';
 import { VirtualTime } from '../../sim/virtual-time.ts';
@@ -93,7 +93,7 @@ describe('RerouteQueue', () => {
     await time.advance(timeoutMs - 100);
     expect(released).to.deep.equal([]);
     await time.advance(200);
-    expect(released).to.deep.equal([wireText.notCoordinator]);
+    expect(released).to.deep.equal([peerErrorTexts.notCoordinator]);
     ring.isFilledSoon = false;
     expect(queue.canSend(queue.ticket([7]))).to.equal(true);
   });

@@ -4,7 +4,7 @@
  */
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { wireText } from '../../../lib/base/error-codes.ts';
+import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { RedisError } from '../../../lib/base/errors.ts';
 import type { Session } from '../../../lib/commands/session/session.ts';
 import { sha1 } from '../../../lib/redis/lua/sha1.ts';
@@ -46,7 +46,7 @@ describe('errors of forwarded commands', () => {
   const texts = [
     'ERR upstream said CLUSTERDOWN today',
     'CLUSTERDOWN upstream',
-    wireText.notCoordinator,
+    peerErrorTexts.notCoordinator,
   ];
   for (const text of texts) {
     it(`relays the script error "${text}" verbatim, without a retry`, async () => {

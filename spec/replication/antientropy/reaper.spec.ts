@@ -62,8 +62,8 @@ function startReaper(harness: ReplicaHarness, hinted: readonly RecordKey[]): Rea
       antiEntropyKinds.confirm,
       (body: Buffer) => Buffer.alloc(decodePurgeEntries(body).entries.length, 1),
     ],
-    [antiEntropyKinds.forget, purge],
-    [antiEntropyKinds.stillness, () => Buffer.alloc(slotSetBytes)],
+    [antiEntropyKinds.purge, purge],
+    [antiEntropyKinds.recentStrays, () => Buffer.alloc(slotSetBytes)],
     [antiEntropyKinds.strays, () => strays],
   ]);
   const deps = {
@@ -117,7 +117,7 @@ describe('tombstone reaper', () => {
   it('continues with the remaining records when a purge request times out', async () => {
     const { harness, service, fail } = await startWithTombstones(3000);
     await harness.time.advance(graceMs - 5000);
-    fail.add(antiEntropyKinds.forget);
+    fail.add(antiEntropyKinds.purge);
     await harness.time.advance(25_000);
     expect(fail.size).to.equal(0);
     expect(service.reaped).to.equal(3000);

@@ -1,6 +1,6 @@
 /** Tests the routing of writes that another node coordinates. */
 import { expect } from 'chai';
-import { wireText } from '../../../lib/base/error-codes.ts';
+import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { NotCoordinator } from '../../../lib/base/errors.ts';
 import { Deferred } from '../../../lib/base/maybe-promise.ts';
 import {
@@ -111,7 +111,9 @@ describe('a forwarded write', () => {
       const response = new Deferred<Buffer>();
       sent += 1;
       response.reject(
-        sent === 1 ? new PeerError('lost') : new PeerError('refused', wireText.notCoordinator),
+        sent === 1
+          ? new PeerError('lost')
+          : new PeerError('refused', peerErrorTexts.notCoordinator),
       );
       return response;
     };
@@ -172,7 +174,7 @@ describe('a forwarded write', () => {
       isAfterEvent = true;
       transaction.resolve();
       const [outcome] = await harness.time.run(Promise.allSettled([response, held]));
-      expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
+      expect(outcome).to.have.nested.property('reason.message', peerErrorTexts.notCoordinator);
       await harness.end();
     });
   }

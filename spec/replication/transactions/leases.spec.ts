@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { wireText } from '../../../lib/base/error-codes.ts';
+import { peerErrorTexts } from '../../../lib/base/error-codes.ts';
 import { StoreError } from '../../../lib/base/errors.ts';
 import { Deferred, type MaybePromise } from '../../../lib/base/maybe-promise.ts';
 import { InFlight } from '../../../lib/cluster/leadership/in-flight.ts';
@@ -14,8 +14,8 @@ import {
   encodeLeaseResponse,
 } from '../../../lib/replication/transactions/transaction-messages.ts';
 import {
+  type SharedTransactionState,
   TransactionService,
-  type TransactionServiceResources,
 } from '../../../lib/replication/transactions/transaction-service.ts';
 import { KeyLocator } from '../../../lib/storage/records/record-key.ts';
 import { ManualTime } from '../../support/manual-time.ts';
@@ -142,7 +142,7 @@ describe('a granted lease', () => {
       settled: () => undefined,
       checkAllowed: () => undefined,
     };
-    new TransactionService(deps, locks as unknown as TransactionServiceResources).start();
+    new TransactionService(deps, locks as unknown as SharedTransactionState).start();
     const request = (kind: number, body: Buffer) =>
       handlers.get(kind)?.({ from: 'n2', fromHost: 'n2', ageMs: 0, body });
     return { request, txnLocks };
@@ -155,7 +155,7 @@ describe('a granted lease', () => {
     expect(request(transactionKinds.renewLease, encodeLeaseId(1))).to.have.length(0);
     leadership.grantsLeases = false;
     expect(() => request(transactionKinds.renewLease, encodeLeaseId(1))).to.throw(
-      wireText.notCoordinator,
+      peerErrorTexts.notCoordinator,
     );
   });
 
@@ -170,7 +170,7 @@ describe('a granted lease', () => {
     leadership.grantsLeases = false;
     done.resolve();
     const [outcome] = await Promise.allSettled([response]);
-    expect(outcome).to.have.nested.property('reason.message', wireText.notCoordinator);
+    expect(outcome).to.have.nested.property('reason.message', peerErrorTexts.notCoordinator);
   });
 
   it('is released even if the grantor failed to store the commit', async () => {

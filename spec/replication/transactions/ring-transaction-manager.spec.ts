@@ -14,8 +14,8 @@ import {
   encodeLeaseRequest,
 } from '../../../lib/replication/transactions/transaction-messages.ts';
 import {
+  type SharedTransactionState,
   TransactionService,
-  type TransactionServiceResources,
 } from '../../../lib/replication/transactions/transaction-service.ts';
 import { UnackedPops } from '../../../lib/replication/transactions/unacked-pops.ts';
 import type { RecordKey } from '../../../lib/storage/records/record-key.ts';
@@ -81,7 +81,7 @@ function startServices(harness: ReplicationHarness): void {
     new TransactionService(deps, {
       checkAllowed: () => {},
       ...locks,
-    } as unknown as TransactionServiceResources).start();
+    } as unknown as SharedTransactionState).start();
   }
 }
 
@@ -130,7 +130,7 @@ describe('a ring transaction', () => {
           legacyLocks: new SlotLocks(),
           settled: operations.settled.bind(operations),
         };
-        const none = { checkAllowed: () => {} } as unknown as TransactionServiceResources;
+        const none = { checkAllowed: () => {} } as unknown as SharedTransactionState;
         new TransactionService(deps, { ...none, ...locks }).start();
         harness.slow.add(first.id);
         const result = createManager(node).run({ keys: [{ db: 0, key }] }, readValue);
@@ -419,7 +419,7 @@ describe('a ring transaction', () => {
       new TransactionService(deps, {
         checkAllowed: () => {},
         ...locks,
-      } as unknown as TransactionServiceResources).start();
+      } as unknown as SharedTransactionState).start();
     }
     const first = [...harness.nodes.values()].find(isCoordinator) as ReplicationTestNode;
     const names = 'abcd'.replace(first.name, '');

@@ -1,6 +1,6 @@
 /** Runtime support for compiled scripts. Generated code refers to these functions by name. */
 import { callable, callSpread, getMetamethod, overflow } from '../values/call.ts';
-import { pausable, started, startedSpread } from '../values/coroutine.ts';
+import { started, startedSpread, wrapGenerator } from '../values/coroutine.ts';
 import { failCall } from '../values/errors.ts';
 import { machine, maxDepth, refuel } from '../values/machine.ts';
 import { toNumber } from '../values/numbers.ts';
@@ -25,7 +25,7 @@ import {
   setIndex,
   subtract,
 } from '../values/operators.ts';
-import { itemsOf, pairsOf, stepsOf } from '../values/traversal.ts';
+import { iterateGeneric, iterateIpairs, iteratePairs } from '../values/traversal.ts';
 import {
   all,
   failOperation,
@@ -106,7 +106,7 @@ export const operations = {
   greaterOrEqual,
   greaterThan,
   index,
-  itemsOf,
+  iterateIpairs,
   lengthOf,
   lessOrEqual,
   lessThan,
@@ -117,15 +117,15 @@ export const operations = {
   negate,
   none,
   overflow,
-  pairsOf,
-  pausable,
+  iteratePairs,
+  wrapGenerator,
   raise,
   refuel,
   remainder,
   setIndex,
   started,
   startedSpread,
-  stepsOf,
+  iterateGeneric,
   subtract,
   tableOf,
 };

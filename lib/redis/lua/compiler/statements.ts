@@ -77,7 +77,7 @@ export class StatementEmitter extends ExpressionEmitter {
     this.#state = outer;
     const list = [...parameters, ...(takesRest ? ['...rest'] : [])].join();
     const text = `(${list}){${head}${body}}`;
-    return this.canYield ? `(pausable(function*${text}))` : `(function${text})`;
+    return this.canYield ? `(wrapGenerator(function*${text}))` : `(function${text})`;
   }
 
   /** Per-function emitter state, saved and restored around nested functions. */
@@ -280,16 +280,18 @@ export class StatementEmitter extends ExpressionEmitter {
   #traversal(values: readonly Expression[]): string {
     const [only] = values;
     if (values.length === 1 && only?.kind === 'call' && only.args.length === 1) {
-      const walk = { pairs: 'pairsOf', ipairs: 'itemsOf' }[this.#globalName(only.callee)];
+      const walk = { pairs: 'iteratePairs', ipairs: 'iterateIpairs' }[
+        this.#globalName(only.callee)
+      ];
       const call = { args: 1, isTail: false };
       const names = [describeExpression(only.callee, this.owner)];
       const place = this.markers.site({ line: only.line, names, call });
       if (walk !== undefined) return `${place}${walk}(${this.list(only.args)})`;
     }
     const last = values.at(-1);
-    if (!this.mayReturnMany(last)) return `stepsOf(${this.list(values)})`;
+    if (!this.mayReturnMany(last)) return `iterateGeneric(${this.list(values)})`;
     const head = values.slice(0, -1).map((value) => `${this.value(value)},`);
-    return `stepsOf(${head.join('')}...all(${this.results(last)}))`;
+    return `iterateGeneric(${head.join('')}...all(${this.results(last)}))`;
   }
 
   #globalName(callee: Expression): string {

@@ -4,7 +4,7 @@ import { releaseStack, reserveStack } from '../values/call.ts';
 import { failArgument, failMemory, raiseLuaError } from '../values/errors.ts';
 import { maxLuaStringBytes, spendFuel, spendFuelForBytes } from '../values/machine.ts';
 import { formatLuaGeneral } from '../values/numbers.ts';
-import { pairsOf } from '../values/traversal.ts';
+import { iteratePairs } from '../values/traversal.ts';
 import { type LuaValue, Table, typeName, Userdata } from '../values/value.ts';
 import type { JsonSettings } from './json-settings.ts';
 import { replaceInSlices } from './replace-in-slices.ts';
@@ -88,7 +88,7 @@ class JsonEncoder {
 
   #object(table: Table, depth: number): string {
     let text = '{';
-    for (const steps = pairsOf(table); steps.next(); ) {
+    for (const steps = iteratePairs(table); steps.next(); ) {
       if (text.length > 1) text += ',';
       text += `${this.#key(steps.key)}:${this.encode(steps.value, depth)}`;
     }
@@ -112,7 +112,7 @@ class JsonEncoder {
     }
     let highest = 0;
     let count = 0;
-    for (const steps = pairsOf(table); steps.next(); count += 1) {
+    for (const steps = iteratePairs(table); steps.next(); count += 1) {
       const { key } = steps;
       if (typeof key !== 'number' || key < 1 || !Number.isInteger(key)) return -1;
       highest = Math.max(highest, key);

@@ -9,7 +9,7 @@ import {
   spendOneFuel,
 } from '../values/machine.ts';
 import { chargeString } from '../values/operators.ts';
-import { pairsOf } from '../values/traversal.ts';
+import { iteratePairs } from '../values/traversal.ts';
 import { type LuaResults, type LuaValue, none, Table } from '../values/value.ts';
 import { intArgument, stringArgument } from './arguments.ts';
 import { maxResults } from './base.ts';
@@ -100,7 +100,7 @@ function packTable(table: Table, level: number): string {
     for (let at = 1; at <= count; at += 1) bytes += packValue(table.get(at), level);
   } else {
     let entries = 0;
-    for (const steps = pairsOf(table); steps.next(); entries += 1) {
+    for (const steps = iteratePairs(table); steps.next(); entries += 1) {
       bytes += packValue(steps.key, level) + packValue(steps.value, level);
     }
     bytes = packLength(entries, 0x80, 15, mapTags) + bytes;
@@ -113,7 +113,7 @@ function packTable(table: Table, level: number): string {
 function listLength(table: Table): number {
   let highest = 0;
   let count = 0;
-  for (const steps = pairsOf(table); steps.next(); count += 1) {
+  for (const steps = iteratePairs(table); steps.next(); count += 1) {
     spendOneFuel();
     const { key } = steps;
     if (typeof key !== 'number' || key <= 0 || !Number.isInteger(key)) return -1;

@@ -9,7 +9,7 @@ import {
   spendOneFuel,
 } from '../values/machine.ts';
 import { isStringLike, toLuaString } from '../values/numbers.ts';
-import { pairsOf } from '../values/traversal.ts';
+import { iteratePairs } from '../values/traversal.ts';
 import type { Table } from '../values/value.ts';
 import { first, type LuaResults, type LuaValue, none, typeName } from '../values/value.ts';
 import {
@@ -91,7 +91,7 @@ function remove(list: LuaValue, position: LuaValue): LuaResults {
 }
 
 function foreach(list: LuaValue, visit: LuaValue): LuaResults {
-  const steps = pairsOf(tableArgument(list, 1));
+  const steps = iteratePairs(tableArgument(list, 1));
   const callee = functionArgument(visit, 2);
   while (steps.next()) {
     const result = first(invoke(callee, steps.key, steps.value));
@@ -113,7 +113,7 @@ function foreachi(list: LuaValue, visit: LuaValue): LuaResults {
 
 function maxn(list: LuaValue): number {
   let max = 0;
-  for (const steps = pairsOf(tableArgument(list, 1)); steps.next(); spendOneFuel()) {
+  for (const steps = iteratePairs(tableArgument(list, 1)); steps.next(); spendOneFuel()) {
     if (typeof steps.key === 'number' && steps.key > max) max = steps.key;
   }
   return max;

@@ -26,7 +26,7 @@ const maxNesting = 200;
  * Wraps a compiled generator as a Lua function. A direct call runs it to completion with yielding
  * disabled.
  */
-export function pausable(pausing: NonNullable<LuaFunction['generator']>): LuaFunction {
+export function wrapGenerator(pausing: NonNullable<LuaFunction['generator']>): LuaFunction {
   const run: LuaFunction = (...args) => {
     const { mayPause } = machine;
     machine.mayPause = false;

@@ -133,11 +133,11 @@ class GenericIterator implements Traversal {
   }
 }
 
-export function pairsOf(table: LuaValue): Traversal {
+export function iteratePairs(table: LuaValue): Traversal {
   return new PairsIterator(table instanceof Table ? table : failType(1, 'table', table), undefined);
 }
 
-export function itemsOf(table: LuaValue): Traversal {
+export function iterateIpairs(table: LuaValue): Traversal {
   return new IpairsIterator(table instanceof Table ? table : failType(1, 'table', table));
 }
 
@@ -152,7 +152,7 @@ export const next: LuaFunction = (table, key) => {
  * Creates an iterator from the three values of a generic `for`: function, state and initial control
  * value.
  */
-export function stepsOf(callee: LuaValue, state: LuaValue, key: LuaValue): Traversal {
+export function iterateGeneric(callee: LuaValue, state: LuaValue, key: LuaValue): Traversal {
   if (callee === next && key === undefined && state instanceof Table)
     return new PairsIterator(state, undefined);
   return new GenericIterator(callable(callee), state, key);

@@ -5,7 +5,7 @@
  * sibling and keep its order.
  */
 import { assert } from '../../../base/assert.ts';
-import { copyIfBorrowed, emptyBytes } from '../../../base/bytes.ts';
+import { copyUnlessLarge, emptyBytes } from '../../../base/bytes.ts';
 import { RedisError, wrongType } from '../../../base/errors.ts';
 import {
   mergeRecords,
@@ -78,7 +78,7 @@ export function executeUpdate(
     applied: effect.kind !== 'none',
     before:
       existing !== undefined && needsOldValue(update)
-        ? { bytes: copyIfBorrowed(existing.bytes), expireAtMs: existing.expireAtMs }
+        ? { bytes: copyUnlessLarge(existing.bytes), expireAtMs: existing.expireAtMs }
         : undefined,
     after: update.kind === 'set-bit' ? undefined : valueAfter(effect, existing),
     vv: contextAfterWrite(current, record, context),
@@ -315,7 +315,7 @@ function valueAfter(effect: UpdateEffect, seen: Sibling | undefined): VisibleVal
     case 'expiry':
       return { bytes: emptyBytes, expireAtMs: effect.expireAtMs };
     case 'none':
-      return seen && { bytes: copyIfBorrowed(seen.bytes), expireAtMs: seen.expireAtMs };
+      return seen && { bytes: copyUnlessLarge(seen.bytes), expireAtMs: seen.expireAtMs };
     default:
       return undefined;
   }

@@ -28,7 +28,7 @@ import type {
 import { BufferFlusher, readLastFlushedFrame } from './buffer-flusher.ts';
 import { CommitLog } from './commit-log.ts';
 import { deferredCursor, deferredSnapshot } from './deferred-views.ts';
-import { type CursorWindow, firstCursorWindow, MergingCursor } from './merging-cursor.ts';
+import { type CursorWindow, copyFirstBufferedRows, MergingCursor } from './merging-cursor.ts';
 import { ObjectBuffer } from './object-buffer.ts';
 import { ReopeningEngine } from './reopening-engine.ts';
 import { type RowListRange, rowListsForRange } from './row-lists.ts';
@@ -222,7 +222,7 @@ export class BufferedStorage implements Storage {
 
   #openWindow(range: KeyRange): CursorWindow {
     const { buffer } = this.#requireOpen();
-    const window = firstCursorWindow(range, rowListsForRange(range) as RowListRange, buffer);
+    const window = copyFirstBufferedRows(range, rowListsForRange(range) as RowListRange, buffer);
     if (window !== undefined) {
       return { ...window, cursor: this.#engine.cursor({ ...range, to: window.to }) };
     }

@@ -28,7 +28,7 @@ export interface CursorWindow {
  * Copies the buffered rows for the first window of a range. Returns undefined if its first list is
  * too long to copy in one tick.
  */
-export function firstCursorWindow(
+export function copyFirstBufferedRows(
   range: KeyRange,
   { first, last, windowRows, rowListOf, startOf }: RowListRange,
   buffer: ObjectBuffer,

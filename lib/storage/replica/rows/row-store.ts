@@ -5,7 +5,7 @@
  * An operation on a large row waits for the previous version to commit. Otherwise a hundred small
  * updates would queue a hundred copies of the row and delay all other writes.
  */
-import { copyIfBorrowed, emptyBytes, maxBorrowedBytes } from '../../../base/bytes.ts';
+import { copyUnlessLarge, emptyBytes, maxBorrowedBytes } from '../../../base/bytes.ts';
 import { heartbeatMinItems } from '../../../base/heartbeat-thresholds.ts';
 import type { Hash64 } from '../../../base/keyed-hash.ts';
 import {
@@ -195,7 +195,7 @@ export class RowStore implements RowSink<PendingWrite> {
   /** Returns a copy of a recent row, bypassing the per-key queue. See `readRowSync`. */
   readUnordered(recordKey: RecordKey): Buffer | undefined {
     const row = this.#inMemory(recordKey);
-    return row === undefined ? readRowSync(this.#store, recordKey) : copyIfBorrowed(row);
+    return row === undefined ? readRowSync(this.#store, recordKey) : copyUnlessLarge(row);
   }
 
   /**
@@ -241,7 +241,7 @@ export class RowStore implements RowSink<PendingWrite> {
     // becomes the result.
     const take = (row: Buffer | undefined): MaybePromise<T> => {
       if (locked.size >= heartbeatMinItems) this.heartbeat();
-      locked.set(recordKey.id, row === undefined ? emptyBytes : copyIfBorrowed(row));
+      locked.set(recordKey.id, row === undefined ? emptyBytes : copyUnlessLarge(row));
       const next = (): MaybePromise<T> => this.#lockAll(recordKeys, locked, body, isContinuation);
       // Cached keys recurse synchronously, so unwind the stack periodically.
       return locked.size % maxDepth === 0 ? Promise.resolve().then(next) : next();
