@@ -10,7 +10,7 @@ const guides = pagesIn('docs/developing');
 const notExecuted = [
   // This would run the test suite recursively.
   'npm test',
-  // The two installation blocks need a registry. package.spec.ts packs and installs the package.
+  // The two installation blocks need a registry. package.slow.spec.ts packs and installs the package.
   'npm pack',
   'npm install --global ./redynamo-0.1.0.tgz',
   'npm ci && npm install --global .',

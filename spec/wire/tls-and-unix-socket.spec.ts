@@ -121,7 +121,9 @@ describe('TLS and Unix socket listeners', () => {
     };
     const key = certificate('server.key');
     expect(await failure({ 'tls-cert-file': key })).to.match(/tls-cert-file: no PEM certificate/);
-    expect(await failure({ 'tls-ca-cert-file': key })).to.match(/tls-ca-cert-file.*: no PEM certif/);
+    expect(await failure({ 'tls-ca-cert-file': key })).to.match(
+      /tls-ca-cert-file.*: no PEM certif/,
+    );
     const swapped = await failure({ 'tls-key-file': certificate('server.crt') });
     expect(swapped).to.match(/tls-key-file: no PEM private key/);
     const other = await failure({ 'tls-key-file': otherKind });

@@ -44,7 +44,7 @@ describe('pipelines in a ring without failures', () => {
 
   for (let seed = first; seed < first + runs; seed += 1) {
     it(`get the same replies as on a single node: seed ${seed}`, async () => {
-      const reproCommand = `PIPELINES_FROM=${seed} PIPELINES=1 npx mocha spec/sim/pipelines.spec.ts`;
+      const reproCommand = `PIPELINES_FROM=${seed} PIPELINES=1 npx mocha spec/sim/pipelines.slow.spec.ts`;
       expect(await findPipelineDifferences(seed), reproCommand).to.deep.equal([]);
     });
   }
