@@ -399,12 +399,12 @@ export const mutants: readonly Mutant[] = [
         file: 'lib/storage/replica/record-maintenance.ts',
         find: '    return this.drop(recordKey, (current) => current.equals(row));',
         replace:
-          '    left.set(recordKey.id, readMine(row));\n    return this.drop(recordKey, (current) => current.equals(row));',
+          '    left.set(recordKey.id, readLocalActors(row));\n    return this.drop(recordKey, (current) => current.equals(row));',
       },
       {
         file: 'lib/storage/replica/record-maintenance.ts',
         find: "} from '../records/stored-record.ts';",
-        replace: "  readMine,\n} from '../records/stored-record.ts';",
+        replace: "  readLocalActors,\n} from '../records/stored-record.ts';",
       },
       {
         file: 'lib/storage/replica/record-maintenance.ts',

@@ -16,7 +16,7 @@ export const transactionMutants: readonly Mutant[] = [
         file: 'lib/storage/engine/store.ts',
         find: '    this.#commit.writeFor(waiter, this.#reads.corrupt.withPreviousRows(changes), counters);',
         replace:
-          '    const all = this.#reads.corrupt.withPreviousRows(changes);\n    const half = arguments[3] === true ? all.length >> 1 : 0;\n    const nobody = { settle() {}, fail() {} };\n    this.#commit.writeFor(nobody, all.slice(0, half), [], half > 0);\n    this.#commit.writeFor(waiter, all.slice(half), counters);',
+          '    const all = this.#reads.corrupt.withPreviousRows(changes);\n    const half = arguments[3] === true ? all.length >> 1 : 0;\n    const nobody = { resolve() {}, reject() {} };\n    this.#commit.writeFor(nobody, all.slice(0, half), [], half > 0);\n    this.#commit.writeFor(waiter, all.slice(half), counters);',
       },
       {
         file: 'lib/storage/engine/group-commit.ts',
